@@ -5,7 +5,6 @@ import {
   type CreateFleetError,
   CreateTagsCommand,
   DescribeInstanceStatusCommand,
-  DescribeInstancesCommand,
   EC2Client,
   type Filter,
   type Instance,
@@ -18,8 +17,8 @@ import { readNodeTags, TAG } from '../core/slots/tags.js';
 import { wallMs } from '../core/time.js';
 import { type Handlers, within } from './calls.js';
 import { type ClientConfig, clientOptions } from './client.js';
+import { describeInstances } from './describe.js';
 import { classify, isNotFound, kindOfCode } from './errors.js';
-import { allOf } from './pages.js';
 
 const PAGE = 500;
 
@@ -39,27 +38,23 @@ export const ec2Calls = (client: () => EC2Client) =>
       };
     },
 
-    findNodes({ cluster, clusterUid, slot }, options) {
+    async findNodes({ cluster, clusterUid, slot }, options) {
       const Filters: Filter[] = [tagFilter(TAG.cluster, cluster), tagFilter(TAG.clusterUid, clusterUid)];
       if (slot !== null) Filters.push(tagFilter(TAG.slot, String(slot)));
-      return allOf(
-        (NextToken) => client().send(new DescribeInstancesCommand({ Filters, MaxResults: PAGE, NextToken }), options),
-        ({ Reservations = [] }) =>
-          Reservations.flatMap(({ Instances = [] }) => Instances.flatMap((instance) => nodeView(instance, null) ?? [])),
-      );
+      const instances = await describeInstances(client(), { Filters, MaxResults: PAGE }, options);
+      return instances.flatMap((instance) => nodeView(instance, null) ?? []);
     },
 
     async describeNode({ instanceId }, options) {
       const ids = { InstanceIds: [instanceId] };
       try {
-        const [answer, status] = await Promise.all([
-          client().send(new DescribeInstancesCommand(ids), options),
+        const [[instance], status] = await Promise.all([
+          describeInstances(client(), ids, options),
           // The instance's state is useful even if its status is unavailable.
           client()
             .send(new DescribeInstanceStatusCommand({ ...ids, IncludeAllInstances: true }), options)
             .catch(() => null),
         ]);
-        const instance = answer.Reservations?.[0]?.Instances?.[0];
         return instance === undefined ? null : nodeView(instance, statusOk(status?.InstanceStatuses?.[0]));
       } catch (error) {
         if (isNotFound(classify(error))) return null;
@@ -88,10 +83,8 @@ export async function readInstanceTags(
 ): Promise<Answer<Readonly<Record<string, string>>>> {
   const client = ec2Client(config);
   const answer = await within(TAGS_TIMEOUT_MS, async (abortSignal) => {
-    const { Reservations } = await client.send(new DescribeInstancesCommand({ InstanceIds: [instanceId] }), {
-      abortSignal,
-    });
-    return tagsOf(Reservations?.[0]?.Instances?.[0]);
+    const [instance] = await describeInstances(client, { InstanceIds: [instanceId] }, { abortSignal });
+    return tagsOf(instance);
   });
   client.destroy();
   return answer;

@@ -1,5 +1,4 @@
 import { CloudFormationClient, DeleteStackCommand } from '@aws-sdk/client-cloudformation';
-import { DescribeTargetHealthCommand } from '@aws-sdk/client-elastic-load-balancing-v2';
 import { EventBridgeClient, PutEventsCommand } from '@aws-sdk/client-eventbridge';
 import { HeadObjectCommand, ListObjectVersionsCommand, type S3Client } from '@aws-sdk/client-s3';
 import { ChangeMessageVisibilityCommand, GetQueueUrlCommand, SQSClient } from '@aws-sdk/client-sqs';
@@ -16,6 +15,7 @@ import { wallMs } from '../../core/time.js';
 import { callerOf, type Handlers } from '../calls.js';
 import { type ClientConfig, clientOptions } from '../client.js';
 import { sharedCalls } from '../cloud.js';
+import { describeTargets } from '../describe.js';
 import { deleteObjects, listPage, putText, readText } from '../s3.js';
 import { fallbackEc2Calls } from './ec2.js';
 import { findInstanceTypes } from './instance-types.js';
@@ -43,13 +43,12 @@ export function createFallbackCloud(config: ClientConfig) {
     ...fallbackS3Calls(s3),
     findInstanceTypes: ({ requirements }, options) => findInstanceTypes(ec2(), requirements, options),
 
-    async findTargets({ targetGroupArn: TargetGroupArn }, options) {
-      const answer = await elbv2().send(new DescribeTargetHealthCommand({ TargetGroupArn }), options);
-      return (answer.TargetHealthDescriptions ?? []).flatMap(({ Target, TargetHealth }) => {
-        // The load balancer already removes draining targets.
-        if (Target?.Id === undefined || TargetHealth?.State === 'draining') return [];
-        return { instanceId: Target.Id, port: Target.Port ?? 0, healthy: TargetHealth?.State === 'healthy' };
-      });
+    async findTargets({ targetGroupArn }, options) {
+      const targets = await describeTargets(elbv2(), targetGroupArn, options);
+      // The load balancer already removes draining targets.
+      return targets
+        .filter(({ state }) => state !== 'draining')
+        .map(({ instanceId, port, state }) => ({ instanceId, port, healthy: state === 'healthy' }));
     },
 
     async returnMessage({ queue: QueueName, receipt: ReceiptHandle, afterSeconds: VisibilityTimeout }, options) {

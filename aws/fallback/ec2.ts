@@ -1,12 +1,10 @@
 import {
-  type _InstanceType,
   DeleteNetworkInterfaceCommand,
   DeleteSnapshotCommand,
   DeleteVolumeCommand,
   DescribeInstanceStatusCommand,
   DescribeNetworkInterfacesCommand,
   DescribeSnapshotsCommand,
-  DescribeSpotPriceHistoryCommand,
   DescribeVolumesCommand,
   type EC2Client,
   type Filter,
@@ -16,6 +14,7 @@ import type { FallbackCalls, Impaired, Orphan } from '../../core/fallback/port.j
 import { TAG } from '../../core/slots/tags.js';
 import { wallMs } from '../../core/time.js';
 import type { Handlers } from '../calls.js';
+import { describeSpotPrices } from '../describe.js';
 import { allOf } from '../pages.js';
 
 /** The limit for instance IDs in a DescribeInstanceStatus call. */
@@ -82,25 +81,10 @@ export const fallbackEc2Calls = (client: () => EC2Client) =>
       return lists.flat();
     },
 
-    findSpotPrices({ pools }, options) {
-      const now = new Date();
-      const input = {
-        InstanceTypes: [...new Set(pools.map(({ instanceType }) => instanceType as _InstanceType))],
-        Filters: [{ Name: 'availability-zone', Values: [...new Set(pools.map(({ zone }) => zone))] }],
-        ProductDescriptions: ['Linux/UNIX'],
-        // With equal start and end times, EC2 returns the current price.
-        StartTime: now,
-        EndTime: now,
-        MaxResults,
-      };
-      return allOf(
-        (NextToken) => client().send(new DescribeSpotPriceHistoryCommand({ ...input, NextToken }), options),
-        ({ SpotPriceHistory = [] }) =>
-          SpotPriceHistory.flatMap(({ InstanceType: instanceType, AvailabilityZone: zone, SpotPrice }) => {
-            const usdPerHour = Number(SpotPrice);
-            return instanceType && zone && usdPerHour > 0 ? [{ instanceType, zone, usdPerHour }] : [];
-          }),
-      );
+    async findSpotPrices({ pools }, options) {
+      const nowMs = Date.now();
+      const prices = await describeSpotPrices(client(), pools, [nowMs, nowMs], options);
+      return prices.map(({ instanceType, zone, usdPerHour }) => ({ instanceType, zone, usdPerHour }));
     },
 
     async deleteOrphan({ kind, id }, options) {

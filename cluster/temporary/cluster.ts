@@ -1,9 +1,9 @@
 /** The temporary cluster object that users receive. */
 
-import { DescribeInstancesCommand, type Instance } from '@aws-sdk/client-ec2';
-import { DescribeListenersCommand, DescribeTargetHealthCommand } from '@aws-sdk/client-elastic-load-balancing-v2';
+import type { Instance } from '@aws-sdk/client-ec2';
+import { DescribeListenersCommand } from '@aws-sdk/client-elastic-load-balancing-v2';
+import { describeInstances, healthyTargets } from '../../aws/describe.js';
 import { nodeView } from '../../aws/ec2.js';
-import { allOf } from '../../aws/pages.js';
 import { isLoopback } from '../../core/loopback.js';
 import { TAG } from '../../core/slots/tags.js';
 import { countText } from '../../core/text/format.js';
@@ -102,7 +102,7 @@ export async function waitReady(
   let progress = '';
   const isReady = async (): Promise<true | null> => {
     const serving = servingSlots(await nodesOf(aws, name));
-    const healthy = targetGroupArn === null ? 0 : await healthyTargets(aws, targetGroupArn);
+    const healthy = targetGroupArn === null ? 0 : await healthyTargets(aws.elbv2, targetGroupArn);
     const text = `${serving} of ${countText(ready, 'node serves', 'nodes serve')}${targetGroupArn === null ? '' : `, ${healthy} receive requests`}`;
     if (text !== progress) say(text);
     progress = text;
@@ -123,10 +123,7 @@ export async function nodesOf(aws: Aws, cluster: string): Promise<TemporaryNode[
     { Name: `tag:${TAG.cluster}`, Values: [cluster] },
     { Name: 'instance-state-name', Values: LIVE },
   ];
-  const found = await allOf(
-    (NextToken) => aws.ec2.send(new DescribeInstancesCommand({ Filters, NextToken })),
-    ({ Reservations = [] }) => Reservations.flatMap(({ Instances = [] }) => Instances.flatMap(nodeOf)),
-  );
+  const found = (await describeInstances(aws.ec2, { Filters })).flatMap(nodeOf);
   return found.sort((a, b) => (a.slot ?? Infinity) - (b.slot ?? Infinity) || (a.id < b.id ? -1 : 1));
 }
 
@@ -146,9 +143,3 @@ export const servingSlots = (nodes: readonly TemporaryNode[]): number =>
       slot !== null && state === 'running' && phase === 'serving' ? [slot] : [],
     ),
   ).size;
-
-/** Counts the targets that receive requests. @throws errors of the SDK */
-export async function healthyTargets(aws: Aws, targetGroupArn: string): Promise<number> {
-  const answer = await aws.elbv2.send(new DescribeTargetHealthCommand({ TargetGroupArn: targetGroupArn }));
-  return (answer.TargetHealthDescriptions ?? []).filter(({ TargetHealth }) => TargetHealth?.State === 'healthy').length;
-}

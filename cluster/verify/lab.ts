@@ -3,12 +3,12 @@ import {
   type _InstanceType,
   CreateFleetCommand,
   type CreateFleetCommandInput,
-  DescribeInstancesCommand,
   EC2Client,
   type Instance,
   TerminateInstancesCommand,
 } from '@aws-sdk/client-ec2';
 import { AssumeRoleCommand } from '@aws-sdk/client-sts';
+import { describeInstances } from '../../aws/describe.js';
 import { classify } from '../../aws/errors.js';
 import { watchCalls } from '../../aws/failed-call.js';
 import { pause } from '../../aws/parallel.js';
@@ -194,8 +194,7 @@ export class Lab {
   async describe(instanceId: string): Promise<Instance | null> {
     const ec2 = await this.session.client('ec2');
     try {
-      const { Reservations } = await ec2.send(new DescribeInstancesCommand({ InstanceIds: [instanceId] }));
-      return Reservations?.[0]?.Instances?.[0] ?? null;
+      return (await describeInstances(ec2, { InstanceIds: [instanceId] }))[0] ?? null;
     } catch (error) {
       if (classify(error).code === 'InvalidInstanceID.NotFound') return null;
       throw error;

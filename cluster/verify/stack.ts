@@ -6,13 +6,13 @@ import {
   DescribeStackResourcesCommand,
   type Stack,
 } from '@aws-sdk/client-cloudformation';
-import { DescribeInstancesCommand, TerminateInstancesCommand } from '@aws-sdk/client-ec2';
+import { TerminateInstancesCommand } from '@aws-sdk/client-ec2';
 import { DeleteObjectsCommand, ListObjectsV2Command } from '@aws-sdk/client-s3';
 import { DeleteParameterCommand } from '@aws-sdk/client-ssm';
+import { describeInstances } from '../../aws/describe.js';
 import { classify } from '../../aws/errors.js';
 import { callOf } from '../../aws/failed-call.js';
 import { deniedSentence } from '../../aws/failure.js';
-import { allOf } from '../../aws/pages.js';
 import { pause } from '../../aws/parallel.js';
 import { countText } from '../../core/text/format.js';
 import { UserError } from '../../core/text/user-error.js';
@@ -137,10 +137,7 @@ async function terminateAll(session: Session): Promise<number> {
     { Name: 'tag-key', Values: [TAG] },
     { Name: 'instance-state-name', Values: ['pending', 'running', 'shutting-down', 'stopping', 'stopped'] },
   ];
-  const found = await allOf(
-    (NextToken) => ec2.send(new DescribeInstancesCommand({ Filters, NextToken })),
-    ({ Reservations = [] }) => Reservations.flatMap(({ Instances = [] }) => Instances),
-  );
+  const found = await describeInstances(ec2, { Filters });
   const alive = found.flatMap(({ InstanceId, State }) =>
     InstanceId === undefined || State?.Name === 'shutting-down' ? [] : [InstanceId],
   );

@@ -1,4 +1,5 @@
 /** The responses of AWS about a cluster. */
+import type { SpotPrice, TargetAnswer } from '../../aws/describe.js';
 import type { NodeView } from '../../core/cloud.js';
 import type { SlotLaunch } from '../../core/slots/slot-generation.js';
 import type { Spec } from '../../core/spec/spec.js';
@@ -29,16 +30,6 @@ export interface HiddenState {
   readonly agentHangs: boolean;
 }
 
-export type HealthState = 'initial' | 'healthy' | 'unhealthy' | 'unused' | 'draining' | 'unavailable';
-
-export interface TargetAnswer {
-  readonly instanceId: string;
-  readonly port: number;
-  readonly state: HealthState;
-  /** The reason from Elastic Load Balancing. */
-  readonly reason: string | null;
-}
-
 export interface TargetGroupAnswer {
   readonly arn: string;
   readonly targets: readonly TargetAnswer[];
@@ -65,14 +56,6 @@ export const groupText = (arn: string): string => `target group ${groupName(arn)
 export const isHealthyIn = ({ targets }: TargetGroupAnswer, target: TargetAnswer | undefined): boolean =>
   target?.state === 'healthy' ||
   (target?.state === 'unused' && targets.every(({ state }) => state === 'unused' || state === 'draining'));
-
-/** Current spot price of a capacity pool. */
-export interface SpotPrice {
-  readonly instanceType: string;
-  readonly zone: string;
-  readonly usdPerHour: number;
-  readonly sinceMs: number;
-}
 
 /** An incident report in the bucket's list. Its body is not read. */
 export interface ReportHead {

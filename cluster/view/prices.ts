@@ -2,12 +2,11 @@
  * Cost of capacity over time. EC2 provides 90 days of spot prices, but no on-demand prices. Those come from a file;
  * without it, results that need them are omitted.
  */
-import { type _InstanceType, DescribeSpotPriceHistoryCommand } from '@aws-sdk/client-ec2';
-import { allOf } from '../../aws/pages.js';
+import { describeSpotPrices, type SpotPrice } from '../../aws/describe.js';
 import { messageOf, UserError } from '../../core/text/user-error.js';
 import { readText } from '../files.js';
 import type { Session } from '../session.js';
-import { type OpsNode, poolName, type SpotPrice } from './answers.js';
+import { type OpsNode, poolName } from './answers.js';
 
 export interface PricePoint {
   readonly fromMs: number;
@@ -24,37 +23,19 @@ export interface PriceBook {
 export const NO_PRICES: PriceBook = { spot: new Map(), onDemand: new Map() };
 
 const HOUR_MS = 3_600_000;
-const PRODUCT = 'Linux/UNIX';
-const PAGE = 1_000;
 /** EC2 keeps no older prices. */
 const HISTORY_MS = 90 * 24 * HOUR_MS;
 
 type Pool = Pick<SpotPrice, 'instanceType' | 'zone'>;
 
-/** Reads the spot prices of pools over a period, or the current ones. The first price of each pool is at or before the start. */
+/** Reads the spot prices of pools over a period, or the current ones. */
 export async function readSpotPrices(
   session: Session,
   pools: readonly Pool[],
   [fromMs, toMs] = [Date.now(), Date.now()],
 ): Promise<SpotPrice[]> {
   if (pools.length === 0) return [];
-  const ec2 = await session.client('ec2');
-  const input = {
-    InstanceTypes: [...new Set(pools.map(({ instanceType }) => instanceType as _InstanceType))],
-    Filters: [{ Name: 'availability-zone', Values: [...new Set(pools.map(({ zone }) => zone))] }],
-    ProductDescriptions: [PRODUCT],
-    StartTime: new Date(Math.max(fromMs, toMs - HISTORY_MS)),
-    EndTime: new Date(toMs),
-    MaxResults: PAGE,
-  };
-  const pages = (NextToken?: string) => ec2.send(new DescribeSpotPriceHistoryCommand({ ...input, NextToken }));
-  return allOf(pages, ({ SpotPriceHistory = [] }) =>
-    SpotPriceHistory.flatMap(({ InstanceType: instanceType, AvailabilityZone: zone, SpotPrice, Timestamp }) => {
-      const usdPerHour = Number(SpotPrice);
-      if (!instanceType || !zone || !(usdPerHour > 0)) return [];
-      return [{ instanceType, zone, usdPerHour, sinceMs: Timestamp?.getTime() ?? 0 }];
-    }),
-  );
+  return describeSpotPrices(await session.client('ec2'), pools, [Math.max(fromMs, toMs - HISTORY_MS), toMs]);
 }
 
 /** Returns the prices over a period by {@link poolName}, in order of time. */

@@ -4,11 +4,10 @@
  * with few permissions.
  */
 
-import { DescribeInstancesCommand, GetConsoleOutputCommand, type Instance } from '@aws-sdk/client-ec2';
-import { DescribeTargetHealthCommand } from '@aws-sdk/client-elastic-load-balancing-v2';
+import { GetConsoleOutputCommand, type Instance } from '@aws-sdk/client-ec2';
 import { ListObjectsV2Command } from '@aws-sdk/client-s3';
+import { describeInstances, describeTargets, type SpotPrice } from '../../aws/describe.js';
 import { nodeView } from '../../aws/ec2.js';
-import { allOf } from '../../aws/pages.js';
 import { inParallel } from '../../aws/parallel.js';
 import { s3Calls } from '../../aws/s3.js';
 import { failedBoots, inSlot, isHolder } from '../../core/slots/nodes.js';
@@ -20,11 +19,9 @@ import {
   type Answers,
   type BootFailure,
   groupText,
-  type HealthState,
   type OpsNode,
   REPORTS,
   type ReportHead,
-  type SpotPrice,
   type TargetGroupAnswer,
   targetGroupsOf,
   type Unseen,
@@ -82,12 +79,8 @@ export async function readNodes(session: Session, spec: Pick<Spec, 'cluster' | '
     ],
     MaxResults: PAGE,
   };
-  const ec2 = await session.client('ec2');
-  return allOf(
-    (NextToken) => ec2.send(new DescribeInstancesCommand({ ...input, NextToken })),
-    ({ Reservations = [] }) =>
-      Reservations.flatMap(({ Instances = [] }) => Instances.flatMap((instance) => opsNode(instance) ?? [])),
-  );
+  const instances = await describeInstances(await session.client('ec2'), input);
+  return instances.flatMap((instance) => opsNode(instance) ?? []);
 }
 
 export function opsNode(instance: Instance): OpsNode | null {
@@ -112,15 +105,7 @@ function transitionMs(reason: string | undefined): number | null {
 }
 
 async function readTargets(session: Session, arn: string): Promise<TargetGroupAnswer> {
-  const elbv2 = await session.client('elbv2');
-  const answer = await elbv2.send(new DescribeTargetHealthCommand({ TargetGroupArn: arn }));
-  const targets = (answer.TargetHealthDescriptions ?? []).flatMap(({ Target, TargetHealth }) => {
-    if (Target?.Id === undefined) return [];
-    const state = (TargetHealth?.State ?? 'unavailable') as HealthState;
-    const reason = TargetHealth?.Description ?? TargetHealth?.Reason ?? null;
-    return [{ instanceId: Target.Id, port: Target.Port ?? 0, state, reason }];
-  });
-  return { arn, targets };
+  return { arn, targets: await describeTargets(await session.client('elbv2'), arn) };
 }
 
 /**

@@ -1,7 +1,9 @@
 /** Finds issues of workloads with a fixed number of replicas. */
+
+import type { HealthState } from '../../aws/describe.js';
 import { neededAfterLoss, poolName } from '../../core/safety/check.js';
 import { countText } from '../../core/text/format.js';
-import { type Answers, type HealthState, isHealthyIn } from './answers.js';
+import { type Answers, isHealthyIn } from './answers.js';
 import { type Issue, issueOf, type NodeRow, type Observed } from './view.js';
 
 const rowOf = ({ row }: ReplicaHolder): NodeRow => row;

@@ -1,7 +1,9 @@
 /** The state of a cluster for operators: slots, nodes, pools, workloads, and issues. */
+
+import type { HealthState, SpotPrice } from '../../aws/describe.js';
 import type { SlotGeneration, SlotLaunch } from '../../core/slots/slot-generation.js';
 import { type MeasuredLoad, type Spec, slotsOf } from '../../core/spec/spec.js';
-import type { HealthState, OpsNode, ReportHead, SpotPrice, Unseen } from './answers.js';
+import type { OpsNode, ReportHead, Unseen } from './answers.js';
 
 /**
  * - booting: launched, but does not serve yet

@@ -1,5 +1,6 @@
 /** Shared data for tests of clusters. */
-import type { Answers, OpsNode, TargetAnswer } from '../../cluster/view/answers.js';
+import type { TargetAnswer } from '../../aws/describe.js';
+import type { Answers, OpsNode } from '../../cluster/view/answers.js';
 import { viewOf } from '../../cluster/view/build.js';
 import type { ClusterView } from '../../cluster/view/view.js';
 import type { Spec } from '../../core/spec/spec.js';

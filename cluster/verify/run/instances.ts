@@ -1,11 +1,7 @@
 /** Experiments that watch instances: the lag of reads, the boot, and the load balancer. */
-import { CreateTagsCommand, DescribeInstancesCommand } from '@aws-sdk/client-ec2';
-import {
-  DeregisterTargetsCommand,
-  DescribeTargetHealthCommand,
-  RegisterTargetsCommand,
-} from '@aws-sdk/client-elastic-load-balancing-v2';
-import { allOf } from '../../../aws/pages.js';
+import { CreateTagsCommand } from '@aws-sdk/client-ec2';
+import { DeregisterTargetsCommand, RegisterTargetsCommand } from '@aws-sdk/client-elastic-load-balancing-v2';
+import { describeInstances, healthyTargets } from '../../../aws/describe.js';
 import { type Lab, Unclear } from '../lab.js';
 import type { Findings } from '../report.js';
 import { BOOTED_TAG, PORT, SOURCE_TAG, TAG } from '../template.js';
@@ -28,10 +24,8 @@ export async function lag(lab: Lab): Promise<Findings> {
   const terminateLagMs = await lab.terminate([await lab.launchOne(client)]);
   const id = await lab.launchOne(client);
   const foundBy = async (Name: string, value: string): Promise<boolean> => {
-    const pages = (NextToken?: string) =>
-      ec2.send(new DescribeInstancesCommand({ Filters: [{ Name, Values: [value] }], NextToken }));
-    const reservations = await allOf(pages, ({ Reservations = [] }) => Reservations);
-    return reservations.some(({ Instances = [] }) => Instances.some(({ InstanceId }) => InstanceId === id));
+    const found = await describeInstances(ec2, { Filters: [{ Name, Values: [value] }] });
+    return found.some(({ InstanceId }) => InstanceId === id);
   };
   const [describeLagMs, launchTagLagMs] = await Promise.all([
     lastMissMs(lab, async () => (await lab.describe(id)) !== null),
@@ -84,12 +78,9 @@ export async function balancer(lab: Lab): Promise<Findings> {
   });
   if (running === null) throw new Unclear('The instances did not start in time');
   await elbv2.send(new RegisterTargetsCommand(targets(ids)));
-  const healthy = await lab.waitFor(lab.pace.bootMs, async () => {
-    const { TargetHealthDescriptions = [] } = await elbv2.send(new DescribeTargetHealthCommand({ TargetGroupArn }));
-    return TargetHealthDescriptions.filter(({ TargetHealth }) => TargetHealth?.State === 'healthy').length === 2
-      ? true
-      : null;
-  });
+  const healthy = await lab.waitFor(lab.pace.bootMs, async () =>
+    (await healthyTargets(elbv2, TargetGroupArn)) === 2 ? true : null,
+  );
   if (healthy === null) throw new Unclear('The instances did not become healthy in time');
 
   const url = `http://${lab.output('Address')}:${PORT}/`;

@@ -1,8 +1,8 @@
 import pc from 'picocolors';
 import { describe, expect, it } from 'vitest';
+import type { TargetAnswer } from '../../../aws/describe.js';
 import { statusJson } from '../../../cli/status/json.js';
 import { statusText } from '../../../cli/status/text.js';
-import type { TargetAnswer } from '../../../cluster/view/answers.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import { specOf, TARGET_GROUP } from '../../core/fixtures.js';
 import { idOf, kinds, opsNode, target, view } from '../scene.js';

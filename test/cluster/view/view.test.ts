@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import pc from 'picocolors';
 import { describe, expect, it } from 'vitest';
+import type { TargetAnswer } from '../../../aws/describe.js';
 import { statusJson } from '../../../cli/status/json.js';
 import { statusText } from '../../../cli/status/text.js';
-import type { TargetAnswer } from '../../../cluster/view/answers.js';
 import { policyOf, specOf, TARGET_GROUP } from '../../core/fixtures.js';
 import { answersOf, idOf, kinds, NOW_MS, opsNode, target, UNREAD, view } from '../scene.js';
 
