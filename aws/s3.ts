@@ -169,7 +169,7 @@ class NotDeleted extends Error {
 }
 
 /** Reads a response body of at most `maxBytes`. It does not rely on the Content-Length header. */
-export async function readBounded(body: unknown, maxBytes: number): Promise<Buffer> {
+export async function readChunks(body: unknown, maxBytes: number): Promise<Buffer[]> {
   const chunks: Buffer[] = [];
   let size = 0;
   for await (const chunk of (body ?? []) as AsyncIterable<Uint8Array>) {
@@ -180,8 +180,11 @@ export async function readBounded(body: unknown, maxBytes: number): Promise<Buff
     }
     chunks.push(Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length));
   }
-  return Buffer.concat(chunks, size);
+  return chunks;
 }
+
+export const readBounded = async (body: unknown, maxBytes: number): Promise<Buffer> =>
+  Buffer.concat(await readChunks(body, maxBytes));
 
 /** The 413 status marks the error as permanent, so callers do not read the object again. */
 class TooLong extends Error {

@@ -9,7 +9,7 @@ import {
   UploadPartCommand,
 } from '@aws-sdk/client-s3';
 import type { ClientConfig } from './client.js';
-import { deleteObjects, listPage, type ObjectPage, readBounded, s3Client } from './s3.js';
+import { deleteObjects, listPage, type ObjectPage, readChunks, s3Client } from './s3.js';
 
 /**
  * Transfers checkpoints and data of any size in single requests. S3 verifies a checksum for each request. The caller
@@ -21,8 +21,11 @@ export interface Transfer {
   putPart(key: string, uploadId: string, number: number, body: Buffer, signal: AbortSignal): Promise<UploadedPart>;
   completeUpload(key: string, uploadId: string, parts: readonly UploadedPart[], signal: AbortSignal): Promise<void>;
   abortUpload(key: string, uploadId: string, signal: AbortSignal): Promise<void>;
-  /** Reads the bytes from `first` to `last`, inclusive. Without a range, reads the whole object. */
-  get(from: ObjectName, range: ByteRange | null, maxBytes: number, signal: AbortSignal): Promise<Buffer>;
+  /**
+   * Reads the bytes from `first` to `last`, inclusive. Without a range, reads the whole object. Returns the chunks as
+   * they arrived, because a copy into one buffer slows down large downloads.
+   */
+  get(from: ObjectName, range: ByteRange | null, maxBytes: number, signal: AbortSignal): Promise<Buffer[]>;
   /** Deletes at most 1,000 keys. Missing keys are not an error. */
   remove(keys: readonly string[], signal: AbortSignal): Promise<void>;
   /** Lists at most 1,000 objects with keys after `after`, in key order. */
@@ -122,7 +125,7 @@ export function transferWith(client: S3Client, Bucket: string): Transfer {
       const Range = range === null ? {} : { Range: `bytes=${range.first}-${range.last}` };
       const command = new GetObjectCommand({ Bucket: bucket ?? Bucket, Key: key, ...Range });
       const { Body } = await client.send(command, { abortSignal: signal });
-      return readBounded(Body, maxBytes);
+      return readChunks(Body, maxBytes);
     },
 
     async remove(keys, abortSignal) {

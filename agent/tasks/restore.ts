@@ -9,6 +9,7 @@ import { MAX_MANIFEST_TEXT, parseManifest } from '../../core/tasks/queue/parse.j
 import { type CheckpointRef, type Manifest, type ManifestFile, runOf } from '../../core/tasks/queue/task.js';
 import { type BandwidthMeter, eachOf, RequestLimit, withDeadline } from './requests.js';
 import { type FileView, viewOf } from './scan.js';
+import { digestOf } from './upload.js';
 
 export interface RestoredFile {
   readonly entry: ManifestFile;
@@ -40,7 +41,7 @@ export function createDownloader(transfer: Pick<Transfer, 'get'>, meter: Bandwid
     range: { first: number; last: number } | null,
     maxBytes: number,
     signal: AbortSignal,
-  ): Promise<Buffer> {
+  ): Promise<Buffer[]> {
     for (let tries = 1; ; tries++) {
       signal.throwIfAborted();
       try {
@@ -62,7 +63,7 @@ export function createDownloader(transfer: Pick<Transfer, 'get'>, meter: Bandwid
 
   return {
     async text(key: string, maxBytes: number, signal: AbortSignal): Promise<string> {
-      return (await get({ bucket: null, key }, null, maxBytes, signal)).toString('utf8');
+      return Buffer.concat(await get({ bucket: null, key }, null, maxBytes, signal)).toString('utf8');
     },
 
     /**
@@ -72,7 +73,7 @@ export function createDownloader(transfer: Pick<Transfer, 'get'>, meter: Bandwid
     async file(from: ObjectName, bytes: number, sha256: string | null, path: string, signal: AbortSignal) {
       const wrong = () => new Damaged(`${from.key} has an unexpected length or digest`);
       if (bytes <= PART_BYTES) {
-        const body = bytes === 0 ? Buffer.alloc(0) : await get(from, { first: 0, last: bytes - 1 }, bytes, signal);
+        const body = Buffer.concat(bytes === 0 ? [] : await get(from, { first: 0, last: bytes - 1 }, bytes, signal));
         if (body.length !== bytes || (sha256 !== null && digest(body) !== sha256)) throw wrong();
         await writeFile(path, body, { flag: 'wx' });
         return;
@@ -82,14 +83,11 @@ export function createDownloader(transfer: Pick<Transfer, 'get'>, meter: Bandwid
         const starts = Array.from({ length: Math.ceil(bytes / PART_BYTES) }, (_, at) => at * PART_BYTES);
         await eachOf(starts, async (first) => {
           const length = Math.min(PART_BYTES, bytes - first);
-          const body = await get(from, { first, last: first + length - 1 }, length, signal);
-          if (body.length !== length) throw wrong();
-          await handle.write(body, 0, length, first);
+          const chunks = await get(from, { first, last: first + length - 1 }, length, signal);
+          if (chunks.reduce((sum, chunk) => sum + chunk.length, 0) !== length) throw wrong();
+          await handle.writev(chunks, first);
         });
-        if (sha256 === null) return;
-        const hash = createHash('sha256');
-        for await (const chunk of handle.createReadStream({ start: 0, autoClose: false })) hash.update(chunk as Buffer);
-        if (hash.digest('hex') !== sha256) throw wrong();
+        if (sha256 !== null && (await digestOf(handle, bytes, signal)) !== sha256) throw wrong();
       } finally {
         await handle.close();
       }

@@ -67,7 +67,9 @@ export function createUploader(transfer: Transfer, meter: BandwidthMeter) {
   }
 
   async function inParts(file: SourceFile, handle: FileHandle, target: UploadTarget): Promise<string> {
-    const sha256 = await digestOf(file, handle, target.signal);
+    const sha256 = await digestOf(handle, file.bytes, target.signal);
+    if (sha256 === null) throw new FileChanged(file.path);
+    await unchanged(handle, file);
     if (target.has(sha256)) return sha256;
     const key = target.keyOf(sha256);
     const id = await transfer.createUpload(key, target.signal);
@@ -149,17 +151,17 @@ function readSmall(file: SourceFile): Buffer {
   }
 }
 
-async function digestOf(file: FileView, handle: FileHandle, signal: AbortSignal): Promise<string> {
+/** Returns the digest of the first bytes of a file. Null: the file is shorter. */
+export async function digestOf(handle: FileHandle, bytes: number, signal: AbortSignal): Promise<string | null> {
   const hash = createHash('sha256');
   const buffer = Buffer.allocUnsafe(READ_BYTES);
-  for (let at = 0; at < file.bytes; ) {
+  for (let at = 0; at < bytes; ) {
     signal.throwIfAborted();
-    const { bytesRead } = await handle.read(buffer, 0, Math.min(buffer.length, file.bytes - at), at);
-    if (bytesRead === 0) throw new FileChanged(file.path);
+    const { bytesRead } = await handle.read(buffer, 0, Math.min(buffer.length, bytes - at), at);
+    if (bytesRead === 0) return null;
     hash.update(buffer.subarray(0, bytesRead));
     at += bytesRead;
   }
-  await unchanged(handle, file);
   return hash.digest('hex');
 }
 

@@ -153,9 +153,8 @@ describe('transfers', () => {
     const data = Buffer.from('0123456789');
     const { createHash } = await import('node:crypto');
     await transfer.put('one', data, { signal, sha256: createHash('sha256').update(data).digest('hex') });
-    expect((await transfer.get({ bucket: null, key: 'one' }, { first: 2, last: 4 }, 10, signal)).toString()).toBe(
-      '234',
-    );
+    const range = await transfer.get({ bucket: null, key: 'one' }, { first: 2, last: 4 }, 10, signal);
+    expect(Buffer.concat(range).toString()).toBe('234');
     const part = Buffer.alloc(5 * 1_048_576, 7);
     const quick = createTransfer({
       ...config(endpoint.url),
@@ -168,7 +167,7 @@ describe('transfers', () => {
     ];
     await quick.completeUpload('parts', id, parts, signal);
     const whole = await quick.get({ bucket: null, key: 'parts' }, null, 20 * 1_048_576, signal);
-    expect(whole.equals(Buffer.concat([part, data]))).toBe(true);
+    expect(Buffer.concat(whole).equals(Buffer.concat([part, data]))).toBe(true);
     quick.close();
     await expect(transfer.get({ bucket: null, key: 'one' }, null, 5, signal)).rejects.toThrow(/larger/);
   });

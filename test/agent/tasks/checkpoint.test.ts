@@ -332,7 +332,7 @@ describe('restore', () => {
     expect(text).toBe('x');
     for (const path of ['../out', '/etc/out', 'a/../../out', 'a\\b', '']) {
       const manifest = JSON.parse(
-        (await bucket.transfer.get({ bucket: BUCKET, key: ref.manifest }, null, 9_999, signal)).toString(),
+        Buffer.concat(await bucket.transfer.get({ bucket: BUCKET, key: ref.manifest }, null, 9_999, signal)).toString(),
       );
       manifest.files[0].path = path;
       await bucket.transfer.put(ref.manifest, Buffer.from(JSON.stringify(manifest)), { signal });

@@ -237,7 +237,7 @@ describe('execution', () => {
       1_000_000,
       AbortSignal.timeout(60_000),
     );
-    expect(log.toString()).toMatch(/^line 0\n(.*\n)*line 1999\n$/);
+    expect(Buffer.concat(log).toString()).toMatch(/^line 0\n(.*\n)*line 1999\n$/);
     expect(readdirSync(join(stateDir, 'tasks'))).toEqual([]);
   });
 

@@ -93,7 +93,7 @@ describe('a working folder', () => {
       expect(sent.at(-1)).toBe(folder.body.length);
       expect(await upload()).toBe(false);
       const stored = await bucket.transfer.get({ bucket: null, key: workdirKey(folder.sha256) }, null, 2 ** 30, signal);
-      expect(stored.equals(folder.body)).toBe(true);
+      expect(Buffer.concat(stored).equals(folder.body)).toBe(true);
       // The same contents have the same digest.
       expect(packed().sha256).toBe(folder.sha256);
     } finally {
