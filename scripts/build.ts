@@ -56,6 +56,8 @@ const compiledLib: Plugin = {
 /** Lambda functions bundle their SDK clients, because the copy in the runtime loads more slowly and can change. */
 const LAMBDAS = ['interruption', 'termination', 'reconciler', 'lifecycle', 'states'];
 
+const ON_AWS: BuildOptions = { minify: true, plugins: [sdkSchemas, noCredentialChain] };
+
 const PROGRAMS = ['service', 'isolate', 'chain', 'engine'];
 
 const LAMBDA_SDK = 'cloudformation ec2 elastic-load-balancing-v2 eventbridge iam s3 secrets-manager ssm sts'
@@ -82,9 +84,16 @@ const groups: readonly Group[] = [
     },
   },
   {
-    entry: ['agent/main.ts', ...LAMBDAS.map((name) => `lambda/${name}.ts`)],
-    out: ['agent.mjs', ...LAMBDAS.map((name) => `lambda/${name}/index.mjs`)],
-    options: { minify: true, plugins: [sdkSchemas, noCredentialChain] },
+    entry: 'agent/main.ts',
+    out: 'agent.mjs',
+    // Loads the modules of Node.js with `require`. An `import` reads all their exports, and those of node:http load the
+    // library of `fetch` in Node.js 22 and later.
+    options: { ...ON_AWS, format: 'iife', supported: { 'dynamic-import': false } },
+  },
+  {
+    entry: LAMBDAS.map((name) => `lambda/${name}.ts`),
+    out: LAMBDAS.map((name) => `lambda/${name}/index.mjs`),
+    options: ON_AWS,
   },
   { entry: 'agent/relay/main.ts', out: 'relay.mjs', options: { minify: true } },
   // The command line starts sim-worker.mjs as a worker thread.
