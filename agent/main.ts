@@ -135,6 +135,8 @@ function stopSignal(log: Log): AbortSignal {
   return stop.signal;
 }
 
+// Workloads inherit the environment, but this setting of the unit (lib/node/user-data.ts) is meant for the agent only.
+delete process.env.MALLOC_MMAP_THRESHOLD_;
 const read = readConfig(process.env);
 if (read.ok) {
   const log = createLog(read.value.logLevel);

@@ -136,6 +136,9 @@ const agentUnit = (setup: NodeSetup): readonly string[] => [
   '[Service]',
   'User=synkti',
   'ExecStart=/usr/local/bin/synkti-node --max-semi-space-size=1 --no-opt /opt/synkti/agent.mjs',
+  // V8 needs 12 MB to compile the agent, in blocks of 32 KiB. glibc always returns blocks from this size on to the system,
+  // and smaller ones only by chance. The agent hides the variable from workloads (agent/main.ts).
+  'Environment=MALLOC_MMAP_THRESHOLD_=32768',
   'StateDirectory=synkti',
   'Environment=SYNKTI_STATE_DIR=/var/lib/synkti',
   `Environment=SYNKTI_PREPARED_FILE=${PREPARED}`,

@@ -1,4 +1,4 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -38,6 +38,20 @@ describe('agent on the AWS emulator', () => {
     } finally {
       rmSync(folder, { recursive: true, force: true });
     }
+  });
+
+  it('passes its environment to workloads, except its setting for malloc', async () => {
+    cluster = await startTestCluster({
+      nodes: 1,
+      environment: { MALLOC_MMAP_THRESHOLD_: '32768', OTHER: 'inherited' },
+      workload: { command: ['sh', '-c', 'echo "$OTHER [$MALLOC_MMAP_THRESHOLD_]"; exec sleep 300'] },
+    });
+    const log = `${cluster.cloud.runDir}/${cluster.cloud.instances()[0]?.instanceId}/state/logs/web.log`;
+    const output = await eventually(
+      () => (existsSync(log) ? readFileSync(log, 'utf8') : ''),
+      (text) => text.includes('\n'),
+    );
+    expect(output).toBe('inherited []\n');
   });
 
   // test/rehearsal/rehearse.test.ts interrupts a node.

@@ -32,7 +32,9 @@ try {
   const share = [...after].map(([pid, s]) => (s.cpuMs - (before.get(pid)?.cpuMs ?? s.cpuMs)) / SPAN_MS);
   const most = (Math.max(...share) * 100).toFixed(2);
   const mean = ((share.reduce((sum, n) => sum + n, 0) / share.length) * 100).toFixed(2);
-  say(`${rss.length} idle agents: RSS ${rss[0]?.toFixed(1)} to ${rss.at(-1)?.toFixed(1)} MiB (limit 64)`);
+  say(
+    `${rss.length} idle agents: RSS ${rss[0]?.toFixed(1)} to ${rss.at(-1)?.toFixed(1)} MiB (limit 60 with Node.js 20)`,
+  );
   say(`CPU over ${SPAN_MS / 1000} s: ${mean}% of a core on average, ${most}% at most (limit 1)`);
 } finally {
   child.kill('SIGINT');
