@@ -27,7 +27,7 @@ export class FrameReader {
   #wanted: number | null = null;
 
   /** Returns the complete frame, `too-long` if its length exceeds the limit, or null if data is missing. */
-  take(chunk: Buffer): Buffer | 'too-long' | null {
+  feed(chunk: Buffer): Buffer | 'too-long' | null {
     this.#chunks.push(chunk);
     this.#size += chunk.length;
     if (this.#wanted === null && this.#size >= HEAD_BYTES) {
@@ -70,7 +70,7 @@ export async function openListener(
     });
     socket.on('data', (chunk: Buffer) => {
       if (asked) return;
-      const payload = reader.take(chunk);
+      const payload = reader.feed(chunk);
       if (payload === null) return;
       asked = true;
       if (payload === 'too-long') onDropped('too-long');
@@ -120,7 +120,7 @@ export function requestFrame(
     };
     socket.on('connect', () => socket.write(frame(payload)));
     socket.on('data', (chunk: Buffer) => {
-      const answer = reader.take(chunk);
+      const answer = reader.feed(chunk);
       if (answer !== null) finish(answer === 'too-long' ? null : answer);
     });
     socket.on('error', () => finish(null));

@@ -73,7 +73,7 @@ export class Recorder {
     if (this.troubles.length < MAX_TROUBLES) this.troubles.push(text);
   }
 
-  take(event: EmulatorEvent): void {
+  observe(event: EmulatorEvent): void {
     const atMs: number = event.atMs;
     switch (event.type) {
       case 'instance-state': {

@@ -116,9 +116,9 @@ async function openSession(options: RunOptions, atEnd: Session['atEnd']): Promis
   });
   const sizes = new SizeWatch(settings.nodes);
   const listeners: Session['listeners'] = [
-    (event) => recorder.take(event),
+    (event) => recorder.observe(event),
     (event) => {
-      if (!sizes.take(event) || sizes.last === null) return;
+      if (!sizes.observe(event) || sizes.last === null) return;
       display.stack?.resize(sizes.last);
       const { change, desired: now } = sizes.last;
       if (now !== change.from)
@@ -247,7 +247,7 @@ async function startTasks(session: Session, settings: NonNullable<Settings['task
   const { cloud, player, display, listeners, signal, atEnd } = session;
   const tasks = new TaskRun({ settings, cloud, report: display.note }, stack.spec);
   atEnd(() => tasks.stop());
-  listeners.push((event) => tasks.take(event));
+  listeners.push((event) => tasks.observe(event));
   player.pause = (row, lastsMs) => tasks.pause(row, lastsMs);
   display.tasks = tasks;
   await tasks.submit(signal);

@@ -29,7 +29,7 @@ export class SizeWatch {
   }
 
   /** Returns true if the event is a new size record. */
-  take(event: EmulatorEvent): boolean {
+  observe(event: EmulatorEvent): boolean {
     if (event.type !== 'object' || event.change.type !== 'put' || event.change.key !== SIZE_KEY) return false;
     const parsed = parseSize(event.change.text() ?? '');
     if (parsed.ok) this.#records.push(parsed.value);

@@ -145,7 +145,7 @@ function imageCalls(call: Call) {
         timeoutMs,
         signal,
         onData: (chunk) => {
-          for (const line of progress.take(chunk)) {
+          for (const line of progress.feed(chunk)) {
             const { error } = line as { error?: unknown };
             if (typeof error === 'string') refusal = error;
           }
@@ -234,7 +234,7 @@ function containerCalls(call: Call, owner: string | null) {
       const frames = new Frames();
       const query = `stdout=true&stderr=true&timestamps=true&since=${since}&tail=${tail}`;
       return call('GET', `${at(id)}/logs?${query}&follow=${follow !== undefined}`, nothing, {
-        onData: (chunk) => frames.take(chunk).forEach(onPart),
+        onData: (chunk) => frames.feed(chunk).forEach(onPart),
         ...(follow === undefined ? {} : { timeoutMs: FOREVER_MS, signal: follow }),
       });
     },
@@ -307,7 +307,7 @@ export function splitImage(image: string): { readonly name: string; readonly tag
 export class JsonLines {
   #rest = '';
 
-  take(chunk: Buffer): unknown[] {
+  feed(chunk: Buffer): unknown[] {
     const lines = (this.#rest + chunk.toString('utf8')).split('\n');
     this.#rest = (lines.pop() ?? '').slice(0, 65_536);
     return lines.flatMap((line) => {
@@ -325,7 +325,7 @@ export class JsonLines {
 export class Frames {
   #rest: Buffer = Buffer.alloc(0);
 
-  take(chunk: Buffer): OutputPart[] {
+  feed(chunk: Buffer): OutputPart[] {
     const bytes = Buffer.concat([this.#rest, chunk]);
     const parts: OutputPart[] = [];
     let at = 0;

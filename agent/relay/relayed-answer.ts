@@ -122,7 +122,7 @@ export class RelayedAnswer implements SessionHost {
   #read(stream: EngineStream, incoming: IncomingMessage): void {
     let nowMs = now();
     this.#session.accepted(stream, nowMs);
-    const parser = createParser({ onEvent: ({ data }) => this.#session.take(stream, data, nowMs) });
+    const parser = createParser({ onEvent: ({ data }) => this.#session.handleData(stream, data, nowMs) });
     incoming.setEncoding('utf8');
     incoming.on('data', (text: string) => {
       nowMs = now();

@@ -89,7 +89,7 @@ export class Snapshots {
 
   /** The task replaced its checkpoint marker. */
   async marked(): Promise<void> {
-    if (performance.now() >= this.#nextMs && this.#taking === null) await this.#take();
+    if (performance.now() >= this.#nextMs && this.#taking === null) await this.#takeSnapshot();
   }
 
   /** Returns the state to save: that of the latest marker, or the current one of a folder without a marker. */
@@ -116,7 +116,7 @@ export class Snapshots {
     for (let tries = 1; ; tries++) {
       const marker = await readMarker(this.#parts.markerPath).catch(() => null);
       if (this.#held !== null && this.#held.marker === marker?.identity) return { ok: true, snapshot: this.#held };
-      const taken = await this.#take();
+      const taken = await this.#takeSnapshot();
       if (taken.ok || !taken.torn) return taken;
       // The task is writing the next state, but the previous snapshot is complete.
       if (this.#held !== null && this.#held.marker !== this.#savedMarker) return { ok: true, snapshot: this.#held };
@@ -125,7 +125,7 @@ export class Snapshots {
     }
   }
 
-  #take(): Promise<Taken> {
+  #takeSnapshot(): Promise<Taken> {
     this.#taking ??= this.#takeNext().finally(() => {
       this.#taking = null;
     });

@@ -192,7 +192,7 @@ async function drill(
         experiment = isOver(experiment) ? experiment : await getExperiment(session, experiment.id);
         if (hasFailed(experiment)) throw new AwsFailure(failedText(experiment));
         const now = await readView();
-        observer.take(now);
+        observer.observe(now);
         for (const { key, instanceId } of newestOf(now.reports)) {
           if (!ids.includes(instanceId) || read.has(key)) continue;
           const report = parseReport((await readText(session, now.spec.bucket, key)) ?? '');

@@ -6,7 +6,7 @@ const MAX_LINE = 65_536;
 
 export interface JsonLines {
   /** Receives the next part of the log. */
-  take(chunk: string | Uint8Array): Promise<void>;
+  feed(chunk: string | Uint8Array): Promise<void>;
   /** Writes the last line, which may have no newline. */
   end(): Promise<void>;
 }
@@ -26,7 +26,7 @@ export function jsonLines(facts: object, write: (line: string) => Promise<void>)
     }
   };
   return {
-    take: (chunk) => flow(typeof chunk === 'string' ? chunk : decoder.write(Buffer.from(chunk))),
+    feed: (chunk) => flow(typeof chunk === 'string' ? chunk : decoder.write(Buffer.from(chunk))),
     async end() {
       await flow(decoder.end());
       if (open !== '') await put(open);

@@ -267,7 +267,7 @@ async function logs({ session, cluster, store, reader }: Place, ids: readonly st
   const task = single(pick(ids, tasks, cluster));
   const lines = session.json ? jsonLines({ id: task.id, run: task.run }, (text) => writeWhole(visible(text))) : null;
   const terminal = process.stdout.isTTY === true && !session.json;
-  const output = { terminal, write: lines?.take ?? writeWhole, say: writeError };
+  const output = { terminal, write: lines?.feed ?? writeWhole, say: writeError };
   if (flags.follow !== true) {
     const fencingToken = flags.fence === undefined ? null : readWhole(flags.fence, '--fence', 1, 1_000_000_000);
     await writeLog(store, task, { ...output, fencingToken });

@@ -49,15 +49,15 @@ export class DrillObserver {
     for (const { instanceId } of start.view.ended) this.#states.set(instanceId, 'absent');
     for (const row of start.view.nodes) {
       if (isLeaving(row)) this.#states.set(row.node.instanceId, 'absent');
-      else this.#take(row, start.view, row.node.launchTimeMs);
+      else this.#observeNode(row, start.view, row.node.launchTimeMs);
     }
   }
 
-  take(view: ClusterView): void {
+  observe(view: ClusterView): void {
     const { atMs, nodes, ended } = view;
     // EC2 reports launch times in whole seconds.
     const launchedMs = ({ node }: NodeRow): number => Math.max(node.launchTimeMs, this.#start.startedMs);
-    for (const row of nodes) this.#take(row, view, launchedMs(row));
+    for (const row of nodes) this.#observeNode(row, view, launchedMs(row));
     // A node that is missing in a read may appear again, so only its state in EC2 counts.
     for (const { instanceId } of ended) this.#end(instanceId, atMs);
   }
@@ -108,7 +108,7 @@ export class DrillObserver {
     return [...notices, ...this.#events].sort((a, b) => a.atMs - b.atMs);
   }
 
-  #take({ node, condition }: NodeRow, { atMs, unknownHealth }: ClusterView, launchedMs: number): void {
+  #observeNode({ node, condition }: NodeRow, { atMs, unknownHealth }: ClusterView, launchedMs: number): void {
     const { instanceId, slotLaunch, zone, instanceType, lifecycle, templateVersion } = node;
     const before = this.#states.get(instanceId);
     if (before === undefined) {

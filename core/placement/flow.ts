@@ -124,7 +124,7 @@ class Search {
     const layout = this.#layout;
     const moves: { readonly task: number; readonly to: number }[] = [];
     for (let j = end; j !== -1; j = this.#from[j] as number) moves.push({ task: this.#comes[j] as number, to: j });
-    for (const { task } of moves) if (layout.hostOf[task] !== -1) layout.take(task);
+    for (const { task } of moves) if (layout.hostOf[task] !== -1) layout.remove(task);
     for (const { task, to } of moves) layout.put(task, to);
   }
 }

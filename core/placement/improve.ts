@@ -123,13 +123,13 @@ function cheaperSwap(layout: Layout, least: Float64Array, i: number, from: numbe
 
 function swapIfBetter(layout: Layout, i: number, a: number, k: number, b: number): boolean {
   const before = layout.cost;
-  layout.take(i);
-  if (b !== -1) layout.take(k);
+  layout.remove(i);
+  if (b !== -1) layout.remove(k);
   layout.put(k, a);
   if (b !== -1) layout.put(i, b);
   if (layout.cost < before) return true;
-  layout.take(k);
-  if (b !== -1) layout.take(i);
+  layout.remove(k);
+  if (b !== -1) layout.remove(i);
   layout.put(i, a);
   if (b !== -1) layout.put(k, b);
   return false;
@@ -150,13 +150,13 @@ function pushOn(layout: Layout, budget: Budget): boolean {
         const gain = now + layout.added(k, j) - layout.added(i, j, k);
         if (gain <= 0) continue;
         const before = layout.cost;
-        layout.take(i);
+        layout.remove(i);
         const to = cheapestBut(layout, k, j, budget);
         if (to !== -1) {
           move(layout, k, to);
           layout.put(i, j);
           if (layout.cost < before) return true;
-          layout.take(i);
+          layout.remove(i);
           move(layout, k, j);
         }
         layout.put(i, from);
@@ -188,6 +188,6 @@ function cheapestBut(layout: Layout, i: number, but: number, budget: Budget, bel
 }
 
 function move(layout: Layout, i: number, to: number): void {
-  layout.take(i);
+  layout.remove(i);
   layout.put(i, to);
 }

@@ -64,7 +64,7 @@ export class Layout {
     this.#room(i, j, 1);
   }
 
-  take(i: number): void {
+  remove(i: number): void {
     const j = this.hostOf[i] as number;
     this.cost -= this.added(i, j);
     this.placed--;

@@ -130,7 +130,7 @@ export class Answer {
   }
 
   /** Handles a chunk of an engine. */
-  take(source: Source, chunk: unknown): ChunkResult {
+  handleChunk(source: Source, chunk: unknown): ChunkResult {
     if (!isObject(chunk)) return { type: 'failed', problem: 'the engine sent an invalid chunk' };
     if (chunk.error !== undefined) return { type: 'failed', problem: errorText(chunk.error) };
     const choices: readonly unknown[] = Array.isArray(chunk.choices) ? chunk.choices : [];

@@ -182,7 +182,7 @@ export class AnswerSession {
   }
 
   /** Handles the data of an event in the stream of an engine. */
-  take(stream: EngineStream, data: string, nowMs: MonoMs): void {
+  handleData(stream: EngineStream, data: string, nowMs: MonoMs): void {
     if (this.#isOver || !this.#attempts.open.includes(stream)) return;
     const answer = this.#answer;
     const hadText = answer.hasText;
@@ -192,7 +192,7 @@ export class AnswerSession {
       return;
     }
     const before = answer.continuations;
-    const result = answer.take(stream.source, jsonIn(data));
+    const result = answer.handleChunk(stream.source, jsonIn(data));
     if (result.type === 'failed') {
       this.failed(stream, result.problem, true, nowMs);
       return;

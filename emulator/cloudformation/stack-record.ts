@@ -92,7 +92,7 @@ export class StackRecord {
   }
 
   /** Records a finished operation on a resource, which began `ms` earlier. */
-  take({ what, logicalId, type, physicalId, ms, reason }: ResourceEvent): void {
+  observe({ what, logicalId, type, physicalId, ms, reason }: ResourceEvent): void {
     const [began, ended] = this.#states(what);
     const resource = { logicalId, physicalId: physicalId ?? '', type };
     const now = this.#clock.wall();

@@ -202,7 +202,7 @@ export class Stacks {
       parameters: request.parameters,
       hooks: this.#hooks,
       exports: this.#exports,
-      onEvent: (event) => record.take(event),
+      onEvent: (event) => record.observe(event),
       signal: cancellation.signal,
     };
   }

@@ -38,7 +38,7 @@ export class FaultInjector {
   throttles(service: string, action: string, nowMs: MonoMs): boolean {
     const rule = this.options.throttles.find((one) => fits(one, service, action));
     if (rule === undefined) return false;
-    return !this.#take(`${service}.${action}`, rule.burst, rule.perSecond, nowMs);
+    return !this.#takeToken(`${service}.${action}`, rule.burst, rule.perSecond, nowMs);
   }
 
   losesReply(service: string, action: string): boolean {
@@ -79,7 +79,7 @@ export class FaultInjector {
       if (this.#bursts.size >= MAX_BUCKETS) this.#bursts.clear();
       this.#bursts.set(instanceId, (nowMs + burstMs) as MonoMs);
     }
-    const throttled = perSecond !== null && !this.#take(`imds ${instanceId}`, perSecond, perSecond, nowMs);
+    const throttled = perSecond !== null && !this.#takeToken(`imds ${instanceId}`, perSecond, perSecond, nowMs);
     return { busy: this.#inBurst(instanceId, nowMs) || throttled, delayMs: slow ? slowMs : 0 };
   }
 
@@ -91,7 +91,7 @@ export class FaultInjector {
    * Takes a token from a bucket, as AWS does to throttle API calls. A bucket starts full and refills at a constant rate.
    * Returns false when it is empty.
    */
-  #take(key: string, burst: number, perSecond: number, nowMs: MonoMs): boolean {
+  #takeToken(key: string, burst: number, perSecond: number, nowMs: MonoMs): boolean {
     const { tokens, atMs } = this.#buckets.get(key) ?? { tokens: burst, atMs: nowMs };
     const available = Math.min(burst, tokens + ((nowMs - atMs) / 1000) * perSecond);
     const isTaken = available >= 1;

@@ -42,7 +42,7 @@ export interface MachineOptions {
 /** Time between SIGTERM and SIGKILL for a stopped unit, as in systemd. */
 const STOP_MS = 90_000;
 
-type InstanceRuntime = 'on' | 'going-down' | 'off';
+type Power = 'on' | 'going-down' | 'off';
 
 /**
  * The processes of one node. The main process is restarted like a systemd service. When it exits, its remaining child
@@ -55,7 +55,7 @@ export class Machine {
   #child: ChildProcess | null = null;
   #exit: Promise<void> = Promise.resolve();
   #restart: NodeJS.Timeout | null = null;
-  #power: InstanceRuntime = 'on';
+  #power: Power = 'on';
   #stop: { killed: boolean } | null = null;
   #off: Promise<void> | null = null;
   #cpuOfEndedMs = 0;

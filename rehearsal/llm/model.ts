@@ -47,7 +47,7 @@ export class Generator {
 
   constructor(prompt: readonly number[], canEnd: boolean) {
     this.#canEnd = canEnd;
-    for (const id of prompt) this.#take(id);
+    for (const id of prompt) this.#append(id);
   }
 
   get isComplete(): boolean {
@@ -56,7 +56,7 @@ export class Generator {
 
   next(): number {
     const id = this.#choose();
-    this.#take(id);
+    this.#append(id);
     return id;
   }
 
@@ -74,7 +74,7 @@ export class Generator {
     return FIRST_WORD + (choice % WORDS.length);
   }
 
-  #take(id: number): void {
+  #append(id: number): void {
     this.#hash = Math.imul(this.#hash ^ id, 16_777_619);
     if (id === THINK) this.#thinking = 0;
     else if (id === END_THINK) this.#thinking = null;

@@ -19,7 +19,7 @@ export function readLeaseHistory({ writes, leaseMs, records }: Pick<TaskFacts, '
   for (const write of writes) {
     const task = tasks.get(write.task) ?? new TaskLease(write.task, leaseMs);
     tasks.set(write.task, task);
-    task.take(write);
+    task.observe(write);
   }
   const all = [...tasks.values()];
   return {
@@ -53,7 +53,7 @@ class TaskLease {
     this.#leaseMs = leaseMs;
   }
 
-  take(write: TaskWrite): void {
+  observe(write: TaskWrite): void {
     const now = this.#now;
     const others = (who: string): boolean => now?.state === 'held' && now.holder !== who;
     switch (write.type) {

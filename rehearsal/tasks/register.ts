@@ -51,7 +51,7 @@ export class Register {
     this.#bucket = bucket;
   }
 
-  take(event: EmulatorEvent): void {
+  observe(event: EmulatorEvent): void {
     if (event.type === 'call') {
       const { service, action, principal, status, atMs } = event.call;
       if (service !== 's3' || action !== 'PutObject' || principal?.kind !== 'node') return;

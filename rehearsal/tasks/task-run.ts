@@ -56,8 +56,8 @@ export class TaskRun {
     this.#logFolder = executionLogFolder(options.cloud.runDir);
   }
 
-  take(event: EmulatorEvent): void {
-    this.#register.take(event);
+  observe(event: EmulatorEvent): void {
+    this.#register.observe(event);
     if (this.#allEndedMs === null && this.#tasks.length > 0 && event.type === 'object' && this.#ended()) {
       this.#allEndedMs = event.atMs;
     }

@@ -28,7 +28,7 @@ export class PageActions {
   }
 
   /** @returns a sentence about the action @throws Refusal */
-  take(body: unknown): string {
+  perform(body: unknown): string {
     const closed = this.#controls.closed();
     if (closed !== null) throw new Refusal(closed);
     const { act, node, zone } = (typeof body === 'object' && body !== null ? body : {}) as Record<string, unknown>;

@@ -85,7 +85,7 @@ export class LivePage implements Omit<Screen, 'pin'> {
   /** Rejects when no port is available. */
   static async open(tools: PageTools): Promise<LivePage> {
     const page = new LivePage(tools);
-    page.#server = await openPageServer({ act: (body) => page.#acts.take(body), first: page.#shown });
+    page.#server = await openPageServer({ act: (body) => page.#acts.perform(body), first: page.#shown });
     return page;
   }
 
@@ -116,7 +116,7 @@ export class LivePage implements Omit<Screen, 'pin'> {
     if (!boot && this.#stage === 'booting') this.#stage = 'playing';
     // The axis starts again with the scenario.
     if (this.#samples?.zeroMs !== startedMs) this.#samples = new Samples(startedMs);
-    if (this.#samples.take(nowMs, traffic, servingSlots(view))) {
+    if (this.#samples.sample(nowMs, traffic, servingSlots(view))) {
       this.#countedMs = nowMs;
       if (traffic !== null) {
         this.#traffic = { ...traffic, rate: this.#samples.rate, p99Ms: this.#tools.p99Ms() };

@@ -29,7 +29,7 @@ export class Samples {
   }
 
   /** Returns false if the current second is not over. A delayed call fills all seconds since the last one. */
-  take(nowMs: number, counts: Counts | null, healthy: number): boolean {
+  sample(nowMs: number, counts: Counts | null, healthy: number): boolean {
     const seconds = Math.floor((nowMs - this.#endMs) / SECOND_MS);
     if (seconds < 1) return false;
     const now = { atMs: nowMs, sent: counts?.sent ?? 0, failed: counts?.failed ?? 0 };

@@ -253,7 +253,7 @@ describe('Docker formats', () => {
           const lines = new JsonLines();
           const got: unknown[] = [];
           for (let at = 0; at < text.length; at += step)
-            got.push(...lines.take(Buffer.from(text.slice(at, at + step))));
+            got.push(...lines.feed(Buffer.from(text.slice(at, at + step))));
           expect(got).toEqual(objects);
         },
       ),
@@ -262,7 +262,7 @@ describe('Docker formats', () => {
 
   it('accepts frames with any bytes', () => {
     fc.assert(
-      fc.property(fc.uint8Array(), (bytes) => new Frames().take(Buffer.from(bytes)).length <= bytes.length / 8),
+      fc.property(fc.uint8Array(), (bytes) => new Frames().feed(Buffer.from(bytes)).length <= bytes.length / 8),
     );
   });
 });

@@ -215,7 +215,7 @@ describe('frames', () => {
     for (const step of [1, 3, 999, 5_000]) {
       const reader = new FrameReader();
       let result: Buffer | 'too-long' | null = null;
-      for (let at = 0; at < whole.length; at += step) result = reader.take(whole.subarray(at, at + step));
+      for (let at = 0; at < whole.length; at += step) result = reader.feed(whole.subarray(at, at + step));
       expect(result).toEqual(payload);
     }
   });

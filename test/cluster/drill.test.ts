@@ -26,7 +26,7 @@ function observed(reads: readonly (readonly OpsNode[])[], isReported = true, bef
     startedMs: STARTED_MS,
   });
   const atMs = (i: number): number => NOW_MS + (i + 1) * 2_000;
-  for (const [i, nodes] of reads.entries()) observer.take(view(nodes, { atMs: atMs(i) }, three));
+  for (const [i, nodes] of reads.entries()) observer.observe(view(nodes, { atMs: atMs(i) }, three));
   if (isReported) observer.report(reportOf(1, STARTED_MS + 300), atMs(reads.length));
   return { progress: observer.progress, checks: evaluate(observer.timeline(atMs(reads.length))).checks };
 }
@@ -68,9 +68,9 @@ describe('a drill', () => {
     const start = { view: view([opsNode(1)], {}, { desired: 1 }), startedMs: STARTED_MS };
     const observer = new DrillObserver({ ...start, hits: [idOf(1)] });
     const nodes = [gone, replacement()];
-    observer.take(view(nodes, { ...UNREAD, atMs: NOW_MS + 2_000 }, { desired: 1 }));
+    observer.observe(view(nodes, { ...UNREAD, atMs: NOW_MS + 2_000 }, { desired: 1 }));
     expect(observer.progress[0]?.isServing).toBe(false);
-    observer.take(view(nodes, { atMs: NOW_MS + 4_000 }, { desired: 1 }));
+    observer.observe(view(nodes, { atMs: NOW_MS + 4_000 }, { desired: 1 }));
     expect(observer.progress[0]?.isServing).toBe(true);
   });
 

@@ -63,7 +63,7 @@ describe('recorder', () => {
   };
   const told = (...events: object[]): TimelineEvent[] => {
     const recorder = new Recorder();
-    for (const event of events) recorder.take({ atMs: 5, instanceId: 'i-a', ...event } as unknown as EmulatorEvent);
+    for (const event of events) recorder.observe({ atMs: 5, instanceId: 'i-a', ...event } as unknown as EmulatorEvent);
     return recorder.events;
   };
   const reclaimed = { type: 'cut-off', cause: 'interruption' };
@@ -96,7 +96,7 @@ describe('recorder', () => {
     const recorder = new Recorder('web');
     const launch = (instanceId: string, cluster: string) => {
       const tagged = { ...instance, tags: { ...instance.tags, 'synkti:cluster': cluster } };
-      recorder.take({
+      recorder.observe({
         atMs: 5,
         type: 'instance-state',
         from: null,
@@ -105,7 +105,7 @@ describe('recorder', () => {
         instance: tagged,
       } as never);
       const change = { targetId: instanceId, state: 'healthy' };
-      recorder.take({ atMs: 6, type: 'target-health', change } as never);
+      recorder.observe({ atMs: 6, type: 'target-health', change } as never);
     };
     launch('i-a', 'web');
     launch('i-b', 'api');

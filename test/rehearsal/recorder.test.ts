@@ -7,7 +7,7 @@ import { ledgerOf } from './story.js';
 
 it('reads incident reports when nodes write them, and lists invalid ones', async () => {
   const recorder = new Recorder();
-  const { cloud, spec } = await startCluster(1, { onEvent: (event) => recorder.take(event) });
+  const { cloud, spec } = await startCluster(1, { onEvent: (event) => recorder.observe(event) });
   const aws = createCloud(clientConfig(cloud));
   const good = ledgerOf('i-a', 0, 1_000, 2_000);
   const put = (key: string, body: string) => aws.call({ op: 'putObject', bucket: spec.bucket, key, body }, 60_000);

@@ -5,7 +5,7 @@ import { jsonLines } from '../../../cli/tasks/json-lines.js';
 async function linesOf(chunks: readonly (string | Uint8Array)[]): Promise<string[]> {
   const out: string[] = [];
   const lines = jsonLines({ id: 'train-7' }, async (line) => void out.push(line));
-  for (const chunk of chunks) await lines.take(chunk);
+  for (const chunk of chunks) await lines.feed(chunk);
   await lines.end();
   return out.map((line) => {
     const value = JSON.parse(line) as { id: string; text: string };

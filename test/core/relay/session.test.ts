@@ -88,7 +88,7 @@ function open(stream: boolean) {
   };
   const sendText = (index: number, ms: number, end: string | null = null, ids = {}): void => {
     const choices = [{ index: 0, delta: { content: 'a' }, finish_reason: end, ...ids }];
-    session.take(engine(index), JSON.stringify({ id: 'answer', choices }), monoMs(ms));
+    session.handleData(engine(index), JSON.stringify({ id: 'answer', choices }), monoMs(ms));
   };
   return { session, sent, results, engine, sendText };
 }
@@ -109,7 +109,7 @@ describe('an answer', () => {
     session.rejected(engine(1), status, monoMs(1_610));
     expect(results).toEqual([]);
     sendText(0, 2_000, 'stop', IDS);
-    session.take(engine(0), '[DONE]', monoMs(2_000));
+    session.handleData(engine(0), '[DONE]', monoMs(2_000));
     expect(results).toEqual(['complete']);
   });
 

@@ -139,8 +139,8 @@ export class World {
         const text = Array.isArray(body.prompt) ? { text: ` ${id}` } : { delta: { content: ` ${id}` } };
         const end = id === last ? 'length' : null;
         const choice = { index: 0, ...text, token_ids: [id], prompt_token_ids: prompt, finish_reason: end };
-        session.take(stream, JSON.stringify({ id: 'answer', choices: [choice] }), this.nowMs);
-        if (end !== null) session.take(stream, '[DONE]', this.nowMs);
+        session.handleData(stream, JSON.stringify({ id: 'answer', choices: [choice] }), this.nowMs);
+        if (end !== null) session.handleData(stream, '[DONE]', this.nowMs);
         id++;
       }
       this.in(tokenMs, () => next(id));

@@ -164,18 +164,18 @@ describe('task register', () => {
 
   it('counts tasks by state, records every version, and reads the journals', () => {
     const register = new Register('b');
-    register.take(object('put', open, null, '{}'));
+    register.observe(object('put', open, null, '{}'));
     expect(progressText(register.counts())).toBe('tasks: 0 done, 0 running, 1 waiting');
-    register.take(put('held', 1));
+    register.observe(put('held', 1));
     expect(register.counts()).toMatchObject({ running: 1, waiting: 0 });
-    register.take(put('free', 1));
+    register.observe(put('free', 1));
     expect(register.leasesLeft).toEqual(['one.1']);
-    register.take(put('done', 2));
+    register.observe(put('done', 2));
     expect(register.leasesLeft).toEqual([]);
     expect(register.archived).toBe(false);
-    register.take(object('deleted', open, 'i-a', null));
+    register.observe(object('deleted', open, 'i-a', null));
     expect(register.archived).toBe(true);
-    register.take(object('deleted', leaseKey(one), 'i-a', null));
+    register.observe(object('deleted', leaseKey(one), 'i-a', null));
     expect(progressText(register.counts())).toBe('tasks: 1 done, 0 running, 0 waiting');
     expect(register.writes.map(({ type }) => type)).toEqual([
       'lease',
@@ -184,19 +184,19 @@ describe('task register', () => {
       'open-deleted',
       'lease-deleted',
     ]);
-    register.take(object('put', 'tasks/ended/x.jsonl', 'i-a', 'no record\n'));
+    register.observe(object('put', 'tasks/ended/x.jsonl', 'i-a', 'no record\n'));
     expect(register.records()).toEqual([]);
     expect(register.problems[0]).toContain('tasks/ended/x.jsonl');
   });
 
   it('reports invalid keys, and counts rejected writes of nodes', () => {
     const register = new Register('b');
-    register.take(object('put', 'tasks/open/what', 'i-a', ''));
-    register.take(object('put', leaseKey(one), 'i-a', '{"format":9}'));
+    register.observe(object('put', 'tasks/open/what', 'i-a', ''));
+    register.observe(object('put', leaseKey(one), 'i-a', '{"format":9}'));
     expect(register.problems).toHaveLength(2);
     const call = { service: 's3', action: 'PutObject', durationMs: 1, code: 'PreconditionFailed', replyLost: false };
     const principal = { kind: 'node' as const, instanceId: 'i-b', roleArn: 'r' };
-    register.take({ type: 'call', atMs: wallMs(9), call: { ...call, atMs: wallMs(9), principal, status: 412 } });
+    register.observe({ type: 'call', atMs: wallMs(9), call: { ...call, atMs: wallMs(9), principal, status: 412 } });
     expect(register.refusals).toEqual([{ atMs: 9, by: 'i-b' }]);
   });
 });

@@ -26,12 +26,12 @@ const nodes = (n: number): OpsNode[] => Array.from({ length: n }, (_, slot) => n
 describe('actions from the page', () => {
   it('are the same as in a script', () => {
     const { acts, played, hung } = ground(nodes(4));
-    acts.take({ act: 'interrupt', node: idOf(1) });
-    acts.take({ act: 'kill', node: idOf(2) });
-    acts.take({ act: 'hang', node: idOf(3) });
-    acts.take({ act: 'reclaim-zone', zone: 'us-east-1b' });
+    acts.perform({ act: 'interrupt', node: idOf(1) });
+    acts.perform({ act: 'kill', node: idOf(2) });
+    acts.perform({ act: 'hang', node: idOf(3) });
+    acts.perform({ act: 'reclaim-zone', zone: 'us-east-1b' });
     expect([...acts.reclaimed]).toEqual(['us-east-1b']);
-    acts.take({ act: 'give-back', zone: 'us-east-1b' });
+    acts.perform({ act: 'give-back', zone: 'us-east-1b' });
     expect(played).toEqual([
       { type: 'interrupt', slots: [1], announced: true },
       { type: 'kill', slots: [2] },
@@ -47,14 +47,14 @@ describe('actions from the page', () => {
     if (first === undefined) throw new Error('There are four.');
     const ending = node(4, { isDisconnected: true }, { state: 'shutting-down' });
     const { acts, played } = ground([first, node(1, { isDisconnected: true }), ...others, ending]);
-    acts.take({ act: 'cut-off', node: idOf(3) });
-    acts.take({ act: 'heal' });
+    acts.perform({ act: 'cut-off', node: idOf(3) });
+    acts.perform({ act: 'heal' });
     expect(played).toEqual([{ type: 'partition', groups: [[3], [1], [0, 2]] }, { type: 'heal' }]);
   });
 
   it('end the rehearsal', () => {
     const { acts, ended } = ground(nodes(1));
-    acts.take({ act: 'end' });
+    acts.perform({ act: 'end' });
     expect(ended()).toBe(true);
   });
 
@@ -77,15 +77,15 @@ describe('actions from the page', () => {
       node(6, { deadlineMs: 5 }),
       node(7, {}, { instanceId: 'i-no-slot', slotLaunch: null }),
     ]);
-    expect(() => acts.take(body)).toThrow(Refusal);
-    expect(() => acts.take(body)).toThrow(why);
+    expect(() => acts.perform(body)).toThrow(Refusal);
+    expect(() => acts.perform(body)).toThrow(why);
     expect(played).toEqual([]);
     expect(hung).toEqual([]);
   });
 
   it('wait until the cluster has started', () => {
     const { acts, played } = ground(nodes(2), 'The cluster is still starting.');
-    expect(() => acts.take({ act: 'kill', node: idOf(0) })).toThrow('still starting');
+    expect(() => acts.perform({ act: 'kill', node: idOf(0) })).toThrow('still starting');
     expect(played).toEqual([]);
   });
 });

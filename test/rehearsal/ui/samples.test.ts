@@ -6,7 +6,7 @@ describe('the time axis of a rehearsal', () => {
     const samples = new Samples(5_000);
     expect(samples.axis).toBeNull();
     const taken = [5_900, 6_100, 6_350, 9_000].map((ms) =>
-      samples.take(ms, { sent: (ms - 5_000) / 10, failed: ms > 8_000 ? 2 : 0 }, ms > 8_000 ? 5 : 6),
+      samples.sample(ms, { sent: (ms - 5_000) / 10, failed: ms > 8_000 ? 2 : 0 }, ms > 8_000 ? 5 : 6),
     );
     expect(taken).toEqual([false, true, false, true]);
     expect(samples.axis).toMatchObject({
@@ -21,7 +21,7 @@ describe('the time axis of a rehearsal', () => {
 
   it('shows the last five minutes', () => {
     const samples = new Samples(0);
-    for (let second = 1; second <= 400; second++) samples.take(second * 1_000, null, second);
+    for (let second = 1; second <= 400; second++) samples.sample(second * 1_000, null, second);
     const axis = samples.axis;
     expect([axis?.startMs, axis?.endMs, axis?.healthy.length, axis?.healthy[0]]).toEqual([100_000, 400_000, 300, 101]);
     expect(axis?.requests[0]).toBeNull();
