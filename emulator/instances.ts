@@ -1,3 +1,4 @@
+import { messageOf } from '../core/text/user-error.js';
 import { nextDeadlineMs } from './ec2/model/launch.js';
 import { advance, shutDownFromInside } from './ec2/model/life.js';
 import type { InstanceRecord, Transition } from './ec2/model/types.js';
@@ -265,6 +266,6 @@ export class Instances {
   }
 
   #trouble(instanceId: string, error: unknown): void {
-    this.#run.trouble(instanceId, error instanceof Error ? error.message : String(error));
+    this.#run.trouble(instanceId, messageOf(error));
   }
 }

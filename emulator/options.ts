@@ -1,4 +1,5 @@
 import type { AwsBehavior } from '../aws/behavior.js';
+import { messageOf } from '../core/text/user-error.js';
 import type { TemplateHooks } from './cloudformation/hooks.js';
 import type { PoolOptions, ZoneOptions } from './ec2/model/types.js';
 import type { Elbv2Options } from './elbv2/options.js';
@@ -130,7 +131,7 @@ export function checked(options: EmulatorOptions) {
   try {
     return { noticeMs, region: options.region ?? 'us-east-1', faults: faultOptions(options.faults) };
   } catch (error) {
-    throw bad(error instanceof Error ? error.message : String(error), error);
+    throw bad(messageOf(error), error);
   }
 }
 

@@ -1,7 +1,9 @@
 /** The values of `--aws-behavior`: single settings of the emulator, and reports of `synkti verify-aws`. */
+
 import { type AwsBehavior, UNVERIFIED_BEHAVIOR } from '../aws/behavior.js';
 import { readText } from '../cluster/files.js';
 import type { Measured, Report } from '../cluster/verify/report.js';
+import { isObject } from '../core/text/json.js';
 import { messageOf, UserError } from '../core/text/user-error.js';
 import type { Timings } from './timings.js';
 
@@ -49,7 +51,6 @@ function readReport(path: string): Report {
     );
   }
   const { format, command, behavior, measured } = (report ?? {}) as Partial<Report>;
-  const isObject = (value: unknown): boolean => typeof value === 'object' && value !== null;
   if (format === 1 && command === 'verify-aws' && isObject(behavior) && isObject(measured)) return report as Report;
   throw new UserError(`"${path}" is not a report of synkti verify-aws. Create one with: synkti verify-aws`);
 }

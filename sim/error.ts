@@ -1,3 +1,5 @@
+import { messageOf } from '../core/text/user-error.js';
+
 /** Invalid input of the user. The command exits with code 2. */
 export class SimInputError extends Error {
   override readonly name = 'SimInputError';
@@ -5,7 +7,7 @@ export class SimInputError extends Error {
 
 /** First line of an error from the user's code. */
 export function firstLine(error: unknown): string {
-  const text = error instanceof Error ? error.message : String(error);
+  const text = messageOf(error);
   return (text.split('\n')[0] ?? '').slice(0, 200);
 }
 

@@ -90,6 +90,7 @@ const RULES: Readonly<Record<string, Rule>> = {
       'core/time.ts',
       'core/rng.ts',
       'core/loopback.ts',
+      'core/text/user-error.ts',
       'aws/behavior.ts',
       'aws/zip.ts',
       'aws/sha256.ts',

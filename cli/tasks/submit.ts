@@ -9,7 +9,7 @@ import type { PackedFolder } from '../../cluster/tasks/workdir.js';
 import type { TaskSpec } from '../../core/tasks/queue/task.js';
 import { countText, several, showBytes, showPercent } from '../../core/text/format.js';
 import { UserError } from '../../core/text/user-error.js';
-import { addClusterOptions, type ClusterFlags, givenFlags, splitOperands } from '../flags.js';
+import { addClusterOptions, type ClusterFlags, collect, givenFlags, splitOperands } from '../flags.js';
 import { type CommandSession, withSession } from '../session.js';
 import { stoppable } from '../signals.js';
 import { writeError, writeOut, writeOver } from '../terminal.js';
@@ -32,11 +32,6 @@ Synkti checks all tasks first. If one is invalid, or if it cannot submit all of
 them, it submits none.
 Exit codes: 0 all tasks are in the queue; 1 AWS failed; 2 invalid task or
 arguments; 130 canceled (Ctrl-C).`;
-
-const collect = (value: string, before: unknown): readonly string[] => [
-  ...(Array.isArray(before) ? (before as string[]) : []),
-  value,
-];
 
 /** `synkti submit`: adds tasks to the queue of a cluster. */
 export function register(program: Command): void {

@@ -1,7 +1,9 @@
 /** The HTTP server of the live page. It listens on loopback and requires a token. */
+
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { isFromOtherSite } from '../../core/loopback.js';
+import { messageOf } from '../../core/text/user-error.js';
 import { PAGE_HTML } from './drawing/html.js';
 import { PAGE_SCRIPT } from './drawing/script.js';
 import { PAGE_STYLE } from './drawing/style.js';
@@ -84,7 +86,7 @@ export async function openPageServer({ act, first, port = 0, opened }: PageOptio
               answer(response, 400, `An action must be JSON with at most ${MAX_BODY_BYTES} bytes.`);
             else if (act !== undefined) answer(response, 200, act(body));
           } catch (error) {
-            answer(response, 409, error instanceof Error ? error.message : String(error));
+            answer(response, 409, messageOf(error));
           }
         });
     }

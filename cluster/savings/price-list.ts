@@ -5,10 +5,12 @@
  * The endpoint in us-east-1 has the prices of all commercial Regions. It requires the permission `pricing:GetProducts`
  * and is free of charge.
  */
+
 import { z } from 'zod';
 import { inParallel } from '../../aws/parallel.js';
 import { signedCall } from '../../aws/signed-call.js';
 import { jsonIn } from '../../core/text/json.js';
+import { messageOf } from '../../core/text/user-error.js';
 
 interface PriceListAccess {
   /** Region of the cluster. */
@@ -46,7 +48,7 @@ export async function readPriceList(access: PriceListAccess, types: readonly str
       { atOnce: AT_ONCE },
     );
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
+    const why = messageOf(error);
     return { prices, problem: `cannot read the AWS Price List: ${why}` };
   }
   const missing = types.filter((type) => !prices.has(type));

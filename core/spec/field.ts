@@ -4,7 +4,9 @@
  * Nodes of two releases run side by side during an update and after a rollback. So a reader ignores fields that it does
  * not know, and a program that writes an object back keeps them: see `rest`. formats.ts has the rules for changes.
  */
+
 import { show } from '../text/format.js';
+import { messageOf } from '../text/user-error.js';
 
 export type Parsed<T> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly problem: string };
 
@@ -58,7 +60,7 @@ export function jsonOf(subject: string, text: string): unknown {
   try {
     return JSON.parse(text);
   } catch (error) {
-    const why = (error instanceof Error ? error.message : String(error)).replace(/\s+/g, ' ').slice(0, 200);
+    const why = messageOf(error).replace(/\s+/g, ' ').slice(0, 200);
     throw new Problem(`${subject} is not valid JSON: ${why}.`);
   }
 }

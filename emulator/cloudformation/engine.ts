@@ -11,6 +11,7 @@
  */
 
 import { randomBytes } from 'node:crypto';
+import { messageOf } from '../../core/text/user-error.js';
 import { isObject, type Json, type JsonObject } from '../json.js';
 import { AwsError } from '../wire/error.js';
 import { lookUp, resolveDynamic } from './dynamic.js';
@@ -328,7 +329,7 @@ export class StackEngine {
       }
       return null;
     } catch (error) {
-      return error instanceof Error ? error.message : String(error);
+      return messageOf(error);
     }
   }
 

@@ -1,6 +1,7 @@
 /** Validates the input of CreateStack and UpdateStack, as CloudFormation does before the operation. */
 
 import type { CreateStackCommandInput, UpdateStackCommandInput } from '@aws-sdk/client-cloudformation';
+import { messageOf } from '../../core/text/user-error.js';
 import { isObject, type JsonObject, parseJson } from '../json.js';
 import type { AwsEmulator } from '../types.js';
 import { oneOf, required, whole } from '../wire/action.js';
@@ -84,7 +85,7 @@ function parsedTemplate(template: JsonObject): Template {
   try {
     return parseTemplate(template);
   } catch (error) {
-    throw invalid(`Template format error: ${error instanceof Error ? error.message : String(error)}`);
+    throw invalid(`Template format error: ${messageOf(error)}`);
   }
 }
 

@@ -7,8 +7,10 @@
  *
  * A deleted stack can be found by its ID, but not by its name.
  */
+
 import { randomUUID } from 'node:crypto';
 import { hash32 } from '../../core/rng.js';
+import { messageOf } from '../../core/text/user-error.js';
 import { sameJson } from '../json.js';
 import type { Run } from '../run.js';
 import type { AwsEmulator } from '../types.js';
@@ -229,5 +231,3 @@ export class Stacks {
     if (deleted.length >= MAX_DELETED) this.#records.delete(deleted[0]?.id ?? '');
   }
 }
-
-const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));

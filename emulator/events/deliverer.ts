@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { messageOf } from '../../core/text/user-error.js';
 import type { Iam } from '../iam/iam.js';
 import type { AsyncInvoker } from '../lambda/async.js';
 import type { Functions } from '../lambda/functions.js';
@@ -79,7 +80,7 @@ export class Deliverer {
         const afterMs = Math.min(2 ** retries, 300) * 1000 * timeScale;
         const isLast = retries >= MaximumRetryAttempts || performance.now() + afterMs >= endMs;
         if (isLast || !RETRIED.includes(code) || this.#underWay >= MAX_UNDER_WAY) {
-          const why = error instanceof Error ? error.message : String(error);
+          const why = messageOf(error);
           trouble(null, `Rule ${delivery.rule} cannot deliver to ${Arn}: ${why}`);
           this.#sendToDeadLetterQueue(delivery, code, why, retries);
           return;
@@ -131,7 +132,7 @@ export class Deliverer {
         },
       });
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = messageOf(error);
       this.#run.trouble(null, `Cannot send the event of rule ${delivery.rule} to its dead-letter queue: ${reason}`);
     }
   }

@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { messageOf } from '../../core/text/user-error.js';
 import { parseJson } from '../json.js';
 import type { Run } from '../run.js';
 import type { Queues } from '../sqs/queues.js';
@@ -113,7 +114,7 @@ export class AsyncInvoker {
         });
       }
     } catch (failed) {
-      const why = failed instanceof Error ? failed.message : String(failed);
+      const why = messageOf(failed);
       trouble(null, `Cannot send the failure of ${name} to its queue: ${why}`);
     }
   }

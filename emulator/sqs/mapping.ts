@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { messageOf } from '../../core/text/user-error.js';
 import { compilePattern, type Matcher } from '../events/pattern.js';
 import { isList, isObject, parseJson } from '../json.js';
 import type { Functions, FunctionView } from '../lambda/functions.js';
@@ -74,7 +75,7 @@ export class EventSourceMapping {
         }
       } catch (error) {
         if (signal.aborted) return;
-        const why = error instanceof Error ? error.message : String(error);
+        const why = messageOf(error);
         this.#run.trouble(null, `The mapping of ${EventSourceArn} cannot read its queue: ${why}`);
       }
       await sleep(PAUSE_MS, undefined, { signal }).catch(() => {});

@@ -4,6 +4,7 @@ import type { AddressInfo, Server as NetServer } from 'node:net';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { hostName, isFromBrowser, isLoopbackName } from '../../core/loopback.js';
+import { messageOf } from '../../core/text/user-error.js';
 import { type WallMs, wallMs } from '../../core/time.js';
 import { decodeAwsChunked, isAwsChunked, readBody } from './body.js';
 import { readSignature } from './credentials.js';
@@ -209,7 +210,7 @@ function codeIn(response: WireResponse): string {
 }
 
 function internalError(error: unknown): AwsError {
-  const why = error instanceof Error ? error.message : String(error);
+  const why = messageOf(error);
   return new AwsError('InternalFailure', `Internal error of the emulator: ${why.slice(0, 300)}`, 500);
 }
 
