@@ -6,13 +6,18 @@ import { join } from 'node:path';
 
 const RUNS = 5;
 const CONTEXT = JSON.stringify({ '@aws-cdk/core:validateAgainstDefaultRules': true });
+/** Resolves `synkti` to the source, because only `npm run jsii` compiles the construct. */
+const TSX_TSCONFIG_PATH = join(import.meta.dirname, '../../tsconfig.cdk.json');
 const folder = mkdtempSync(join(tmpdir(), 'synkti-bench-synth-'));
 
 function synth(kind: 'with' | 'without'): number {
   const { status, stdout, stderr } = spawnSync(
     process.execPath,
     ['--import', 'tsx', join(import.meta.dirname, '../lib/synth-app.ts'), kind],
-    { env: { ...process.env, CDK_OUTDIR: join(folder, kind), CDK_CONTEXT_JSON: CONTEXT }, encoding: 'utf8' },
+    {
+      env: { ...process.env, TSX_TSCONFIG_PATH, CDK_OUTDIR: join(folder, kind), CDK_CONTEXT_JSON: CONTEXT },
+      encoding: 'utf8',
+    },
   );
   if (status !== 0) throw new Error(stderr);
   return Number(stdout.trim().split('\n').at(-1));
