@@ -82,6 +82,11 @@ describe('planEvacuation', () => {
       bytesPerSecond: fc.nat(200 * MIB),
       stopTimeoutMs: fc.nat(60_000),
     });
+    // One task stops while the other one is uploaded, and its own upload does not fit completely.
+    const overlapping = [
+      taskOf('t0.1', 0, { changedBytes: 993_389, sinceSavedMs: 1 }),
+      taskOf('t1.1', 0, { changedBytes: 7_119_283, sinceSavedMs: 4, committed: true }),
+    ];
     fc.assert(
       fc.property(any, anyLimits, (tasks, within) => {
         const plan = planEvacuation(tasks, within);
@@ -100,10 +105,12 @@ describe('planEvacuation', () => {
           const { changedBytes } = tasks.find((one) => one.task === task) as EvacuatedTask;
           const wholeMs = changedBytes === 0 ? 0 : (changedBytes / within.bytesPerSecond) * 1000;
           expect(wholeMs * 0.3).toBeLessThanOrEqual(windowMs + 1);
-          busyMs += Math.min(wholeMs, byMs - startMs);
+          // The upload of a final state begins when the task has stopped.
+          busyMs += Math.min(wholeMs, byMs - (kind === 'full' ? stopByMs : startMs));
         }
-        expect(busyMs).toBeLessThanOrEqual(windowMs + plan.length);
+        expect(busyMs).toBeLessThanOrEqual(windowMs + 1e-6);
       }),
+      { examples: [[overlapping, { leftMs: 217, bytesPerSecond: 55_188_241, stopTimeoutMs: 42 }]] },
     );
   });
 });
