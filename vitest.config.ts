@@ -44,8 +44,9 @@ export default defineConfig({
     // The files of a worker share their imports, because imports need more CPU time than the tests. So each test must restore all global
     // state that it changes.
     isolate: false,
-    // On two cores, Vitest uses one worker by default, but many tests wait for real processes.
-    maxWorkers: 4,
+    // On two cores, Vitest uses one worker by default, but many tests wait for real processes. Each further worker loads
+    // and compiles the same code again.
+    maxWorkers: 3,
     sequence: { sequencer: SlowestFirst },
     testTimeout: LIMIT_MS,
     hookTimeout: LIMIT_MS,

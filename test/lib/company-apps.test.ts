@@ -86,7 +86,7 @@ function synthesize(make: (app: App) => unknown, stack: string | null): FoundSta
 const ALL = Object.entries({ ...APPS, ...COMPANY_APPS });
 
 describe('deploys', () => {
-  it.each(ALL.filter((_, index) => LONG || index % 4 === 0))('%s', async (name, make) => {
+  it.each(ALL.filter((_, index) => LONG || index % 8 === 0))('%s', async (name, make) => {
     const found = synthesize(make, name.startsWith('stages') ? 'Prod/*' : null);
     const hooks = {
       ...templateHooks({ stubFor: () => ({ command: ['true'], inFlightPath: null }) }),

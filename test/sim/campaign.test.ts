@@ -181,7 +181,7 @@ describe('parameter sweep', () => {
     'g',
   );
 
-  it('runs every combination, continues after a stop, and does not depend on threads', async () => {
+  it('runs every combination, continues after a stop, and does not depend on threads', { skip: !LONG }, async () => {
     const whole = await sweep(grid, memoryStore(), { jobs: 1 });
     expect(whole.map((result) => result.labels.join())).toEqual(['low,slow', 'low,fast', 'high,slow', 'high,fast']);
     const store = memoryStore();

@@ -12,7 +12,7 @@ describe('gossip traffic and detection times', () => {
     expect(world.runUntil(() => world.agreed(), 60_000, 100)).not.toBeNull();
     world.run(world.nowMs + 30_000);
     for (const node of world.nodes.values()) node.sentBytes = 0;
-    const spanS = 180;
+    const spanS = runs(60, 180);
     world.run(world.nowMs + spanS * 1_000);
     const most = Math.max(...[...world.nodes.values()].map((node) => node.sentBytes)) / spanS;
     expect(most).toBeGreaterThan(100);

@@ -54,7 +54,7 @@ describe('gossip with replayed and invalid datagrams', () => {
         expect(falseFailures).toEqual([]);
         expect(world.agreed()).toBe(true);
       }),
-      { numRuns: runs(4, 10) },
+      { numRuns: runs(2, 10) },
     );
   });
 
@@ -72,7 +72,7 @@ describe('gossip with replayed and invalid datagrams', () => {
         const known = liveMembers(world.node('n2').gossip).map((m) => m.id);
         expect(known).toEqual(['n0', 'n1', 'n2', 'n3']);
       }),
-      { numRuns: runs(8, 20) },
+      { numRuns: runs(3, 20) },
     );
   });
 

@@ -203,7 +203,7 @@ describe('a controller with random events', () => {
         watch.see(host, host.step());
         for (let i = 0; i < 250; i++) watch.see(host, someStep(rng, host));
       }),
-      { numRuns: runs(25, 100) },
+      { numRuns: runs(12, 100) },
     );
   });
 
@@ -228,7 +228,7 @@ describe('a controller with random events', () => {
           expect(host.nextMs()).toBeGreaterThan(host.now);
         }
       }),
-      { numRuns: runs(15, 40) },
+      { numRuns: runs(8, 40) },
     );
   });
 });

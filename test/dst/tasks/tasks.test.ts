@@ -6,7 +6,7 @@ import { runs } from '../../campaign.js';
 import { type PlannedTask, type TaskPlan, type TaskTrouble, taskPlanOf } from './plan.js';
 import { type TaskReport, TaskWorld, type TaskWorldOptions } from './world.js';
 
-const SEEDS = runs(10, 80);
+const SEEDS = runs(5, 80);
 const BATCH = Math.min(20, SEEDS);
 
 /** Seeded fault schedules for `core/tasks`: many workers and a model of S3, under virtual time, with fault injection. */

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import {
   AddTagsCommand,
   CreateListenerCommand,
@@ -169,7 +170,10 @@ describe('targets', () => {
     const statuses: number[] = [];
     const counts = [0, 0, 0, 0];
     const clients = counts.map(async (_, client) => {
-      for (; !done; counts[client] = (counts[client] ?? 0) + 1) statuses.push((await fetch(url)).status);
+      for (; !done; counts[client] = (counts[client] ?? 0) + 1) {
+        statuses.push((await fetch(url)).status);
+        await sleep(20);
+      }
     });
     const held = fetch(`${url}/hold`);
     const holder = await eventually('held', () => [one, two].find(({ target }) => target.held.length > 0));
