@@ -15,7 +15,6 @@ const LIMIT_MS = 300_000;
 const SLOWEST = [
   'test/rehearsal/rehearse.test.ts',
   'test/dst/dst.test.ts',
-  'test/cli/verify/verify.test.ts',
   'test/agent/node.test.ts',
   'test/agent/replicas.test.ts',
   'test/cluster/page/page.test.ts',

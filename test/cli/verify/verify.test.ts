@@ -10,7 +10,7 @@ import { type AwsBehavior, UNVERIFIED_BEHAVIOR } from '../../../aws/behavior.js'
 import { permissionsFor } from '../../../cluster/verify/permissions.js';
 import type { Report } from '../../../cluster/verify/report.js';
 import type { AwsEmulator, EmulatorOptions } from '../../../emulator/emulator.js';
-import { LONG, runs } from '../../campaign.js';
+import { LONG } from '../../campaign.js';
 import { eventually } from '../../emulator/eventually.js';
 import { Run } from '../spawn.js';
 import { canBoot, clientConfig, leftIn, startVerifyEmulator } from './emulator.js';
@@ -56,19 +56,15 @@ describe('the report', () => {
     Object.fromEntries(names.map((name) => [name, UNVERIFIED_BEHAVIOR[name][i % UNVERIFIED_BEHAVIOR[name].length]])),
   );
 
-  it.each(variants.slice(0, runs(1, most)))(
-    'names exactly the answers that the emulator gives: %o',
-    SHORT,
-    async (behavior) => {
-      const cloud = await emulator({ behavior });
-      const only = canBoot ? 'parameters,tokens,conditions,boot' : 'parameters,tokens,conditions';
-      const { code, out, err } = await verify(cloud, ['--yes', '--json', '--only', only]).ended;
-      expect(code, out + err).toBe(0);
-      const { sourceInstanceArnKey, ...others } = behavior;
-      expect((JSON.parse(out) as Report).behavior).toEqual(canBoot ? behavior : others);
-      expect(await leftIn(cloud)).toEqual([]);
-    },
-  );
+  it.each(variants)('names exactly the answers that the emulator gives: %o', LIMIT, async (behavior) => {
+    const cloud = await emulator({ behavior });
+    const only = canBoot ? 'parameters,tokens,conditions,boot' : 'parameters,tokens,conditions';
+    const { code, out, err } = await verify(cloud, ['--yes', '--json', '--only', only]).ended;
+    expect(code, out + err).toBe(0);
+    const { sourceInstanceArnKey, ...others } = behavior;
+    expect((JSON.parse(out) as Report).behavior).toEqual(canBoot ? behavior : others);
+    expect(await leftIn(cloud)).toEqual([]);
+  });
 });
 
 it('measures lags within those of the emulator', LIMIT, async () => {
