@@ -38,6 +38,10 @@ const TAG_TIMEOUT_MS = 5_000;
 const LINGER_MS = 50;
 /** Maximum time to wait for workloads at the end, in ms. */
 const CLOSE_MS = 5_000;
+/** Time between collections of the old garbage, in ms. */
+const COLLECT_MS = 120_000;
+/** A larger heap belongs to a busy agent. V8 collects it without help, and in shorter pauses. */
+const IDLE_HEAP_BYTES = 32 * 1_048_576;
 
 async function main(config: Config, log: Log): Promise<void> {
   const clock = systemClock();
@@ -152,6 +156,8 @@ if (read.ok) {
   process.on('warning', ({ name, message }) => log.write('debug', 'node-warning', { name, message }));
   // A closed output must not end the agent.
   process.stdout.on('error', () => {});
+  // An idle agent leaves too little garbage for V8 to collect it soon, but the garbage holds memory outside the heap.
+  setInterval(() => process.memoryUsage().heapUsed < IDLE_HEAP_BYTES && globalThis.gc?.(), COLLECT_MS).unref();
   main(read.value, log).catch(crash);
 } else {
   process.stderr.write(`synkti agent: ${read.problem}\n`);

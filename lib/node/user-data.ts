@@ -135,7 +135,7 @@ const agentUnit = (setup: NodeSetup): readonly string[] => [
   ...(setup.keepBrokenNodes ? [] : ['OnFailure=synkti-terminate.service']),
   '[Service]',
   'User=synkti',
-  'ExecStart=/usr/local/bin/synkti-node --max-semi-space-size=1 --no-opt /opt/synkti/agent.mjs',
+  'ExecStart=/usr/local/bin/synkti-node --max-semi-space-size=1 --no-opt --expose-gc /opt/synkti/agent.mjs',
   // V8 needs 12 MB to compile the agent, in blocks of 32 KiB. glibc always returns blocks from this size on to the system,
   // and smaller ones only by chance. The agent hides the variable from workloads (agent/main.ts).
   'Environment=MALLOC_MMAP_THRESHOLD_=32768',
