@@ -2,17 +2,12 @@
  * Lets Node.js import TypeScript in tests, so that Vitest does not transform each module. Imports and hot code take less CPU time. This
  * removes the types and keeps all positions, so stack traces need no source maps.
  */
-import { createHash, randomUUID } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import module, { register } from 'node:module';
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { isMainThread } from 'node:worker_threads';
 
 const isTypeScript = (url) => /\.ts(\?|$)/.test(url);
 const ENTRY = new URL('../cluster/temporary/entry.ts', import.meta.url).href;
-/** Shared by the processes of a test run, which load mostly the same files. `npm ci` deletes it. */
-const CACHE = fileURLToPath(new URL('../node_modules/.cache/synkti-tests', import.meta.url));
 
 // Node.js loads this file again in the thread that calls the functions below.
 if (isMainThread) register(import.meta.url);
@@ -30,19 +25,12 @@ export function resolve(specifier, context, next) {
   return next(specifier, context);
 }
 
+let strip;
 export async function load(url, context, next) {
   if (!isTypeScript(url)) return next(url, context);
-  const source = readFileSync(new URL(url), 'utf8');
-  const cached = join(CACHE, createHash('sha256').update(source).digest('hex'));
-  if (!existsSync(cached)) {
-    const { code } = (await import('amaro')).transformSync(source, { mode: 'strip-only' });
-    // Other processes must not see a part of the file.
-    const own = `${cached}.${randomUUID()}`;
-    mkdirSync(CACHE, { recursive: true });
-    writeFileSync(own, /^ *await using /m.test(code) ? await lower(code) : code);
-    renameSync(own, cached);
-  }
-  return { format: 'module', source: readFileSync(cached, 'utf8'), shortCircuit: true };
+  strip ??= (await import('amaro')).transformSync;
+  const { code } = strip(readFileSync(new URL(url), 'utf8'), { mode: 'strip-only' });
+  return { format: 'module', source: /^ *await using /m.test(code) ? await lower(code) : code, shortCircuit: true };
 }
 
 /** Node.js 20 does not know `await using`. */
