@@ -6,7 +6,7 @@ import { MAX_INCIDENTS, STEPS } from '../picture.js';
 
 export const PAGE_AXIS = `
 const WHY = ${JSON.stringify(STEPS)};
-/** Time to read a step of the tour. */
+/** Time to read a step of the tour, on the clock of the browser. The estimate of the server's clock can jump. */
 const READ_MS = 8000;
 const marks = new Map(), rows = new Map(), verticals = new Map();
 let picked = null, followed = null, tour = null, width = 0;
@@ -179,10 +179,10 @@ async function startTour() {
 function drawTour() { drawIncidents(); put($('tour'), tour && !isTourOver() ? 'End the tour' : 'Take the one-minute tour'); }
 /** Shows the next step when it has happened and the reader had time for the last one. */
 function advance() {
-  if (!tour || selected === null || now() < tour.nextMs || tour.shown > selected.steps.length) return;
+  if (!tour || selected === null || performance.now() < tour.nextMs || tour.shown > selected.steps.length) return;
   const step = selected.steps[tour.shown];
   if (step && step.afterMs === null) return;
-  tour.shown++; tour.nextMs = now() + READ_MS;
+  tour.shown++; tour.nextMs = performance.now() + READ_MS;
   drawTour();
 }
 `;

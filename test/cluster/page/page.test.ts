@@ -156,10 +156,10 @@ describe.skipIf(BROWSER === null)('the live page', { tags: 'browser' }, () => {
     const [incident] = first.parts.incidents;
     if (incident === undefined) throw new Error('There is one.');
     const atMs = Date.now() + 1_000;
-    const happened = (count: number) => {
+    const happened = (count: number, rate = 500) => {
       const steps = incident.steps.map((step, i) => ({ ...step, afterMs: i < count ? 700 : null }));
       const ours = { ...incident, id: 'tour', node: first.nodes[0]?.id ?? '', atMs, steps };
-      const traffic = { sent: 48_311, failed: 3, rate: 500, p99Ms: 12 };
+      const traffic = { sent: 48_311, failed: 3, rate, p99Ms: 12 };
       server?.show({ ...calm, parts: { ...calm.parts, traffic, incidents: [ours] } });
     };
     // `runFor` would draw each frame.
@@ -175,6 +175,9 @@ describe.skipIf(BROWSER === null)('the live page', { tags: 'browser' }, () => {
     expect(await explained()).toHaveLength(2);
     happened(incident.steps.length);
     await expect.poll(() => pass(1).then(explained)).toHaveLength(3);
+    // Each message corrects the page's estimate of the server's clock. This must not change the time to read a step.
+    happened(incident.steps.length, 501);
+    await expect.poll(() => page.locator('#rate').textContent()).toBe('501');
     await pass(20);
     expect((await explained()).at(-1)).toBe('0 of 100 requests failed');
     expect(await page.getByRole('button', { name: 'Take the one-minute tour' }).isVisible()).toBe(true);
