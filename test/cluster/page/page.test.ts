@@ -1,4 +1,4 @@
-import type { Browser, Page } from 'playwright-core';
+import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import type { Picture } from '../../../cluster/page/picture.js';
 import { openPageServer, type PageServer } from '../../../cluster/page/server.js';
@@ -11,35 +11,44 @@ import { NOW_MS, opsNode, view } from '../scene.js';
 import { madeUp } from './made-up.js';
 import { clusterOf, pictureIn } from './ui-scene.js';
 
+type Screen = Pick<BrowserContextOptions, 'viewport' | 'colorScheme' | 'reducedMotion'>;
+
 describe.skipIf(BROWSER === null)('the live page', { tags: 'browser' }, () => {
   let browser: Browser;
+  /** The tests share one window, because a new one costs more time than a test. */
+  let page: Page;
   let server: PageServer | null = null;
   const acts: unknown[] = [];
   beforeAll(async () => {
     browser = await launchBrowser();
+    page = await browser.newPage();
   });
   afterAll(async () => {
     await browser.close();
   });
   afterEach(async () => {
+    page.removeAllListeners();
+    await page.goto('about:blank');
     await server?.close();
     server = null;
     acts.length = 0;
   });
 
   /** Opens the page of a rehearsal. */
-  async function open(options: Parameters<Browser['newPage']>[0], size = 200) {
+  async function open(options: Screen, size = 200) {
     const first = madeUp(size, Date.now());
     return visit(options, first, await openPageServer({ act: (body) => `done ${acts.push(body)}`, first }));
   }
   /** Opens the page of a cluster in AWS. */
-  async function openCluster(options: Parameters<Browser['newPage']>[0], size = 200) {
+  async function openCluster(options: Screen, size = 200) {
     const first = pictureIn(new ClusterHistory(clusterOf(size), new Map()));
     return visit(options, first, await openPageServer({ first }));
   }
-  async function visit(options: Parameters<Browser['newPage']>[0], first: Picture, opened: PageServer) {
+  async function visit(options: Screen, first: Picture, opened: PageServer) {
     server = opened;
-    const page = await browser.newPage(options);
+    const { viewport, colorScheme = 'light', reducedMotion = 'no-preference' } = options;
+    await page.setViewportSize(viewport ?? { width: 1280, height: 720 });
+    await page.emulateMedia({ colorScheme, reducedMotion });
     const faults: string[] = [];
     page.on('pageerror', (error) => faults.push(String(error)));
     page.on('console', (message) => {
@@ -51,9 +60,9 @@ describe.skipIf(BROWSER === null)('the live page', { tags: 'browser' }, () => {
     });
     await page.goto(server.url);
     await page.waitForSelector('html[data-drawn]');
-    return { page, faults, first, server };
+    return { faults, first, server };
   }
-  const overflow = (page: Page) => page.evaluate('document.documentElement.scrollWidth - innerWidth');
+  const overflow = () => page.evaluate('document.documentElement.scrollWidth - innerWidth');
 
   const screens = [
     [360, 740, 'dark'],
@@ -64,24 +73,23 @@ describe.skipIf(BROWSER === null)('the live page', { tags: 'browser' }, () => {
   it.each(screens.slice(0, runs(1, 4)))(
     'draws 200 nodes at %i x %i in a %s scheme, and loads nothing from other hosts',
     async (width, height, colorScheme) => {
-      const { page, faults } = await open({ viewport: { width, height }, colorScheme, reducedMotion: 'reduce' });
+      const { faults } = await open({ viewport: { width, height }, colorScheme, reducedMotion: 'reduce' });
       expect(await page.locator('.node').count()).toBe(200);
-      expect(await overflow(page)).toBeLessThanOrEqual(0);
+      expect(await overflow()).toBeLessThanOrEqual(0);
       const background = await page.evaluate('getComputedStyle(document.body).backgroundColor');
       expect(background).toBe(colorScheme === 'dark' ? 'rgb(13, 17, 23)' : 'rgb(247, 248, 250)');
       const moving = await page.evaluate('getComputedStyle(document.querySelector(".node")).transitionDuration');
       expect(moving).toBe('0s');
       await page.locator('.node').nth(3).click();
       expect(await page.locator('#detail').isVisible()).toBe(true);
-      expect(await overflow(page)).toBeLessThanOrEqual(0);
+      expect(await overflow()).toBeLessThanOrEqual(0);
       expect(page.url()).not.toContain('#');
       expect(faults).toEqual([]);
-      await page.close();
     },
   );
 
   it('shows task counts at 360 px, marks minimum counts with +, and removes the card without tasks', async () => {
-    const { page, faults, first, server: here } = await openCluster({ viewport: { width: 360, height: 740 } }, 9);
+    const { faults, first, server: here } = await openCluster({ viewport: { width: 360, height: 740 } }, 9);
     expect(await page.locator('#tasks-box').isVisible()).toBe(false);
     const tasks = { submitted: 7_250, waiting: 4_749, running: 251, done: 2_150, ended: 100 };
     const atLeast = ['submitted', 'waiting', 'running'] as const;
@@ -90,15 +98,14 @@ describe.skipIf(BROWSER === null)('the live page', { tags: 'browser' }, () => {
     expect(await page.locator('#tasks-rest').textContent()).toBe(
       '251+ running, 4,749+ waiting, 100 failed or canceled',
     );
-    expect(await overflow(page)).toBeLessThanOrEqual(0);
+    expect(await overflow()).toBeLessThanOrEqual(0);
     here.show(first);
     await expect.poll(() => page.locator('#tasks-box').isVisible()).toBe(false);
     expect(faults).toEqual([]);
-    await page.close();
   });
 
   it('shows an hour of traffic on the time axis, and no requests without data', async () => {
-    const { page, faults, first, server: here } = await openCluster({ viewport: { width: 360, height: 740 } }, 9);
+    const { faults, first, server: here } = await openCluster({ viewport: { width: 360, height: 740 } }, 9);
     const boxes = ['rate', 'failed', 'p99'].map((name) => page.locator(`#${name}-box`));
     for (const box of boxes) expect(await box.isVisible()).toBe(false);
     const Timestamps = [1, 2, 3, 59].map((before) => new Date(NOW_MS - before * 60_000));
@@ -121,15 +128,14 @@ describe.skipIf(BROWSER === null)('the live page', { tags: 'browser' }, () => {
     expect(await page.locator('#grid span').allTextContents()).toEqual(
       expect.arrayContaining(['10:10', '10:20', '10:30', '10:40', '10:50']),
     );
-    expect(await overflow(page)).toBeLessThanOrEqual(0);
+    expect(await overflow()).toBeLessThanOrEqual(0);
     here.show(first);
     for (const box of boxes) await expect.poll(() => box.isVisible()).toBe(false);
     expect(faults).toEqual([]);
-    await page.close();
   });
 
   it('opens the steps of an incident from its marker, with the mouse or the keyboard', async () => {
-    const { page, first } = await open({ viewport: { width: 1280, height: 800 } }, 9);
+    const { first } = await open({ viewport: { width: 1280, height: 800 } }, 9);
     const [interruption, failure] = first.parts.incidents;
     const marks = page.locator('#marks button');
     expect(await marks.allTextContents()).toEqual(['✕ 0', '▲ 0']);
@@ -141,13 +147,13 @@ describe.skipIf(BROWSER === null)('the live page', { tags: 'browser' }, () => {
     await page.keyboard.press('Enter');
     expect(await page.locator('#story-title').textContent()).toBe(interruption?.title);
     expect(await page.locator('#steps li').first().textContent()).toContain('0.6 s');
-    await page.close();
   });
 
   it('interrupts a node in the tour, and explains each step after it happened', async () => {
     const first = madeUp(9, Date.now());
     const calm = { ...first, parts: { ...first.parts, incidents: [] } };
     server = await openPageServer({ act: (body) => `done ${acts.push(body)}`, first: calm });
+    // A window keeps its clock.
     const page = await browser.newPage();
     await page.clock.install();
     await page.goto(server.url);
@@ -188,7 +194,7 @@ describe.skipIf(BROWSER === null)('the live page', { tags: 'browser' }, () => {
   });
 
   it('highlights a node that reaches few peers, also as text', async () => {
-    const { page, first, server: here } = await openCluster({ viewport: { width: 360, height: 740 } }, 9);
+    const { first, server: here } = await openCluster({ viewport: { width: 360, height: 740 } }, 9);
     const partitioned = [opsNode(0, 1, { aliveMembers: 2 }), ...[1, 2, 3, 4, 5].map((slot) => opsNode(slot))];
     const { nodes } = pictureIn(new ClusterHistory(view(partitioned, {}, { desired: 6 }), new Map()));
     here.show({ ...first, nodes });
@@ -199,11 +205,10 @@ describe.skipIf(BROWSER === null)('the live page', { tags: 'browser' }, () => {
     await page.locator('.node').nth(1).click();
     expect(await page.locator('#facts').textContent()).toContain('gossipreaches most peers');
     expect(await page.locator('#facts dd.bad').count()).toBe(0);
-    await page.close();
   });
 
   it('supports keyboard navigation', async () => {
-    const { page, first } = await open({ viewport: { width: 1280, height: 800 } }, 9);
+    const { first } = await open({ viewport: { width: 1280, height: 800 } }, 9);
     // The order is the skip link, the two buttons in the header, and one stop for all nodes.
     const focused = () => page.evaluate('document.activeElement.dataset.id ?? document.activeElement.id');
     for (let presses = 0; presses < 8 && !String(await focused()).startsWith('i-'); presses++) {
@@ -229,11 +234,10 @@ describe.skipIf(BROWSER === null)('the live page', { tags: 'browser' }, () => {
     await page.keyboard.press('Escape');
     expect(await page.locator('#detail').isVisible()).toBe(false);
     expect(await focused()).toBe(node);
-    await page.close();
   });
 
   it('shows changes, keeps the focus, and reports the end of the rehearsal', async () => {
-    const { page, first, server: here } = await open({ viewport: { width: 1280, height: 800 } }, 9);
+    const { first, server: here } = await open({ viewport: { width: 1280, height: 800 } }, 9);
     await page.locator('.node').first().focus();
     const [gone, ...rest] = first.nodes;
     here.show({ ...first, nodes: rest.map((node) => ({ ...node, condition: 'dead', slotLabel: 'x' })) });
@@ -243,21 +247,19 @@ describe.skipIf(BROWSER === null)('the live page', { tags: 'browser' }, () => {
     expect(await page.evaluate('document.activeElement.className')).toBe('node');
     await here.close();
     await expect.poll(() => page.locator('#stage').textContent()).toContain('ended');
-    await page.close();
   });
 
   it('escapes text', async () => {
-    const { page, first, server: here, faults } = await open({}, 9);
+    const { first, server: here, faults } = await open({}, 9);
     const evil = '<img src=x onerror=alert(1)>';
     here.show({ ...first, parts: { ...first.parts, lines: [{ n: 99, stamp: '1 s', text: evil, act: false }] } });
     await expect.poll(() => page.locator('#log').textContent()).toContain(evil);
     expect(await page.locator('#log img').count()).toBe(0);
     expect(faults).toEqual([]);
-    await page.close();
   });
 
   it('has accessible names for its parts, and shows every state as text', async () => {
-    const { page } = await open({}, 9);
+    await open({}, 9);
     const nameless = await page.evaluate(
       `[...document.querySelectorAll('button')].filter((b) => !(b.getAttribute('aria-label') ?? b.textContent).trim()).length`,
     );
@@ -265,7 +267,6 @@ describe.skipIf(BROWSER === null)('the live page', { tags: 'browser' }, () => {
     expect(await page.getByRole('button', { name: /Slot 3: received an interruption notice/ }).count()).toBe(1);
     expect(await page.getByRole('status').count()).toBe(1);
     expect(await page.getByRole('region', { name: 'Nodes', exact: true }).count()).toBe(1);
-    await page.close();
   });
 
   const others = [
@@ -275,9 +276,9 @@ describe.skipIf(BROWSER === null)('the live page', { tags: 'browser' }, () => {
   it.each(others.slice(0, runs(1, 2)))(
     'is read-only for a cluster in AWS, at %i x %i in a %s scheme',
     async (width, height, colorScheme) => {
-      const { page, faults, server: here, first } = await openCluster({ viewport: { width, height }, colorScheme });
+      const { faults, server: here, first } = await openCluster({ viewport: { width, height }, colorScheme });
       expect(await page.locator('.node').count()).toBe(200);
-      expect(await overflow(page)).toBeLessThanOrEqual(0);
+      expect(await overflow()).toBeLessThanOrEqual(0);
       for (const gone of ['#end', '#heal', '.reclaim', '#keys-act', '#acts']) {
         expect(await page.locator(gone).first().isVisible(), gone).toBe(false);
       }
@@ -293,7 +294,7 @@ describe.skipIf(BROWSER === null)('the live page', { tags: 'browser' }, () => {
         `synkti drain ${id} --cluster web --region us-east-1`,
       );
       expect(await page.locator('#facts').textContent()).not.toContain('requests');
-      expect(await overflow(page)).toBeLessThanOrEqual(0);
+      expect(await overflow()).toBeLessThanOrEqual(0);
       const trouble = { stage: 'trouble', stageText: 'The AWS credentials have expired.' } as const;
       here.show({ ...first, parts: { ...first.parts, head: { ...first.parts.head, ...trouble } } });
       await expect.poll(() => page.locator('#stage.bad').textContent()).toContain('have expired');
@@ -301,16 +302,16 @@ describe.skipIf(BROWSER === null)('the live page', { tags: 'browser' }, () => {
       await expect.poll(() => page.locator('#stage').textContent()).toContain('was ended');
       expect(sent).toEqual([]);
       expect(faults).toEqual([]);
-      await page.close();
     },
   );
 
   it('shows no data without the token, and explains what to do', async () => {
-    const { server: here } = await open({}, 9);
-    const page = await browser.newPage();
-    await page.goto(new URL(here.url).origin);
+    server = await openPageServer({ first: madeUp(9, Date.now()) });
+    await page.goto(new URL(server.url).origin);
+    // An earlier test may have had the same port.
+    await page.evaluate('sessionStorage.clear()');
+    await page.reload();
     await expect.poll(() => page.locator('#stage').textContent()).toContain('Open the complete URL');
     expect(await page.locator('.node').count()).toBe(0);
-    await page.close();
   });
 });
