@@ -17,7 +17,8 @@ const SLOWEST = [
   'test/dst/dst.test.ts',
   'test/agent/node.test.ts',
   'test/agent/replicas.test.ts',
-  'test/cluster/page/page.test.ts',
+  'test/cluster/temporary/create.test.ts',
+  'test/cluster/page/page.long.test.ts',
 ];
 
 class SlowestFirst extends BaseSequencer {

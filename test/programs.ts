@@ -4,7 +4,7 @@ import { accessSync, constants, existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
 
-/** Tags for Vitest: `npx vitest run --tags-filter browser` runs the tests that need a browser. */
+/** Tags for Vitest: `npm run test:long -- --tags-filter browser` runs the tests that need a browser. */
 export const PROGRAM_TAGS = [
   { name: 'browser', description: 'Chromium is not on PATH. Install it, or set CHROME_BIN to the path of a browser.' },
   { name: 'aws-cli', description: 'The AWS CLI is not on PATH. Install it (Debian: awscli).' },

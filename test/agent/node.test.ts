@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { groupRuns } from '../../agent/drivers/process-group.js';
+import { LONG } from '../campaign.js';
 import { page, startTestCluster, type TestCluster } from './cluster.js';
 import { eventually } from './wait.js';
 
@@ -55,7 +56,9 @@ describe('agent on the AWS emulator', () => {
   });
 
   // test/rehearsal/rehearse.test.ts interrupts a node.
-  it('finds its peers, launches a replacement, and terminates the instance after SIGTERM', async () => {
+  it('finds its peers, launches a replacement, and terminates the instance after SIGTERM', {
+    skip: !LONG,
+  }, async () => {
     cluster = await startTestCluster({ nodes: 2 });
     const { cloud } = cluster;
     await eventually(() => healthOf(cluster as TestCluster), allServe(2));
@@ -80,7 +83,7 @@ describe('agent on the AWS emulator', () => {
     expect(keys.some((key) => key.startsWith(`final-logs/${first.instanceId}`))).toBe(true);
   });
 
-  it('restarts after SIGKILL, and ends the workload of the previous agent', async () => {
+  it('restarts after SIGKILL, and ends the workload of the previous agent', { skip: !LONG }, async () => {
     cluster = await startTestCluster({ nodes: 1 });
     await eventually(() => healthOf(cluster as TestCluster), allServe(1));
     const [only] = live(cluster);
@@ -97,7 +100,7 @@ describe('agent on the AWS emulator', () => {
     expect(countOf(cluster, 'TerminateInstances')).toBe(0);
   });
 
-  it('continues to run if a workload never becomes healthy, and reports it', async () => {
+  it('continues to run if a workload never becomes healthy, and reports it', { skip: !LONG }, async () => {
     cluster = await startTestCluster({ nodes: 1, workload: { command: ['/no/such/program'] } });
     const [only] = live(cluster);
     const health = await eventually(

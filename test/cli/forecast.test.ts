@@ -112,7 +112,7 @@ const OPTIONS: ForecastOptions = {
 };
 
 const costOf = async (change: Partial<ForecastOptions>, policy: string): Promise<number> =>
-  (await forecast({ ...OPTIONS, ...change })).find((one) => one.policy === policy)?.costUsd.mean ?? Number.NaN;
+  (await forecast({ ...OPTIONS, runs: 1, ...change })).find((one) => one.policy === policy)?.costUsd.mean ?? Number.NaN;
 
 describe('forecast', () => {
   it('equals the sum of the prices when there are no interruptions', async () => {

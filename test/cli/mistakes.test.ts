@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { isTooOld, main } from '../../cli/main.js';
+import { runs } from '../campaign.js';
 import { Run } from './spawn.js';
 
 let folder = '';
@@ -150,7 +151,7 @@ describe('the command line reports one sentence and exits with code 2 for', () =
 });
 
 describe('the command line exits with code 0 for', () => {
-  it.each([[['--help']], [['rehearse', '--help']], [['help', 'rehearse']], [['--version']], [[]]])(
+  it.each([[['--help']], [['rehearse', '--help']], [['help', 'rehearse']], [['--version']], [[]]].slice(0, runs(2, 5)))(
     '%j',
     async (args) => {
       const run = new Run(args);

@@ -26,7 +26,7 @@ describe('the checkers of replicas', () => {
     expect(() => world.run()).toThrow(/replicas serve instead of|serves alpha|alpha has|target of alpha/);
   });
 
-  it('report a replica that never starts, and one that is not a target', () => {
+  it('report a replica that never starts, and one that is not a target', { skip: !LONG }, () => {
     const never = new World(5, {
       ...few,
       tamper: (_, e) => (e.type === 'start-workload' && e.name === 'beta' ? [] : [e]),

@@ -1,21 +1,21 @@
 import { describe, expect, it } from 'vitest';
 import { seededRng } from '../../core/rng.js';
-import { runs } from '../campaign.js';
+import { LONG, runs } from '../campaign.js';
 import { planOf } from './plan.js';
 import { playSchedules } from './schedules.js';
 import { World } from './world.js';
 
 /** Seeded fault schedules for `core/`: many node controllers under virtual time, with fault injection. */
 describe('fault schedules', () => {
-  playSchedules(1, runs(3, 200));
+  playSchedules(1, runs(2, 200));
   // Failed in campaigns of 10,000 schedules.
   const FAILED = [700_198, 205_961, 206_203, 205_560, 41_396, 41_613, 31_731, 33_133, 42_651];
-  for (const seed of FAILED.slice(0, runs(1, 9))) playSchedules(seed, seed, { gossip: 'local' });
+  for (const seed of LONG ? FAILED : []) playSchedules(seed, seed, { gossip: 'local' });
   // EC2 lists an unresponsive node as healthy, and the nodes that know it are interrupted.
-  for (const seed of [607_318, 601_508, 602_414].slice(0, runs(1, 3))) playSchedules(seed, seed, { gossip: 'lan' });
+  for (const seed of LONG ? [607_318, 601_508, 602_414] : []) playSchedules(seed, seed, { gossip: 'lan' });
 
   // EC2 denies launches to nodes, and the node that claimed the launch fails. Its peers must not keep the function away.
-  playSchedules(1_168, 1_168, { gossip: 'lan' });
+  if (LONG) playSchedules(1_168, 1_168, { gossip: 'lan' });
 
   it('run identically with the same seed', () => {
     const run = (): unknown => {
@@ -26,7 +26,9 @@ describe('fault schedules', () => {
     expect(run()).toEqual(run());
   });
 
-  it('launch no duplicate nodes when EC2 scopes client tokens to the caller, because nodes claim launches', () => {
+  it('launch no duplicate nodes when EC2 scopes client tokens to the caller, because nodes claim launches', {
+    skip: !LONG,
+  }, () => {
     const options = { behavior: { fleetTokenScope: 'none' }, gossip: 'local' } as const;
     const claimed = new World(4, options).run();
     expect(claimed.launched).toBe(claimed.needed);

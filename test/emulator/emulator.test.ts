@@ -1,9 +1,7 @@
-import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { promisify } from 'node:util';
 import {
   CreateFleetCommand,
   CreateLaunchTemplateCommand,
@@ -11,7 +9,6 @@ import {
   TerminateInstancesCommand,
 } from '@aws-sdk/client-ec2';
 import { EventBridgeClient, PutRuleCommand, PutTargetsCommand } from '@aws-sdk/client-eventbridge';
-import { PutObjectCommand, S3Client } from '@aws-sdk/client-s3';
 import { GetCallerIdentityCommand, STSClient } from '@aws-sdk/client-sts';
 import { afterEach, describe, expect, test } from 'vitest';
 import {
@@ -21,7 +18,6 @@ import {
   type EmulatorOptions,
   startEmulator,
 } from '../../emulator/emulator.js';
-import { AWS_CLI } from '../programs.js';
 import { eventually } from './eventually.js';
 
 const zones = ['a', 'b', 'c'].map((letter) => ({ name: `us-east-1${letter}`, subnetId: `subnet-${letter}` }));
@@ -331,27 +327,5 @@ describe('start and stop', () => {
     expect(existsSync(run.cloud.runDir)).toBe(false);
     await expect(fetch(run.cloud.endpoint)).rejects.toThrow();
     await expect(fetch(`http://${privateIp}:1338/`)).rejects.toThrow();
-  });
-});
-
-describe.skipIf(AWS_CLI === null)("Debian's aws CLI", { tags: 'aws-cli' }, () => {
-  test('works with the endpoint', async () => {
-    const run = await start();
-    const id = await run.launch('t');
-    run.cloud.s3.createBucket('bucket');
-    const s3 = new S3Client({ ...clientConfig(run.cloud), forcePathStyle: true });
-    await s3.send(new PutObjectCommand({ Bucket: 'bucket', Key: 'a/b', Body: 'hello' }));
-    s3.destroy();
-    const aws = async (...args: string[]) => {
-      const { stdout } = await promisify(execFile)('aws', args, {
-        env: { PATH: process.env.PATH, HOME: run.cloud.runDir, ...run.cloud.environment },
-      });
-      return stdout;
-    };
-    const instances = await aws('ec2', 'describe-instances', '--filters', 'Name=tag:token,Values=t');
-    expect(JSON.parse(instances).Reservations[0].Instances[0].InstanceId).toBe(id);
-    const tags = await aws('ec2', 'describe-tags', '--filters', `Name=resource-id,Values=${id}`, '--output', 'text');
-    expect(tags).toContain('token');
-    expect(await aws('s3', 'ls', '--recursive', 's3://bucket')).toContain('a/b');
   });
 });

@@ -50,7 +50,7 @@ interface Synth {
 }
 
 /** Runs with short stack traces, because CDK takes one for each finding that the cluster acknowledges. */
-function quickly<T>(run: () => T): T {
+export function quickly<T>(run: () => T): T {
   const { stackTraceLimit } = Error;
   Error.stackTraceLimit = 1;
   try {

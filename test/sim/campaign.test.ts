@@ -132,7 +132,7 @@ describe('simulation', () => {
   ])('rejects a policy file that %s', async (name, text, message) => {
     const file = join(folder, `${name.replaceAll(' ', '-')}.mjs`);
     writeFileSync(file, text);
-    for (const jobs of [1, 2]) {
+    for (const jobs of LONG ? [1, 2] : [1]) {
       await expect(simulate({ ...small, policyFile: file }, { jobs })).rejects.toThrow(message);
     }
   });

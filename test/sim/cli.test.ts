@@ -7,6 +7,7 @@ import { afterAll, afterEach, describe, expect, it, vi } from 'vitest';
 import { register as registerSimulate } from '../../cli/simulate/simulate.js';
 import { register as registerSweep } from '../../cli/simulate/sweep.js';
 import { openSweep } from '../../cli/simulate/sweep-folder.js';
+import { runs } from '../campaign.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'synkti-cli-'));
 const file = (name: string, text?: string): string => {
@@ -74,7 +75,7 @@ describe('synkti simulate', () => {
   });
 
   it.each(['tasks', 'service', 'scaling'])('prints tables of 80 columns for %s', async (workload) => {
-    const out = await run('simulate', '--workload', workload, ...small);
+    const out = await run('simulate', '--workload', workload, ...small, '--runs', String(runs(1, 2)));
     expect(
       Math.max(
         ...stripVTControlCharacters(out)

@@ -1,30 +1,7 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import type { Browser } from 'playwright-core';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { parseTrace, type SimulateOptions, simulate } from '../../sim/index.js';
+import { describe, expect, it } from 'vitest';
+import { parseTrace } from '../../sim/index.js';
 import { chartsOf } from '../../sim/report/charts.js';
-import { reportHtml } from '../../sim/report/html.js';
-import { launchBrowser } from '../browser.js';
-import { runs } from '../campaign.js';
-import { BROWSER } from '../programs.js';
-
-const plotly = readFileSync(createRequire(import.meta.url).resolve('plotly.js-basic-dist-min'), 'utf8');
-
-const data = Array.from({ length: 400 }, (_, i) => (Math.floor(i / 23) % 2 === 0 ? 1 : 0));
-const trace = (name: string) => parseTrace(name, JSON.stringify({ metadata: { gap_seconds: 600 }, data }));
-const kinds: readonly Partial<SimulateOptions>[] = [
-  { workload: 'tasks', tasks: 30, duration: 24, preemptionRate: 0.3 },
-  { workload: 'job', traces: [trace('one'), trace('two')], workHours: 8, deadlineHours: 10 },
-  { workload: 'service', duration: 12, zones: 3 },
-  { workload: 'scaling', load: { name: 'steps.csv', rates: Array.from({ length: 900 }, (_, s) => 50 + s / 10) } },
-];
-const render = async (options: Partial<SimulateOptions>) => {
-  const report = await simulate({ ...options, runs: 3, withTimeline: true });
-  return { report, html: reportHtml(report, plotly) };
-};
+import { data, kinds, plotly, render, trace } from './reports.js';
 
 describe('report', () => {
   it('contains seed, version, and parameters, and makes no network requests', async () => {
@@ -52,50 +29,4 @@ describe('report', () => {
     const { html } = await render({ ...kinds[1], traces: [evil, trace('two')] });
     expect(html.replaceAll(plotly, '')).not.toContain('</script><b>');
   });
-});
-
-describe.skipIf(BROWSER === null)('report in a browser', { tags: 'browser' }, () => {
-  let folder = '';
-  let browser: Browser;
-  beforeAll(async () => {
-    folder = mkdtempSync(join(tmpdir(), 'synkti-report-'));
-    browser = await launchBrowser();
-  });
-  afterAll(async () => {
-    await browser.close();
-    rmSync(folder, { recursive: true });
-  });
-
-  const pages = [
-    ['tasks', 0],
-    ['service', 2],
-    ['job', 1],
-  ] as const;
-  it.each(pages.slice(0, runs(1, 3)))(
-    'draws all charts of %s, on a phone and a desk, in dark and light, without an error',
-    async (name, kind) => {
-      const { report, html } = await render(kinds[kind] ?? {});
-      const file = join(folder, `${name}.html`);
-      writeFileSync(file, html);
-      for (const [width, colorScheme] of [
-        [390, 'dark'],
-        [1200, 'light'],
-      ] as const) {
-        const page = await browser.newPage({ viewport: { width, height: 800 }, colorScheme });
-        const errors: string[] = [];
-        page.on('pageerror', (error) => errors.push(String(error)));
-        page.on('request', (request) => {
-          if (!/^(file|data|blob):/.test(request.url())) errors.push(`asked for ${request.url()}`);
-        });
-        await page.goto(`file://${file}`);
-        await page.waitForSelector('html[data-drawn]');
-        expect(await page.locator('.js-plotly-plot .main-svg').count()).toBeGreaterThanOrEqual(chartsOf(report).length);
-        expect(await page.evaluate('document.documentElement.scrollWidth - innerWidth')).toBeLessThanOrEqual(0);
-        const background = await page.evaluate('getComputedStyle(document.body).backgroundColor');
-        expect(background).toBe(colorScheme === 'dark' ? 'rgb(13, 17, 23)' : 'rgb(255, 255, 255)');
-        expect(errors).toEqual([]);
-        await page.close();
-      }
-    },
-  );
 });

@@ -4,6 +4,7 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { Engines } from '../../../agent/relay/engine.js';
 import { forward } from '../../../agent/relay/forward.js';
 import { parseAnswers } from '../../../core/relay/recent.js';
+import { LONG } from '../../campaign.js';
 import { eventually } from '../wait.js';
 import { ask, breakNext, chat, type Fault, fixedServer, listen, type Setup, start, startWith } from './setup.js';
 
@@ -21,7 +22,7 @@ const expected = (body: Body, path?: string) => ask(setup.enginesUrl, body, path
 /** Breaks the answer after each of these numbers of tokens. It must continue with the same text, end, and token counts. */
 async function expectSame(body: Body, breaks: readonly number[], path?: string, fault?: Fault): Promise<void> {
   const whole = await expected(body, path);
-  for (const tokens of breaks) {
+  for (const tokens of breaks.filter((_, index) => LONG || index % 4 === 0)) {
     breakNext(setup, tokens, fault);
     const answer = await ask(setup.relayUrl, body, path);
     expect({ tokens, ...answer }).toEqual({ tokens, ...whole, continuations: 1 });

@@ -16,7 +16,7 @@ import { Run } from '../spawn.js';
 import { canBoot, clientConfig, leftIn, startVerifyEmulator } from './emulator.js';
 
 const SHORT = { timeout: 120_000 };
-/** `npm run test:long` runs these tests, too. */
+/** Only `npm run test:long` runs these tests. */
 const LIMIT = { ...SHORT, skip: !LONG };
 const open: { stop(): Promise<void> }[] = [];
 
@@ -90,7 +90,7 @@ it('measures lags within those of the emulator', LIMIT, async () => {
 describe('what a run creates', () => {
   const tokens = ['--yes', '--only', 'tokens,clock'];
 
-  it('is removed after Ctrl-C', SHORT, async () => {
+  it('is removed after Ctrl-C', LIMIT, async () => {
     const cloud = await emulator({ machine: null });
     const run = verify(cloud, tokens);
     await run.shows('What does a repeated client token');

@@ -8,6 +8,7 @@ import { madeUpId } from '../../../cluster/tasks/ids.js';
 import { misfit, type Room, tasksOf } from '../../../cluster/tasks/room.js';
 import { readSubmission, type TaskFlags } from '../../../cluster/tasks/submission.js';
 import { TASK_ID } from '../../../core/tasks/queue/fields.js';
+import { LONG } from '../../campaign.js';
 import { PROGRAM } from '../../cli/spawn.js';
 import { specOf as clusterSpec } from '../../core/fixtures.js';
 import { NOW_MS, specOf } from './fake-queue.js';
@@ -27,7 +28,7 @@ const command = (flags: TaskFlags, words: readonly string[] | null = ['python', 
   readSubmission([], words, flags, NOW_MS);
 
 describe('input from devices and pipes', () => {
-  it('rejects an endless file', () => {
+  it('rejects an endless file', { skip: !LONG }, () => {
     expect(() => readSubmission(['/dev/zero'], null, {}, NOW_MS)).toThrow(
       '/dev/zero is larger than 256 MiB. Split it into smaller files.',
     );

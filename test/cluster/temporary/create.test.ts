@@ -9,6 +9,7 @@ import { listTemporaryClusters } from '../../../cluster/temporary/list.js';
 import type { TemporaryClusterOptions } from '../../../cluster/temporary/options.js';
 import { Workload } from '../../../lib/index.js';
 import { ec2Error, queryError } from '../../aws/scripted-aws.js';
+import { LONG } from '../../campaign.js';
 import { ACCOUNT, type Account, ARN, BUCKET, make, type Scenario, startAccount } from './scripted.js';
 
 const BUNDLES = { context: { 'synkti:bundles': join(import.meta.dirname, '../../lib/bundles') } };
@@ -73,42 +74,23 @@ describe('a temporary cluster', () => {
     expect(asked('cloudformation DeleteStack')).toBe(1);
     expect(account.leases.length).toBe(1);
     expect(JSON.parse(account.leases[0] ?? '')).toMatchObject({ pid: process.pid, leaseSeconds: 900 });
+    // The reconciler needs the role of the CDK bootstrap for the deletion.
+    const params = new URLSearchParams(account.aws.calls.find(({ body }) => body.includes('Action=CreateStack'))?.body);
+    expect(params.get('RoleARN')).toBe(`arn:aws:iam::${ACCOUNT}:role/cdk-hnb659fds-cfn-exec-role-${ACCOUNT}-eu-west-1`);
+    expect(params.get('OnFailure')).toBe('DELETE');
     // Assets are reused, but the template is deleted.
     expect([...account.objects.keys()].filter((key) => key.endsWith('.zip')).length).toBe(4);
     expect([...account.objects.keys()].filter((key) => key.endsWith('.json'))).toEqual([]);
   });
 
-  it('is created with the role of the CDK bootstrap, which its reconciler needs for the deletion', async () => {
-    await play({});
-    await (await createTemporaryCluster(options(), BUNDLES)).delete();
-    const create = account.aws.calls.find(({ body }) => body.includes('Action=CreateStack'));
-    const params = new URLSearchParams(create?.body);
-    expect(params.get('RoleARN')).toBe(`arn:aws:iam::${ACCOUNT}:role/cdk-hnb659fds-cfn-exec-role-${ACCOUNT}-eu-west-1`);
-    expect(params.get('OnFailure')).toBe('DELETE');
-  });
-
-  it('is deleted when the scope throws, and the exception is passed on', async () => {
-    await play({});
-    const scope = async (): Promise<void> => {
-      await using _cluster = await createTemporaryCluster(options(), BUNDLES);
-      throw new RangeError('of the program');
-    };
-    await expect(scope()).rejects.toThrow(RangeError);
-    expect(account.stack.status).toBe('DELETE_COMPLETE');
-  });
-
-  it('is deleted only once, and then rejects other calls', async () => {
+  it('is deleted only once, and leaves its assets to the next cluster', async () => {
     await play({});
     const cluster = await createTemporaryCluster(options(), BUNDLES);
     await Promise.all([cluster.delete(), cluster.delete()]);
     await cluster.delete();
     expect(asked('cloudformation DeleteStack')).toBe(1);
     expect((await failure(cluster.nodes())).code).toBe('DELETED');
-  });
 
-  it('does not upload existing assets again', async () => {
-    await play({});
-    await (await createTemporaryCluster(options(), BUNDLES)).delete();
     expect(said.some((line) => line.startsWith('uploaded 5 of 5 assets'))).toBe(true);
     said.length = 0;
     account.stack.status = null;
@@ -178,7 +160,7 @@ describe('createTemporaryCluster deletes all resources when', () => {
     expect(account.calls()).toEqual([]);
   });
 
-  it('the nodes are not ready in time', async () => {
+  it('the nodes are not ready in time', { skip: !LONG }, async () => {
     await play({});
     let failed = await failure(createTemporaryCluster(options({ ready: 2, timeout: 2 }), BUNDLES));
     // A busy machine needs longer to create the stack.

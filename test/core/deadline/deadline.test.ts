@@ -5,6 +5,7 @@ import { endsWithin, HazardEstimate, SPOT_STAYS } from '../../../core/deadline/h
 import { greedyJob, greedyReturnJob, onDemandJob, timeSliced, uniformProgress } from '../../../core/deadline/rules.js';
 import { omniscient } from '../../../sim/deadline/omniscient.js';
 import { runJob, type Window, windowTicks } from '../../../sim/deadline/run.js';
+import { LONG } from '../../campaign.js';
 
 const HOUR = 3_600_000;
 const TICK = 195_000;
@@ -47,7 +48,7 @@ describe('jobs with deadlines', () => {
           expect(result.cost, make().name).toBeGreaterThanOrEqual(bound.cost - 1e-9);
         }
       }),
-      { numRuns: 40 },
+      { numRuns: LONG ? 40 : 10 },
     );
   });
 

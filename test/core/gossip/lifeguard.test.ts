@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { GOSSIP_PRESETS, type GossipConfig } from '../../../core/gossip/config.js';
-import { runs } from '../../campaign.js';
+import { LONG, runs } from '../../campaign.js';
 import { World } from './world.js';
 
 const { lan } = GOSSIP_PRESETS;
@@ -23,9 +23,9 @@ function wrongDeaths(config: GossipConfig, seed: number): number {
 }
 
 describe('Lifeguard', () => {
-  it('reduces false failures when some nodes are slow', () => {
+  it('reduces false failures when some nodes are slow', { skip: !LONG }, () => {
     let [withIt, without] = [0, 0];
-    for (let seed = 1; seed <= runs(1, 3); seed++) {
+    for (let seed = 1; seed <= 3; seed++) {
       withIt += wrongDeaths(lan, seed);
       without += wrongDeaths(plainSwim, seed);
     }

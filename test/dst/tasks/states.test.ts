@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { runs } from '../../campaign.js';
 import { StatesWorld } from './states.js';
 
-const SEEDS = runs(4, 100);
+const SEEDS = runs(2, 100);
 /** Step Functions sent an attempt again after the end of its state. */
 const LATE_REQUEST = 903;
 

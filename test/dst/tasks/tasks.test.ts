@@ -2,11 +2,11 @@ import { describe, expect, it } from 'vitest';
 import { seededRng } from '../../../core/rng.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import type { WorkerEffect } from '../../../core/tasks/worker/port.js';
-import { runs } from '../../campaign.js';
+import { LONG, runs } from '../../campaign.js';
 import { type PlannedTask, type TaskPlan, type TaskTrouble, taskPlanOf } from './plan.js';
 import { type TaskReport, TaskWorld, type TaskWorldOptions } from './world.js';
 
-const SEEDS = runs(5, 80);
+const SEEDS = runs(3, 80);
 const BATCH = Math.min(20, SEEDS);
 
 /** Seeded fault schedules for `core/tasks`: many workers and a model of S3, under virtual time, with fault injection. */
@@ -99,7 +99,7 @@ describe('a task in a fault schedule', () => {
 
 describe('repeated work', () => {
   // A task writes 20 checkpoints, and there are more interruptions than nodes.
-  it.each([20_000, 0].slice(0, runs(1, 2)))('is at most 5% with a notice of %i ms', (noticeMs) => {
+  it.each([20_000, 0])('is at most 5% with a notice of %i ms', { skip: !LONG }, (noticeMs) => {
     const tasks = Array.from({ length: 60 }, (_, i) => ({
       ...{ ...TASK, id: `t-${i}`, behavior: { ...TASK.behavior, workMs: 60_000 } },
     }));

@@ -4,6 +4,7 @@ import { createServer as createTcpServer, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { Balancer, type BalancerOptions } from '../../../emulator/balancer/balancer.js';
 import { Traffic } from '../../../emulator/balancer/traffic.js';
+import { runs } from '../../campaign.js';
 import { eventually } from '../eventually.js';
 import { startTarget, TestSource, type TestTarget } from './targets.js';
 
@@ -193,7 +194,8 @@ describe('load balancer', () => {
       while (!done) statuses.push((await get()).status);
     };
     const clients = Array.from({ length: 8 }, client);
-    for (let round = 0; round < 40; round++) {
+    const rounds = runs(8, 40);
+    for (let round = 0; round < rounds; round++) {
       const before = statuses.length;
       source.list = all.filter((_, i) => i !== round % all.length);
       await eventually('traffic', () => statuses.length >= before + 20);
@@ -204,7 +206,7 @@ describe('load balancer', () => {
     for (const target of targets) target.release();
     expect((await held).status).toBe(200);
     expect(new Set(statuses)).toEqual(new Set([200]));
-    expect(statuses.length).toBeGreaterThan(500);
+    expect(statuses.length).toBeGreaterThanOrEqual(20 * rounds);
   });
 });
 

@@ -27,6 +27,7 @@ import type { ElbRun } from '../../../emulator/elbv2/group-runtime.js';
 import type { TargetHealthChange } from '../../../emulator/elbv2/options.js';
 import { elbv2Service } from '../../../emulator/elbv2/service.js';
 import type { Endpoint } from '../../../emulator/wire/server.js';
+import { LONG } from '../../campaign.js';
 import { answer, startTarget, type TestTarget } from '../balancer/targets.js';
 import { clientConfig, startTestEndpoint } from '../endpoint.js';
 import { eventually } from '../eventually.js';
@@ -145,7 +146,9 @@ const healthIs = (arn: string, ...expected: string[]) =>
   eventually(expected.join(', '), async () => (await health(arn)).join() === expected.join());
 
 describe('targets', () => {
-  it('become healthy after real checks, receive traffic, and drain without a failed request', async () => {
+  it('become healthy after real checks, receive traffic, and drain without a failed request', {
+    skip: !LONG,
+  }, async () => {
     const arn = await newGroup({ UnhealthyThresholdCount: 10 });
     await client.send(
       new ModifyTargetGroupAttributesCommand({

@@ -141,6 +141,6 @@ test('evaluates random policies like a public evaluator', () => {
         expect(ours.allowed).toBe(theirs === 'Allowed');
       },
     ),
-    { numRuns: runs(1_000, 3_000) },
+    { numRuns: runs(300, 3_000) },
   );
 });

@@ -16,7 +16,7 @@ import { describe, expect, it } from 'vitest';
 import { TAG } from '../../../core/slots/tags.js';
 import { FileSource, LoadBalancing, SynktiCluster, type SynktiClusterProps, Workload } from '../../../lib/index.js';
 import { importedVpc } from '../examples.js';
-import { complaints, newApp, newStack, WEB } from '../synth.js';
+import { complaints, newApp, newStack, quickly, WEB } from '../synth.js';
 
 type Change = (stack: Stack, vpc: ec2.IVpc) => Partial<SynktiClusterProps>;
 
@@ -24,7 +24,8 @@ function said(change: Change, after: (cluster: SynktiCluster, app: App) => void 
   const app = newApp();
   const stack = new Stack(app, 'Test', { env: { region: 'eu-west-1' } });
   const vpc = importedVpc(stack);
-  const cluster = new SynktiCluster(stack, 'Web', { vpc, workload: WEB, clusterName: 'web', ...change(stack, vpc) });
+  const props = { vpc, workload: WEB, clusterName: 'web', ...change(stack, vpc) };
+  const cluster = quickly(() => new SynktiCluster(stack, 'Web', props));
   after(cluster, app);
   return complaints(stack);
 }

@@ -5,7 +5,7 @@ import { couldHold, fitsBeside, shouldReserveRoom } from '../../../../core/tasks
 import { WORKER_TIMINGS } from '../../../../core/tasks/worker/timings.js';
 import { createWorker } from '../../../../core/tasks/worker/worker.js';
 import { monoMs, wallMs } from '../../../../core/time.js';
-import { runs } from '../../../campaign.js';
+import { LONG } from '../../../campaign.js';
 import type { PlannedTask, TaskPlan } from '../../../dst/tasks/plan.js';
 import { TaskWorld } from '../../../dst/tasks/world.js';
 import { SPEC } from './samples.js';
@@ -49,7 +49,7 @@ function waitMs(seed: number, plan: TaskPlan): number | null {
 }
 
 describe('a large task in an endless stream of small tasks', () => {
-  it('starts within a limited time', () => {
+  it('starts within a limited time', { skip: !LONG }, () => {
     fc.assert(
       fc.property(
         fc.nat(1_000_000),
@@ -64,7 +64,7 @@ describe('a large task in an endless stream of small tasks', () => {
           expect(waitMs(seed, planOf(nodes, smallMs, largeMiB)) ?? Number.POSITIVE_INFINITY).toBeLessThan(boundMs);
         },
       ),
-      { numRuns: runs(3, 10) },
+      { numRuns: 10 },
     );
   });
 

@@ -11,7 +11,6 @@ import { type FoundStack, stackOfAssembly } from '../../rehearsal/stack/assembly
 import { requiredResources, templateHooks } from '../../rehearsal/stack/hooks.js';
 import { answerTo } from '../../rehearsal/stack/lookups.js';
 import { DeployedStacks } from '../../rehearsal/stack/stacks.js';
-import { LONG } from '../campaign.js';
 import { APPS } from './apps.js';
 import { COMPANY_APPS } from './company-apps.js';
 import { QUICK } from './synth.js';
@@ -86,7 +85,7 @@ function synthesize(make: (app: App) => unknown, stack: string | null): FoundSta
 const ALL = Object.entries({ ...APPS, ...COMPANY_APPS });
 
 describe('deploys', () => {
-  it.each(ALL.filter((_, index) => LONG || index % 8 === 0))('%s', async (name, make) => {
+  it.each(ALL)('%s', async (name, make) => {
     const found = synthesize(make, name.startsWith('stages') ? 'Prod/*' : null);
     const hooks = {
       ...templateHooks({ stubFor: () => ({ command: ['true'], inFlightPath: null }) }),

@@ -4,7 +4,6 @@
  */
 import { it } from 'vitest';
 import { forkRng, seededRng } from '../../core/rng.js';
-import { LONG } from '../campaign.js';
 import * as current from '../formats/core.js';
 import { firstRelease } from '../formats/release.js';
 import { type PlannedEvent, planOf } from './plan.js';
@@ -13,8 +12,7 @@ import { World } from './world.js';
 const releases = [await firstRelease(), current];
 const CHANGES: readonly PlannedEvent[] = [30_000, 70_000].map((atMs) => ({ atMs, type: 'template' }));
 
-/** Seed 1 needs three times as long as seed 2. */
-const SEEDS = LONG ? Array.from({ length: 100 }, (_, i) => i + 1) : [2];
+const SEEDS = Array.from({ length: 100 }, (_, i) => i + 1);
 
 it.each(SEEDS)('seed %i replaces all nodes', (seed) => {
   const plan = planOf(forkRng(seededRng(seed), 'plan'));

@@ -5,7 +5,6 @@ import { openPageServer, type PageServer } from '../../../cluster/page/server.js
 import { ClusterHistory } from '../../../cluster/page/source/history.js';
 import { trafficOf } from '../../../cluster/page/source/traffic.js';
 import { launchBrowser } from '../../browser.js';
-import { runs } from '../../campaign.js';
 import { BROWSER } from '../../programs.js';
 import { NOW_MS, opsNode, view } from '../scene.js';
 import { madeUp } from './made-up.js';
@@ -70,7 +69,7 @@ describe.skipIf(BROWSER === null)('the live page', { tags: 'browser' }, () => {
     [360, 740, 'light'],
     [1280, 800, 'dark'],
   ] as const;
-  it.each(screens.slice(0, runs(1, 4)))(
+  it.each(screens)(
     'draws 200 nodes at %i x %i in a %s scheme, and loads nothing from other hosts',
     async (width, height, colorScheme) => {
       const { faults } = await open({ viewport: { width, height }, colorScheme, reducedMotion: 'reduce' });
@@ -273,7 +272,7 @@ describe.skipIf(BROWSER === null)('the live page', { tags: 'browser' }, () => {
     [360, 740, 'dark'],
     [1920, 1080, 'light'],
   ] as const;
-  it.each(others.slice(0, runs(1, 2)))(
+  it.each(others)(
     'is read-only for a cluster in AWS, at %i x %i in a %s scheme',
     async (width, height, colorScheme) => {
       const { faults, server: here, first } = await openCluster({ viewport: { width, height }, colorScheme });
