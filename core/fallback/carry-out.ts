@@ -49,7 +49,7 @@ export function* carryOut(actions: readonly FallbackAction[], spec: Spec, option
   const waiting = yield* release(releases, spec, nowMs, tally);
   const filled = yield* fillSlots(fills, spec, options);
   yield* release(waiting, spec, options.untilMs, tally);
-  yield* prove(unproved, options.untilMs, tally);
+  yield* verifyEffects(unproved, options.untilMs, tally);
   return { ...tally, filled };
 }
 
@@ -167,7 +167,7 @@ function openAfter(call: AnyCall, outcome: AnyOutcome): Unproved | null {
  *
  * Repeats the calls until each one proves its effect or time runs out.
  */
-function* prove(calls: readonly Unproved[], untilMs: MonoMs, tally: Tally): Script<void> {
+function* verifyEffects(calls: readonly Unproved[], untilMs: MonoMs, tally: Tally): Script<void> {
   const start = yield* now();
   let open = calls;
   while (open.length > 0) {
