@@ -7,6 +7,7 @@ import { worstOf } from '../core/slots/launch.js';
 import { messageOf } from '../core/text/user-error.js';
 import type { Context } from '../core/time.js';
 import type { recentLogs } from './drivers/log-file.js';
+import { EventLoop } from './event-loop.js';
 import type { GossipSocket } from './gossip-socket.js';
 import type { Log } from './log.js';
 import type { Workloads } from './workloads.js';
@@ -32,28 +33,22 @@ export interface HostParts {
   readonly onExit: (powersOff: boolean) => void;
 }
 
-/** Minimum time between two ticks, in ms, so that a controller with a permanent deadline cannot use a whole core. */
-const SHORTEST_PAUSE_MS = 2;
-const LONGEST_PAUSE_MS = 60_000;
-/** Maximum number of waiting events. The agent drops further datagrams, like a full socket buffer. */
-const QUEUE_MAX = 4_096;
 const SAVE_LOG_TIMEOUT_MS = 5_000;
 
 /**
- * Runs the controller of this node. It passes events one at a time, executes the requested actions, and wakes the
- * controller at its next deadline. If an action fails, the agent counts and logs it. Only a broken invariant in the
- * controller ends the agent.
+ * Runs the controller of this node, and executes the actions that it requests. If an action fails, the agent counts and
+ * logs it. Only a broken invariant in the controller ends the agent.
  */
 export class NodeHost {
   readonly counters: HostCounters = { events: 0, effectsFailed: 0, calls: {} };
   readonly #parts: HostParts;
-  readonly #queue: NodeEvent[] = [];
+  readonly #loop = new EventLoop<NodeEvent>(
+    (event) => this.#handle(event),
+    () => nextDeadlineMs(this.#state) - this.#parts.clock().nowMs,
+  );
   #state: NodeState;
   /** Uploads of the final logs. Each one has a timeout. */
   #saving: Promise<unknown> = Promise.resolve();
-  #busy = false;
-  #stopped = false;
-  #timer: NodeJS.Timeout | undefined;
 
   constructor(parts: HostParts) {
     this.#parts = parts;
@@ -65,39 +60,29 @@ export class NodeHost {
   }
 
   push(event: NodeEvent): void {
-    if (this.#stopped || (this.#queue.length >= QUEUE_MAX && event.type === 'datagram')) return;
-    this.#queue.push(event);
-    if (!this.#busy) this.#work();
+    // Like a full socket buffer.
+    if (!this.#loop.isFull || event.type !== 'datagram') this.#loop.push(event);
   }
 
   stop(): void {
-    this.#stopped = true;
-    clearTimeout(this.#timer);
+    this.#loop.stop();
   }
 
-  #work(): void {
+  #handle(event: NodeEvent): void {
     const { clock, workloads, log, observe } = this.#parts;
-    this.#busy = true;
-    for (let event = this.#queue.shift(); event !== undefined && !this.#stopped; event = this.#queue.shift()) {
-      this.counters.events += 1;
-      const { state, effects } = stepNode(this.#state, event, clock());
-      this.#state = state;
-      for (const effect of effects) {
-        try {
-          this.#carryOut(effect);
-        } catch (error) {
-          this.counters.effectsFailed += 1;
-          log.write('error', 'effect-failed', { effect: effect.type, why: messageOf(error) });
-        }
+    this.counters.events += 1;
+    const { state, effects } = stepNode(this.#state, event, clock());
+    this.#state = state;
+    for (const effect of effects) {
+      try {
+        this.#carryOut(effect);
+      } catch (error) {
+        this.counters.effectsFailed += 1;
+        log.write('error', 'effect-failed', { effect: effect.type, why: messageOf(error) });
       }
-      workloads.setAttentive(state.phase === 'leaving' || state.phase === 'drained');
-      observe?.(state);
     }
-    this.#busy = false;
-    if (this.#stopped) return;
-    clearTimeout(this.#timer);
-    const waitMs = Math.max(SHORTEST_PAUSE_MS, nextDeadlineMs(this.#state) - clock().nowMs);
-    this.#timer = setTimeout(() => this.push({ type: 'tick' }), Math.ceil(Math.min(LONGEST_PAUSE_MS, waitMs)));
+    workloads.setAttentive(state.phase === 'leaving' || state.phase === 'drained');
+    observe?.(state);
   }
 
   #carryOut(effect: NodeEffect): void {

@@ -6,6 +6,7 @@ import { parseNote, writeNote } from '../../core/tasks/worker/note.js';
 import type { Note, WorkerEffect, WorkerEvent } from '../../core/tasks/worker/port.js';
 import { messageOf } from '../../core/text/user-error.js';
 import type { Context } from '../../core/time.js';
+import { EventLoop } from '../event-loop.js';
 import type { TaskController } from './controller.js';
 import { dataDir } from './data.js';
 import { Execution, type ExecutionParts, type TaskNode } from './execution.js';
@@ -31,10 +32,6 @@ export interface TasksHostParts extends TaskNode {
   readonly onHealth: (health: WorkloadHealth) => void;
 }
 
-const SHORTEST_PAUSE_MS = 2;
-const LONGEST_PAUSE_MS = 60_000;
-/** Maximum number of waiting events. */
-const QUEUE_MAX = 4_096;
 /** Maximum number of executions, including ended ones. The worker uses far fewer. */
 const MAX_EXECUTIONS = 1_000;
 /** Additional time after the stop timeout for the last requests. Then the agent continues without the worker. */
@@ -42,10 +39,7 @@ const STOP_EXTRA_MS = 20_000;
 /** Number of failed S3 requests in a row after which the worker is unhealthy. */
 const UNHEALTHY_AFTER = 5;
 
-/**
- * Runs the task worker. It passes events one at a time, executes the requested actions, and wakes the worker at its
- * next deadline.
- */
+/** Runs the task worker, and executes the actions that it requests. */
 export class TasksHost {
   readonly counters = {
     checkpointBytes: 0,
@@ -56,11 +50,12 @@ export class TasksHost {
   readonly #parts: TasksHostParts;
   /** What all executions use. */
   readonly #shared: Omit<ExecutionParts, 'spec' | 'fencingToken' | 'restore'>;
-  readonly #queue: WorkerEvent[] = [];
+  readonly #loop = new EventLoop<WorkerEvent>(
+    (event) => this.#handle(event),
+    () => this.#parts.controller.nextDeadlineMs() - this.#parts.clock().nowMs,
+  );
   readonly #executions = new Map<string, Execution>();
-  #timer: NodeJS.Timeout | undefined;
   #stopTimer: NodeJS.Timeout | undefined;
-  #isBusy = false;
   #closing: Promise<void> | null = null;
   /** Failed reads of the queue in a row. */
   #failures = 0;
@@ -98,10 +93,9 @@ export class TasksHost {
   }
 
   push(event: WorkerEvent): void {
-    if (this.#closing !== null || this.#queue.length >= QUEUE_MAX) return;
+    if (this.#closing !== null || this.#loop.isFull) return;
     if (event.type === 'stop') this.#expectStop(event.timeoutMs);
-    this.#queue.push(event);
-    if (!this.#isBusy) this.#work();
+    this.#loop.push(event);
   }
 
   /** Handles a note from a peer. Returns false if there will be no answer. */
@@ -119,30 +113,22 @@ export class TasksHost {
   }
 
   async #end(): Promise<void> {
-    clearTimeout(this.#timer);
+    this.#loop.stop();
     clearTimeout(this.#stopTimer);
     await Promise.all([...this.#executions.values()].map((execution) => execution.drop()));
     this.#report('stopped');
   }
 
-  #work(): void {
+  #handle(event: WorkerEvent): void {
     const { controller, clock, log } = this.#parts;
-    this.#isBusy = true;
-    for (let event = this.#queue.shift(); event !== undefined; event = this.#queue.shift()) {
-      if (event.type === 'leaving') for (const execution of this.#executions.values()) execution.expectEnd();
-      for (const effect of controller.step(event, clock())) {
-        try {
-          this.#carryOut(effect);
-        } catch (error) {
-          log('error', 'task-effect-failed', { effect: effect.type, why: messageOf(error) });
-        }
+    if (event.type === 'leaving') for (const execution of this.#executions.values()) execution.expectEnd();
+    for (const effect of controller.step(event, clock())) {
+      try {
+        this.#carryOut(effect);
+      } catch (error) {
+        log('error', 'task-effect-failed', { effect: effect.type, why: messageOf(error) });
       }
-      if (this.#closing !== null) return;
     }
-    this.#isBusy = false;
-    clearTimeout(this.#timer);
-    const waitMs = Math.min(LONGEST_PAUSE_MS, Math.max(SHORTEST_PAUSE_MS, controller.nextDeadlineMs() - clock().nowMs));
-    this.#timer = setTimeout(() => this.push({ type: 'tick' }), Math.ceil(waitMs));
   }
 
   /** The node waits for `stopped`, so it must always be reported. */
