@@ -6,6 +6,7 @@ import { type ForecastOptions, forecast } from '../../cli/forecast/forecast.js';
 import { historyMarket, type PoolHistory } from '../../cli/forecast/market.js';
 import { type Forecast, forecastText } from '../../cli/forecast/text.js';
 import type { PoolMarket } from '../../sim/market/market.js';
+import { runs } from '../campaign.js';
 
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;
@@ -112,7 +113,8 @@ const OPTIONS: ForecastOptions = {
 };
 
 const costOf = async (change: Partial<ForecastOptions>, policy: string): Promise<number> =>
-  (await forecast({ ...OPTIONS, runs: 1, ...change })).find((one) => one.policy === policy)?.costUsd.mean ?? Number.NaN;
+  (await forecast({ ...OPTIONS, runs: runs(1, OPTIONS.runs), ...change })).find((one) => one.policy === policy)?.costUsd
+    .mean ?? Number.NaN;
 
 describe('forecast', () => {
   it('equals the sum of the prices when there are no interruptions', async () => {

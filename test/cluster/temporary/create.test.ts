@@ -83,6 +83,16 @@ describe('a temporary cluster', () => {
     expect([...account.objects.keys()].filter((key) => key.endsWith('.json'))).toEqual([]);
   });
 
+  it('is deleted when the scope throws, and the exception is passed on', { skip: !LONG }, async () => {
+    await play({});
+    const scope = async (): Promise<void> => {
+      await using _cluster = await createTemporaryCluster(options(), BUNDLES);
+      throw new RangeError('of the program');
+    };
+    await expect(scope()).rejects.toThrow(RangeError);
+    expect(account.stack.status).toBe('DELETE_COMPLETE');
+  });
+
   it('is deleted only once, and leaves its assets to the next cluster', async () => {
     await play({});
     const cluster = await createTemporaryCluster(options(), BUNDLES);
