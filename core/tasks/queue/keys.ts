@@ -12,6 +12,7 @@ import { type Run, taskKey } from './task.js';
  *     tasks/ended/<wall ms in base 36>-<instance or "cli">-<n>.jsonl     TaskRecords, several per object
  *     tasks/failed/<id>.<run>.json                                       the TaskRecord of a failed task, with its log
  *     tasks/logs/<id>.<run>/<fencing token>.log                          the full output, if it exceeds a lease's tail
+ *     tasks/outputs/<id>.<run>/<fencing token>/<path>                    the files of the output folder, under their own names
  *     tasks/workdirs/<sha256>.zip                                        working folders that tasks share
  *     tasks/checkpoints/<id>.<run>/<fencing token>/<seq>.json            manifests
  *     tasks/checkpoints/<id>.<run>/<fencing token>/files/<seq>-<sha256>  contents, by the save that uploaded them: contents.ts
@@ -29,6 +30,7 @@ export const ENDED = 'tasks/ended/';
 export const FAILED = 'tasks/failed/';
 export const LOGS = 'tasks/logs/';
 export const CHECKPOINTS = 'tasks/checkpoints/';
+export const OUTPUTS = 'tasks/outputs/';
 export const WORKDIRS = 'tasks/workdirs/';
 
 /** 9 digits in base 36 are sufficient for the next 3,000 years. */
@@ -52,6 +54,9 @@ export const journalKey = (wallMs: WallMs, writer: string, n: number): string =>
 export const failedKey = (task: Run): string => `${FAILED}${taskKey(task)}.json`;
 
 export const logKey = (task: Run, fencingToken: number): string => `${LOGS}${taskKey(task)}/${fencingToken}.log`;
+
+/** Each holder has its own prefix, so a stale execution cannot overwrite the files of its successor. */
+export const outputPrefix = (task: Run, fencingToken: number): string => `${OUTPUTS}${taskKey(task)}/${fencingToken}/`;
 
 export const workdirKey = (sha256: string): string => `${WORKDIRS}${sha256}.zip`;
 

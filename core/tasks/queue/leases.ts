@@ -112,9 +112,7 @@ export interface Closing {
 export function changedLease(
   state: WorkerState,
   lease: Lease,
-  change: Partial<
-    Pick<Lease, 'state' | 'holder' | 'fencingToken' | 'checkpoint' | 'progress' | 'failures' | 'saveProblem' | 'tail'>
-  >,
+  change: Partial<Omit<Lease, 'format' | 'id' | 'run' | 'nonce' | 'attempts'>>,
   closing: Closing | null,
 ): Lease {
   const attempts =

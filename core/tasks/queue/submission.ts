@@ -114,6 +114,7 @@ const keysOf = (ctx: SubmissionContext) =>
     expected: optional((field) => positive(field, 'time', readDuration(field))),
     deadline: optional((field) => deadline(field, ctx.wallMs)),
     checkpoint: optional(checkpoint),
+    output: optional(innerFolder),
     retries: (field) => field.integer(0, BOUNDS.retries, TASK_DEFAULTS.retries),
     priority: (field) => field.integer(0, BOUNDS.priority, TASK_DEFAULTS.priority),
     data: optional(data),
@@ -177,6 +178,7 @@ function specOf(line: Line, ctx: SubmissionContext): TaskSpec {
     expectedMs,
     deadline,
     checkpoint: line.checkpoint ?? null,
+    ...(line.output === undefined ? {} : { output: line.output }),
     retries: line.retries,
     priority: line.priority,
     data: line.data ?? [],
@@ -276,14 +278,16 @@ function checkpoint(field: Field): CheckpointSpec {
   return { folder, intervalMs: interval, notify };
 }
 
+function innerFolder(field: Field): string {
+  const folder = field.text(/^/, "a folder in the task's working folder");
+  const trimmed = folder.replace(/^(\.\/)+/, '').replace(/\/+$/, '');
+  const problem = pathProblem(trimmed);
+  if (problem !== null) throw new Problem(`${field.name} ${show(folder)} ${problem}.`);
+  return trimmed;
+}
+
 const CHECKPOINT = {
-  folder: (field) => {
-    const folder = field.text(/^/, "a folder in the task's working folder");
-    const trimmed = folder.replace(/^(\.\/)+/, '').replace(/\/+$/, '');
-    const problem = pathProblem(trimmed);
-    if (problem !== null) throw new Problem(`${field.name} ${show(folder)} ${problem}.`);
-    return trimmed;
-  },
+  folder: innerFolder,
   interval: (field) => {
     if (field.json === 'none') return null;
     const ms = field.absent ? TASK_DEFAULTS.checkpointIntervalMs : readDuration(field);

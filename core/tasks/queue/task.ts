@@ -152,6 +152,11 @@ const TASK = {
   expectedMs: orNull(duration),
   deadline: orNull((field): TaskDeadline => field.kept(DEADLINE)),
   checkpoint: orNull((field): CheckpointSpec => field.kept(CHECKPOINT)),
+  /**
+   * The folder with the results, relative to the task's working folder and inside it. SYNKTI_OUTPUT_DIR contains its
+   * path. The node uploads it to `outputPrefix` before the task is done. Absent: no files are kept.
+   */
+  output: optional(innerPath),
   /** The number of allowed failures. Interruptions do not count. With one more failure, the task fails. */
   retries: (field) => field.integer(0, BOUNDS.retries),
   /** 0 to 9. Tasks with priority 9 run first. */
@@ -196,6 +201,17 @@ const ATTEMPT = {
 /** One execution. Programs that know prices compute its cost from `share`. */
 export interface Attempt extends ReadBy<typeof ATTEMPT> {}
 
+const OUTPUT_REF = {
+  /** The fencing token of the holder that uploaded the files: see `outputPrefix`. */
+  fencingToken,
+  /** The number of files, and their total size. */
+  files: (field) => field.integer(0, Number.MAX_SAFE_INTEGER),
+  bytes,
+} satisfies Readers;
+
+/** A complete upload of a task's output folder. */
+export interface OutputRef extends ReadBy<typeof OUTPUT_REF> {}
+
 const LEASE = {
   ...RUN,
   state: (field) => field.oneOf('held', 'free', 'done', 'failed', 'canceled'),
@@ -220,6 +236,8 @@ const LEASE = {
   saveProblem: orNull((field) => field.text(/^[\s\S]{0,200}$/, `text of at most ${MAX_SAVE_PROBLEM} characters`)),
   /** The end of the output, at most 4 KiB. Present in final leases and after failed attempts. */
   tail: (field) => field.text(/^[\s\S]{0,4096}$/, `text of at most ${MAX_TAIL} characters`),
+  /** Written together with the state `done`. Absent: the task has no output folder, or its node was older than 0.3. */
+  output: optional((field): OutputRef => field.kept(OUTPUT_REF)),
 } satisfies Readers;
 
 /**
