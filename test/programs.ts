@@ -19,6 +19,10 @@ export const PROGRAM_TAGS = [
       "llama.cpp's server or its model is missing. Install llama.cpp (conda-forge: llama.cpp), and run: pip install " +
       'gguf huggingface_hub && python3 test/agent/relay/model.py',
   },
+  {
+    name: 'history',
+    description: 'The history of Git lacks the earlier releases. Clone the repository, or run: git fetch --unshallow',
+  },
 ];
 
 /** The path of a browser, or null. */

@@ -5,16 +5,18 @@
 import { it } from 'vitest';
 import { forkRng, seededRng } from '../../core/rng.js';
 import * as current from '../formats/core.js';
-import { firstRelease } from '../formats/release.js';
+import { earlierRelease } from '../formats/release.js';
+import { NEEDS_HISTORY, RELEASES } from '../released/releases.js';
 import { type PlannedEvent, planOf } from './plan.js';
 import { World } from './world.js';
 
-const releases = [await firstRelease(), current];
 const CHANGES: readonly PlannedEvent[] = [30_000, 70_000].map((atMs) => ({ atMs, type: 'template' }));
 
 const SEEDS = Array.from({ length: 100 }, (_, i) => i + 1);
+const RUNS = RELEASES.flatMap((release) => SEEDS.map((seed) => [release.version, seed, release] as const));
 
-it.each(SEEDS)('seed %i replaces all nodes', (seed) => {
+it.each(RUNS)('release %s, seed %i replaces all nodes', NEEDS_HISTORY, async (_version, seed, release) => {
+  const releases = [await earlierRelease(release), current];
   const plan = planOf(forkRng(seededRng(seed), 'plan'));
   new World(seed, {
     gossip: 'lan',

@@ -8,8 +8,9 @@ import type { Parsed } from '../../core/spec/field.js';
 import { wallMs } from '../../core/time.js';
 import { anyMember, message } from '../core/gossip/arbitraries.js';
 import { CHECKPOINT, FULL_SPEC, LEASE } from '../core/tasks/worker/samples.js';
+import { NEEDS_HISTORY, RELEASES } from '../released/releases.js';
 import * as current from './core.js';
-import { firstRelease, nextRelease } from './release.js';
+import { earlierRelease, nextRelease } from './release.js';
 
 /** What nodes and functions of release 0.1.0 stored and sent: a key and a text per line. */
 const STORED = readFileSync(new URL('./stored-0.1.0.txt', import.meta.url), 'utf8')
@@ -18,8 +19,6 @@ const STORED = readFileSync(new URL('./stored-0.1.0.txt', import.meta.url), 'utf
   .map((line) => line.split('\t') as [key: string, text: string]);
 const textOf = (key: string): string => STORED.find(([one]) => one === key)?.[1] ?? '';
 const bytesOf = (key: string): Uint8Array => Uint8Array.from(Buffer.from(textOf(key), 'hex'));
-
-const first = await firstRelease();
 
 const wholeOf = <T>(parsed: Parsed<T>): T => {
   if (parsed.ok) return parsed.value;
@@ -151,37 +150,40 @@ const revisionIn = ({ parseSpec, wantedRevision }: typeof current, text: string)
   return parsed.ok ? wantedRevision(parsed.value) : parsed.problem;
 };
 
-describe('release 0.1.0 reads what this release', () => {
-  it('sends to its nodes by gossip', () => {
+describe.each(RELEASES)('release $version reads what this release', NEEDS_HISTORY, (release) => {
+  it('sends to its nodes by gossip', async () => {
+    const earlier = await earlierRelease(release);
     fc.assert(
       fc.property(fc.array(message, { maxLength: 5 }), fc.array(anyMember, { maxLength: 3 }), (messages, members) => {
         const exchange = { sender: 'i-1', members };
-        expect(first.decodeMessages(current.encodeMessages(messages))).toEqual({ ok: true, value: messages });
-        expect(first.decodeExchange(current.encodeExchange(exchange))).toEqual({ ok: true, value: exchange });
+        expect(earlier.decodeMessages(current.encodeMessages(messages))).toEqual({ ok: true, value: messages });
+        expect(earlier.decodeExchange(current.encodeExchange(exchange))).toEqual({ ok: true, value: exchange });
       }),
     );
   });
 
-  it('writes for tasks and for the size', () => {
+  it('writes for tasks and for the size', async () => {
+    const earlier = await earlierRelease(release);
     const change = { cause: 'cpu', load: 3, headroom: 0, from: 1, atMs: wallMs(5), by: 'i-1' } as const;
     const size = { revision: 1, desired: 2, removedSlots: [], specVersion: 1, change };
     const note = { type: 'yours', task: 'train-7.1', lease: LEASE, etag: '"1"' } as const;
-    expect(first.parseSize(current.sizeText(size))).toEqual({ ok: true, value: size });
-    expect(first.parseNote(current.writeNote(note))).toEqual({ ok: true, value: note });
-    expect(first.parseNote(current.writeNote({ type: 'offer', spec: FULL_SPEC, stateMiB: 1, keepMs: 1 })).ok).toBe(
+    expect(earlier.parseSize(current.sizeText(size))).toEqual({ ok: true, value: size });
+    expect(earlier.parseNote(current.writeNote(note))).toEqual({ ok: true, value: note });
+    expect(earlier.parseNote(current.writeNote({ type: 'offer', spec: FULL_SPEC, stateMiB: 1, keepMs: 1 })).ok).toBe(
       true,
     );
     expect(
-      first.parseNote(current.writeNote({ type: 'take', task: 'train-7.1', fencingToken: 3, checkpoint: CHECKPOINT }))
+      earlier.parseNote(current.writeNote({ type: 'take', task: 'train-7.1', fencingToken: 3, checkpoint: CHECKPOINT }))
         .ok,
     ).toBe(true);
   });
 
-  it('writes into a spec, and both compute the same revision', () => {
+  it('writes into a spec, and both compute the same revision', async () => {
+    const earlier = await earlierRelease(release);
     fc.assert(
       fc.property(workload, (one) => {
         const text = specText([one]);
-        expect(revisionIn(current, text)).toBe(revisionIn(first, text));
+        expect(revisionIn(current, text)).toBe(revisionIn(earlier, text));
       }),
     );
   });
@@ -200,10 +202,10 @@ describe('the next release', () => {
     expect(revisionIn(current, text)).not.toBe(revisionIn(current, text.replace('"nice":3', '"nice":4')));
   });
 
-  it('gets a new field of gossip through nodes of both older releases', () => {
+  it('gets a new field of gossip through nodes of all older releases', NEEDS_HISTORY, async () => {
     const [member] = JSON.parse(textOf('exchange.json')).members;
     const later = { ...member, meta: { ...member.meta, cachedData: ['1x9k2q', 'zone-id=use1-az1'] } };
-    for (const { decodeExchange, encodeExchange } of [first, current]) {
+    for (const { decodeExchange, encodeExchange } of [...(await Promise.all(RELEASES.map(earlierRelease))), current]) {
       const read = decodeExchange(current.encodeExchange({ sender: 'i-1', members: [later] }));
       expect(read.ok && current.decodeExchange(encodeExchange(read.value))).toMatchObject({
         value: { members: [later] },
@@ -211,12 +213,14 @@ describe('the next release', () => {
     }
   });
 
-  it('can send a new drain cause, which older releases read as a stop', () => {
+  it('can send a new drain cause, which older releases read as a stop', NEEDS_HISTORY, async () => {
     const [member] = JSON.parse(textOf('exchange.json')).members;
     const later = { ...member, meta: { ...member.meta, leaving: { cause: 'moved', deadlineMs: 5 } } };
     const sent = current.encodeExchange({ sender: 'i-1', members: [later] });
-    expect(first.decodeExchange(sent)).toMatchObject({
-      value: { members: [{ meta: { leaving: { cause: 'stop' } } }] },
-    });
+    for (const release of RELEASES) {
+      expect((await earlierRelease(release)).decodeExchange(sent)).toMatchObject({
+        value: { members: [{ meta: { leaving: { cause: 'stop' } } }] },
+      });
+    }
   });
 });

@@ -6,6 +6,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
 import type { Context, MonoMs } from '../../core/time.js';
+import type { RELEASES, Version } from '../released/releases.js';
 
 const HERE = dirname(fileURLToPath(import.meta.url));
 const ROOT = dirname(dirname(HERE));
@@ -14,13 +15,20 @@ type Core = typeof import('./core.js');
 /** Release 0.1.0 also needs the time for its next deadline. */
 export type Release = Core & { nextDeadlineMs(...args: [...Parameters<Core['nextDeadlineMs']>, Context]): MonoMs };
 
-/** Release 0.1.0, the first one. */
-export const firstRelease = (): Promise<Release> =>
-  inFolder((folder) => {
-    const archive = execFileSync('git', ['archive', 'bce20a4f', 'core'], { cwd: ROOT, maxBuffer: 2 ** 28 });
-    execFileSync('tar', ['-x', '-C', folder], { input: archive });
-    return bundled(folder, folder, []);
-  });
+const built = new Map<Version, Promise<Release>>();
+
+/** The core of an earlier release. Tests that call this need the options `NEEDS_HISTORY`. */
+export function earlierRelease({ version, commit }: (typeof RELEASES)[number]): Promise<Release> {
+  const release =
+    built.get(version) ??
+    inFolder((folder) => {
+      const archive = execFileSync('git', ['archive', commit, 'core'], { cwd: ROOT, maxBuffer: 2 ** 28 });
+      execFileSync('tar', ['-x', '-C', folder], { input: archive });
+      return bundled(folder, folder, []);
+    });
+  built.set(version, release);
+  return release;
+}
 
 /** A file in `core/`, a text in it, and the replacement of the text. */
 export type Change = readonly [file: string, from: string, to: string];

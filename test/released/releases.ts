@@ -1,0 +1,22 @@
+/** The releases that this version must work with. Their code comes from the history of Git. */
+import { spawnSync } from 'node:child_process';
+
+/** Oldest first. The checks of a release also protect its users from later ones. */
+export const RELEASES = [
+  { version: '0.1.0', commit: 'bce20a4f' },
+  { version: '0.2.0', commit: '2f0f8110' },
+] as const;
+
+export type Version = (typeof RELEASES)[number]['version'];
+
+/** Without this variable, tests that need the code of a release are skipped if it is missing. With it, they fail. */
+const IS_REQUIRED = process.env.SYNKTI_TEST_HISTORY === 'required';
+
+const hasCommit = (commit: string): boolean =>
+  spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: import.meta.dirname }).status === 0;
+
+/** Options for tests that run the code of a release. A shallow clone and a source archive do not contain it. */
+export const NEEDS_HISTORY = {
+  tags: ['history'],
+  skip: !IS_REQUIRED && !RELEASES.every(({ commit }) => hasCommit(commit)),
+};
