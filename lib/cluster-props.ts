@@ -154,7 +154,7 @@ export interface MonitoringOptions {
   /**
    * URL of the runbook that the alarms link to. Set it if you maintain your own runbook, and keep the headings.
    *
-   * @default - Synkti's runbook
+   * @default - the path of the runbook in the installed package
    */
   readonly runbookUrl?: string;
 }

@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { programFor } from '../cli/main.js';
 import { splitCommand } from '../core/text/split-command.js';
 import { commandsIn } from './commands.js';
-import { documents } from './sources.js';
+import { documents, sources } from './sources.js';
 
 const ROOT = join(import.meta.dirname, '..');
 const pages = documents().filter(({ path }) => path !== 'API.md' && path !== 'emulator/README.md');
@@ -52,4 +52,9 @@ describe('the commands in', () => {
       await expect(program.parseAsync(words.slice(1), { from: 'user' }), command).resolves.toBeDefined();
     }
   });
+});
+
+it('names no repository of Synkti, because whoever owns that address could run code on the machines of readers', () => {
+  const naming = [...documents(), ...sources()].filter(({ text }) => /github\.com\/synkti\b/.test(text));
+  expect(naming.map(({ path }) => path)).toEqual([]);
 });

@@ -9,6 +9,7 @@ const HEIGHT = 6;
 
 type Table = (query: ReturnType<typeof incidentsQuery>) => cloudwatch.IWidget;
 
+/** @param runbook Markdown that says where the runbook is */
 export function addDashboard(cluster: OwnCluster, watched: Watched, runbook: string): void {
   const name = cluster.clusterName;
   const { fallback, functions } = watched;
@@ -23,7 +24,7 @@ export function addDashboard(cluster: OwnCluster, watched: Watched, runbook: str
     });
   new cloudwatch.Dashboard(cluster, 'Dashboard', {
     widgets: [
-      [heading('Health', `Cluster ${name}. [Runbook](${runbook})`)],
+      [heading('Health', `Cluster ${name}. ${runbook}`)],
       serving(watched),
       [
         heading(

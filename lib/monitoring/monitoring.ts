@@ -5,13 +5,17 @@ import { addDashboard } from './dashboard.js';
 import type { Watched } from './metrics.js';
 import { saveQueries } from './queries.js';
 
-const RUNBOOK = 'https://github.com/synkti/synkti/blob/main/docs/runbook.md';
+/** The runbook has no public address. The package contains it, so this path works in the folder of each CDK app. */
+const RUNBOOK = 'node_modules/synkti/docs/runbook.md';
 
 /** Creates the alarms, the dashboard, and the queries in the options. */
 export function monitor(cluster: OwnCluster, watched: Watched, options: MonitoringOptions): void {
   const { alarmTopic, dashboard = false } = options;
   const runbook = options.runbookUrl ?? RUNBOOK;
   if (options.alarms ?? alarmTopic !== undefined) addAlarms(cluster, watched, runbook, alarmTopic);
-  if (dashboard) addDashboard(cluster, watched, runbook);
+  if (dashboard) {
+    const { runbookUrl } = options;
+    addDashboard(cluster, watched, runbookUrl === undefined ? `Runbook: \`${RUNBOOK}\`` : `[Runbook](${runbookUrl})`);
+  }
   if (options.queries ?? dashboard) saveQueries(cluster, watched.functions);
 }

@@ -80,7 +80,9 @@ describe('alarms', () => {
     const anchors = anchorsIn(runbook);
     for (const alarm of alarms(template)) expect(anchors).toContain(anchorOf(alarm));
     for (const alarm of alarms(template)) {
-      expect(alarm.AlarmDescription).toMatch(/^Synkti cluster web: .*\. https:\/\/\S+\/docs\/runbook\.md#[a-z-]+$/);
+      expect(alarm.AlarmDescription).toMatch(
+        /^Synkti cluster web: .*\. node_modules\/synkti\/docs\/runbook\.md#[a-z-]+$/,
+      );
       // The limit of CloudWatch is 1,024.
       expect(alarm.AlarmDescription.length).toBeLessThan(1_024);
     }
