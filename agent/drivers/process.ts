@@ -7,7 +7,7 @@ import { messageOf } from '../../core/text/user-error.js';
 import type { Driver, DriverContext } from './driver.js';
 import { countConnections } from './in-flight.js';
 import { type LogFile, openLogFile } from './log-file.js';
-import { accountOf, asService } from './privileges.js';
+import { accountOf, asService, type Invocation, withoutPrivileges } from './privileges.js';
 import { groupRuns, orphanedProcessesOf, signal } from './process-group.js';
 import { type Exit, supervise, type Variables } from './supervise.js';
 
@@ -36,7 +36,8 @@ export function createProcessDriver(workload: ProcessWorkload, context: DriverCo
 
   async function run(variables: Variables, onStarted: () => void): Promise<Exit> {
     if (child === null && orphans.end()) log('warn', 'orphaned-workload-ended', { workload: name });
-    const [program, ...args] = context.hasTaskPrivileges ? asService(workload.command, context.user) : workload.command;
+    const { command, environment } = invocationOf(workload, variables, context);
+    const [program, ...args] = command;
     if (program === undefined) return { why: 'the command is empty' };
     if (cwd !== null && !existsSync(cwd)) return { why: `the working directory ${cwd} does not exist` };
     let started: ChildProcess;
@@ -45,7 +46,7 @@ export function createProcessDriver(workload: ProcessWorkload, context: DriverCo
       started = spawn(program, args, {
         detached: true,
         stdio: ['ignore', logFile.fd, logFile.fd],
-        env: environment(workload, variables, context),
+        env: environment,
         ...(cwd === null ? {} : { cwd }),
       });
     } catch (error) {
@@ -110,8 +111,8 @@ export function createProcessDriver(workload: ProcessWorkload, context: DriverCo
   });
 }
 
-function environment({ port }: ProcessWorkload, variables: Variables, context: DriverContext): NodeJS.ProcessEnv {
-  return {
+function invocationOf({ command, port }: ProcessWorkload, variables: Variables, context: DriverContext): Invocation {
+  const environment = {
     ...process.env,
     ...context.environment,
     ...(context.user === undefined ? {} : accountOf(context.user, `/var/lib/synkti-${context.user}`)),
@@ -119,4 +120,6 @@ function environment({ port }: ProcessWorkload, variables: Variables, context: D
     ...(port === null ? {} : { PORT: String(port) }),
     ...variables,
   };
+  if (!context.hasTaskPrivileges) return { command, environment };
+  return withoutPrivileges((program) => asService(program, context.user), { command, environment });
 }

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import type { Transfer } from '../../aws/transfer.js';
 import type { TasksWorkload } from '../../core/spec/spec.js';
 import { type CheckpointRef, type TaskSpec, taskKey } from '../../core/tasks/queue/task.js';
+import { violatedRule } from '../../core/tasks/rules.js';
 import { workdirName } from '../../core/tasks/worker/cached-data.js';
 import type { WorkerEvent } from '../../core/tasks/worker/port.js';
 import { messageOf } from '../../core/text/user-error.js';
@@ -175,9 +176,8 @@ export class Execution {
     const { signal } = this.#canceler;
     const place = this.#place;
     const isProcess = spec.work.kind === 'process';
-    if (isProcess && workload.processes === false) {
-      throw new Error('this cluster runs only containers. Submit the task with an image');
-    }
+    const violation = violatedRule(spec, workload);
+    if (violation !== null) throw new Error(`the task ${violation}`);
     // Until here, the task has used nothing.
     this.#isNodeProblem = true;
     await removeFolders(place, users, engine);

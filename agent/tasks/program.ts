@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { fchownSync, readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { openLogFile } from '../drivers/log-file.js';
-import { accountOf } from '../drivers/privileges.js';
+import { accountOf, type Invocation, withoutPrivileges } from '../drivers/privileges.js';
 import { catches, groupRuns, orphanedProcessesOf, processStat, SIGUSR1, signal } from '../drivers/process-group.js';
 import { asUser, endProcesses } from './task-users.js';
 
@@ -57,7 +57,8 @@ const NO_KEYS = { AWS_ACCESS_KEY_ID: undefined, AWS_SECRET_ACCESS_KEY: undefined
 /** Runs a program in its own process group, without a shell. Resolves when it runs or has failed to start. */
 export async function startProcess(plan: ProcessPlan): Promise<Begun> {
   const { user } = plan;
-  const [name = '', ...args] = user === null ? plan.command : asUser(user, plan.command);
+  const { command, environment } = invocationOf(plan);
+  const [name = '', ...args] = command;
   const log = openLogFile(plan.logPath, MAX_LOG_BYTES);
   // A shell that writes to /dev/stderr opens the file again as its own user.
   if (user !== null) fchownSync(log.fd, user, user);
@@ -68,7 +69,7 @@ export async function startProcess(plan: ProcessPlan): Promise<Begun> {
       cwd: plan.cwd,
       detached: true,
       stdio: ['ignore', log.fd, log.fd],
-      env: { ...process.env, ...NO_KEYS, ...(user === null ? {} : accountOf(user, plan.cwd)), ...plan.environment },
+      env: environment,
     });
     await new Promise<void>((resolve, reject) => {
       child.once('spawn', resolve);
@@ -121,6 +122,12 @@ export async function startProcess(plan: ProcessPlan): Promise<Begun> {
       memoryBytes: async () => (processStat(pid) === null ? null : groupMemoryBytes(pid)),
     },
   };
+}
+
+function invocationOf({ command, cwd, environment, user }: ProcessPlan): Invocation {
+  const account = user === null ? {} : accountOf(user, cwd);
+  const direct = { command, environment: { ...process.env, ...NO_KEYS, ...account, ...environment } };
+  return user === null ? direct : withoutPrivileges((program) => asUser(user, program), direct);
 }
 
 function spawnProblem(name: string, { code, message }: NodeJS.ErrnoException): string {

@@ -11,7 +11,7 @@ import { createDownloader } from '../../../agent/tasks/restore.js';
 import { createTaskUsers } from '../../../agent/tasks/task-users.js';
 import { createUploader } from '../../../agent/tasks/upload.js';
 import { createTransfer } from '../../../aws/transfer.js';
-import type { CheckpointRef } from '../../../core/tasks/queue/task.js';
+import type { CheckpointRef, TaskSpec } from '../../../core/tasks/queue/task.js';
 import type { WorkerEvent } from '../../../core/tasks/worker/port.js';
 import { wallMs } from '../../../core/time.js';
 
@@ -22,6 +22,8 @@ export interface ProbeConfig {
   readonly users: readonly number[];
   /** Each task starts from the checkpoint of the previous one, whose folders still exist. */
   readonly scripts: readonly string[];
+  /** Replaces fields of each task. */
+  readonly fields?: Partial<TaskSpec>;
 }
 
 export interface ProbeResult {
@@ -61,6 +63,7 @@ for (const [index, script] of config.scripts.entries()) {
       ...{ memoryMiB: 100, gpuMemoryMiB: 0, expectedMs: null, deadline: null, retries: 0, priority: 5, data: [] },
       checkpoint: { folder: 'state', intervalMs: null, notify: { by: 'none' } },
       stopTimeoutMs: 1_000,
+      ...config.fields,
     },
     ...{ fencingToken, restore, stateDir: config.stateDir, environment: {}, workload: { environment: {} }, users },
     engine,

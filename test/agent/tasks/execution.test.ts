@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
@@ -221,6 +222,17 @@ describe('execution', () => {
   it('does not start a process if the workload allows only containers', async () => {
     const { ended } = run(specOf(node('process.exit(0)')), { processes: false });
     expect(await ended()).toMatchObject({ exitCode: null, problem: expect.stringContaining('only containers') });
+  });
+
+  it('runs no setup for a container', async () => {
+    const body = zip([{ path: 'a', bytes: Buffer.from('a') }]);
+    const sha256 = createHash('sha256').update(body).digest('hex');
+    await bucket.transfer.put(workdirKey(sha256), body, { signal: AbortSignal.timeout(60_000) });
+    const work = { kind: 'container', image: 'a', args: [], gpus: 0 } as const;
+    const workdir = { sha256, bytes: body.length, setup: `touch ${join(stateDir, 'ran')}` };
+    const { problem } = await run(specOf([], { work, workdir }), { processes: false }).ended();
+    expect(existsSync(join(stateDir, 'ran'))).toBe(false);
+    expect(problem).toContain('the task has a setup, which does not apply to an image');
   });
 
   it('keeps the last lines, and the whole log until it is dropped', async () => {

@@ -1,6 +1,6 @@
 /** Tasks with other users than the agent. Only root can start them. */
 
-import { execFile } from 'node:child_process';
+import { execFile, execFileSync } from 'node:child_process';
 import {
   chmodSync,
   chownSync,
@@ -10,6 +10,7 @@ import {
   readFileSync,
   rmSync,
   statSync,
+  symlinkSync,
   writeFileSync,
 } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -17,7 +18,7 @@ import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { createEngine } from '../../../agent/drivers/docker-engine.js';
-import { asService } from '../../../agent/drivers/privileges.js';
+import { asService, withoutPrivileges } from '../../../agent/drivers/privileges.js';
 import { Execution } from '../../../agent/tasks/execution.js';
 import { createFolderCache } from '../../../agent/tasks/folder-cache.js';
 import { createTaskImages } from '../../../agent/tasks/images.js';
@@ -170,7 +171,7 @@ describe('a process task', () => {
     return stdout;
   }
 
-  async function probe(scripts: readonly string[]): Promise<ProbeResult> {
+  async function probe(scripts: readonly string[], fields: ProbeConfig['fields'] = {}): Promise<ProbeResult> {
     const program = join(stateDir, 'probe.mjs');
     await build({
       entryPoints: ['test/agent/tasks/agent-probe.ts'],
@@ -183,7 +184,8 @@ describe('a process task', () => {
       banner: { js: "import{createRequire as __cr}from'node:module';const require=__cr(import.meta.url);" },
       logLevel: 'error',
     });
-    const config: ProbeConfig = { endpoint: bucket.endpoint.url, bucket: BUCKET, stateDir, users: USERS, scripts };
+    const endpoint = bucket.endpoint.url;
+    const config: ProbeConfig = { endpoint, bucket: BUCKET, stateDir, users: USERS, scripts, fields };
     return JSON.parse(await asAgent(process.execPath, program, JSON.stringify(config))) as ProbeResult;
   }
 
@@ -191,6 +193,32 @@ describe('a process task', () => {
     const command = ['grep', 'CapPrm', '/proc/self/status'];
     expect(Number.parseInt((await asAgent(...command)).slice(8), 16)).toBeGreaterThan(NET_BIND_SERVICE);
     expect(Number.parseInt((await asAgent(...asService(command))).slice(8), 16)).toBe(NET_BIND_SERVICE);
+  });
+
+  it('gets its variables only after the privileges are gone', async () => {
+    writeFileSync(join(stateDir, 'setpriv'), '#!/bin/sh\necho "replaced setpriv"\n', { mode: 0o755 });
+    // The dynamic loader of each program that gets LD_SHOW_AUXV prints the user and the path of the program.
+    const environment = { PATH: `${stateDir}:/usr/bin:/bin`, LD_SHOW_AUXV: '1' };
+    const { tails } = await probe(['echo "$PATH"'], { environment });
+    expect(tails[0]?.match(/^AT_(UID|EXECFN):.*/gm)?.map((line) => line.split(/\s+/)[1])).toEqual([
+      '70000',
+      expect.stringMatching(/\/sh$/),
+    ]);
+    expect(tails[0]?.endsWith(`${environment.PATH}\n`)).toBe(true);
+  });
+
+  it('gets each variable unchanged, and no value is in an argument list', () => {
+    const environment = { EMPTY: '', 'odd.name': 'a=b', TOKEN: ` hunter2 'a' "b" \\c $HOME \${HOME} #d\n-e ` };
+    const program = join(stateDir, 'rate=1');
+    symlinkSync('/usr/bin/printenv', program);
+    const outputOf = (...command: readonly string[]): string => {
+      const safe = withoutPrivileges((inner) => asService(inner, USERS[0]), { command, environment });
+      const [name = '', ...args] = safe.command;
+      expect(args.join(' ')).not.toContain('hunter2');
+      return execFileSync(name, args, { env: safe.environment, encoding: 'utf8' });
+    };
+    expect(outputOf('printenv')).toBe(`EMPTY=\nodd.name=a=b\nTOKEN=${environment.TOKEN}\n`);
+    expect(outputOf(program, 'TOKEN')).toBe(`${environment.TOKEN}\n`);
   });
 
   it('runs as a separate user, and the agent saves, restores, and deletes its files', async () => {
