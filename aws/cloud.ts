@@ -1,5 +1,6 @@
 import {
   DeregisterTargetsCommand,
+  DescribeTargetHealthCommand,
   ElasticLoadBalancingV2Client,
   RegisterTargetsCommand,
 } from '@aws-sdk/client-elastic-load-balancing-v2';
@@ -7,13 +8,14 @@ import { GetSecretValueCommand, SecretsManagerClient } from '@aws-sdk/client-sec
 import { GetParameterCommand, SSMClient } from '@aws-sdk/client-ssm';
 import { AssumeRoleCommand, STSClient } from '@aws-sdk/client-sts';
 import type { CallOf, CloudCalls, NodeCalls } from '../core/cloud.js';
+import { RELEASE_KEY } from '../core/release/record.js';
 import { isReserved, parseSecret } from '../core/spec/secrets.js';
 import { countedSpec } from '../core/spec/spec.js';
 import { callerOf, type Handlers, within } from './calls.js';
 import { type ClientConfig, type Credentials, clientOptions, clientPool } from './client.js';
 import { ec2Calls, ec2Client } from './ec2.js';
 import { startFunction } from './post.js';
-import { s3Calls, s3Client } from './s3.js';
+import { putText, s3Calls, s3Client } from './s3.js';
 
 export type Cloud = ReturnType<typeof createCloud>;
 
@@ -23,11 +25,17 @@ export type Cloud = ReturnType<typeof createCloud>;
  * @param helper name of the function that handles `requestNode`; null: there is none
  */
 export function createCloud(config: ClientConfig, helper: string | null = null) {
-  const { calls, lazy, close } = sharedCalls(config);
+  const { calls, elbv2, s3, lazy, close } = sharedCalls(config);
   const secrets = lazy(() => new SecretsManagerClient(clientOptions(config, 2)));
   return {
     call: callerOf<NodeCalls>({
       ...calls,
+      writeRelease: ({ bucket, body, etag }, options) => putText(s3(), bucket, RELEASE_KEY, body, etag, options),
+      async readTargetHealth(call, options) {
+        const answer = await elbv2().send(new DescribeTargetHealthCommand(targetOf(call)), options);
+        const { State, Reason, Description } = answer.TargetHealthDescriptions?.[0]?.TargetHealth ?? {};
+        return { state: State ?? 'initial', reason: Reason ?? null, description: Description ?? null };
+      },
       async requestNode({ slot }, { abortSignal }) {
         if (helper === null) throw new Error('SYNKTI_INTERRUPTION_FUNCTION is not set');
         return startFunction(config, helper, { slot }, abortSignal);

@@ -10,6 +10,7 @@ import {
 } from '@aws-sdk/client-s3';
 import type { CloudCalls, StoredText } from '../core/cloud.js';
 import { FORMAT } from '../core/formats.js';
+import { RELEASE_KEY } from '../core/release/record.js';
 import { SIZE_KEY } from '../core/scaling/size.js';
 import { type Field, optional, type Readers, read } from '../core/spec/field.js';
 import { type WallMs, wallMs } from '../core/time.js';
@@ -21,6 +22,8 @@ import { classify, isNotFound } from './errors.js';
 const MAX_SLOT_RECORD_BYTES = 4_096;
 /** A size record has about 200 bytes, and a few more for each removed slot. */
 const MAX_SIZE_BYTES = 131_072;
+/** A release record has the workloads of two specs, of at most 8 KiB each, and a few lines of a log. */
+const MAX_RELEASE_BYTES = 262_144;
 
 /** `maxSockets` limits the number of simultaneous requests. */
 export const s3Client = (config: ClientConfig, maxAttempts = 2, maxSockets?: number): S3Client =>
@@ -30,7 +33,7 @@ export const s3Client = (config: ClientConfig, maxAttempts = 2, maxSockets?: num
     responseChecksumValidation: 'WHEN_REQUIRED',
   });
 
-/** Calls for the cluster's bucket: slot records, the size record, incident reports, and final logs. */
+/** Calls for the cluster's bucket: the records in `slots/`, incident reports, and final logs. */
 export function s3Calls(client: () => S3Client) {
   /** The last content of each slot record, so that a write keeps the fields of later releases. */
   const known = new Map<number, { readonly etag: string; readonly fields: object }>();
@@ -61,6 +64,8 @@ export function s3Calls(client: () => S3Client) {
     readSize: ({ bucket }, options) => readText(client(), bucket, SIZE_KEY, MAX_SIZE_BYTES, options),
 
     writeSize: ({ bucket, body, etag }, options) => putText(client(), bucket, SIZE_KEY, body, etag, options),
+
+    readRelease: ({ bucket }, options) => readText(client(), bucket, RELEASE_KEY, MAX_RELEASE_BYTES, options),
 
     async putObject({ bucket, key, body }, options) {
       await putText(client(), bucket, key, body, undefined, options);

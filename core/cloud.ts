@@ -24,6 +24,7 @@ export interface CloudCalls {
   readSize(call: { bucket: string }): StoredText | null;
   /** A conditional write. If `etag` is null, it succeeds only if there is no size record. */
   writeSize(call: { bucket: string; body: string; etag: string | null }): { readonly etag: string };
+  readRelease(call: { bucket: string }): StoredText | null;
   putObject(call: { bucket: string; key: string; body: string }): null;
   /** The text of the parameter, not yet parsed. Its `version` is at least the version of the parameter. */
   readSpec(call: { parameter: string }): string;
@@ -32,8 +33,12 @@ export interface CloudCalls {
   tagNode(call: { instanceId: string; tags: Readonly<Record<string, string>> }): null;
 }
 
-/** The calls of nodes. Fallback functions make all of them except the last. */
+/** The calls that only nodes make. */
 export interface NodeCalls extends CloudCalls {
+  /** A conditional write. If `etag` is null, it succeeds only if there is no release record. */
+  writeRelease(call: { bucket: string; body: string; etag: string | null }): { readonly etag: string };
+  /** What the load balancer's health check says about a target. */
+  readTargetHealth(call: Target): TargetHealth;
   /** Asks the function `interruption` to fill a slot, without waiting for it. See fallback/functions.ts. */
   requestNode(call: { slot: number }): null;
 }
@@ -42,6 +47,15 @@ interface Target {
   targetGroupArn: string;
   instanceId: string;
   port: number;
+}
+
+export interface TargetHealth {
+  /** As Elastic Load Balancing names it: `initial`, `healthy`, `unhealthy`, `unused`, and others. */
+  readonly state: string;
+  /** Such as `Target.ResponseCodeMismatch`; null: none. */
+  readonly reason: string | null;
+  /** Such as `Health checks failed with these codes: [500]`; null: none. */
+  readonly description: string | null;
 }
 
 /** Any interface such as {@link CloudCalls}. */

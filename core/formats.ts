@@ -17,6 +17,8 @@ export const FORMAT = {
   slotRecord: 1,
   /** S3 `slots/size.json`: scaling/size.ts. */
   sizeRecord: 1,
+  /** S3 `slots/release.json`: release/record.ts. */
+  releaseRecord: 1,
   /** S3 `launches/`: slots/launch.ts. */
   launchRecord: 1,
   /** S3 `incidents/`: drain/steps.ts. */

@@ -18,6 +18,11 @@ export const TAG = {
   template: 'synkti:template',
   /** The `templateDigest` of the spec at the launch; absent if the spec had none. */
   templateDigest: 'synkti:template-digest',
+  /**
+   * Only on a node that was launched to try a version that has not proved itself: the digest of its workloads. Other nodes
+   * run the last version that worked: see release/versions.ts.
+   */
+  trial: 'synkti:trial',
   /** The node writes its phase here, so that the fallback functions know whether it handled an event. */
   state: 'synkti:state',
   /** The node writes here which voluntary disruption is blocked, and why. Empty or absent: none. */
@@ -103,6 +108,7 @@ export const readNodeTags = (tags: Tags, nowMs: WallMs) => ({
   token: tags[TAG.token] ?? null,
   templateVersion: Number(tags[TAG.template]) || null,
   templateDigest: tags[TAG.templateDigest] ?? null,
+  trial: tags[TAG.trial] ?? null,
   phase: phaseFromTags(tags),
   progress: progressFromTags(tags),
   blockedDisruption: tags[TAG.blockedDisruption] || null,

@@ -186,6 +186,7 @@ describe('nodes', () => {
       aliveMembers: null,
       launchDenied: null,
       crashLoop: null,
+      trial: null,
       answers: null,
       load: [],
       endReason: null,

@@ -9,6 +9,7 @@ import { pathToFileURL } from 'node:url';
 import type { AwsBehavior } from '../../aws/behavior.js';
 import { kindOfCode } from '../../aws/errors.js';
 import type { CloudError, LaunchRequest, NodeCall, Outcome, SlotRecord } from '../../core/cloud.js';
+import { RELEASE_KEY } from '../../core/release/record.js';
 import { chance } from '../../core/rng.js';
 import { SIZE_KEY, type SizeRecord } from '../../core/scaling/size.js';
 import type { SlotLaunch } from '../../core/slots/slot-generation.js';
@@ -180,8 +181,16 @@ export class ModelCloud {
         }
         return { ok: true, value: { etag: this.#put(key, JSON.stringify({ slotLaunch, claim, launched })) } };
       }
+      case 'readTargetHealth':
+        return { ok: true, value: { state: 'healthy', reason: null, description: null } };
+      case 'writeRelease':
+        if ((this.#objects.get(RELEASE_KEY)?.etag ?? null) !== call.etag) {
+          return failure('conflict', 'PreconditionFailed', 'At least one of the conditions did not hold');
+        }
+        return { ok: true, value: { etag: this.#put(RELEASE_KEY, call.body) } };
+      case 'readRelease':
       case 'readSize': {
-        const object = this.#objects.get(SIZE_KEY);
+        const object = this.#objects.get(call.op === 'readSize' ? SIZE_KEY : RELEASE_KEY);
         if (object === undefined) return { ok: true, value: null };
         return { ok: true, value: { text: object.body, etag: object.etag, changedMs: ctx.wallMs } };
       }

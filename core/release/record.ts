@@ -1,0 +1,155 @@
+/**
+ * The release record is an S3 object that says which version of the cluster works. A version is what a node runs: its
+ * launch template and its workloads. Only agents write the record, on condition that it has not changed since they read
+ * it (node/release.ts). Fallback functions, deployments, and the command line read it.
+ */
+import { FORMAT } from '../formats.js';
+import { type Field, type Parsed, read } from '../spec/field.js';
+import { isCurrent, rememberDigest } from '../spec/revision.js';
+import { LAUNCH, POOL, type Spec } from '../spec/spec.js';
+import { readWorkload } from '../spec/workloads.js';
+import { type WallMs, wallMs } from '../time.js';
+
+/** The key is in the folder of the slot records, which have the same writers and readers. */
+export const RELEASE_KEY = 'slots/release.json';
+
+/** A version that has proved itself, with all that is needed to launch it again. */
+export interface ProvenVersion {
+  /** See spec/revision.ts. */
+  readonly revision: string;
+  readonly templateId: string;
+  readonly templateVersion: number;
+  readonly templateDigest: string | null;
+  /** The instance types that fit its machine image. */
+  readonly instanceTypes: readonly string[];
+  /** The workloads as the spec stored them, so that their digest stays the same. */
+  readonly workloads: unknown;
+  /** The node that proved it, and when. */
+  readonly instanceId: string;
+  readonly atMs: WallMs;
+}
+
+/** Why a version has not proved itself. */
+export interface Trial {
+  readonly revision: string;
+  /** The version of the spec that the writer knew. A later deployment of the same revision starts a new trial. */
+  readonly specVersion: number;
+  /** False: the version still has time. */
+  readonly hasFailed: boolean;
+  /** One sentence. */
+  readonly reason: string;
+  /** The workload that is the cause; null: none, or unknown. */
+  readonly workload: string | null;
+  /** The last failed health check of the agent or the load balancer; null: none. */
+  readonly check: string | null;
+  /** The last lines of the workload's log. They are not sanitized for a terminal. */
+  readonly log: readonly string[];
+  /** The node that ran the version; null: no node booted. */
+  readonly instanceId: string | null;
+  readonly atMs: WallMs;
+}
+
+export interface ReleaseRecord {
+  /** The last version that proved itself; null: there is none to return to. */
+  readonly proven: ProvenVersion | null;
+  /** The one before, for nodes that were launched with it and boot after the proof. */
+  readonly previous: ProvenVersion | null;
+  readonly trial: Trial | null;
+}
+
+/** The state of the version in a spec. `former` is the version that replaces lost nodes meanwhile. */
+export type ReleaseState =
+  | { readonly state: 'proven'; readonly version: ProvenVersion }
+  | { readonly state: 'failed'; readonly trial: Trial; readonly former: ProvenVersion | null }
+  | { readonly state: 'pending'; readonly trial: Trial | null; readonly former: ProvenVersion | null };
+
+/**
+ * A change of the spec that needs no new node keeps its version proven.
+ *
+ * @param spec its `version` must count the changes of the parameter: see `countedSpec`
+ * @param record null: there is none, for example before the first proof or under agents of 0.2.0
+ */
+export function releaseState(spec: Spec, record: ReleaseRecord | null): ReleaseState {
+  const { proven = null, trial: last = null } = record ?? {};
+  if (proven !== null && isCurrent(proven.revision, spec)) return { state: 'proven', version: proven };
+  const former = formerVersion(spec, record);
+  const trial = last !== null && last.specVersion >= spec.version && isCurrent(last.revision, spec) ? last : null;
+  return trial?.hasFailed ? { state: 'failed', trial, former } : { state: 'pending', trial, former };
+}
+
+/**
+ * The last version that worked, while the version of the spec has not proved itself; otherwise null. No role may launch
+ * a template that a deployment has replaced.
+ */
+export function formerVersion(spec: Spec, record: ReleaseRecord | null): ProvenVersion | null {
+  const proven = record?.proven ?? null;
+  if (proven === null || proven.templateId !== spec.launch.templateId) return null;
+  return isCurrent(proven.revision, spec) ? null : proven;
+}
+
+export const releaseText = (record: ReleaseRecord): string =>
+  JSON.stringify({ format: FORMAT.releaseRecord, ...record });
+
+export const parseRelease = (text: string): Parsed<ReleaseRecord> => read('release record', text, recordIn);
+
+/** A missing record and an unreadable one mean the same to readers. The agents write it again. */
+export function releaseIn(stored: { readonly text: string } | null): ReleaseRecord | null {
+  const parsed = stored === null ? null : parseRelease(stored.text);
+  return parsed?.ok ? parsed.value : null;
+}
+
+/** The workloads of a version in a record that {@link parseRelease} has checked. */
+export function workloadsOf({ workloads: stored }: ProvenVersion): Spec['workloads'] {
+  const parsed = read('workloads', JSON.stringify(stored), workloadsIn);
+  if (!parsed.ok) throw new Error(parsed.problem);
+  rememberDigest(parsed.value, stored);
+  return parsed.value;
+}
+
+export const MAX_LOG_LINES = 20;
+/** Maximum length of a reason, a check, and a line of the log. */
+export const MAX_LINE_LENGTH = 500;
+
+const workloadsIn = (field: Field): Spec['workloads'] => field.list(0, 20).map(readWorkload);
+const orNull = <T>(field: Field, from: (field: Field) => T): T | null => (field.absent ? null : from(field));
+const line = (field: Field): string => field.text(/^[\s\S]*$/, 'text').slice(0, MAX_LINE_LENGTH);
+const name = (field: Field): string => field.text(/^[\w.-]{1,64}$/, 'a name');
+const time = (field: Field): WallMs => wallMs(field.integer(0, 8_640_000_000_000_000));
+
+function recordIn(field: Field): ReleaseRecord {
+  field.format(FORMAT.releaseRecord);
+  return {
+    ...field.rest('format'),
+    proven: orNull(field.at('proven'), versionIn),
+    previous: orNull(field.at('previous'), versionIn),
+    trial: orNull(field.at('trial'), trialIn),
+  };
+}
+
+function versionIn(field: Field): ProvenVersion {
+  workloadsIn(field.at('workloads'));
+  return {
+    ...field.rest(),
+    revision: name(field.at('revision')),
+    templateId: LAUNCH.templateId(field.at('templateId')),
+    templateVersion: LAUNCH.templateVersion(field.at('templateVersion')),
+    templateDigest: LAUNCH.templateDigest(field.at('templateDigest')) ?? null,
+    instanceTypes: field.at('instanceTypes').list(1, 300).map(POOL.instanceType),
+    workloads: field.at('workloads').json ?? [],
+    instanceId: name(field.at('instanceId')),
+    atMs: time(field.at('atMs')),
+  };
+}
+
+const trialIn = (field: Field): Trial => ({
+  ...field.rest(),
+  revision: name(field.at('revision')),
+  specVersion: field.at('specVersion').integer(0, Number.MAX_SAFE_INTEGER),
+  hasFailed: field.at('hasFailed').boolean(false),
+  reason: line(field.at('reason')),
+  workload: orNull(field.at('workload'), name),
+  check: orNull(field.at('check'), line),
+  log: field.at('log').list(0, 1_000).slice(-MAX_LOG_LINES).map(line),
+  instanceId: orNull(field.at('instanceId'), name),
+  atMs: time(field.at('atMs')),
+});
