@@ -7,7 +7,8 @@ import { exchange } from '../http-client.js';
  * do not overlap.
  *
  * @param health the health before the first check: `starting`, or `unhealthy` after an exit
- * @param onResult called after each check. `problem` is null if the check was successful
+ * @param onResult called after each check. `problem` names the request and its result, or is null if the check was
+ * successful
  */
 export async function checkHealth(
   target: { readonly host: string; readonly port: number },
@@ -32,12 +33,31 @@ export async function checkHealth(
     if (signal.aborted) return;
     const ok = status >= 200 && status < 400;
     state = checked(state, ok, spec);
-    onResult(state.health, ok ? null : (problem ?? `status ${status}`));
+    onResult(state.health, ok ? null : `GET ${spec.path} on port ${target.port}: ${problem ?? `status ${status}`}`);
     await pause(Math.max(0, begun + spec.intervalMs - performance.now()), signal);
   }
 }
 
 const MAX_BODY_BYTES = 1_048_576;
+
+/** Remembers why the checks of a workload fail. @param onChange called when a check fails in another way than the one before */
+export function trackFailedChecks(onChange: (problem: string) => void) {
+  let last: string | null = null;
+  let count = 0;
+  let lasting: string | undefined;
+  return {
+    note(problem: string | null, { unhealthyAfter }: Pick<HealthSpec, 'unhealthyAfter'>): void {
+      if (problem !== null && problem !== last) onChange(problem);
+      last = problem;
+      count = problem === null ? 0 : count + 1;
+      lasting = problem !== null && count >= unhealthyAfter ? problem : undefined;
+    },
+    /** The last failed check, after `unhealthyAfter` failures in a row. Single failures are normal at each start. */
+    get lasting(): string | undefined {
+      return lasting;
+    },
+  };
+}
 
 /**
  * Health thresholds. A number of successful checks in a row makes a workload healthy, and a number of failures makes it
