@@ -11,8 +11,10 @@ import {
   startDrain,
   stepDrain,
 } from '../drain/drain.js';
+import { members } from '../gossip/gossip.js';
 import { CAUSES, type DrainCause } from '../interruption/causes.js';
 import { backoffMs } from '../slots/launch.js';
+import { watchLaunched } from '../slots/provisioning.js';
 import { canWait } from '../slots/vacancy.js';
 import { slotsOf } from '../spec/spec.js';
 import { after, earliest, type MonoMs, NEVER, type WallMs } from '../time.js';
@@ -90,6 +92,23 @@ function replaceSelf(state: NodeState, step: Step): void {
 }
 
 /**
+ * Asks EC2 about a replacement that gossip reports as failed, so that another one is launched only if it has ended.
+ * Gossip is often wrong here: a node that has left it can hear a suspicion, but peers send it no refutation.
+ */
+function watchUnreachableReplacement(state: NodeState, step: Step): void {
+  const { slot, generation } = state.identity.slotLaunch;
+  if (state.provisionings.has(slot) || !needsReplacement(state) || replacementOf(state) !== null) return;
+  const newest = nextGenerationOfSlot(state).generation - 1;
+  const unreachable = members(state.gossip).find(
+    ({ status, meta: { slotLaunch, leaving } }) =>
+      status === 'dead' && leaving === null && slotLaunch.slot === slot && slotLaunch.generation === newest,
+  );
+  if (unreachable === undefined || newest === generation) return;
+  const watch = watchLaunched(unreachable.meta.slotLaunch, unreachable.id, step);
+  state.provisionings.set(slot, { ...watch, dueMs: step.nowMs });
+}
+
+/**
  * A surplus node needs no replacement. A node that drains because of a scale-in needs one if the cluster grows again.
  */
 function needsReplacement(state: NodeState): boolean {
@@ -105,6 +124,7 @@ export function reconcileLeaving(state: NodeState, step: Step): void {
   }
   // The replacement may have failed, or the cluster has grown again. Peers rely on this node to fill its own slot. A
   // stopped node waits for the spec.
+  watchUnreachableReplacement(state, step);
   if (!isCallOpen(state, 'spec')) replaceSelf(state, step);
   const { drain, actions } = stepDrain(state.drain, factsOf(state), step);
   state.drain = drain;
