@@ -19,8 +19,8 @@ interface WorkloadsOptions {
 
 interface Entry {
   readonly driver: Driver;
-  /** The latest report, without the exits. */
-  status: Omit<WorkloadStatus, 'exits'>;
+  /** The latest report, without what the driver keeps. */
+  status: Omit<WorkloadStatus, 'exits' | 'failedCheck'>;
   timer: NodeJS.Timeout | undefined;
   /** The total number of requests at the last measurement, and its time. */
   counted: { readonly total: number; readonly atMs: number } | null;
@@ -34,8 +34,12 @@ export function createWorkloads({ names, createDriver, onStatus }: WorkloadsOpti
 
   function report(name: string, entry: Entry, status: Entry['status']): void {
     entry.status = status;
-    const { exits = 0 } = entry.driver;
-    onStatus(name, exits === 0 ? status : { ...status, exits });
+    const { exits = 0, failedCheck } = entry.driver;
+    onStatus(name, {
+      ...status,
+      ...(exits === 0 ? {} : { exits }),
+      ...(failedCheck === undefined ? {} : { failedCheck }),
+    });
   }
 
   function schedule(name: string, entry: Entry): void {

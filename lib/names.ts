@@ -15,6 +15,7 @@ export const OWN_TAGS: readonly string[] = [
   'synkti:crash-loop',
   'synkti:load',
   'synkti:answers',
+  'synkti:failed-check',
 ];
 
 /** Tags that every launch request sets on its instance. */

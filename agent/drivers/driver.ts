@@ -15,6 +15,8 @@ export interface Driver {
   requests(): Promise<RequestCounts>;
   /** Number of exits in a row, each soon after a start. Absent: the driver does not count them. */
   readonly exits?: number;
+  /** The last health check, if several in a row have failed. */
+  readonly failedCheck?: string | undefined;
   /** Ends all timers and processes of the workload when the agent exits. */
   close(): Promise<void>;
 }

@@ -3,7 +3,7 @@ import type { WorkloadHealth } from '../../core/gossip/member.js';
 import type { ContainerWorkload, ProcessWorkload } from '../../core/spec/spec.js';
 import { secretsOf } from '../secrets.js';
 import type { Driver, DriverContext, RequestCounts } from './driver.js';
-import { checkHealth } from './health-check.js';
+import { checkHealth, trackFailedChecks } from './health-check.js';
 import { readRequests } from './in-flight.js';
 
 /** Runs the program of a workload once: a process or a container. */
@@ -65,6 +65,7 @@ export function supervise(workload: Supervised, context: DriverContext, runner: 
   let reported: WorkloadHealth | null = null;
   let exits = 0;
   let startedAt = 0;
+  const failures = trackFailedChecks((why) => log('info', 'workload-check-failed', { workload: name, why }));
 
   function report(next: WorkloadHealth): void {
     if (next === reported) return;
@@ -103,6 +104,7 @@ export function supervise(workload: Supervised, context: DriverContext, runner: 
     }
     const before = reported === null ? 'starting' : 'unhealthy';
     void checkHealth({ host, port }, spec, before, ended, (health, problem) => {
+      failures.note(problem, spec);
       if (health === 'unhealthy' && reported === 'healthy')
         log('warn', 'workload-unhealthy', { workload: name, why: problem });
       if (problem !== null && health !== 'healthy')
@@ -139,6 +141,10 @@ export function supervise(workload: Supervised, context: DriverContext, runner: 
 
     get exits() {
       return running !== null && performance.now() - startedAt >= STEADY_MS ? 0 : exits;
+    },
+
+    get failedCheck() {
+      return failures.lasting;
     },
 
     async close() {

@@ -27,13 +27,16 @@ export function reconcileOwnTags(state: NodeState, step: Step): void {
   writeOwnTag(state, 'launchDenied', state.launchDenied?.code ?? '', step);
   writeOwnTag(state, 'crashLoop', loopingWorkloads(state), step);
   writeOwnTag(state, 'answers', answersIn(state), step);
+  writeOwnTag(state, 'failedCheck', failedCheckIn(state), step);
   writePhase(state, step);
 }
 
 export function writeOwnTag(state: NodeState, tag: OwnTag, wanted: string, step: Step): void {
   const { written, dueMs, failed } = state.ownTags[tag];
   // The first write of the state tag clears these tags. Two calls could arrive in the wrong order.
-  if (wanted === written || state.tags.written === null) return;
+  // A node that has never been healthy writes no state tag, but must still tell why.
+  const isEarly = tag === 'failedCheck' && state.tags.wanted === null;
+  if (wanted === written || (state.tags.written === null && !isEarly)) return;
   if ((wanted !== '' || failed) && step.waitsUntil(dueMs)) return;
   const purpose = `tag ${tag}`;
   if (isCallOpen(state, purpose)) return;
@@ -103,6 +106,12 @@ function loopingWorkloads({ workloads }: NodeState): string {
   for (const [name, { status }] of workloads) if ((status.exits ?? 0) >= MIN_EXITS) names += ` ${name}`;
   // EC2 allows 256 characters.
   return names.slice(1, 200);
+}
+
+/** A node registers with the load balancer only when it is healthy, so only its agent knows why it is not. */
+function failedCheckIn({ workloads }: NodeState): string {
+  for (const { status } of workloads.values()) if (status.failedCheck) return status.failedCheck.slice(0, 256);
+  return '';
 }
 
 /** The recent figures of an answer relay. Only its agent knows them, and the reconciler turns them into metrics. */

@@ -68,6 +68,8 @@ export interface WorkloadStatus {
   readonly requestsPerSecond?: number | null;
   /** Number of exits in a row, each soon after a start; absent: 0. */
   readonly exits?: number;
+  /** The last health check, such as `GET /health on port 80: status 500`, if several in a row have failed. */
+  readonly failedCheck?: string;
   /** The recent figures of an answer relay: see relay/recent.ts. Absent: none. */
   readonly answers?: string;
 }

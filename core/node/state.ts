@@ -106,6 +106,7 @@ export class NodeState implements Caller {
     crashLoop: UNWRITTEN,
     load: UNWRITTEN,
     answers: UNWRITTEN,
+    failedCheck: UNWRITTEN,
   };
   /** The last launch that EC2 denied to this node; null if there was none recently. */
   launchDenied: { readonly code: string; readonly atMs: MonoMs } | null = null;
@@ -162,7 +163,14 @@ export class NodeState implements Caller {
 }
 
 /** The conditions that a node reports in tags of its instance. */
-export type OwnTag = 'blockedDisruption' | 'aliveMembers' | 'launchDenied' | 'crashLoop' | 'load' | 'answers';
+export type OwnTag =
+  | 'blockedDisruption'
+  | 'aliveMembers'
+  | 'launchDenied'
+  | 'crashLoop'
+  | 'load'
+  | 'answers'
+  | 'failedCheck';
 
 interface WrittenTag {
   /** The value in EC2; empty: nothing to report. */

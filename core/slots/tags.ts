@@ -40,6 +40,8 @@ export const TAG = {
   load: 'synkti:load',
   /** A node with an answer relay writes its recent figures here: see relay/recent.ts. Empty or absent: none. */
   answers: 'synkti:answers',
+  /** The node writes here the last health check of a workload whose checks keep failing. Empty or absent: none. */
+  failedCheck: 'synkti:failed-check',
 } as const;
 
 /** The slot launch in the tags; null if the tags are missing or invalid. */
@@ -117,6 +119,7 @@ export const readNodeTags = (tags: Tags, nowMs: WallMs) => ({
   crashLoop: tags[TAG.crashLoop] || null,
   load: loadFromTag(tags[TAG.load]),
   answers: parseAnswers(tags[TAG.answers]),
+  failedCheck: tags[TAG.failedCheck] || null,
 });
 
 export type NodeTags = Readonly<ReturnType<typeof readNodeTags>>;

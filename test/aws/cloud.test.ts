@@ -187,6 +187,7 @@ describe('nodes', () => {
       launchDenied: null,
       crashLoop: null,
       trial: null,
+      failedCheck: null,
       answers: null,
       load: [],
       endReason: null,

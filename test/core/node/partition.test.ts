@@ -111,6 +111,7 @@ it('clears the tags of an earlier agent process only with the first tag', () => 
       'synkti:crash-loop': '',
       'synkti:load': '',
       'synkti:answers': '',
+      'synkti:failed-check': '',
     },
     { 'synkti:state': 'draining' },
   ]);
@@ -129,7 +130,7 @@ it('writes the state tag alone when EC2 denies the other tags', () => {
   expect(keys.slice(0, 2)).toEqual([
     [
       ...['synkti:state', 'synkti:disruption-blocked', 'synkti:alive-members'],
-      ...['synkti:launch-denied', 'synkti:crash-loop', 'synkti:load', 'synkti:answers'],
+      ...['synkti:launch-denied', 'synkti:crash-loop', 'synkti:load', 'synkti:answers', 'synkti:failed-check'],
     ],
     ['synkti:state'],
   ]);

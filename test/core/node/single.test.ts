@@ -92,6 +92,7 @@ describe('registration in a target group', () => {
           'synkti:crash-loop': '',
           'synkti:load': '',
           'synkti:answers': '',
+          'synkti:failed-check': '',
         },
       },
     ]);

@@ -147,6 +147,7 @@ describe('permissions of a node', () => {
         'synkti:crash-loop',
         'synkti:load',
         'synkti:answers',
+        'synkti:failed-check',
       ],
     });
   });
