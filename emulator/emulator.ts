@@ -143,6 +143,7 @@ async function startParts(
       if (change.isAnnounced) deliverer.emit(s3Event(change, bus));
     },
   });
+  if (options.hasUsedSpot === true) run.model.serviceRoles.add('spot.amazonaws.com');
   const instances = new Instances(run, elb, events, options.machine);
   cleanups.push(() => instances.close());
   const stacks: Stacks = new Stacks(run, () => emulator, options.stacks ?? {});

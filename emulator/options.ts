@@ -39,6 +39,8 @@ export interface EmulatorOptions {
   readonly otherServices?: URL;
   /** `node_modules` folders with packages of the AWS SDK. Functions can import them, as in Lambda. Default: none. */
   readonly lambdaSdk?: readonly string[];
+  /** The account has the service-linked role for spot instances. Default: the first caller who may create it does so. */
+  readonly hasUsedSpot?: boolean;
   /** Hooks for stacks that are created through CloudFormation's API. */
   readonly stacks?: TemplateHooks;
 }

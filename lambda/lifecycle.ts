@@ -6,7 +6,7 @@
 import { runScript } from '../aws/fallback/run.js';
 import { readTypeRequirements } from '../core/fallback/allowed-types.js';
 import { readClusterAgain } from '../core/fallback/cluster-snapshot.js';
-import { emptyBucket, failedLaunch, fillEmptySlots, removeAll } from '../core/fallback/deployment.js';
+import { emptyBucket, failedLaunch, fillEmptySlots, removeAll, untilDeleted } from '../core/fallback/deployment.js';
 import { assess } from '../core/fallback/outcome.js';
 import {
   answerBody,
@@ -120,7 +120,8 @@ async function launch(
       `The property ClusterUid must be ${spec.clusterUid}, as in the spec, not ${clusterUid ?? 'missing'}.`,
     );
   }
-  const filled = await runScript(fillEmptySlots(seen, options), parts);
+  const filled = await runScript(untilDeleted(fillEmptySlots(seen, options), parts.settings.specParameter), parts);
+  if (filled === null) return succeeded('The spec no longer requests nodes.');
   countFallbackAction(parts.telemetry, assess({ carriedOut: 0, failures: [], filled }));
   parts.telemetry.log('info', 'slots-filled', { desired: spec.desired, filled });
   const problem = filled.length === 0 ? null : await runScript(failedLaunch(spec, start.wallMs), parts);

@@ -23,6 +23,7 @@ export const createReconcilerHandler =
     const { telemetry, clock, settings } = parts;
     const start = clock();
     if (settings.lease !== null && (await hasExpired(parts, settings.lease))) return;
+    if (isLeaseCheck(event)) return;
     const snapshot = await readCluster(parts, after(start.nowMs, READ_MS));
     if (!snapshot.ok) {
       if (snapshot.error.kind === 'not-found') return telemetry.log('info', 'no-spec', {});
@@ -95,6 +96,10 @@ export const createReconcilerHandler =
 /** S3 sends this event after each submission of tasks. Other events come from the schedule. */
 const isSubmission = (event: unknown): boolean =>
   typeof event === 'object' && event !== null && 'source' in event && event.source === 'aws.s3';
+
+/** The schedule of the lease also runs before and after the slots exist, when no node may be launched. */
+const isLeaseCheck = (event: unknown): boolean =>
+  typeof event === 'object' && event !== null && 'only' in event && event.only === 'lease';
 
 /** Checks if the cluster's lease expired. If it did, the stack is deleted and the reconciler does nothing else. */
 async function hasExpired(parts: HandlerParts, lease: Lease): Promise<boolean> {

@@ -25,6 +25,24 @@ export function* fillEmptySlots(
   return yield* fillSlots(actions, seen.spec, options);
 }
 
+/**
+ * Runs a script until the deletion of the cluster begins, and returns null in that case. CloudFormation does not stop
+ * the function of a resource that it cancels. Launches that wait for capacity would otherwise outlast the deletion.
+ */
+export function* untilDeleted<T>(script: Script<T>, parameter: string): Script<T | null> {
+  let step = script.next();
+  while (step.done !== true) {
+    const reply = yield step.value;
+    if (step.value.type === 'wait') {
+      const read = yield* call({ op: 'readSpecParameter', parameter });
+      if (read.ok ? emptySpec(read.value.text, read.value.version) === null : read.error.kind === 'not-found')
+        return null;
+    }
+    step = script.next(reply);
+  }
+  return step.value;
+}
+
 /** The pause between two reads of the remaining nodes. */
 const READ_AGAIN_MS = 5_000;
 /** The time that agents need to deregister after they read the spec. */

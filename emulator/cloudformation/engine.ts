@@ -184,6 +184,7 @@ export class StackEngine {
       }
       let properties: JsonObject = {};
       try {
+        await hooks.beforeResource?.(id);
         const resolved = resolveDynamic(resolveValue(Properties, scope), (reference) => lookUp(context, reference));
         if (isObject(resolved)) properties = resolved;
         const made = await this.#settle(id, { type, properties }, before, started);

@@ -33,6 +33,8 @@ export interface TemplateHooks {
    * hook, such a resource fails the deployment.
    */
   required?(resources: ReadonlyMap<string, { readonly Type: string }>, dependencies: Graph): ReadonlySet<string>;
+  /** Runs before a resource is created or updated. It can delay the resource, and a rejection fails it. */
+  beforeResource?(logicalId: string): Promise<void>;
   /** Replaces ports of target groups and workloads, by the port in the template. */
   readonly ports?: Readonly<Record<number, number>>;
   /** Keep ports below 1024. By default, listeners and workloads use a higher port that does not require root. */

@@ -72,6 +72,8 @@ export class Fallback extends Construct {
   readonly termination: FallbackFunction;
   readonly reconciler: FallbackFunction;
   readonly lifecycle: FallbackFunction;
+  /** The rules that make the reconciler fill empty slots, even if the cluster never had a node. */
+  readonly triggers: events.Rule[] = [];
 
   constructor(cluster: OwnCluster, props: FallbackProps) {
     super(cluster, 'Fallback');
@@ -144,12 +146,23 @@ export class Fallback extends Construct {
     this.deadLetters = eventQueue(this, 'DeadLetters', { retentionPeriod: DEAD_LETTER_RETENTION });
     this.#feed(reconcileInterval);
     if (props.startsWithTasks !== undefined) this.#startWithTasks(props.startsWithTasks, reconcileInterval);
+    if (lease !== undefined) this.#watchLease(reconcileInterval);
+  }
+
+  /** The schedule exists only as long as the slots. This rule also ends a creation that hangs, or repeats a deletion. */
+  #watchLease(interval: Duration): void {
+    const event = events.RuleTargetInput.fromObject({ only: 'lease' });
+    new events.Rule(this, 'LeaseSchedule', {
+      description: 'Checks the lease of the Synkti cluster',
+      schedule: events.Schedule.rate(interval),
+      targets: [new targets.LambdaFunction(this.reconciler.handler, { event, maxEventAge: interval })],
+    });
   }
 
   /** S3 sends an event after each submission of tasks, and the reconciler launches the first nodes. */
   #startWithTasks(bucket: s3.Bucket, maxEventAge: Duration): void {
     sendEvents(bucket);
-    new events.Rule(this, 'Submissions', {
+    const rule = new events.Rule(this, 'Submissions', {
       description: 'Starts the Synkti cluster when tasks are submitted',
       eventPattern: {
         source: ['aws.s3'],
@@ -158,6 +171,7 @@ export class Fallback extends Construct {
       },
       targets: [new targets.LambdaFunction(this.reconciler.handler, { maxEventAge })],
     });
+    this.triggers.push(rule);
   }
 
   #feed(reconcileInterval: Duration): void {
@@ -188,11 +202,12 @@ export class Fallback extends Construct {
       detailType: ['EC2 Instance State-change Notification'],
       detail: { state: ['running', 'shutting-down', 'terminated', 'stopping', 'stopped'] },
     });
-    new events.Rule(this, 'Schedule', {
+    const schedule = new events.Rule(this, 'Schedule', {
       description: 'Runs the reconciler of the Synkti cluster',
       schedule: events.Schedule.rate(reconcileInterval),
       targets: [new targets.LambdaFunction(this.reconciler.handler, { maxEventAge: reconcileInterval })],
     });
+    this.triggers.push(schedule);
   }
 }
 

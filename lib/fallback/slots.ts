@@ -1,8 +1,11 @@
 /**
  * Two custom resources for tasks that CloudFormation cannot do. The lifecycle function handles both.
  *
- * CloudFormation creates the slots last and deletes them first, so all resources that a node needs exist while it runs.
- * It creates the bucket contents before every permission to write to the bucket, and deletes them after these
+ * CloudFormation creates the slots after all resources that a node needs and deletes them first, so these resources
+ * exist while it runs. The triggers of the reconciler follow the slots: a deployment that stops earlier never deletes
+ * the slots, so nothing would terminate a node that the reconciler had launched.
+ *
+ * CloudFormation creates the bucket contents before every permission to write to the bucket, and deletes them after these
  * permissions. So no node, function, or load balancer can write to the bucket after the lifecycle function empties it.
  */
 import {
@@ -28,7 +31,8 @@ import { type Fallback, LIFECYCLE_TIMEOUT } from './fallback.js';
  *
  * @param network the resources that nodes need to reach the internet
  */
-export function slotsResource(cluster: OwnCluster, { lifecycle }: Fallback, network: readonly IDependable[]): void {
+export function slotsResource(cluster: OwnCluster, fallback: Fallback, network: readonly IDependable[]): void {
+  const { lifecycle, triggers } = fallback;
   const resource = new CustomResource(cluster, 'Slots', {
     resourceType: 'Custom::SynktiSlots',
     serviceToken: lifecycle.handler.functionArn,
@@ -36,7 +40,8 @@ export function slotsResource(cluster: OwnCluster, { lifecycle }: Fallback, netw
     // Updates this resource when the spec changes.
     properties: { ClusterUid: clusterUid(Stack.of(cluster)), Spec: cluster.specParameter.stringValue },
   });
-  resource.node.addDependency(...network, allBut(cluster, resource));
+  resource.node.addDependency(...network, allBut(cluster, fallback, [resource, ...triggers]));
+  for (const trigger of triggers) trigger.node.addDependency(resource);
 }
 
 /**
@@ -63,15 +68,16 @@ const isDeleted = (bucket: s3.Bucket): boolean =>
   (bucket.node.defaultChild as s3.CfnBucket).cfnOptions.deletionPolicy === CfnDeletionPolicy.DELETE;
 
 /**
- * Depends on all children of the cluster except this resource, including children that are added later. The rules of
+ * Depends on all children of the cluster except the given ones, including children that are added later. The rules of
  * `onEvent` are exceptions: CloudFormation must delete them immediately after the policies of their targets, because
  * EventBridge could not deliver later events.
  */
-function allBut(cluster: OwnCluster, resource: CustomResource): IDependable {
+function allBut(cluster: OwnCluster, fallback: Fallback, later: readonly IConstruct[]): IDependable {
   const rest: IDependable = {};
   Dependable.implement(rest, {
     get dependencyRoots() {
-      return cluster.node.children.filter((child) => child !== resource && !(child instanceof events.Rule));
+      const children = cluster.node.children.filter((child) => child !== fallback && !(child instanceof events.Rule));
+      return [...children, ...fallback.node.children].filter((child) => !later.includes(child));
     },
   });
   return rest;

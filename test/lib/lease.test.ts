@@ -60,8 +60,8 @@ it('deletes its stack with its own permissions when the lease expires, and leave
   const { directory, stacks } = app.synth();
   const template = stacks[0]?.template;
   for (const [id, { Type, Properties }] of Object.entries<{ Type: string; Properties: never }>(template.Resources)) {
-    // The deletion of the slots takes real time. test/integ covers it.
-    if (Type === 'Custom::SynktiSlots') delete template.Resources[id];
+    // The deletion of the slots takes real time. test/integ covers it. The lease works without the reconciler's schedule.
+    if (Type === 'Custom::SynktiSlots' || /FallbackSchedule/.test(id)) delete template.Resources[id];
     const { Variables } = (Properties as { Environment?: { Variables: Record<string, string> } }).Environment ?? {};
     if (Variables?.SYNKTI_LEASE_MS !== undefined) Variables.SYNKTI_LEASE_MS = String(LEASE_MS);
   }

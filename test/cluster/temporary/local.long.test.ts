@@ -24,18 +24,20 @@ import { eventually } from '../../emulator/eventually.js';
 let cloud: AwsEmulator;
 let aws: Aws;
 const children: ChildProcess[] = [];
+let beforeResource = async (_logicalId: string): Promise<void> => {};
 
 beforeAll(async () => {
   cloud = await startEmulator({
     seed: 'borrow',
     zones: ['a', 'b'].map((letter) => ({ name: `us-east-1${letter}`, subnetId: `subnet-${letter}` })),
     pools: [],
+    hasUsedSpot: true,
     launchDelayMs: 500,
     shutdownMs: 1_000,
     timeScale: 0.1,
     machine: { ...NODE_MACHINE, command: [], plan: planFromUserData() },
     balancer: { timeScale: 0.1 },
-    stacks: templateHooks({ timeScale: 0.05, gossip: 'local' }),
+    stacks: { ...templateHooks({ timeScale: 0.05, gossip: 'local' }), beforeResource: (id) => beforeResource(id) },
   });
   aws = await openAws({ endpoint: cloud.endpoint, region: 'us-east-1' });
 });
@@ -54,12 +56,18 @@ interface Owner {
 }
 
 /** Starts a process that owns a cluster. */
-async function startOwner(name: string): Promise<Owner> {
+function spawnOwner(name: string): ChildProcess {
   const program = join(import.meta.dirname, 'owner.ts');
   const child = spawn(process.execPath, ['--import', 'tsx', program, cloud.endpoint, name], {
     stdio: ['ignore', 'pipe', 'ignore'],
   });
   children.push(child);
+  return child;
+}
+
+/** Waits until its cluster is ready. */
+async function startOwner(name: string): Promise<Owner> {
+  const child = spawnOwner(name);
   const ended = once(child, 'exit');
   let said = '';
   child.stdout?.on('data', (data: Buffer) => {
@@ -147,4 +155,26 @@ it('deletes all resources when a scope throws, a process gets a signal, and a pr
   expect(LaunchTemplates).toEqual([]);
   const { LoadBalancers } = await aws.elbv2.send(new DescribeLoadBalancersCommand({}));
   expect(LoadBalancers).toEqual([]);
+});
+
+it('launches no node if Ctrl-C comes while the load balancer is not ready', async () => {
+  const launched = cloud.instances().length;
+  const child = spawnOwner('canceled');
+  const ended = once(child, 'exit');
+  let ranSchedules = false;
+  beforeResource = async (id) => {
+    if (!/Listener/.test(id)) return;
+    const schedules = () => cloud.bus.rules().filter(({ ScheduleExpression }) => ScheduleExpression !== undefined);
+    await eventually('the spec and a schedule exist', () => cloud.parameter('/synkti/canceled/spec') && schedules()[0]);
+    for (const { Arn, Input = '{}' } of schedules().flatMap(({ targets }) => [...targets.values()])) {
+      ranSchedules = (await cloud.functions.invoke(Arn, Input)).ok;
+    }
+    child.kill('SIGINT');
+    const isDeleting = async () => (await statusOf('synkti-temporary-canceled')) === 'DELETE_IN_PROGRESS';
+    await eventually('the owner deletes the stack', isDeleting);
+  };
+  expect(await ended).toEqual([null, 'SIGINT']);
+  expect(ranSchedules).toBe(true);
+  expect(cloud.instances().slice(launched)).toEqual([]);
+  expect([await statusOf('synkti-temporary-canceled'), cloud.functions.list()]).toEqual([undefined, []]);
 });

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { NodeView } from '../../../core/cloud.js';
-import { emptySpec, removeAll } from '../../../core/fallback/deployment.js';
+import { emptySpec, fillEmptySlots, removeAll, untilDeleted } from '../../../core/fallback/deployment.js';
 import type { AnyCall, AnyOutcome } from '../../../core/fallback/port.js';
 import {
   answerOfRemoval,
@@ -251,5 +251,32 @@ describe('requests of CloudFormation', () => {
       status: 'SUCCESS',
       reason: expect.stringContaining('Of.capacity'),
     });
+  });
+});
+
+describe('launches that wait for capacity', () => {
+  /** Returns the time of the last launch, if the spec is replaced with `later` after a minute. */
+  function lastLaunchMs(later: AnyOutcome): number {
+    let lastMs = 0;
+    const spec = specOf();
+    const filling = fillEmptySlots({ spec, nodes: [] }, { untilMs: monoMs(300_000), repairMs: 0 });
+    play(untilDeleted(filling, cluster.parameter), (call, { nowMs }) => {
+      if (call.op === 'readSpecParameter') return nowMs < 60_000 ? parameterOf(spec) : later;
+      if (call.op !== 'launch')
+        return call.op === 'writeSlotRecord' ? ok({ etag: 'e' }) : ok(call.op === 'findNodes' ? [] : null);
+      lastMs = nowMs;
+      return failure('capacity');
+    });
+    return lastMs;
+  }
+  const parameterOf = (spec: object): AnyOutcome => ok({ text: JSON.stringify(spec), version: 4, changedMs: 0 });
+
+  it('end when the deletion of the stack begins', () => {
+    expect(lastLaunchMs(parameterOf({ ...specOf(), desired: 0 }))).toBeLessThan(61_000);
+    expect(lastLaunchMs(failure('not-found'))).toBeLessThan(61_000);
+  });
+
+  it('continue if the spec cannot be read', () => {
+    expect(lastLaunchMs(failure('throttle'))).toBeGreaterThan(120_000);
   });
 });

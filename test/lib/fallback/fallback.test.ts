@@ -166,7 +166,8 @@ describe('functions', () => {
     expect(mentions(leased.template)?.length).toBeGreaterThan(3);
     expect(mentions(template)).toBeNull();
     const counts = (one: Template) => Object.keys(one.toJSON().Resources).length;
-    expect(counts(leased.template)).toBe(counts(template));
+    // The schedule of the lease, and its permission.
+    expect(counts(leased.template)).toBe(counts(template) + 2);
   });
 
   it('drains a node with a document that has no other command', () => {
@@ -216,11 +217,20 @@ describe.each(Object.entries(EXAMPLES))('resource order in example %s', (_name, 
   const slots = only(order.keys(), /(?<!Empty)Slots/);
   const contents = only(order.keys(), /Contents/);
 
-  it('creates the slots last, so that the nodes terminate first', () => {
+  const isTrigger = (id: string): boolean => /Fallback(Schedule|Submissions)/.test(id);
+
+  it('creates the slots after all that nodes need, so that the nodes terminate first', () => {
     // Policies of other stacks do not matter here.
-    const own = [...order.keys()].filter((id) => id.startsWith(cluster.node.id) && id !== slots);
+    const own = [...order.keys()].filter((id) => id.startsWith(cluster.node.id) && id !== slots && !isTrigger(id));
     expect(own.length).toBeGreaterThan(40);
     expect(own.filter((id) => !order.get(slots)?.has(id))).toEqual([]);
+  });
+
+  it('starts the reconciler only after the slots, whose deletion terminates its nodes', () => {
+    const rules = Object.entries(Template.fromStack(Stack.of(cluster)).findResources('AWS::Events::Rule'));
+    const triggers = rules.filter(([, { Properties }]) => /Reconciler/.test(JSON.stringify(Properties.Targets)));
+    expect(triggers.length).toBeGreaterThan(0);
+    for (const [id] of triggers) expect([id, order.get(id)?.has(slots)]).toEqual([id, true]);
   });
 
   it('empties the bucket after the deletion of all permissions to write to it', () => {
