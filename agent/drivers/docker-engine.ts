@@ -80,6 +80,7 @@ type Call = <T>(
 ) => Promise<Reply<T>>;
 
 const nothing = () => null;
+const idOf = (answer: HttpAnswer): string => (JSON.parse(answer.body) as { Id: string }).Id;
 
 /**
  * @param owner SYNKTI_CONTAINER_OWNER: this node, if others share its engine, as in a rehearsal. Null: all containers with
@@ -106,6 +107,20 @@ export function createEngine(
   return {
     ...imageCalls(call),
     ...containerCalls(call, owner),
+
+    /** Runs a command in a running container, and returns its exit code. */
+    async exec(id: string, user: string, command: readonly string[]): Promise<Reply<number | null>> {
+      const body = JSON.stringify({ Cmd: command, User: user, AttachStdout: true });
+      const created = await call('POST', `/containers/${encodeURIComponent(id)}/exec`, idOf, { body });
+      if (!created.ok) return created;
+      const ran = await call('POST', `/exec/${created.value}/start`, nothing, { body: '{}' });
+      if (!ran.ok) return ran;
+      const exitCodeOf = (answer: HttpAnswer) => (JSON.parse(answer.body) as { ExitCode: number | null }).ExitCode;
+      return call('GET', `/exec/${created.value}/json`, exitCodeOf);
+    },
+
+    /** Returns the ID of the default network. Docker creates it again at each start, unless containers survived. */
+    bridgeId: () => call('GET', '/networks/bridge', idOf),
 
     /** Negotiates the API version. Call it first. */
     async connect(): Promise<Reply<string>> {
@@ -194,7 +209,6 @@ function containerCalls(call: Call, owner: string | null) {
           ? { Labels, Env }
           : { Labels: { ...Labels, [OWNER]: owner }, Env: [...Env, `SYNKTI_CONTAINER_OWNER=${owner}`] };
       const options = { body: JSON.stringify({ ...body, ...marks }), timeoutMs: CHANGE_TIMEOUT_MS };
-      const idOf = (answer: HttpAnswer): string => (JSON.parse(answer.body) as { Id: string }).Id;
       const create = () => call('POST', `/containers/create?name=${encodeURIComponent(own)}`, idOf, options);
       const created = await create();
       if (created.ok || created.status !== 409) return created;
@@ -219,7 +233,7 @@ function containerCalls(call: Call, owner: string | null) {
     },
 
     /** Sends SIGKILL or another signal. 409: the container does not run. */
-    kill: (id: string, name?: 'SIGUSR1') =>
+    kill: (id: string, name?: NodeJS.Signals) =>
       call('POST', `${at(id)}/kill${name === undefined ? '' : `?signal=${name}`}`, nothing, { also: [404, 409] }),
 
     /**

@@ -31,6 +31,7 @@ export function groupRuns(leader: number): boolean {
 
 interface ProcessStat {
   readonly state: string;
+  readonly parent: number;
   readonly group: number;
   /** Start time in clock ticks since the boot. Together with the process ID, it identifies a process. */
   readonly startedTicks: number;
@@ -48,13 +49,14 @@ export function processStat(pid: number): ProcessStat | null {
 /** Reads the fields after the name in proc(5). The name can contain spaces and brackets. */
 export function parseStat(text: string): ProcessStat | null {
   const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
-  const [state, , group] = fields;
+  const [state, parent, group] = fields;
   const started = fields[19];
   if (state === undefined || group === undefined || started === undefined) return null;
-  return { state, group: Number(group), startedTicks: Number(started) };
+  return { state, parent: Number(parent), group: Number(group), startedTicks: Number(started) };
 }
 
-function processIds(): number[] | null {
+/** Returns null if /proc does not exist. */
+export function processIds(): number[] | null {
   try {
     return readdirSync('/proc')
       .filter((name) => /^\d+$/.test(name))
@@ -70,21 +72,24 @@ export const SIGTERM = 15;
 
 /** Returns true if a process handles or ignores a signal, according to proc(5). True if /proc does not exist. */
 export function catches(pid: number, number: number): boolean {
-  const status = statusOf(pid);
-  return ['SigCgt', 'SigIgn'].some((field) => {
-    const mask = new RegExp(`^${field}:\\s*([0-9a-f]+)$`, 'm').exec(status)?.[1] ?? 'ffffffff';
-    return ((BigInt(`0x${mask}`) >> BigInt(number - 1)) & 1n) === 1n;
-  });
+  const status = procFile(pid, 'status');
+  return status === '' || hasSignal(status, 'SigCgt', number) || hasSignal(status, 'SigIgn', number);
+}
+
+/** Reads a mask in the status of a process: the signals that it handles, or those that it ignores. */
+export function hasSignal(status: string, field: 'SigCgt' | 'SigIgn', number: number): boolean {
+  const mask = new RegExp(`^${field}:\\s*([0-9a-f]+)$`, 'm').exec(status)?.[1] ?? '0';
+  return ((BigInt(`0x${mask}`) >> BigInt(number - 1)) & 1n) === 1n;
 }
 
 /** Returns true if Linux drops a signal, because the process is the first one of a container and has no handler. */
 export const dropsSignal = (pid: number, number: number): boolean =>
-  /^NSpid:.*\s1$/m.test(statusOf(pid)) && !catches(pid, number);
+  /^NSpid:.*\s1$/m.test(procFile(pid, 'status')) && !catches(pid, number);
 
 /** Returns '' if the process or /proc does not exist. */
-function statusOf(pid: number): string {
+export function procFile(pid: number, name: 'status' | 'cmdline' | 'cgroup'): string {
   try {
-    return readFileSync(`/proc/${pid}/status`, 'latin1');
+    return readFileSync(`/proc/${pid}/${name}`, 'latin1');
   } catch {
     return '';
   }

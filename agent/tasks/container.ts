@@ -3,8 +3,9 @@ import { basename, dirname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { copyOutput } from '../drivers/container-output.js';
 import { type DockerEngine, hostConfig, type Reply } from '../drivers/docker-engine.js';
-import { dropsSignal, SIGUSR1 } from '../drivers/process-group.js';
-import type { Begun, ProgramEnd } from './program.js';
+import { ProgramSignals } from '../drivers/program-signals.js';
+import { processesOf } from './container-processes.js';
+import { type Begun, INTERRUPTED, type Program, type ProgramEnd } from './program.js';
 
 /**
  * Runs the container of a task with Docker, and mounts its folders at fixed paths.
@@ -55,68 +56,105 @@ export async function startContainer(engine: DockerEngine, plan: ContainerPlan):
   const created = await engine.create(plan.name, bodyOf(plan));
   if (!created.ok) return notStarted(created);
   const id = created.value;
+  const bridge = await engine.bridgeId();
   const begun = await engine.start(id);
   if (!begun.ok) {
     await engine.remove(id);
     return notStarted(begun);
   }
-  let stopped = false;
-  let killer: NodeJS.Timeout | undefined;
-  let killAtMs = Number.POSITIVE_INFINITY;
+  const processes = await processesOf(engine, id);
+  const signals = processes === null ? firstProcessSignals(engine, id) : new ProgramSignals(processes);
 
-  async function watch(): Promise<ProgramEnd> {
-    for (let silent = 0; ; await sleep(WATCH_MS)) {
-      await engine.wait(id);
-      const seen = await engine.inspect(id);
-      if (!seen.ok) {
-        silent += 1;
-        if (silent >= MAX_SILENT) return { exitCode: null, signal: null, problem: seen.problem, isNodeProblem: true };
-        continue;
-      }
-      silent = 0;
-      if (seen.value === null) return { exitCode: null, signal: null, problem: 'the container was removed' };
-      if (seen.value.running) continue;
-      const { exitCode, isOutOfMemory } = seen.value;
-      const problem = isOutOfMemory ? `the task used more than its memory of ${plan.memoryMiB} MiB` : null;
-      return { exitCode, signal: null, problem };
-    }
-  }
-
-  const ended = watch().then(async (end) => {
-    clearTimeout(killer);
+  const ended = untilExit(engine, id, plan.memoryMiB, bridge).then(async (end) => {
+    // The container can still run if Docker does not respond.
+    if (end.isNodeProblem === true) signals.stop(0);
+    const isInterrupted = await signals.afterRootEnded();
     const copy = copyOutput(engine, plan.logPath);
     await copy.finish(id);
     copy.close();
     await engine.remove(id);
-    return end;
+    return isInterrupted && end.problem === null ? INTERRUPTED : end;
   });
 
   return {
     ok: true,
     program: {
       ended,
-      async notify() {
-        const seen = await engine.inspect(id);
-        if (seen.ok && seen.value !== null && dropsSignal(seen.value.pid, SIGUSR1))
-          return 'the first process of the container has no handler for SIGUSR1';
-        const sent = await engine.kill(id, 'SIGUSR1');
-        return sent.ok ? null : sent.problem;
-      },
-      stop(timeoutMs) {
-        if (!stopped) void engine.stop(id, Math.ceil(timeoutMs / 1_000));
-        stopped = true;
-        const at = performance.now() + timeoutMs;
-        if (at >= killAtMs) return;
-        killAtMs = at;
-        clearTimeout(killer);
-        killer = setTimeout(() => void engine.kill(id), timeoutMs);
-      },
+      notify: () => signals.notify(),
+      expectNotification: () => signals.expectNotification(),
+      stop: (timeoutMs) => signals.stop(timeoutMs),
       async host() {
         const seen = await engine.inspect(id);
         return seen.ok && seen.value !== null && seen.value.ip !== '' ? seen.value.ip : '127.0.0.1';
       },
       // Docker enforces the memory limit.
       memoryBytes: async () => null,
+    },
+  };
+}
+
+/**
+ * When Docker shuts down, it stops its containers. A task then saves and exits with 0 although it is not complete. The
+ * agent does not always notice the outage, because systemd holds requests until Docker is back. So it also compares the
+ * ID of the default network.
+ */
+async function untilExit(
+  engine: DockerEngine,
+  id: string,
+  memoryMiB: number,
+  bridge: Reply<string>,
+): Promise<ProgramEnd> {
+  const nodeProblem = (problem: string): ProgramEnd => ({ exitCode: null, signal: null, problem, isNodeProblem: true });
+  let wasSilent = false;
+  for (let silent = 0; ; await sleep(WATCH_MS)) {
+    const waited = await engine.wait(id);
+    const seen = await engine.inspect(id);
+    if (!seen.ok) {
+      wasSilent = true;
+      silent += 1;
+      if (silent >= MAX_SILENT) return nodeProblem(seen.problem);
+      continue;
+    }
+    silent = 0;
+    if (seen.value === null) return nodeProblem('the container was removed');
+    if (seen.value.running) {
+      wasSilent = false;
+      continue;
+    }
+    const now = await engine.bridgeId();
+    const isCutOff = [waited, now].some((reply) => !reply.ok && reply.status === 0);
+    if (bridge.ok && now.ok ? bridge.value !== now.value : wasSilent || isCutOff) {
+      return nodeProblem('Docker restarted, and stopped the container');
+    }
+    const { exitCode, isOutOfMemory } = seen.value;
+    const problem = isOutOfMemory ? `the task used more than its memory of ${memoryMiB} MiB` : null;
+    return { exitCode, signal: null, problem };
+  }
+}
+
+type Signals = Pick<Program, 'notify' | 'expectNotification' | 'stop'> & Pick<ProgramSignals, 'afterRootEnded'>;
+
+/** If the agent cannot see the processes of a container, as with Docker Desktop, only the first one gets signals. */
+function firstProcessSignals(engine: DockerEngine, id: string): Signals {
+  let killer: NodeJS.Timeout | undefined;
+  let killAtMs = Number.POSITIVE_INFINITY;
+  return {
+    async notify() {
+      const sent = await engine.kill(id, 'SIGUSR1');
+      return sent.ok ? 'SIGUSR1 was sent, but the agent cannot see whether the container has a handler' : sent.problem;
+    },
+    async expectNotification() {},
+    stop(timeoutMs) {
+      if (killAtMs === Number.POSITIVE_INFINITY) void engine.stop(id, Math.ceil(timeoutMs / 1_000));
+      const at = performance.now() + timeoutMs;
+      if (at >= killAtMs) return;
+      killAtMs = at;
+      clearTimeout(killer);
+      killer = setTimeout(() => void engine.kill(id), timeoutMs);
+    },
+    async afterRootEnded() {
+      clearTimeout(killer);
+      return false;
     },
   };
 }

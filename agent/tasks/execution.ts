@@ -315,6 +315,7 @@ export class Execution {
 /** Returns null if the notification succeeded. */
 async function callHook(program: Program, url: string, task: string, deadlineMs: WallMs): Promise<string | null> {
   const { port, pathname, search } = new URL(url);
+  await program.expectNotification();
   const { status, problem } = await exchange({
     host: await program.host(),
     port: Number(port === '' ? 80 : port),

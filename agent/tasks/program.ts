@@ -3,15 +3,19 @@ import { fchownSync, readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { openLogFile } from '../drivers/log-file.js';
 import { accountOf, type Invocation, withoutPrivileges } from '../drivers/privileges.js';
-import { catches, groupRuns, orphanedProcessesOf, processStat, SIGUSR1, signal } from '../drivers/process-group.js';
+import { groupRuns, orphanedProcessesOf, processStat, signal } from '../drivers/process-group.js';
+import { processTreeOf } from '../drivers/process-tree.js';
+import { ProgramSignals } from '../drivers/program-signals.js';
 import { asUser, endProcesses } from './task-users.js';
 
 /** The program of a task, which is a process group or a container. */
 export interface Program {
   /** Resolves when all its processes have ended. Never rejects. */
   readonly ended: Promise<ProgramEnd>;
-  /** Sends SIGUSR1 if the program has a handler for it. Returns null on success, otherwise the reason. */
+  /** Sends SIGUSR1 if the program has a handler for it. Returns null if it reached one, otherwise the reason. */
   notify(): Promise<string | null>;
+  /** Call it before a notification by HTTP. If the program then exits, no shell above it runs its next command. */
+  expectNotification(): Promise<void>;
   /** Stops the program, with SIGKILL after `timeoutMs`. After several calls, the earliest end counts. */
   stop(timeoutMs: number): void;
   /** Returns the address of the program's ports. */
@@ -29,6 +33,9 @@ export interface ProgramEnd {
   /** The node caused the problem. Absent: the task did. */
   readonly isNodeProblem?: boolean;
 }
+
+/** The end of a shell whose program was interrupted. The exit status of that program is unknown. */
+export const INTERRUPTED: ProgramEnd = { exitCode: null, signal: 'SIGTERM', problem: null };
 
 interface ProcessPlan {
   readonly command: readonly string[];
@@ -86,38 +93,30 @@ export async function startProcess(plan: ProcessPlan): Promise<Begun> {
     child.on('error', () => {});
     child.once('exit', (exitCode, by) => resolve({ exitCode, signal: by, problem: null }));
   });
-  const ended = exited.then(async (end) => {
-    // Remaining child processes would use memory and GPUs.
+  const tree = processTreeOf(pid);
+  const kill = (): void => {
+    for (const process of tree.list()) signal(process.pid, 'SIGKILL', false);
     signal(pid, 'SIGKILL', true);
+  };
+  const signals = new ProgramSignals({ ...tree, kill, send: async (to, name) => signal(to, name, false) });
+  const ended = exited.then(async (end) => {
+    const isInterrupted = await signals.afterRootEnded();
+    // Remaining child processes would use memory and GPUs.
+    kill();
     if (user !== null) await endProcesses(user);
     while (groupRuns(pid)) await sleep(WATCH_MS);
-    clearTimeout(killer);
     orphans.forget();
     log.close();
-    return end;
+    return isInterrupted ? INTERRUPTED : end;
   });
-  let killer: NodeJS.Timeout | undefined;
-  let killAtMs = Number.POSITIVE_INFINITY;
-  const runs = () => child.exitCode === null && child.signalCode === null;
 
   return {
     ok: true,
     program: {
       ended,
-      async notify() {
-        if (!runs()) return 'the program has ended';
-        if (!catches(pid, SIGUSR1)) return 'the program has no handler for SIGUSR1';
-        return signal(pid, 'SIGUSR1', false) ? null : 'the program has ended';
-      },
-      stop(timeoutMs) {
-        if (!runs()) return;
-        const at = performance.now() + timeoutMs;
-        if (killAtMs === Number.POSITIVE_INFINITY) signal(pid, 'SIGTERM', false);
-        if (at >= killAtMs) return;
-        killAtMs = at;
-        clearTimeout(killer);
-        killer = setTimeout(() => signal(pid, 'SIGKILL', true), timeoutMs);
-      },
+      notify: () => signals.notify(),
+      expectNotification: () => signals.expectNotification(),
+      stop: (timeoutMs) => signals.stop(timeoutMs),
       host: async () => '127.0.0.1',
       memoryBytes: async () => (processStat(pid) === null ? null : groupMemoryBytes(pid)),
     },

@@ -22,6 +22,7 @@ import { workdirKey } from '../../../core/tasks/queue/keys.js';
 import type { CheckpointRef, TaskSpec } from '../../../core/tasks/queue/task.js';
 import type { WorkerEvent } from '../../../core/tasks/worker/port.js';
 import { wallMs } from '../../../core/time.js';
+import { startScriptedEngine } from '../scripted-engine.js';
 import { eventually } from '../wait.js';
 import { type Bucket, newRoot, openBucket } from './world.js';
 
@@ -222,6 +223,26 @@ describe('execution', () => {
   it('does not start a process if the workload allows only containers', async () => {
     const { ended } = run(specOf(node('process.exit(0)')), { processes: false });
     expect(await ended()).toMatchObject({ exitCode: null, problem: expect.stringContaining('only containers') });
+  });
+
+  it.each(['an outage', 'a new network', 'nothing'])('reads exit code 0 of a container after %s', async (sign) => {
+    const docker = await startScriptedEngine();
+    docker.images.add('a');
+    let network = 'first';
+    let cuts = 0;
+    docker.bend = ({ path }) => {
+      if (cuts-- > 0) return 'cut';
+      if (path !== '/networks/bridge' || sign === 'an outage') return null;
+      return { status: 200, body: JSON.stringify({ Id: network }) };
+    };
+    engine = () => createEngine(docker.socketPath);
+    const { started, ended } = run(specOf([], { work: { kind: 'container', image: 'a', args: [], gpus: 0 } }));
+    await started();
+    if (sign === 'an outage') cuts = 3;
+    if (sign === 'a new network') network = 'second';
+    for (const container of docker.containers.values()) container.running = false;
+    const restart = { exitCode: null, problem: 'Docker restarted, and stopped the container', isNodeProblem: true };
+    expect(await ended().finally(docker.close)).toMatchObject(sign === 'nothing' ? { exitCode: 0 } : restart);
   });
 
   it('runs no setup for a container', async () => {

@@ -1,0 +1,162 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import {
+  ancestorsOf,
+  handlersOfTermination,
+  programsOf,
+  receiversOfNotification,
+  type StopSignal,
+} from '../../core/process-tree.js';
+import type { LiveProcess, ProcessTree } from './process-tree.js';
+
+export type ControlSignal = StopSignal | 'SIGSTOP' | 'SIGCONT';
+
+/** The processes of a process group or of a container. */
+export interface SignalTarget extends ProcessTree {
+  /** Returns false if the signal was not sent. Never rejects. */
+  send(pid: number, signal: ControlSignal): Promise<boolean>;
+  /** Sends SIGKILL to all processes. */
+  kill(): void;
+}
+
+const WATCH_MS = 50;
+/** Time for programs such as `tee` to write the last output of a program that has ended. */
+const FLUSH_MS = 250;
+
+/**
+ * Notifies and stops a program below any number of shells as if it had been started directly. core/process-tree.ts
+ * selects the receivers. The processes above a receiver are paused with SIGSTOP first. So a shell neither dies before
+ * its program has saved, which would end a container, nor starts its next command afterwards. A stop has rounds, and
+ * each round waits until its receivers have ended:
+ *
+ *     programs with a handler -> shells with a trap, from the inside out -> other programs -> SIGKILL for the rest
+ */
+export class ProgramSignals {
+  readonly #target: SignalTarget;
+  readonly #paused = new Set<number>();
+  readonly #notified = new Set<number>();
+  #stopping: Promise<void> | null = null;
+  #killer: NodeJS.Timeout | undefined;
+  #killAtMs = Number.POSITIVE_INFINITY;
+  #isKilled = false;
+  #hasRootEnded = false;
+  #isCutShort = false;
+  #isNotifiedBelowShell = false;
+
+  constructor(target: SignalTarget) {
+    this.#target = target;
+  }
+
+  /** Sends SIGUSR1 to the handlers. Returns null if it reached one, otherwise the reason. */
+  async notify(): Promise<string | null> {
+    const tree = this.#hasRootEnded ? [] : this.#target.list();
+    if (tree.length === 0) return 'the program has ended';
+    const receivers = receiversOfNotification(tree);
+    if (receivers.length === 0) return 'the program has no handler for SIGUSR1';
+    await this.#pauseShells(tree, receivers);
+    let isDelivered = false;
+    // Children first, because a shell can exit in its trap.
+    for (const { pid } of [...receivers].reverse()) {
+      this.#notified.add(pid);
+      if (await this.#target.send(pid, 'SIGUSR1')) isDelivered = true;
+    }
+    return isDelivered ? null : 'the program has ended';
+  }
+
+  /** Prepares a notification on another channel, after which the program can save and exit. */
+  async expectNotification(): Promise<void> {
+    const tree = this.#hasRootEnded ? [] : this.#target.list();
+    await this.#pauseShells(tree, programsOf(tree, this.#paused));
+  }
+
+  /** Sends SIGTERM, and SIGKILL after `timeoutMs`. After several calls, the earliest end counts. */
+  stop(timeoutMs: number): void {
+    if (this.#hasRootEnded && this.#stopping === null) return;
+    this.#stopping ??= this.#terminate();
+    const atMs = performance.now() + timeoutMs;
+    if (atMs >= this.#killAtMs) return;
+    this.#killAtMs = atMs;
+    clearTimeout(this.#killer);
+    this.#killer = setTimeout(() => this.#kill(), timeoutMs).unref();
+  }
+
+  /**
+   * Call it when the first process has ended. Resolves when the programs that it left in the middle of a stop have ended
+   * too. Returns true if the exit status of the first process must be replaced with "ended by SIGTERM", because it is
+   * only that of a shell whose program was interrupted.
+   */
+  async afterRootEnded(): Promise<boolean> {
+    this.#hasRootEnded = true;
+    const isInterrupted = this.#isNotifiedBelowShell && this.#killAtMs === Number.POSITIVE_INFINITY;
+    if (isInterrupted) this.#stopping ??= this.#terminate();
+    await this.#stopping;
+    clearTimeout(this.#killer);
+    return isInterrupted || this.#isCutShort;
+  }
+
+  /** Pauses the shells above the receivers, and stops everything when the commands of these shells have ended. */
+  async #pauseShells(tree: readonly LiveProcess[], receivers: readonly LiveProcess[]): Promise<void> {
+    if (this.#stopping !== null) return;
+    const ancestors = ancestorsOf(tree, receivers);
+    const above = ancestorsOf(
+      tree,
+      receivers.filter(({ isShell }) => !isShell),
+    );
+    if (above.some(({ pid, isShell }) => isShell && pid === this.#target.root)) this.#isNotifiedBelowShell = true;
+    const shells = ancestors.filter((process) => process.isShell && !receivers.includes(process));
+    if (shells.length === 0) return;
+    await this.#pause(shells);
+    const commands = [...ancestors, ...receivers].filter(
+      ({ pid, parent }) => this.#paused.has(parent) && !this.#paused.has(pid),
+    );
+    void this.#untilEnded(commands).then(() => {
+      if (!this.#hasRootEnded) this.#stopping ??= this.#terminate();
+    });
+  }
+
+  async #terminate(): Promise<void> {
+    const target = this.#target;
+    let hasOutput = this.#paused.size > 0;
+    while (!this.#isKilled) {
+      const tree = target.list();
+      const hasRoot = tree.some(({ pid }) => pid === target.root);
+      let receivers = handlersOfTermination(tree, this.#notified);
+      if (receivers.length === 0 && hasRoot) {
+        receivers = programsOf(tree, this.#paused);
+        if (receivers.length > 0 && hasOutput) {
+          hasOutput = false;
+          await sleep(FLUSH_MS);
+          continue;
+        }
+      }
+      if (receivers.length === 0) {
+        this.#isCutShort = hasRoot;
+        this.#kill();
+        return;
+      }
+      await this.#pause(ancestorsOf(tree, receivers));
+      for (const { pid } of receivers) {
+        await target.send(pid, 'SIGTERM');
+        if (this.#paused.delete(pid)) await target.send(pid, 'SIGCONT');
+      }
+      await this.#untilEnded(receivers);
+      hasOutput = true;
+    }
+  }
+
+  async #pause(processes: readonly LiveProcess[]): Promise<void> {
+    for (const { pid } of processes) {
+      if (this.#paused.has(pid)) continue;
+      this.#paused.add(pid);
+      await this.#target.send(pid, 'SIGSTOP');
+    }
+  }
+
+  async #untilEnded(processes: readonly LiveProcess[]): Promise<void> {
+    while (!this.#isKilled && processes.some(this.#target.isRunning)) await sleep(WATCH_MS);
+  }
+
+  #kill(): void {
+    this.#isKilled = true;
+    this.#target.kill();
+  }
+}
