@@ -7,6 +7,7 @@ import { STACK_CHECK_TEXT, stackFindings } from './stack/checks.js';
 import type { StackFacts } from './stack/facts.js';
 import { TASK_CHECK_TEXT, taskFindings } from './tasks/checks.js';
 import type { TaskFacts } from './tasks/facts.js';
+import { OWN_TASK_CHECK_TEXT, ownTaskFindings } from './tasks/own/checks.js';
 
 export interface RehearsalTimeline extends Timeline {
   /** Absent if the rehearsal has no stack. */
@@ -20,6 +21,7 @@ export interface RehearsalTimeline extends Timeline {
 export const evaluateRehearsal = (timeline: RehearsalTimeline): Report => {
   const { stack, tasks, answers, startedMs } = timeline;
   return evaluate({ ...timeline, eventsLost: stack?.eventsLost === true }, (evidence) => [
+    ...(tasks?.own === undefined ? [] : checksOf(OWN_TASK_CHECK_TEXT, ownTaskFindings(tasks.own))),
     ...(tasks === undefined ? [] : checksOf(TASK_CHECK_TEXT, taskFindings(tasks))),
     ...(answers === undefined ? [] : checksOf(ANSWER_CHECK_TEXT, answerFindings(answers, startedMs))),
     ...clusterChecks(evidence),

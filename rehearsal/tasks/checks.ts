@@ -28,7 +28,8 @@ export function taskFindings(facts: TaskFacts): Readonly<Record<TaskCheckId, Fin
   return {
     'tasks-once': doneOnce(facts, stories),
     'results-right': resultsRight(stories),
-    'no-torn-checkpoint': noTornCheckpoint(stories),
+    // Only the example tasks verify the checkpoints that they receive.
+    'no-torn-checkpoint': facts.own === undefined ? noTornCheckpoint(stories) : null,
     'redone-bounded': redoneBounded(stories),
     'stale-holder': staleHolder(facts, history),
   };
@@ -38,14 +39,15 @@ function doneOnce(facts: TaskFacts, stories: readonly TaskStory[]): Finding {
   if (stories.length === 0) return null;
   const because: string[] = [];
   const waited = seconds(facts.limitMs);
+  const longer = facts.own === undefined ? '' : '. To wait longer, set "expected" in its line, or add --task-limit.';
   for (const { key, outcome, completions, result, exitCode } of stories) {
     if (completions > 1) because.push(`${key} completed ${completions} times`);
     if (outcome === 'lost') {
       const there = facts.openLeft.includes(key) || facts.leasesLeft.includes(key);
       if (completions === 1) because.push(`${key} completed, but its record is missing`);
-      else because.push(there ? `${key} did not complete within ${waited}` : `${key} is missing from S3`);
+      else because.push(there ? `${key} did not complete within ${waited}${longer}` : `${key} is missing from S3`);
     }
-    // A user's task may fail for its own reasons. That is not a fault of Synkti.
+    // The failure of a user's task has a check of its own, which explains it.
     if ((outcome === 'failed' || outcome === 'canceled') && result !== 'unknown') {
       because.push(`${key} ${outcome}${exitCode === null ? '' : `, exit code ${exitCode}`}`);
     }

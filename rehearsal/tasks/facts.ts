@@ -1,4 +1,5 @@
 import type { Lease } from '../../core/tasks/queue/task.js';
+import type { OwnTaskFacts } from './own/facts.js';
 
 /**
  * Data that a rehearsal of tasks adds to the timeline: submitted tasks, every write to their leases in S3, the final objects
@@ -16,6 +17,8 @@ export interface TaskFacts {
   readonly leasesLeft: readonly string[];
   /** Empty for the user's own tasks, which record no progress. */
   readonly executions: readonly Execution[];
+  /** Absent for the example tasks. */
+  readonly own?: OwnTaskFacts;
   readonly pauses: readonly Pause[];
   /** Conditional writes of nodes that S3 rejected. */
   readonly refusals: readonly { readonly atMs: number; readonly by: string }[];

@@ -1,3 +1,4 @@
+import { entriesOf, parseArrayPart } from '../../core/tasks/queue/arrays.js';
 import {
   CHECKPOINTS,
   ENDED,
@@ -41,6 +42,8 @@ export class Register {
   readonly #states = new Map<string, 'waiting' | 'running' | 'done' | 'ended'>();
   readonly #journals = new Map<string, string>();
   readonly #open = new Set<string>();
+  /** The open tasks of each part of an array, by the key of the part. */
+  readonly #parts = new Map<string, ReadonlySet<string>>();
   readonly #leases = new Set<string>();
   /** By task. */
   readonly #holders = new Map<string, string>();
@@ -62,8 +65,8 @@ export class Register {
     const { change } = event;
     if (!change.key.startsWith(TASKS)) return;
     const by = change.by.kind === 'node' ? change.by.instanceId : 'user';
-    const write = this.#read(change, by);
-    if (write !== null && this.writes.length < MAX_WRITES) this.writes.push(write);
+    const writes = parseArrayKey(change.key) === null ? [this.#read(change, by)] : this.#readPart(change, by);
+    for (const write of writes) if (write !== null && this.writes.length < MAX_WRITES) this.writes.push(write);
   }
 
   counts(): TaskCounts {
@@ -102,15 +105,11 @@ export class Register {
   #read({ type, key, atMs, text }: Change, by: string): TaskWrite | null {
     const put = type === 'put';
     if (key.startsWith(OPEN)) {
-      // The rehearsal does not submit arrays, so it has no expectations about yours.
-      if (parseArrayKey(key) !== null) return null;
       const entry = parseOpenKey(key);
       if (entry === null) return this.#stray(key);
-      const task = taskKey(entry);
-      if (put) this.#open.add(task);
-      else this.#open.delete(task);
-      if (put && !this.#states.has(task)) this.#move(task, 'waiting');
-      return put ? null : { atMs, by, task, type: 'open-deleted' };
+      if (!put) return this.#dequeue(taskKey(entry), atMs, by);
+      this.#enqueue(taskKey(entry));
+      return null;
     }
     if (key.startsWith(LEASES)) return this.#lease(key, put ? (text() ?? '') : null, atMs, by);
     if (key.startsWith(ENDED) || key.startsWith(FAILED)) {
@@ -126,6 +125,30 @@ export class Register {
       return { ...change, type: 'checkpoint-deleted', manifest: manifest === undefined ? null : key };
     }
     return null;
+  }
+
+  /** A task of an array leaves the queue when a node removes its index from the part. */
+  #readPart({ type, key, atMs, text }: Change, by: string): TaskWrite[] {
+    const part = type === 'put' ? parseArrayPart(text() ?? '') : null;
+    if (part?.ok === false) {
+      this.#problem(`${key}: ${part.problem}`);
+      return [];
+    }
+    const open = new Set(entriesOf(key, part?.value.open ?? []).map(taskKey));
+    const removed = [...(this.#parts.get(key) ?? [])].filter((task) => !open.has(task));
+    this.#parts.set(key, open);
+    for (const task of open) this.#enqueue(task);
+    return removed.map((task) => this.#dequeue(task, atMs, by));
+  }
+
+  #enqueue(task: string): void {
+    this.#open.add(task);
+    if (!this.#states.has(task)) this.#move(task, 'waiting');
+  }
+
+  #dequeue(task: string, atMs: number, by: string): TaskWrite {
+    this.#open.delete(task);
+    return { atMs, by, task, type: 'open-deleted' };
   }
 
   #lease(key: string, body: string | null, atMs: number, by: string): TaskWrite | null {

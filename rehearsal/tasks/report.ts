@@ -2,6 +2,7 @@ import { seconds } from '../../cluster/checks/checks.js';
 import { countText, wrap } from '../../core/text/format.js';
 import type { TaskFacts } from './facts.js';
 import { readLeaseHistory } from './lease-history.js';
+import { ownExecutionsJson, ownTasksText } from './own/report.js';
 import { type TaskStory, taskStories } from './stories.js';
 
 /** Sums up results, interruptions, and costs of all tasks. */
@@ -50,14 +51,15 @@ export function tasksText(facts: TaskFacts): string {
     .filter(({ interruptions }) => interruptions > 0)
     .sort((a, b) => b.attempts - a.attempts || (a.key < b.key ? -1 : 1))
     .slice(0, MAX_SHOWN);
-  // Only the example tasks record this.
-  const resumed = facts.executions.length === 0 ? '' : `, resumed from a checkpoint ${times(of.resumed)}`;
+  const resumed = `, resumed from a checkpoint ${times(of.resumed)}`;
+  // Without an expected time, the length of a user's task is unknown.
+  const computed = of.usefulMs === 0 ? '' : `computed: ${seconds(of.usefulMs)}, `;
   const redone = of.redoneShare === null ? '' : ` (${(100 * of.redoneShare).toFixed(2)}% of the total)`;
   return [
     `Tasks: ${ends.join(', ')}, ${took}`,
     `  executions: ${of.attempts}; interrupted tasks: ${of.interrupted} (handed off ${times(of.handedOver)}, ` +
       `claimed after an expired lease ${times(of.takenOver)}${resumed})`,
-    `  computed: ${seconds(of.usefulMs)}, redone: ${seconds(of.redoneMs)}${redone}`,
+    `  ${computed}redone: ${seconds(of.redoneMs)}${redone}`,
     `  cost: $${usd.toFixed(4)} for ${countText(Math.round(instanceSeconds), 'instance second')}, on-demand $${onDemandUsd.toFixed(4)}${saved}`,
     ...(of.interrupted === 0
       ? []
@@ -71,6 +73,7 @@ export function tasksText(facts: TaskFacts): string {
       const indent = line.startsWith('  ') ? '  ' : '';
       return wrap(line.slice(indent.length), 80, indent);
     })
+    .concat(facts.own === undefined ? [] : ownTasksText(facts.own, facts.leaseMs))
     .join('\n');
 }
 
@@ -82,5 +85,7 @@ const failedText = ({ key, exitCode, lastLine }: TaskStory): string =>
 /** Formats the tasks for `--json`. */
 export function tasksJson(facts: TaskFacts): object {
   const { stories, ...summary } = tasksSummary(facts);
-  return { ...summary, pauses: facts.pauses, refusedWrites: facts.refusals.length, each: stories };
+  const executions = facts.own === undefined ? null : ownExecutionsJson(facts.own);
+  const each = executions === null ? stories : stories.map((one) => ({ ...one, executions: executions.get(one.key) }));
+  return { ...summary, pauses: facts.pauses, refusedWrites: facts.refusals.length, each };
 }

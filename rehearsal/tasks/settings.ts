@@ -1,7 +1,9 @@
 import { basename } from 'node:path';
 import { readText } from '../../cluster/files.js';
 import { misfit, type Room } from '../../cluster/tasks/room.js';
-import { createPacker, type PackedFolder } from '../../cluster/tasks/workdir.js';
+import type { Submission } from '../../cluster/tasks/submission.js';
+import { createPacker } from '../../cluster/tasks/workdir.js';
+import { memberId } from '../../core/tasks/queue/arrays.js';
 import { parseSubmissions, type SubmissionContext, taskFrom } from '../../core/tasks/queue/submission.js';
 import type { TaskSpec } from '../../core/tasks/queue/task.js';
 import { taskKey } from '../../core/tasks/queue/task.js';
@@ -14,6 +16,7 @@ import { chainDigest } from '../programs/chain-rule.js';
 import { NODE_MEMORY_MIB } from '../stack/adapt-spec.js';
 import type { StackSettings } from '../stack/settings.js';
 import type { SubmittedTask } from './facts.js';
+import type { OwnTaskSpec } from './own/facts.js';
 
 /** Validated settings for a rehearsal of tasks. */
 export interface TaskSettings {
@@ -32,11 +35,12 @@ export interface TaskSettings {
   readonly make: (logFolder: string) => MadeTasks;
 }
 
-export interface MadeTasks {
+export interface MadeTasks extends Pick<Submission, 'folders' | 'arrays'> {
+  /** An array has one spec for all of its tasks. */
   readonly specs: readonly TaskSpec[];
   readonly facts: readonly SubmittedTask[];
-  /** Working folders of the user's tasks. */
-  readonly folders: readonly PackedFolder[];
+  /** The user's tasks. Null: these are example tasks. */
+  readonly own: readonly OwnTaskSpec[] | null;
 }
 
 const STEP_MS = 100;
@@ -82,7 +86,7 @@ export function readTasks(
   const limitMs = readFlag(flags, 'taskLimit') ?? null;
   const queue = stack === null ? queueOf(flags) : queueOfStack(flags, stack);
   const source =
-    taskFile === undefined ? ownTasks(flags, seed, program, docker) : tasksOfFile(taskFile, flags, queue.room);
+    taskFile === undefined ? exampleTasks(flags, seed, program, docker) : tasksOfFile(taskFile, flags, queue.room);
   return { ...source, ...queue, limitMs };
 }
 
@@ -112,7 +116,7 @@ function queueOfStack(flags: Flags, { queue, cluster }: Pick<StackSettings, 'que
 
 type TaskSource = Pick<TaskSettings, 'count' | 'lengthMs' | 'images' | 'make'>;
 
-function ownTasks(flags: Flags, seed: string, program: string, docker: boolean): TaskSource {
+function exampleTasks(flags: Flags, seed: string, program: string, docker: boolean): TaskSource {
   const count = readFlag(flags, 'tasks') ?? 0;
   const lengthMs = readFlag(flags, 'taskLength');
   const intervalMs = readFlag(flags, 'checkpointEvery');
@@ -143,7 +147,7 @@ function ownTasks(flags: Flags, seed: string, program: string, docker: boolean):
       const result = chainDigest(taskSeed, steps);
       facts.push({ key: taskKey(parsed.value), lengthMs: steps * STEP_MS, steps, result, intervalMs });
     }
-    return { specs, facts, folders: [] };
+    return { specs, facts, own: null, folders: [], arrays: new Map() };
   };
   return { count, lengthMs, images: image === null ? [] : [image], make };
 }
@@ -158,36 +162,50 @@ function tasksOfFile(path: string, flags: Flags, room: Room): TaskSource {
   }
   const text = readText(path, '--task-file');
   const packer = createPacker();
-  const read = (): readonly TaskSpec[] => {
-    const parsed = parseSubmissions(text, basename(path), contextAt(Date.now(), packer));
+  const read = (): Pick<MadeTasks, 'specs' | 'arrays'> => {
+    const arrays = new Map<string, readonly number[]>();
+    const parsed = parseSubmissions(text, basename(path), { ...contextAt(Date.now(), packer), arrays });
     if (!parsed.ok) throw new UserError(parsed.problem);
-    return parsed.value;
+    return { specs: parsed.value, arrays };
   };
-  const specs = read();
-  if (specs.length > MAX_TASKS) {
-    throw new UserError(`${basename(path)} has ${specs.length} tasks. The limit for a rehearsal is ${MAX_TASKS}.`);
+  const { specs, arrays } = read();
+  const count = specs.reduce((sum, { id }) => sum + (arrays.get(id)?.length ?? 1), 0);
+  if (count > MAX_TASKS) {
+    throw new UserError(`${basename(path)} has ${count} tasks. The limit for a rehearsal is ${MAX_TASKS}.`);
   }
   for (const spec of specs) {
     const why = misfit(spec, room, 'the rehearsal');
     if (why !== null) throw new UserError(`${basename(path)}: the task ${spec.id} ${why}`);
   }
-  const times = specs.map(({ expectedMs }) => expectedMs ?? GUESSED_MS);
-  const lengthMs = Math.round(times.reduce((sum, ms) => sum + ms, 0) / times.length);
+  const totalMs = eachTask({ specs, arrays }).reduce((sum, { expectedMs }) => sum + (expectedMs ?? GUESSED_MS), 0);
   // Read the file again at the submission, because relative deadlines start then.
   const make = (): MadeTasks => {
-    const made = read();
-    const facts = made.map((spec) => ({
-      key: taskKey(spec),
-      lengthMs: spec.expectedMs,
-      steps: null,
-      result: null,
-      intervalMs: spec.checkpoint?.intervalMs ?? null,
-    }));
-    return { specs: made, facts, folders: packer.folders };
+    const submission = read();
+    const tasks = eachTask(submission);
+    return { ...submission, facts: tasks.map(factsOf), own: tasks.map(ownSpecOf), folders: packer.folders };
   };
   const images = specs.flatMap(({ work }) => (work.kind === 'container' ? [work.image] : []));
-  return { count: specs.length, lengthMs, images, make };
+  return { count, lengthMs: Math.round(totalMs / count), images, make };
 }
+
+/** Replaces each array with its tasks. */
+const eachTask = ({ specs, arrays }: Pick<MadeTasks, 'specs' | 'arrays'>): TaskSpec[] =>
+  specs.flatMap((spec) => arrays.get(spec.id)?.map((index) => ({ ...spec, id: memberId(spec.id, index) })) ?? [spec]);
+
+const factsOf = (spec: TaskSpec): SubmittedTask => ({
+  key: taskKey(spec),
+  lengthMs: spec.expectedMs,
+  steps: null,
+  result: null,
+  intervalMs: spec.checkpoint?.intervalMs ?? null,
+});
+
+const ownSpecOf = (spec: TaskSpec): OwnTaskSpec => ({
+  key: taskKey(spec),
+  checkpoint: spec.checkpoint,
+  output: spec.output ?? null,
+  stopTimeoutMs: spec.stopTimeoutMs,
+});
 
 function readState(text: string): number {
   const found = /^(\d{1,5})(KiB|MiB)$/.exec(text);

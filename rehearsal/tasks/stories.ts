@@ -3,6 +3,7 @@ import { printable } from '../../core/text/printable.js';
 import { resultIn } from '../programs/chain-rule.js';
 import type { Execution, SubmittedTask, TaskFacts } from './facts.js';
 import { type LeaseHistory, readLeaseHistory } from './lease-history.js';
+import { executionsOf, isEmpty } from './own/executions.js';
 
 /** The history of one task, from the facts. */
 export interface TaskStory {
@@ -38,7 +39,7 @@ export interface TaskStory {
 export function taskStories(facts: TaskFacts, history: LeaseHistory = readLeaseHistory(facts)): TaskStory[] {
   const executions = byTask(facts.executions);
   const records = byTask(facts.records);
-  return facts.tasks.map((task) =>
+  const stories = facts.tasks.map((task) =>
     storyOf(
       task,
       (records.get(task.key) ?? []).map(({ lease }) => lease),
@@ -46,6 +47,13 @@ export function taskStories(facts: TaskFacts, history: LeaseHistory = readLeaseH
       history,
     ),
   );
+  if (facts.own === undefined) return stories;
+  // The user's tasks record no steps, so the restored checkpoints count.
+  const { tasks, notices } = facts.own;
+  const resumed = new Map(
+    tasks.map((task) => [task.key, executionsOf(task, notices).filter(({ restored }) => !isEmpty(restored)).length]),
+  );
+  return stories.map((story) => ({ ...story, resumed: resumed.get(story.key) ?? 0 }));
 }
 
 function byTask<T extends { readonly task: string }>(all: readonly T[]): Map<string, T[]> {
@@ -96,7 +104,7 @@ function storyOf(
 
 const LINE_LENGTH = 120;
 
-function lastLine(tail: string): string | null {
+export function lastLine(tail: string): string | null {
   const line = tail.trimEnd().split('\n').at(-1)?.trim() ?? '';
   return line === '' ? null : printable(line.slice(0, LINE_LENGTH));
 }

@@ -2,10 +2,9 @@ import { S3Client } from '@aws-sdk/client-s3';
 import { clientOptions } from '../../aws/client.js';
 import { transferWith } from '../../aws/transfer.js';
 import type { TimelineEvent } from '../../cluster/checks/timeline.js';
-import { putTasks } from '../../cluster/tasks/put.js';
 import { tasksOf } from '../../cluster/tasks/room.js';
 import { queueStore } from '../../cluster/tasks/store.js';
-import { uploadFolder } from '../../cluster/tasks/workdir.js';
+import { submitTasks } from '../../cluster/tasks/submit.js';
 import type { NodeRow } from '../../cluster/view/view.js';
 import type { Spec } from '../../core/spec/spec.js';
 import { countText } from '../../core/text/format.js';
@@ -17,6 +16,9 @@ import { clientConfig } from '../stage.js';
 import { costOf } from './cost.js';
 import { executionLogFolder, readExecutionLogs } from './execution-log.js';
 import type { SubmittedTask, TaskFacts } from './facts.js';
+import { readAgentEvents } from './own/agent-events.js';
+import { BucketWatch } from './own/bucket-watch.js';
+import type { OwnTaskFacts, OwnTaskSpec } from './own/facts.js';
 import { Pauses } from './pause.js';
 import { progressText, Register, type TaskCounts } from './register.js';
 import type { MadeTasks, TaskSettings } from './settings.js';
@@ -24,6 +26,8 @@ import type { MadeTasks, TaskSettings } from './settings.js';
 interface TaskRunOptions {
   readonly settings: TaskSettings;
   readonly cloud: AwsEmulator;
+  /** Length of an interruption notice. */
+  readonly noticeMs: number;
   /** Prints one line. */
   readonly report: (text: string) => void;
 }
@@ -43,6 +47,8 @@ export class TaskRun {
   readonly #logFolder: string;
   readonly #spec: Spec;
   #tasks: readonly SubmittedTask[] = [];
+  /** Null: the rehearsal runs the example tasks. */
+  #own: { readonly specs: readonly OwnTaskSpec[]; readonly bucket: BucketWatch } | null = null;
   #submittedMs = 0;
   #allEndedMs: number | null = null;
   #reportedMs = 0;
@@ -58,6 +64,7 @@ export class TaskRun {
 
   observe(event: EmulatorEvent): void {
     this.#register.observe(event);
+    this.#own?.bucket.observe(event);
     if (this.#allEndedMs === null && this.#tasks.length > 0 && event.type === 'object' && this.#ended()) {
       this.#allEndedMs = event.atMs;
     }
@@ -69,21 +76,23 @@ export class TaskRun {
     const made = settings.make(this.#logFolder);
     this.#submittedMs = Date.now();
     this.#tasks = made.facts;
+    if (made.own !== null) this.#own = { specs: made.own, bucket: new BucketWatch(this.#spec.bucket) };
     await this.#put(made, signal);
     const seconds = Math.round(this.#estimateMs / 1_000);
     report(`${countText(made.facts.length, 'task')} submitted; expected run time without interruptions: ${seconds} s`);
   }
 
   /** Submits tasks with the functions of `synkti submit`: all or none. */
-  async #put({ specs, folders }: MadeTasks, signal: AbortSignal): Promise<void> {
-    const { bucket } = this.#spec;
+  async #put({ specs, folders, arrays }: MadeTasks, signal: AbortSignal): Promise<void> {
+    const { bucket, cluster } = this.#spec;
     const options = clientOptions(clientConfig(this.#options.cloud), ATTEMPTS);
     const client = new S3Client({ ...options, forcePathStyle: true });
     try {
       const store = queueStore(client, bucket);
       const transfer = transferWith(client, bucket);
-      for (const folder of folders) await uploadFolder(store, transfer, folder, { signal, onSent: () => {} });
-      const end = await putTasks(store, specs, { signal, checkIds: false, now: () => Date.now() });
+      // The queue is empty, so no ID is in use.
+      const accepted = { cluster, tasks: specs, store, transfer, folders, arrays, givenIds: false };
+      const end = await submitTasks(accepted, { signal });
       if (end.type === 'not-put' && end.why !== 'stopped') {
         throw new Error(`Cannot submit the tasks: ${messageOf(end.error)}`);
       }
@@ -116,7 +125,9 @@ export class TaskRun {
 
   /** Longest time to wait for the tasks after their submission. */
   get limitMs(): number {
-    return this.#options.settings.limitMs ?? 3 * this.#estimateMs + LIMIT_MS;
+    const { settings, noticeMs } = this.#options;
+    // The user's tasks may use a whole notice to stop.
+    return settings.limitMs ?? 3 * this.#estimateMs + LIMIT_MS + (this.#own === null ? 0 : 2 * noticeMs);
   }
 
   get #estimateMs(): number {
@@ -143,7 +154,9 @@ export class TaskRun {
   facts(events: readonly TimelineEvent[], pools: readonly PoolSettings[]): TaskFacts {
     const ids = new Map(this.#tasks.map(({ key }) => [key.slice(0, key.lastIndexOf('.')), key]));
     const toMs = this.#allEndedMs ?? Date.now();
+    const own = this.#ownFacts(events);
     return {
+      ...(own === null ? {} : { own }),
       tasks: this.#tasks,
       writes: this.#register.writes,
       records: this.#register.records(),
@@ -157,6 +170,19 @@ export class TaskRun {
       limitMs: this.limitMs,
       leaseMs: tasksOf(this.#spec).leaseMs,
       cost: costOf(events, pools, this.#submittedMs, toMs, this.#spec.desired),
+    };
+  }
+
+  #ownFacts(events: readonly TimelineEvent[]): OwnTaskFacts | null {
+    if (this.#own === null) return null;
+    const { specs, bucket } = this.#own;
+    // A node that failed, or whose agent hung, could not act on its notice.
+    const failed = new Set(events.flatMap((e) => (e.type === 'died' || e.type === 'agent-dead' ? [e.instanceId] : [])));
+    const logged = readAgentEvents(this.#options.cloud);
+    return {
+      tasks: specs.map((spec) => ({ ...spec, ...bucket.stored(spec.key), events: logged.get(spec.key) ?? [] })),
+      noticeMs: this.#options.noticeMs,
+      notices: events.filter((event) => event.type === 'notice').filter(({ instanceId }) => !failed.has(instanceId)),
     };
   }
 

@@ -54,6 +54,14 @@ describe('task settings', () => {
     ]);
   });
 
+  it('count each task of an array', () => {
+    const tasks = read({ taskFile: file('array.jsonl', '{"id":"a","command":["true"],"array":"4-6"}') });
+    const made = tasks?.make('/w');
+    expect(tasks?.count).toBe(3);
+    expect(made?.arrays).toEqual(new Map([['a', [4, 5, 6]]]));
+    expect(made?.facts.map(({ key }) => key)).toEqual(['a-4.1', 'a-5.1', 'a-6.1']);
+  });
+
   it('send no requests, run until the tasks end, and use a shorter notice', async () => {
     const settings = await all({ tasks: '60' });
     expect(settings).toMatchObject({ serves: false, scenario: { lengthMs: 0 }, timings: { noticeMs: 6_000 } });
@@ -104,6 +112,7 @@ describe('invalid task settings', () => {
       'the task big needs 64 GiB of memory, but a node of',
     ],
     ['gpu.jsonl', ['{"id":"g","command":["true"],"gpuMemory":"8GiB"}'], 'the task g needs 8 GiB of GPU memory'],
+    ['many.jsonl', ['{"command":["true"],"count":5001}'], 'many.jsonl has 5001 tasks'],
     ['empty.jsonl', [''], 'empty.jsonl contains no task.'],
   ])('a file: %s', (name, lines, sentence) => {
     const path = file(name, ...lines);
