@@ -58,6 +58,13 @@ export interface UploadedPart {
   readonly crc32: string;
 }
 
+/** S3 allows 10,000 parts of at least 5 MiB. */
+const PART_BYTES = 8 * 1_048_576;
+const MAX_PARTS = 10_000;
+
+/** The size of the parts in which nodes upload a large file. Clients need it to verify the checksum of the object. */
+export const partBytes = (bytes: number): number => Math.max(PART_BYTES, Math.ceil(bytes / MAX_PARTS));
+
 /** The limit for simultaneous requests. Callers also limit their requests by memory. */
 const MAX_SOCKETS = 32;
 

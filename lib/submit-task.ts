@@ -34,8 +34,11 @@ export interface BatchTask {
   /** Time from the start of the state, such as `12h`. */
   readonly deadline?: string;
   readonly checkpoint?: string;
+  /** Folder with the results, relative to the working folder. The state returns its address as `outputUri`. */
+  readonly output?: string;
   readonly retries?: number;
   readonly priority?: number;
+  /** S3 folders, such as the `outputUri` of an earlier state: `[sfn.JsonPath.stringAt('$.outputUri')]`. */
   readonly data?: string[];
   readonly stopTimeout?: string;
 }
@@ -49,9 +52,10 @@ export interface SynktiSubmitTaskProps extends sfn.TaskStateBaseProps {
 
 /**
  * A state that runs a task on a cluster, and waits for its end. The result has the fields `id`, `output` (the end of the
- * output), and `result` (its last line, if that is JSON). The state fails with `Synkti.TaskFailed`,
- * `Synkti.TaskCanceled`, or `Synkti.InvalidTask`. When the state or its execution ends early, the task is canceled. With
- * `IntegrationPattern.REQUEST_RESPONSE`, the state only submits the task, and the result is its `id`.
+ * log), `result` (its last line, if that is JSON), and, if the task has an `output` folder, `outputUri` (the S3 address of
+ * its files). The state fails with `Synkti.TaskFailed`, `Synkti.TaskCanceled`, or `Synkti.InvalidTask`. When the state or
+ * its execution ends early, the task is canceled. With `IntegrationPattern.REQUEST_RESPONSE`, the state only submits the
+ * task, and the result is its `id`.
  *
  * @example
  * declare const cluster: SynktiCluster;

@@ -111,8 +111,8 @@ export interface TasksOptions {
    */
   readonly needsInstanceMetadata?: boolean;
   /**
-   * Retention of the records and logs of completed tasks, in whole days. Afterwards, `synkti tasks` does not list the
-   * tasks, and you can use their IDs again.
+   * Retention of the records, logs, and output folders of completed tasks, in whole days. Afterwards, `synkti tasks`
+   * does not list the tasks, and you can use their IDs again.
    *
    * @default Duration.days(90)
    */

@@ -13,8 +13,8 @@ import type { TasksOptions } from './tasks-options.js';
 /** Prefix of all objects in the queue. */
 const TASKS = 'tasks/';
 const ENDED = 'tasks/ended/';
-/** Prefixes of records and logs of completed and failed tasks. */
-const KEPT: readonly string[] = [ENDED, 'tasks/failed/', 'tasks/logs/'];
+/** Prefixes of records, logs, and output folders of completed and failed tasks. */
+const KEPT: readonly string[] = [ENDED, 'tasks/failed/', 'tasks/logs/', 'tasks/outputs/'];
 /** Prefix of working folders. `synkti submit` uploads a folder again if it is older than this number of days. */
 const WORKDIRS = 'tasks/workdirs/';
 const WORKDIR_RENEWAL_DAYS = 14;

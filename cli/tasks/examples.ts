@@ -53,6 +53,14 @@ export const EXAMPLES = {
     ],
     '0 success, even without a log; 1 with --follow: the task failed or was canceled; 2 no such task or execution; 130 canceled (Ctrl-C). For --follow, you need the permissions of synkti exec.',
   ),
+  get: examples(
+    [
+      'synkti tasks get train-7 --cluster training          into the folder train-7',
+      'synkti tasks get sweep models --cluster training     an array: models/0, ...',
+      'synkti tasks get train-7 latest --checkpoint --force --cluster training',
+    ],
+    '0 success; 1 AWS failed, or some tasks of an array have no files; 2 no such task, it has no files, or existing files differ; 130 canceled (Ctrl-C).',
+  ),
   clean: examples(
     [
       'synkti tasks clean --cluster training --dry-run          show the checkpoints to delete',

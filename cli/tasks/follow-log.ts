@@ -1,12 +1,15 @@
 /** Follows the output of a task across its executions, until it ends. */
+import { deniedAction } from '../../aws/failure.js';
 import { pause } from '../../aws/parallel.js';
 import { readChunk, taskLog } from '../../cluster/change/live-log.js';
-import { readSpec } from '../../cluster/tasks/end.js';
+import { AwsFailure } from '../../cluster/explain.js';
+import { specOf } from '../../cluster/tasks/end.js';
 import type { QueueReader } from '../../cluster/tasks/reader.js';
 import type { QueueStore } from '../../cluster/tasks/store.js';
 import { isFinal, type TaskView } from '../../cluster/tasks/view.js';
 import { LOGS } from '../../core/tasks/queue/keys.js';
 import { printable } from '../../core/text/printable.js';
+import { UserError } from '../../core/text/user-error.js';
 import type { CommandSession } from '../session.js';
 import { change } from './follow.js';
 
@@ -15,6 +18,8 @@ interface FollowLogOptions {
   readonly store: QueueStore;
   readonly reader: QueueReader;
   readonly signal: AbortSignal;
+  /** False or absent: the log of the current execution starts near its end. */
+  readonly fromStart?: boolean;
   /** True for a terminal: control characters are replaced with `?`. */
   readonly terminal: boolean;
   readonly write: (text: string) => Promise<void>;
@@ -29,13 +34,31 @@ const SEEN = 400;
 /** @returns the final state of the task, or null if the user canceled */
 export async function followLog(first: TaskView, options: FollowLogOptions): Promise<TaskView | null> {
   const { session, store, reader, signal, write, say } = options;
-  const spec = first.spec ?? (first.openKey === null ? null : await readSpec(store, first.openKey, first.id));
+  const spec = await specOf(store, first);
   let task = first;
   let position: { readonly fencingToken: number; readonly byte: number } | null = null;
   /** A character can be in two chunks. */
   let decoder = new TextDecoder();
   let seen = '';
   let problem = '';
+  let mayReadNodes = true;
+
+  /** The task continues in any case, so a temporary problem of AWS only delays the next lines. */
+  function tolerate(error: unknown): null {
+    const failure = session.explain(error);
+    if (!(failure instanceof AwsFailure)) throw failure;
+    if (failure.message !== problem) say(`${failure.message} Trying again.\n`);
+    problem = failure.message;
+    return null;
+  }
+
+  /** People who only submit tasks may read the bucket, but may not run commands on nodes. */
+  function handlePollError(error: unknown): void {
+    const denied = deniedAction(error instanceof UserError ? error.cause : error);
+    if (denied === null) return void tolerate(error);
+    mayReadNodes = false;
+    say(`Without the permission ${denied.action}, the log appears only when the task ends.\n`);
+  }
 
   async function print(text: string): Promise<void> {
     if (text === '') return;
@@ -51,7 +74,12 @@ export async function followLog(first: TaskView, options: FollowLogOptions): Pro
       decoder = new TextDecoder();
     }
     for (let more = true; more && !signal.aborted; ) {
-      const from = position?.fencingToken === fencingToken ? position.byte : position === null ? null : 0;
+      const from =
+        position?.fencingToken === fencingToken
+          ? position.byte
+          : position === null && options.fromStart !== true
+            ? null
+            : 0;
       const read = await readChunk(session, instanceId, source, from, signal);
       if (read.type === 'failed' && read.why !== problem) say(`${read.why}\n`);
       problem = read.type === 'failed' ? read.why : '';
@@ -70,12 +98,13 @@ export async function followLog(first: TaskView, options: FollowLogOptions): Pro
       return task;
     }
     const attempt = task.lease?.attempts.at(-1);
-    if (task.state === 'running' && attempt !== undefined && attempt.end === null) {
-      await poll(attempt.instanceId, attempt.fencingToken);
+    if (mayReadNodes && task.state === 'running' && attempt !== undefined && attempt.end === null) {
+      await poll(attempt.instanceId, attempt.fencingToken).catch(handlePollError);
     }
     await pause(POLL_MS, signal);
     if (signal.aborted) return null;
-    const snapshot = await reader.read();
+    const snapshot = await reader.read().catch(tolerate);
+    if (snapshot === null) continue;
     const next = snapshot.tasks.find(({ key }) => key === task.key);
     if (next === undefined) return null;
     const line = change(task, next, snapshot.nowMs);

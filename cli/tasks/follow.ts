@@ -4,7 +4,7 @@ import { AwsFailure } from '../../cluster/explain.js';
 import { pick } from '../../cluster/tasks/ids.js';
 import type { QueueReader } from '../../cluster/tasks/reader.js';
 import { isFinal, nodeOf, type TaskView } from '../../cluster/tasks/view.js';
-import { countText, showPercent, showSpan } from '../../core/text/format.js';
+import { countText, several, showPercent, showSpan } from '../../core/text/format.js';
 import { UserError } from '../../core/text/user-error.js';
 import { countsOf, countsText } from './list.js';
 
@@ -19,7 +19,7 @@ interface FollowOptions {
   readonly explain: (error: unknown) => Error;
 }
 
-interface Followed {
+export interface Followed {
   /** The final state of the tasks that ended. */
   readonly tasks: readonly TaskView[];
   /** IDs of the tasks that were deleted before they ended. */
@@ -70,6 +70,15 @@ export async function follow(reader: QueueReader, options: FollowOptions): Promi
       write(`${failure.message} Next update in ${showSpan(intervalMs)}.\n`);
     }
   }
+}
+
+/** Names the tasks that are not done, in a line for stderr. Empty: all are done. */
+export function notDoneText({ tasks, deleted }: Followed): string {
+  const bad = tasks.filter(({ state }) => state !== 'done').map(({ id, state }) => `${id} (${state})`);
+  bad.push(...deleted.map((id) => `${id} (deleted)`));
+  if (bad.length === 0) return '';
+  const all = countText(tasks.length + deleted.length, 'task is', 'tasks are');
+  return `synkti: ${bad.length} of ${all} not done: ${several(bad)}\n`;
 }
 
 const clock = (ms: number): string => new Date(ms).toISOString().slice(11, 19);

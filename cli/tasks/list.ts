@@ -1,5 +1,6 @@
 /** Lists the tasks of a cluster. */
 
+import { outputUriOf } from '../../cluster/tasks/output.js';
 import type { Snapshot } from '../../cluster/tasks/reader.js';
 import { endedMs, nodeOf, STATES, type State, type TaskView } from '../../cluster/tasks/view.js';
 import { columns, countText, showPercent, showSpan } from '../../core/text/format.js';
@@ -109,7 +110,7 @@ function row(tasks: readonly TaskView[], nowMs: number): string[] {
 }
 
 /** Fields of a task in the JSON output. */
-export const listJson = (task: TaskView): object => ({
+export const listJson = (task: TaskView, bucket: string): object => ({
   id: task.id,
   run: task.run,
   state: task.state,
@@ -122,4 +123,5 @@ export const listJson = (task: TaskView): object => ({
   node: nodeOf(task),
   endedMs: endedMs(task),
   array: task.array,
+  outputUri: outputUriOf(bucket, task.lease),
 });

@@ -1,6 +1,7 @@
 /** Shows all information about a task. */
 
 import type { Cost } from '../../cluster/tasks/cost.js';
+import { isOutputLost, OUTPUT_LOST, outputUriOf } from '../../cluster/tasks/output.js';
 import { endedMs, isFinal, type TaskView } from '../../cluster/tasks/view.js';
 import type { Attempt, TaskSpec, TaskWork } from '../../core/tasks/queue/task.js';
 import { columns, countText, showBytes, showMiB, showPercent, showSpan, timeText } from '../../core/text/format.js';
@@ -8,7 +9,14 @@ import { printable } from '../../core/text/printable.js';
 import type { Colors } from '../flags.js';
 
 /** @param spec null: the task was deleted in the meantime */
-export function showText(task: TaskView, spec: TaskSpec | null, cost: Cost, nowMs: number, c: Colors): string {
+export function showText(
+  task: TaskView,
+  spec: TaskSpec | null,
+  cost: Cost,
+  nowMs: number,
+  c: Colors,
+  bucket: string,
+): string {
   const { lease } = task;
   const until = endedMs(task);
   const facts: [string, string][] = [
@@ -17,6 +25,7 @@ export function showText(task: TaskView, spec: TaskSpec | null, cost: Cost, nowM
   ];
   if (until !== null) facts.push(['Ended', `${timeText(until)} UTC, ${showSpan(until - task.submittedMs)} after`]);
   if (spec !== null) facts.push(...specFacts(spec, nowMs));
+  facts.push(...outputFacts(task, spec, bucket));
   const progress = lease?.progress ?? lease?.checkpoint?.progress ?? null;
   if (progress !== null && task.state !== 'done') facts.push(['Progress', showPercent(progress)]);
   const checkpoint = lease?.checkpoint ?? spec?.resume ?? null;
@@ -68,6 +77,20 @@ function specFacts(spec: TaskSpec, nowMs: number): [string, string][] {
   return facts;
 }
 
+function outputFacts({ id, run, state, lease }: TaskView, spec: TaskSpec | null, bucket: string): [string, string][] {
+  const uri = outputUriOf(bucket, lease);
+  if (uri !== null && lease?.output !== undefined) {
+    const size = `${countText(lease.output.files, 'file')}, ${showBytes(lease.output.bytes)}`;
+    return [
+      ['Output', `${size}: synkti tasks get ${run === 1 ? id : `${id}.${run}`}`],
+      ['', uri],
+    ];
+  }
+  if (spec?.output === undefined) return [];
+  if (isOutputLost(spec.output, lease)) return [['Output', `none: ${OUTPUT_LOST}`]];
+  return [['Output', isFinal(state) ? 'none, because the task is not done' : `${spec.output}, when the task is done`]];
+}
+
 function workText(work: TaskWork): string {
   const words = work.kind === 'process' ? work.command : [work.image, ...work.args];
   const text = words.map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : JSON.stringify(word))).join(' ');
@@ -95,7 +118,7 @@ function costText({ usd, without }: Cost): string {
   return without === null ? sum : `${sum}, without ${without}`;
 }
 
-export const showJson = (task: TaskView, spec: TaskSpec | null, cost: Cost): object => ({
+export const showJson = (task: TaskView, spec: TaskSpec | null, cost: Cost, bucket: string): object => ({
   id: task.id,
   run: task.run,
   state: task.state,
@@ -106,6 +129,7 @@ export const showJson = (task: TaskView, spec: TaskSpec | null, cost: Cost): obj
   costUsd: cost.usd,
   costWithout: cost.without,
   redoneMs: (task.lease?.attempts ?? []).reduce((sum, { redoneMs }) => sum + redoneMs, 0),
+  outputUri: outputUriOf(bucket, task.lease),
   spec,
   lease: task.lease,
 });

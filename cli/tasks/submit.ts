@@ -7,12 +7,15 @@ import { readSubmission, type Submission, type TaskFlags } from '../../cluster/t
 import { checkTasks, submitTasks } from '../../cluster/tasks/submit.js';
 import type { PackedFolder } from '../../cluster/tasks/workdir.js';
 import type { TaskSpec } from '../../core/tasks/queue/task.js';
-import { countText, several, showBytes, showPercent } from '../../core/text/format.js';
+import { countText, several, showBytes } from '../../core/text/format.js';
+import { shellWord } from '../../core/text/split-command.js';
 import { UserError } from '../../core/text/user-error.js';
 import { addClusterOptions, type ClusterFlags, collect, givenFlags, splitOperands } from '../flags.js';
 import { type CommandSession, withSession } from '../session.js';
 import { stoppable } from '../signals.js';
 import { writeError, writeOut, writeOver } from '../terminal.js';
+import { progressText } from './progress.js';
+import { waitForTasks } from './wait.js';
 
 const EXAMPLES = `
 Each line of a file is a task:
@@ -26,12 +29,16 @@ Examples:
   synkti submit --workdir . --setup 'pip install -r requirements.txt' -- python train.py
   # 200 tasks with SYNKTI_ARRAY_INDEX from 0 to 199.
   synkti submit --workdir . --array 0-199 -- python train.py
-  synkti submit --workdir . --memory 4GiB --checkpoint ckpt --expected 2h -- python train.py
+  # Continue after interruptions, keep the model, and wait for it.
+  synkti submit --workdir . --checkpoint ckpt --output model --wait -- python train.py
 
 Synkti checks all tasks first. If one is invalid, or if it cannot submit all of
 them, it submits none.
 Exit codes: 0 all tasks are in the queue; 1 AWS failed; 2 invalid task or
-arguments; 130 canceled (Ctrl-C).`;
+arguments; 130 canceled (Ctrl-C). With --wait: 0 all tasks are done; otherwise
+the exit code of the first failed task, or 1.`;
+
+type SubmitFlags = ClusterFlags & TaskFlags & { readonly wait?: boolean };
 
 /** `synkti submit`: adds tasks to the queue of a cluster. */
 export function register(program: Command): void {
@@ -42,6 +49,7 @@ export function register(program: Command): void {
     .usage('[options] <file> | - | -- <command...>')
     .argument('[file]', 'File with one JSON object per task and line, or - for standard input.')
     .argument('[command...]', 'Program and arguments after --, run without a shell.')
+    .option('--wait', 'Follow the tasks until they end, and exit with their status.')
     .optionsGroup('Options for a command after --:')
     .option('--id <id>', 'ID of lowercase letters, digits, and hyphens (default: generated).')
     .option('--image <image>', 'Container image; the words after -- are its arguments.')
@@ -53,6 +61,7 @@ export function register(program: Command): void {
     .option('--checkpoint <folder>', 'Folder with checkpoints, relative to the working folder.')
     .option('--checkpoint-interval <time>', 'Longest time between two checkpoints, or none (default: 10m).')
     .option('--notify <how>', 'Notification of an interruption: signal, none, or a URL of the task (default: signal).')
+    .option('--output <folder>', 'Folder with the results, relative to the working folder; for synkti tasks get.')
     .option('--retries <number>', 'Number of retries after the task fails (default: 2).')
     .option('--priority <number>', 'Priority from 0 to 9, where 9 runs first (default: 5).')
     .option('--data <place>', 'Download s3://bucket/prefix to the node and cache it (repeatable).', collect)
@@ -69,27 +78,28 @@ export function register(program: Command): void {
     .optionsGroup('Cluster:');
   addClusterOptions(command)
     .addHelpText('after', EXAMPLES)
-    .action(async (_file: unknown, _rest: unknown, flags: ClusterFlags & TaskFlags, ran: Command) => {
+    .action(async (_file: unknown, _rest: unknown, flags: SubmitFlags, ran: Command) => {
       process.exitCode = await submit(ran.args, process.argv, flags);
     });
 }
 
 /** @returns the exit code. @throws UserError, AwsFailure */
-async function submit(
-  operands: readonly string[],
-  argv: readonly string[],
-  flags: ClusterFlags & TaskFlags,
-): Promise<number> {
+async function submit(operands: readonly string[], argv: readonly string[], flags: SubmitFlags): Promise<number> {
   const { words, command } = splitOperands(operands, argv);
   const submission = readSubmission(words, command, flags);
   const file = command?.find((word) => !isAbsolute(word) && existsSync(word) && statSync(word).isFile());
   if (file !== undefined && flags.workdir === undefined && flags.image === undefined) {
     writeError(`Tasks start in an empty folder, without your ${file}. To send this folder, add --workdir .\n`);
   }
-  return await withSession(flags, (session) => send(session, submission, flags));
+  return await withSession(flags, (session) => send(session, submission, flags, words.length > 0));
 }
 
-async function send(session: CommandSession, submission: Submission, flags: ClusterFlags): Promise<number> {
+async function send(
+  session: CommandSession,
+  submission: Submission,
+  flags: SubmitFlags,
+  isFile: boolean,
+): Promise<number> {
   const accepted = await checkTasks(session, flags, submission);
   const { cluster: name, tasks, arrays } = accepted;
   const total = tasks.reduce((sum, { id }) => sum + (arrays.get(id)?.length ?? 1), 0);
@@ -103,7 +113,11 @@ async function send(session: CommandSession, submission: Submission, flags: Clus
     const result = await submitTasks(accepted, {
       signal,
       ...(live ? { onPut: (done) => writeOver(`${done} of ${countText(total, 'task')}`) } : {}),
-      ...(isTerminal ? { onSent: (folder, bytes) => writeOver(progressText(folder, bytes)) } : {}),
+      ...(isTerminal
+        ? {
+            onSent: (folder, bytes) => writeOver(progressText(`Uploading ${folder.folder}`, bytes, folder.body.length)),
+          }
+        : {}),
       onUploaded(folder, isNew) {
         if (isTerminal) writeOver('');
         writeError(uploadedText(folder, isNew));
@@ -113,17 +127,29 @@ async function send(session: CommandSession, submission: Submission, flags: Clus
     return result;
   }, words);
   if (end.type === 'not-put') return notPut(session, end, total, name);
+  writeError(deletionNote(tasks, isFile));
+  if (flags.wait === true) {
+    if (!session.json) writeError(`${queuedText(name, tasks, total)}\n`);
+    return await waitForTasks(session, accepted, flags);
+  }
   writeOut(session.json ? jsonOf(name, tasks) : textOf(name, tasks, total, flags));
   return 0;
 }
 
-const BAR_WIDTH = 30;
-
-/** `Uploading . [######------------------------]  20%  12 of 60 MiB` */
-export function progressText({ folder, body }: Pick<PackedFolder, 'folder' | 'body'>, bytes: number): string {
-  const share = bytes / body.length;
-  const bar = '#'.repeat(Math.floor(share * BAR_WIDTH)).padEnd(BAR_WIDTH, '-');
-  return `Uploading ${folder} [${bar}] ${showPercent(share).padStart(4)}  ${showBytes(bytes)} of ${showBytes(body.length)}`;
+/** Users expect to find the files of their last checkpoint. Returns an empty text if no task needs the note. */
+export function deletionNote(tasks: readonly TaskSpec[], isFile: boolean): string {
+  const affected = tasks.filter(({ checkpoint, output }) => checkpoint !== null && output === undefined);
+  const folder = affected[0]?.checkpoint?.folder;
+  if (folder === undefined) return '';
+  const which =
+    tasks.length === 1
+      ? 'the task is'
+      : `${several(
+          affected.map(({ id }) => id),
+          3,
+        )} ${affected.length === 1 ? 'is' : 'are'}`;
+  const fix = isFile ? `"output": ${JSON.stringify(folder)}` : `--output ${shellWord(folder)}`;
+  return `Note: the files in ${folder} are deleted when ${which} done.\nTo keep them, add ${fix}\n`;
 }
 
 function uploadedText({ folder, files, body, skipped }: PackedFolder, isNew: boolean): string {
@@ -136,12 +162,15 @@ function jsonOf(cluster: string, tasks: readonly TaskSpec[]): string {
   return `${JSON.stringify({ format: 1, cluster, tasks: tasks.map(({ id, run }) => ({ id, run })) }, null, 2)}\n`;
 }
 
+const queuedText = (cluster: string, tasks: readonly TaskSpec[], total: number): string =>
+  `${countText(total, 'task')} in the queue of cluster ${cluster}: ${several(tasks.map(({ id }) => id))}.`;
+
 function textOf(cluster: string, tasks: readonly TaskSpec[], total: number, flags: ClusterFlags): string {
   const ids = tasks.map(({ id }) => id);
   const same = givenFlags({ ...flags, cluster });
   const follow = ids.length <= 3 ? ` ${ids.join(' ')}` : '';
   return [
-    `${countText(total, 'task')} in the queue of cluster ${cluster}: ${several(ids)}.`,
+    queuedText(cluster, tasks, total),
     '',
     `  synkti tasks${same}`,
     `  synkti tasks follow${follow}${same}`,

@@ -3,7 +3,7 @@ import { inParallel } from '../../aws/parallel.js';
 import { openCluster } from '../../cluster/open.js';
 import { remainsOf } from '../../cluster/tasks/clean.js';
 import { costOf } from '../../cluster/tasks/cost.js';
-import { cancelTasks, readSpec } from '../../cluster/tasks/end.js';
+import { cancelTasks, specOf } from '../../cluster/tasks/end.js';
 import { freshRuns, pick } from '../../cluster/tasks/ids.js';
 import { putTasks } from '../../cluster/tasks/put.js';
 import type { QueueReader, Snapshot } from '../../cluster/tasks/reader.js';
@@ -20,8 +20,9 @@ import { type CommandSession, withSession } from '../session.js';
 import { stoppable } from '../signals.js';
 import { writeError, writeOut, writeOver, writeWhole } from '../terminal.js';
 import { EXAMPLES } from './examples.js';
-import { change, follow } from './follow.js';
+import { change, follow, notDoneText } from './follow.js';
 import { followLog } from './follow-log.js';
+import { type GetFlags, get } from './get.js';
 import { jsonLines } from './json-lines.js';
 import { inOrder, listJson, listText, readStates } from './list.js';
 import { writeLog } from './logs.js';
@@ -38,8 +39,10 @@ interface Place {
 export function register(program: Command): void {
   const tasks = program
     .command('tasks')
-    .summary('List, show, follow, cancel, and retry tasks.')
-    .description('Lists the tasks of a cluster. Subcommands show, follow, cancel, and retry them.')
+    .summary('List, follow, cancel, and retry tasks, and get their files.')
+    .description(
+      'Lists the tasks of a cluster. Subcommands show, follow, cancel, and retry them, and download their files.',
+    )
     .option('--state <states>', 'Only these states: waiting, running, done, failed, canceled (separated by commas).')
     .option('--all', 'List all tasks, not only the first 50.');
   addClusterOptions(tasks)
@@ -84,6 +87,15 @@ export function register(program: Command): void {
   ).action(act(logs));
   addClusterOptions(
     tasks
+      .command('get')
+      .description('Download the output folder of a task that is done.')
+      .argument('<id>', 'ID of a task or an array. Each task of an array gets a subfolder with its index.')
+      .argument('[folder]', 'Local folder for the files (default: the ID).')
+      .option('--checkpoint', 'Download the last checkpoint of a task that is not done.')
+      .option('--force', 'Replace existing files that differ.'),
+  ).action(act(get));
+  addClusterOptions(
+    tasks
       .command('clean')
       .description('Delete checkpoints of failed and canceled tasks.')
       .option('--older-than <time>', 'Minimum time since the task ended.', '30d')
@@ -95,7 +107,7 @@ export function register(program: Command): void {
   }
 }
 
-interface Flags extends ClusterFlags {
+interface Flags extends ClusterFlags, GetFlags {
   readonly state?: string;
   readonly all?: boolean;
   readonly interval?: string;
@@ -149,11 +161,12 @@ async function look(reader: QueueReader): Promise<Snapshot> {
   return snapshot;
 }
 
-async function list({ session, cluster, reader }: Place, _: readonly string[], flags: Flags): Promise<number> {
+async function list({ session, cluster, store, reader }: Place, _: readonly string[], flags: Flags): Promise<number> {
   const snapshot = await look(reader);
   const states = readStates(flags.state);
   const shown = inOrder(snapshot.tasks).filter(({ state }) => states === null || states.has(state));
-  if (session.json) writeJson({ cluster, nowMs: snapshot.nowMs, tasks: shown.map(listJson) });
+  if (session.json)
+    writeJson({ cluster, nowMs: snapshot.nowMs, tasks: shown.map((task) => listJson(task, store.bucket)) });
   else write(listText(cluster, snapshot, shown, flags.all === true, session.colors));
   return 0;
 }
@@ -167,14 +180,15 @@ function single([task, ...others]: readonly TaskView[]): TaskView {
 async function show({ session, cluster, store, reader }: Place, ids: readonly string[]): Promise<number> {
   const { tasks, nowMs } = await look(reader);
   const task = single(pick(ids, tasks, cluster));
-  const spec = task.spec ?? (task.openKey === null ? null : await readSpec(store, task.openKey, task.id));
+  const spec = await specOf(store, task);
   const cost = await costOf(session, task.lease?.attempts ?? [], nowMs);
-  if (session.json) writeJson(showJson(task, spec, cost));
-  else write(showText(task, spec, cost, nowMs, session.colors));
+  if (session.json) writeJson(showJson(task, spec, cost, store.bucket));
+  else write(showText(task, spec, cost, nowMs, session.colors, store.bucket));
   return 0;
 }
 
-async function followTasks({ session, cluster, reader }: Place, ids: readonly string[], flags: Flags): Promise<number> {
+async function followTasks(place: Place, ids: readonly string[], flags: Flags): Promise<number> {
+  const { session, cluster, store, reader } = place;
   const intervalMs = readDuration(flags.interval ?? '5s', '--interval', 1_000, 3_600_000);
   const { explain } = session;
   const end = await stoppable((signal) =>
@@ -182,14 +196,10 @@ async function followTasks({ session, cluster, reader }: Place, ids: readonly st
   );
   if (end === null) return 130;
   const { tasks, deleted } = end;
-  if (session.json) writeJson({ cluster, tasks: tasks.map(listJson), deleted });
-  const bad = tasks.filter(({ state }) => state !== 'done').map(({ id, state }) => `${id} (${state})`);
-  bad.push(...deleted.map((id) => `${id} (deleted)`));
-  if (bad.length === 0) return 0;
-  writeError(
-    `synkti: ${bad.length} of ${countText(tasks.length + deleted.length, 'task is', 'tasks are')} not done: ${several(bad)}\n`,
-  );
-  return 1;
+  if (session.json) writeJson({ cluster, tasks: tasks.map((task) => listJson(task, store.bucket)), deleted });
+  const notDone = notDoneText(end);
+  writeError(notDone);
+  return notDone === '' ? 0 : 1;
 }
 
 async function cancel({ session, cluster, store, reader }: Place, ids: readonly string[]): Promise<number> {

@@ -79,6 +79,10 @@ export async function readSpec(store: QueueStore, key: string, id: string): Prom
   return isOpenIn(stored.body, spec) ? spec : null;
 }
 
+/** Returns null if the task was archived or deleted since the view was read. */
+export const specOf = async (store: QueueStore, { spec, openKey: key, id }: TaskView): Promise<TaskSpec | null> =>
+  spec ?? (key === null ? null : await readSpec(store, key, id));
+
 /** Returns the lease in its final state, which this call or another one set. */
 export async function endTask(
   store: QueueStore,

@@ -19,6 +19,7 @@ import { UserError } from '../../core/text/user-error.js';
 import { wallMs } from '../../core/time.js';
 import { endTask } from './end.js';
 import { wordIn } from './ids.js';
+import { isOutputLost, OUTPUT_LOST, outputUriOf } from './output.js';
 import type { QueueStore } from './store.js';
 import { readJournal } from './view.js';
 
@@ -73,7 +74,7 @@ export async function startState(parts: StatesParts, start: StateStart): Promise
     const open = openKey(spec);
     if (token !== undefined && !(await store.create(tokenKey(spec), JSON.stringify({ token, open })))) continue;
     const last = retryCount === 0 ? null : await endRun(store, previous, nowMs());
-    if (last?.state === 'done') await answer(parts, { ...last, run: spec.run });
+    if (last?.state === 'done') await answer(parts, last, spec);
     // Step Functions can send the same attempt twice, and the second request can arrive after the end of the state.
     else if (token !== undefined && !(await tell('Heartbeat', token))) {
       if ((await store.get(open)) === null) await store.remove([tokenKey(spec)]);
@@ -93,7 +94,7 @@ export async function startState(parts: StatesParts, start: StateStart): Promise
 export async function answerStates(parts: StatesParts, journal: string): Promise<void> {
   const stored = await parts.store.get(journal);
   await inParallel(readJournal(stored?.body ?? ''), async ({ spec, lease }) => {
-    if (lease !== null && spec?.environment[EXECUTION] !== undefined) await answer(parts, lease);
+    if (lease !== null && spec?.environment[EXECUTION] !== undefined) await answer(parts, lease, spec);
   });
 }
 
@@ -119,21 +120,28 @@ export async function checkStates(parts: StatesParts, execution: string | null):
   for (const { key } of journals.entries) await answerStates(parts, key);
 }
 
-/** Tells the state how its task ended. If this fails, it can be repeated. */
-async function answer({ store, tell }: StatesParts, lease: Lease): Promise<void> {
-  const found = await waiting(store, tokenKey(lease));
+/**
+ * Tells the state how its task ended. If this fails, it can be repeated.
+ * @param attempt the run whose token gets the answer. It is a later one if the state was retried although its task was done
+ */
+async function answer({ store, tell }: StatesParts, lease: Lease, attempt: TaskSpec): Promise<void> {
+  const found = await waiting(store, tokenKey(attempt));
   if (found === null) return;
   const { id, state, tail } = lease;
-  if (state === 'done') {
+  if (isOutputLost(attempt.output, lease)) {
+    const cause = `Task ${id} kept no files, because ${OUTPUT_LOST}. Start the execution again after the upgrade.`;
+    await tell('Failure', found.token, { error: 'Synkti.TaskFailed', cause });
+  } else if (state === 'done') {
     const result = jsonIn(tail.trimEnd().split('\n').at(-1) ?? '') ?? null;
-    await tell('Success', found.token, { output: JSON.stringify({ id, result, output: tail }) });
+    const outputUri = outputUriOf(store.bucket, lease) ?? undefined;
+    await tell('Success', found.token, { output: JSON.stringify({ id, result, output: tail, outputUri }) });
   } else {
     const exitCode = lease.attempts.at(-1)?.exitCode ?? null;
     const how = state === 'failed' && exitCode !== null ? `${state} with exit code ${exitCode}` : state;
     const error = state === 'canceled' ? 'Synkti.TaskCanceled' : 'Synkti.TaskFailed';
     await tell('Failure', found.token, { error, cause: `Task ${id}: ${how}. The end of its output:\n${tail}` });
   }
-  await store.remove([tokenKey(lease)]);
+  await store.remove([tokenKey(attempt)]);
 }
 
 const tokenKey = (run: Run): string => `${TOKENS}${taskKey(run)}`;

@@ -8,6 +8,7 @@ import {
   type ListObjectsV2CommandInput,
   PutObjectCommand,
   type S3Client,
+  type S3ServiceException,
 } from '@aws-sdk/client-s3';
 import { classify, isConflict, isNotFound } from '../../aws/errors.js';
 import { listPage, readBounded } from '../../aws/s3.js';
@@ -82,23 +83,11 @@ export function queueStore(client: S3Client, bucket: string, pageKeys = PAGE_KEY
     return { entries, nowMs };
   }
 
-  /**
-   * Returns true if the object does not exist. Without permission to list the prefix, S3 returns 403 for missing
-   * objects instead of 404. IAM evaluates a request for a single key without a prefix.
-   */
-  async function absent(key: string, error: unknown): Promise<boolean> {
-    const found = classify(error);
-    if (isNotFound(found)) return true;
-    if (!/^(AccessDenied|Forbidden)$/.test(found.code)) return false;
-    const { entries } = await list(key);
-    return !entries.some((entry) => entry.key === key);
-  }
-
   async function open(key: string) {
     try {
       return await client.send(new GetObjectCommand({ Bucket: bucket, Key: key }));
     } catch (error) {
-      if (await absent(key, error)) return null;
+      if (await isAbsent(client, bucket, key, error)) return null;
       throw error;
     }
   }
@@ -148,6 +137,18 @@ export function queueStore(client: S3Client, bucket: string, pageKeys = PAGE_KEY
       return true;
     },
   };
+}
+
+/**
+ * Returns true if a request failed because its object does not exist. Without permission to list the prefix, S3 returns
+ * 403 for missing objects instead of 404. IAM evaluates a request for a single key without a prefix.
+ */
+export async function isAbsent(client: S3Client, bucket: string, key: string, error: unknown): Promise<boolean> {
+  if (isNotFound(classify(error))) return true;
+  // The response to a HEAD request has no body with a code.
+  if ((error as Partial<S3ServiceException> | null)?.$metadata?.httpStatusCode !== 403) return false;
+  const { objects } = await listPage(client, { Bucket: bucket, Prefix: key, MaxKeys: 1 });
+  return objects[0]?.key !== key;
 }
 
 async function remove(client: S3Client, bucket: string, keys: readonly string[]): Promise<void> {

@@ -33,6 +33,7 @@ const TASK_OPTIONS = {
   checkpoint: asGiven,
   checkpointInterval: asGiven,
   notify: asGiven,
+  output: asGiven,
   retries: numeric,
   priority: numeric,
   data: listOf,

@@ -6,16 +6,18 @@ import { type ClusterAccess, openCluster } from '../open.js';
 import type { Session } from '../session.js';
 import { freshRuns, missingMembers, refuseUsed } from './ids.js';
 import { type PutEnd, putTasks } from './put.js';
+import type { QueueReader } from './reader.js';
 import { misfit, roomOf } from './room.js';
 import type { QueueStore } from './store.js';
 import type { Submission } from './submission.js';
 import { type PackedFolder, uploadFolder } from './workdir.js';
 
 /** Tasks that the cluster accepts. */
-interface Accepted extends Pick<Submission, 'folders' | 'givenIds' | 'arrays'> {
+export interface Accepted extends Pick<Submission, 'folders' | 'givenIds' | 'arrays'> {
   readonly cluster: string;
   readonly tasks: readonly TaskSpec[];
   readonly store: QueueStore;
+  readonly reader: QueueReader;
   readonly transfer: Transfer;
 }
 
@@ -48,7 +50,7 @@ export async function checkTasks(session: Session, access: ClusterAccess, submis
   }
   const client = await session.client('s3');
   const transfer = transferWith(client, spec.bucket);
-  return { cluster: name, tasks, store, transfer, folders, givenIds, arrays };
+  return { cluster: name, tasks, store, reader, transfer, folders, givenIds, arrays };
 }
 
 /** @throws errors of the SDK while it uploads the folders */

@@ -5,7 +5,8 @@
 import type { TemporaryClusterOptions } from './options.js';
 import type { AwsOptions } from './options-aws.js';
 import type { SubmitOptions } from './submit.js';
-import type { TaskOptions, TemporaryCluster, TemporaryClusterSummary } from './types.js';
+import type { TaskOptions, TaskResult, TemporaryCluster, TemporaryClusterSummary } from './types.js';
+import type { WaitOptions } from './wait.js';
 
 export * from '../../lib/index.js';
 export { TemporaryClusterError, type TemporaryClusterErrorCode } from './error.js';
@@ -15,10 +16,12 @@ export type { SubmitOptions } from './submit.js';
 export type {
   Owner,
   TaskOptions,
+  TaskResult,
   TemporaryCluster,
   TemporaryClusterSummary,
   TemporaryNode,
 } from './types.js';
+export type { WaitOptions } from './wait.js';
 
 /**
  * Creates and lists temporary clusters, and submits batch tasks, from a program.
@@ -54,5 +57,16 @@ export const Synkti = {
   async submitTasks(tasks: readonly TaskOptions[], options: SubmitOptions = {}): Promise<string[]> {
     const { submitTasks } = await import('./index.js');
     return submitTasks(tasks, options);
+  },
+
+  /**
+   * Waits until the tasks or arrays with these IDs have ended, and returns how each task ended, with its `outputUri`. A
+   * failed task is a result, not an error.
+   *
+   * @throws TemporaryClusterError
+   */
+  async waitForTasks(ids: readonly string[], options: WaitOptions = {}): Promise<TaskResult[]> {
+    const { waitForTasks } = await import('./index.js');
+    return waitForTasks(ids, options);
   },
 } as const;

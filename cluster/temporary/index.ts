@@ -3,3 +3,4 @@ export { createTemporaryCluster } from './create.js';
 export { TemporaryClusterError } from './error.js';
 export { listTemporaryClusters } from './list.js';
 export { submitTasks } from './submit.js';
+export { waitForTasks } from './wait.js';

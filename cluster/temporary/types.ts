@@ -54,6 +54,8 @@ export interface TaskOptions {
   readonly expected?: string;
   readonly deadline?: string | { readonly at: string; readonly policy?: 'uniform-progress' | 'adaptive' };
   readonly checkpoint?: string | { readonly folder: string; readonly interval?: string; readonly notify?: string };
+  /** Folder with the results, relative to the working folder. It is uploaded before the task is done. */
+  readonly output?: string;
   readonly retries?: number;
   readonly priority?: number;
   readonly data?: string | readonly string[];
@@ -62,6 +64,20 @@ export interface TaskOptions {
   readonly count?: number;
   /** Range of indexes instead of `count`, such as `100-199`. */
   readonly array?: string;
+}
+
+/** How a batch task ended. */
+export interface TaskResult {
+  readonly id: string;
+  /** 1, or more after `synkti tasks retry`. */
+  readonly run: number;
+  readonly state: 'done' | 'failed' | 'canceled';
+  /** Null: the last execution did not exit by itself. */
+  readonly exitCode: number | null;
+  /** The end of the log. */
+  readonly output: string;
+  /** The S3 address of the output folder, which another task can take as `data`. Null: no files were kept. */
+  readonly outputUri: string | null;
 }
 
 export interface TemporaryNode {

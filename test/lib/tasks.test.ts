@@ -5,7 +5,17 @@ import { Template } from 'aws-cdk-lib/assertions';
 import { describe, expect, it } from 'vitest';
 import { parseSpec } from '../../core/spec/parse.js';
 import { DEFAULT_TASKS } from '../../core/spec/workloads.js';
-import { CHECKPOINTS, ENDED, FAILED, LEASES, LOGS, OPEN, TASKS, WORKDIRS } from '../../core/tasks/queue/keys.js';
+import {
+  CHECKPOINTS,
+  ENDED,
+  FAILED,
+  LEASES,
+  LOGS,
+  OPEN,
+  OUTPUTS,
+  TASKS,
+  WORKDIRS,
+} from '../../core/tasks/queue/keys.js';
 import { FileSource, SynktiCluster, type TasksOptions, Workload } from '../../lib/index.js';
 import { deployed } from './resolve.js';
 import { complaints, newStack, synth, WEB } from './synth.js';
@@ -140,6 +150,7 @@ describe('objects under tasks/', () => {
       ENDED,
       FAILED,
       LOGS,
+      OUTPUTS,
     ]);
     expect(rules).toContainEqual(
       expect.objectContaining({
@@ -149,7 +160,7 @@ describe('objects under tasks/', () => {
       }),
     );
     expect(rules).toContainEqual(expect.objectContaining({ Prefix: WORKDIRS, ExpirationInDays: 7 + 14 }));
-    expect(rules).toHaveLength(5);
+    expect(rules).toHaveLength(6);
   });
 
   it('do not expire while a task is open', () => {

@@ -84,7 +84,7 @@ it('shows a task with its attempts, redone work, cost, and last log lines', asyn
     tail: 'boom \u001b[31m\n',
   });
   for (const _ of queue.archive(spec, lease));
-  const text = showText(await viewOf(queue, 'a'), spec, { usd: 0.0123, without: null }, NOW_MS, plain);
+  const text = showText(await viewOf(queue, 'a'), spec, { usd: 0.0123, without: null }, NOW_MS, plain, queue.bucket);
   expect(text).toBe(
     [
       'a',
@@ -269,7 +269,7 @@ it('shows why checkpoints fail while a task runs', async () => {
       queue.submit(spec);
       queue.hold(lease);
     }
-    const text = showText(await viewOf(queue, 'a'), spec, { usd: 0, without: null }, NOW_MS, plain);
+    const text = showText(await viewOf(queue, 'a'), spec, { usd: 0, without: null }, NOW_MS, plain, queue.bucket);
     expect(/^Not saved +ck\/a b can't be a file's name$/m.test(text), state).toBe(says);
   }
 });

@@ -1,0 +1,16 @@
+/** The address of a task's results, and the reason if it has none. */
+import { outputPrefix } from '../../core/tasks/queue/keys.js';
+import type { Lease } from '../../core/tasks/queue/task.js';
+
+/** Returns null unless the task is done and its node has uploaded its output folder. Another task can take it as `data`. */
+export const outputUriOf = (bucket: string, lease: Lease | null): string | null =>
+  lease?.state === 'done' && lease.output !== undefined
+    ? `s3://${bucket}/${outputPrefix(lease, lease.output.fencingToken)}`
+    : null;
+
+/** Nodes before release 0.3 ignore the field `output` of a task. */
+export const isOutputLost = (folder: string | undefined, lease: Lease | null): boolean =>
+  folder !== undefined && lease?.state === 'done' && lease.output === undefined;
+
+/** The reason for {@link isOutputLost}, as a part of a sentence. */
+export const OUTPUT_LOST = 'its node had a release before 0.3, which keeps no output folder';
