@@ -40,6 +40,13 @@ export interface FailoverOptions {
    */
   readonly drainTime?: Duration;
   /**
+   * How long a scale-in or a rolling update waits for the tasks of a node that have no checkpoint folder, and would
+   * therefore start from the beginning on another node. Meanwhile, the node takes no new tasks. At most 24 hours.
+   *
+   * @default Duration.hours(12)
+   */
+  readonly taskWaitTime?: Duration;
+  /**
    * Minimum time that a node continues to serve after its deregistration, because load balancers still send requests
    * for some seconds. Raise it if requests fail during drains. Lower it to drain faster.
    *

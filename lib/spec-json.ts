@@ -50,6 +50,7 @@ export function specJson(stack: Stack, spec: WrittenSpec): string {
   const policy: Open<PolicySpec> = {
     rebalance: failover.rebalance?._inSpec,
     drainMs: failover.drainTime?.toMilliseconds(),
+    taskWaitMs: failover.taskWaitTime?.toMilliseconds(),
     keepServingMs: failover.keepServing?.toMilliseconds(),
     bootTimeoutMs: failover.bootTimeout?.toMilliseconds(),
   };

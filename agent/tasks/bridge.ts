@@ -1,6 +1,7 @@
 import { liveMembers } from '../../core/gossip/gossip.js';
 import type { Member, WorkloadHealth } from '../../core/gossip/member.js';
 import type { NodeState } from '../../core/node/state.js';
+import { isCordoned, taskDeadlineMs } from '../../core/node/tasks.js';
 import type { PeerView, WorkerEvent } from '../../core/tasks/worker/port.js';
 import type { WallMs } from '../../core/time.js';
 import type { Driver } from '../drivers/driver.js';
@@ -27,6 +28,7 @@ export function createTaskBridge(load: () => Promise<TasksHost>, onHealth: (heal
   let comparedMs = Number.NEGATIVE_INFINITY;
   let seen: readonly Member[] = [];
   let work = 0;
+  let wasCordoned = false;
   let announced: { readonly deadlineMs: WallMs | null; readonly cause: string } | null = null;
   /** Events from before the host was created. */
   const early: WorkerEvent[] = [];
@@ -81,11 +83,15 @@ export function createTaskBridge(load: () => Promise<TasksHost>, onHealth: (heal
     /** Called after each step of the controller. */
     observe(state: NodeState): void {
       if (loading === null) return;
-      const deadlineMs = state.drain?.drainSteps.deadlineMs ?? null;
+      const deadlineMs = taskDeadlineMs(state);
       const cause = state.leaving?.cause ?? null;
       if (cause !== null && (announced === null || announced.deadlineMs !== deadlineMs || announced.cause !== cause)) {
         announced = { deadlineMs, cause };
         push({ type: 'leaving', ...announced });
+      }
+      if (isCordoned(state) !== wasCordoned) {
+        wasCordoned = !wasCordoned;
+        push({ type: 'cordon', isCordoned: wasCordoned });
       }
       const now = performance.now();
       if (now - comparedMs < POLL_MS) return;

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Transfer } from '../../aws/transfer.js';
+import { isQuietState, quietSeq, statesKey, writeManifest } from '../../core/tasks/queue/checkpoint-states.js';
 import { manifestKey } from '../../core/tasks/queue/keys.js';
 import { foldersOfLinks } from '../../core/tasks/queue/links.js';
 import { MAX_MANIFEST_TEXT } from '../../core/tasks/queue/parse.js';
@@ -16,20 +17,31 @@ import {
 } from '../../core/tasks/worker/contents.js';
 import type { SavedCheckpoint } from '../../core/tasks/worker/port.js';
 import { messageOf } from '../../core/text/user-error.js';
+import type { Origin, StoredCheckpoint } from './origin.js';
+import { QuietStates } from './quiet.js';
 import { eachOf, withDeadline } from './requests.js';
 import type { RestoredFile } from './restore.js';
-import { type FileView, sameFile, scanFolder } from './scan.js';
+import { type FileView, type FolderView, sameFile, scanFolder } from './scan.js';
 import { type Snapshot, type SnapshotFile, type SnapshotParts, Snapshots } from './snapshot.js';
 import { FileChanged, type Uploader } from './upload.js';
 
 export type Saved =
-  | { readonly ok: true; readonly checkpoint: SavedCheckpoint; readonly sentBytes: number }
+  | {
+      readonly ok: true;
+      readonly checkpoint: SavedCheckpoint;
+      readonly sentBytes: number;
+      readonly stateDoneMs: number;
+    }
   | { readonly ok: false; readonly why: string };
 
-interface CheckpointParts extends Omit<SnapshotParts, 'known'> {
+export interface CheckpointParts extends Omit<SnapshotParts, 'known'> {
   readonly task: { readonly id: string; readonly run: number };
   readonly fencingToken: number;
   readonly restored: readonly RestoredFile[];
+  /** The checkpoint that these files are from. Absent or null: the task starts from the beginning. */
+  readonly origin?: Origin | null;
+  /** When the folder was ready for the program, in ms since 1970. Later changes are its work. Default: now. */
+  readonly preparedMs?: number;
   readonly uploader: Uploader;
   readonly transfer: Pick<Transfer, 'remove'>;
   readonly nowMs: () => number;
@@ -40,6 +52,27 @@ interface Known extends FileView {
   readonly entry: ManifestFile;
 }
 
+/** A state whose contents are in the bucket, with the computing time up to it. */
+interface StoredState extends Pick<Manifest, 'files' | 'emptyFolders'> {
+  readonly doneMs: number;
+}
+
+/** The states of a checkpoint: see checkpoint-states.ts. */
+interface StoredStates {
+  readonly newest: StoredState;
+  readonly quiet: StoredState | null;
+}
+
+/** A save in progress. `sending` has the size of each upload by digest. */
+interface Save {
+  readonly seq: number;
+  readonly byMs: number;
+  readonly sending: Map<string, number>;
+  readonly signal: AbortSignal;
+}
+
+/** The share of the remaining time that the upload of an older state may use. The newest one is not committed yet. */
+const QUIET_SHARE = 0.5;
 /** Maximum number of attempts per save, for changed files and failed requests. */
 const MAX_TRIES = 8;
 const RETRY_MS = 150;
@@ -58,25 +91,49 @@ export class Checkpoints {
   readonly #known: Map<string, Known>;
   readonly #contents: Contents;
   readonly #snapshots: Snapshots;
+  readonly #quiet: QuietStates;
+  readonly #startedMs = Date.now();
+  /** What the last save stored, or what the task started from. */
+  #stored: StoredStates;
+  #usesMarkers: boolean;
+  #isObserving = false;
   readonly #closing = new AbortController();
   #queue: Promise<unknown> = Promise.resolve();
 
   constructor(parts: CheckpointParts) {
     this.#parts = parts;
     this.#known = new Map(parts.restored.map(({ entry, view }) => [entry.path, { ...view, entry }]));
-    const inherited = new Map(parts.restored.map(({ entry }) => [entry.sha256, entry.key]));
-    this.#contents = newContents(parts.task, parts.fencingToken, inherited);
+    const { origin = null } = parts;
+    const inherited = [...parts.restored.map(({ entry }) => entry), ...(origin?.other?.manifest.files ?? [])];
+    const keys = new Map(inherited.map(({ sha256, key }) => [sha256, key]));
+    this.#contents = newContents(parts.task, parts.fencingToken, keys);
     this.#snapshots = new Snapshots({ ...parts, known: this.#known });
+    this.#quiet = new QuietStates(parts, BigInt(parts.preparedMs ?? this.#startedMs) * 1_000_000n);
+    this.#stored = restoredStates(origin);
+    this.#usesMarkers = origin?.isConfirmed ?? false;
+  }
+
+  /** False until the task has replaced its marker, in this execution or in an earlier one. */
+  get usesMarkers(): boolean {
+    return this.#usesMarkers;
   }
 
   /** The task replaced its checkpoint marker. */
   async marked(): Promise<void> {
-    if (!this.#closing.signal.aborted) await this.#snapshots.marked();
+    if (this.#closing.signal.aborted) return;
+    if (!this.#usesMarkers) this.#inTurn(() => this.#quiet.clear()).catch(() => {});
+    this.#usesMarkers = true;
+    await this.#snapshots.marked();
+  }
+
+  /** The program has ended. */
+  ended(): void {
+    this.#snapshots.ended();
   }
 
   save(seq: number, byMs: number): Promise<Saved> {
     const save = () =>
-      withDeadline(byMs - this.#parts.nowMs(), this.#closing.signal, (signal) => this.#save(seq, signal));
+      withDeadline(byMs - this.#parts.nowMs(), this.#closing.signal, (signal) => this.#save(seq, byMs, signal));
     return this.#inTurn(save).catch((error) => ({ ok: false, why: messageOf(error) }));
   }
 
@@ -93,10 +150,11 @@ export class Checkpoints {
     });
   }
 
-  /** Null if the folder is not readable. */
+  /** Measures the folder, and notes whether it is quiet. Null if it is not readable. */
   async size(): Promise<{ readonly changedBytes: number; readonly bytes: number } | null> {
     const scanned = await scanFolder(this.#parts.folder, this.#parts.work);
     if (!scanned.ok) return null;
+    if (!this.#usesMarkers) this.#observe(scanned.view);
     let changedBytes = 0;
     for (const file of scanned.view.files.values()) {
       if (!sameFile(this.#known.get(file.path), file)) changedBytes += file.bytes;
@@ -111,6 +169,17 @@ export class Checkpoints {
     await this.#snapshots.close();
   }
 
+  #observe(view: FolderView): void {
+    if (this.#isObserving || this.#closing.signal.aborted) return;
+    this.#isObserving = true;
+    // A save works without a quiet state, so a failure is of no interest.
+    void this.#inTurn(() => this.#quiet.observe(view))
+      .catch(() => {})
+      .then(() => {
+        this.#isObserving = false;
+      });
+  }
+
   /** Runs saves and deletions one after another. */
   #inTurn<T>(act: () => Promise<T>): Promise<T> {
     const turn = this.#queue.then(act);
@@ -118,14 +187,15 @@ export class Checkpoints {
     return turn;
   }
 
-  async #save(seq: number, signal: AbortSignal): Promise<Saved> {
+  async #save(seq: number, byMs: number, signal: AbortSignal): Promise<Saved> {
     let why = 'not enough time';
     for (let tries = 1; tries <= MAX_TRIES && !signal.aborted; tries++) {
       const taken = await this.#snapshots.acquire(signal);
       if (!taken.ok) return { ok: false, why: taken.why };
       const { snapshot } = taken;
       try {
-        const saved = await this.#send(snapshot, seq, signal);
+        if (this.#usesMarkers && snapshot.marker === null) throw new Refused('the checkpoint marker does not exist');
+        const saved = await this.#send(snapshot, { seq, byMs, sending: new Map(), signal });
         this.#snapshots.release(snapshot, 'saved');
         if (snapshot.skipped.length > 0) this.#parts.onSkipped(snapshot.skipped);
         return saved;
@@ -140,33 +210,71 @@ export class Checkpoints {
     return { ok: false, why };
   }
 
-  async #send(snapshot: Snapshot, seq: number, signal: AbortSignal): Promise<Saved> {
-    const { task, fencingToken, uploader } = this.#parts;
-    const sending = new Map<string, number>();
-    const known = await eachOf(snapshot.files, (file) => this.#sendFile(file, seq, sending, signal));
-    const manifest: Manifest = {
-      format: 1,
-      task: taskKey(task),
-      fencingToken,
-      seq,
-      files: known.map(({ entry }) => entry),
-      emptyFolders: [...snapshot.emptyFolders, ...foldersOfLinks(snapshot.links)],
-    };
-    const text = JSON.stringify(manifest);
-    if (text.length > MAX_MANIFEST_TEXT) throw new Refused('the list of files is too long');
-    const key = manifestKey(task, fencingToken, seq);
-    const keys = manifest.files.map((file) => file.key);
-    willName(this.#contents, seq, keys);
-    await uploader.putJson(key, text, signal);
+  async #send(snapshot: Snapshot, save: Save): Promise<Saved> {
+    const { fencingToken, uploader } = this.#parts;
+    const { seq, sending, signal } = save;
+    const known = await eachOf(snapshot.files, (file) => this.#sendFile(file, save));
+    const isConfirmed = snapshot.marker !== null;
+    const current = this.#stateOf(snapshot, known);
+    const stored = isConfirmed ? { newest: current, quiet: null } : await this.#withQuiet(snapshot, current, save);
+    const keys = [...stored.newest.files, ...(stored.quiet?.files ?? [])].map((file) => file.key);
+    willName(this.#contents, seq, keys, stored.quiet !== null);
+    const quiet = stored.quiet === null ? null : await this.#sendManifest(stored.quiet, quietSeq(seq), false, signal);
+    const newest = await this.#sendManifest(stored.newest, seq, isConfirmed, signal);
+    if (quiet !== null) await uploader.putJson(statesKey(newest.manifest), JSON.stringify({ newest, quiet }), signal);
+    this.#stored = stored;
     this.#known.clear();
     for (const file of known) this.#known.set(file.path, file);
     const { bytes, progress } = snapshot;
     const sentBytes = [...sending.values()].reduce((sum, size) => sum + size, 0);
-    return { ok: true, sentBytes, checkpoint: { fencingToken, seq, manifest: key, bytes, progress } };
+    const checkpoint = { fencingToken, seq, manifest: newest.manifest, bytes, progress };
+    return { ok: true, checkpoint, sentBytes, stateDoneMs: newest.doneMs };
   }
 
-  /** Uploads the content of a file if the bucket does not have it. `sending` has the size of each upload by digest. */
-  async #sendFile(file: SnapshotFile, seq: number, sending: Map<string, number>, signal: AbortSignal): Promise<Known> {
+  async #sendManifest(
+    state: StoredState,
+    seq: number,
+    isConfirmed: boolean,
+    signal: AbortSignal,
+  ): Promise<CheckpointRef> {
+    const { task, fencingToken, uploader } = this.#parts;
+    const { files, emptyFolders, doneMs } = state;
+    const text = writeManifest({ format: 1, task: taskKey(task), fencingToken, seq, files, emptyFolders }, isConfirmed);
+    if (text.length > MAX_MANIFEST_TEXT) throw new Refused('the list of files is too long');
+    const manifest = manifestKey(task, fencingToken, seq);
+    await uploader.putJson(manifest, text, signal);
+    const bytes = files.reduce((sum, file) => sum + file.bytes, 0);
+    return { fencingToken, seq, manifest, bytes, progress: null, doneMs };
+  }
+
+  /**
+   * Selects the older state that an unconfirmed one gets beside it: the last quiet state, or else the state of the
+   * previous save. If nothing has changed since that save, the checkpoint contains no new work.
+   */
+  async #withQuiet(snapshot: Snapshot, newest: StoredState, save: Save): Promise<StoredStates> {
+    const previous = this.#stored;
+    if (isSameState(newest, previous.newest))
+      return { ...previous, newest: { ...newest, doneMs: previous.newest.doneMs } };
+    const found = this.#quiet.before(snapshot);
+    if (found === null) return { newest, quiet: previous.newest };
+    const timeoutMs = (save.byMs - this.#parts.nowMs()) * QUIET_SHARE;
+    const known = await withDeadline(timeoutMs, save.signal, (signal) =>
+      eachOf(found.files, (file) => this.#sendFile(file, { ...save, signal })),
+    ).catch(() => null);
+    return { newest, quiet: known === null ? previous.newest : this.#stateOf(found, known) };
+  }
+
+  #stateOf({ emptyFolders, links, changedNs }: Snapshot, known: readonly Known[]): StoredState {
+    const ranMs = Math.max(0, Number(changedNs / 1_000_000n) - this.#startedMs);
+    return {
+      files: known.map(({ entry }) => entry),
+      emptyFolders: [...emptyFolders, ...foldersOfLinks(links)],
+      doneMs: (this.#parts.origin?.checkpoint.doneMs ?? 0) + Math.min(ranMs, Date.now() - this.#startedMs),
+    };
+  }
+
+  /** Uploads the content of a file if the bucket does not have it. */
+  async #sendFile(file: SnapshotFile, { seq, sending, signal }: Save): Promise<Known> {
     const contents = this.#contents;
     const before = this.#known.get(file.path);
     if (before !== undefined && sameFile(before, file) && keyOf(contents, before.entry.sha256) === before.entry.key) {
@@ -188,6 +296,23 @@ export class Checkpoints {
     const { path, bytes, mode } = file;
     return { ...file, entry: { path, bytes, sha256, key: keyFor(contents, seq, sha256), mode } };
   }
+}
+
+function restoredStates(origin: Origin | null): StoredStates {
+  if (origin === null) return { newest: { files: [], emptyFolders: [], doneMs: 0 }, quiet: null };
+  const stateOf = ({ manifest: { files, emptyFolders }, checkpoint: { doneMs } }: StoredCheckpoint): StoredState => ({
+    files,
+    emptyFolders,
+    doneMs,
+  });
+  const { other } = origin;
+  return { newest: stateOf(origin), quiet: other !== null && isQuietState(other.checkpoint) ? stateOf(other) : null };
+}
+
+function isSameState(one: StoredState, other: StoredState): boolean {
+  const textOf = ({ files, emptyFolders }: StoredState): string =>
+    [...files.map(({ path, sha256 }) => `${path}\0${sha256}`), ...emptyFolders].sort().join('\0');
+  return one.files.length === other.files.length && textOf(one) === textOf(other);
 }
 
 /** Retries cannot fix this problem. */

@@ -10,19 +10,21 @@ import { messageOf } from '../../core/text/user-error.js';
 import type { WallMs } from '../../core/time.js';
 import type { DockerEngine } from '../drivers/docker-engine.js';
 import { outputOf, tailOf } from '../drivers/log-file.js';
-import { exchange } from '../http-client.js';
 import type { Log } from '../log.js';
 import { type ReadSecret, readSecrets } from '../secrets.js';
-import { Checkpoints, type Saved } from './checkpoint.js';
+import { type CheckpointParts, Checkpoints, type Saved } from './checkpoint.js';
 import { startContainer } from './container.js';
 import { fillWithData } from './data.js';
 import { createFolders, type ExecutionFolders, foldersOf, openToAll, removeFolders } from './execution-folders.js';
-import { cacheName, type Fill, type FolderCache } from './folder-cache.js';
+import { cacheName, type Fill, type FolderCache, isDiskFull } from './folder-cache.js';
 import type { TaskImages } from './images.js';
 import { Monitor } from './monitor.js';
+import { callHook } from './notify-hook.js';
+import { type Origin, readOrigin } from './origin.js';
+import { saveOutput } from './output.js';
 import { type Begun, type Program, type ProgramEnd, startProcess } from './program.js';
 import { withDeadline } from './requests.js';
-import { type Downloader, type RestoredFile, readManifest, restoreFiles } from './restore.js';
+import { type Downloader, type RestoredFile, restoreFiles } from './restore.js';
 import { changeOwner, type TaskUsers } from './task-users.js';
 import type { Uploader } from './upload.js';
 import { copyWorkdir, fillWithWorkdir, logSetup } from './workdir.js';
@@ -56,12 +58,12 @@ export interface ExecutionParts extends TaskNode {
   readonly onEvent: (event: WorkerEvent) => void;
 }
 
-const HOOK_TIMEOUT_MS = 2_000;
 const LOG_TIMEOUT_MS = 60_000;
 /** Paths of the folders in a container. */
 const IN_CONTAINER = {
   work: '/synkti/work',
   folder: '/synkti/checkpoint',
+  output: '/synkti/output',
   marker: '/synkti/marker',
   markerPath: '/synkti/marker/consistent',
   data: '/synkti/data',
@@ -77,7 +79,7 @@ const NAMELESS = { HOME: '/tmp', USER: 'synkti', LOGNAME: 'synkti' };
 export class Execution {
   readonly #parts: ExecutionParts;
   readonly #task: string;
-  readonly #place: ExecutionFolders & { readonly folder: string };
+  readonly #place: ExecutionFolders & { readonly folder: string; readonly output: string };
   readonly #canceler = new AbortController();
   /** Names of the shared folders in use. */
   readonly #acquired: string[] = [];
@@ -90,6 +92,7 @@ export class Execution {
   #monitor: Monitor | null = null;
   #stopTimeoutMs = Number.POSITIVE_INFINITY;
   #savingLog: Promise<void> | null = null;
+  #savingOutput: Promise<void> | null = null;
   #isNodeProblem = false;
   readonly #life: Promise<void>;
 
@@ -98,17 +101,29 @@ export class Execution {
     this.#parts = parts;
     this.#task = taskKey(spec);
     const folders = foldersOf(stateDir, `${this.#task}.${fencingToken}`);
-    this.#place = { ...folders, folder: join(folders.work, spec.checkpoint?.folder ?? '.') };
+    this.#place = {
+      ...folders,
+      folder: join(folders.work, spec.checkpoint?.folder ?? '.'),
+      output: join(folders.work, spec.output ?? '.'),
+    };
     this.#life = this.#live();
   }
 
   async notify(deadlineMs: WallMs): Promise<void> {
-    const notify = this.#parts.spec.checkpoint?.notify ?? { by: 'none' };
-    if (this.#program === null || notify.by === 'none') return;
-    const notified =
-      notify.by === 'signal' ? this.#program.notify() : callHook(this.#program, notify.url, this.#task, deadlineMs);
-    const why = await notified.catch(messageOf);
-    if (why !== null) this.#parts.log('warn', 'task-not-notified', { task: this.#task, by: notify.by, why });
+    const { spec, fencingToken, log, onEvent } = this.#parts;
+    const notify = spec.checkpoint?.notify ?? { by: 'none' };
+    const program = this.#program;
+    const task = this.#task;
+    const send = async (): Promise<string | null> => {
+      if (program === null || notify.by === 'none') return 'the program has ended';
+      if (notify.by === 'signal') return program.notify();
+      await program.expectNotification();
+      return callHook({ host: await program.host(), url: notify.url, task, deadlineMs, signal: this.#canceler.signal });
+    };
+    const why = await send().catch(messageOf);
+    if (why === null) return;
+    log('warn', 'task-not-notified', { task, fencingToken, by: notify.by, why });
+    onEvent({ type: 'task-not-notified', task, fencingToken });
   }
 
   stop(timeoutMs: number): void {
@@ -120,6 +135,14 @@ export class Execution {
   async save(seq: number, byMs: number): Promise<Saved> {
     if (this.#checkpoints !== null) return this.#checkpoints.save(seq, byMs);
     return { ok: false, why: 'the task has no checkpoint folder, or has not started' };
+  }
+
+  saveOutput(prefix: string): void {
+    const { fencingToken, uploader, onEvent } = this.#parts;
+    const { output: folder, work } = this.#place;
+    this.#savingOutput = saveOutput({ folder, work, prefix, uploader, signal: this.#canceler.signal }).then((saved) =>
+      onEvent({ ...saved, task: this.#task, fencingToken }),
+    );
   }
 
   async prune(keep: readonly CheckpointRef[]): Promise<void> {
@@ -148,6 +171,7 @@ export class Execution {
     this.stop(0);
     await this.#life;
     await this.#savingLog;
+    await this.#savingOutput;
     await this.#checkpoints?.close();
     const problem = await removeFolders(this.#place, users, engine);
     if (problem !== null) this.#warn('task-folders-not-deleted', problem);
@@ -162,7 +186,8 @@ export class Execution {
     const { fencingToken, cache, onEvent } = this.#parts;
     const end = await this.#run().catch(async (error): Promise<ProgramEnd> => {
       await logSetup(error, this.#place.logPath);
-      return { exitCode: null, signal: null, problem: messageOf(error), isNodeProblem: this.#isNodeProblem };
+      const isNodeProblem = this.#isNodeProblem || isDiskFull(error);
+      return { exitCode: null, signal: null, problem: messageOf(error), isNodeProblem };
     });
     this.#program = null;
     await this.#monitor?.close();
@@ -198,22 +223,33 @@ export class Execution {
       const folder = await this.#cached(workdirName(workdir), fill);
       variables = { ...variables, ...(await copyWorkdir(folder, place.work)) };
     }
-    const manifest = restore === null ? null : await readManifest(downloader, this.#task, restore, signal);
-    const restored = manifest === null ? [] : await restoreFiles(downloader, manifest, place.folder, signal);
+    const origin = restore === null ? null : await readOrigin(downloader, this.#task, restore, signal);
+    const restored = origin === null ? [] : await this.#restore(origin);
     await mkdir(place.folder, { recursive: true });
+    await mkdir(place.output, { recursive: true });
     // Not earlier, because the setup of the working folder also needs a user.
     if (isProcess) this.#user = await users.acquire();
     if (signal.aborted) throw new Error('the task was stopped before its start');
     if (this.#user !== null) await changeOwner("the task's folders", [place.work, place.marker], this.#user);
+    const preparedMs = Date.now();
     const begun = await this.#begin(data, variables);
     if (!begun.ok) {
       this.#isNodeProblem = begun.isNodeProblem === true;
       throw new Error(begun.problem);
     }
-    return this.#watch(begun.program, restored);
+    return this.#watch(begun.program, { restored, origin, preparedMs });
   }
 
-  #watch(program: Program, restored: readonly RestoredFile[]): Promise<ProgramEnd> {
+  async #restore({ manifest }: Origin): Promise<RestoredFile[]> {
+    const { cache, downloader } = this.#parts;
+    await cache.makeRoom(manifest.files.reduce((sum, { bytes }) => sum + bytes, 0));
+    return restoreFiles(downloader, manifest, this.#place.folder, this.#canceler.signal);
+  }
+
+  #watch(
+    program: Program,
+    start: Required<Pick<CheckpointParts, 'restored' | 'origin' | 'preparedMs'>>,
+  ): Promise<ProgramEnd> {
     const { spec, fencingToken, restore, log, onEvent } = this.#parts;
     const place = this.#place;
     this.#program = program;
@@ -221,11 +257,13 @@ export class Execution {
     if (spec.checkpoint !== null) {
       const onSkipped = (paths: readonly string[]) =>
         log('warn', 'checkpoint-skipped', { task: this.#task, files: paths.join(' ').slice(0, 300) });
-      this.#checkpoints = new Checkpoints({ ...this.#parts, ...place, task: spec, restored, onSkipped });
+      this.#checkpoints = new Checkpoints({ ...this.#parts, ...place, ...start, task: spec, onSkipped });
     }
     const fields = { task: this.#task, fencingToken, warm: this.#isWarm, restored: restore?.manifest ?? null };
     log('info', 'task-started', fields);
-    onEvent({ type: 'task-started', task: this.#task, fencingToken });
+    const { origin } = start;
+    const facts = { isConfirmed: origin?.isConfirmed ?? false, otherState: origin?.other?.checkpoint ?? null };
+    onEvent({ type: 'task-started', task: this.#task, fencingToken, ...(origin === null ? {} : { origin: facts }) });
     this.#monitor = new Monitor({
       ...this.#parts,
       ...place,
@@ -266,6 +304,7 @@ export class Execution {
             SYNKTI_CHECKPOINT_DIR: visible.folder,
             SYNKTI_CHECKPOINT_MARKER: visible.markerPath,
           }),
+      ...(spec.output === undefined ? {} : { SYNKTI_OUTPUT_DIR: visible.output }),
       ...(data.length === 0 ? {} : { SYNKTI_DATA_DIR: visible.data }),
     };
     if (work.kind === 'process') {
@@ -281,8 +320,8 @@ export class Execution {
       });
     }
     const { useImageUser = false, needsInstanceMetadata = false } = workload;
-    if (useImageUser) openToAll(place.work, place.folder, place.marker);
-    const mount = (name: 'work' | 'folder' | 'marker') => ({
+    if (useImageUser) openToAll(place.work, place.folder, place.output, place.marker);
+    const mount = (name: 'work' | 'folder' | 'output' | 'marker') => ({
       source: place[name],
       target: IN_CONTAINER[name],
       readOnly: false,
@@ -303,6 +342,7 @@ export class Execution {
       mounts: [
         ...(spec.workdir === undefined ? [] : [mount('work')]),
         ...(spec.checkpoint === null ? [] : [mount('folder'), mount('marker')]),
+        ...(spec.output === undefined ? [] : [mount('output')]),
         ...data.map((source, index) => ({ source, target: `${IN_CONTAINER.data}/${index}`, readOnly: true })),
       ],
       logPath: place.logPath,
@@ -310,20 +350,4 @@ export class Execution {
     } as const;
     return images.use(work.image, signal, (engine) => startContainer(engine, plan));
   }
-}
-
-/** Returns null if the notification succeeded. */
-async function callHook(program: Program, url: string, task: string, deadlineMs: WallMs): Promise<string | null> {
-  const { port, pathname, search } = new URL(url);
-  await program.expectNotification();
-  const { status, problem } = await exchange({
-    host: await program.host(),
-    port: Number(port === '' ? 80 : port),
-    path: `${pathname}${search}`,
-    method: 'POST',
-    body: JSON.stringify({ task, deadlineMs }),
-    timeoutMs: HOOK_TIMEOUT_MS,
-    maxBytes: 65_536,
-  });
-  return status >= 200 && status < 300 ? null : (problem ?? `the service responded with status ${status}`);
 }

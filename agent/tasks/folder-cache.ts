@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { mkdir, readdir, rm, stat, statfs, utimes } from 'node:fs/promises';
 import { join } from 'node:path';
 import { cachedDataDigest, MAX_CACHED_DATA } from '../../core/tasks/worker/cached-data.js';
+import { messageOf } from '../../core/text/user-error.js';
 import { run } from './task-users.js';
 
 /** Fills an empty folder. `scratch` is for temporary files that tasks cannot read. Rejects with one sentence. */
@@ -41,6 +42,10 @@ export const isShort = ({ freeBytes, bytes: all }: Space, bytes: number): boolea
 const FULL_SHARE = 0.05;
 const FULL_BYTES = 1_073_741_824;
 const isFull = ({ freeBytes, bytes }: Space): boolean => freeBytes < Math.min(bytes * FULL_SHARE, FULL_BYTES);
+
+/** Checks if a write failed because the disk is full, which is a problem of the node and not of the task. */
+export const isDiskFull = (error: unknown): boolean =>
+  /\b(ENOSPC|EDQUOT)\b|No space left on device/.test(messageOf(error));
 
 interface Filling {
   readonly done: Promise<void>;
@@ -143,6 +148,12 @@ export function createFolderCache(parts: FolderCacheParts) {
         release(name);
         throw error;
       }
+    },
+
+    /** Deletes unused folders until this number of bytes is free, if that is possible. */
+    async makeRoom(bytes: number): Promise<void> {
+      await createRoot();
+      if (isShort(await space(), bytes)) await makeRoom(bytes);
     },
 
     /** Returns false if the disk stays almost full without the unused folders. Then, no task can run. */

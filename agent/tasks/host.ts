@@ -204,6 +204,9 @@ export class TasksHost {
       case 'prune':
         void execution.prune(effect.keep);
         return;
+      case 'save-output':
+        execution.saveOutput(effect.prefix);
+        return;
       case 'save-task-log':
         execution.saveLog(effect.key);
         return;
@@ -218,6 +221,7 @@ export class TasksHost {
     const why = 'the task does not run on this node';
     const end = { exitCode: null, signal: null, problem: why, tail: '', longLog: false };
     if (type === 'save-task') this.push({ type: 'save-failed', task, fencingToken, why });
+    else if (type === 'save-output') this.push({ type: 'output-failed', task, fencingToken, why, isNodeProblem: true });
     else if (type === 'stop-task') this.push({ type: 'task-ended', task, fencingToken, ...end });
   }
 
@@ -226,12 +230,9 @@ export class TasksHost {
     const saved = await execution.save(seq, byMs);
     const tookMs = Math.round(performance.now() - began);
     if (saved.ok) {
-      const { checkpoint, sentBytes } = saved;
-      const { bytes, progress } = checkpoint;
+      const { checkpoint, sentBytes, stateDoneMs } = saved;
       this.counters.checkpointBytes += sentBytes;
-      const fields = { task, fencingToken, seq, bytes, sentBytes, progress, tookMs };
-      this.#parts.log('debug', 'checkpoint-saved', fields);
-      this.push({ type: 'saved', task, fencingToken, checkpoint });
+      this.push({ type: 'saved', task, fencingToken, checkpoint, sentBytes, stateDoneMs });
     } else {
       this.counters.savesFailed += 1;
       this.#parts.log('warn', 'checkpoint-not-saved', { task, fencingToken, seq, why: saved.why, tookMs });

@@ -18,7 +18,8 @@ interface MonitorParts extends Pick<ExecutionFolders, 'marker' | 'markerPath'> {
 }
 
 const SIZE_MS = 10_000;
-const LAST_SIZE_MS = 1_000;
+/** The interval during a drain, and for a task without a marker, whose quiet states can be short. */
+const SHORT_SIZE_MS = 1_000;
 /** Maximum share of time for the measurement of a large folder. */
 const SIZE_SHARE = 20;
 
@@ -29,6 +30,9 @@ export class Monitor {
   #timer: NodeJS.Timeout | undefined;
   #intervalMs = SIZE_MS;
   #lastMarker: string | null = null;
+  #checking: Promise<void> = Promise.resolve();
+  #isCheckQueued = false;
+  #memoryDueMs = 0;
   #isOverMemory = false;
   #isOver = false;
 
@@ -40,7 +44,7 @@ export class Monitor {
 
   /** Measures the folder more often, because the node will end soon. */
   expectEnd(): void {
-    this.#intervalMs = LAST_SIZE_MS;
+    this.#intervalMs = SHORT_SIZE_MS;
     this.#schedule(0);
   }
 
@@ -48,6 +52,7 @@ export class Monitor {
   async close(): Promise<void> {
     // The task can replace its marker directly before it exits.
     await this.#checkMarker();
+    this.#parts.checkpoints?.ended();
     this.#isOver = true;
     this.#watcher?.close();
     clearTimeout(this.#timer);
@@ -62,7 +67,18 @@ export class Monitor {
     }
   }
 
-  async #checkMarker(): Promise<void> {
+  /** Runs one check at a time, so that the worker hears of each marker before it hears of the program's end. */
+  #checkMarker(): Promise<void> {
+    if (this.#isCheckQueued) return this.#checking;
+    this.#isCheckQueued = true;
+    this.#checking = this.#checking.then(() => {
+      this.#isCheckQueued = false;
+      return this.#reportMarker();
+    });
+    return this.#checking;
+  }
+
+  async #reportMarker(): Promise<void> {
     const { task, fencingToken, checkpoints, markerPath, onEvent } = this.#parts;
     if (this.#isOver || checkpoints === null) return;
     const marker = await readMarker(markerPath).catch(() => null);
@@ -84,12 +100,14 @@ export class Monitor {
     await this.#checkMarker();
     const size = (await checkpoints?.size()) ?? null;
     if (size !== null && !this.#isOver) onEvent({ type: 'task-size', task, fencingToken, ...size });
-    await this.#checkMemory();
-    this.#schedule(Math.max(this.#intervalMs, (performance.now() - began) * SIZE_SHARE));
+    if (began >= this.#memoryDueMs) await this.#checkMemory();
+    const intervalMs = checkpoints?.usesMarkers === false ? SHORT_SIZE_MS : this.#intervalMs;
+    this.#schedule(Math.max(intervalMs, (performance.now() - began) * SIZE_SHARE));
   }
 
   async #checkMemory(): Promise<void> {
     const { task, spec, program, log } = this.#parts;
+    this.#memoryDueMs = performance.now() + this.#intervalMs / 2;
     const bytes = await program.memoryBytes();
     const isOver = bytes !== null && bytes > spec.memoryMiB * 1_048_576;
     if (isOver && !this.#isOverMemory) {

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { chmod, lstat, mkdir, open, rename, rm, symlink, writeFile } from 'node:fs/promises';
+import { chmod, type FileHandle, lstat, mkdir, open, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join, posix } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { classify } from '../../aws/errors.js';
@@ -85,7 +85,7 @@ export function createDownloader(transfer: Pick<Transfer, 'get'>, meter: Bandwid
           const length = Math.min(PART_BYTES, bytes - first);
           const chunks = await get(from, { first, last: first + length - 1 }, length, signal);
           if (chunks.reduce((sum, chunk) => sum + chunk.length, 0) !== length) throw wrong();
-          await handle.writev(chunks, first);
+          await writeAll(handle, chunks, first);
         });
         if (sha256 !== null && (await digestOf(handle, bytes, signal)) !== sha256) throw wrong();
       } finally {
@@ -95,9 +95,24 @@ export function createDownloader(transfer: Pick<Transfer, 'get'>, meter: Bandwid
   };
 }
 
+/** A write can stop halfway without an error, for example on a full disk. The next one then reports the cause. */
+async function writeAll(handle: FileHandle, chunks: readonly Buffer[], position: number): Promise<void> {
+  const length = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
+  let written = (await handle.writev([...chunks], position)).bytesWritten;
+  if (written === length) return;
+  const whole = Buffer.concat(chunks);
+  while (written < length)
+    written += (await handle.write(whole, written, length - written, position + written)).bytesWritten;
+}
+
 /** @throws Damaged */
 export async function readManifest(downloader: Downloader, task: string, ref: CheckpointRef, signal: AbortSignal) {
-  const parsed = parseManifest(await downloader.text(ref.manifest, MAX_MANIFEST_TEXT, signal));
+  return checkedManifest(await downloader.text(ref.manifest, MAX_MANIFEST_TEXT, signal), task, ref);
+}
+
+/** @throws Damaged */
+export function checkedManifest(text: string, task: string, ref: CheckpointRef): Manifest {
+  const parsed = parseManifest(text);
   if (!parsed.ok) throw new Damaged(parsed.problem);
   const { fencingToken, seq } = parsed.value;
   const found = runOf(parsed.value.task);

@@ -26,6 +26,8 @@ export interface FolderView {
   readonly files: ReadonlyMap<string, FileView>;
   /** Last change of the names in each folder. The key of the checkpoint folder itself is ''. */
   readonly folders: ReadonlyMap<string, bigint>;
+  /** The time of the last change of a file or a folder. */
+  readonly changedNs: bigint;
   /** Sorted folders without files to save. */
   readonly emptyFolders: readonly string[];
   /** Links without content of their own. */
@@ -55,11 +57,12 @@ const MAX_SKIPPED = 20;
 export async function scanFolder(
   root: string,
   inside: string,
+  { skipsOutsideLinks = false } = {},
 ): Promise<{ readonly ok: true; readonly view: FolderView } | Unreadable> {
   try {
     const top = openCheckpoint(root, inside);
     try {
-      return { ok: true, view: await readTree(top, root) };
+      return { ok: true, view: await readTree(top, root, skipsOutsideLinks) };
     } finally {
       top.close();
     }
@@ -70,7 +73,7 @@ export async function scanFolder(
   }
 }
 
-async function readTree(top: OpenFolder, root: string): Promise<FolderView> {
+async function readTree(top: OpenFolder, root: string, skipsOutsideLinks: boolean): Promise<FolderView> {
   const files = new Map<string, FileView>();
   const folders = new Map<string, bigint>();
   const skipped: string[] = [];
@@ -78,6 +81,12 @@ async function readTree(top: OpenFolder, root: string): Promise<FolderView> {
   /** Folders that contain a file or a folder. */
   const used = new Set<string>(['']);
   let bytes = 0;
+
+  const followLink = (path: string) =>
+    behindLink(top, root, path).catch((error) => {
+      if (skipsOutsideLinks && error instanceof Refused) return null;
+      throw error;
+    });
 
   async function readFolder(folder: OpenFolder, prefix: string, depth: number): Promise<void> {
     if (folders.size > MAX_FILES) throw new Refused(`the checkpoint folder has more than ${MAX_FILES} folders`);
@@ -111,7 +120,7 @@ async function readTree(top: OpenFolder, root: string): Promise<FolderView> {
       used.add(prefix);
       return true;
     }
-    const view = seen.isSymbolicLink() ? await behindLink(top, root, path) : seen.isFile() ? viewOf(path, seen) : null;
+    const view = seen.isSymbolicLink() ? await followLink(path) : seen.isFile() ? viewOf(path, seen) : null;
     if (typeof view === 'string') {
       if (links.size >= MAX_LINKS) throw new Refused(`the checkpoint folder has more than ${MAX_LINKS} links`);
       links.set(path, view);
@@ -130,7 +139,9 @@ async function readTree(top: OpenFolder, root: string): Promise<FolderView> {
 
   await readFolder(top, '', 0);
   const emptyFolders = [...folders.keys()].filter((path) => !used.has(path)).sort();
-  return { files, folders, emptyFolders, links, bytes, skipped };
+  const times = [...folders.values(), ...[...files.values()].map(({ modifiedNs }) => modifiedNs)];
+  const changedNs = times.reduce((newest, time) => (time > newest ? time : newest), 0n);
+  return { files, folders, changedNs, emptyFolders, links, bytes, skipped };
 }
 
 const pathOf = (prefix: string, name: string): string => (prefix === '' ? name : `${prefix}/${name}`);

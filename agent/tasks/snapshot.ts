@@ -22,7 +22,7 @@ import {
  *
  * A task replaces its checkpoint marker when the folder is consistent. A file that is newer than the marker means that
  * the task has continued to write, so the snapshot fails. Without a marker, the folder must not change during the
- * snapshot.
+ * snapshot, and the state counts as unconfirmed: see quiet.ts.
  */
 export interface Snapshot {
   readonly files: readonly SnapshotFile[];
@@ -33,6 +33,8 @@ export interface Snapshot {
   readonly progress: number | null;
   /** Identity of the marker. Null if there is none. */
   readonly marker: string | null;
+  /** When the task reached this state: the time of the marker, or else of the last change in the folder. */
+  readonly changedNs: bigint;
   readonly skipped: readonly string[];
   /** Folder with the linked files. The caller deletes it. */
   readonly staging: string;
@@ -56,6 +58,8 @@ export interface SnapshotParts {
   readonly staging: string;
   /** Files whose content is in the bucket. */
   readonly known: ReadonlyMap<string, FileView>;
+  /** Copies files where that is cheap, so that the snapshot survives changes in place. */
+  readonly prefersCopies?: boolean;
 }
 
 /** A file system cannot distinguish two writes within one tick of its clock, so the agent checks recent files again. */
@@ -67,6 +71,8 @@ const MAX_MARKER_BYTES = 4_096;
  * ten times as long.
  */
 const BATCH = 64;
+/** Larger folders are copied only if the file system can share their blocks, as XFS on the nodes can. */
+const MAX_COPIED_BYTES = 256 * 1_048_576;
 const MARKER_POLL_MS = 100;
 /** Maximum share of time for snapshots, because a task can replace its marker at any rate. */
 const SNAPSHOT_SHARE = 10;
@@ -81,6 +87,7 @@ export class Snapshots {
   #count = 0;
   #taking: Promise<Taken> | null = null;
   #nextMs = 0;
+  #isFinal = false;
 
   /** @param parts `staging` is the folder for all snapshots */
   constructor(parts: SnapshotParts) {
@@ -90,6 +97,11 @@ export class Snapshots {
   /** The task replaced its checkpoint marker. */
   async marked(): Promise<void> {
     if (performance.now() >= this.#nextMs && this.#taking === null) await this.#takeSnapshot();
+  }
+
+  /** The program has ended, so a folder that is not consistent stays so. */
+  ended(): void {
+    this.#isFinal = true;
   }
 
   /** Returns the state to save: that of the latest marker, or the current one of a folder without a marker. */
@@ -116,11 +128,17 @@ export class Snapshots {
     for (let tries = 1; ; tries++) {
       const marker = await readMarker(this.#parts.markerPath).catch(() => null);
       if (this.#held !== null && this.#held.marker === marker?.identity) return { ok: true, snapshot: this.#held };
+      const isFinal = this.#isFinal;
       const taken = await this.#takeSnapshot();
+      // A task can delete its marker while it writes.
+      if (taken.ok && taken.snapshot.marker === null && this.#held !== null) {
+        this.#deleteUnused(taken.snapshot);
+        return { ok: true, snapshot: this.#held };
+      }
       if (taken.ok || !taken.torn) return taken;
       // The task is writing the next state, but the previous snapshot is complete.
       if (this.#held !== null && this.#held.marker !== this.#savedMarker) return { ok: true, snapshot: this.#held };
-      if (signal.aborted) return taken;
+      if (signal.aborted || isFinal) return taken;
       await sleep(Math.min(MARKER_POLL_MS * tries, 1_000), undefined, { signal }).catch(() => {});
     }
   }
@@ -171,7 +189,7 @@ async function stageSnapshot(parts: SnapshotParts): Promise<Taken> {
   if (newer !== null) return torn(`${newer} is newer than the checkpoint marker`);
   const chosen = [...scanned.view.files.values()];
   await mkdir(parts.staging, { recursive: true });
-  const linked = await stageAll(parts, chosen);
+  const linked = await stageAll(parts, chosen, copyModeOf(parts, scanned.view));
   if (linked === null) return torn('a file was deleted during the snapshot');
   if (chosen.some(isYoung)) await sleep(TICK_MS);
   for (const [index, file] of linked.entries()) {
@@ -192,6 +210,7 @@ async function stageSnapshot(parts: SnapshotParts): Promise<Taken> {
       bytes: linked.reduce((sum, { bytes }) => sum + bytes, 0),
       progress: marker?.progress ?? null,
       marker: marker?.identity ?? null,
+      changedNs: marker?.modifiedNs ?? scanned.view.changedNs,
       skipped: scanned.view.skipped,
       staging: parts.staging,
     },
@@ -252,8 +271,18 @@ function newerThan(view: FolderView, marker: Marker): string | null {
   return null;
 }
 
+/** Returns the flag of `copyFile` with which files are copied if possible, or null if they are linked. */
+function copyModeOf({ prefersCopies = false }: SnapshotParts, { bytes }: FolderView): number | null {
+  if (!prefersCopies) return null;
+  return bytes <= MAX_COPIED_BYTES ? constants.COPYFILE_FICLONE : constants.COPYFILE_FICLONE_FORCE;
+}
+
 /** Returns null if a file has changed. */
-async function stageAll(parts: SnapshotParts, files: readonly FileView[]): Promise<SnapshotFile[] | null> {
+async function stageAll(
+  parts: SnapshotParts,
+  files: readonly FileView[],
+  copyMode: number | null,
+): Promise<SnapshotFile[] | null> {
   const out: SnapshotFile[] = [];
   const root = openCheckpoint(parts.folder, parts.work);
   const folders = new FolderCursor(root);
@@ -267,6 +296,12 @@ async function stageAll(parts: SnapshotParts, files: readonly FileView[]): Promi
       const source = join(parts.staging, String(index));
       const path = file.target ?? file.path;
       const place = folders.of(path).at(basename(path));
+      const preferred = copyMode === null ? undefined : await copyOf(file, place, source, copyMode).catch(() => {});
+      if (preferred === null) return null;
+      if (preferred !== undefined) {
+        out.push({ ...file, source, copy: preferred });
+        continue;
+      }
       try {
         // A hard link to a symbolic link would link the symbolic link itself. A later step checks that the file is the
         // same.
@@ -274,7 +309,7 @@ async function stageAll(parts: SnapshotParts, files: readonly FileView[]): Promi
         out.push({ ...file, source });
       } catch (error) {
         if (isGone(error)) return null;
-        const copy = await copyOf(file, place, source);
+        const copy = await copyOf(file, place, source, constants.COPYFILE_FICLONE);
         if (copy === null) return null;
         out.push({ ...file, source, copy });
       }
@@ -289,8 +324,8 @@ async function stageAll(parts: SnapshotParts, files: readonly FileView[]): Promi
   }
 }
 
-/** Copies a file that the agent cannot link. On XFS, the copy shares the disk blocks. Null if the file changed. */
-async function copyOf(file: FileView, place: string, target: string): Promise<FileView | null> {
+/** Copies a file. On XFS, the copy shares the disk blocks. Null if the file changed. */
+async function copyOf(file: FileView, place: string, target: string, mode: number): Promise<FileView | null> {
   const handle = await openRegular(place).catch((error) => {
     if (isGone(error)) throw error;
     throw new Error(`cannot read ${file.path}: ${reasonOf(error)}`);
@@ -298,7 +333,7 @@ async function copyOf(file: FileView, place: string, target: string): Promise<Fi
   try {
     const isSame = async () => sameFile(viewOf(file.path, await handle.stat({ bigint: true })), file);
     if (!(await isSame())) return null;
-    await copyFile(pathOfOpen(handle, place), target, constants.COPYFILE_FICLONE);
+    await copyFile(pathOfOpen(handle, place), target, mode);
     if (isYoung(file)) await sleep(TICK_MS);
     return (await isSame()) ? viewOf(file.path, lstatSync(target, { bigint: true })) : null;
   } finally {

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
 import { classify } from '../../aws/errors.js';
-import type { Transfer, UploadedPart } from '../../aws/transfer.js';
+import { partBytes, type Transfer, type UploadedPart } from '../../aws/transfer.js';
 import { openRegular } from './open-folder.js';
 import { type BandwidthMeter, eachOf, RequestLimit, withDeadline } from './requests.js';
 import { type FileView, sameFile, viewOf } from './scan.js';
@@ -21,9 +21,6 @@ interface UploadTarget {
 
 /** Larger files have several parts. A lost connection then costs one part, and parallel connections are faster. */
 const WHOLE_BYTES = 16 * 1_048_576;
-/** S3 allows 10,000 parts of at least 5 MiB. */
-const PART_BYTES = 8 * 1_048_576;
-const MAX_PARTS = 10_000;
 /**
  * Files up to this size are read synchronously: they are usually in memory, and asynchronous steps would take longer
  * than the read. A disk with 125 MB/s would block the agent for 8 ms.
@@ -38,8 +35,6 @@ export class FileChanged extends Error {
     super(`${path} changed during the upload`);
   }
 }
-
-export const partBytes = (bytes: number): number => Math.max(PART_BYTES, Math.ceil(bytes / MAX_PARTS));
 
 export type Uploader = ReturnType<typeof createUploader>;
 

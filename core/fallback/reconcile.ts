@@ -16,7 +16,8 @@ import {
   partitionedNodes,
 } from '../slots/nodes.js';
 import { yieldsTo } from '../slots/surplus.js';
-import { isPaused, slotsOf } from '../spec/spec.js';
+import { isPaused, type Spec, slotsOf } from '../spec/spec.js';
+import { MAX_STOP_MS } from '../tasks/worker/stop-times.js';
 import { type WallMs, wallMs } from '../time.js';
 import type { ClusterState, FallbackAction, TerminationReason } from './action.js';
 import { hasStoppedUpdate } from './cluster-events.js';
@@ -178,13 +179,13 @@ function endOf(node: NodeView, facts: SortedNodes): TerminationReason | null {
       return long || newer.some((other) => other.phase === 'serving') ? 'impaired' : null;
     }
   }
-  const timeoutMs = spec.policy.drainMs + SETTLE_MS;
+  const timeoutMs = spec.policy.drainMs + SETTLE_MS + timeForTasksMs(node, spec);
   if (!slotsOf(spec).has(slotLaunch.slot)) {
-    const old = wallMs - facts.specChangedMs > timeoutMs && ageMs > timeoutMs;
-    if (old && isUnexpected(node, facts)) return 'scale-in';
+    const isOlderThan = (ms: number): boolean => wallMs - facts.specChangedMs > ms && ageMs > ms;
+    if (isUnexpected(node, facts) && isOlderThan(spec.policy.drainMs + SETTLE_MS)) return 'scale-in';
     // Like the agents, wait until all desired slots have a serving node.
     if (spec.desired > 0 && mayPostpone(node, facts)) return null;
-    return old && serving === spec.desired ? 'scale-in' : null;
+    return isOlderThan(timeoutMs) && serving === spec.desired ? 'scale-in' : null;
   }
   const lost = sound(slotLaunch.slot).some(
     (other) =>
@@ -199,6 +200,12 @@ function endOf(node: NodeView, facts: SortedNodes): TerminationReason | null {
   const supersededMs = timeoutMs + spec.policy.bootTimeoutMs + 2 * spec.policy.atRiskMs + postponedMs;
   const served = newer.some((other) => other.phase === 'serving' && wallMs - other.launchTimeMs > supersededMs);
   return served ? 'superseded' : null;
+}
+
+/** Returns how much longer than other nodes one may stay that waits for its tasks, or whose tasks save their state. */
+function timeForTasksMs(node: NodeView, spec: Spec): number {
+  const isBusy = node.phase === 'draining' || (node.blockedDisruption ?? null) !== null;
+  return isBusy && spec.workloads.some(({ kind }) => kind === 'tasks') ? spec.policy.taskWaitMs + MAX_STOP_MS : 0;
 }
 
 /**

@@ -25,6 +25,7 @@ import { readSpec } from './spec-watch.js';
 import type { NodeState, Target } from './state.js';
 import { isCallOpen, type Step, sendCall } from './step.js';
 import { requestTarget } from './targets.js';
+import { STOP_MS, taskStopTimeoutMs } from './tasks.js';
 import { everySlotServes, nextGenerationOfSlot, replacementOf, workloadsRunning } from './view.js';
 
 /**
@@ -32,8 +33,6 @@ import { everySlotServes, nextGenerationOfSlot, replacementOf, workloadsRunning 
  * delays each deregistration.
  */
 const OTHER_NOTICES_MS = 1_500;
-/** After a stop request, the agent has this time beside that of a drain. systemd kills it 10 s later (lib/cluster.ts). */
-const STOP_MS = 20_000;
 
 /** Starts a drain, or shortens the current one. `deadlineMs` is null if there is no deadline. */
 export function leave(state: NodeState, cause: DrainCause, deadlineMs: WallMs | null, step: Step): void {
@@ -182,8 +181,13 @@ function stopWorkloads(state: NodeState, timeoutMs: number, step: Step): void {
   for (const [name, view] of state.workloads) {
     if (!view.started || view.stopAsked || view.status.health === 'stopped') continue;
     state.workloads.set(name, { ...view, stopAsked: true });
-    const requested = state.spec.workloads.find((w) => w.name === name)?.stopTimeoutMs ?? timeoutMs;
-    step.emit({ type: 'stop-workload', name, timeoutMs: Math.min(timeoutMs, requested) });
+    const workload = state.spec.workloads.find((w) => w.name === name);
+    const ownMs = Math.min(timeoutMs, workload?.stopTimeoutMs ?? timeoutMs);
+    step.emit({
+      type: 'stop-workload',
+      name,
+      timeoutMs: workload?.kind === 'tasks' ? taskStopTimeoutMs(state, step) : ownMs,
+    });
   }
 }
 

@@ -60,6 +60,7 @@ export function handlePublication(state: NodeState, said: Publication, step: Ste
   state.work = work;
   state.onDemandRequested = said.onDemandRequested;
   state.tasks = said.tasks ?? null;
+  state.immovableTasks = said.immovableTasks ?? 0;
   state.room = { ...state.room, wanted, dueMs: urgent ? step.nowMs : state.room.dueMs };
 }
 

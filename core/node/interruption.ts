@@ -12,6 +12,7 @@ import { blockDisruption, isDisruptionAllowed } from './safety.js';
 import { isSizeOutdated } from './scaling.js';
 import type { NodeState } from './state.js';
 import type { Step } from './step.js';
+import { areTasksMovable } from './tasks.js';
 import { everySlotServes, nextGenerationOfSlot, othersInSlot, replacementOf } from './view.js';
 
 export function handleImds(state: NodeState, signal: Signal, status: number, body: string, step: Step): void {
@@ -86,9 +87,13 @@ export function reconcileInterruption(state: NodeState, step: Step): void {
   const decision = decideAmongMembers({ id, slotLaunch }, keepsStandby, others);
   if (decision === 'surplus') leave(state, decision, null, step);
   else if (decision === 'superseded' && !step.waitsUntil(replacementSettledMs(state))) {
-    if (!isNeededOnDemand(state, step) && isReplicaLossAllowed(state, 'replace', step))
+    if (
+      !isNeededOnDemand(state, step) &&
+      isReplicaLossAllowed(state, 'replace', step) &&
+      areTasksMovable(state, 'replace', step)
+    )
       leave(state, decision, null, step);
-  } else if (isRemoved(state) && isScaleInAllowed(state, step)) {
+  } else if (isRemoved(state) && areTasksMovable(state, 'scale-in', step) && isScaleInAllowed(state, step)) {
     leave(state, 'scale-in', null, step);
   }
 }

@@ -27,6 +27,7 @@ import { reconcileSpec } from './spec-watch.js';
 import { type NodeIdentity, NodeState, type WorkloadView } from './state.js';
 import { expireCalls, Step, takeAnswer } from './step.js';
 import { addedTargets } from './targets.js';
+import { reconcileTaskWait } from './tasks.js';
 
 /** Each part of the controller, in the order in which they run after every event. */
 const CONTROLLERS: readonly ((state: NodeState, step: Step) => void)[] = [
@@ -40,6 +41,7 @@ const CONTROLLERS: readonly ((state: NodeState, step: Step) => void)[] = [
   reconcileProvisioning,
   reconcileSpec,
   reconcileScaling,
+  reconcileTaskWait,
   reconcileBlockedDisruption,
   reconcileOwnTags,
   publishMeta,

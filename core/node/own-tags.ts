@@ -21,7 +21,10 @@ const MIN_EXITS = 5;
 export function reconcileOwnTags(state: NodeState, step: Step): void {
   const { blockedDisruption: blocked, launchDenied } = state;
   const isLong = blocked !== null && !step.waitsUntil(after(blocked.sinceMs, BLOCKED_MS));
-  writeOwnTag(state, 'blockedDisruption', isLong ? `${blocked.type}: ${blocked.reason}`.slice(0, 256) : '', step);
+  // The reconciler spares a node that postpones its drain or that drains, so one of the two tags must always say so.
+  if (isLong || state.tags.wanted !== 'draining' || state.tags.written === 'draining') {
+    writeOwnTag(state, 'blockedDisruption', isLong ? `${blocked.type}: ${blocked.reason}`.slice(0, 256) : '', step);
+  }
   writeOwnTag(state, 'aliveMembers', detectPartition(state, step), step);
   if (launchDenied !== null && !step.waitsUntil(after(launchDenied.atMs, LAUNCH_DENIED_MS))) state.launchDenied = null;
   writeOwnTag(state, 'launchDenied', state.launchDenied?.code ?? '', step);

@@ -36,6 +36,8 @@ export interface Publication {
    * sizes.
    */
   readonly tasks?: readonly HeldTask[];
+  /** The number of running tasks without checkpoints. Absent: there are none. */
+  readonly immovableTasks?: number;
 }
 
 /** Values in percent. Null: unknown. */

@@ -66,6 +66,10 @@ export class NodeState implements Caller {
   onDemandRequested = false;
   /** The running tasks; null if the host does not report them. */
   tasks: readonly HeldTask[] | null = null;
+  /** The number of running tasks without checkpoints. */
+  immovableTasks = 0;
+  /** Since when a voluntary drain has waited for these tasks, and the last step in which it did. Null: none waits. */
+  taskWait: { readonly sinceMs: MonoMs; readonly step: number } | null = null;
   standby: Meta['standby'] = 'none';
   leaving: Leaving | null = null;
   /** The agent was asked to stop, and exits by then at the latest. Null: it was not asked. */
@@ -188,7 +192,7 @@ export interface BlockedDisruption {
    * The result of the safety check; or the policy has paused disruptions, or a task with a deadline needs this node, or
    * an update has stopped.
    */
-  readonly cause: UnsafeCause | 'paused' | 'on-demand-request' | 'stopped';
+  readonly cause: UnsafeCause | 'paused' | 'on-demand-request' | 'stopped' | 'tasks';
   /** One sentence. */
   readonly reason: string;
   readonly sinceMs: MonoMs;

@@ -43,6 +43,8 @@ export const POLICY = {
   keepServingMs: duration(25_000),
   /** Total time of a drain without a deadline. */
   drainMs: duration(120_000),
+  /** How long a scale-in or an update waits for tasks without checkpoints before the node drains. */
+  taskWaitMs: { ...duration(43_200_000), shortenInRehearsal: false },
   /** An unresponsive node is replaced after this time. */
   unresponsiveTimeoutMs: duration(600_000),
   /** A launched node that does not join is replaced after this time. */

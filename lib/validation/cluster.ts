@@ -237,6 +237,8 @@ function* failoverProblems({ failover }: SynktiClusterProps): Generator<Finding>
   if (interval !== undefined && !isReconcileInterval(interval)) {
     yield `failover.reconcileInterval is ${interval.toMinutes({ integral: false })} minutes. Use 1 to 5 whole minutes.`;
   }
+  const hours = failover?.taskWaitTime?.toHours({ integral: false }) ?? 0;
+  if (hours > 24) yield `failover.taskWaitTime is ${hours} hours. Use at most 24 hours.`;
   const seconds = failover?.keepServing?.toSeconds() ?? 0;
   if (seconds > 90) {
     yield `failover.keepServing is ${seconds} s, but an interruption notice leaves only 120 s for the whole drain. Use at most 90 s.`;

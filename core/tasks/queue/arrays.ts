@@ -4,7 +4,7 @@
  * a node archives tasks, it removes their indexes from the part instead of deleting an open object.
  */
 import { FORMAT } from '../../formats.js';
-import { type Parsed, Problem, type ReadBy, type Readers } from '../../spec/field.js';
+import type { Parsed, ReadBy, Readers } from '../../spec/field.js';
 import { BOUNDS, readBounded } from './fields.js';
 import { type ArrayEntry, arrayKey, type OpenEntry, parseArrayKey, parseOpenKey } from './keys.js';
 import { MAX_SPEC_TEXT } from './parse.js';
@@ -82,10 +82,13 @@ export function isOpenIn(body: string, { id, array }: TaskSpec): boolean {
   return part.ok && part.value.open.some((index) => memberId(part.value.task.id, index) === id);
 }
 
-/** Returns the part without these tasks, or null if none is left. @throws Problem if the object is not valid */
+/**
+ * Returns the part without these tasks, or null if none is left. An object that is not valid contains no task, and
+ * stays as it is.
+ */
 export function withoutMembers(body: string, ids: ReadonlySet<string>): string | null {
   const part = parseArrayPart(body);
-  if (!part.ok) throw new Problem(part.problem);
+  if (!part.ok) return body;
   const open = part.value.open.filter((index) => !ids.has(memberId(part.value.task.id, index)));
   if (open.length === part.value.open.length) return body;
   return open.length === 0 ? null : JSON.stringify({ ...part.value, open });

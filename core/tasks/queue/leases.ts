@@ -2,15 +2,7 @@
 import { FORMAT } from '../../formats.js';
 import type { WallMs } from '../../time.js';
 import type { Room, WorkerIdentity, WorkerState } from '../worker/state.js';
-import {
-  type Attempt,
-  type CheckpointRef,
-  type Lease,
-  MAX_ATTEMPTS,
-  MAX_TAIL,
-  type Run,
-  type TaskSpec,
-} from './task.js';
+import { type Attempt, type Lease, MAX_ATTEMPTS, MAX_TAIL, type Run, type TaskSpec } from './task.js';
 
 /**
  * The limit for consecutive executions that were lost because of their node and made no progress. The task itself may
@@ -135,12 +127,6 @@ export const committedMs = (lease: Pick<Lease, 'checkpoint'> | null, spec: TaskS
 
 /** Returns the end of the text, up to the maximum length in a lease. */
 export const lastOf = (text: string): string => text.slice(-MAX_TAIL);
-
-/** Checks if a checkpoint is newer than another one. */
-export const isNewer = (one: CheckpointRef, other: CheckpointRef | null): boolean =>
-  other === null ||
-  one.fencingToken > other.fencingToken ||
-  (one.fencingToken === other.fencingToken && one.seq > other.seq);
 
 function newAttempt(
   identity: WorkerIdentity,

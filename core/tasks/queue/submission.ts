@@ -18,7 +18,14 @@ import type { WallMs } from '../../time.js';
 import { MAX_ARRAY_ID } from './arrays.js';
 import { BOUNDS, DATA_URL, HOOK_URL, IMAGE, pathProblem, taskId } from './fields.js';
 import { MAX_SPEC_TEXT } from './parse.js';
-import type { CheckpointSpec, TaskDeadline, TaskSpec, TaskWork, Workdir } from './task.js';
+import {
+  type CheckpointSpec,
+  DEFAULT_STOP_TIMEOUT_MS,
+  type TaskDeadline,
+  type TaskSpec,
+  type TaskWork,
+  type Workdir,
+} from './task.js';
 import { taskTexts } from './task-texts.js';
 import { readDuration, readMiB, readMoment } from './units.js';
 
@@ -27,7 +34,7 @@ export const TASK_DEFAULTS = {
   memoryMiB: 512,
   retries: 2,
   priority: 5,
-  stopTimeoutMs: 30_000,
+  stopTimeoutMs: DEFAULT_STOP_TIMEOUT_MS,
   checkpointIntervalMs: 600_000,
   deadlinePolicy: 'uniform-progress',
 } as const;

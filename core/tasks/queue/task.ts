@@ -25,6 +25,7 @@ import {
 } from './fields.js';
 
 export const MAX_ATTEMPTS = 50;
+export const DEFAULT_STOP_TIMEOUT_MS = 30_000;
 export const MAX_SAVE_PROBLEM = 200;
 /** The maximum number of characters that are kept of a task's output. */
 export const MAX_TAIL = 4_096;

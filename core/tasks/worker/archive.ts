@@ -47,6 +47,8 @@ const flushAt = ({ nowMs, timings, options }: WorkerState, record: TaskRecord | 
  */
 function leftBehind({ spec, lease }: TaskRecord): string[] {
   if (lease.state !== 'done') return [];
+  // The owner expected results, and the checkpoints may be the only copy of them.
+  if (spec.output !== undefined && (lease.output?.files ?? 0) === 0) return [];
   const own = spec.checkpoint === null ? [] : [checkpointsOf(spec)];
   const from = spec.resume?.manifest.slice(CHECKPOINTS.length).split('/')[0];
   return from === undefined || from === taskKey(spec) ? own : [...own, `${CHECKPOINTS}${from}/`];
@@ -76,7 +78,8 @@ function handleOrphanResult(state: WorkerState, task: string, outcome: StoreOutc
   const parsed = parseLease(outcome.value.body);
   const found: Lease['state'] | null = parsed.ok ? parsed.value.state : null;
   log(state, 'info', 'lease-orphaned', { task, state: found });
-  const prefixes = found === 'done' ? [checkpointsOf(runOf(task))] : [];
+  const prefixes =
+    found === 'done' && parsed.ok && parsed.value.output?.files !== 0 ? [checkpointsOf(runOf(task))] : [];
   const stage = prefixes.length > 0 ? 'checkpoints' : 'lease';
   state.archive.items.push({ task, record: null, prefixes, stage, dueMs: state.nowMs, sentWith: null, tries: 0 });
 }

@@ -8,6 +8,7 @@
  *     this holder                                   it keeps all contents of all manifests since the oldest one it kept, including
  *                                                   those of a manifest whose upload is uncertain
  */
+import { quietSeq, statesKey } from '../queue/checkpoint-states.js';
 import { contentKey, manifestKey } from '../queue/keys.js';
 import type { CheckpointRef } from '../queue/task.js';
 
@@ -22,6 +23,8 @@ export interface Contents {
   readonly own: Map<string, string>;
   /** This execution's keys by the save whose manifest uses them. */
   readonly named: Map<number, Set<string>>;
+  /** The saves that also wrote an older state: see checkpoint-states.ts. */
+  readonly withQuiet: Set<number>;
   /** Keys that must be deleted and whose deletion is not confirmed. */
   readonly garbage: Set<string>;
 }
@@ -33,7 +36,15 @@ export const newContents = (
   task: Contents['task'],
   fencingToken: number,
   inherited: ReadonlyMap<string, string>,
-): Contents => ({ task, fencingToken, inherited, own: new Map(), named: new Map(), garbage: new Set() });
+): Contents => ({
+  task,
+  fencingToken,
+  inherited,
+  own: new Map(),
+  named: new Map(),
+  withQuiet: new Set(),
+  garbage: new Set(),
+});
 
 /** Returns the key of a content in the bucket, or null if it must be uploaded. */
 export const keyOf = ({ own, inherited }: Contents, sha256: string): string | null =>
@@ -54,7 +65,8 @@ export function hasSent(contents: Contents, seq: number, sha256: string): void {
  * Records the keys in a manifest before its upload, because the upload can succeed although its response is lost. Each
  * attempt of a save can have other keys.
  */
-export function willName(contents: Contents, seq: number, keys: Iterable<string>): void {
+export function willName(contents: Contents, seq: number, keys: Iterable<string>, hasQuiet = false): void {
+  if (hasQuiet) contents.withQuiet.add(seq);
   const own = new Set(contents.own.values());
   const named = contents.named.get(seq) ?? new Set();
   for (const key of keys) if (own.has(key)) named.add(key);
@@ -65,7 +77,7 @@ export function willName(contents: Contents, seq: number, keys: Iterable<string>
  * Returns the keys to delete after the lease refers to the checkpoints in `keep`. The worker no longer uses these keys.
  */
 export function prune(contents: Contents, keep: readonly CheckpointRef[]): readonly string[] {
-  const { task, fencingToken, own, named, garbage } = contents;
+  const { task, fencingToken, own, named, withQuiet, garbage } = contents;
   const kept = keep.filter((one) => one.fencingToken === fencingToken).map(({ seq }) => seq);
   if (kept.length === 0) return [];
   const oldest = Math.min(...kept);
@@ -73,6 +85,9 @@ export function prune(contents: Contents, keep: readonly CheckpointRef[]): reado
   for (const seq of [...named.keys()].filter((seq) => seq < oldest)) {
     garbage.add(manifestKey(task, fencingToken, seq));
     named.delete(seq);
+    if (!withQuiet.delete(seq)) continue;
+    garbage.add(manifestKey(task, fencingToken, quietSeq(seq)));
+    garbage.add(statesKey(manifestKey(task, fencingToken, seq)));
   }
   for (const [sha256, key] of [...own]) {
     if (needed.has(key)) continue;

@@ -18,8 +18,9 @@ import { cachedDataDigest, cachedDataOf } from './cached-data.js';
 import { log, requestPeer, waitsUntil } from './calls.js';
 import type { Note, PeerView } from './port.js';
 import { closingOf, hasExited } from './program.js';
+import { MAX_KEEP_MS } from './receive.js';
 import { beginWrite, isHolder } from './register.js';
-import { beginSave } from './saves.js';
+import { beginSave, hasUnsavedState, isOutOfTime } from './saves.js';
 import type { Held, Leaving, WorkerState } from './state.js';
 
 const MIB = 1024 * 1024;
@@ -52,7 +53,7 @@ export function reconcileOffers(state: WorkerState, { deadlineMs, settleMs }: Le
     peers.filter((peer) => !refused.has(peer.id)),
   );
   const untilMs = after(state.nowMs, 2 * state.timings.askMs);
-  const keepMs = Math.ceil(leftMs + KEEP_MS);
+  const keepMs = Math.min(MAX_KEEP_MS, Math.ceil(leftMs + KEEP_MS));
   for (const { task, host } of placements) {
     const held = state.held.get(task);
     const peer = peers.find(({ id }) => id === host);
@@ -108,17 +109,18 @@ function refused(state: WorkerState, held: Held): void {
 }
 
 /**
- * Saves the final state of a stopped task if the plan requires it, and then transfers or releases the lease. Returns
+ * Saves the final state of a stopped task, and then transfers or releases the lease. Returns
  * true if the lease is being written, or if the task only waits and its lease needs no renewal.
  */
 export function settleLeaving(state: WorkerState, held: Held, lease: Lease): boolean {
-  const { saves, handoff, evacuation } = held;
-  const { deadlineMs: endMs, settleMs } = state.leaving ?? { deadlineMs: state.nowMs, settleMs: 0 };
-  const isUrgent = state.nowMs >= endMs - settleMs / 2;
+  const { saves, handoff } = held;
+  const { leaving } = state;
+  const isUrgent = leaving === null || isOutOfTime(state);
   if (saves.sending !== null && !isUrgent) return false;
-  const saveable = evacuation?.kind === 'full' && held.ended !== null && held.spec.checkpoint !== null;
-  if (saveable && !saves.lastDone && !isUrgent && held.stop === 'leaving') {
-    beginSave(state, held, (endMs - settleMs / 2) as MonoMs, true);
+  if (!isUrgent && held.stop === 'leaving' && hasUnsavedState(held)) {
+    // An upload that is not expected to fit is still tried, but only after those that are.
+    if (!isPlanned(held) && [...state.held.values()].some(needsBandwidth)) return false;
+    beginSave(state, held, after(leaving.deadlineMs, -leaving.settleMs / 2), true);
     return false;
   }
   const peer = state.peers.find(({ id }) => id === handoff.peer);
@@ -136,6 +138,11 @@ export function settleLeaving(state: WorkerState, held: Held, lease: Lease): boo
   else free(state, held, lease);
   return true;
 }
+
+const isPlanned = ({ evacuation }: Held): boolean => evacuation?.kind === 'full' || evacuation?.kind === 'partial';
+
+const needsBandwidth = (held: Held): boolean =>
+  isPlanned(held) && (!hasExited(held) || held.saves.sending !== null || hasUnsavedState(held));
 
 function offerTask(state: WorkerState, held: Held, lease: Lease, peer: PeerView): void {
   Object.assign(held.handoff, { stage: 'taking', untilMs: after(state.nowMs, 2 * state.timings.askMs) });

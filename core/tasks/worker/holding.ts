@@ -6,14 +6,15 @@
  */
 import { after, type MonoMs } from '../../time.js';
 import { logKey } from '../queue/keys.js';
-import { changedLease, isNewer, withOwnAttempt } from '../queue/leases.js';
+import { changedLease, withOwnAttempt } from '../queue/leases.js';
 import type { Lease } from '../queue/task.js';
 import { archiveTask } from './archive.js';
 import { executionOf, log, waitsUntil } from './calls.js';
 import { archiveForeign, handleClaimLost, handleClaimWon, reconcileVerification } from './claim.js';
+import { settleEnded } from './ending.js';
 import { handleTransferResult, refuseRunning, settleLeaving } from './handoff.js';
 import type { StoreOutcome } from './port.js';
-import { closingOf, drop, hasExited, howItEnded, startProgram, stopProgram } from './program.js';
+import { drop, hasExited, howItEnded, startProgram, stopProgram } from './program.js';
 import { reconcileReceipt } from './receive.js';
 import { beginWrite, handleWriteResult, isCertain, isHolder, reconcileWrite } from './register.js';
 import { handleCommit, reconcileSaves } from './saves.js';
@@ -112,10 +113,8 @@ function write(state: WorkerState, held: Held): void {
     return;
   }
   const over = hasExited(held) && (held.ended !== null || held.stop !== null);
-  if (over && howItEnded(held) !== 'interrupted') {
-    finish(state, held, lease);
-    return;
-  }
+  const isInterrupted = howItEnded(held) === 'interrupted';
+  if (over && !isInterrupted && settleEnded(state, held, lease)) return;
   if (saves.uncommitted !== null) {
     const { uncommitted } = saves;
     const change = { checkpoint: uncommitted, progress: uncommitted.progress, saveProblem: saves.problem };
@@ -123,7 +122,7 @@ function write(state: WorkerState, held: Held): void {
     beginWrite(state, held, withOwnAttempt(state, next, held.spec), 'commit');
     return;
   }
-  if (over && settleLeaving(state, held, lease)) return;
+  if (over && isInterrupted && settleLeaving(state, held, lease)) return;
   if (!waitsUntil(state, renewMs(state, held))) renew(state, held, lease);
 }
 
@@ -132,37 +131,6 @@ function renew(state: WorkerState, held: Held, lease: Lease): void {
   const change = { progress: progress ?? lease.progress, saveProblem: problem };
   const next = changedLease(state, lease, change, null);
   beginWrite(state, held, withOwnAttempt(state, next, held.spec), 'renew');
-}
-
-/** Handles the end of a program that was not stopped: the task is complete, failed, or free for another attempt. */
-function finish(state: WorkerState, held: Held, lease: Lease): void {
-  const { ended, spec } = held;
-  if (ended === null) return;
-  const { exitCode, isNodeProblem, tail } = ended;
-  if (howItEnded(held) === 'done') {
-    const change = { state: 'done', holder: null, progress: 1, tail } as const;
-    beginWrite(state, held, changedLease(state, lease, change, { end: 'done', exitCode, redoneMs: 0 }), 'done');
-    return;
-  }
-  const checkpoint = newest(held, lease);
-  const failures = lease.failures + (isNodeProblem ? 0 : 1);
-  const outcome = failures > spec.retries ? 'failed' : 'free';
-  const change = { state: outcome, holder: null, checkpoint, failures, tail } as const;
-  const next = changedLease(state, lease, change, closingOf(state, held, change, isNodeProblem ? 'lost' : 'failed'));
-  log(state, 'warn', 'task-failed', {
-    task: held.key,
-    exitCode,
-    signal: ended.signal,
-    failures,
-    isNodeProblem,
-    problem: ended.problem,
-  });
-  beginWrite(state, held, next, outcome);
-}
-
-function newest(held: Held, lease: Lease): Lease['checkpoint'] {
-  const { uncommitted } = held.saves;
-  return uncommitted !== null && isNewer(uncommitted, lease.checkpoint) ? uncommitted : lease.checkpoint;
 }
 
 export function handleRegisterResult(state: WorkerState, held: Held, outcome: StoreOutcome): void {

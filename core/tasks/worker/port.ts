@@ -22,6 +22,8 @@ export type WorkerEvent =
    * deadline can follow.
    */
   | { readonly type: 'leaving'; readonly deadlineMs: WallMs | null; readonly cause: string }
+  /** The node waits to drain, and must claim no tasks meanwhile; or it stays after all. */
+  | { readonly type: 'cordon'; readonly isCordoned: boolean }
   /** The other alive nodes, including draining ones. Sent after each change. */
   | { readonly type: 'peers'; readonly peers: readonly PeerView[] }
   /** A peer announced new tasks: `newestTaskAt` in its gossip record increased. */
@@ -32,7 +34,7 @@ export type WorkerEvent =
   /** The response of a peer. Null: there was none. */
   | { readonly type: 'answered'; readonly id: number; readonly note: Note | null }
   /** The program runs. */
-  | ({ readonly type: 'task-started' } & ExecutionId)
+  | ({ readonly type: 'task-started'; readonly origin?: OriginFacts } & ExecutionId)
   /**
    * The program ended, or could not start: then `exitCode` is null and `reason` has the cause. `tail` is the end of its
    * output.
@@ -48,6 +50,8 @@ export type WorkerEvent =
       /** The output is longer than the tail, and the full log is on this node. */
       readonly longLog: boolean;
     } & ExecutionId)
+  /** A notification reached no handler, so the task will not save its state before SIGTERM. */
+  | ({ readonly type: 'task-not-notified' } & ExecutionId)
   /** The task replaced its checkpoint marker, so its folder is consistent. */
   | ({ readonly type: 'task-marked'; readonly progress: number | null } & ExecutionId)
   /**
@@ -63,8 +67,31 @@ export type WorkerEvent =
   /** The measured rate of all simultaneous uploads or downloads, in bytes/s. */
   | { readonly type: 'bandwidth'; readonly bytesPerSecond: number }
   /** The files and the manifest are in S3, but the lease does not refer to them yet. */
-  | ({ readonly type: 'saved'; readonly checkpoint: SavedCheckpoint } & ExecutionId)
-  | ({ readonly type: 'save-failed'; readonly why: string } & ExecutionId);
+  | ({
+      readonly type: 'saved';
+      readonly checkpoint: SavedCheckpoint;
+      /** The computing time up to the last change of the saved files. Absent: the host does not know it. */
+      readonly stateDoneMs?: number;
+      /** The bytes that were not in the bucket before. */
+      readonly sentBytes?: number;
+    } & ExecutionId)
+  | ({ readonly type: 'save-failed'; readonly why: string } & ExecutionId)
+  /** The output folder is in S3. `note` tells the task's owner what was left out. */
+  | ({
+      readonly type: 'output-saved';
+      readonly files: number;
+      readonly bytes: number;
+      readonly note: string | null;
+    } & ExecutionId)
+  | ({ readonly type: 'output-failed'; readonly why: string; readonly isNodeProblem: boolean } & ExecutionId);
+
+/** What the host found in the bucket about the restored checkpoint: see checkpoint-states.ts. */
+export interface OriginFacts {
+  /** True if the task confirmed this state with its marker. */
+  readonly isConfirmed: boolean;
+  /** The other state of an unconfirmed checkpoint, or null if it has only one. */
+  readonly otherState: CheckpointRef | null;
+}
 
 /** An execution of a task on this node. */
 export interface ExecutionId {
@@ -101,9 +128,9 @@ export type WorkerEffect =
       readonly fencingToken: number;
       readonly restore: CheckpointRef | null;
     }
-  /** Notifies the task of an interruption, as `checkpoint.notify` defines it. The task can continue to run. */
+  /** Notifies the task of a drain, as `checkpoint.notify` defines it. `task-not-notified` follows if that fails. */
   | ({ readonly type: 'notify-task'; readonly deadlineMs: WallMs } & ExecutionId)
-  /** Sends SIGTERM now, and SIGKILL after the timeout. `task-ended` follows. */
+  /** Sends SIGTERM now, and SIGKILL after the timeout. A repetition only shortens the timeout. `task-ended` follows. */
   | ({ readonly type: 'stop-task'; readonly timeoutMs: number } & ExecutionId)
   /**
    * Uploads the folder: new contents first, then the manifest. `saved` or `save-failed` follows by `byMs`. If the task
@@ -117,6 +144,8 @@ export type WorkerEffect =
    * other fencing tokens, because the next holder may need them.
    */
   | ({ readonly type: 'prune'; readonly keep: readonly CheckpointRef[] } & ExecutionId)
+  /** Uploads the output folder below this prefix. `output-saved` or `output-failed` follows. */
+  | ({ readonly type: 'save-output'; readonly prefix: string } & ExecutionId)
   /** Uploads the full log of an execution to this key. */
   | ({ readonly type: 'save-task-log'; readonly key: string } & ExecutionId)
   /** Deletes the task's working folder. */
@@ -131,6 +160,8 @@ export type WorkerEffect =
       readonly work: number;
       /** A task will miss its deadline on spot, so empty slots should use on-demand capacity for now. */
       readonly onDemandRequested: boolean;
+      /** The number of tasks that would lose their work in a drain, because they have no checkpoint folder. */
+      readonly immovableTasks: number;
     }
   /** Shows if this node can run tasks. Sent after changes. */
   | { readonly type: 'health'; readonly health: 'healthy' | 'unhealthy' }

@@ -1,31 +1,35 @@
 /** Starts and stops the program of a task, and interprets its end. */
 import { after, type MonoMs, NEVER } from '../../time.js';
+import { isQuietState } from '../queue/checkpoint-states.js';
 import { type Closing, committedMs, lastOf } from '../queue/leases.js';
 import type { CheckpointRef, Lease } from '../queue/task.js';
 import { addCachedData, cachedDataOf } from './cached-data.js';
 import { executionOf, log } from './calls.js';
 import { handleNodeProblem, handleStart } from './node-problem.js';
-import type { WorkerEvent } from './port.js';
-import type { Held, StopReason, WorkerState } from './state.js';
+import type { OriginFacts, WorkerEvent } from './port.js';
+import type { Ended, Held, StopReason, WorkerState } from './state.js';
 
 export function startProgram(state: WorkerState, held: Held, restore: CheckpointRef | null): void {
   held.program = 'starting';
-  held.baseMs = restore?.doneMs ?? 0;
+  held.restored = restore;
   held.saves.progress = restore?.progress ?? null;
   log(state, 'info', 'task-run', {
     ...executionOf(held),
     restore: restore?.manifest ?? null,
+    fallback: restore !== null && isQuietState(restore),
   });
   state.emit({ type: 'run-task', spec: held.spec, fencingToken: held.fencingToken, restore });
 }
 
-/** Sends SIGTERM once. SIGKILL follows after the timeout. */
+/** Sends SIGTERM once. SIGKILL follows after the timeout, or earlier if a later call says so. */
 export function stopProgram(state: WorkerState, held: Held, reason: StopReason, timeoutMs: number): void {
-  if (held.stop !== null) return;
-  held.stop = reason;
-  if (held.program !== 'starting' && held.program !== 'running') return;
-  const grace = Math.max(0, Math.min(held.spec.stopTimeoutMs, Math.floor(timeoutMs)));
-  state.emit({ type: 'stop-task', ...executionOf(held), timeoutMs: grace });
+  held.stop ??= reason;
+  if (hasExited(held)) return;
+  const graceMs = Math.max(0, Math.floor(timeoutMs));
+  const killMs = after(state.nowMs, graceMs);
+  if (held.termination !== null && held.termination.killMs <= killMs) return;
+  held.termination = { atMs: held.termination?.atMs ?? state.nowMs, killMs };
+  state.emit({ type: 'stop-task', ...executionOf(held), timeoutMs: graceMs });
 }
 
 /** Removes a task from this node. */
@@ -40,9 +44,10 @@ export const hasExited = (held: Held): boolean => held.program === 'none' || hel
 
 /** Returns the computing time of all executions up to `atMs`. */
 export function doneMs(held: Held, atMs: MonoMs): number {
-  if (held.startedMs === null) return held.baseMs;
+  const baseMs = held.restored?.doneMs ?? 0;
+  if (held.startedMs === null) return baseMs;
   const until = held.ended === null ? atMs : Math.min(atMs, held.ended.atMs);
-  return held.baseMs + Math.max(0, until - held.startedMs);
+  return baseMs + Math.max(0, until - held.startedMs);
 }
 
 /** Returns the remaining computing time, from the owner's estimate or the task's own progress. Null: unknown. */
@@ -53,8 +58,9 @@ export function leftMs(held: Held, atMs: MonoMs): number | null {
   return held.spec.expectedMs === null ? null : held.spec.expectedMs - done;
 }
 
-export function afterStarted(state: WorkerState, held: Held): void {
+export function afterStarted(state: WorkerState, held: Held, origin: OriginFacts | null): void {
   if (held.program !== 'starting') return;
+  held.origin = origin;
   held.program = 'running';
   handleStart(state, held);
   held.startedMs = state.nowMs;
@@ -75,7 +81,31 @@ export function afterEnded(state: WorkerState, held: Held, event: WorkerEvent & 
   held.program = 'ended';
   const tail = lastOf(`${event.tail}${reason}`);
   held.ended = { atMs: state.nowMs, exitCode, signal, problem, isNodeProblem, tail, longLog };
+  // Many programs exit when they have saved their state after the notification, some of them with code 0.
+  if (held.notification?.isDelivered === true) held.stop ??= 'leaving';
+  if (held.stop === 'leaving') logStop(state, held, held.ended);
   if (isNodeProblem && held.stop === null) handleNodeProblem(state, held);
+}
+
+/** Tells how a task reacted to a drain. Rehearsals judge it by this line. */
+function logStop(state: WorkerState, held: Held, { atMs, exitCode, signal }: Ended): void {
+  const { notification, termination, saves } = held;
+  const notified = notification?.isDelivered === true;
+  const askedMs = notified ? notification.atMs : termination?.atMs;
+  if (held.startedMs === null || askedMs === undefined) return;
+  const markedMs = saves.markerMs !== null && saves.markerMs >= askedMs ? saves.markerMs : null;
+  log(state, 'info', 'task-stopped', {
+    ...executionOf(held),
+    notified,
+    marked: markedMs !== null,
+    saveMs: Math.round((markedMs ?? atMs) - askedMs),
+    terminatedAfterMs: termination === null ? null : Math.round(termination.atMs - askedMs),
+    allowedMs: termination === null ? null : Math.round(termination.killMs - askedMs),
+    // The agent's timer can be a few ms ahead of this clock. Docker reports SIGKILL as exit code 137.
+    killed: termination !== null && atMs >= termination.killMs - 50 && (signal === 'SIGKILL' || exitCode === 137),
+    exitCode,
+    signal,
+  });
 }
 
 /** Describes the end of an execution for the lease, which has this checkpoint. */
@@ -90,13 +120,9 @@ export function closingOf(
   return { end, exitCode: held.ended?.exitCode ?? null, redoneMs };
 }
 
-/**
- * Interprets the exit of a program. After SIGTERM, exit code 0 means that the task saved its state, not that it is
- * complete. A task that received an interruption notice and ended by a signal had no handler for it.
- */
+/** Interprets the exit of a program. After a request to stop, exit code 0 means that the task saved its state. */
 export function howItEnded(held: Held): 'done' | 'failed' | 'interrupted' {
   const { ended } = held;
   if (ended === null || held.stop !== null) return 'interrupted';
-  if (ended.exitCode === 0) return 'done';
-  return held.reported && ended.signal !== null ? 'interrupted' : 'failed';
+  return ended.exitCode === 0 && ended.problem === null ? 'done' : 'failed';
 }

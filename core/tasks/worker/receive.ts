@@ -25,7 +25,8 @@ import type { Held, Receipt, WorkerState } from './state.js';
 import { CLOCK_STEP_MS } from './timings.js';
 
 const MAX_RESERVED = 64;
-const MAX_KEEP_MS = 300_000;
+/** The longest reservation. A sender that needs more time offers its task again. */
+export const MAX_KEEP_MS = 300_000;
 /** The number of reads of the lease per lease duration. */
 const POLLS_A_LEASE = 6;
 /** If the lease does not arrive within this multiple of its duration, the task is stopped. */

@@ -21,7 +21,7 @@ export function freeRoom(state: WorkerState): FreeRoom {
   };
   for (const held of state.held.values()) subtract(held.spec);
   for (const [task, { spec }] of state.reserved) if (!state.held.has(task)) subtract(spec);
-  return { memoryMiB, gpuMemoryMiB, slots: allowedSlots(state, slots) };
+  return { memoryMiB, gpuMemoryMiB, slots: state.isCordoned ? 0 : allowedSlots(state, slots) };
 }
 
 export const fits = (spec: Pick<TaskSpec, 'memoryMiB' | 'gpuMemoryMiB'>, free: FreeRoom): boolean =>
@@ -60,6 +60,7 @@ export function reconcilePublish(state: WorkerState): void {
     cachedData: state.cachedData,
     work: state.work,
     onDemandRequested: state.onDemandRequested.on,
+    immovableTasks: [...state.held.values()].filter(({ spec }) => spec.checkpoint === null).length,
   };
   const text = JSON.stringify(reported);
   if (published?.text === text) return;

@@ -6,33 +6,48 @@ import { after, earliest, type MonoMs, NEVER } from '../../time.js';
 import { manifestKey } from '../queue/keys.js';
 import { MAX_SAVE_PROBLEM } from '../queue/task.js';
 import { executionOf, log, waitsUntil } from './calls.js';
-import type { SavedCheckpoint, WorkerEvent } from './port.js';
+import type { WorkerEvent } from './port.js';
 import { doneMs, nextSaveMs } from './program.js';
 import { isHolder } from './register.js';
-import type { Held, WorkerState } from './state.js';
+import type { Held, Sending, WorkerState } from './state.js';
 
 /** The maximum duration of an upload without a deadline, in ms. */
-const MAX_SAVE_MS = 3_600_000;
+export const MAX_SAVE_MS = 3_600_000;
 /** The host must respond in time. After this additional time, the worker treats the save as failed. */
 const GRACE_MS = 2_000;
+/** A program that ends within this time after its last write has lost no work. */
+const EXIT_MS = 1_000;
 
 export function reconcileSaves(state: WorkerState, held: Held): void {
   const { saves } = held;
   if (saves.sending !== null && !waitsUntil(state, after(saves.sending.byMs, GRACE_MS)))
     failed(state, held, 'no response');
   if (!maySave(state, held) || waitsUntil(state, saves.dueMs)) return;
-  if (saves.markerMs !== null && saves.markerSaved) {
-    // For a task with checkpoint markers, only the marked states are consistent.
-    saves.dueMs = NEVER;
-    return;
-  }
-  beginSave(state, held, after(state.nowMs, MAX_SAVE_MS), false);
+  if (hasUnsavedState(held)) beginSave(state, held, after(state.nowMs, MAX_SAVE_MS), false);
+  else saves.dueMs = NEVER;
+}
+
+/**
+ * Checks if a save can be useful. Once a task has used its marker, in this execution or in an earlier one, only marked
+ * states are consistent.
+ */
+export function hasUnsavedState({ spec, saves, origin, startedMs }: Held): boolean {
+  if (spec.checkpoint === null || startedMs === null || saves.lastDone) return false;
+  return saves.markerMs === null ? origin?.isConfirmed !== true : !saves.markerSaved;
+}
+
+/** Checks if a draining node must write its leases now, without waiting for uploads. */
+export function isOutOfTime(state: WorkerState): boolean {
+  const { leaving } = state;
+  return leaving !== null && !waitsUntil(state, after(leaving.deadlineMs, -leaving.settleMs / 2));
 }
 
 const maySave = (state: WorkerState, held: Held): boolean =>
   held.spec.checkpoint !== null &&
   held.program === 'running' &&
   held.stop === null &&
+  // A notified task is writing its state.
+  held.notification?.isDelivered !== true &&
   held.saves.sending === null &&
   held.saves.uncommitted === null &&
   isHolder(state, held.register);
@@ -43,7 +58,7 @@ export function beginSave(state: WorkerState, held: Held, byMs: MonoMs, last: bo
   const seq = saves.nextSeq++;
   const pointMs = last || saves.markerMs === null ? state.nowMs : saves.markerMs;
   const latest = state.leaving === null ? byMs : earliest(byMs, state.leaving.deadlineMs);
-  saves.sending = { seq, pointMs, byMs: latest, last };
+  saves.sending = { seq, startedMs: state.nowMs, pointMs, byMs: latest, last };
   waitsUntil(state, after(latest, GRACE_MS));
   saves.markerSaved = true;
   saves.sentMs = state.nowMs;
@@ -68,7 +83,8 @@ export function handleMarker(state: WorkerState, held: Held, progress: number | 
   saves.dueMs = earliest(saves.dueMs, earliestMs);
 }
 
-export function afterSaved(state: WorkerState, held: Held, checkpoint: SavedCheckpoint): void {
+export function afterSaved(state: WorkerState, held: Held, event: WorkerEvent & { readonly type: 'saved' }): void {
+  const { checkpoint, stateDoneMs, sentBytes = null } = event;
   const { saves } = held;
   const { sending } = saves;
   if (sending === null || checkpoint.seq !== sending.seq || checkpoint.fencingToken !== held.fencingToken) return;
@@ -79,11 +95,32 @@ export function afterSaved(state: WorkerState, held: Held, checkpoint: SavedChec
   saves.sending = null;
   saves.problem = null;
   if (sending.last) saves.lastDone = true;
+  saves.sentBytes = sentBytes;
   saves.uncommitted = {
     ...checkpoint,
     progress: checkpoint.progress ?? saves.progress,
-    doneMs: Math.round(doneMs(held, sending.pointMs)),
+    doneMs: Math.round(savedWorkMs(held, sending, stateDoneMs)),
   };
+  saves.hasNewState ||= saves.uncommitted.doneMs > (held.restored?.doneMs ?? 0);
+  const { seq, last, startedMs } = sending;
+  const { bytes } = checkpoint;
+  const confirmed = saves.markerMs !== null;
+  const fields = { seq, last, bytes, sentBytes, confirmed, uploadMs: Math.round(state.nowMs - startedMs) };
+  log(state, last || state.leaving !== null ? 'info' : 'debug', 'checkpoint-saved', {
+    ...executionOf(held),
+    ...fields,
+  });
+}
+
+/** Returns the computing time that a save contains. Work after the last change of the files is not in it. */
+function savedWorkMs(held: Held, { pointMs, last }: Sending, stateDoneMs: number | undefined): number {
+  const untilSaveMs = doneMs(held, pointMs);
+  if (stateDoneMs === undefined) return untilSaveMs;
+  const hasChanged = stateDoneMs > (held.restored?.doneMs ?? 0);
+  // A program that saves after SIGTERM does not compute afterwards, however long its exit takes.
+  const stoppedMs = held.termination === null ? untilSaveMs : doneMs(held, held.termination.atMs);
+  const isFinal = last && hasChanged && stateDoneMs >= Math.min(stoppedMs, untilSaveMs) - EXIT_MS;
+  return isFinal ? untilSaveMs : Math.min(untilSaveMs, stateDoneMs);
 }
 
 export function afterSaveFailed(
@@ -97,8 +134,9 @@ export function afterSaveFailed(
 function failed(state: WorkerState, held: Held, why: string): void {
   const { saves } = held;
   log(state, 'warn', 'checkpoint-failed', {
-    task: held.key,
+    ...executionOf(held),
     seq: saves.sending?.seq ?? 0,
+    last: saves.sending?.last ?? false,
     why: why.slice(0, MAX_SAVE_PROBLEM),
   });
   if (saves.sending?.last === true) saves.lastDone = true;

@@ -3,8 +3,8 @@ import type { TasksWorkload } from '../../spec/spec.js';
 import type { Context, MonoMs } from '../../time.js';
 import type { ArrayPart } from '../queue/arrays.js';
 import type { ArrayEntry, OpenEntry } from '../queue/keys.js';
-import type { CheckpointRef, Lease, TaskRecord, TaskSpec } from '../queue/task.js';
-import type { Note, PeerView, StoreOutcome, WorkerEffect } from './port.js';
+import type { CheckpointRef, Lease, OutputRef, TaskRecord, TaskSpec } from '../queue/task.js';
+import type { Note, OriginFacts, PeerView, StoreOutcome, WorkerEffect } from './port.js';
 import type { WorkerTimings } from './timings.js';
 
 export interface WorkerIdentity {
@@ -56,6 +56,8 @@ export interface WorkerState extends Context {
   phase: WorkerPhase;
   /** Set when this node drains or stops. */
   leaving: Leaving | null;
+  /** True while the node waits to drain until its tasks without checkpoints have ended. It then claims nothing. */
+  isCordoned: boolean;
   peers: readonly PeerView[];
   /** Tasks that this node claims, runs, receives, or ends, by task key. */
   readonly held: Map<string, Held>;
@@ -106,6 +108,8 @@ interface NodeProblem {
 }
 
 export interface Leaving {
+  /** When the drain started, or when a notice gave it a deadline. The times of stop-times.ts count from here. */
+  readonly sinceMs: MonoMs;
   readonly deadlineMs: MonoMs;
   /** The time reserved before the deadline for the last writes. */
   readonly settleMs: number;
@@ -255,11 +259,18 @@ export interface Held {
   readonly register: Register;
   program: 'none' | 'starting' | 'running' | 'ended';
   startedMs: MonoMs | null;
-  /** The computing time up to the restored checkpoint. */
-  baseMs: number;
+  /** The checkpoint that the program started from, or null if it started from the beginning. */
+  restored: CheckpointRef | null;
+  /** Null until the program runs, and if it started from the beginning. */
+  origin: OriginFacts | null;
   ended: Ended | null;
   stop: StopReason | null;
-  reported: boolean;
+  /** When the task was notified of the drain, and whether a handler may have received that. Null: it was not. */
+  notification: { readonly atMs: MonoMs; readonly isDelivered: boolean } | null;
+  /** When the program received SIGTERM, and when SIGKILL follows. Null: it has received no SIGTERM. */
+  termination: { readonly atMs: MonoMs; readonly killMs: MonoMs } | null;
+  /** The upload of the output folder, or null if it has not started. */
+  output: 'uploading' | OutputRef | null;
   readonly saves: Saves;
   evacuation: {
     readonly kind: 'finish' | 'full' | 'partial' | 'restart';
@@ -282,11 +293,21 @@ export interface Ended {
   readonly longLog: boolean;
 }
 
+/** The upload of a checkpoint. */
+export interface Sending {
+  readonly seq: number;
+  readonly startedMs: MonoMs;
+  /** The time of the saved state, as far as the worker knows it. */
+  readonly pointMs: MonoMs;
+  readonly byMs: MonoMs;
+  /** True if the program has ended. */
+  readonly last: boolean;
+}
+
 export interface Saves {
   nextSeq: number;
   dueMs: MonoMs;
-  /** The upload in progress. `pointMs` is the time of the saved state. */
-  sending: { readonly seq: number; readonly pointMs: MonoMs; readonly byMs: MonoMs; readonly last: boolean } | null;
+  sending: Sending | null;
   /** A complete checkpoint in S3 that the lease does not refer to yet. */
   uncommitted: CheckpointRef | null;
   /** The checkpoint before the one in the lease. It is kept, too. */
@@ -300,6 +321,10 @@ export interface Saves {
   /** Why saves fail. Null after a successful one. */
   problem: string | null;
   size: { readonly bytes: number; readonly changedBytes: number } | null;
+  /** True once this execution has saved a state that differs from the one that it started from. */
+  hasNewState: boolean;
+  /** The bytes that the last save uploaded, as an estimate for the next one. Null: there was no save on this node. */
+  sentBytes: number | null;
   /** Whether the task's final state is saved or cannot be saved. */
   lastDone: boolean;
 }

@@ -44,8 +44,6 @@ const TIMINGS = {
   runningMs: [30_000, 3_000],
   /** The minimum time between two updates of the published data. */
   publishMs: [1_000, 200],
-  /** How long a node lets its tasks finish in a voluntary drain. */
-  voluntaryMs: [110_000, 15_000],
   /** The time to continue a task elsewhere: a node's start plus the restore. Deadline policies use it. */
   changeoverMs: [120_000, 5_000],
   /** The minimum duration of an on-demand request. */

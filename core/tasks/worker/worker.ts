@@ -5,13 +5,14 @@
  *
  *     poll.ts, choose.ts, claim.ts    finding tasks             register.ts, holding.ts           the lease
  *     program.ts, saves.ts            programs, checkpoints     leave.ts, handoff.ts, receive.ts  drain and handoff
- *     archive.ts                      completed tasks           on-demand-request.ts, room.ts     information for peers
+ *     ending.ts, archive.ts           completed tasks           on-demand-request.ts, room.ts     information for peers
  */
 import { randomInt } from '../../rng.js';
 import { after, type Context, monoMs, NEVER } from '../../time.js';
 import { reconcileArchive, reconcileOrphans, unarchived } from './archive.js';
 import { log, waitsUntil } from './calls.js';
 import { reconcileChoice } from './choose.js';
+import { handleOutput } from './ending.js';
 import { handleRunning, releaseReceiver } from './handoff.js';
 import { handleRegisterResult, reconcileHeld } from './holding.js';
 import { beginLeaving, planAgain, reconcileLeaving } from './leave.js';
@@ -24,6 +25,7 @@ import { handleKeep, handleLeaseTransfer, handleOffer, handleRelease, handleTake
 import { dropExpired, reconcilePublish } from './room.js';
 import { afterSaved, afterSaveFailed, handleMarker } from './saves.js';
 import type { Held, WorkerOptions, WorkerState } from './state.js';
+import { MAX_STOP_MS } from './stop-times.js';
 import { WORKER_TIMINGS } from './timings.js';
 
 export type { WorkerOptions, WorkerState } from './state.js';
@@ -45,6 +47,7 @@ export function createWorker(options: WorkerOptions, ctx: Context): WorkerState 
     life: `${draw()}${draw()}`,
     phase: 'waiting',
     leaving: null,
+    isCordoned: false,
     peers: [],
     held: new Map(),
     reserved: new Map(),
@@ -140,10 +143,15 @@ function handleEvent(state: WorkerState, event: WorkerEvent): void {
       beginLeaving(state, after(state.nowMs, event.timeoutMs), 'stop');
       return;
     case 'leaving': {
-      const leftMs = event.deadlineMs === null ? state.timings.voluntaryMs : event.deadlineMs - state.wallMs;
+      const leftMs = event.deadlineMs === null ? MAX_STOP_MS : event.deadlineMs - state.wallMs;
       beginLeaving(state, after(state.nowMs, leftMs), event.cause);
       return;
     }
+    case 'cordon':
+      state.isCordoned = event.isCordoned;
+      if (event.isCordoned) state.reserved.clear();
+      else pollSoon(state, 0);
+      return;
     case 'peers':
       takePeers(state, event.peers);
       return;
@@ -176,12 +184,19 @@ function handleTaskEvent(state: WorkerState, event: TaskEvent): void {
   if (held === null) return;
   switch (event.type) {
     case 'task-started':
-      afterStarted(state, held);
+      afterStarted(state, held, event.origin ?? null);
       return;
     case 'task-ended':
       afterEnded(state, held, event);
       if (held.stop === null) releaseReceiver(state, held);
       return;
+    case 'output-saved':
+    case 'output-failed':
+      handleOutput(state, held, event);
+      return;
+    case 'task-not-notified':
+      if (held.notification !== null) held.notification = { ...held.notification, isDelivered: false };
+      break;
     case 'task-marked':
       handleMarker(state, held, event.progress);
       break;
@@ -189,7 +204,7 @@ function handleTaskEvent(state: WorkerState, event: TaskEvent): void {
       held.saves.size = { bytes: event.bytes, changedBytes: event.changedBytes };
       break;
     case 'saved':
-      afterSaved(state, held, event.checkpoint);
+      afterSaved(state, held, event);
       break;
     case 'save-failed':
       afterSaveFailed(state, held, event);

@@ -15,8 +15,7 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Damaged } from '../../../agent/tasks/restore.js';
-import { partBytes } from '../../../agent/tasks/upload.js';
-import type { Transfer } from '../../../aws/transfer.js';
+import { partBytes, type Transfer } from '../../../aws/transfer.js';
 import { BUCKET, type Bucket, contents, openBucket, openPlace, type Place, restored, saved } from './world.js';
 
 let bucket: Bucket;
@@ -73,6 +72,7 @@ describe('checkpoint', () => {
     expect(bucket.keys(`tasks/checkpoints/train.1/${first}/files/`)).toHaveLength(2);
     at.replace('changed', 'new');
     at.replace('same', 'same');
+    at.marker();
     const before = bucket.requests('PutObject');
     const ref = await saved(at, 2);
     expect(bucket.requests('PutObject') - before).toBe(2);
@@ -223,10 +223,13 @@ describe('checkpoint', () => {
     const at = place({ fencingToken: own });
     at.write('stays', 'stays');
     at.write('state', 'one');
+    at.marker();
     await saved(at, 1);
     at.replace('state', 'two');
+    at.marker();
     const second = await saved(at, 2);
     at.replace('state', 'three');
+    at.marker();
     const third = await saved(at, 3);
     await at.checkpoints.prune([third, second]);
     expect(bucket.keys(`tasks/checkpoints/train.1/${own}/files/`)).toHaveLength(3);
@@ -234,6 +237,7 @@ describe('checkpoint', () => {
     for (const ref of [second, third]) await back(ref);
     // Uploads a deleted content again when the task needs it again.
     at.replace('state', 'one');
+    at.marker();
     const again = await saved(at, 4);
     expect(contents((await back(again)).folder)).toEqual({ stays: 'stays', state: 'one' });
   });

@@ -231,7 +231,7 @@ describe('a process task', () => {
       mkdir ${rest}; echo rest > ${rest}/file
       setsid sleep 1000 & echo 0.5 > "$SYNKTI_CHECKPOINT_MARKER"`;
     const second = `id -u; cat ${stateDir}/tasks/probe.1.1/work/state/private/file || echo refused
-      echo two >> state/private/file; cat state/private/file`;
+      echo two >> state/private/file; cat state/private/file; touch "$SYNKTI_CHECKPOINT_MARKER"`;
     const { tails, problems } = await probe([first, second]);
     expect(problems).toEqual([]);
     const words = (text = '') => text.split('\n').filter((line) => !line.includes('Permission denied'));

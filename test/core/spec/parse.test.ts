@@ -317,6 +317,7 @@ function anySpec(): fc.Arbitrary<Spec> {
       atRiskMs: ms,
       keepServingMs: ms,
       drainMs: ms,
+      taskWaitMs: ms,
       unresponsiveTimeoutMs: ms,
       bootTimeoutMs: ms,
       paused: fc.boolean(),

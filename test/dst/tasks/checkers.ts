@@ -3,7 +3,14 @@
  * believe. A `Violation` contains the time and the facts.
  */
 import { entriesOf, parseArrayPart } from '../../../core/tasks/queue/arrays.js';
-import { type ArrayEntry, ENDED, parseArrayKey, parseLeaseKey, parseOpenKey } from '../../../core/tasks/queue/keys.js';
+import {
+  type ArrayEntry,
+  ENDED,
+  outputPrefix,
+  parseArrayKey,
+  parseLeaseKey,
+  parseOpenKey,
+} from '../../../core/tasks/queue/keys.js';
 import { parseLease, parseRecordLine } from '../../../core/tasks/queue/parse.js';
 import { type Lease, taskKey } from '../../../core/tasks/queue/task.js';
 import type { WorkerEffect } from '../../../core/tasks/worker/port.js';
@@ -22,6 +29,8 @@ const FINAL = new Set(['done', 'failed', 'canceled']);
 export class TaskCheckers {
   readonly completed = new Map<string, Lease>();
   readonly submitted = new Set<string>();
+  /** The executions that computed all the work of their task, as `task/fencing token`. */
+  readonly finished = new Set<string>();
   readonly #leaseMs: number;
   readonly #nowMs: () => number;
   readonly #fences = new Map<string, number>();
@@ -93,6 +102,12 @@ export class TaskCheckers {
     this.#fences.set(task, Math.max(known, is.fencingToken));
     if (FINAL.has(is.state)) {
       if (this.completed.has(task)) throw this.#violation(`${by} ends ${task} a second time, as ${is.state}`);
+      if (is.state === 'done' && !this.finished.has(`${task}/${is.fencingToken}`)) {
+        throw this.#violation(`${by} calls ${task} done, although its program only saved its state`);
+      }
+      if (is.output !== undefined && !this.s3?.objects.has(`${outputPrefix(is, is.output.fencingToken)}model`)) {
+        throw this.#violation(`${by} calls ${task} done before its output is in the bucket`);
+      }
       this.completed.set(task, is);
     }
     if (is.checkpoint !== null && is.checkpoint.manifest !== was?.checkpoint?.manifest && this.s3 !== null) {

@@ -31,6 +31,8 @@ export interface Environment {
   recordChanged(machine: Machine): void;
   /** Returns how often this task has started on any machine. */
   began(task: string): number;
+  /** An execution has computed all the work of its task. */
+  finished(task: string, fencingToken: number): void;
   onEffect(machine: Machine, effect: WorkerEffect): readonly WorkerEffect[];
   onTorn(machine: Machine, task: string, why: string): void;
   /** The program of the task crashes the machine. */
@@ -228,6 +230,9 @@ export class Machine {
         return;
       case 'save-task':
         this.#programs.save(effect.task, effect.fencingToken, effect.seq, effect.byMs);
+        return;
+      case 'save-output':
+        this.#programs.saveOutput(effect.task, effect.fencingToken, effect.prefix);
         return;
       case 'prune':
         this.#programs.prune(effect);

@@ -39,6 +39,7 @@ export interface PlannedTask {
   readonly notify: 'signal' | 'none';
   readonly stopTimeoutMs: number;
   readonly behavior: Behavior;
+  readonly hasOutput?: boolean;
 }
 
 export type TaskTrouble = {
@@ -84,6 +85,36 @@ export function taskPlanOf(rng: Rng): TaskPlan {
     stormMs: STORM_MS,
   };
   return chance(rng, 0.3) ? { ...plan, arrayTasks: 2 + randomInt(rng, 8) } : plan;
+}
+
+/** A plan with the times of real nodes, and with programs that are slow, ignore signals, or fail while they save. */
+export function realPlanOf(rng: Rng): TaskPlan {
+  const plan = taskPlanOf(rng);
+  const slower = 6;
+  const tasks = plan.tasks.map((task) => ({
+    ...task,
+    intervalMs: task.intervalMs === null ? null : task.intervalMs * 20,
+    stopTimeoutMs: pick(rng, [30_000, 30_000, 5_000, 600_000]) ?? 30_000,
+    hasOutput: chance(rng, 0.5),
+    behavior: {
+      ...task.behavior,
+      workMs: task.behavior.workMs * 10,
+      markerMs: task.behavior.markerMs * 20,
+      reaction: {
+        savesOn: pick(rng, ['notification', 'termination', 'nothing'] as const) ?? 'nothing',
+        ignores: chance(rng, 0.4),
+        saveMs: pick(rng, [100, 20_000, 40_000, 200_000]) ?? 100,
+        afterwards: pick(rng, ['continues', 'exits', 'fails', 'dies'] as const) ?? 'exits',
+      },
+    },
+  }));
+  const events = plan.events.map((event) => ({
+    ...event,
+    atMs: event.atMs * slower,
+    ...(event.type === 'interrupt' ? { noticeMs: 120_000 } : {}),
+    ...('forMs' in event ? { forMs: event.forMs * slower } : {}),
+  }));
+  return { ...plan, preset: 'lan', leaseMs: 60_000, tasks, events, stormMs: STORM_MS * slower };
 }
 
 function taskOf(rng: Rng, i: number): PlannedTask {

@@ -23,6 +23,17 @@ export interface Behavior {
   readonly deadly: boolean;
   /** If true, the program saves its state and exits with 0 on SIGTERM. Otherwise it is killed. */
   readonly graceful: boolean;
+  /** How a real program reacts to a drain. It replaces `graceful`. */
+  readonly reaction?: Reaction;
+}
+
+export interface Reaction {
+  /** The signal that starts a save. The other one ends the program, unless the program `ignores` it. */
+  readonly savesOn: 'notification' | 'termination' | 'nothing';
+  readonly ignores: boolean;
+  readonly saveMs: number;
+  /** `dies`: the program crashes halfway through its save. `fails`: it exits with 1 after its marker. */
+  readonly afterwards: 'continues' | 'exits' | 'fails' | 'dies';
 }
 
 export const commandOf = (b: Behavior): readonly string[] => ['model', JSON.stringify(b)];

@@ -12,7 +12,15 @@ import {
 import type { WorkerEffect, WorkerEvent } from '../../../core/tasks/worker/port.js';
 import type { MonoMs } from '../../../core/time.js';
 import type { Environment } from './machine.js';
-import { type Behavior, behaviorOf, inheritedFrom, restoredSteps, STEP_MS, uploadOf } from './program.js';
+import {
+  type Behavior,
+  behaviorOf,
+  inheritedFrom,
+  type Reaction,
+  restoredSteps,
+  STEP_MS,
+  uploadOf,
+} from './program.js';
 
 /** The machine that runs the programs. */
 export interface Below {
@@ -41,6 +49,8 @@ interface Program {
   markedSteps: number | null;
   endedSteps: number | null;
   stopped: boolean;
+  /** The step that a save in progress writes. The program does not compute meanwhile. */
+  savingSteps: number | null;
   /** Saves and prunes run one after another. */
   readonly queue: ((done: () => void) => void)[];
 }
@@ -63,7 +73,34 @@ export class Programs {
 
   tell(task: string, fencingToken: number): void {
     const program = this.#program(task, fencingToken);
-    if (program?.behavior.graceful === true) this.#host.after(100, () => this.#mark(program));
+    if (program === null) return;
+    const { graceful, reaction } = program.behavior;
+    if (reaction?.savesOn === 'notification') this.#react(program, reaction);
+    else if (reaction === undefined && graceful) this.#host.after(100, () => this.#mark(program));
+    else if (reaction?.ignores !== true) {
+      this.#host.after(5, () => this.#host.deliver({ type: 'task-not-notified', task, fencingToken }));
+    }
+  }
+
+  #react(program: Program, { saveMs, afterwards }: Reaction): void {
+    program.savingSteps = this.#steps(program);
+    this.#host.after(afterwards === 'dies' ? saveMs / 2 : saveMs, () => {
+      if (afterwards !== 'dies') this.#mark(program);
+      if (afterwards !== 'continues') this.#ended(program, afterwards === 'exits' ? 0 : 1, null, null);
+    });
+  }
+
+  saveOutput(task: string, fencingToken: number, prefix: string): void {
+    const { s3, plan } = this.#host.world;
+    const upload = () =>
+      this.#request(
+        () => s3.put(`${this.#host.id} output`, `${prefix}model`, 'trained'),
+        (answered) => {
+          if (!answered) upload();
+          else this.#host.deliver({ type: 'output-saved', task, fencingToken, files: 1, bytes: 7, note: null });
+        },
+      );
+    this.#host.after(plan.uploadMs, upload);
   }
 
   prune({ task, fencingToken, keep }: Extract<WorkerEffect, { type: 'prune' }>): void {
@@ -114,6 +151,7 @@ export class Programs {
         endedSteps: null,
         stopped: false,
       },
+      savingSteps: null,
       queue: [],
       contents: newContents(spec, fencingToken, new Map()),
     };
@@ -147,7 +185,11 @@ export class Programs {
     }
     const leftMs = behavior.workMs - program.firstStep * STEP_MS;
     if (time <= behavior.exit) this.#host.after(Math.min(1_000, leftMs / 2), () => this.#ended(program, 7, null, null));
-    this.#host.after(leftMs, () => this.#ended(program, 0, null, null));
+    this.#host.after(leftMs, () => {
+      if (program.savingSteps !== null || program.endedSteps !== null) return;
+      this.#host.world.finished(task, fencingToken);
+      this.#ended(program, 0, null, null);
+    });
     if (spec.checkpoint === null) return;
     const every = (ms: number, act: () => void): void =>
       this.#host.after(ms, () => {
@@ -155,13 +197,14 @@ export class Programs {
         act();
         every(ms, act);
       });
-    if (behavior.markerMs > 0) every(behavior.markerMs, () => this.#mark(program));
+    if (behavior.markerMs > 0) every(behavior.markerMs, () => program.savingSteps === null && this.#mark(program));
     every(2_000, () => this.#host.deliver({ type: 'task-size', task, fencingToken, changedBytes: 30, bytes: 40 }));
   }
 
   #steps(program: Program): number {
     if (program.endedSteps !== null) return program.endedSteps;
     if (program.startedMs === null) return program.firstStep;
+    if (program.savingSteps !== null) return program.savingSteps;
     const done = Math.floor((this.#host.world.queue.nowMs - program.startedMs) / STEP_MS);
     return Math.min(program.behavior.workMs / STEP_MS, program.firstStep + done);
   }
@@ -182,7 +225,7 @@ export class Programs {
     const task = taskKey(program.spec);
     if (this.#program(task, program.fencingToken) !== program || program.endedSteps !== null) return;
     // A program that is killed while it computes leaves its last checkpoint.
-    const killed = signal !== null && program.behavior.markerMs > 0;
+    const killed = (signal !== null && program.behavior.markerMs > 0) || program.behavior.reaction !== undefined;
     program.endedSteps = killed ? (program.markedSteps ?? program.firstStep) : this.#steps(program);
     this.#host.deliver({
       ...{
@@ -201,15 +244,22 @@ export class Programs {
   stop(task: string, fencingToken: number, timeoutMs: number): void {
     const program = this.#program(task, fencingToken);
     if (program === null) return;
+    const wasStopped = program.stopped;
     program.stopped = true;
     if (program.startedMs === null) {
       this.#host.after(10, () => this.#ended(program, null, 'SIGTERM', null));
       return;
     }
-    const writesMs = randomInt(this.#host.world.rng, 600);
-    if (program.behavior.graceful && writesMs < timeoutMs)
-      this.#host.after(writesMs, () => this.#ended(program, 0, null, null));
-    else this.#host.after(timeoutMs, () => this.#ended(program, null, 'SIGKILL', null));
+    const { graceful, reaction, markerMs } = program.behavior;
+    this.#host.after(timeoutMs, () => this.#ended(program, null, 'SIGKILL', null));
+    if (wasStopped) return;
+    if (reaction?.savesOn === 'termination') this.#react(program, reaction);
+    else if (reaction?.ignores === false) this.#host.after(5, () => this.#ended(program, null, 'SIGTERM', null));
+    if (reaction !== undefined || !graceful) return;
+    this.#host.after(randomInt(this.#host.world.rng, 600), () => {
+      if (markerMs > 0 || program.markedSteps !== null) this.#mark(program);
+      this.#ended(program, 0, null, null);
+    });
   }
 
   #inTurn(program: Program, act: (done: () => void) => void): void {
@@ -233,7 +283,7 @@ export class Programs {
     const { fencingToken, contents } = program;
     const task = taskKey(program.spec);
     const { behavior, markedSteps } = program;
-    const marks = behavior.markerMs > 0 && program.endedSteps === null;
+    const marks = behavior.markerMs > 0 || behavior.reaction !== undefined;
     const steps = marks ? (markedSteps ?? program.firstStep) : this.#steps(program);
     const { files, fresh, manifest, ref } = uploadOf(program.spec, contents, seq, steps, behavior.workMs);
     const { s3, rng, plan } = this.#host.world;

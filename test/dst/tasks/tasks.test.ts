@@ -4,6 +4,7 @@ import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import type { WorkerEffect } from '../../../core/tasks/worker/port.js';
 import { LONG, runs } from '../../campaign.js';
 import { type PlannedTask, type TaskPlan, type TaskTrouble, taskPlanOf } from './plan.js';
+import type { Reaction } from './program.js';
 import { type TaskReport, TaskWorld, type TaskWorldOptions } from './world.js';
 
 const SEEDS = runs(3, 80);
@@ -30,6 +31,7 @@ describe('fault schedules of tasks', () => {
     [20244, 'a response to a claim after a pause, when the task was already archived'],
     [22427, 'a pause between the two listings of a queue poll'],
     [643, 'a deletion that arrived after the same content was uploaded again'],
+    [30, 'an offer in a drain without a deadline that asked for a longer reservation than peers accept'],
     [213, 'a manifest of an earlier attempt that arrived after the later one'],
   ])('seed %i: %s', (seed) => {
     new TaskWorld(seed).run();
@@ -97,6 +99,55 @@ describe('a task in a fault schedule', () => {
   });
 });
 
+describe('a program on a node with the real notice', () => {
+  /** Interrupts the only node after 200 s of work, and returns the first attempt. */
+  function interrupted(reaction: Reaction, change: Partial<PlannedTask> = {}) {
+    const behavior = { ...TASK.behavior, workMs: 600_000, reaction };
+    const task = { ...TASK, intervalMs: null, stopTimeoutMs: 30_000, behavior, ...change };
+    const events = [{ atMs: 200_000, type: 'interrupt', noticeMs: 120_000, count: 1 } as const];
+    const plan = {
+      ...CALM,
+      preset: 'lan',
+      leaseMs: 60_000,
+      nodes: 1,
+      tasks: [task],
+      events,
+      stormMs: 400_000,
+    } as const;
+    const world = new TaskWorld(1, { plan });
+    expect(world.run().ended).toEqual({ done: 1 });
+    const [lease] = world.checkers.completed.values();
+    expect(lease).toMatchObject({ failures: 0, attempts: [{ end: 'interrupted' }, { end: 'done' }] });
+    const [first, second] = lease?.attempts ?? [];
+    // The second execution computes only what the first one did not save.
+    return { keptMs: 600_000 - ((second?.endedMs ?? 0) - (second?.startedMs ?? 0)), redoneMs: first?.redoneMs };
+  }
+
+  it.each([
+    ['notification', false, 'continues'],
+    ['notification', false, 'exits'],
+    ['notification', false, 'fails'],
+    ['termination', false, 'exits'],
+    // Node.js and Go catch SIGUSR1 without a handler of the program.
+    ['termination', true, 'fails'],
+  ] as const)('keeps its work if it saves on the %s (ignores the other: %s) and %s', (savesOn, ignores, afterwards) => {
+    const saveMs = ignores ? 25_000 : 40_000;
+    expect(interrupted({ savesOn, ignores, saveMs, afterwards }).keptMs).toBeGreaterThan(190_000);
+  });
+
+  it.each([
+    ['dies during its save', { savesOn: 'notification', ignores: false, saveMs: 20_000, afterwards: 'dies' }],
+    ['ignores all signals', { savesOn: 'nothing', ignores: true, saveMs: 0, afterwards: 'exits' }],
+    [
+      'saves for longer than the notice',
+      { savesOn: 'termination', ignores: false, saveMs: 200_000, afterwards: 'exits' },
+    ],
+  ] as const)('continues from its last marker if it %s', (_, reaction) => {
+    const behavior = { ...TASK.behavior, workMs: 600_000, markerMs: 150_000, reaction };
+    expect(interrupted(reaction, { behavior, intervalMs: 3_600_000 }).keptMs).toBeGreaterThan(145_000);
+  });
+});
+
 describe('repeated work', () => {
   // A task writes 20 checkpoints, and there are more interruptions than nodes.
   it.each([20_000, 0])('is at most 5% with a notice of %i ms', { skip: !LONG }, (noticeMs) => {
@@ -156,6 +207,15 @@ describe('the checkers report', () => {
       }
     });
     expect(problems.join('\n')).toMatch(/not the holder|fencing token must increase by one|no claim/);
+  });
+
+  it('a task that is done although its program only saved its state', () => {
+    const tamper = (_: unknown, effect: WorkerEffect): WorkerEffect[] =>
+      stores(effect, 'put', 'tasks/lease/')
+        ? withBody(effect, (body) => body.replace('"state":"free"', '"state":"done"'))
+        : [effect];
+    const events = all((atMs) => ({ atMs, type: 'interrupt', noticeMs: 30_000, count: 1 }));
+    expect(() => play({ events }, tamper)).toThrow(/only saved its state/);
   });
 
   it('a fencing token that increases by more than one', () => {

@@ -9,7 +9,7 @@ import { type Rng, wallMs } from '../../../core/time.js';
 import { EventQueue } from '../queue.js';
 import { TaskCheckers } from './checkers.js';
 import { type Environment, Machine, type Weather } from './machine.js';
-import { type PlannedTask, type TaskPlan, type TaskTrouble, taskPlanOf } from './plan.js';
+import { type PlannedTask, realPlanOf, type TaskPlan, type TaskTrouble, taskPlanOf } from './plan.js';
 import { commandOf } from './program.js';
 import { ModelS3 } from './s3.js';
 
@@ -17,7 +17,7 @@ const EPOCH_MS = Date.UTC(2026, 0, 1);
 /** The clock of S3 differs from the clocks of the machines. */
 const S3_SKEW_MS = 7_300;
 /** After the faults stop, every task must end within this time. */
-const HEAL_MS = 1_500_000;
+const HEAL_MS = { local: 1_500_000, lan: 15_000_000 };
 const DETECT_MS = 4_000;
 const CLEAR: Weather = { lostReply: 0, lostCall: 0, throttle: 0, slow: 0, lostNote: 0, uploadFails: 0 };
 
@@ -65,7 +65,7 @@ export class TaskWorld implements Environment {
     this.#tamper = options.tamper ?? ((_, effect) => [effect]);
     this.#keepTrace = options.trace ?? false;
     const rng = seededRng(`tasks ${seed}`);
-    this.plan = options.plan ?? taskPlanOf(forkRng(rng, 'plan'));
+    this.plan = options.plan ?? (seed % 4 === 2 ? realPlanOf : taskPlanOf)(forkRng(rng, 'plan'));
     this.rng = forkRng(rng, 'run');
     const nowMs = (): number => this.queue.nowMs;
     this.checkers = new TaskCheckers(this.plan.leaseMs, nowMs);
@@ -84,7 +84,7 @@ export class TaskWorld implements Environment {
   run(): TaskReport {
     this.begin();
     this.runUntil(this.plan.stormMs);
-    const endMs = this.plan.stormMs + HEAL_MS;
+    const endMs = this.plan.stormMs + HEAL_MS[this.plan.preset];
     while (this.queue.nowMs < endMs && !this.checkers.settled()) this.runUntil(this.queue.nowMs + 2_000);
     this.checkers.atEnd();
     return this.report();
@@ -146,6 +146,10 @@ export class TaskWorld implements Environment {
     return n;
   }
 
+  finished(task: string, fencingToken: number): void {
+    this.checkers.finished.add(`${task}/${fencingToken}`);
+  }
+
   /** Gossip: all reachable peers receive the change within a second. */
   recordChanged(machine: Machine): void {
     for (const other of this.machines.values()) {
@@ -204,6 +208,7 @@ export class TaskWorld implements Environment {
       checkpoint: task.checkpoints
         ? { folder: 'state', intervalMs: task.intervalMs, notify: { by: task.notify } }
         : null,
+      ...(task.hasOutput === true ? { output: 'out' } : {}),
       ...{ retries: task.retries, priority: task.priority, data: [], stopTimeoutMs: task.stopTimeoutMs, resume: null },
     };
     const { arrayTasks, tasks } = this.plan;

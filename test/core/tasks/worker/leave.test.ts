@@ -136,7 +136,9 @@ describe('a draining node', () => {
     ['that is small', 1_000],
   ])('stops and saves a task %s, although its stop timeout exceeds the remaining time', (_, bytes) => {
     const { send, pass, saves, stops, deadlineMs } = leaving({ stopTimeoutMs: 60_000, bytes, marks: false });
-    expect(stops).toMatchObject([{ task: 'a.1', timeoutMs: 1_333 }]);
+    send({ type: 'task-not-notified', task: 'a.1', fencingToken: 1 });
+    // The last third of the notice is for the lease, and a tenth of the rest for the upload.
+    expect(stops).toMatchObject([{ task: 'a.1', timeoutMs: 2_400 }]);
     pass(20);
     const end = { exitCode: 143, signal: null, problem: null, tail: '', longLog: false };
     send({ type: 'task-ended', task: 'a.1', fencingToken: 1, ...end });

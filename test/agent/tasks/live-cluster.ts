@@ -1,0 +1,110 @@
+/** Nodes with the real worker and the real host of tasks, which share a bucket of the emulator and one task. */
+import { once } from 'node:events';
+import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
+import { join } from 'node:path';
+import { createController } from '../../../agent/tasks/controller.js';
+import { TasksHost } from '../../../agent/tasks/host.js';
+import { createTaskUsers } from '../../../agent/tasks/task-users.js';
+import { systemClock } from '../../../aws/clock.js';
+import { createStore } from '../../../aws/store.js';
+import type { LogFields } from '../../../core/node/port.js';
+import type { TasksWorkload } from '../../../core/spec/spec.js';
+import { DEFAULT_TASKS } from '../../../core/spec/workloads.js';
+import { leaseKey, openKey } from '../../../core/tasks/queue/keys.js';
+import { taskFrom } from '../../../core/tasks/queue/submission.js';
+import type { Lease, TaskSpec } from '../../../core/tasks/queue/task.js';
+import { wallMs } from '../../../core/time.js';
+import { USER } from '../../core/tasks/worker/samples.js';
+import { type Bucket, newRoot, openBucket } from './world.js';
+
+export type LiveCluster = Awaited<ReturnType<typeof openCluster>>;
+
+function startNode(bucket: Bucket, id: string, stateDir: string) {
+  const clock = systemClock();
+  const lines: { code: string; fields: LogFields }[] = [];
+  const workload = { ...DEFAULT_TASKS, kind: 'tasks', name: 'tasks', environment: {} } as TasksWorkload;
+  const identity = { id, instanceType: 'm7g.large', zone: 'us-east-1a', lifecycle: 'spot' } as const;
+  const room = { memoryMiB: 4_096, gpuMemoryMiB: 0 };
+  const host = new TasksHost({
+    controller: createController({ identity, workload, room, preset: 'local' }, clock()),
+    nodeId: id,
+    clock,
+    stateDir,
+    workload,
+    environment: {},
+    store: createStore(bucket.client),
+    transfer: bucket.transfer,
+    users: createTaskUsers([]),
+    ask: async () => null,
+    answer() {},
+    readSecret: async () => ({ ok: false, problem: 'no secrets in this test' }),
+    engine() {
+      throw new Error('no Docker in this test');
+    },
+    needsImage: () => false,
+    onPublish() {},
+    onHealth() {},
+    log: (_, code, fields = {}) => void lines.push({ code, fields }),
+  });
+  host.push({ type: 'start' });
+  return {
+    host,
+    interrupt: () => host.push({ type: 'leaving', cause: 'interruption', deadlineMs: wallMs(Date.now() + 113_000) }),
+    logged: (code: string) => lines.filter((line) => line.code === code).map(({ fields }) => fields),
+    /** The number of quiet states that the node keeps. */
+    quietStates: () =>
+      readdirSync(stateDir, { recursive: true, encoding: 'utf8' }).filter((path) => /quiet-\d+$/.test(path)).length,
+  };
+}
+
+export async function openCluster() {
+  const bucket = await openBucket();
+  const root = newRoot();
+  const diaryPath = join(root, 'diary');
+  const nodes: ReturnType<typeof startNode>[] = [];
+  let spec: TaskSpec | null = null;
+  return {
+    bucket,
+    diaryPath,
+    /** The lines that the programs wrote to the file in DIARY. */
+    diary: () => (existsSync(diaryPath) ? readFileSync(diaryPath, 'utf8').trim().split('\n') : []),
+
+    start(stateDir = join(root, `node-${nodes.length}`)) {
+      const node = startNode(bucket, `i-${nodes.length}`, stateDir);
+      nodes.push(node);
+      return node;
+    },
+
+    /** Submits a line of a task file, with these changes to its stored form. */
+    async submit(line: object, change: Partial<TaskSpec> = {}): Promise<void> {
+      const context = { ...USER, wallMs: wallMs(Date.now()), newId: () => 'job' };
+      const parsed = taskFrom({ ...line, env: { DIARY: diaryPath } }, 'the task', context);
+      if (!parsed.ok) throw new Error(parsed.problem);
+      spec = { ...parsed.value, ...change };
+      await bucket.transfer.put(openKey(spec), Buffer.from(JSON.stringify(spec)), {
+        signal: AbortSignal.timeout(60_000),
+      });
+    },
+
+    async lease(): Promise<Lease | null> {
+      if (spec === null) return null;
+      const found = await createStore(bucket.client).call({ op: 'get', key: leaseKey(spec) }, 60_000);
+      return found.ok && found.value !== null && 'body' in found.value ? JSON.parse(found.value.body) : null;
+    },
+
+    async freePort(): Promise<number> {
+      const server = createServer().listen(0, '127.0.0.1');
+      await once(server, 'listening');
+      const { port } = server.address() as AddressInfo;
+      await once(server.close(), 'close');
+      return port;
+    },
+
+    async close(): Promise<void> {
+      await Promise.all(nodes.map(({ host }) => host.close()));
+      await bucket.close();
+      rmSync(root, { recursive: true, force: true });
+    },
+  };
+}

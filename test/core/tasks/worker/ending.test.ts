@@ -1,0 +1,173 @@
+/** What stays in the bucket when a task ends. */
+import { describe, expect, it } from 'vitest';
+import { arrayParts } from '../../../../core/tasks/queue/arrays.js';
+import { quietSeq } from '../../../../core/tasks/queue/checkpoint-states.js';
+import { leaseKey, manifestKey } from '../../../../core/tasks/queue/keys.js';
+import { task } from './bench.js';
+import { LEASE } from './samples.js';
+import { Scene } from './scene.js';
+
+const refOf = (seq: number, doneMs: number) => {
+  const manifest = manifestKey({ id: 'a', run: 1 }, 1, seq);
+  return { fencingToken: 1, seq, manifest, bytes: 1, progress: null, doneMs };
+};
+const RETRY = { run: 2, resume: refOf(4, 500_000) };
+const checkpointsAfterArchive = (scene: Scene): string[] => {
+  scene.pass(600_000);
+  expect(scene.s3.under('tasks/open/')).toEqual([]);
+  return scene.s3.under('tasks/checkpoints/');
+};
+
+describe('a task that fails', () => {
+  it('keeps the checkpoint that it marked just before', () => {
+    const scene = new Scene({ retries: 0 });
+    scene.mark();
+    scene.exit(1);
+    scene.pass(200_000);
+    expect(scene.lease.state).toBe('held');
+    scene.saved();
+    expect(scene.lease).toMatchObject({ state: 'failed', checkpoint: { seq: 1 } });
+    expect(checkpointsAfterArchive(scene)).toHaveLength(1);
+  });
+
+  it('keeps a marked checkpoint whose upload is in progress', () => {
+    const scene = new Scene({ checkpoint: { folder: 'state', intervalMs: null, notify: { by: 'none' } } });
+    scene.mark();
+    scene.exit(1);
+    scene.saved();
+    expect(scene.effects('save-task')).toHaveLength(1);
+    expect(scene.lease).toMatchObject({ state: 'free', failures: 1, checkpoint: { seq: 1 } });
+  });
+
+  it('takes the quiet state if it had just resumed from an unconfirmed one, and the newest if that fails too', () => {
+    const quiet = refOf(quietSeq(4), 400_000);
+    const scene = new Scene(RETRY, { isConfirmed: false, otherState: quiet });
+    expect(scene.effects('run-task')).toMatchObject([{ restore: RETRY.resume }]);
+    scene.exit(1);
+    expect(scene.lease).toMatchObject({ checkpoint: quiet, tail: expect.stringContaining('the older state') });
+    scene.origin = { isConfirmed: false, otherState: RETRY.resume };
+    scene.pass(100_000);
+    expect(scene.logged('task-run')).toMatchObject([{ fallback: false }, { fallback: true, restore: quiet.manifest }]);
+    scene.exit(1);
+    expect(scene.lease.checkpoint).toEqual(RETRY.resume);
+  });
+
+  it('stays with an unconfirmed state from which it ran for long', () => {
+    const checkpoint = { folder: 'state', intervalMs: null, notify: { by: 'none' } } as const;
+    const scene = new Scene({ ...RETRY, checkpoint }, { isConfirmed: false, otherState: refOf(quietSeq(4), 1) });
+    scene.pass(900_000);
+    scene.exit(1);
+    scene.pass(100_000);
+    expect(scene.effects('run-task')).toMatchObject([{ restore: RETRY.resume }, { restore: RETRY.resume }]);
+  });
+});
+
+describe('a checkpoint', () => {
+  it('that the task confirmed is never replaced by a folder without a marker', () => {
+    const scene = new Scene(RETRY, { isConfirmed: true, otherState: null });
+    scene.pass(1_300_000);
+    scene.leave();
+    scene.exit(null, { signal: 'SIGKILL' });
+    expect(scene.effects('save-task')).toEqual([]);
+    expect(scene.lease.state).toBe('free');
+  });
+
+  it('contains no work that followed the last change of its files', () => {
+    const scene = new Scene();
+    scene.pass(150_000);
+    scene.leave();
+    scene.send({ type: 'task-not-notified', ...scene.execution });
+    scene.exit(null, { signal: 'SIGTERM' });
+    scene.saved({ stateDoneMs: 10_000 });
+    expect(scene.lease.checkpoint?.doneMs).toBe(10_000);
+    expect(scene.lease.attempts[0]?.redoneMs).toBeGreaterThan(140_000);
+  });
+
+  it('stays beside the next one, because a receiver may still restore it', () => {
+    const scene = new Scene();
+    for (let save = 0; save < 3; save++) {
+      scene.pass(600_000);
+      scene.saved();
+    }
+    expect(scene.effects('prune').at(-1)?.keep).toMatchObject([{ seq: 3 }, { seq: 2 }]);
+  });
+
+  it('of a canceled task stays for a retry', () => {
+    const scene = new Scene();
+    scene.pass(600_000);
+    scene.saved();
+    scene.s3.put('cli', leaseKey(scene.spec), JSON.stringify({ ...scene.lease, state: 'canceled', holder: null }));
+    scene.pass(30_000);
+    scene.exit(143);
+    expect(checkpointsAfterArchive(scene)).toHaveLength(1);
+  });
+});
+
+describe('a task with an output folder', () => {
+  const finished = (): Scene => {
+    const scene = new Scene({ output: 'out' });
+    scene.pass(600_000);
+    scene.saved();
+    scene.exit(0);
+    return scene;
+  };
+
+  it('is done when the folder is in the bucket, however long that takes', () => {
+    const scene = finished();
+    scene.pass(900_000);
+    expect(scene.effects('save-output')).toMatchObject([{ prefix: 'tasks/outputs/a.1/1/' }]);
+    expect(scene.lease.state).toBe('held');
+    scene.send({ type: 'output-saved', ...scene.execution, files: 2, bytes: 9, note: null });
+    expect(scene.lease).toMatchObject({ state: 'done', output: { fencingToken: 1, files: 2, bytes: 9 } });
+    expect(checkpointsAfterArchive(scene)).toEqual([]);
+  });
+
+  it('keeps its checkpoints if the folder is empty', () => {
+    const scene = finished();
+    scene.send({ type: 'output-saved', ...scene.execution, files: 0, bytes: 0, note: null });
+    expect(scene.lease).toMatchObject({ state: 'done', tail: expect.stringContaining('output folder is empty') });
+    expect(checkpointsAfterArchive(scene)).toHaveLength(1);
+  });
+
+  it('fails with the reason if the upload fails', () => {
+    const scene = finished();
+    scene.send({ type: 'output-failed', ...scene.execution, why: 'AccessDenied', isNodeProblem: false });
+    const tail = 'cannot upload the output folder: AccessDenied\n';
+    expect(scene.lease).toMatchObject({ state: 'free', failures: 1, tail, checkpoint: { seq: 1 } });
+  });
+
+  it('runs again if its node ends before the upload', () => {
+    const scene = finished();
+    scene.leave();
+    scene.pass(112_500);
+    expect(scene.lease).toMatchObject({ state: 'free', failures: 0, checkpoint: { seq: 1 } });
+  });
+});
+
+describe('an array', () => {
+  function withArray(tasks: number): { scene: Scene; keys: string[] } {
+    const scene = new Scene();
+    const parts = arrayParts(task('many'), [...Array(tasks).keys()]);
+    for (const [key, part] of parts) scene.s3.put('cli', key, JSON.stringify(part));
+    scene.pass(60_000);
+    return { scene, keys: [...parts.keys()] };
+  }
+
+  it('whose part becomes unreadable does not end the worker', () => {
+    const { scene, keys } = withArray(2);
+    const [member] = scene.effects('run-task').slice(1);
+    scene.s3.put('cli', keys[0] ?? '', '{}');
+    scene.exit(0, { task: `${member?.spec.id}.1`, fencingToken: 1 });
+    scene.pass(600_000);
+    expect(scene.s3.under('tasks/ended/')).toHaveLength(1);
+    expect(scene.lease.state).toBe('held');
+  });
+
+  it('keeps the leases of tasks in parts that the node has not read', () => {
+    const { scene } = withArray(20_000);
+    const lease = { ...LEASE, id: 'many-19999', state: 'free', holder: null };
+    scene.s3.put('i-2', leaseKey(lease), JSON.stringify(lease));
+    scene.pass(900_000);
+    expect(scene.s3.objects.has(leaseKey(lease))).toBe(true);
+  });
+});

@@ -1,0 +1,97 @@
+/** One worker with the times of a real node, and a bucket that responds immediately. The test plays the host. */
+import { leaseKey, manifestKey, openKey } from '../../../../core/tasks/queue/keys.js';
+import type { Lease, TaskSpec } from '../../../../core/tasks/queue/task.js';
+import type { OriginFacts, WorkerEffect, WorkerEvent } from '../../../../core/tasks/worker/port.js';
+import { wallMs } from '../../../../core/time.js';
+import { ModelS3 } from '../../../dst/tasks/s3.js';
+import { Bench, EPOCH, task } from './bench.js';
+
+type Ended = Partial<Extract<WorkerEvent, { type: 'task-ended' }>>;
+
+export class Scene {
+  readonly bench = new Bench();
+  readonly s3 = new ModelS3({ changed() {} }, () => EPOCH + this.bench.nowMs);
+  readonly spec: TaskSpec;
+  /** What the host reports about the checkpoint of each execution that it starts. */
+  origin: OriginFacts | undefined;
+  #seen = 0;
+
+  constructor(change: Partial<TaskSpec> = {}, origin?: OriginFacts) {
+    const checkpoint = { folder: 'state', intervalMs: 600_000, notify: { by: 'signal' } } as const;
+    this.spec = task('a', { expectedMs: null, stopTimeoutMs: 30_000, checkpoint, ...change });
+    this.origin = origin;
+    this.submit(this.spec);
+    this.pass(10_000);
+  }
+
+  submit(spec: TaskSpec): void {
+    this.s3.put('cli', openKey(spec), JSON.stringify(spec));
+  }
+
+  get lease(): Lease {
+    return JSON.parse(this.s3.objects.get(leaseKey(this.spec))?.body ?? 'null');
+  }
+
+  /** The task and the fencing token of the latest execution. */
+  get execution() {
+    const fencingToken = this.effects('run-task').findLast(({ spec }) => spec.id === 'a')?.fencingToken ?? 0;
+    return { task: `a.${this.spec.run}`, fencingToken };
+  }
+
+  effects<T extends WorkerEffect['type']>(type: T) {
+    return this.bench.take(type);
+  }
+
+  logged(code: string) {
+    return this.effects('log').flatMap((line) => (line.code === code ? [line.fields] : []));
+  }
+
+  send(event: WorkerEvent): void {
+    this.bench.send(event);
+    while (this.#seen < this.bench.effects.length) {
+      const effect = this.bench.effects[this.#seen++];
+      if (effect?.type === 'store') {
+        this.bench.send({ type: 'stored', id: effect.id, outcome: this.s3.carryOut('i-1', effect.call) });
+      } else if (effect?.type === 'run-task') {
+        const { spec, fencingToken } = effect;
+        const origin = this.origin === undefined ? {} : { origin: this.origin };
+        this.bench.send({ type: 'task-started', task: `${spec.id}.${spec.run}`, fencingToken, ...origin });
+      }
+    }
+  }
+
+  pass(ms: number): void {
+    const { bench } = this;
+    for (const untilMs = bench.nowMs + ms; bench.nowMs < untilMs; this.send({ type: 'tick' })) {
+      bench.nowMs = Math.min(untilMs, Math.max(bench.nowMs + 1, bench.state.wakeMs));
+    }
+  }
+
+  /** Starts a drain. Null: it has no deadline. */
+  leave(inMs: number | null = 113_000): void {
+    const deadlineMs = inMs === null ? null : wallMs(EPOCH + this.bench.nowMs + inMs);
+    this.send({ type: 'leaving', deadlineMs, cause: inMs === null ? 'scale-in' : 'interruption' });
+  }
+
+  mark(): void {
+    this.send({ type: 'task-marked', ...this.execution, progress: null });
+  }
+
+  size(bytes: number): void {
+    this.send({ type: 'task-size', ...this.execution, bytes, changedBytes: bytes });
+  }
+
+  exit(exitCode: number | null, more: Ended = {}): void {
+    const end = { exitCode, signal: null, problem: null, tail: '', longLog: false };
+    this.send({ type: 'task-ended', ...this.execution, ...end, ...more });
+  }
+
+  /** Completes the latest upload. */
+  saved(more: { stateDoneMs?: number } = {}): void {
+    const { fencingToken = 0, seq = 0 } = this.effects('save-task').at(-1) ?? {};
+    const manifest = manifestKey(this.spec, fencingToken, seq);
+    this.s3.put('i-1', manifest, '{}');
+    const checkpoint = { fencingToken, seq, manifest, bytes: 1, progress: null };
+    this.send({ type: 'saved', ...this.execution, checkpoint, ...more });
+  }
+}
