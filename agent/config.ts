@@ -33,12 +33,21 @@ export interface Config {
   readonly taskUsers: readonly number[];
   /** SYNKTI_SERVICE_USERS: ID of the user for some process workloads, as `api=69999`. Default: the agent's user. */
   readonly serviceUsers: ReadonlyMap<string, number>;
+  readonly rehearsal: RehearsalFolders;
   /** AWS_EC2_METADATA_SERVICE_ENDPOINT. Default: the endpoint of the SDK. */
   readonly imdsEndpoint: string | null;
   /** AWS_REGION. Default: the Region of the instance. */
   readonly region: string | null;
   /** AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN. Default: the role of the instance. */
   readonly credentials: Credentials | null;
+}
+
+/** Folders that the nodes of a rehearsal share. A real node has none. */
+export interface RehearsalFolders {
+  /** SYNKTI_SHARED_FOLDER: all task containers can write to it. The tasks of a rehearsal record their progress there. */
+  readonly shared: string | null;
+  /** SYNKTI_MOUNT_POINTS: where tasks see their folders on all nodes. See tasks/stable-paths.ts. */
+  readonly mountPoints: string | null;
 }
 
 const DEFAULT_HTTP_PORT = 7947;
@@ -71,6 +80,7 @@ export function readConfig(env: Readonly<Record<string, string | undefined>>): A
     value: {
       taskUsers,
       serviceUsers,
+      rehearsal: { shared: env.SYNKTI_SHARED_FOLDER || null, mountPoints: env.SYNKTI_MOUNT_POINTS || null },
       localPorts,
       bindAddress,
       stateDir: env.SYNKTI_STATE_DIR ?? DEFAULT_STATE_DIR,

@@ -8,6 +8,7 @@ import { workdirName } from '../../core/tasks/worker/cached-data.js';
 import type { WorkerEvent } from '../../core/tasks/worker/port.js';
 import { messageOf } from '../../core/text/user-error.js';
 import type { WallMs } from '../../core/time.js';
+import type { RehearsalFolders } from '../config.js';
 import type { DockerEngine } from '../drivers/docker-engine.js';
 import { outputOf, tailOf } from '../drivers/log-file.js';
 import type { Log } from '../log.js';
@@ -32,6 +33,8 @@ import { copyWorkdir, fillWithWorkdir, logSetup } from './workdir.js';
 /** What all tasks of a node share. */
 export interface TaskNode {
   readonly stateDir: string;
+  /** Absent: the node is real. */
+  readonly rehearsal?: RehearsalFolders;
   /** Environment variables that describe the node. */
   readonly environment: Readonly<Record<string, string>>;
   /** Settings for all tasks of the cluster. */

@@ -20,7 +20,16 @@ import { createTaskUsers } from './task-users.js';
 interface TasksParts
   extends Pick<
     TasksHostParts,
-    'clock' | 'stateDir' | 'environment' | 'readSecret' | 'ask' | 'answer' | 'log' | 'onPublish' | 'onHealth'
+    | 'clock'
+    | 'stateDir'
+    | 'rehearsal'
+    | 'environment'
+    | 'readSecret'
+    | 'ask'
+    | 'answer'
+    | 'log'
+    | 'onPublish'
+    | 'onHealth'
   > {
   readonly spec: Spec;
   readonly workload: TasksWorkload;

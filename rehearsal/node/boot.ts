@@ -44,6 +44,7 @@ export const NODE_MACHINE = {
     // All nodes share the Docker engine of this machine, also with other programs.
     [OWNER]: mark,
     SYNKTI_SHARED_FOLDER: executionLogFolder(dirname(directory)),
+    SYNKTI_MOUNT_POINTS: join(dirname(directory), 'running'),
   }),
 };
 
