@@ -10,6 +10,8 @@ import {
   Validations,
 } from 'aws-cdk-lib';
 import { Construct } from 'constructs';
+import { closeUnprotectedPaths, protectedConditions } from './model-paths.js';
+import { targetHealthCheck } from './target-health.js';
 import type { Workload } from './workload.js';
 
 /** Health check and deregistration of the nodes in a load balancer. */
@@ -22,10 +24,10 @@ export interface TargetOptions {
    */
   readonly deregistrationDelay?: Duration;
   /**
-   * Interval between two health checks of the load balancer, at least 5 seconds. After two failed checks in a row, a
-   * node receives no requests. Raise it to reduce the number of checks.
+   * Interval between two health checks of the load balancer, at least 5 seconds. Raise it to reduce the number of
+   * checks. It is always longer than the `timeout` of the workload's health check, because AWS requires that.
    *
-   * @default Duration.seconds(5)
+   * @default - 5 seconds, or one second more than the timeout
    */
   readonly healthCheckInterval?: Duration;
 }
@@ -33,7 +35,8 @@ export interface TargetOptions {
 /** Options for the cluster's own load balancer. */
 export interface OwnBalancerOptions extends TargetOptions {
   /**
-   * Accept requests from the internet. By default, the load balancer accepts requests only from its VPC.
+   * Accept requests from the internet. By default, the load balancer accepts requests only from its VPC. For
+   * `Workload.vllm`, a public load balancer forwards only `/v1/*`, the paths that `VLLM_API_KEY` protects.
    *
    * @default false
    */
@@ -81,7 +84,8 @@ export class LoadBalancing {
       const [balancerId, listenerId] = idsOf(listener);
       // A target group can belong to only one load balancer.
       const targetGroup = nodeTargets(scope, `Targets-${balancerId}`, vpc, workload, options);
-      const values = options.conditions.reduce((sum, condition) => sum + countValues(condition), 0);
+      const conditions = protectedConditions(scope, listener, workload, options.conditions);
+      const values = conditions.reduce((sum, condition) => sum + countValues(condition), 0);
       if (values > MAX_VALUES) {
         Annotations.of(scope).addError(
           `The listener rule of workload ${workload.name} has ${values} values in its conditions, but AWS allows ${MAX_VALUES} per rule. Use wildcards, or fewer hosts, paths, and other values.`,
@@ -91,7 +95,7 @@ export class LoadBalancing {
       new elbv2.ApplicationListenerRule(cluster, `Rule-${listenerId}-${options.priority}`, {
         listener,
         priority: options.priority,
-        conditions: options.conditions,
+        conditions,
         targetGroups: [targetGroup],
       });
       return { targetGroup, targets: targetGroup };
@@ -179,6 +183,7 @@ class OwnBalancer extends Construct {
     });
     this.targetGroup = nodeTargets(this, 'Targets', props.vpc, props.workload, props);
     this.listener = this.#listen(props, internetFacing);
+    if (internetFacing) closeUnprotectedPaths(this.listener, props.workload);
     this.#log(props.logBucket);
   }
 
@@ -267,13 +272,6 @@ function nodeTargets(
     ...(longRequests
       ? { loadBalancingAlgorithmType: elbv2.TargetGroupLoadBalancingAlgorithmType.LEAST_OUTSTANDING_REQUESTS }
       : {}),
-    healthCheck: {
-      path: workload.healthCheck?.path ?? '/',
-      interval: options.healthCheckInterval ?? Duration.seconds(5),
-      timeout: Duration.seconds(2),
-      healthyThresholdCount: 2,
-      unhealthyThresholdCount: 2,
-      healthyHttpCodes: '200-399',
-    },
+    healthCheck: targetHealthCheck(workload.healthCheck, options.healthCheckInterval),
   });
 }

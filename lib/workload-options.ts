@@ -1,7 +1,10 @@
 import type { Duration, aws_ecr as ecr, aws_ecs as ecs, Size } from 'aws-cdk-lib';
 import type { WorkloadFiles } from './files.js';
 
-/** HTTP health check by the agent. A GET request must return a status from 200 to 399. */
+/**
+ * HTTP health check of a workload. A GET request must return a status from 200 to 399. The agent uses all settings. A
+ * target group that the cluster creates uses `path`, `timeout`, and `unhealthyAfter`.
+ */
 export interface HealthCheck {
   /** Path, such as `/health`. */
   readonly path: string;
@@ -26,7 +29,7 @@ export interface HealthCheck {
   /**
    * Number of failed checks in a row until the workload is unhealthy. Raise it if single checks fail under load.
    *
-   * @default 3
+   * @default - 3 for the agent, and 2 for the load balancer, which accepts no lower number
    */
   readonly unhealthyAfter?: number;
 }
@@ -60,7 +63,7 @@ export interface WorkloadOptions {
    */
   readonly secrets?: { [name: string]: ecs.Secret };
   /**
-   * Health check by the agent. The load balancer uses its path, too.
+   * Health check by the agent and the load balancer.
    *
    * @default - the workload is healthy while it runs, and the load balancer requests `/`
    */

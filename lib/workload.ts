@@ -37,7 +37,7 @@ export class Workload {
       kind: 'container',
       options: complete,
       access: options.weights?._access.permissions,
-      compiles: true,
+      isVllm: true,
     });
   }
 
@@ -133,8 +133,12 @@ export class Workload {
    * @internal
    */
   public get _compileFolder(): string | undefined {
-    const compiles = this.#what.kind === 'container' && this.#what.compiles === true;
-    return compiles ? `/var/lib/synkti-files/${this.name}/compiled` : undefined;
+    return this._isVllm ? `/var/lib/synkti-files/${this.name}/compiled` : undefined;
+  }
+
+  /** @internal */
+  public get _isVllm(): boolean {
+    return this.#what.kind === 'container' && this.#what.isVllm === true;
   }
 
   /** @internal */
@@ -246,8 +250,8 @@ type What =
       readonly kind: 'container';
       readonly options: ContainerOptions;
       readonly access?: readonly Permission[] | undefined;
-      /** It compiles code at its first start. */
-      readonly compiles?: boolean;
+      /** vLLM compiles code at its first start, and its API key protects only some paths. */
+      readonly isVllm?: boolean;
     }
   | {
       readonly kind: 'process';

@@ -1,0 +1,92 @@
+/**
+ * Keeps the unprotected paths of vLLM away from the internet. Its API key protects `/v1/`, but vLLM also runs the model
+ * at `/invocations` and accepts commands at other paths, without any key.
+ *
+ * @see https://docs.vllm.ai/en/stable/usage/security/
+ */
+import { Annotations, aws_elasticloadbalancingv2 as elbv2, Lazy, Stack } from 'aws-cdk-lib';
+import type { Construct } from 'constructs';
+import type { Workload } from './workload.js';
+
+const PROTECTED_PREFIX = '/v1/';
+const PROTECTED_PATHS = `${PROTECTED_PREFIX}*`;
+/** The listener evaluates this priority last, so the rules of the app come first. */
+const LAST_PRIORITY = 50_000;
+
+/**
+ * Lets a public listener of the cluster's own load balancer answer 404 outside the protected paths.
+ *
+ * Two rules do this, and the default action stays. An update changes a listener before it creates its rules, so a new
+ * default action would reject all requests in between.
+ */
+export function closeUnprotectedPaths(listener: elbv2.ApplicationListener, workload: Workload): void {
+  if (!workload._isVllm) return;
+  const { listenerArn } = listener;
+  const resource = listener.node.defaultChild as elbv2.CfnListener;
+  const paths = (pattern: string) => [{ field: 'path-pattern', pathPatternConfig: { values: [pattern] } }];
+  const forward = new elbv2.CfnListenerRule(listener, 'ProtectedPaths', {
+    listenerArn,
+    priority: LAST_PRIORITY - 1,
+    conditions: paths(PROTECTED_PATHS),
+    // The app can replace the default action, for example to authenticate users. This rule must not bypass that.
+    actions: Lazy.any({ produce: () => Stack.of(listener).resolve(resource.defaultActions) }),
+  });
+  const reject = new elbv2.CfnListenerRule(listener, 'OtherPaths', {
+    listenerArn,
+    priority: LAST_PRIORITY,
+    conditions: paths('*'),
+    actions: [{ type: 'fixed-response', fixedResponseConfig: { statusCode: '404' } }],
+  });
+  reject.node.addDependency(forward);
+  warnWithoutKey(listener, workload);
+}
+
+/**
+ * Limits the rule for a listener of the app to the protected paths, if the listener is public. The scheme of an imported
+ * one is unknown, so there the API key shows that the model needs protection. Paths that the app names stay open.
+ */
+export function protectedConditions(
+  scope: Construct,
+  listener: elbv2.IApplicationListener,
+  workload: Workload,
+  conditions: elbv2.ListenerCondition[],
+): elbv2.ListenerCondition[] {
+  if (!workload._isVllm || !(isPublic(listener) ?? hasKey(workload))) return conditions;
+  warnWithoutKey(scope, workload);
+  const others = conditions.filter((condition) => patternsOf(condition) === undefined);
+  const given = others.length === conditions.length ? ['*'] : conditions.flatMap((one) => patternsOf(one) ?? []);
+  const patterns = given.map((pattern) => (pattern === '*' || pattern === '/*' ? PROTECTED_PATHS : pattern));
+  const open = patterns.filter((pattern) => !pattern.startsWith(PROTECTED_PREFIX));
+  if (open.length > 0) {
+    Annotations.of(scope).addWarningV2(
+      'synkti:unprotectedPaths',
+      `The listener rule of workload ${workload.name} forwards ${open.join(', ')}, but VLLM_API_KEY is only known to protect ${PROTECTED_PATHS}. Remove the other paths, or authenticate their requests at the load balancer.`,
+    );
+  }
+  if (patterns.every((pattern, index) => pattern === given[index])) return conditions;
+  return [...others, elbv2.ListenerCondition.pathPatterns([...new Set(patterns)])];
+}
+
+/** Undefined: the condition is not about the path. */
+function patternsOf(condition: elbv2.ListenerCondition): readonly string[] | undefined {
+  const { field, pathPatternConfig } = condition.renderRawCondition();
+  return field === 'path-pattern' ? (pathPatternConfig.values ?? pathPatternConfig.regexValues) : undefined;
+}
+
+/** Undefined: the load balancer is imported. */
+function isPublic(listener: elbv2.IApplicationListener): boolean | undefined {
+  const resource = listener instanceof elbv2.ApplicationListener ? listener.loadBalancer.node.defaultChild : undefined;
+  return resource instanceof elbv2.CfnLoadBalancer ? resource.scheme !== 'internal' : undefined;
+}
+
+const hasKey = ({ _container: options }: Workload): boolean =>
+  'VLLM_API_KEY' in { ...options?.environment, ...options?.secrets } ||
+  (options?.args ?? []).some((argument) => argument.startsWith('--api-key'));
+
+function warnWithoutKey(scope: Construct, workload: Workload): void {
+  if (hasKey(workload)) return;
+  Annotations.of(scope).addWarningV2(
+    'synkti:publicModel',
+    `Anyone on the internet can use the model of workload ${workload.name}, because it has no API key. Add VLLM_API_KEY to its secrets.`,
+  );
+}
