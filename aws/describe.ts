@@ -32,6 +32,8 @@ export interface TargetAnswer {
   readonly state: HealthState;
   /** The reason from Elastic Load Balancing. */
   readonly reason: string | null;
+  /** The request and the result of the last check of an unhealthy target. Only `describeTargetsWithChecks` sets it. */
+  readonly failedCheck?: string;
 }
 
 export async function describeTargets(

@@ -1,6 +1,7 @@
 /** Reads from the logs of the nodes how the service started, exited, and what it printed. */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { join } from 'node:path';
+import { failedCheckText } from '../aws/failed-checks.js';
 import type { TimelineEvent } from '../cluster/checks/timeline.js';
 import { countText } from '../core/text/format.js';
 import { isObject, jsonIn } from '../core/text/json.js';
@@ -13,7 +14,7 @@ export interface ServiceState {
   readonly exits: number;
   /** The reason for the last exit. */
   readonly exit: string | null;
-  /** Result of the last failed health check in the logs. */
+  /** The last failed health check of an agent or of the load balancer, with its port, path, and result. */
   readonly problem: string | null;
 }
 
@@ -55,18 +56,38 @@ export function serviceState(cloud: AwsEmulator, ids = idsOf(cloud)): ServiceSta
   let runningMs: number | null = null;
   let exits = 0;
   let exit: string | null = null;
-  let problem: string | null = null;
+  const problems: (string | null)[] = [];
   for (const instanceId of ids) {
     const entries = entriesOf(cloud, instanceId);
     const ended = entries.filter(({ code }) => code === 'workload-exited');
     exits += ended.length;
     exit = ended.at(-1)?.why ?? exit;
-    problem = entries.findLast(({ code }) => code === 'workload-not-healthy')?.why ?? problem;
+    problems.push(failedCheckOf(cloud, instanceId, entries));
     const last = entries.findLast(({ code }) => code === 'workload-started' || code === 'workload-exited');
     if (last?.code === 'workload-started') runningMs = Math.max(runningMs ?? 0, nowMs - last.atMs);
   }
+  // A node that has just started, or did so before it became healthy, explains less than one that answered.
+  const problem = problems.findLast((one) => one !== null && !isStarting(one)) ?? problems.findLast(Boolean) ?? null;
   return { runningMs, exits, exit, problem };
 }
+
+/** A node registers when its agent's check passes. So if it is a target, the check of the load balancer decides. */
+function failedCheckOf(cloud: AwsEmulator, instanceId: string, entries: readonly LogEntry[]): string | null {
+  const targets = cloud.elb
+    .targetGroups()
+    .flatMap(({ healthCheck, targets }) =>
+      targets.filter(({ id }) => id === instanceId).map((one) => ({ ...one, healthCheck })),
+    );
+  const failing = targets.find(({ state }) => state === 'unhealthy');
+  if (failing !== undefined) return failedCheckText(failing.healthCheck, { ...failing, reason: failing.description });
+  if (targets.length > 0) return null;
+  return (
+    entries.findLast(({ code }) => code === 'workload-not-healthy' || code === 'workload-check-failed')?.why ?? null
+  );
+}
+
+/** True if nothing listened on the port. Only then can it help to wait. */
+const isStarting = (problem: string): boolean => /ECONNREFUSED|ECONNRESET|socket hang up/.test(problem);
 
 /** `service exited 3 times by itself, last: ...`. Null: it did not. */
 export const exitText = ({ exits, exit }: ServiceState): string | null =>
@@ -77,8 +98,12 @@ export const exitText = ({ exits, exit }: ServiceState): string | null =>
 const MOST_PER_CORE = 6;
 
 /** Null: this machine has enough cores, or the service itself has failed. */
-export const crowdedHint = ({ exits }: Pick<ServiceState, 'exits'>, nodes: number, cores: number): string | null =>
-  nodes <= MOST_PER_CORE * cores || exits > 0
+export const crowdedHint = (
+  { exits, problem = null }: Pick<ServiceState, 'exits'> & Partial<ServiceState>,
+  nodes: number,
+  cores: number,
+): string | null =>
+  nodes <= MOST_PER_CORE * cores || exits > 0 || /status \d+$/.test(problem ?? '')
     ? null
     : ` This machine has only ${countText(cores, 'core')} for ${nodes} nodes. Use fewer --nodes, or a longer --wait.`;
 
@@ -90,10 +115,16 @@ export function serviceHint(state: ServiceState, waitedMs: number): string {
   if (runningMs === null) return exited;
   // The health check has found the cause.
   if (problem?.includes('Let it')) return ` ${problem}`;
-  if (problem === 'status 404')
-    return `${exited} It has no such page. To check another one, add --health, for example --health /`;
-  const last = problem === null ? '' : ` (last health check: ${problem})`;
-  return `${exited} The server has taken ${Math.round(runningMs / 1_000)} s so far${last}. If it needs more time to start, use --wait ${Math.ceil((2 * waitedMs) / 1_000)}s.`;
+  const last = problem === null ? exited : `${exited} The last failed check was ${problem}.`;
+  const wait = `If it needs more time to start, use --wait ${Math.ceil((2 * waitedMs) / 1_000)}s.`;
+  if (problem === null || isStarting(problem))
+    return `${last} The server has taken ${Math.round(runningMs / 1_000)} s so far. ${wait}`;
+  if (problem.endsWith('status 404'))
+    return `${last} The server has no such page. Set healthCheck.path in your app, or without an app, for example --health /`;
+  if (/timed out|no answer/.test(problem))
+    return `${last} Let the page respond sooner, or raise healthCheck.timeout in your app.`;
+  // Servers answer 503 while they load a model or wait for a database.
+  return problem.endsWith('status 503') ? `${last} ${wait}` : last;
 }
 
 /** All nodes, the ones whose service exited or is not healthy first. */

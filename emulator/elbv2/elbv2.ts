@@ -5,7 +5,7 @@ import { type ElbRun, GroupRuntime } from './group-runtime.js';
 import { ElbModel, type Listener, type TargetGroup } from './model.js';
 import type { Elbv2Options } from './options.js';
 import { actionFor } from './routing.js';
-import { DEFAULT_HEALTH_CHECK } from './settings.js';
+import { DEFAULT_HEALTH_CHECK, type HealthCheckSettings } from './settings.js';
 import type { TargetHealthState } from './target.js';
 
 interface BalancerView {
@@ -23,11 +23,13 @@ interface BalancerView {
 interface TargetGroupView {
   readonly arn: string;
   readonly name: string;
+  readonly healthCheck: HealthCheckSettings;
   readonly targets: readonly {
     readonly id: string;
     readonly port: number;
     readonly state: TargetHealthState;
     readonly reason: string | null;
+    readonly description: string | null;
   }[];
 }
 
@@ -165,9 +167,9 @@ export class Elbv2 {
     return [...this.model.groups.values()].map((group) => ({
       arn: group.arn,
       name: group.name,
+      healthCheck: group.healthCheck,
       targets: [...group.targets.values()].map((target) => {
-        const { state, reason } = this.model.describe(group, target);
-        return { id: target.id, port: target.port, state, reason };
+        return { id: target.id, port: target.port, ...this.model.describe(group, target) };
       }),
     }));
   }

@@ -148,7 +148,8 @@ export class GroupRuntime implements CandidateSource {
             host: at.host,
             port: at.port,
             path: settings.HealthCheckPath,
-            timeoutMs: this.#scaled(settings.HealthCheckTimeoutSeconds),
+            timeoutMs: settings.HealthCheckTimeoutSeconds * 1000,
+            disconnectedTimeoutMs: this.#scaled(settings.HealthCheckTimeoutSeconds),
             codes: parseMatcher(settings.Matcher.HttpCode),
             isDisconnected: () => at.instanceId !== null && this.#run.network.isDisconnected(at.instanceId),
             signal: this.#abort.signal,
@@ -215,7 +216,9 @@ interface CheckRequest {
   readonly host: string;
   readonly port: number;
   readonly path: string;
+  /** The time scale does not shorten it, because a real program does not respond faster. */
   readonly timeoutMs: number;
+  readonly disconnectedTimeoutMs: number;
   /** Ranges of healthy status codes. */
   readonly codes: readonly (readonly [low: number, high: number])[];
   /** True when no packet reaches the target, so that the check times out. */
@@ -228,15 +231,21 @@ function checkHealth(check: CheckRequest): Promise<CheckResult> {
   return new Promise((resolve) => {
     let outgoing: ClientRequest | undefined;
     const done = (result: CheckResult): void => {
-      clearTimeout(timer);
+      for (const timer of timers) clearTimeout(timer);
       check.signal.removeEventListener('abort', abort);
       resolve(result);
     };
     const timeout: CheckResult = { ok: false, failure: { kind: 'timeout' } };
-    const timer = setTimeout(() => {
+    const timeOut = (): void => {
       done(timeout);
       outgoing?.destroy();
-    }, check.timeoutMs);
+    };
+    const timers = [
+      setTimeout(timeOut, check.timeoutMs),
+      setTimeout(() => {
+        if (outgoing === undefined || check.isDisconnected()) timeOut();
+      }, check.disconnectedTimeoutMs),
+    ];
     const abort = (): void => {
       done({ ok: false, failure: { kind: 'failed' } });
       outgoing?.destroy();
