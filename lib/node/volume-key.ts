@@ -7,7 +7,7 @@
  */
 import { Annotations, aws_iam as iam, type aws_kms as kms, Stack } from 'aws-cdk-lib';
 import type { Construct } from 'constructs';
-import { addPermissions, allow } from '../policy.js';
+import { addPermissions, allow, type Permission } from '../policy.js';
 import { serviceRoleArn } from './launch-permissions.js';
 
 const USE = [
@@ -21,25 +21,27 @@ const GRANT = 'kms:CreateGrant';
 /** Allows grants only for AWS services such as EC2, which creates one for the volume. */
 const FOR_VOLUMES = { Bool: { 'kms:GrantIsForAWSResource': 'true' } };
 
-const SERVICE_ROLES = [
+export const SERVICE_ROLES = [
   'spot.amazonaws.com/AWSServiceRoleForEC2Spot',
   'ec2fleet.amazonaws.com/AWSServiceRoleForEC2Fleet',
 ];
 
-/** @param launchers policies of all roles that launch nodes */
-export function grantVolumeKey(cluster: Construct, key: kms.IKey, launchers: readonly iam.Policy[]): void {
-  const { account, region } = Stack.of(cluster);
-  const resources = [key.keyArn];
+/** The permissions of a principal that launches nodes. */
+export function volumeKeyPermissions(cluster: Construct, key: kms.IKey): readonly Permission[] {
+  const { region } = Stack.of(cluster);
   // The second name is for China Regions.
   const names = [`ec2.${region}.amazonaws.com`, `ec2.${region}.amazonaws.com.cn`];
   const throughEc2 = { StringEquals: { 'kms:ViaService': names } };
-  for (const policy of launchers) {
-    addPermissions(
-      policy,
-      allow('EncryptVolumes', USE, resources, { conditions: throughEc2 }),
-      allow('GrantVolumeKey', [GRANT], resources, { conditions: { ...throughEc2, ...FOR_VOLUMES } }),
-    );
-  }
+  return [
+    allow('EncryptVolumes', USE, [key.keyArn], { conditions: throughEc2 }),
+    allow('GrantVolumeKey', [GRANT], [key.keyArn], { conditions: { ...throughEc2, ...FOR_VOLUMES } }),
+  ];
+}
+
+/** @param launchers policies of all roles that launch nodes */
+export function grantVolumeKey(cluster: Construct, key: kms.IKey, launchers: readonly iam.Policy[]): void {
+  const { account } = Stack.of(cluster);
+  for (const policy of launchers) addPermissions(policy, ...volumeKeyPermissions(cluster, key));
   // Uses a condition, because KMS rejects a policy with a principal that does not exist yet.
   const serviceRoles = {
     StringEquals: {

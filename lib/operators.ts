@@ -1,0 +1,120 @@
+/** Permissions for the command line: one set to inspect a cluster, and one to change it. */
+import { type aws_ec2 as ec2, aws_iam as iam, Stack } from 'aws-cdk-lib';
+import { Construct } from 'constructs';
+import { TAG_CLUSTER } from './names.js';
+import { ec2Arn, launchPermissions, serviceRoleArn, specParameterArn, tagsOf } from './node/launch-permissions.js';
+import { SERVICE_ROLES, volumeKeyPermissions } from './node/volume-key.js';
+import type { OwnCluster } from './own-cluster.js';
+import { acknowledgeWildcards, allow, type Permission } from './policy.js';
+
+/** The folders that commands read. The others contain files of workloads and the log of the load balancer. */
+const FOLDERS = ['slots/', 'launches/', 'incidents/', 'final-logs/', 'tasks/'];
+
+/** AWS cannot limit these actions to resources. They change nothing. */
+const READ_ACCOUNT = [
+  'cloudwatch:GetMetricData',
+  'ec2:DescribeImages',
+  'ec2:DescribeInstances',
+  'ec2:DescribeInstanceTypes',
+  'ec2:DescribeLaunchTemplateVersions',
+  'ec2:DescribeSecurityGroups',
+  'ec2:DescribeSpotPriceHistory',
+  'ec2:DescribeSubnets',
+  'ec2:GetSpotPlacementScores',
+  'elasticloadbalancing:DescribeTargetGroupAttributes',
+  'elasticloadbalancing:DescribeTargetGroups',
+  'elasticloadbalancing:DescribeTargetHealth',
+  'pricing:GetProducts',
+  'servicequotas:ListServiceQuotas',
+];
+
+const NO_RESOURCES = { wildcards: 'AWS cannot limit these actions to resources, and they change nothing.' };
+const BY_TAGS = "The IDs change. The condition allows only resources with this cluster's tags.";
+
+export const grantRead = (cluster: OwnCluster, grantee: iam.IGrantable): iam.Grant =>
+  grantAll(grantee, readPermissions(cluster));
+
+export const grantOperate = (
+  cluster: OwnCluster,
+  subnets: readonly ec2.ISubnet[],
+  grantee: iam.IGrantable,
+): iam.Grant => grantAll(grantee, [...readPermissions(cluster), ...changePermissions(cluster, subnets)]);
+
+function readPermissions(cluster: OwnCluster): readonly Permission[] {
+  const { bucket, launchTemplate } = cluster;
+  const stack = Stack.of(cluster);
+  const profiles = launchTemplate.node.findAll().filter((one) => one instanceof iam.CfnInstanceProfile);
+  // IAM cannot know the path of a role that does not exist yet, and `doctor` reports exactly that case.
+  const serviceRoles = SERVICE_ROLES.flatMap((path) => [
+    serviceRoleArn(cluster, path),
+    stack.formatArn({ service: 'iam', region: '', resource: 'role', resourceName: path.replace(/.*\//, '') }),
+  ]);
+  const publicParameters = stack.formatArn({ service: 'ssm', account: '', resource: 'parameter/aws/service/*' });
+  return [
+    allow(null, READ_ACCOUNT, ['*'], NO_RESOURCES),
+    allow(null, ['ssm:GetParameter'], [specParameterArn(cluster), publicParameters], {
+      wildcards: 'AWS publishes the IDs of its machine images in these parameters.',
+    }),
+    allow(null, ['s3:ListBucket'], [bucket.bucketArn]),
+    allow(
+      null,
+      ['s3:GetObject'],
+      FOLDERS.map((folder) => bucket.arnForObjects(`${folder}*`)),
+      {
+        wildcards: 'Each node and each task has its own objects.',
+      },
+    ),
+    allow(null, ['ec2:GetConsoleOutput'], [ec2Arn(cluster, 'instance', '*')], {
+      conditions: { StringEquals: tagsOf(cluster, 'aws:ResourceTag') },
+      wildcards: BY_TAGS,
+    }),
+    allow(
+      null,
+      ['iam:GetInstanceProfile'],
+      profiles.map(({ attrArn }) => attrArn),
+    ),
+    allow(null, ['iam:SimulatePrincipalPolicy'], [cluster.role.roleArn]),
+    allow(null, ['iam:GetRole'], serviceRoles),
+  ];
+}
+
+function changePermissions(cluster: OwnCluster, subnets: readonly ec2.ISubnet[]): readonly Permission[] {
+  const stack = Stack.of(cluster);
+  const volumeKey = cluster._props.machine?.volumeKey;
+  const template = ec2Arn(cluster, 'launch-template', cluster.launchTemplate.launchTemplateId ?? '');
+  const document = { service: 'ssm', resource: 'document' };
+  return [
+    allow(null, ['ssm:PutParameter'], [specParameterArn(cluster)]),
+    allow(null, ['ec2:CreateLaunchTemplateVersion'], [template]),
+    // A command needs permission for both its document and its instances.
+    allow(
+      null,
+      ['ssm:SendCommand'],
+      [stack.formatArn({ ...document, account: '', resourceName: 'AWS-RunShellScript' })],
+    ),
+    allow(null, ['ssm:SendCommand'], [stack.formatArn({ ...document, resourceName: '*' })], {
+      conditions: { StringEquals: { [`ssm:resourceTag/${TAG_CLUSTER}`]: cluster.clusterName } },
+      wildcards: BY_TAGS,
+    }),
+    allow(null, ['ssm:SendCommand'], [ec2Arn(cluster, 'instance', '*')], {
+      conditions: { StringEquals: tagsOf(cluster, 'ssm:resourceTag') },
+      wildcards: BY_TAGS,
+    }),
+    allow(null, ['ssm:GetCommandInvocation', 'ssm:ListDocuments'], ['*'], NO_RESOURCES),
+    // `synkti replace` launches the replacement itself.
+    ...launchPermissions(cluster, subnets),
+    ...(volumeKey === undefined ? [] : volumeKeyPermissions(cluster, volumeKey)),
+  ];
+}
+
+/** Leaves out the IDs of the statements, because one principal can have the grants of several clusters. */
+function grantAll(grantee: iam.IGrantable, permissions: readonly Permission[]): iam.Grant {
+  const { grantPrincipal } = grantee;
+  const scope = [grantPrincipal, grantee].find((one) => Construct.isConstruct(one));
+  return permissions
+    .map(({ statement: { actions, resources, conditions }, wildcards }) => {
+      if (Construct.isConstruct(scope) && wildcards !== undefined) acknowledgeWildcards(scope, resources, wildcards);
+      return iam.Grant.addToPrincipal({ grantee, actions, resourceArns: resources, conditions });
+    })
+    .reduce((all, one) => all.combine(one));
+}
