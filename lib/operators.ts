@@ -1,7 +1,6 @@
 /** Permissions for the command line: one set to inspect a cluster, and one to change it. */
-import { type aws_ec2 as ec2, aws_iam as iam, Stack } from 'aws-cdk-lib';
+import { type aws_ec2 as ec2, aws_iam as iam, aws_s3_assets as s3assets, Stack, type aws_ssm as ssm } from 'aws-cdk-lib';
 import { Construct } from 'constructs';
-import { TAG_CLUSTER } from './names.js';
 import { ec2Arn, launchPermissions, serviceRoleArn, specParameterArn, tagsOf } from './node/launch-permissions.js';
 import { SERVICE_ROLES, volumeKeyPermissions } from './node/volume-key.js';
 import type { OwnCluster } from './own-cluster.js';
@@ -44,6 +43,8 @@ function readPermissions(cluster: OwnCluster): readonly Permission[] {
   const { bucket, launchTemplate } = cluster;
   const stack = Stack.of(cluster);
   const profiles = launchTemplate.node.findAll().filter((one) => one instanceof iam.CfnInstanceProfile);
+  // `doctor` checks that the agent and the other assets exist. All are in one bucket.
+  const asset = cluster.node.findAll().find((one) => one instanceof s3assets.Asset);
   // IAM cannot know the path of a role that does not exist yet, and `doctor` reports exactly that case.
   const serviceRoles = SERVICE_ROLES.flatMap((path) => [
     serviceRoleArn(cluster, path),
@@ -55,7 +56,7 @@ function readPermissions(cluster: OwnCluster): readonly Permission[] {
     allow(null, ['ssm:GetParameter'], [specParameterArn(cluster), publicParameters], {
       wildcards: 'AWS publishes the IDs of its machine images in these parameters.',
     }),
-    allow(null, ['s3:ListBucket'], [bucket.bucketArn]),
+    allow(null, ['s3:ListBucket'], [bucket.bucketArn, ...(asset === undefined ? [] : [asset.bucket.bucketArn])]),
     allow(
       null,
       ['s3:GetObject'],
@@ -82,20 +83,16 @@ function changePermissions(cluster: OwnCluster, subnets: readonly ec2.ISubnet[])
   const stack = Stack.of(cluster);
   const volumeKey = cluster._props.machine?.volumeKey;
   const template = ec2Arn(cluster, 'launch-template', cluster.launchTemplate.launchTemplateId ?? '');
-  const document = { service: 'ssm', resource: 'document' };
+  const drain = cluster.node.findChild('Fallback').node.findChild('Drain') as ssm.CfnDocument;
+  const documents = [
+    stack.formatArn({ service: 'ssm', resource: 'document', resourceName: drain.ref }),
+    stack.formatArn({ service: 'ssm', account: '', resource: 'document', resourceName: 'AWS-RunShellScript' }),
+  ];
   return [
     allow(null, ['ssm:PutParameter'], [specParameterArn(cluster)]),
     allow(null, ['ec2:CreateLaunchTemplateVersion'], [template]),
     // A command needs permission for both its document and its instances.
-    allow(
-      null,
-      ['ssm:SendCommand'],
-      [stack.formatArn({ ...document, account: '', resourceName: 'AWS-RunShellScript' })],
-    ),
-    allow(null, ['ssm:SendCommand'], [stack.formatArn({ ...document, resourceName: '*' })], {
-      conditions: { StringEquals: { [`ssm:resourceTag/${TAG_CLUSTER}`]: cluster.clusterName } },
-      wildcards: BY_TAGS,
-    }),
+    allow(null, ['ssm:SendCommand'], documents),
     allow(null, ['ssm:SendCommand'], [ec2Arn(cluster, 'instance', '*')], {
       conditions: { StringEquals: tagsOf(cluster, 'ssm:resourceTag') },
       wildcards: BY_TAGS,
