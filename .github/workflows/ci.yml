@@ -3,15 +3,19 @@ on:
   pull_request:
   push:
     branches: [main]
+  # A release runs these checks first.
+  workflow_call:
 permissions:
   contents: read
 jobs:
   ci:
     runs-on: ubuntu-latest
-    # The oldest supported version of Node.js. `.ci/run` installs other programs as root.
+    # The oldest supported version of Node.js. `.ci/run` installs other programs as root, and starts a Docker engine.
     container:
       image: node:20-bookworm
-      options: --cap-add=NET_ADMIN
+      options: --privileged
+      # The engine cannot keep its images in the layered file system of a container.
+      volumes: [/tmp]
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
@@ -19,4 +23,5 @@ jobs:
           # Tests run the code of earlier releases.
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: mamba-org/setup-micromamba@v2
       - run: .ci/run

@@ -1,5 +1,5 @@
-# Publishes a tag such as v0.2.0 to npm and PyPI, both with provenance. Both registries must trust this workflow
-# (trusted publishing), so it needs no stored tokens.
+# Publishes a tag such as v0.2.0 to npm and PyPI, both with provenance, if it passes all checks. Both registries must
+# trust this workflow (trusted publishing), so it needs no stored tokens.
 name: release
 on:
   push:
@@ -7,8 +7,11 @@ on:
 permissions:
   contents: read
 jobs:
+  checks:
+    uses: ./.github/workflows/ci.yml
   npm:
     runs-on: ubuntu-latest
+    needs: checks
     environment: release
     permissions:
       contents: read

@@ -1,0 +1,76 @@
+# Runs the steps of .ci/run, also side by side, and reports them. The caller sets `temp` to an empty folder, and the
+# array `wanted` to the texts that select steps. Without a text, all steps run.
+#
+# Each step writes its own log, which is printed in one piece when the step ends. So lanes do not mix their lines.
+
+lane=main
+mkdir "$temp/steps"
+: > "$temp/steps/results"
+# Each lane gets a process group, so that it can be stopped with its children, and these do not ignore SIGINT.
+set -m
+
+is_wanted() {
+  local text
+  for text in "${wanted[@]}"; do
+    if [ "$text" = "$lane" ] || [[ "$*" == *"$text"* ]]; then return 0; fi
+  done
+  [ "${#wanted[@]}" -eq 0 ]
+}
+
+duration_text() { printf '%d:%02d' $(($1 / 60)) $(($1 % 60)); }
+
+# Runs a command or a function. After a failure, the next steps still run.
+step() {
+  if ! is_wanted "$@"; then return 0; fi
+  local log="$temp/steps/$lane.log" began=$SECONDS result=passed code
+  printf '== %s  [%s] starts: %s\n' "$(date +%T)" "$lane" "$*"
+  # Bash ignores `set -e` in a condition, so `|| code=$?` would let a function continue after a failed command.
+  set +e
+  (set +m -e; "$@") < /dev/null > "$log" 2>&1
+  code=$?
+  set -e
+  # Scripts print this line and succeed if a tool or a registry is missing. That suits a contributor, but not CI.
+  if [ "$code" -ne 0 ] || grep -Eq '^(\[ *[0-9.]+ s\] )?Skipped: ' "$log"; then result=FAILED; fi
+  local line
+  line=$(printf '%s %6s  [%s] %s' "$result" "$(duration_text $((SECONDS - began)))" "$lane" "$*")
+  {
+    flock 9
+    printf '\n== %s  [%s] output of: %s\n' "$(date +%T)" "$lane" "$*"
+    cat "$log"
+    printf '== %s\n\n' "$line"
+    echo "$line" >&9
+  } 9>> "$temp/steps/results"
+  rm "$log"
+}
+
+# A step without which no later one can work.
+required_step() {
+  step "$@"
+  if [[ "$(tail -n 1 "$temp/steps/results")" == FAILED*"] $*" ]]; then exit 1; fi
+}
+
+# Runs the functions `lane_NAME` at the same time, and waits for all of them.
+lanes() {
+  local name
+  local -A pids
+  for name in "$@"; do
+    (set +m; lane=$name; "lane_$name") &
+    pids[$name]=$!
+  done
+  for name in "$@"; do
+    wait "${pids[$name]}" || echo "FAILED         [$name] the lane ended before its last step" >> "$temp/steps/results"
+  done
+}
+
+# Stops the lanes that still run, and lists the steps, the failed ones last. Fails if one failed or none ran.
+report_steps() {
+  local pid log
+  for pid in $(jobs -p); do kill -- "-$pid" 2> /dev/null || true; done
+  for log in "$temp"/steps/*.log; do
+    if [ -e "$log" ]; then printf '\n== Output of the unfinished step in the lane %s:\n' "$(basename "$log" .log)"; cat "$log"; fi
+  done
+  printf '\n== Steps, after %s in total\n' "$(duration_text "$SECONDS")"
+  grep '^passed' "$temp/steps/results" || true
+  if grep '^FAILED' "$temp/steps/results"; then return 1; fi
+  if [ ! -s "$temp/steps/results" ]; then echo 'No step ran.'; return 1; fi
+}

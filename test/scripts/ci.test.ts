@@ -1,0 +1,81 @@
+/** Runs the mechanics of .ci/run with stand-in commands, and checks that a release needs CI. */
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, readFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+
+const ROOT = join(import.meta.dirname, '../..');
+
+function run(script: string, ...wanted: readonly string[]) {
+  const start = `set -euo pipefail; wanted=("$@"); source .ci/steps.sh; trap 'report_steps || exit 1' EXIT`;
+  const env = { ...process.env, temp: mkdtempSync(join(tmpdir(), 'ci-')) };
+  const { status, stdout } = spawnSync('bash', ['-c', `${start}\n${script}`, 'run', ...wanted], {
+    cwd: ROOT,
+    env,
+    encoding: 'utf8',
+    timeout: 120_000,
+  });
+  const [output = '', summary = ''] = stdout.split(/== Steps.*\n/);
+  return {
+    status,
+    output,
+    steps: summary
+      .trim()
+      .replace(/ +\d+:\d\d /g, '')
+      .split('\n'),
+  };
+}
+
+describe.skipIf(process.platform !== 'linux')('the steps of CI', () => {
+  it('continue after a failure, and the failed ones are listed last', () => {
+    const { status, steps } = run('step false; step true');
+    expect([status, ...steps]).toEqual([1, 'passed [main] true', 'FAILED [main] false']);
+  });
+
+  it('fail at the first failed command of a function, also in a lane', () => {
+    const { status, output } = run('half() { false; echo reached; }; lane_a() { step half; }; lanes a');
+    expect([status, output.includes('reached')]).toEqual([1, false]);
+  });
+
+  it.each(['Skipped: cfn-lint is not installed.', '[  12 s] Skipped: cannot reach the package registry.'])(
+    'fail if a script prints "%s"',
+    (line) => {
+      expect(run(`step echo '${line}'`).status).toBe(1);
+    },
+  );
+
+  it('end after a failed step that all others need', () => {
+    expect(run('required_step true; required_step false; step true').steps).toEqual([
+      'passed [main] true',
+      'FAILED [main] false',
+    ]);
+  });
+
+  it('run in lanes at the same time, and print their output in one piece', () => {
+    // Each step waits for the other one.
+    const { status, output } = run(`
+      meet() { echo "$1 one"; touch "$temp/$1"; until [ -e "$temp/$2" ]; do sleep 0.01; done; echo "$1 two"; }
+      lane_a() { step meet a b; }; lane_b() { step meet b a; }; lanes a b`);
+    expect(status).toBe(0);
+    for (const name of ['a', 'b']) expect(output).toContain(`${name} one\n${name} two`);
+  });
+
+  it('fail if a lane ends early', () => {
+    expect(run('lane_a() { step true; false; step true; }; lanes a').status).toBe(1);
+  });
+
+  it('are selected by their lane or their command, and a selection of none fails', () => {
+    const script =
+      'lane_first() { step true; }; lane_second() { step echo lint; step false; }; lanes first; lanes second';
+    expect(run(script, 'first', 'lint').steps).toEqual(['passed [first] true', 'passed [second] echo lint']);
+    expect(run(script, 'typo')).toMatchObject({ status: 1, steps: ['No step ran.'] });
+  });
+});
+
+it('every job of the release workflow waits for the checks', () => {
+  const [, jobs = ''] = readFileSync(join(ROOT, '.github/workflows/release.yml'), 'utf8').split(/^jobs:\n/m);
+  const [checks, ...others] = jobs.split(/^(?= {2}\w+:$)/m);
+  expect(checks).toContain('uses: ./.github/workflows/ci.yml');
+  expect(others.map((job) => /^ {4}needs: (\w+)/m.exec(job)?.[1])).toEqual(['checks', 'npm', 'python']);
+});
