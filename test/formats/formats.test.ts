@@ -5,19 +5,22 @@ import { describe, expect, it } from 'vitest';
 import { s3Calls } from '../../aws/s3.js';
 import { parseLaunchRecord, parseReport } from '../../cluster/incidents/record.js';
 import type { Parsed } from '../../core/spec/field.js';
+import { parseArrayPart } from '../../core/tasks/queue/arrays.js';
 import { wallMs } from '../../core/time.js';
 import { anyMember, message } from '../core/gossip/arbitraries.js';
 import { CHECKPOINT, FULL_SPEC, LEASE } from '../core/tasks/worker/samples.js';
-import { NEEDS_HISTORY, RELEASES } from '../released/releases.js';
+import { NEEDS_HISTORY, RELEASES, type Version } from '../released/releases.js';
 import * as current from './core.js';
 import { earlierRelease, nextRelease } from './release.js';
 
-/** What nodes and functions of release 0.1.0 stored and sent: a key and a text per line. */
-const STORED = readFileSync(new URL('./stored-0.1.0.txt', import.meta.url), 'utf8')
-  .trim()
-  .split('\n')
-  .map((line) => line.split('\t') as [key: string, text: string]);
-const textOf = (key: string): string => STORED.find(([one]) => one === key)?.[1] ?? '';
+/** What nodes and functions of a release stored and sent: a key and a text per line. */
+const storedBy = (version: Version) =>
+  readFileSync(new URL(`./stored-${version}.txt`, import.meta.url), 'utf8')
+    .trim()
+    .split('\n')
+    .map((line) => line.split('\t') as [key: string, text: string]);
+const STORED = storedBy('0.1.0');
+const textOf = (key: string, stored = STORED): string => stored.find(([one]) => one === key)?.[1] ?? '';
 const bytesOf = (key: string): Uint8Array => Uint8Array.from(Buffer.from(textOf(key), 'hex'));
 
 const wholeOf = <T>(parsed: Parsed<T>): T => {
@@ -26,19 +29,20 @@ const wholeOf = <T>(parsed: Parsed<T>): T => {
 };
 
 const READERS: Readonly<Record<string, (text: string) => unknown>> = {
-  'tasks/open': current.parseTaskSpec,
+  'tasks/open': (text) => ('task' in JSON.parse(text) ? parseArrayPart(text) : current.parseTaskSpec(text)),
   'tasks/lease': current.parseLease,
   'tasks/checkpoints': current.parseManifest,
   'tasks/failed': current.parseRecordLine,
   'tasks/ended': current.parseRecordLine,
   'slots/size': (text) => ({ ok: true, value: JSON.parse(current.sizeText(wholeOf(current.parseSize(text)))) }),
   note: current.parseNote,
-  incidents: (text) => ({ ok: true, value: { format: 1, cluster: 'web', ...parseReport(text) } }),
+  incidents: (text) => ({ ok: true, value: { format: 1, cluster: JSON.parse(text).cluster, ...parseReport(text) } }),
   launches: (text) => ({ ok: true, value: parseLaunchRecord(text, JSON.parse(text).slotLaunch) }),
 };
 
-describe('data of release 0.1.0', () => {
-  const objects = STORED.flatMap(([key, text]) => {
+describe.each(RELEASES)('data of release $version', ({ version }) => {
+  const stored = storedBy(version);
+  const objects = stored.flatMap(([key, text]) => {
     const reader = Object.entries(READERS).find(([prefix]) => key.startsWith(prefix))?.[1];
     return reader === undefined ? [] : [[key, text, reader] as const];
   });
@@ -48,11 +52,15 @@ describe('data of release 0.1.0', () => {
   });
 
   it('includes the spec and its revision', () => {
-    const parsed = current.parseSpec(textOf('spec'));
-    expect(parsed).toMatchObject({ ok: true, value: { desired: 3, workloads: [{ name: 'main' }, { name: 'tasks' }] } });
-    expect(parsed.ok && current.wantedRevision(parsed.value)).toBe(textOf('revision'));
+    const text = textOf('spec', stored);
+    const { desired, workloads } = JSON.parse(text);
+    const parsed = current.parseSpec(text);
+    expect(parsed).toMatchObject({ ok: true, value: { desired, workloads } });
+    expect(parsed.ok && current.wantedRevision(parsed.value)).toBe(textOf('revision', stored));
   });
+});
 
+describe('other data of release 0.1.0', () => {
   it('includes gossip, which this release sends in the same bytes', () => {
     const messages = JSON.parse(textOf('datagram.json'));
     const exchange = JSON.parse(textOf('exchange.json'));

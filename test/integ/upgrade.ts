@@ -5,20 +5,17 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { RELEASES, type Version } from '../released/releases.js';
 import { check, journey, REHEARSED, ROOT, type User } from './journeys/shell.js';
 
-/** The commit of each release. The checks of a release also protect its users from later ones. */
-const RELEASES = [
-  'bce20a4f', // 0.1.0
-];
-
 const APP = `
-import { App, Stack, aws_ec2 as ec2 } from 'aws-cdk-lib';
+import { App, Stack, aws_ec2 as ec2, aws_iam as iam } from 'aws-cdk-lib';
 import { SynktiCluster, Workload } from 'synkti';
 
 const stack = new Stack(new App(), 'Shop', { env: { region: 'us-east-1' } });
 const workload = Workload.container({ image: 'nginx:1.29', port: 80 });
-new SynktiCluster(stack, 'Web', { vpc: new ec2.Vpc(stack, 'Vpc'), clusterName: 'web', workload }).addWorkload(Workload.tasks());
+const cluster = new SynktiCluster(stack, 'Web', { vpc: new ec2.Vpc(stack, 'Vpc'), clusterName: 'web', workload });
+cluster.addWorkload(Workload.tasks());
 `;
 
 /** On a busy machine, health checks of all nodes can fail at the same time, so the number of serving nodes does not count. */
@@ -31,8 +28,19 @@ const SHOWN = [
   /The former app replaces all nodes again:?\s+complete after/,
 ];
 
-/** The roles of the first release lack permissions that AWS may not check. Its clusters prove that they can launch. */
-const LAUNCHES = '--aws-behavior fleetTemplateResources=unchecked --aws-behavior launchTagChecks=together';
+/** The roles of 0.1.0 lack a permission that EC2 may check, and the emulator does. docs/construct.md has these lines. */
+const ADDED_TO_APP: Readonly<Partial<Record<Version, string>>> = {
+  '0.1.0': `
+const tagAtLaunch = new iam.PolicyStatement({
+  actions: ['ec2:CreateTags'],
+  resources: ['*'],
+  conditions: { StringEquals: { 'ec2:CreateAction': ['CreateFleet', 'RunInstances'] } },
+});
+for (const one of cluster.node.findAll()) if (one instanceof iam.Role) one.addToPrincipalPolicy(tagAtLaunch);
+`,
+};
+
+const NPM_FLAGS = '--ignore-scripts --loglevel=error --no-audit --no-fund --prefer-offline';
 
 /** Commands whose output programs read. */
 const JSON_COMMANDS = ['status', 'incidents', 'savings', 'doctor', 'tasks', 'forecast --days 1 --runs 2'];
@@ -40,27 +48,24 @@ const JSON_COMMANDS = ['status', 'incidents', 'savings', 'doctor', 'tasks', 'for
 await journey(async (user) => {
   const { devDependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
   const beside = ['aws-cdk-lib', 'constructs', 'tsx'].map((name) => `${name}@${devDependencies[name]}`);
-  for (const commit of RELEASES) {
-    user.shell(`mkdir -p ${commit}/source && git -C ${ROOT} archive ${commit} | tar x -C ${commit}/source`);
-    const source = { cwd: join(user.folder, commit, 'source') };
-    user.shell('npm ci --ignore-scripts --loglevel=error --no-audit --no-fund --prefer-offline', source);
-    const [packed] = user.shell(`npm pack --silent --pack-destination ..`, source).match(/^synkti-.*\.tgz$/m) ?? [];
-    synthesize(user, `${commit}/app`, [join(user.folder, commit, packed ?? ''), ...beside]);
-  }
   user.install(...beside, 'jsii-diff@1.143.0');
   user.write('app.mjs', APP);
-  for (const commit of RELEASES) {
-    const old = `${commit}/app/node_modules/synkti`;
-    user.shell(`jsii-diff ${old} node_modules/synkti --error-on=all`);
-    const report = user.shell(
-      `synkti rehearse --app "node app.mjs" --upgrade-from ${commit}/app/cdk.out --roll-back ${LAUNCHES}`,
-      REHEARSED,
-    );
-    for (const text of SHOWN) check(text.test(report), `${commit}: ${text.source}`, report);
-    await user.during('synkti rehearse --nodes 2 --tasks 2 --task-length 1s --interrupt 0@1s', () =>
-      compareJson(user, join(user.folder, old, 'dist/synkti.mjs')),
-    );
+  // Builds need the cores, so they take turns. Rehearsals mostly wait, so they run side by side.
+  for (const release of RELEASES) synthesize(user, release, beside);
+  const rehearsals = RELEASES.map(({ version }) => {
+    const command = `synkti rehearse --app "node app.mjs" --upgrade-from ${version}/app/cdk.out --roll-back --wait 2m`;
+    return user.start(command).ended;
+  });
+  for (const [index, { code, output }] of (await Promise.all(rehearsals)).entries()) {
+    const version = RELEASES[index]?.version;
+    check(REHEARSED.codes.includes(code ?? -1), `${version}: the rehearsal runs`, output);
+    for (const text of SHOWN) check(text.test(output), `${version}: ${text.source}`, output);
   }
+  const installed = RELEASES.map(({ version }) => join(user.folder, version, 'app/node_modules/synkti'));
+  for (const old of installed) user.shell(`jsii-diff ${old} node_modules/synkti --error-on=all`);
+  await user.during('synkti rehearse --nodes 2 --tasks 2 --task-length 1s --interrupt 0@1s', () => {
+    for (const old of installed) compareJson(user, join(old, 'dist/synkti.mjs'));
+  });
 });
 
 /** Scripts of users read these outputs, so each key of the release must exist. */
@@ -86,13 +91,15 @@ function keyPaths(value: unknown, path: string): string[] {
   return Object.entries(value).flatMap(([key, one]) => [`${path}.${key}`, ...keyPaths(one, `${path}.${key}`)]);
 }
 
-function synthesize(user: User, folder: string, packages: readonly string[]): void {
-  const cwd = join(user.folder, folder);
-  user.write(`${folder}/package.json`, '{"private": true}');
-  user.write(`${folder}/app.mjs`, APP);
-  user.shell(
-    `npm install --ignore-scripts --loglevel=error --no-audit --no-fund --prefer-offline ${packages.join(' ')}`,
-    { cwd },
-  );
-  user.shell('CDK_OUTDIR=cdk.out node app.mjs', { cwd });
+/** Builds the package of a release, and synthesizes the app with it into `VERSION/app/cdk.out`. */
+function synthesize(user: User, { version, commit }: (typeof RELEASES)[number], beside: readonly string[]): void {
+  user.shell(`mkdir -p ${version}/source && git -C ${ROOT} archive ${commit} | tar x -C ${version}/source`);
+  const source = { cwd: join(user.folder, version, 'source') };
+  user.shell(`npm ci ${NPM_FLAGS}`, source);
+  const [packed] = user.shell('npm pack --silent --pack-destination ..', source).match(/^synkti-.*\.tgz$/m) ?? [];
+  const app = { cwd: join(user.folder, version, 'app') };
+  user.write(`${version}/app/package.json`, '{"private": true}');
+  user.write(`${version}/app/app.mjs`, `${APP}${ADDED_TO_APP[version] ?? ''}`);
+  user.shell(`npm install ${NPM_FLAGS} ../${packed} ${beside.join(' ')}`, app);
+  user.shell('CDK_OUTDIR=cdk.out node app.mjs', app);
 }
