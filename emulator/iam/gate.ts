@@ -6,7 +6,13 @@ import type { Policy } from './document.js';
 import { matchesAction, type Permission } from './evaluate.js';
 import { denialError, type RoleCaller } from './iam.js';
 import { ec2Permissions } from './permissions/ec2.js';
-import { arnIn, cloudformationPermissions, elbv2Permissions, jsonPermissions } from './permissions/other.js';
+import {
+  arnIn,
+  cloudformationPermissions,
+  elbv2Permissions,
+  iamPermissions,
+  jsonPermissions,
+} from './permissions/other.js';
 import { needs, type PermissionHost } from './permissions/permission.js';
 import { s3Permissions } from './permissions/s3.js';
 
@@ -63,6 +69,8 @@ function permissionsOf(host: PermissionHost, request: WireRequest, action: strin
     case 'sts':
       // GetCallerIdentity needs no permission.
       return action === 'GetCallerIdentity' ? [] : [needs(`sts:${action}`, params().string('RoleArn'))];
+    case 'iam':
+      return iamPermissions(host, action, params());
     case 'monitoring':
       // The signature uses the name monitoring, policies use cloudwatch. Metrics have no ARN.
       return [needs(`cloudwatch:${action}`)];

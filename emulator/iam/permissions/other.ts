@@ -155,3 +155,18 @@ export function elbv2Permissions(host: PermissionHost, operation: string, params
     return needs(action, arn, { ...resourceTags(Object.fromEntries(owner?.tags ?? [])), ...inRequest });
   });
 }
+
+/**
+ * For IAM: on the role or the instance profile that the call names.
+ *
+ * @see https://docs.aws.amazon.com/service-authorization/latest/reference/list_awsidentityandaccessmanagementiam.html
+ */
+export function iamPermissions({ model }: PermissionHost, operation: string, params: Params): Permission[] {
+  const named = (parameter: string, kind: string): string | undefined => {
+    const name = params.string(parameter);
+    return name === undefined ? undefined : `arn:aws:iam::${model.options.accountId}:${kind}/${name}`;
+  };
+  const arn =
+    params.string('PolicySourceArn') ?? named('InstanceProfileName', 'instance-profile') ?? named('RoleName', 'role');
+  return [needs(`iam:${operation}`, arn)];
+}
