@@ -40,12 +40,28 @@ export const BOUNDS = {
 /** The end of the year 2199. */
 const LATEST_MS = 7_258_118_400_000;
 
-/** Like `read`, but rejects text above the maximum length before it parses it. */
+/** Like `read`, but rejects text that is too long or too deeply nested before it parses it. */
 export function readBounded<T>(name: string, text: string, longest: number, from: (field: Field) => T): Parsed<T> {
   if (text.length > longest) {
     return { ok: false, problem: `The ${name} has ${text.length} characters. The maximum is ${longest}.` };
   }
+  if (depthOf(text) > MAX_DEPTH) return { ok: false, problem: `The ${name} has more than ${MAX_DEPTH} levels.` };
   return read(name, text, from);
+}
+
+/** Nodes write unknown fields back, and `JSON.stringify` overflows the stack for a value with thousands of levels. */
+const MAX_DEPTH = 32;
+
+function depthOf(json: string): number {
+  let [depth, deepest, isInText] = [0, 0, false];
+  for (let at = 0; at < json.length; at++) {
+    const char = json[at];
+    if (char === '"') isInText = !isInText;
+    else if (isInText) at += char === '\\' ? 1 : 0;
+    else if (char === '[' || char === '{') deepest = Math.max(deepest, ++depth);
+    else if (char === ']' || char === '}') depth--;
+  }
+  return deepest;
 }
 
 /** Describes the problem with a relative path that must stay inside its folder. Returns null for a valid path. */

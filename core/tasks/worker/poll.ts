@@ -173,8 +173,10 @@ function handlePart(state: WorkerState, key: string, sentMs: MonoMs, outcome: St
   else {
     const { body, etag } = outcome.value;
     const parsed = parseArrayPart(body);
-    if (!parsed.ok) log(state, 'error', 'task-unreadable', { task: key, problem: parsed.problem });
-    parts.set(key, { etag, seenMs: sentMs, part: parsed.ok ? parsed.value : null });
+    const part = parsed.ok && taskKey(parsed.value.task) === taskKey(listed) ? parsed.value : null;
+    const problem = parsed.ok ? 'The object belongs to another array.' : parsed.problem;
+    if (part === null) log(state, 'error', 'task-unreadable', { task: key, problem });
+    parts.set(key, { etag, seenMs: sentMs, part });
     // It may have changed since the listing.
     poll.parts[at] = { ...listed, etag };
   }

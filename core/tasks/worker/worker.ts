@@ -159,7 +159,7 @@ function handleEvent(state: WorkerState, event: WorkerEvent): void {
       pollSoon(state, 0);
       return;
     case 'stored':
-      answer(state, event.id, event.outcome);
+      answer(state, event.id, readableOutcome(event.outcome));
       return;
     case 'answered':
       answer(state, event.id, event.note);
@@ -175,6 +175,10 @@ function handleEvent(state: WorkerState, event: WorkerEvent): void {
       handleTaskEvent(state, event);
   }
 }
+
+/** An object that is too long to read is like any other that is not valid. As an error, it would block the queue. */
+const readableOutcome = (outcome: StoreOutcome): StoreOutcome =>
+  !outcome.ok && outcome.error.code === 'TooLong' ? { ok: true, value: { body: '', etag: 'too long' } } : outcome;
 
 type TaskEvent = Extract<WorkerEvent, { readonly task: string }>;
 

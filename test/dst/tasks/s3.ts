@@ -17,6 +17,8 @@ interface Watcher {
 }
 
 const PAGE = 1_000;
+/** The limit of aws/store.ts. */
+const MAX_BODY = 1_048_576;
 
 export class ModelS3 {
   readonly objects = new Map<string, StoredObject>();
@@ -38,6 +40,7 @@ export class ModelS3 {
         return { ok: true, value: this.#list(call.prefix, call.after) };
       case 'get': {
         const found = this.objects.get(call.key);
+        if ((found?.body.length ?? 0) > MAX_BODY) return failure('configuration', 'TooLong');
         return { ok: true, value: found === undefined ? null : { body: found.body, etag: found.etag } };
       }
       case 'put': {

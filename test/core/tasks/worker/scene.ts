@@ -8,6 +8,8 @@ import { Bench, EPOCH, task } from './bench.js';
 
 type Ended = Partial<Extract<WorkerEvent, { type: 'task-ended' }>>;
 
+const MAX_EFFECTS = 5_000;
+
 export class Scene {
   readonly bench = new Bench();
   readonly s3 = new ModelS3({ changed() {} }, () => EPOCH + this.bench.nowMs);
@@ -50,6 +52,7 @@ export class Scene {
     this.bench.send(event);
     while (this.#seen < this.bench.effects.length) {
       const effect = this.bench.effects[this.#seen++];
+      if (this.#seen > MAX_EFFECTS) throw new Error(`The worker does not rest: ${JSON.stringify(effect)}`);
       if (effect?.type === 'store') {
         this.bench.send({ type: 'stored', id: effect.id, outcome: this.s3.carryOut('i-1', effect.call) });
       } else if (effect?.type === 'run-task') {
