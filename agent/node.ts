@@ -209,6 +209,7 @@ function createTasks(
       node: () => receivers.host?.state ?? null,
       stateDir: config.stateDir,
       taskUsers: config.taskUsers,
+      rehearsal: config.rehearsal,
       environment: workloadEnvironment(identity),
       // Each task reads its secrets when it starts.
       readSecret: (id) => readSecret(cloud, id, reservedSecrets(spec)),

@@ -152,7 +152,7 @@ export class Checkpoints {
 
   /** Measures the folder, and notes whether it is quiet. Null if it is not readable. */
   async size(): Promise<{ readonly changedBytes: number; readonly bytes: number } | null> {
-    const scanned = await scanFolder(this.#parts.folder, this.#parts.work);
+    const scanned = await scanFolder(this.#parts.folder, this.#parts.work, this.#parts);
     if (!scanned.ok) return null;
     if (!this.#usesMarkers) this.#observe(scanned.view);
     let changedBytes = 0;

@@ -5,10 +5,10 @@ import { classify } from '../../aws/errors.js';
 import { countText } from '../../core/text/format.js';
 import { messageOf } from '../../core/text/user-error.js';
 import { eachOf, withDeadline } from './requests.js';
-import { type FileView, scanFolder } from './scan.js';
+import { type FileView, type ScanOptions, scanFolder } from './scan.js';
 import { FileChanged, type Uploader } from './upload.js';
 
-interface OutputParts {
+interface OutputParts extends Pick<ScanOptions, 'visibleFolder'> {
   /** The output folder, and the working folder that contains it. No process of the task may be left. */
   readonly folder: string;
   readonly work: string;
@@ -31,7 +31,7 @@ const MAX_NAMED = 3;
 
 export async function saveOutput(parts: OutputParts): Promise<SavedOutput> {
   // Tools such as Weights & Biases link to their caches. That must not cost the results of a long run.
-  const scanned = await scanFolder(parts.folder, parts.work, { skipsOutsideLinks: true });
+  const scanned = await scanFolder(parts.folder, parts.work, { ...parts, skipsOutsideLinks: true });
   if (!scanned.ok) {
     return { type: 'output-failed', why: scanned.why.replace('checkpoint folder', 'folder'), isNodeProblem: false };
   }

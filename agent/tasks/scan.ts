@@ -44,6 +44,13 @@ export interface Unreadable {
   readonly torn: boolean;
 }
 
+export interface ScanOptions {
+  /** The path of the folder as the task sees it, which its absolute links contain. Default: the agent's path. */
+  readonly visibleFolder?: string | undefined;
+  /** Leaves out links to files outside, instead of rejecting the folder. */
+  readonly skipsOutsideLinks?: boolean;
+}
+
 const MAX_DEPTH = 64;
 /** Maximum length of a chain of links. */
 const MAX_STEPS = 8;
@@ -57,12 +64,12 @@ const MAX_SKIPPED = 20;
 export async function scanFolder(
   root: string,
   inside: string,
-  { skipsOutsideLinks = false } = {},
+  { skipsOutsideLinks = false, visibleFolder = root }: ScanOptions = {},
 ): Promise<{ readonly ok: true; readonly view: FolderView } | Unreadable> {
   try {
     const top = openCheckpoint(root, inside);
     try {
-      return { ok: true, view: await readTree(top, root, skipsOutsideLinks) };
+      return { ok: true, view: await readTree(top, visibleFolder, skipsOutsideLinks) };
     } finally {
       top.close();
     }

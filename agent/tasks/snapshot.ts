@@ -8,6 +8,7 @@ import {
   type FileView,
   type FolderView,
   openCheckpoint,
+  type ScanOptions,
   sameFile,
   scanFolder,
   type Unreadable,
@@ -49,7 +50,7 @@ export interface SnapshotFile extends FileView {
 
 type Taken = { readonly ok: true; readonly snapshot: Snapshot } | Unreadable;
 
-export interface SnapshotParts {
+export interface SnapshotParts extends Pick<ScanOptions, 'visibleFolder'> {
   /** The checkpoint folder, the working folder that contains it, and the marker. */
   readonly folder: string;
   readonly work: string;
@@ -183,7 +184,7 @@ export async function takeSnapshot(parts: SnapshotParts): Promise<Taken> {
 
 async function stageSnapshot(parts: SnapshotParts): Promise<Taken> {
   const marker = await readMarker(parts.markerPath);
-  const scanned = await scanFolder(parts.folder, parts.work);
+  const scanned = await scanFolder(parts.folder, parts.work, parts);
   if (!scanned.ok) return scanned;
   const newer = marker === null ? null : newerThan(scanned.view, marker);
   if (newer !== null) return torn(`${newer} is newer than the checkpoint marker`);
@@ -342,7 +343,7 @@ async function copyOf(file: FileView, place: string, target: string, mode: numbe
 }
 
 async function isStill(parts: SnapshotParts, before: FolderView): Promise<boolean> {
-  const after = await scanFolder(parts.folder, parts.work);
+  const after = await scanFolder(parts.folder, parts.work, parts);
   if (!after.ok || after.view.files.size !== before.files.size) return false;
   const namesOf = ({ emptyFolders, links }: FolderView): string => [...emptyFolders, ...[...links].flat()].join('\0');
   if (namesOf(after.view) !== namesOf(before)) return false;
