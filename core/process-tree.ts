@@ -21,13 +21,13 @@ export function isShell([program = '', applet = '']: readonly string[]): boolean
   return SHELLS.has(name === 'busybox' ? applet : name);
 }
 
-/** Selects the processes at and below `process`. `below` returns the selection among its descendants. */
-type Select<P> = (process: P, below: () => readonly P[]) => readonly P[];
+/** Selects the processes at and below `member`. `below` returns the selection among its descendants. */
+type Select<P> = (member: P, below: () => readonly P[]) => readonly P[];
 
 function select<P extends TreeProcess>(tree: readonly P[], rule: Select<P>): readonly P[] {
   const pids = new Set(tree.map(({ pid }) => pid));
-  const visit = (process: P): readonly P[] =>
-    rule(process, () => tree.filter(({ parent }) => parent === process.pid).flatMap(visit));
+  const visit = (member: P): readonly P[] =>
+    rule(member, () => tree.filter(({ parent }) => parent === member.pid).flatMap(visit));
   return tree.filter(({ parent }) => !pids.has(parent)).flatMap(visit);
 }
 
@@ -36,9 +36,9 @@ function select<P extends TreeProcess>(tree: readonly P[], rule: Select<P>): rea
  * not in place of its programs, because it runs the trap only after its current command.
  */
 export const receiversOfNotification = <P extends TreeProcess>(tree: readonly P[]): readonly P[] =>
-  select(tree, (process, below) => {
-    if (!process.handles.includes('SIGUSR1')) return below();
-    return process.isShell ? [process, ...below()] : [process];
+  select(tree, (member, below) => {
+    if (!member.handles.includes('SIGUSR1')) return below();
+    return member.isShell ? [member, ...below()] : [member];
   });
 
 /**
@@ -51,22 +51,22 @@ export const handlersOfTermination = <P extends TreeProcess>(
   tree: readonly P[],
   notified: ReadonlySet<number>,
 ): readonly P[] =>
-  select(tree, (process, below) => {
-    const hasHandler = process.handles.includes('SIGTERM');
-    if (!process.isShell && (hasHandler || notified.has(process.pid))) return [process];
+  select(tree, (member, below) => {
+    const hasHandler = member.handles.includes('SIGTERM');
+    if (!member.isShell && (hasHandler || notified.has(member.pid))) return [member];
     const programs = below();
-    return programs.length === 0 && hasHandler ? [process] : programs;
+    return programs.length === 0 && hasHandler ? [member] : programs;
   });
 
 /** Returns the topmost processes that are neither shells nor paused. */
 export const programsOf = <P extends TreeProcess>(tree: readonly P[], paused: ReadonlySet<number>): readonly P[] =>
-  select(tree, (process, below) => (process.isShell || paused.has(process.pid) ? below() : [process]));
+  select(tree, (member, below) => (member.isShell || paused.has(member.pid) ? below() : [member]));
 
 /** Returns the processes above any of `processes`, each before its children. */
 export const ancestorsOf = <P extends TreeProcess>(tree: readonly P[], processes: readonly P[]): readonly P[] => {
-  const pathsToThem = select(tree, (process, below) => {
+  const pathsToThem = select(tree, (member, below) => {
     const path = below();
-    return path.length > 0 || processes.includes(process) ? [process, ...path] : [];
+    return path.length > 0 || processes.includes(member) ? [member, ...path] : [];
   });
   return pathsToThem.filter(({ pid }) => pathsToThem.some(({ parent }) => parent === pid));
 };

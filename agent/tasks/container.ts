@@ -84,8 +84,11 @@ export async function startContainer(engine: DockerEngine, plan: ContainerPlan):
       expectNotification: () => signals.expectNotification(),
       stop: (timeoutMs) => signals.stop(timeoutMs),
       async host() {
+        if (plan.network === 'host') return '127.0.0.1';
         const seen = await engine.inspect(id);
-        return seen.ok && seen.value !== null && seen.value.ip !== '' ? seen.value.ip : '127.0.0.1';
+        if (seen.ok && seen.value?.ip) return seen.value.ip;
+        // The task selects the port and the path, so its request must not go to a service on the node.
+        throw new Error('the container has no address');
       },
       // Docker enforces the memory limit.
       memoryBytes: async () => null,
@@ -205,12 +208,6 @@ export async function removeAsRoot(engine: DockerEngine, folder: string): Promis
   return exitCode === 0 ? null : no(problem ?? `\`rm\` exited with code ${exitCode}`);
 }
 
-/** SYNKTI_SHARED_FOLDER: all task containers can write to this folder. The tasks of a rehearsal record their progress there. */
-function sharedFolder(): ContainerPlan['mounts'] {
-  const path = process.env.SYNKTI_SHARED_FOLDER ?? '';
-  return existsSync(path) ? [{ source: path, target: path, readOnly: false }] : [];
-}
-
 function bodyOf(plan: ContainerPlan) {
   return {
     Image: plan.image,
@@ -226,7 +223,7 @@ function bodyOf(plan: ContainerPlan) {
       CapDrop: ['MKNOD'],
       ...(plan.user === null ? {} : { SecurityOpt: ['no-new-privileges'] }),
       Memory: plan.memoryMiB * 1_048_576,
-      ...hostConfig([...plan.mounts, ...sharedFolder()], plan.gpus, plan.shmSizeMiB),
+      ...hostConfig(plan.mounts, plan.gpus, plan.shmSizeMiB),
     },
   };
 }

@@ -1,9 +1,9 @@
-import { mkdir, symlink } from 'node:fs/promises';
+import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Transfer } from '../../aws/transfer.js';
 import type { TasksWorkload } from '../../core/spec/spec.js';
 import { type CheckpointRef, type TaskSpec, taskKey } from '../../core/tasks/queue/task.js';
-import { violatedRule } from '../../core/tasks/rules.js';
+import { type TaskRules, violatedRule } from '../../core/tasks/rules.js';
 import { workdirName } from '../../core/tasks/worker/cached-data.js';
 import type { WorkerEvent } from '../../core/tasks/worker/port.js';
 import { messageOf } from '../../core/text/user-error.js';
@@ -14,18 +14,26 @@ import { outputOf, tailOf } from '../drivers/log-file.js';
 import type { Log } from '../log.js';
 import { type ReadSecret, readSecrets } from '../secrets.js';
 import { type CheckpointParts, Checkpoints, type Saved } from './checkpoint.js';
-import { startContainer } from './container.js';
 import { fillWithData } from './data.js';
-import { createFolders, type ExecutionFolders, foldersOf, openToAll, removeFolders } from './execution-folders.js';
+import {
+  createFolders,
+  type ExecutionFolders,
+  foldersOf,
+  refuseLinks,
+  removeFolders,
+  type TaskFolders,
+} from './execution-folders.js';
+import { IN_CONTAINER, startProgram } from './execution-program.js';
 import { cacheName, type Fill, type FolderCache, isDiskFull } from './folder-cache.js';
 import type { TaskImages } from './images.js';
 import { Monitor } from './monitor.js';
 import { callHook } from './notify-hook.js';
 import { type Origin, readOrigin } from './origin.js';
 import { saveOutput } from './output.js';
-import { type Begun, type Program, type ProgramEnd, startProcess } from './program.js';
+import type { Program, ProgramEnd } from './program.js';
 import { withDeadline } from './requests.js';
 import { type Downloader, type RestoredFile, restoreFiles } from './restore.js';
+import { mountAt, occupy, runningDir, vacate, type Wrapper } from './stable-paths.js';
 import { changeOwner, type TaskUsers } from './task-users.js';
 import type { Uploader } from './upload.js';
 import { copyWorkdir, fillWithWorkdir, logSetup } from './workdir.js';
@@ -38,10 +46,10 @@ export interface TaskNode {
   /** Environment variables that describe the node. */
   readonly environment: Readonly<Record<string, string>>;
   /** Settings for all tasks of the cluster. */
-  readonly workload: Pick<
-    TasksWorkload,
-    'environment' | 'secrets' | 'processes' | 'useImageUser' | 'needsInstanceMetadata' | 'shmSizeMiB'
-  >;
+  readonly workload: TaskRules &
+    Pick<TasksWorkload, 'secrets' | 'useImageUser' | 'needsInstanceMetadata' | 'shmSizeMiB'>;
+  /** The name of the cluster's bucket. */
+  readonly bucket?: string;
   readonly readSecret: ReadSecret;
   readonly users: TaskUsers;
   readonly engine: () => DockerEngine;
@@ -62,17 +70,6 @@ export interface ExecutionParts extends TaskNode {
 }
 
 const LOG_TIMEOUT_MS = 60_000;
-/** Paths of the folders in a container. */
-const IN_CONTAINER = {
-  work: '/synkti/work',
-  folder: '/synkti/checkpoint',
-  output: '/synkti/output',
-  marker: '/synkti/marker',
-  markerPath: '/synkti/marker/consistent',
-  data: '/synkti/data',
-};
-/** The image does not know the agent's user, and many programs need a home folder and a user name. */
-const NAMELESS = { HOME: '/tmp', USER: 'synkti', LOGNAME: 'synkti' };
 
 /**
  * One execution of a task on this node, which starts immediately:
@@ -82,7 +79,9 @@ const NAMELESS = { HOME: '/tmp', USER: 'synkti', LOGNAME: 'synkti' };
 export class Execution {
   readonly #parts: ExecutionParts;
   readonly #task: string;
-  readonly #place: ExecutionFolders & { readonly folder: string; readonly output: string };
+  readonly #place: ExecutionFolders & TaskFolders;
+  /** The same folders as the program sees them. */
+  #visible: TaskFolders;
   readonly #canceler = new AbortController();
   /** Names of the shared folders in use. */
   readonly #acquired: string[] = [];
@@ -97,18 +96,16 @@ export class Execution {
   #savingLog: Promise<void> | null = null;
   #savingOutput: Promise<void> | null = null;
   #isNodeProblem = false;
+  #dropping: Promise<void> | null = null;
   readonly #life: Promise<void>;
 
   constructor(parts: ExecutionParts) {
-    const { spec, stateDir, fencingToken } = parts;
+    const { spec, stateDir, users } = parts;
     this.#parts = parts;
     this.#task = taskKey(spec);
-    const folders = foldersOf(stateDir, `${this.#task}.${fencingToken}`);
-    this.#place = {
-      ...folders,
-      folder: join(folders.work, spec.checkpoint?.folder ?? '.'),
-      output: join(folders.work, spec.output ?? '.'),
-    };
+    const isProcess = spec.work.kind === 'process';
+    this.#place = this.#foldersIn(isProcess && users.exist ? join(runningDir(stateDir), spec.id) : undefined);
+    this.#visible = isProcess ? this.#place : IN_CONTAINER;
     this.#life = this.#live();
   }
 
@@ -142,8 +139,8 @@ export class Execution {
 
   saveOutput(prefix: string): void {
     const { fencingToken, uploader, onEvent } = this.#parts;
-    const { output: folder, work } = this.#place;
-    this.#savingOutput = saveOutput({ folder, work, prefix, uploader, signal: this.#canceler.signal }).then((saved) =>
+    const folders = { folder: this.#place.output, work: this.#place.work, visibleFolder: this.#visible.output };
+    this.#savingOutput = saveOutput({ ...folders, prefix, uploader, signal: this.#canceler.signal }).then((saved) =>
       onEvent({ ...saved, task: this.#task, fencingToken }),
     );
   }
@@ -168,7 +165,12 @@ export class Execution {
   }
 
   /** Ends all processes and deletes the folders. */
-  async drop(): Promise<void> {
+  drop(): Promise<void> {
+    this.#dropping ??= this.#drop().finally(() => vacate(this.#place.home, this));
+    return this.#dropping;
+  }
+
+  async #drop(): Promise<void> {
     const { users, engine } = this.#parts;
     this.#canceler.abort();
     this.stop(0);
@@ -179,6 +181,24 @@ export class Execution {
     const problem = await removeFolders(this.#place, users, engine);
     if (problem !== null) this.#warn('task-folders-not-deleted', problem);
     if (this.#user !== null) users.release(this.#user);
+  }
+
+  #foldersIn(home: string | undefined): ExecutionFolders & TaskFolders {
+    const { spec, stateDir, fencingToken } = this.#parts;
+    const folders = foldersOf(stateDir, `${this.#task}.${fencingToken}`, home);
+    const inWork = (path = '.'): string => join(folders.work, path);
+    return { ...folders, folder: inWork(spec.checkpoint?.folder), output: inWork(spec.output) };
+  }
+
+  /** Gives a process without a user of its own the same paths as in its other executions. */
+  async #mount(): Promise<Wrapper | null> {
+    const { spec, stateDir, rehearsal, users } = this.#parts;
+    if (spec.work.kind !== 'process' || users.exist) return null;
+    const stable = join(rehearsal?.mountPoints ?? runningDir(stateDir), spec.id);
+    const mount = await mountAt(this.#place.home, stable);
+    if (mount !== null) this.#visible = this.#foldersIn(stable);
+    else if (spec.checkpoint !== null) this.#warn('task-path-differs', 'this machine allows no mount namespace');
+    return mount;
   }
 
   #warn(code: string, why: string): void {
@@ -204,7 +224,8 @@ export class Execution {
     const { signal } = this.#canceler;
     const place = this.#place;
     const isProcess = spec.work.kind === 'process';
-    const violation = violatedRule(spec, workload);
+    await occupy(place.home, this);
+    const violation = violatedRule(spec, workload, this.#parts.bucket);
     if (violation !== null) throw new Error(`the task ${violation}`);
     // Until here, the task has used nothing.
     this.#isNodeProblem = true;
@@ -226,16 +247,27 @@ export class Execution {
       const folder = await this.#cached(workdirName(workdir), fill);
       variables = { ...variables, ...(await copyWorkdir(folder, place.work)) };
     }
+    if (spec.checkpoint !== null) await refuseLinks(place.work, spec.checkpoint.folder);
     const origin = restore === null ? null : await readOrigin(downloader, this.#task, restore, signal);
     const restored = origin === null ? [] : await this.#restore(origin);
     await mkdir(place.folder, { recursive: true });
+    if (spec.output !== undefined) await refuseLinks(place.work, spec.output);
     await mkdir(place.output, { recursive: true });
     // Not earlier, because the setup of the working folder also needs a user.
     if (isProcess) this.#user = await users.acquire();
+    const mount = await this.#mount();
     if (signal.aborted) throw new Error('the task was stopped before its start');
     if (this.#user !== null) await changeOwner("the task's folders", [place.work, place.marker], this.#user);
     const preparedMs = Date.now();
-    const begun = await this.#begin(data, variables);
+    const begun = await startProgram(this.#parts, {
+      place,
+      visible: this.#visible,
+      data,
+      variables,
+      user: this.#user,
+      mount,
+      signal,
+    });
     if (!begun.ok) {
       this.#isNodeProblem = begun.isNodeProblem === true;
       throw new Error(begun.problem);
@@ -260,7 +292,8 @@ export class Execution {
     if (spec.checkpoint !== null) {
       const onSkipped = (paths: readonly string[]) =>
         log('warn', 'checkpoint-skipped', { task: this.#task, files: paths.join(' ').slice(0, 300) });
-      this.#checkpoints = new Checkpoints({ ...this.#parts, ...place, ...start, task: spec, onSkipped });
+      const visibleFolder = this.#visible.folder;
+      this.#checkpoints = new Checkpoints({ ...this.#parts, ...place, ...start, task: spec, visibleFolder, onSkipped });
     }
     const fields = { task: this.#task, fencingToken, warm: this.#isWarm, restored: restore?.manifest ?? null };
     log('info', 'task-started', fields);
@@ -289,68 +322,5 @@ export class Execution {
     this.#acquired.push(name);
     this.#isWarm &&= warm;
     return folder;
-  }
-
-  async #begin(data: readonly string[], variables: Readonly<Record<string, string>>): Promise<Begun> {
-    const { spec, fencingToken, workload, images } = this.#parts;
-    const { work } = spec;
-    const place = this.#place;
-    const visible = work.kind === 'container' ? IN_CONTAINER : place;
-    const environment = {
-      ...variables,
-      SYNKTI_TASK_ID: spec.id,
-      SYNKTI_RUN: String(spec.run),
-      SYNKTI_FENCING_TOKEN: String(fencingToken),
-      ...(spec.checkpoint === null
-        ? {}
-        : {
-            SYNKTI_CHECKPOINT_DIR: visible.folder,
-            SYNKTI_CHECKPOINT_MARKER: visible.markerPath,
-          }),
-      ...(spec.output === undefined ? {} : { SYNKTI_OUTPUT_DIR: visible.output }),
-      ...(data.length === 0 ? {} : { SYNKTI_DATA_DIR: visible.data }),
-    };
-    if (work.kind === 'process') {
-      if (data.length > 0) await mkdir(place.data);
-      for (const [index, folder] of data.entries()) await symlink(folder, join(place.data, String(index)));
-      return startProcess({
-        command: work.command,
-        cwd: place.work,
-        environment,
-        user: this.#user,
-        logPath: place.logPath,
-        stateDir: place.root,
-      });
-    }
-    const { useImageUser = false, needsInstanceMetadata = false } = workload;
-    if (useImageUser) openToAll(place.work, place.folder, place.output, place.marker);
-    const mount = (name: 'work' | 'folder' | 'output' | 'marker') => ({
-      source: place[name],
-      target: IN_CONTAINER[name],
-      readOnly: false,
-    });
-    const { signal } = this.#canceler;
-    const plan = {
-      name: `synkti-task-${this.#task}.${fencingToken}`,
-      task: this.#task,
-      image: work.image,
-      args: work.args,
-      user: useImageUser ? null : `${process.geteuid?.()}:${process.getegid?.()}`,
-      network: needsInstanceMetadata ? 'host' : 'bridge',
-      gpus: work.gpus,
-      memoryMiB: spec.memoryMiB,
-      shmSizeMiB: workload.shmSizeMiB,
-      environment: { ...(useImageUser ? {} : NAMELESS), ...environment },
-      workingDirectory: spec.workdir === undefined ? null : IN_CONTAINER.work,
-      mounts: [
-        ...(spec.workdir === undefined ? [] : [mount('work')]),
-        ...(spec.checkpoint === null ? [] : [mount('folder'), mount('marker')]),
-        ...(spec.output === undefined ? [] : [mount('output')]),
-        ...data.map((source, index) => ({ source, target: `${IN_CONTAINER.data}/${index}`, readOnly: true })),
-      ],
-      logPath: place.logPath,
-      signal,
-    } as const;
-    return images.use(work.image, signal, (engine) => startContainer(engine, plan));
   }
 }

@@ -64,6 +64,7 @@ export async function loadTasks(parts: TasksParts): Promise<TasksHost> {
   return new TasksHost({
     ...parts,
     controller: createController(options, clock()),
+    bucket: spec.bucket,
     nodeId: identity.instanceId,
     store: createStore(config),
     transfer: createTransfer(config),

@@ -6,6 +6,7 @@ import { accountOf, type Invocation, withoutPrivileges } from '../drivers/privil
 import { groupRuns, orphanedProcessesOf, processStat, signal } from '../drivers/process-group.js';
 import { processTreeOf } from '../drivers/process-tree.js';
 import { ProgramSignals } from '../drivers/program-signals.js';
+import { isRunnable, type Wrapper } from './stable-paths.js';
 import { asUser, endProcesses } from './task-users.js';
 
 /** The program of a task, which is a process group or a container. */
@@ -44,6 +45,8 @@ interface ProcessPlan {
   readonly environment: Readonly<Record<string, string>>;
   /** User ID of the program. Null: the agent's own user. */
   readonly user: number | null;
+  /** Starts a program of the agent's own user in its mount namespace. */
+  readonly mount?: Wrapper | null;
   readonly logPath: string;
   /** Name for the record of the process, which a restarted agent uses to end it. */
   readonly stateDir: string;
@@ -123,10 +126,13 @@ export async function startProcess(plan: ProcessPlan): Promise<Begun> {
   };
 }
 
-function invocationOf({ command, cwd, environment, user }: ProcessPlan): Invocation {
+function invocationOf({ command, cwd, environment, user, mount }: ProcessPlan): Invocation {
   const account = user === null ? {} : accountOf(user, cwd);
-  const direct = { command, environment: { ...process.env, ...NO_KEYS, ...account, ...environment } };
-  return user === null ? direct : withoutPrivileges((program) => asUser(user, program), direct);
+  const direct: Invocation = { command, environment: { ...process.env, ...NO_KEYS, ...account, ...environment } };
+  if (user !== null) return withoutPrivileges((program) => asUser(user, program), direct);
+  // The direct start of a missing program fails with a better reason than the wrapper would.
+  const isMounted = mount && isRunnable(command[0] ?? '', cwd, direct.environment.PATH);
+  return isMounted ? withoutPrivileges(mount, direct) : direct;
 }
 
 function spawnProblem(name: string, { code, message }: NodeJS.ErrnoException): string {

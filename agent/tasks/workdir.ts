@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { appendFile, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { appendFile, chmod, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { unzip } from '../../aws/zip.js';
 import { workdirKey } from '../../core/tasks/queue/keys.js';
@@ -8,6 +8,7 @@ import { orphanedProcessesOf } from '../drivers/process-group.js';
 import type { Fill, FillTarget } from './folder-cache.js';
 import { startProcess } from './program.js';
 import { Damaged, type Downloader } from './restore.js';
+import { seal } from './seal.js';
 import { changeOwner, endUser, run, type TaskUsers } from './task-users.js';
 
 /**
@@ -116,10 +117,16 @@ async function runSetup(setup: string, parts: WorkdirParts, { folder, scratch, s
     if (user !== null) {
       await endUser(user);
       // Another task gets the same user later, and must not change the folder.
-      await changeOwner('the working folder', [work, python, cache]).finally(() => parts.users.release(user));
+      await takeBack(work, python, cache).finally(() => parts.users.release(user));
     }
     await rm(cache, { recursive: true, force: true });
   }
+}
+
+async function takeBack(work: string, python: string, cache: string): Promise<void> {
+  for (const folder of [work, python, cache]) await seal(folder);
+  // Each copy gets this mode, which keeps other tasks out of it.
+  await chmod(work, 0o700);
 }
 
 /** Activates the virtual environment, if there is one. */

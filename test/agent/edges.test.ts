@@ -36,6 +36,7 @@ describe('configuration', () => {
         imdsEndpoint: null,
         interruptionFunction: null,
         serviceUsers: new Map(),
+        rehearsal: { shared: null, mountPoints: null },
         region: null,
         credentials: null,
       },

@@ -2,8 +2,9 @@
  * Runs tasks one after another like an agent, and prints the results: `node agent-probe.mjs CONFIG`. A test starts it
  * with the user and the capabilities that systemd gives to the agent.
  */
+import { statSync } from 'node:fs';
 import { join } from 'node:path';
-import { Execution } from '../../../agent/tasks/execution.js';
+import { Execution, type TaskNode } from '../../../agent/tasks/execution.js';
 import { createFolderCache } from '../../../agent/tasks/folder-cache.js';
 import { createTaskImages } from '../../../agent/tasks/images.js';
 import { createMeter } from '../../../agent/tasks/requests.js';
@@ -14,16 +15,24 @@ import { createTransfer } from '../../../aws/transfer.js';
 import type { CheckpointRef, TaskSpec } from '../../../core/tasks/queue/task.js';
 import type { WorkerEvent } from '../../../core/tasks/worker/port.js';
 import { wallMs } from '../../../core/time.js';
+import { eventually } from '../wait.js';
+
+export interface ProbeTask {
+  readonly script: string;
+  /** Replaces fields of the task. */
+  readonly fields?: Partial<TaskSpec>;
+  /** The next task starts as soon as this file exists, and this one has no result. Absent: it starts after the end. */
+  readonly runsUntil?: string;
+}
 
 export interface ProbeConfig {
   readonly endpoint: string;
   readonly bucket: string;
   readonly stateDir: string;
   readonly users: readonly number[];
-  /** Each task starts from the checkpoint of the previous one, whose folders still exist. */
-  readonly scripts: readonly string[];
-  /** Replaces fields of each task. */
-  readonly fields?: Partial<TaskSpec>;
+  readonly rehearsal?: TaskNode['rehearsal'];
+  /** Each task starts from the checkpoint of the previous one with its ID. The probe drops them only at its end. */
+  readonly tasks: readonly ProbeTask[];
 }
 
 export interface ProbeResult {
@@ -32,6 +41,7 @@ export interface ProbeResult {
 }
 
 const config = JSON.parse(process.argv[2] ?? '') as ProbeConfig;
+const { stateDir, rehearsal = { shared: null, mountPoints: null } } = config;
 const transfer = createTransfer({
   region: 'us-east-1',
   endpoint: config.endpoint,
@@ -48,37 +58,42 @@ const engine = () => {
 const problems: string[] = [];
 const tails: string[] = [];
 const executions = [];
-let restore: CheckpointRef | null = null;
+const checkpoints = new Map<string, CheckpointRef>();
 
-for (const [index, script] of config.scripts.entries()) {
+for (const [index, { script, fields, runsUntil }] of config.tasks.entries()) {
   let onEvent: (event: WorkerEvent) => void = () => {};
   const ended = new Promise<Extract<WorkerEvent, { type: 'task-ended' }>>((resolve) => {
     onEvent = (event) => event.type === 'task-ended' && resolve(event);
   });
-  const fencingToken = index + 1;
+  const id = fields?.id ?? 'probe';
   const execution = new Execution({
     spec: {
-      ...{ format: 1, id: 'probe', run: 1, submittedMs: wallMs(0), environment: {}, resume: null },
+      ...{ format: 1, id, run: 1, submittedMs: wallMs(0), environment: {}, resume: null },
       work: { kind: 'process', command: ['sh', '-c', script] },
       ...{ memoryMiB: 100, gpuMemoryMiB: 0, expectedMs: null, deadline: null, retries: 0, priority: 5, data: [] },
       checkpoint: { folder: 'state', intervalMs: null, notify: { by: 'none' } },
       stopTimeoutMs: 1_000,
-      ...config.fields,
+      ...fields,
     },
-    ...{ fencingToken, restore, stateDir: config.stateDir, environment: {}, workload: { environment: {} }, users },
-    engine,
-    images: createTaskImages({ stateDir: config.stateDir, engine, isNeeded: () => false, onEvicted: () => {} }),
+    ...{ fencingToken: index + 1, restore: checkpoints.get(id) ?? null, stateDir, rehearsal, users, engine },
+    ...{ environment: {}, workload: { environment: {} } },
+    images: createTaskImages({ stateDir, engine, isNeeded: () => false, onEvicted: () => {} }),
     ...{ uploader: createUploader(transfer, meter), downloader, transfer, nowMs },
-    cache: createFolderCache({ root: join(config.stateDir, 'data'), onEvicted: () => {} }),
+    cache: createFolderCache({ root: join(stateDir, 'data'), onEvicted: () => {} }),
     readSecret: async () => ({ ok: false, problem: 'no secrets in this test' }),
     log: (level, code, fields) => level === 'info' || problems.push(`${code} ${JSON.stringify(fields)}`),
     onEvent: (event) => onEvent(event),
   });
   executions.push(execution);
+  if (runsUntil !== undefined) {
+    await eventually(() => statSync(runsUntil, { throwIfNoEntry: false }), Boolean);
+    continue;
+  }
   const end = await ended;
   tails.push(end.problem ?? end.tail);
+  if (end.problem !== null) continue;
   const saved = await execution.save(1, nowMs() + 20_000);
-  if (saved.ok) restore = { ...saved.checkpoint, doneMs: 0 };
+  if (saved.ok) checkpoints.set(id, { ...saved.checkpoint, doneMs: 0 });
   else problems.push(saved.why);
 }
 for (const execution of executions) await execution.drop();

@@ -1,6 +1,7 @@
 /** Tasks with other users than the agent. Only root can start them. */
 
 import { execFile, execFileSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
 import {
   chmodSync,
   chownSync,
@@ -16,7 +17,7 @@ import {
 import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
 import { build } from 'esbuild';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { createEngine } from '../../../agent/drivers/docker-engine.js';
 import { asService, withoutPrivileges } from '../../../agent/drivers/privileges.js';
 import { Execution } from '../../../agent/tasks/execution.js';
@@ -26,18 +27,21 @@ import { createMeter } from '../../../agent/tasks/requests.js';
 import { createDownloader } from '../../../agent/tasks/restore.js';
 import { createTaskUsers } from '../../../agent/tasks/task-users.js';
 import { createUploader } from '../../../agent/tasks/upload.js';
+import { zip } from '../../../aws/zip.js';
 import type { TasksWorkload } from '../../../core/spec/spec.js';
+import { workdirKey } from '../../../core/tasks/queue/keys.js';
 import type { WorkerEvent } from '../../../core/tasks/worker/port.js';
 import { wallMs } from '../../../core/time.js';
 import { TASK_CAPABILITIES } from '../../../lib/node/task-users.js';
 import { type FakeContainer, type ScriptedEngine, startScriptedEngine } from '../scripted-engine.js';
 import { eventually } from '../wait.js';
-import type { ProbeConfig, ProbeResult } from './agent-probe.js';
+import type { ProbeConfig, ProbeResult, ProbeTask } from './agent-probe.js';
 import { BUCKET, type Bucket, newRoot, openBucket } from './world.js';
 
 const isRoot = process.platform === 'linux' && process.getuid?.() === 0;
 const AGENT = 69_999;
-const USERS = [70_000, 70_001];
+/** The agent ends all processes of these users, so they are not those of the nodes of a rehearsal with `--boot`. */
+const USERS = [70_300, 70_301];
 /** Bit of the capability in /proc/self/status. */
 const NET_BIND_SERVICE = 1 << 10;
 
@@ -171,11 +175,11 @@ describe('a process task', () => {
     return stdout;
   }
 
-  async function probe(scripts: readonly string[], fields: ProbeConfig['fields'] = {}): Promise<ProbeResult> {
-    const program = join(stateDir, 'probe.mjs');
-    await build({
+  let bundle = '';
+  beforeAll(async () => {
+    const { outputFiles } = await build({
       entryPoints: ['test/agent/tasks/agent-probe.ts'],
-      outfile: program,
+      write: false,
       bundle: true,
       platform: 'node',
       format: 'esm',
@@ -184,9 +188,28 @@ describe('a process task', () => {
       banner: { js: "import{createRequire as __cr}from'node:module';const require=__cr(import.meta.url);" },
       logLevel: 'error',
     });
-    const endpoint = bucket.endpoint.url;
-    const config: ProbeConfig = { endpoint, bucket: BUCKET, stateDir, users: USERS, scripts, fields };
-    return JSON.parse(await asAgent(process.execPath, program, JSON.stringify(config))) as ProbeResult;
+    bundle = outputFiles[0]?.text ?? '';
+  });
+
+  async function probe(tasks: readonly ProbeTask[], node: Partial<ProbeConfig> = {}, as = asAgent) {
+    const program = join(stateDir, 'probe.mjs');
+    if (!existsSync(program)) writeFileSync(program, bundle);
+    const config: ProbeConfig = {
+      endpoint: bucket.endpoint.url,
+      bucket: BUCKET,
+      stateDir,
+      users: USERS,
+      tasks,
+      ...node,
+    };
+    return JSON.parse(await as(process.execPath, program, JSON.stringify(config))) as ProbeResult;
+  }
+
+  async function workdirWith(setup: string) {
+    const body = zip([{ path: 'a', bytes: Buffer.from('a') }]);
+    const sha256 = createHash('sha256').update(body).digest('hex');
+    await bucket.transfer.put(workdirKey(sha256), body, { signal: AbortSignal.timeout(60_000) });
+    return { sha256, bytes: body.length, setup };
   }
 
   it('leaves only the capability for low ports to services', async () => {
@@ -199,9 +222,9 @@ describe('a process task', () => {
     writeFileSync(join(stateDir, 'setpriv'), '#!/bin/sh\necho "replaced setpriv"\n', { mode: 0o755 });
     // The dynamic loader of each program that gets LD_SHOW_AUXV prints the user and the path of the program.
     const environment = { PATH: `${stateDir}:/usr/bin:/bin`, LD_SHOW_AUXV: '1' };
-    const { tails } = await probe(['echo "$PATH"'], { environment });
+    const { tails } = await probe([{ script: 'echo "$PATH"', fields: { environment } }]);
     expect(tails[0]?.match(/^AT_(UID|EXECFN):.*/gm)?.map((line) => line.split(/\s+/)[1])).toEqual([
-      '70000',
+      '70300',
       expect.stringMatching(/\/sh$/),
     ]);
     expect(tails[0]?.endsWith(`${environment.PATH}\n`)).toBe(true);
@@ -228,18 +251,94 @@ describe('a process task', () => {
     const rest = join('/tmp', `${basename(stateDir)}-rest`);
     const first = `id -u; id -G; cat ${secret} || echo refused >> /dev/stderr; grep CapPrm /proc/self/status
       mkdir -m 700 state/private; umask 077; echo one > state/private/file; mkdir -m 500 read-only
-      mkdir ${rest}; echo rest > ${rest}/file
+      mkdir -p ${rest}/closed; touch ${rest}/file ${rest}/closed/file; chmod 0 ${rest}/closed; chmod 555 ${rest}
       setsid sleep 1000 & echo 0.5 > "$SYNKTI_CHECKPOINT_MARKER"`;
-    const second = `id -u; cat ${stateDir}/tasks/probe.1.1/work/state/private/file || echo refused
-      echo two >> state/private/file; cat state/private/file; touch "$SYNKTI_CHECKPOINT_MARKER"`;
-    const { tails, problems } = await probe([first, second]);
+    const other = `id -u; cat ${stateDir}/running/probe/work/state/private/file 2>&1 | grep -c denied`;
+    const second = 'echo two >> state/private/file; cat state/private/file; touch "$SYNKTI_CHECKPOINT_MARKER"';
+    const { tails, problems } = await probe([
+      { script: first },
+      { script: other, fields: { id: 'other' } },
+      { script: second },
+    ]);
     expect(problems).toEqual([]);
     const words = (text = '') => text.split('\n').filter((line) => !line.includes('Permission denied'));
-    expect(words(tails[0])).toEqual(['70000', '70000', 'refused', 'CapPrm:\t0000000000000000', '']);
-    expect(words(tails[1])).toEqual(['70001', 'refused', 'one', 'two', '']);
+    expect(words(tails[0])).toEqual(['70300', '70300', 'refused', 'CapPrm:\t0000000000000000', '']);
+    expect(tails.slice(1)).toEqual(['70301\n1\n', 'one\ntwo\n']);
+    expect(readdirSync(join(stateDir, 'running'))).toEqual([]);
     expect(readdirSync(join(stateDir, 'tasks'))).toEqual([]);
     expect(existsSync(rest)).toBe(false);
     expect(processesOf(USERS)).toEqual([]);
+  });
+
+  const PATHS = 'pwd -P; realpath "$SYNKTI_CHECKPOINT_DIR" "$SYNKTI_CHECKPOINT_MARKER"';
+  const pathsIn = (home: string) => `${home}/work\n${home}/work/state\n${home}/marker/consistent\n`;
+
+  it('has the same paths in all executions, and a stale one ends before its successor starts', async () => {
+    const home = join(stateDir, 'running/probe');
+    const writer = 'while :; do touch "$SYNKTI_CHECKPOINT_DIR/stale"; sleep 0.01; done';
+    const living = `grep -ls "^Uid:.${USERS[0]}" /proc/[0-9]*/status | xargs -r grep -Ls "^State:.Z"`;
+    const result = await probe([
+      { script: `setsid sh -c '${writer}' & wait`, runsUntil: join(home, 'work/state/stale') },
+      { script: `${PATHS}; ls state; ${living} | wc -l` },
+      { script: PATHS, fields: { run: 2 } },
+    ]);
+    expect(result).toEqual({ tails: [`${pathsIn(home)}0\n`, pathsIn(home)], problems: [] });
+  });
+
+  const unprivileged = ['setpriv', `--reuid=${AGENT}`, `--regid=${AGENT}`, '--clear-groups'];
+  const outputOf = async ([name = '', ...args]: readonly string[]) => (await promisify(execFile)(name, args)).stdout;
+
+  it.for(['root', 'another user'])('has the same paths on all nodes of a rehearsal of %s', async (user, { skip }) => {
+    const prefix = user === 'root' ? [] : unprivileged;
+    const as = (...command: readonly string[]) => outputOf([...prefix, ...command]);
+    skip((await as('unshare', '-mc', 'true').catch(() => null)) === null, 'This machine allows no user namespaces.');
+    const rehearsal = { shared: null, mountPoints: join(stateDir, 'running') };
+    const onNode = (node: string, script: string) =>
+      probe([{ script: `${PATHS}; id -u; ${script}` }], { stateDir: join(stateDir, node), users: [], rehearsal }, as);
+    const until = (name: string) => `until [ -e ${stateDir}/${name} ]; do sleep 0.02; done`;
+    const results = await Promise.all([
+      onNode('a', `${until('successor')}; touch "$SYNKTI_CHECKPOINT_DIR/stale" ${stateDir}/written; ls state`),
+      onNode('b', `touch ${stateDir}/successor; ${until('written')}; ls "$SYNKTI_CHECKPOINT_DIR"`),
+    ]);
+    const common = `${pathsIn(join(stateDir, 'running/probe'))}${user === 'root' ? 0 : AGENT}\n`;
+    expect(results).toEqual([
+      { tails: [`${common}stale\n`], problems: [] },
+      { tails: [common], problems: [] },
+    ]);
+  });
+
+  it('warns in a rehearsal without mount namespaces', async () => {
+    writeFileSync(join(stateDir, 'unshare'), '#!/bin/sh\nexit 1\n', { mode: 0o755 });
+    const as = (...command: readonly string[]) => outputOf(['env', `PATH=${stateDir}:/usr/bin:/bin`, ...command]);
+    expect(await probe([{ script: PATHS }], { users: [] }, as)).toEqual({
+      tails: [pathsIn(join(stateDir, 'tasks/probe.1.1'))],
+      problems: [expect.stringMatching(/^task-path-differs {"task":"probe.1",/)],
+    });
+  });
+
+  it('cannot redirect a restore, or open its shared folder to other tasks, with its setup', async () => {
+    const victim = join(stateDir, 'victim');
+    mkdirSync(join(victim, 'state'), { recursive: true });
+    writeFileSync(join(victim, 'state/file'), 'of the agent');
+    for (const path of [victim, join(victim, 'state')]) chownSync(path, AGENT, AGENT);
+    const workdir = await workdirWith(`ln -s ${victim} out; mkdir open; chmod 777 . open`);
+    const checkpoint = { folder: 'out/state', intervalMs: null, notify: { by: 'none' } } as const;
+    // Without Python, the setup does not need seconds for a virtual environment.
+    writeFileSync(join(stateDir, 'python3'), '#!/bin/sh\nexit 1\n', { mode: 0o755 });
+    const { tails } = await probe(
+      [
+        { script: 'echo of the task > out/state/file', fields: { checkpoint } },
+        { script: 'true', fields: { checkpoint, workdir } },
+        { script: 'true', fields: { id: 'output', output: 'out/results', workdir } },
+        { script: 'stat -c %a . open', fields: { id: 'other', workdir } },
+      ],
+      {},
+      (...command) => asAgent('env', `PATH=${stateDir}:/usr/bin:/bin`, ...command),
+    );
+    expect(readFileSync(join(victim, 'state/file'), 'utf8')).toBe('of the agent');
+    expect(readdirSync(victim)).toEqual(['state']);
+    const refused = expect.stringContaining('but out is a link');
+    expect(tails).toEqual(['', refused, refused, '700\n755\n']);
   });
 });
 

@@ -52,7 +52,8 @@ describe.skipIf(BUSYBOX === null || process.platform !== 'linux')('shells in a c
   );
 
   const twoCases = SHELL_CASES.filter(({ name }) => ['three shells', 'an exit after SIGUSR1'].includes(name));
-  it.runIf(process.getuid?.() === 0).each(twoCases)('let the program of another user save with $name', async (one) => {
+  it.for(twoCases)('let the program of another user save with $name', async (one, { skip }) => {
+    skip(process.getuid?.() !== 0, 'Only root can act as another user.');
     // An agent that can use Docker, but cannot send signals to other users.
     process.setegid?.(statSync('/var/run/docker.sock').gid);
     process.seteuid?.(69_999);
