@@ -24,7 +24,7 @@ export interface HostParts {
   readonly clock: () => Context;
   readonly cloud: Pick<Cloud, 'call'>;
   readonly socket: Pick<GossipSocket, 'send' | 'exchange' | 'answer'>;
-  readonly workloads: Pick<Workloads, 'start' | 'stop' | 'setAttentive'>;
+  readonly workloads: Pick<Workloads, 'start' | 'stop' | 'restart' | 'lastOutput' | 'setAttentive'>;
   readonly log: Log;
   /** Returns the logs of the workloads, which are uploaded with the final log. */
   readonly workloadLogs?: () => ReturnType<typeof recentLogs>;
@@ -105,6 +105,12 @@ export class NodeHost {
         return;
       case 'stop-workload':
         workloads.stop(effect.name, effect.timeoutMs);
+        return;
+      case 'restart-workload':
+        workloads.restart(effect.name, effect.timeoutMs);
+        return;
+      case 'read-output':
+        void workloads.lastOutput(effect.name).then((text) => this.push({ type: 'output', name: effect.name, text }));
         return;
       case 'save-log':
         this.#saving = Promise.all([this.#saving, this.#saveLogs(effect)]);

@@ -21,6 +21,8 @@ export interface Identity {
   readonly templateVersion: number;
   /** Null if the launch set no such tag. */
   readonly templateDigest: string | null;
+  /** Absent unless the node was launched to try a new version. */
+  readonly trial?: string;
 }
 
 const PATHS = {
@@ -57,7 +59,7 @@ export async function readIdentity({ get }: Pick<Imds, 'get'>): Promise<Attempt<
   }
   const tags: Record<string, string> = {};
   const required: readonly string[] = [TAG.cluster, TAG.clusterUid, TAG.slot, TAG.generation, TAG.attempt];
-  for (const key of [...required, TAG.template, TAG.templateDigest]) {
+  for (const key of [...required, TAG.template, TAG.templateDigest, TAG.trial]) {
     const { status, body } = await imds.get(`${TAGS}${key}`);
     if (status === 404 && required.includes(key)) {
       return failed(
@@ -90,6 +92,7 @@ export function identityOf(
   const slotLaunch = launchFromTags(tags);
   if (slotLaunch === null)
     return failed(`The tags ${TAG.slot}, ${TAG.generation}, and ${TAG.attempt} are not valid numbers`);
+  const trial = tags[TAG.trial];
   return {
     ok: true,
     value: {
@@ -104,6 +107,7 @@ export function identityOf(
       slotLaunch,
       templateVersion: /^\d{1,9}$/.test(tags[TAG.template] ?? '') ? Number(tags[TAG.template]) : 0,
       templateDigest: tags[TAG.templateDigest] ?? null,
+      ...(trial === undefined ? {} : { trial }),
     },
   };
 }

@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import type { ClientConfig } from '../aws/client.js';
 import type { Cloud } from '../aws/cloud.js';
 import { createLogs } from '../aws/logs.js';
+import { specToRun } from '../core/release/versions.js';
 import { reservedSecrets } from '../core/spec/secrets.js';
 import type { Spec, TasksWorkload } from '../core/spec/spec.js';
 import { messageOf } from '../core/text/user-error.js';
@@ -9,7 +10,7 @@ import type { Context } from '../core/time.js';
 import type { Config } from './config.js';
 import { createDockerDriver } from './drivers/docker.js';
 import type { Driver, DriverContext } from './drivers/driver.js';
-import { recentLogs } from './drivers/log-file.js';
+import { recentLogs, tailOf } from './drivers/log-file.js';
 import { createProcessDriver } from './drivers/process.js';
 import { type Envelope, type GossipSocket, openGossipSocket } from './gossip-socket.js';
 import { NodeHost } from './host.js';
@@ -21,7 +22,7 @@ import type { Log } from './log.js';
 import { startOutput } from './output.js';
 import type { Shown } from './pages.js';
 import { type Attempt, failed, until } from './retry.js';
-import { createController, readSecret, readSpec, workloadEnvironment } from './start.js';
+import { createController, readSecret, readSpec, releaseReader, workloadEnvironment } from './start.js';
 import { createTaskBridge, type TaskBridge } from './tasks/bridge.js';
 import { loadTasks } from './tasks/load.js';
 import { readGpus, startUsage } from './usage.js';
@@ -64,6 +65,10 @@ export async function startNode(agent: Agent, signal: AbortSignal): Promise<Node
 
   const spec = await step('spec', () => readSpec(cloud, identity));
   if (spec === null) return null;
+  const release = await step('release', releaseReader(cloud, spec));
+  if (release === null) return null;
+  const running = specToRun(identity, spec, release.record);
+  if (running !== spec) log.write('info', 'former-version', { specVersion: spec.version });
   const read = () => readKeyring(() => readSecret(cloud, spec.gossip.secretId));
   const first = await step('keyring', read);
   if (first === null) return null;
@@ -73,14 +78,14 @@ export async function startNode(agent: Agent, signal: AbortSignal): Promise<Node
   if (socket === null) return null;
   closers.push(() => socket.close());
 
-  const gpus = await readGpus(spec, log.write);
+  const gpus = await readGpus(running, log.write);
   const host = new NodeHost({
     clock,
     cloud,
     socket,
     log,
-    state: createController(identity, spec, config.keepInstance, clock(), gpus.memoryMiB),
-    ...openWorkloads(agent, spec, gpus.count, socket, receivers),
+    state: createController(identity, spec, config.keepInstance, clock(), gpus.memoryMiB, release.record),
+    ...openWorkloads(agent, running, gpus.count, socket, receivers),
     observe: (state) => receivers.tasks?.observe(state),
     onExit: agent.onExit,
   });
@@ -173,6 +178,7 @@ function openWorkloads(agent: Agent, spec: Spec, gpuCount: number, socket: Gossi
   const workloads = createWorkloads({
     names,
     createDriver,
+    readLog: async (name) => (await tailOf(join(logDir, `${name}.log`))).tail,
     onStatus: (name, status) => receivers.host?.push({ type: 'workload', name, status }),
   });
   closers.push(async () => {

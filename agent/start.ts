@@ -2,6 +2,7 @@ import { freemem } from 'node:os';
 import type { Cloud } from '../aws/cloud.js';
 import { createNode } from '../core/node/node.js';
 import type { NodeState } from '../core/node/state.js';
+import { type ReleaseRecord, releaseIn } from '../core/release/record.js';
 import { parseSpec } from '../core/spec/parse.js';
 import { type Spec, specParameterName } from '../core/spec/spec.js';
 import type { Context } from '../core/time.js';
@@ -30,6 +31,24 @@ export function checkSpec(text: string, parameter: string, cluster: string, clus
   );
 }
 
+/** Without S3, the node runs the newest version after this number of attempts, because an idle node is useless. */
+const MAX_RELEASE_READS = 6;
+
+/** Returns the attempts to read the release record, which selects the workloads of this node. */
+export function releaseReader(
+  cloud: Cloud,
+  { bucket }: Spec,
+): () => Promise<Attempt<{ record: ReleaseRecord | null }>> {
+  let reads = 0;
+  return async () => {
+    const answer = await cloud.call({ op: 'readRelease', bucket }, CALL_TIMEOUT_MS);
+    reads++;
+    if (answer.ok || reads >= MAX_RELEASE_READS)
+      return { ok: true, value: { record: answer.ok ? releaseIn(answer.value) : null } };
+    return failed(`Cannot read the release record in ${bucket}: ${answer.error.code}: ${answer.error.message}`);
+  };
+}
+
 export async function readSecret(cloud: Cloud, id: string, reserved: readonly string[] = []): Promise<Attempt<string>> {
   const answer = await cloud.readSecret(id, CALL_TIMEOUT_MS, reserved);
   if (answer.ok) return answer;
@@ -42,14 +61,15 @@ export function createController(
   keepInstance: boolean,
   ctx: Context,
   freeGpuMemoryMiB = 0,
+  release: ReleaseRecord | null = null,
 ): NodeState {
-  const { instanceId: id, privateIp, slotLaunch, templateVersion, templateDigest } = identity;
+  const { instanceId: id, privateIp, slotLaunch, templateVersion, templateDigest, trial = null } = identity;
   const { zone, instanceType, lifecycle } = identity;
-  const launched = { slotLaunch, templateVersion, templateDigest, zone, instanceType, lifecycle };
+  const launched = { slotLaunch, templateVersion, templateDigest, trial, zone, instanceType, lifecycle };
   const address = { host: privateIp, port: spec.gossip.port };
   const freeMemoryMiB = Math.floor(freemem() / 1_048_576);
   return createNode(
-    { identity: { id, address, ...launched, freeMemoryMiB, freeGpuMemoryMiB }, spec, keepInstance },
+    { identity: { id, address, ...launched, freeMemoryMiB, freeGpuMemoryMiB }, spec, keepInstance, release },
     ctx,
   );
 }

@@ -14,30 +14,34 @@ const ATTENTIVE_REPORT_MS = 250;
 interface WorkloadsOptions {
   readonly names: readonly string[];
   readonly createDriver: (name: string, onHealth: (health: WorkloadHealth) => void) => Driver;
+  /** Returns the end of a workload's log file. Absent: there are no files. */
+  readonly readLog?: (name: string) => Promise<string>;
   readonly onStatus: (name: string, status: WorkloadStatus) => void;
 }
 
 interface Entry {
   readonly driver: Driver;
   /** The latest report, without what the driver keeps. */
-  status: Omit<WorkloadStatus, 'exits' | 'failedCheck'>;
+  status: Omit<WorkloadStatus, 'exits' | 'lastExit' | 'failedCheck'>;
+  /** A new driver follows when this one has stopped. */
+  isRestarting: boolean;
   timer: NodeJS.Timeout | undefined;
   /** The total number of requests at the last measurement, and its time. */
   counted: { readonly total: number; readonly atMs: number } | null;
 }
 
 /** Starts and stops the workloads of the node, and reports their state at a regular interval. */
-export function createWorkloads({ names, createDriver, onStatus }: WorkloadsOptions) {
+export function createWorkloads({ names, createDriver, readLog, onStatus }: WorkloadsOptions) {
   const entries = new Map<string, Entry>();
   let attentive = false;
   let closed = false;
 
   function report(name: string, entry: Entry, status: Entry['status']): void {
     entry.status = status;
-    const { exits = 0, failedCheck } = entry.driver;
+    const { exits = 0, lastExit, failedCheck } = entry.driver;
     onStatus(name, {
       ...status,
-      ...(exits === 0 ? {} : { exits }),
+      ...(exits === 0 ? {} : { exits, ...(lastExit === undefined ? {} : { lastExit }) }),
       ...(failedCheck === undefined ? {} : { failedCheck }),
     });
   }
@@ -56,7 +60,7 @@ export function createWorkloads({ names, createDriver, onStatus }: WorkloadsOpti
     } = await entry.driver.requests().catch((): RequestCounts => ({ inFlight: null }));
     const { health } = entry.status;
     // If the workload stopped in the meantime, `stopped` must stay the last report.
-    if (closed || health === 'stopped') return;
+    if (closed || health === 'stopped' || entries.get(name) !== entry) return;
     const requestsPerSecond = rateOf(entry, total);
     report(name, entry, {
       health,
@@ -68,14 +72,24 @@ export function createWorkloads({ names, createDriver, onStatus }: WorkloadsOpti
   }
 
   /** Each start creates a driver, and the stop deletes it. */
-  function renew(name: string, inFlight: number | null): Entry {
+  function renew(name: string, inFlight: number | null, first: 'starting' | 'unhealthy' = 'starting'): Entry {
     const driver = createDriver(name, (health) => {
       if (closed || entries.get(name) !== entry) return;
-      report(name, entry, health === 'stopped' ? { health, inFlight: 0 } : { ...entry.status, health });
+      if (health !== 'stopped')
+        report(name, entry, { ...entry.status, health: health === 'starting' ? first : health });
+      else if (entry.isRestarting) begin(name, renew(name, 0, 'unhealthy'));
+      else report(name, entry, { health, inFlight: 0 });
     });
-    const entry: Entry = { driver, status: { health: 'starting', inFlight }, timer: undefined, counted: null };
+    clearTimeout(entries.get(name)?.timer);
+    const status = { health: first, inFlight };
+    const entry: Entry = { driver, status, isRestarting: false, timer: undefined, counted: null };
     entries.set(name, entry);
     return entry;
+  }
+
+  function begin(name: string, entry: Entry): void {
+    entry.driver.start();
+    schedule(name, entry);
   }
 
   for (const name of names) renew(name, null);
@@ -83,18 +97,31 @@ export function createWorkloads({ names, createDriver, onStatus }: WorkloadsOpti
   return {
     start(name: string): void {
       const known = entries.get(name);
-      if (known === undefined) return;
-      const entry = known.status.health === 'stopped' ? renew(name, 0) : known;
-      entry.driver.start();
-      schedule(name, entry);
+      if (known !== undefined) begin(name, known.status.health === 'stopped' ? renew(name, 0) : known);
     },
 
     stop(name: string, timeoutMs: number): void {
       const entry = entries.get(name);
       // No workload with this name runs.
       if (entry === undefined) onStatus(name, { health: 'stopped', inFlight: 0 });
-      else entry.driver.stop(timeoutMs);
+      else {
+        entry.isRestarting = false;
+        entry.driver.stop(timeoutMs);
+      }
     },
+
+    /** Replaces the program with a new one. A container gets a new file system, too. */
+    restart(name: string, timeoutMs: number): void {
+      const entry = entries.get(name);
+      if (entry === undefined || entry.status.health === 'stopped') return;
+      entry.isRestarting = true;
+      report(name, entry, { ...entry.status, health: 'unhealthy' });
+      entry.driver.stop(timeoutMs);
+    },
+
+    /** Returns the end of a workload's output, or an empty text. */
+    lastOutput: async (name: string): Promise<string> =>
+      (await entries.get(name)?.driver.lastOutput?.()) || ((await readLog?.(name)) ?? ''),
 
     /** Counts requests in flight more often. Used while the node drains. */
     setAttentive(next: boolean): void {

@@ -51,11 +51,11 @@ export function s3Calls(client: () => S3Client) {
       return { slotLaunch: { slot, generation, attempt }, ...rest, etag };
     },
 
-    async writeSlotRecord({ bucket, slot, slotLaunch, etag, claim, launched }, options) {
+    async writeSlotRecord({ bucket, slot, slotLaunch, etag, claim, launched, isTrial }, options) {
       const { generation, attempt } = slotLaunch;
       const before = known.get(slot);
       const kept = before?.etag === etag ? before.fields : {};
-      const fields = { ...kept, format: FORMAT.slotRecord, slot, generation, attempt, claim, launched };
+      const fields = { ...kept, format: FORMAT.slotRecord, slot, generation, attempt, claim, launched, isTrial };
       const written = await putText(client(), bucket, slotRecordKey(slot), JSON.stringify(fields), etag, options);
       known.set(slot, { ...written, fields });
       return written;
@@ -214,6 +214,7 @@ const count = (field: Field): number => field.integer(0, Number.MAX_SAFE_INTEGER
 const text = (field: Field): string => field.text(/^/, 'text');
 
 const SLOT_RECORD = {
+  isTrial: optional((field) => field.boolean(false)),
   slot: count,
   generation: (field) => field.integer(1, Number.MAX_SAFE_INTEGER),
   attempt: count,

@@ -164,6 +164,8 @@ export interface SlotRecord<ETag = string> {
   readonly etag: ETag;
   /** The caller that makes this attempt; absent: none. Others wait, and take over if it fails. */
   readonly claim?: Claim;
+  /** The attempt is for a node that tries a new version. So a function that takes over launches the same one. */
+  readonly isTrial?: boolean;
   /** Absent: this attempt has not launched a node yet. */
   readonly launched?: LaunchedNode;
 }

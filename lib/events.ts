@@ -12,6 +12,7 @@ export const EVENT_NAMES: readonly string[] = [
   'OperatorActionRequired',
   'TaskCompleted',
   'TaskFailed',
+  'WorkloadRestarted',
 ];
 
 /** @throws Error if the cluster has no such event */

@@ -56,11 +56,18 @@ export interface FailoverOptions {
   /**
    * Time that a new node has to join the cluster and become healthy. The time starts again whenever the node reports
    * progress, such as a download of images and files. When the time is over, Synkti replaces the node. Raise it if your
-   * workload starts slowly, for example because it loads a model.
+   * workload starts slowly, for example because it loads a model. A new version that is not healthy by then has failed.
    *
    * @default - the longest `startTimeout` of the workloads and one minute, or 10 minutes without a `startTimeout`
    */
   readonly bootTimeout?: Duration;
+  /**
+   * Restart a workload that was healthy and has been unhealthy for 90 seconds, and replace its node if restarts do not
+   * help. While most nodes are unhealthy, no node is replaced. Turn it off to inspect a hung process.
+   *
+   * @default true
+   */
+  readonly repair?: boolean;
   /**
    * Interval at which the reconciler compares the spec with the running nodes. It limits the delay if an event is lost.
    * Use one to five whole minutes. One minute costs a few cents more per month.

@@ -16,6 +16,7 @@ export const OWN_TAGS: readonly string[] = [
   'synkti:load',
   'synkti:answers',
   'synkti:failed-check',
+  'synkti:repair',
 ];
 
 /** Tags that every launch request sets on its instance. */

@@ -53,6 +53,7 @@ export function specJson(stack: Stack, spec: WrittenSpec): string {
     taskWaitMs: failover.taskWaitTime?.toMilliseconds(),
     keepServingMs: failover.keepServing?.toMilliseconds(),
     bootTimeoutMs: failover.bootTimeout?.toMilliseconds(),
+    repair: failover.repair,
   };
   const json: Omit<Spec, 'launch' | 'workloads' | 'policy' | 'scaling' | 'logGroup'> & {
     readonly logGroup: string | undefined;

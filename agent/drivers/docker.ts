@@ -106,9 +106,12 @@ export function createDockerDriver(
     if (containerId === null || (!isLate && (problem === null || problem === reportedPort))) return;
     reportedPort = problem;
     if (isLate) reportAfterMs = 2 * sinceMs;
-    const seen = await engine.inspect(containerId);
-    const last = seen.ok && seen.value !== null ? await lastOutput(engine, seen.value) : '';
-    log('warn', 'workload-not-healthy', { workload: name, why: problem ?? why, sinceMs, output: last });
+    log('warn', 'workload-not-healthy', { workload: name, why: problem ?? why, sinceMs, output: await output() });
+  }
+
+  async function output(): Promise<string> {
+    const seen = containerId === null ? null : await engine.inspect(containerId);
+    return seen?.ok && seen.value !== null ? lastOutput(engine, seen.value) : '';
   }
 
   async function remove(): Promise<void> {
@@ -127,6 +130,7 @@ export function createDockerDriver(
     run,
     end: (timeoutMs) => (containerId === null ? null : stop(engine, containerId, timeoutMs)),
     remove,
+    output,
     isRunning: () => containerId !== null,
     connections: async () => (pid === 0 ? null : countConnections(workload.port ?? 0, '0.0.0.0', pid)),
     settleMs: () => 0,

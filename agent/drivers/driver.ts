@@ -15,6 +15,10 @@ export interface Driver {
   requests(): Promise<RequestCounts>;
   /** Number of exits in a row, each soon after a start. Absent: the driver does not count them. */
   readonly exits?: number;
+  /** How the program last ended. */
+  readonly lastExit?: string | undefined;
+  /** Returns the end of the program's output. Absent, or an empty text: the log file of the workload has it. */
+  lastOutput?(): Promise<string>;
   /** The last health check, if several in a row have failed. */
   readonly failedCheck?: string | undefined;
   /** Ends all timers and processes of the workload when the agent exits. */

@@ -21,6 +21,8 @@ interface Runner {
   /** Deletes what a started program leaves. */
   remove?(): Promise<void>;
   isRunning(): boolean;
+  /** Returns the end of the output of the running program, if the log file may not have it. */
+  output?(): Promise<string>;
   /** Counts the connections to the program. Null: unknown. */
   connections(): Promise<number | null>;
   /** Time after which a program without a health check is healthy. */
@@ -65,6 +67,7 @@ export function supervise(workload: Supervised, context: DriverContext, runner: 
   let reported: WorkloadHealth | null = null;
   let exits = 0;
   let startedAt = 0;
+  let lastExit: Exit | null = null;
   const failures = trackFailedChecks((why) => log('info', 'workload-check-failed', { workload: name, why }));
 
   function report(next: WorkloadHealth): void {
@@ -85,6 +88,7 @@ export function supervise(workload: Supervised, context: DriverContext, runner: 
       if (signal.aborted) return;
       const { pauseMs, ...next } = afterExit(exits, performance.now() - startedAt);
       exits = next.exits;
+      lastExit = exit;
       log('error', 'workload-exited', { workload: name, ...exit, exits, restartInMs: pauseMs });
       report('unhealthy');
       await pause(pauseMs, signal);
@@ -142,6 +146,12 @@ export function supervise(workload: Supervised, context: DriverContext, runner: 
     get exits() {
       return running !== null && performance.now() - startedAt >= STEADY_MS ? 0 : exits;
     },
+
+    get lastExit() {
+      return lastExit?.why;
+    },
+
+    lastOutput: async () => (running === null ? '' : await runner.output?.()) || (lastExit?.output ?? ''),
 
     get failedCheck() {
       return failures.lasting;

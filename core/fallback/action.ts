@@ -16,8 +16,15 @@ export type FallbackAction =
    * - `required`: retry until success
    * - `best-effort`: try once
    * - `return`: try once, and only on spot
+   *
+   * `isTrial`: launches the newest version, although it has not proved itself.
    */
-  | { readonly type: 'fill'; readonly slotLaunch: SlotLaunch; readonly kind: 'required' | 'best-effort' | 'return' }
+  | {
+      readonly type: 'fill';
+      readonly slotLaunch: SlotLaunch;
+      readonly kind: 'required' | 'best-effort' | 'return';
+      readonly isTrial?: true;
+    }
   /** Requests a drain from the node's agent. */
   | { readonly type: 'drain'; readonly instanceId: string }
   | { readonly type: 'end'; readonly instanceId: string; readonly why: TerminationReason }

@@ -6,6 +6,7 @@
  */
 import type { NodeView } from '../cloud.js';
 import { CAUSES, type DrainCause } from '../interruption/causes.js';
+import { repairText } from '../release/repair-tag.js';
 import { isLiveNode, partitionedNodes } from '../slots/nodes.js';
 import { STOPPED_UPDATE } from '../slots/tags.js';
 import { type TaskRecord, taskKey } from '../tasks/queue/task.js';
@@ -21,6 +22,7 @@ export const EVENTS = [
   'OperatorActionRequired',
   'TaskCompleted',
   'TaskFailed',
+  'WorkloadRestarted',
 ] as const;
 
 const event = (
@@ -67,6 +69,17 @@ function causeOf(metrics: TerminationMetrics | null): DrainCause | 'failure' {
   return metrics.withoutNotice && metrics.cause === 'stop' ? 'failure' : (metrics.cause as DrainCause);
 }
 
+/** Returns an event for the last restart that each node reports in its tag. */
+export const workloadRestarts = (nodes: readonly NodeView[]): readonly ClusterEvent[] =>
+  nodes.flatMap((node) => {
+    const { instanceId, repair = null } = node;
+    if (repair === null || repair.restarts === 0) return [];
+    const { workload, restarts, atMs } = repair;
+    const message = `Node ${instanceId}${slotText(node)}: ${repairText({ ...repair, action: 'restarted' })}`;
+    const detail = { node: nodeOf(node), workload, restarts, restartTime: timeOf(atMs) };
+    return event('WorkloadRestarted', `${instanceId}-${workload}-${atMs}`, message, detail);
+  });
+
 /** Returns an event for each slot that a function could not fill. */
 export const emptySlots = (filled: readonly Filled[]): readonly ClusterEvent[] =>
   filled.flatMap(({ slotLaunch: { slot, generation }, instanceId, error, optional }) =>
@@ -111,6 +124,7 @@ export function operatorActions(
     ];
   };
   const looping = live.filter(({ crashLoop }) => (crashLoop ?? null) !== null);
+  const failing = live.filter(hasSharedFailure);
   const denied = nodes.filter(({ launchDenied }) => (launchDenied ?? null) !== null);
   const rejected = filled.flatMap(({ error }) =>
     error?.kind === 'configuration' || error?.kind === 'quota' ? error.code : [],
@@ -129,6 +143,12 @@ export function operatorActions(
       looping,
       looping.map((node) => node.crashLoop),
     ),
+    ...problem(
+      'shared-failure',
+      'Most nodes are unhealthy, so none is replaced',
+      failing,
+      failing.map((node) => node.repair?.workload),
+    ),
     ...problem('update-stopped', 'A rolling update has stopped', live.filter(hasStoppedUpdate), []),
     ...problem('network-partition', 'Nodes cannot reach each other', partitionedNodes(nodes), []),
   ];
@@ -137,6 +157,9 @@ export function operatorActions(
 /** The node tried to replace itself with a newer version, but its replacements did not become healthy. */
 export const hasStoppedUpdate = ({ blockedDisruption }: NodeView): boolean =>
   blockedDisruption?.startsWith(STOPPED_UPDATE) === true;
+
+/** The node is unhealthy together with most others. */
+export const hasSharedFailure = ({ repair }: NodeView): boolean => repair?.action === 'shared';
 
 /** An error code, or the name of a workload. */
 const WORD = /^[\w.-]{1,100}$/;

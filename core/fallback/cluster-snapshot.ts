@@ -1,8 +1,8 @@
-import type { CloudError } from '../cloud.js';
+import type { CloudError, NodeView } from '../cloud.js';
 import { parseSize, type SizeRecord, sizedSpec } from '../scaling/size.js';
-import { findNodes } from '../slots/nodes.js';
+import { findNodes, isHolder } from '../slots/nodes.js';
 import { parseSpec } from '../spec/parse.js';
-import type { Spec } from '../spec/spec.js';
+import { countedSpec, type Spec, slotsOf } from '../spec/spec.js';
 import { type WallMs, wallMs } from '../time.js';
 import type { ClusterData } from './action.js';
 import type { FillOptions } from './fill.js';
@@ -27,17 +27,34 @@ interface Failed {
 export function* readCluster(cluster: Cluster): Script<ClusterSnapshot> {
   const parameter = yield* call({ op: 'readSpecParameter', parameter: cluster.parameter });
   if (!parameter.ok) return parameter;
-  const parsed = parseSpec(parameter.value.text);
+  const parsed = parseSpec(countedSpec(parameter.value.text, parameter.value.version));
   if (!parsed.ok) return unreadable(parsed.problem);
   if (parsed.value.cluster !== cluster.name) {
     return unreadable(`${cluster.parameter} contains the spec of ${parsed.value.cluster}.`);
   }
   const size = yield* readSize(parsed.value);
   if (!size.ok) return size;
-  const spec = sizedSpec(parsed.value, size.record);
   const specChangedMs = wallMs(Math.max(parameter.value.changedMs, size.changedMs));
-  const found = yield* call(findNodes(spec));
-  return found.ok ? { ok: true, spec, specChangedMs, nodes: found.value } : found;
+  const found = yield* call(findNodes(parsed.value));
+  if (!found.ok) return found;
+  const spec = sizedSpec(parsed.value, size.record ?? observedSize(parsed.value, found.value));
+  return { ok: true, spec, specChangedMs, nodes: found.value };
+}
+
+/**
+ * The size of a cluster whose size record is lost, until an agent writes it again. With the first size of the spec, the
+ * reconciler would terminate the nodes that the agents keep. Null: no node shows another size.
+ */
+function observedSize(spec: Spec, nodes: readonly NodeView[]): Pick<SizeRecord, 'desired' | 'removedSlots'> | null {
+  if (spec.scaling === undefined) return null;
+  const { max } = spec.scaling;
+  // A cluster grows into the lowest free slots, so it never has a slot beyond its maximum.
+  const held = new Set(nodes.filter(isHolder).flatMap(({ slotLaunch }) => slotLaunch?.slot ?? []));
+  const slots = [...held].filter((slot) => slot < max);
+  const first = slotsOf(sizedSpec(spec, null));
+  if (slots.every((slot) => first.has(slot))) return null;
+  const below = Array.from({ length: Math.max(...slots) }, (_, slot) => slot);
+  return { desired: slots.length, removedSlots: below.filter((slot) => !held.has(slot)) };
 }
 
 interface SizeReading {

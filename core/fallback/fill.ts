@@ -11,6 +11,7 @@ import type { Spec } from '../spec/spec.js';
 import { type Context, type MonoMs, NEVER } from '../time.js';
 import type { FallbackAction } from './action.js';
 import { callAll, now, type Script, waitUntil } from './script.js';
+import { readLaunchSpecs } from './versions.js';
 
 export type FillAction = FallbackAction & { readonly type: 'fill' };
 
@@ -39,6 +40,10 @@ export interface Filled {
 
 interface Filling {
   readonly action: FillAction;
+  /** The spec with the version to launch. */
+  spec: Spec;
+  /** The next choice if EC2 rejects that version; null: there is none. */
+  nextSpec: Spec | null;
   provisioning: Provisioning;
   done: boolean;
   /** Nothing was launched, and it must not retry. It is done when the slot record shows that. */
@@ -52,6 +57,8 @@ export function* fillSlots(
   spec: Spec,
   options: FillOptions,
 ): Script<readonly Filled[]> {
+  if (actions.length === 0) return [];
+  const { ofSlot, newest } = yield* readLaunchSpecs(spec);
   const start = yield* now();
   const fillings = actions.map((action): Filling => {
     const provisioning = startProvisioning(
@@ -59,10 +66,12 @@ export function* fillSlots(
       action.slotLaunch,
       start,
     );
-    return { action, provisioning, done: false, tried: false, answer: null };
+    const first = action.isTrial ? (newest ?? spec) : ofSlot(action.slotLaunch.slot);
+    const nextSpec = first === newest || action.kind !== 'required' ? null : newest;
+    return { action, spec: first, nextSpec, provisioning, done: false, tried: false, answer: null };
   });
   for (let ctx = start; ctx.nowMs < options.untilMs; ctx = yield* now()) {
-    const due = dueNow(fillings, spec, ctx);
+    const due = dueNow(fillings, ctx);
     if (due.length === 0) {
       const nextMs = Math.min(NEVER, ...fillings.filter((f) => !f.done).map((f) => f.provisioning.dueMs)) as MonoMs;
       if (nextMs > options.untilMs) break;
@@ -99,11 +108,11 @@ function* recordLaunches(fillings: readonly Filling[], spec: Spec, { launchedBy,
   yield* callAll(calls);
 }
 
-function dueNow(fillings: readonly Filling[], spec: Spec, ctx: Context): { filling: Filling; call: CloudCall }[] {
+function dueNow(fillings: readonly Filling[], ctx: Context): { filling: Filling; call: CloudCall }[] {
   return fillings.flatMap((filling) => {
     if (filling.done) return [];
-    if (filling.action.kind === 'return') skipOnDemand(filling, spec);
-    const call = dueCall(filling.provisioning, spec, ctx);
+    if (filling.action.kind === 'return') skipOnDemand(filling, filling.spec);
+    const call = dueCall(filling.provisioning, filling.spec, ctx);
     if (call === null) return [];
     filling.provisioning = markSent(filling.provisioning, call);
     return [{ filling, call }];
@@ -137,6 +146,11 @@ function advance(filling: Filling, next: Provisioning, options: FillOptions, sta
       filling.tried = filling.action.kind === 'return';
       return;
     case 'operator-action-required':
+      if (filling.nextSpec !== null) {
+        filling.spec = filling.nextSpec;
+        filling.nextSpec = null;
+        return;
+      }
       filling.tried = ctx.nowMs - start.nowMs >= options.repairMs;
       filling.done = filling.tried && stage === 'slot-record';
       return;

@@ -8,7 +8,7 @@ import { isObject } from '../text/json.js';
 import { after, type WallMs } from '../time.js';
 import { type ClusterData, type FallbackDecision, notNeeded } from './action.js';
 import { type ActionOptions, carryOut, type Done } from './carry-out.js';
-import { emptySlots, nodeInterrupted, nodeReplaced, operatorActions } from './cluster-events.js';
+import { emptySlots, nodeInterrupted, nodeReplaced, operatorActions, workloadRestarts } from './cluster-events.js';
 import { readTargets } from './cluster-snapshot.js';
 import { evaluateInterruption, evaluateTermination } from './decisions.js';
 import type { ClusterEvent } from './port.js';
@@ -137,7 +137,11 @@ export function* reconcile(seen: ClusterData, options: ActionOptions): Script<Re
   const failures = [...repaired.failures, ...cleaned.failures];
   if (failing?.ok === false) failures.push({ op: 'findImpaired', error: failing.error });
   const done = { ...repaired, carriedOut: repaired.carriedOut + cleaned.carriedOut, failures };
-  const events = [...emptySlots(done.filled), ...operatorActions(nodes, done.filled, wallMs)];
+  const events = [
+    ...emptySlots(done.filled),
+    ...operatorActions(nodes, done.filled, wallMs),
+    ...workloadRestarts(nodes),
+  ];
   return { actions: [...actions, ...orphans], counts, blocked, done, events };
 }
 
@@ -170,13 +174,14 @@ export function* fillRequestedSlot(slot: number, seen: ClusterData, options: Act
     const isRequested = record !== null && record.launched === undefined;
     const isNewer = isRequested && generations.every((generation) => generation < record.slotLaunch.generation);
     const kind = isHeld ? 'best-effort' : 'required';
+    const trial = isNewer && record.isTrial === true ? ({ isTrial: true } as const) : {};
     report =
       isHeld && !isNewer
         ? notNeeded('slot-filled')
         : {
             needed: true,
             why: 'launch-denied',
-            actions: [{ type: 'fill', slotLaunch: nextSlotLaunch(slot, nodes), kind }],
+            actions: [{ type: 'fill', slotLaunch: nextSlotLaunch(slot, nodes), kind, ...trial }],
           };
   }
   return { report, done: yield* carryOut(report.actions, spec, options) };

@@ -20,7 +20,7 @@ import { isPaused, type Spec, slotsOf } from '../spec/spec.js';
 import { MAX_STOP_MS } from '../tasks/worker/stop-times.js';
 import { type WallMs, wallMs } from '../time.js';
 import type { ClusterState, FallbackAction, TerminationReason } from './action.js';
-import { hasStoppedUpdate } from './cluster-events.js';
+import { hasSharedFailure, hasStoppedUpdate } from './cluster-events.js';
 import type { Impaired, Orphan, RegisteredTarget } from './port.js';
 import { returnToSpot } from './return.js';
 
@@ -110,6 +110,8 @@ function countsOf({ spec, nodes }: ClusterState, { empty, serving, surplus }: Sl
     launchDenied: nodes.filter(({ launchDenied }) => (launchDenied ?? null) !== null).length,
     /** Nodes with a workload that exits repeatedly. */
     crashLoops: live.filter(({ crashLoop }) => (crashLoop ?? null) !== null).length,
+    /** Nodes that are not replaced although they are unhealthy, because most nodes are. */
+    sharedFailures: live.filter(hasSharedFailure).length,
     stoppedUpdates: live.filter(hasStoppedUpdate).length,
     /** The recent figures of all answer relays. Null: there are none. */
     answers: live.reduce<RecentAnswers | null>((sum, { answers }) => addAnswers(sum, answers ?? null), null),

@@ -92,7 +92,7 @@ export function reconcileInterruption(state: NodeState, step: Step): void {
       isReplicaLossAllowed(state, 'replace', step) &&
       areTasksMovable(state, 'replace', step)
     )
-      leave(state, decision, null, step);
+      leave(state, state.repair.isReplacing ? 'repair' : decision, null, step);
   } else if (isRemoved(state) && areTasksMovable(state, 'scale-in', step) && isScaleInAllowed(state, step)) {
     leave(state, 'scale-in', null, step);
   }

@@ -8,6 +8,8 @@
 
 import { GOSSIP_PRESETS } from '../gossip/config.js';
 import { createGossip, nextGossipDeadlineMs } from '../gossip/gossip.js';
+import type { ReleaseRecord } from '../release/record.js';
+import { specToRun } from '../release/versions.js';
 import { sizedSpec } from '../scaling/size.js';
 import type { Spec } from '../spec/spec.js';
 import { type Context, earliest, type MonoMs, NEVER } from '../time.js';
@@ -18,6 +20,8 @@ import { handleImds, reconcileInterruption } from './interruption.js';
 import { reconcileOwnTags } from './own-tags.js';
 import type { NodeEffect, NodeEvent } from './port.js';
 import { reconcileProvisioning } from './provisioning.js';
+import { reconcileRelease } from './release.js';
+import { reconcileRepair } from './repair.js';
 import { reconcileReplicas } from './replicas.js';
 import { reconcileUpdate } from './rolling-update.js';
 import { reconcileBlockedDisruption } from './safety.js';
@@ -28,6 +32,7 @@ import { type NodeIdentity, NodeState, type WorkloadView } from './state.js';
 import { expireCalls, Step, takeAnswer } from './step.js';
 import { addedTargets } from './targets.js';
 import { reconcileTaskWait } from './tasks.js';
+import { noteOutput } from './trial.js';
 
 /** Each part of the controller, in the order in which they run after every event. */
 const CONTROLLERS: readonly ((state: NodeState, step: Step) => void)[] = [
@@ -36,6 +41,8 @@ const CONTROLLERS: readonly ((state: NodeState, step: Step) => void)[] = [
   reconcileInterruption,
   reconcileUpdate,
   reconcileServing,
+  reconcileRelease,
+  reconcileRepair,
   reconcileLeaving,
   reconcileVacancies,
   reconcileProvisioning,
@@ -51,11 +58,15 @@ interface NodeOptions {
   readonly identity: NodeIdentity;
   readonly spec: Spec;
   readonly keepInstance: boolean;
+  /** The release record at the start, which selects the workloads of the node. Absent or null: there is none. */
+  readonly release?: ReleaseRecord | null;
 }
 
-export function createNode({ identity, spec, keepInstance }: NodeOptions, ctx: Context): NodeState {
+export function createNode({ identity, spec, keepInstance, release = null }: NodeOptions, ctx: Context): NodeState {
   const { id, address } = identity;
-  const state = new NodeState(identity, sizedSpec(spec, null), keepInstance, ctx.nowMs);
+  const state = new NodeState(identity, specToRun(identity, spec, release), keepInstance, release, ctx.nowMs);
+  // A node with the former workloads follows the newest spec, like a node that has run since before the deployment.
+  state.spec = sizedSpec(spec, null);
   state.targets.push(...addedTargets(state, ctx.nowMs));
   state.meta = ownMeta(state);
   const self = { id, address, incarnation: ctx.wallMs, status: 'alive', meta: state.meta } as const;
@@ -107,6 +118,9 @@ function handleEvent(state: NodeState, event: NodeEvent, step: Step): void {
       return;
     case 'workload':
       noteStatus(state, event.name, event.status, step);
+      return;
+    case 'output':
+      noteOutput(state, event.name, event.text);
       return;
     case 'publish':
       handlePublication(state, event, step);

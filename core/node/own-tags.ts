@@ -16,7 +16,7 @@ const BLOCKED_MS = 30_000;
 /** The tag stays this long after the last denial, so that three runs of the reconciler read it. */
 const LAUNCH_DENIED_MS = 900_000;
 /** With the pauses between the restarts, a workload that exits immediately reaches this number after 16 s. */
-const MIN_EXITS = 5;
+export const MIN_EXITS = 5;
 
 export function reconcileOwnTags(state: NodeState, step: Step): void {
   const { blockedDisruption: blocked, launchDenied } = state;
@@ -102,7 +102,7 @@ function detectPartition(state: NodeState, step: Step): string {
 
 /**
  * If a workload exits repeatedly, the node writes its name into a tag. So `synkti status` can show it, and the
- * reconciler raises an alarm. The agent restarts the workload with increasing pauses, and keeps the node.
+ * reconciler raises an alarm. The agent restarts the workload with increasing pauses.
  */
 function loopingWorkloads({ workloads }: NodeState): string {
   let names = '';

@@ -16,6 +16,8 @@ export type NodeEvent =
   | { readonly type: 'outcome'; readonly id: number; readonly outcome: Outcome }
   /** Sent on each change of health, about once per second, and every 250 ms while the node drains. */
   | { readonly type: 'workload'; readonly name: string; readonly status: WorkloadStatus }
+  /** The answer to `read-output`. */
+  | { readonly type: 'output'; readonly name: string; readonly text: string }
   /** The free memory of this node and the task data for its peers. The host can send it at any rate. */
   | ({ readonly type: 'publish' } & Publication)
   /** Measurements for scaling with the load. */
@@ -70,6 +72,8 @@ export interface WorkloadStatus {
   readonly requestsPerSecond?: number | null;
   /** Number of exits in a row, each soon after a start; absent: 0. */
   readonly exits?: number;
+  /** How the program last ended, such as `the process exited with code 1`, while `exits` is above 0. */
+  readonly lastExit?: string;
   /** The last health check, such as `GET /health on port 80: status 500`, if several in a row have failed. */
   readonly failedCheck?: string;
   /** The recent figures of an answer relay: see relay/recent.ts. Absent: none. */
@@ -83,6 +87,10 @@ export type NodeEffect =
   | { readonly type: 'start-workload'; readonly name: string }
   /** Send SIGTERM now, and SIGKILL after `timeoutMs`. A `workload` event with `stopped` must follow. */
   | { readonly type: 'stop-workload'; readonly name: string; readonly timeoutMs: number }
+  /** Stop the program in the same way and start it again. The workload is `unhealthy` until the new one is healthy. */
+  | { readonly type: 'restart-workload'; readonly name: string; readonly timeoutMs: number }
+  /** Send the end of the workload's log in an `output` event. */
+  | { readonly type: 'read-output'; readonly name: string }
   /** Upload the recent log of the host to this key, if possible. */
   | { readonly type: 'save-log'; readonly bucket: string; readonly key: string }
   | { readonly type: 'log'; readonly level: LogLevel; readonly code: string; readonly fields: LogFields }

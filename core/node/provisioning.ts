@@ -1,17 +1,19 @@
 /** Tracks the slots that this node fills, with their calls and results. */
 import { isDenied, type NodeView, type Outcome } from '../cloud.js';
 import { liveMembers } from '../gossip/gossip.js';
+import { newestSpec, provenSpec } from '../release/versions.js';
 import { launchRecordCall } from '../slots/launch.js';
 import { dueCall, handleAnswer, markSent } from '../slots/provisioning.js';
 import { type Provisioning, startProvisioning, WATCH_MS } from '../slots/provisioning-state.js';
 import { type SlotLaunch, slotLabel } from '../slots/slot-generation.js';
-import { slotsOf } from '../spec/spec.js';
+import { wantedRevision } from '../spec/revision.js';
+import { type Spec, slotsOf } from '../spec/spec.js';
 import { after, NEVER } from '../time.js';
 import { joinUnknown } from './gossiping.js';
 import { noteLaunch } from './own-tags.js';
 import type { NodeState } from './state.js';
 import { forgetCalls, notify, type Step, sendCall } from './step.js';
-import { isHeld, replacementOf } from './view.js';
+import { doubtedGeneration, isHeld, replacementOf } from './view.js';
 
 /**
  * Starts to fill a slot. If the slot is already being filled, that continues, and becomes required if either request
@@ -35,16 +37,26 @@ export function reconcileProvisioning(state: NodeState, step: Step): void {
       state.provisionings.delete(slot);
       continue;
     }
-    const call = step.waitsUntil(provisioning.dueMs)
-      ? null
-      : dueCall(provisioning, state.spec, step, onDemandRequested);
+    if (step.waitsUntil(provisioning.dueMs)) continue;
+    const spec = launchSpec(state, slot);
+    const call = dueCall(provisioning, spec, step, onDemandRequested);
     if (call === null) continue;
     if (call.op === 'launch') state.counters.launchesRequested++;
+    if (call.op === 'launch' && spec.launch.trial !== undefined) {
+      state.release.trialGeneration = provisioning.slotLaunch.generation;
+      state.release.trialRevision = wantedRevision(spec);
+    }
     state.provisionings.set(slot, markSent(provisioning, call));
     // An earlier launch for this slot may still wait for an answer. Do not use that answer for this one.
     forgetCalls(state, `slot ${slot}`);
     sendCall(state, `slot ${slot}`, call, (own, outcome, later) => handleResult(own, slot, outcome, later), step);
   }
+}
+
+/** Only the rolling update launches a version that has not proved itself. */
+function launchSpec({ spec, release, update, leaving, identity }: NodeState, slot: number): Spec {
+  const isUpdate = slot === identity.slotLaunch.slot && leaving === null && update?.stopped === false;
+  return isUpdate ? newestSpec(spec, release.record) : provenSpec(spec, release.record);
 }
 
 /** True if this node or a live peer reports that a task will miss its deadline on spot. */
@@ -58,8 +70,14 @@ function isOver(state: NodeState, provisioning: Provisioning): boolean {
   if (provisioning.kind === 'best-effort' && state.leaving === null && state.interruption.risk === null) return true;
   // For another slot, any node is enough. For its own slot, this node needs a replacement that stays.
   if (provisioning.slot !== state.identity.slotLaunch.slot) return isHeld(state, provisioning.slot);
+  // A draining node starts again with the next generation, and with the version that worked.
+  if (provisioning.slotLaunch.generation <= doubtedGeneration(state)) return true;
   // After a rollback, this node is up to date again.
-  const isNeeded = provisioning.kind === 'best-effort' || state.leaving !== null || state.update !== null;
+  const isNeeded =
+    provisioning.kind === 'best-effort' ||
+    state.leaving !== null ||
+    state.update !== null ||
+    state.repair.wantsReplacement;
   return !isNeeded || replacementOf(state) !== null;
 }
 
@@ -124,7 +142,7 @@ function noteLostReplacement(state: NodeState, { launched }: Provisioning, step:
 /** The update continues when the spec changes. */
 export function haltUpdate(state: NodeState, fields: Readonly<Record<string, string | number>>, step: Step): void {
   if (state.update === null) return;
-  state.update = { ...state.update, stopped: true, dueMs: NEVER };
+  state.update = { ...state.update, stopped: true, specVersion: state.spec.version, dueMs: NEVER };
   state.provisionings.delete(state.identity.slotLaunch.slot);
   step.log('error', 'update-halted', { to: state.update.wanted, ...fields });
 }

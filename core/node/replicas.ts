@@ -126,7 +126,7 @@ function startReplica(
   if (step.waitsUntil(after(since, timings.replicaSettleMs)) && !isLeft(state, replica.name)) return;
   if (!hasRoom(state, replica, wanted)) return;
   replicas.missingSince.delete(replica.name);
-  state.workloads.set(replica.name, { ...view, status: FRESH_WORKLOAD.status, started: true });
+  state.workloads.set(replica.name, { ...view, status: FRESH_WORKLOAD.status, started: true, startedMs: step.nowMs });
   step.log('info', 'replica-transferred', { workload: replica.name });
   step.emit({ type: 'start-workload', name: replica.name });
 }
@@ -196,6 +196,16 @@ function isServedElsewhere(state: NodeState, name: string): boolean {
     named(m.meta.healthyReplicas, namesOf(state, m)).includes(name),
   );
   return hosts.every((id) => serving.some((m) => m.id === id));
+}
+
+/** True if each workload with replicas is healthy on a node of the newest version, unless no node has room for it. */
+export function areReplicasCurrent(state: NodeState): boolean {
+  const current = liveMembers(state.gossip).filter(({ meta }) => isCurrent(meta.revision, state.spec));
+  return requestedReplicas(state.spec).every(
+    ({ name }) =>
+      hostsOf(state, name).length === 0 ||
+      current.some((m) => named(m.meta.healthyReplicas, namesOf(state, m)).includes(name)),
+  );
 }
 
 /** True if another node serves the workload and does not drain. */

@@ -13,7 +13,7 @@ import type { WorkloadStatus } from './port.js';
 import { isDue } from './replicas.js';
 import type { NodeState } from './state.js';
 import { isCallOpen, type Step, sendCall } from './step.js';
-import { runningTasks } from './view.js';
+import { isPoller, runningTasks } from './view.js';
 
 /**
  * Scales the cluster with its load. Each node sends its load to the node in the lowest slot. That node decides
@@ -59,6 +59,7 @@ export function handleLoads(state: NodeState, messages: readonly Message[], step
 export function reconcileScaling(state: NodeState, step: Step): void {
   const { scaling, spec } = state;
   if (spec.scaling === undefined) return;
+  pollSize(state, step);
   if (!isCallOpen(state, 'size') && !step.waitsUntil(scaling.readDueMs)) {
     scaling.readDueMs = NEVER;
     sendCall(state, 'size', { op: 'readSize', bucket: spec.bucket }, handleSizeRead, step);
@@ -86,9 +87,34 @@ export function reconcileScaling(state: NodeState, step: Step): void {
   decide(state, live, step);
 }
 
+/** One of the nodes that know the size record checks that it still exists. */
+function pollSize(state: NodeState, step: Step): void {
+  const { scaling } = state;
+  if (scaling.record === null || step.waitsUntil(scaling.pollDueMs)) return;
+  const { revision } = scaling.record;
+  scaling.pollDueMs = step.wakeIn(state.timings.specPollMs);
+  if (isPoller(state, ({ sizeRevision }) => sizeRevision >= revision)) scaling.readDueMs = step.nowMs;
+}
+
+/** Writes the size record again after someone has deleted or damaged it. The new revision makes all nodes read it. */
+function restoreSize(state: NodeState, step: Step): void {
+  const { record: known, newest, etag } = state.scaling;
+  // A peer that knows a later record restores that one.
+  if (known === null || isKnownBetter(state)) return;
+  const record = { ...known, revision: Math.max(newest.revision, known.revision) + 1 };
+  step.log('warn', 'size-record-lost', { desired: record.desired });
+  const call = { op: 'writeSize', bucket: state.spec.bucket, body: sizeText(record), etag } as const;
+  sendCall(state, 'size', call, (own, outcome, later) => handleSizeWrite(own, record, outcome, later), step);
+}
+
+const isKnownBetter = ({ gossip, scaling }: NodeState): boolean =>
+  liveMembers(gossip).some(({ meta }) => meta.sizeRevision > (scaling.record?.revision ?? 0));
+
 function decide(state: NodeState, live: readonly Member[], step: Step): void {
   const { spec, scaling } = state;
   if (spec.scaling === undefined || scaling.knownMs === null) return;
+  // Without the record, this node would start again from the first size in the spec.
+  if (scaling.etag === null && isKnownBetter(state)) return;
   const slots = slotsOf(spec);
   const reported = new Set<number>();
   for (const { id, meta } of live) {
@@ -152,15 +178,15 @@ function handleSizeRead(state: NodeState, outcome: Outcome<'readSize'>, step: St
   }
   scaling.etag = outcome.value?.etag ?? null;
   scaling.knownMs = step.nowMs;
-  if (outcome.value === null) return;
-  const parsed = parseSize(outcome.value.text);
-  if (parsed.ok) {
-    const { revision, specVersion } = parsed.value;
-    if (specVersion > scaling.fixedVersion) adopt(state, parsed.value, step);
-    else if (revision > scaling.newest.revision) scaling.newest = { revision, sinceMs: step.nowMs };
+  const parsed = outcome.value === null ? null : parseSize(outcome.value.text);
+  if (parsed?.ok === false) step.log('error', 'size-unreadable', { problem: parsed.problem });
+  if (!parsed?.ok || parsed.value.revision < (scaling.record?.revision ?? 0)) {
+    restoreSize(state, step);
+    return;
   }
-  // The next write replaces the record.
-  else step.log('error', 'size-unreadable', { problem: parsed.problem });
+  const { revision, specVersion } = parsed.value;
+  if (specVersion > scaling.fixedVersion) adopt(state, parsed.value, step);
+  else if (revision > scaling.newest.revision) scaling.newest = { revision, sinceMs: step.nowMs };
 }
 
 function handleSizeWrite(state: NodeState, record: SizeRecord, outcome: Outcome<'writeSize'>, step: Step): void {
@@ -180,6 +206,7 @@ function adopt(state: NodeState, record: SizeRecord, step: Step): void {
   if (record.revision <= (scaling.record?.revision ?? 0)) return;
   const before = slotsOf(state.spec);
   scaling.record = record;
+  scaling.pollDueMs = after(step.nowMs, state.timings.specPollMs);
   if (record.revision > scaling.newest.revision) scaling.newest = { revision: record.revision, sinceMs: step.nowMs };
   state.spec = sizedSpec(state.spec, record);
   scaling.addedSlots = new Set([...slotsOf(state.spec)].filter((slot) => !before.has(slot)));

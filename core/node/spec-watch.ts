@@ -1,7 +1,6 @@
 /** Keeps the spec up to date. One selected node polls SSM, and the others read it when a peer has a newer version. */
 import type { Outcome } from '../cloud.js';
-import { liveMembers } from '../gossip/gossip.js';
-import { randomInt, rendezvousRank } from '../rng.js';
+import { randomInt } from '../rng.js';
 import { sizedSpec } from '../scaling/size.js';
 import { parseSpec } from '../spec/parse.js';
 import { specParameterName } from '../spec/spec.js';
@@ -10,6 +9,7 @@ import { isSizeOutdated, startScaling } from './scaling.js';
 import type { NodeState } from './state.js';
 import { isCallOpen, type Step, sendCall } from './step.js';
 import { addedTargets } from './targets.js';
+import { isPoller } from './view.js';
 
 /** How long a node with an outdated spec ignores empty slots. The newer spec may have removed them. */
 const BEHIND_MS = 10_000;
@@ -36,8 +36,7 @@ export function reconcileSpec(state: NodeState, step: Step): void {
   if (isCallOpen(state, 'spec') || step.waitsUntil(state.specDueMs)) return;
   const isOld = state.newestSpec.version > state.spec.version;
   state.specDueMs = step.wakeIn(isOld ? state.timings.recheckMs : state.timings.specPollMs);
-  const alive = liveMembers(state.gossip).flatMap(({ id, status }) => (status === 'alive' ? id : []));
-  if (isOld || rendezvousRank('spec', alive, state.identity.id) === 0) readSpec(state, step);
+  if (isOld || isPoller(state)) readSpec(state, step);
 }
 
 export function readSpec(state: NodeState, step: Step): void {

@@ -1,8 +1,10 @@
+import type { TargetHealth } from '../cloud.js';
 import type { Drain } from '../drain/drain.js';
 import type { GossipState } from '../gossip/gossip.js';
 import type { Address, Leaving, Meta } from '../gossip/member.js';
 import { NO_INTERRUPTION } from '../interruption/tracker.js';
 import type { ReplicaLayout } from '../placement/replicas.js';
+import type { ReleaseRecord } from '../release/record.js';
 import type { UnsafeCause, VoluntaryDisruption } from '../safety/check.js';
 import { createScaler, type NodeLoad } from '../scaling/scaler.js';
 import type { SizeRecord } from '../scaling/size.js';
@@ -12,6 +14,7 @@ import { revisionOf } from '../spec/revision.js';
 import type { MeasuredLoad, Spec } from '../spec/spec.js';
 import { after, type MonoMs, monoMs } from '../time.js';
 import type { HeldTask, MeasuredUsage, WorkloadStatus } from './port.js';
+import { NodeRelease, NodeRepair } from './release-state.js';
 import type { Caller } from './step.js';
 import { NODE_TIMINGS, type NodeTimings } from './timings.js';
 
@@ -26,6 +29,8 @@ export interface NodeIdentity {
   readonly templateVersion: number;
   /** From the launch tag; absent or null if the tag is missing. */
   readonly templateDigest?: string | null;
+  /** From the launch tag of a node that tries a new version; absent or null: it has none. */
+  readonly trial?: string | null;
   readonly zone: string;
   readonly instanceType: string;
   readonly lifecycle: 'spot' | 'on-demand';
@@ -80,6 +85,8 @@ export class NodeState implements Caller {
   readonly targets: Target[] = [];
   readonly replicas: ReplicasState;
   readonly scaling: NodeScaling;
+  readonly release: NodeRelease;
+  readonly repair = new NodeRepair();
   /** By slot. */
   readonly provisionings = new Map<number, Provisioning>();
   readonly vacancies = new Map<number, WatchedVacancy>();
@@ -88,6 +95,8 @@ export class NodeState implements Caller {
   /** This node's part in a rolling update; null if it has none. */
   update: {
     readonly wanted: string;
+    /** The version of the spec at its start, or when it stopped. */
+    readonly specVersion: number;
     readonly startedMs: MonoMs;
     readonly replacementOf: string | null;
     readonly dueMs: MonoMs;
@@ -111,6 +120,7 @@ export class NodeState implements Caller {
     load: UNWRITTEN,
     answers: UNWRITTEN,
     failedCheck: UNWRITTEN,
+    repair: UNWRITTEN,
   };
   /** The last launch that EC2 denied to this node; null if there was none recently. */
   launchDenied: { readonly code: string; readonly atMs: MonoMs } | null = null;
@@ -143,7 +153,7 @@ export class NodeState implements Caller {
   nextCallId = 1;
   readonly counters = { launchesRequested: 0, replacementsLaunched: 0, failuresConfirmed: 0, surplusLeft: 0 };
 
-  constructor(identity: NodeIdentity, spec: Spec, keepInstance: boolean, nowMs: MonoMs) {
+  constructor(identity: NodeIdentity, spec: Spec, keepInstance: boolean, record: ReleaseRecord | null, nowMs: MonoMs) {
     const { freeMemoryMiB, freeGpuMemoryMiB } = identity;
     const room = { freeMemoryMiB, freeGpuMemoryMiB, cachedData: [] };
     this.identity = identity;
@@ -154,13 +164,14 @@ export class NodeState implements Caller {
     this.spec = spec;
     this.room = { shown: room, wanted: room, dueMs: nowMs };
     this.workloads = new Map(
-      spec.workloads.map(({ name, port }) => [
-        name,
-        { ...FRESH_WORKLOAD, port, unhealthySinceMs: nowMs, reportedMs: nowMs },
-      ]),
+      spec.workloads.map(({ name, port, health, kind }) => {
+        const fixed = { port, hasCheck: health !== null, isRestartable: kind !== 'tasks' };
+        return [name, { ...FRESH_WORKLOAD, ...fixed, startedMs: nowMs, unhealthySinceMs: nowMs, reportedMs: nowMs }];
+      }),
     );
     this.replicas = new ReplicasState(spec);
     this.scaling = new NodeScaling(nowMs);
+    this.release = new NodeRelease(record);
     this.specDueMs = after(nowMs, this.timings.specPollMs);
     this.newestSpec = { version: spec.version, sinceMs: nowMs };
   }
@@ -174,7 +185,8 @@ export type OwnTag =
   | 'crashLoop'
   | 'load'
   | 'answers'
-  | 'failedCheck';
+  | 'failedCheck'
+  | 'repair';
 
 interface WrittenTag {
   /** The value in EC2; empty: nothing to report. */
@@ -210,6 +222,12 @@ export type Room = Pick<Meta, 'freeMemoryMiB' | 'freeGpuMemoryMiB' | 'cachedData
 export interface WorkloadView {
   /** The port in the spec with which the agent started. Null: none. */
   readonly port: number | null;
+  /** The agent checks its health over HTTP. */
+  readonly hasCheck: boolean;
+  /** False for the task worker, which is a part of the agent. */
+  readonly isRestartable: boolean;
+  /** When the node last started it. */
+  readonly startedMs: MonoMs;
   readonly status: WorkloadStatus;
   /** Since when it is not healthy; null: it is. */
   readonly unhealthySinceMs: MonoMs | null;
@@ -237,6 +255,10 @@ export interface Target {
   retries: number;
   /** During a drain: from then on, the load balancer can send the requests to another node. */
   releasedMs: MonoMs;
+  /** The load balancer's last answer (null: none), and when to ask again: see target-health.ts. */
+  health: TargetHealth | null;
+  healthDueMs: MonoMs;
+  wasHealthy: boolean;
 }
 
 interface WatchedVacancy {
@@ -288,6 +310,8 @@ class NodeScaling {
   /** The last version of the spec with a fixed size. Size records of earlier versions do not count. -1: none known. */
   fixedVersion = -1;
   readDueMs = NOW;
+  /** The next check that the record exists. */
+  pollDueMs = NOW;
   /** The newest revision that a peer has reported, and since when. */
   newest: { readonly revision: number; readonly sinceMs: MonoMs };
   /** Slots that the last change added. No function launches their first nodes. */

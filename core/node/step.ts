@@ -1,4 +1,4 @@
-import type { CloudCall, NodeCall, Outcome } from '../cloud.js';
+import type { NodeCall, Outcome } from '../cloud.js';
 import { after, type Context, type MonoMs, NEVER, type Rng, type WallMs } from '../time.js';
 import type { LogFields, LogLevel, NodeEffect } from './port.js';
 
@@ -68,10 +68,10 @@ const NO_ANSWER: Outcome = {
 };
 
 /** Sends a call. A later step passes its answer to `onAnswer`. */
-export function sendCall<State extends Caller, Op extends CloudCall['op']>(
+export function sendCall<State extends Caller, Op extends NodeCall['op']>(
   state: State,
   purpose: string,
-  call: CloudCall & { readonly op: Op },
+  call: NodeCall & { readonly op: Op },
   onAnswer: (state: State, outcome: Outcome<Op>, step: Step) => void,
   step: Step,
 ): void {

@@ -17,8 +17,9 @@ export function addedTargets(
     const port = workloads.get(workload)?.port ?? null;
     const added = targetGroupArns.filter((arn) => !targets.some((t) => t.arn === arn && t.workload === workload));
     if (port === null) return [];
+    const unchecked = { health: null, healthDueMs: dueMs, wasHealthy: false };
     return added.map(
-      (arn): Target => ({ arn, port, workload, state: 'unknown', dueMs, retries: 0, releasedMs: NEVER }),
+      (arn): Target => ({ arn, port, workload, state: 'unknown', dueMs, retries: 0, releasedMs: NEVER, ...unchecked }),
     );
   });
 }

@@ -27,6 +27,16 @@ const LAN = {
   replacementSettleMs: 20_000,
   /** How long a workload must be unhealthy before it counts as broken. A lower value replaces nodes that only restart. */
   brokenMs: 60_000,
+  /** How long a node must be healthy with a new version to prove it. A higher value finds later crashes. */
+  provingMs: 60_000,
+  /** Interval between two reads of the load balancer's opinion during the proof. */
+  proofPollMs: 5_000,
+  /** The same afterwards, for a workload that only the load balancer checks. */
+  targetPollMs: 30_000,
+  /** How long a workload must be unhealthy before it is restarted. A lower value also restarts overloaded ones. */
+  restartAfterMs: 90_000,
+  /** The longest time between SIGTERM and SIGKILL in a restart. A hung program ignores SIGTERM. */
+  restartStopMs: 20_000,
   /**
    * How long the replica layout must stay the same before a node acts on it. After an interruption notice, the node
    * does not wait.
@@ -64,6 +74,11 @@ export const NODE_TIMINGS: Readonly<Record<'lan' | 'local', NodeTimings>> = {
     tagIntervalMs: 5_000,
     replacementSettleMs: 2_000,
     brokenMs: 6_000,
+    provingMs: 10_000,
+    proofPollMs: 1_000,
+    targetPollMs: 3_000,
+    restartAfterMs: 5_000,
+    restartStopMs: 2_000,
     replicaSettleMs: 1_000,
     specPollMs: 5_000,
     visibleMs: 7_500,

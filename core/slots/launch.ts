@@ -43,6 +43,7 @@ export function launchRequest(
     [TAG.template, String(spec.launch.templateVersion)],
   ];
   if (spec.launch.templateDigest !== undefined) tags.push([TAG.templateDigest, spec.launch.templateDigest]);
+  if (spec.launch.trial !== undefined) tags.push([TAG.trial, spec.launch.trial]);
   return {
     token,
     slotLaunch: { slot: slotLaunch.slot, generation: slotLaunch.generation, attempt: slotLaunch.attempt },

@@ -84,7 +84,8 @@ export function dueCall(
 ): CloudCall | null {
   if (provisioning.isCallOpen || provisioning.dueMs > ctx.nowMs) return null;
   const { slot, slotLaunch, etag, launched } = provisioning;
-  const write = { op: 'writeSlotRecord', bucket: spec.bucket, slot, slotLaunch, etag } as const;
+  const trial = spec.launch.trial === undefined ? {} : { isTrial: true };
+  const write = { op: 'writeSlotRecord', bucket: spec.bucket, slot, slotLaunch, etag, ...trial } as const;
   const capacityType = nextCapacityType(provisioning, spec, onDemandRequested);
   switch (provisioning.stage) {
     case 'slot-record':

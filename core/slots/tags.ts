@@ -1,4 +1,5 @@
 import { parseAnswers } from '../relay/recent.js';
+import { repairFromTag } from '../release/repair-tag.js';
 import { type MeasuredLoad, SCALING_METRICS } from '../spec/spec.js';
 import type { WallMs } from '../time.js';
 import type { SlotLaunch } from './slot-generation.js';
@@ -42,6 +43,8 @@ export const TAG = {
   answers: 'synkti:answers',
   /** The node writes here the last health check of a workload whose checks keep failing. Empty or absent: none. */
   failedCheck: 'synkti:failed-check',
+  /** The node writes here what it does about an unhealthy workload: see release/repair-tag.ts. Empty or absent: nothing. */
+  repair: 'synkti:repair',
 } as const;
 
 /** The slot launch in the tags; null if the tags are missing or invalid. */
@@ -120,6 +123,7 @@ export const readNodeTags = (tags: Tags, nowMs: WallMs) => ({
   load: loadFromTag(tags[TAG.load]),
   answers: parseAnswers(tags[TAG.answers]),
   failedCheck: tags[TAG.failedCheck] || null,
+  repair: repairFromTag(tags[TAG.repair]),
 });
 
 export type NodeTags = Readonly<ReturnType<typeof readNodeTags>>;

@@ -49,6 +49,8 @@ export const POLICY = {
   unresponsiveTimeoutMs: duration(600_000),
   /** A launched node that does not join is replaced after this time. */
   bootTimeoutMs: duration(600_000),
+  /** Restarts workloads that stay unhealthy, and replaces their nodes if that does not help. */
+  repair: { default: true, read: (field: Field): boolean => field.boolean(true) },
   /**
    * Pauses voluntary disruptions: updates, scale-in, early replacement, and return to spot. Failed nodes are still
    * replaced.

@@ -26,6 +26,12 @@ export function workloadsDigest({ workloads }: Pick<Spec, 'workloads'>): string 
   return digests.get(workloads) ?? rememberDigest(workloads, workloads);
 }
 
+const storedForms = new WeakMap<Spec['workloads'], unknown>();
+
+/** The workloads as the spec stores them, including fields that only a later release knows. */
+export const storedWorkloads = ({ workloads }: Pick<Spec, 'workloads'>): unknown =>
+  storedForms.get(workloads) ?? workloads;
+
 /**
  * Computes the digest from the workloads as they are stored. So nodes of two releases agree, even if one of them does
  * not know a field or has another default.
@@ -33,6 +39,7 @@ export function workloadsDigest({ workloads }: Pick<Spec, 'workloads'>): string 
 export function rememberDigest(workloads: Spec['workloads'], stored: unknown): string {
   const digest = hash32(JSON.stringify((stored as readonly Stored[]).map(withFirstDefaults))).toString(36);
   digests.set(workloads, digest);
+  storedForms.set(workloads, stored);
   return digest;
 }
 
@@ -106,11 +113,16 @@ export const wantedRevision = (spec: Spec): string => revisionOf(spec.launch, sp
 /** True if a node with this revision is up to date. */
 export function isCurrent(revision: string, spec: Spec): boolean {
   const wanted = wantedRevision(spec);
-  const unversioned = (text: string): string => text.slice(text.indexOf('.'));
   return revision === wanted || (!isExact(spec.launch) && unversioned(revision) === unversioned(wanted));
 }
 
-/** The same for the template only, from the tags of a node. */
+const unversioned = (revision: string): string => revision.slice(revision.indexOf('.'));
+
+/** True if two revisions differ at most in the machine image that AWS published under a name. */
+export const isSameVersion = (a: string, b: string): boolean =>
+  a === b || (!a.includes('..') && unversioned(a) === unversioned(b));
+
+/** The same as `isCurrent` for the template only, from the tags of a node. */
 export const isTemplateCurrent = ({ templateVersion, templateDigest }: Origin, launch: LaunchSpec): boolean =>
   templateVersion === launch.templateVersion || (!isExact(launch) && templateDigest === launch.templateDigest);
 

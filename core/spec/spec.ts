@@ -44,6 +44,8 @@ export const LAUNCH = {
 
 export interface LaunchSpec extends ReadBy<typeof LAUNCH> {
   readonly pools: readonly PoolSpec[];
+  /** The tag of a launch that tries a new version. Only core/release/versions.ts sets it. */
+  readonly trial?: string;
 }
 
 /**

@@ -118,24 +118,24 @@ const DEREGISTER = 'elasticloadbalancing:DeregisterTargets';
 /** Permissions for the target groups of the workloads. Without target groups, no role gets them. */
 export class TargetPermissions {
   readonly #holders: readonly (readonly [policy: iam.Policy, ...actions: readonly string[]])[];
-  readonly #reader: iam.Policy;
+  readonly #readers: readonly iam.Policy[];
   #statements: readonly iam.PolicyStatement[] | undefined;
 
   /**
-   * @param nodes policy that can register and deregister
+   * @param nodes policy that can register and deregister, and read the health of targets
    * @param functions policies that can deregister
    * @param reader the policy among `functions` that can also read the health of targets
    */
   constructor(nodes: iam.Policy, functions: readonly iam.Policy[], reader: iam.Policy) {
     const others = functions.map((policy) => [policy, DEREGISTER] as const);
     this.#holders = [[nodes, 'elasticloadbalancing:RegisterTargets', DEREGISTER], ...others];
-    this.#reader = reader;
+    this.#readers = [nodes, reader];
   }
 
   add(targetGroupArn: string): void {
     this.#statements ??= this.#holders.map(([policy, ...actions]) => {
       const permission = allow('Targets', actions, []);
-      addPermissions(policy, permission, ...(policy === this.#reader ? [READ_TARGETS] : []));
+      addPermissions(policy, permission, ...(this.#readers.includes(policy) ? [READ_TARGETS] : []));
       return permission.statement;
     });
     for (const statement of this.#statements) statement.addResources(targetGroupArn);

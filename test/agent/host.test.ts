@@ -73,6 +73,8 @@ function start(overrides: Partial<HostParts> = {}) {
   const values: Partial<Record<NodeCall['op'], unknown>> = {
     findNodes: [],
     readSlotRecord: null,
+    readTargetHealth: { state: 'healthy', reason: null, description: null },
+    writeRelease: { etag: 'e' },
     writeSlotRecord: { etag: 'e' },
   };
   const host: NodeHost = new NodeHost({

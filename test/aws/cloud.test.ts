@@ -188,6 +188,7 @@ describe('nodes', () => {
       crashLoop: null,
       trial: null,
       failedCheck: null,
+      repair: null,
       answers: null,
       load: [],
       endReason: null,

@@ -62,6 +62,8 @@ export class Checkers {
     const holders = new Map<number, Machine[]>();
     for (const machine of this.#world.machines.values()) {
       if (!machine.working || machine.paused || machine.controller.leaving !== null) continue;
+      // A node on trial runs beside the older node until its version has proved itself. Older releases have no trials.
+      if (machine.controller.release?.isOnTrial) continue;
       // A standby node runs beside the node at risk on purpose.
       if (machine.controller.standby !== 'none') continue;
       // A node serves until its replacement is a target, which takes long if AWS loses the calls.

@@ -9,13 +9,13 @@ import { pathToFileURL } from 'node:url';
 import type { AwsBehavior } from '../../aws/behavior.js';
 import { kindOfCode } from '../../aws/errors.js';
 import type { CloudError, LaunchRequest, NodeCall, Outcome, SlotRecord } from '../../core/cloud.js';
-import { RELEASE_KEY } from '../../core/release/record.js';
+import { RELEASE_KEY, type ReleaseRecord, releaseIn } from '../../core/release/record.js';
 import { chance } from '../../core/rng.js';
 import { SIZE_KEY, type SizeRecord } from '../../core/scaling/size.js';
 import type { SlotLaunch } from '../../core/slots/slot-generation.js';
 import { launchFromTags, TAG } from '../../core/slots/tags.js';
 import type { Spec } from '../../core/spec/spec.js';
-import type { Context } from '../../core/time.js';
+import type { Context, WallMs } from '../../core/time.js';
 import { describe, describeStatus } from '../../emulator/ec2/model/describe.js';
 import { createFleet } from '../../emulator/ec2/model/fleet.js';
 import { terminate } from '../../emulator/ec2/model/life.js';
@@ -74,8 +74,10 @@ export class ModelCloud {
   claims = true;
   /** The function that fills slots if EC2 denies launches to nodes. Null: there is none, and EC2 allows all launches. */
   onNodeRequested: ((slot: number) => void) | null = null;
+  /** The result of the load balancer's check of a registered instance. */
+  passesCheck: (instanceId: string) => boolean = () => true;
   readonly #denials = new Map<string, ReturnType<typeof missingFor>>();
-  readonly #objects = new Map<string, { readonly body: string; readonly etag: string }>();
+  readonly #objects = new Map<string, { readonly body: string; readonly etag: string; changedMs: WallMs }>();
   #addresses = 10;
 
   constructor(options: CloudOptions, ctx: Context) {
@@ -174,34 +176,39 @@ export class ModelCloud {
         return { ok: true, value };
       }
       case 'writeSlotRecord': {
-        const { slotLaunch = (call as { position?: SlotLaunch }).position, claim, launched } = call;
+        const { slotLaunch = (call as { position?: SlotLaunch }).position, claim, launched, isTrial } = call;
         const key = `slots/${call.slot}.json`;
         if ((this.#objects.get(key)?.etag ?? null) !== call.etag) {
           return failure('conflict', 'PreconditionFailed', 'At least one of the conditions did not hold');
         }
-        return { ok: true, value: { etag: this.#put(key, JSON.stringify({ slotLaunch, claim, launched })) } };
+        return {
+          ok: true,
+          value: { etag: this.#put(key, JSON.stringify({ slotLaunch, claim, launched, isTrial }), ctx) },
+        };
       }
-      case 'readTargetHealth':
-        return { ok: true, value: { state: 'healthy', reason: null, description: null } };
+      case 'readTargetHealth': {
+        const state = this.passesCheck(call.instanceId) ? 'healthy' : 'unhealthy';
+        return { ok: true, value: { state, reason: null, description: null } };
+      }
       case 'writeRelease':
         if ((this.#objects.get(RELEASE_KEY)?.etag ?? null) !== call.etag) {
           return failure('conflict', 'PreconditionFailed', 'At least one of the conditions did not hold');
         }
-        return { ok: true, value: { etag: this.#put(RELEASE_KEY, call.body) } };
+        return { ok: true, value: { etag: this.#put(RELEASE_KEY, call.body, ctx) } };
       case 'readRelease':
       case 'readSize': {
         const object = this.#objects.get(call.op === 'readSize' ? SIZE_KEY : RELEASE_KEY);
         if (object === undefined) return { ok: true, value: null };
-        return { ok: true, value: { text: object.body, etag: object.etag, changedMs: ctx.wallMs } };
+        return { ok: true, value: { text: object.body, etag: object.etag, changedMs: object.changedMs } };
       }
       case 'writeSize':
         if ((this.#objects.get(SIZE_KEY)?.etag ?? null) !== call.etag) {
           return failure('conflict', 'PreconditionFailed', 'At least one of the conditions did not hold');
         }
         this.sizes.push(JSON.parse(call.body) as SizeRecord);
-        return { ok: true, value: { etag: this.#put(SIZE_KEY, call.body) } };
+        return { ok: true, value: { etag: this.#put(SIZE_KEY, call.body, ctx) } };
       case 'putObject':
-        this.#put(call.key, call.body);
+        this.#put(call.key, call.body, ctx);
         return { ok: true, value: null };
       case 'readSpec':
         return { ok: true, value: this.spec };
@@ -230,11 +237,25 @@ export class ModelCloud {
     return denial;
   }
 
-  #put(key: string, body: string): string {
+  #put(key: string, body: string, { wallMs }: Context): string {
     // Like S3, so that the same content gets the same ETag.
     const etag = createHash('md5').update(body).digest('hex');
-    this.#objects.set(key, { body, etag });
+    this.#objects.set(key, { body, etag, changedMs: wallMs });
     return etag;
+  }
+
+  release(): ReleaseRecord | null {
+    const object = this.#objects.get(RELEASE_KEY);
+    return releaseIn(object === undefined ? null : { text: object.body });
+  }
+
+  /** The keys of the objects in `slots/`. */
+  records(): string[] {
+    return [...this.#objects.keys()].filter((key) => key.startsWith('slots/'));
+  }
+
+  deleteObject(key: string): void {
+    this.#objects.delete(key);
   }
 
   /** Running and pending instances, in order of launch. */

@@ -15,11 +15,10 @@ describe('the checkers of replicas', () => {
   const few = { replicas: true, gossip: 'local' as const, plan: { ...calm, nodes: 3, events: [] } };
 
   it('report a missing replica that its node counts as running', () => {
-    let id = 0;
     const world = new World(5, {
       ...few,
       tamper: (_, effect) =>
-        effect.type === 'start-workload' && effect.name === 'alpha' && id++ === 0
+        effect.type === 'start-workload' && effect.name === 'alpha'
           ? [effect, { type: 'stop-workload', name: 'alpha', timeoutMs: 0 }]
           : [effect],
     });

@@ -1,6 +1,7 @@
-import type { Exchange, Message } from '../../core/gossip/member.js';
+import type { Exchange } from '../../core/gossip/member.js';
 import type { NodeEffect, NodeEvent } from '../../core/node/port.js';
 import type { NodeState } from '../../core/node/state.js';
+import { specToRun } from '../../core/release/versions.js';
 import { chance, randomBetween, randomInt } from '../../core/rng.js';
 import type { SlotLaunch } from '../../core/slots/slot-generation.js';
 import { TAG } from '../../core/slots/tags.js';
@@ -11,6 +12,7 @@ import type { Release } from '../formats/release.js';
 import { groupOf, type ModelCloud, targetOf } from './cloud.js';
 import type { Network } from './network.js';
 import type { EventQueue } from './queue.js';
+import { readExchange, readMessages } from './wire.js';
 
 /** The environment of the simulated machines. */
 export interface Surroundings {
@@ -37,7 +39,7 @@ export interface Connections {
   readonly replies: Map<number, (exchange: Exchange) => void>;
 }
 
-type Health = 'none' | 'starting' | 'healthy' | 'stopped';
+type Health = 'none' | 'starting' | 'healthy' | 'unhealthy' | 'stopped';
 
 const WORKLOAD = 'web';
 const PORT = 7946;
@@ -54,6 +56,12 @@ export class Machine {
   running = true;
   /** When the agent was asked to stop; null: it was not. */
   stopAskedMs: number | null = null;
+  /** The variable `DEFECT` of its version: see health.ts. */
+  defect: string | undefined;
+  /** The workload fails its checks: until its next restart, or whatever the agent does. */
+  illness: 'hung' | 'lasting' | null = null;
+  restarts = 0;
+  #exits = 0;
   /** Events that wait until the pause ends. */
   #waiting: (() => void)[] | null = null;
   #workload: Health = 'none';
@@ -76,7 +84,7 @@ export class Machine {
   }
 
   get working(): boolean {
-    return this.running && this.#workload === 'healthy';
+    return this.running && this.#workload === 'healthy' && this.illness === null && this.defect === undefined;
   }
 
   /** Returns true if a process of the workload may be running. */
@@ -133,13 +141,16 @@ export class Machine {
     const { cloud } = this.#world;
     const record = this.#record;
     const parsed = JSON.parse(cloud.spec);
+    const origin = { templateVersion: Number(record.tags[TAG.template] ?? 0), trial: record.tags[TAG.trial] ?? null };
+    const release = cloud.release();
+    this.defect = specToRun(origin, parsed, release).workloads[0]?.environment.DEFECT;
     return this.release.createNode(
       {
         identity: {
           id: this.id,
           address: { host: this.host, port: PORT },
           slotLaunch: this.slotLaunch,
-          templateVersion: Number(record.tags[TAG.template] ?? 0),
+          ...origin,
           zone: record.zone,
           instanceType: record.instanceType,
           lifecycle: record.lifecycle,
@@ -148,6 +159,7 @@ export class Machine {
         },
         spec: parsed,
         keepInstance: false,
+        release,
       },
       this.#world.context(this),
     );
@@ -238,8 +250,16 @@ export class Machine {
         });
         return;
       }
+      case 'restart-workload':
+        this.restarts++;
+        if (this.illness === 'hung') this.illness = null;
+        return;
+      case 'read-output':
+        queue.after(10, () => this.deliver({ type: 'output', name: effect.name, text: `defect: ${this.defect}\n` }));
+        return;
       case 'start-workload':
         this.#become(effect.name, 'starting');
+        if (this.defect === 'stalls') return;
         queue.after(randomBetween(rng, 300, 3_000), () => {
           if (life !== this.#life || this.#healthOf(effect.name) !== 'starting') return;
           this.#become(effect.name, 'healthy');
@@ -344,19 +364,11 @@ export class Machine {
     if (this.#workload === 'none') return;
     const inFlight =
       this.#workload !== 'healthy' ? 0 : this.#world.cloud.registered.has(this.id) ? this.#world.inFlightOn(this) : 0;
-    this.deliver({ type: 'workload', name: WORKLOAD, status: { health: this.#workload, inFlight } });
+    const isRunning = this.#workload === 'healthy';
+    if (isRunning && this.defect === 'exits') this.#exits++;
+    const health = isRunning && (this.illness !== null || this.#exits > 0) ? 'unhealthy' : this.#workload;
+    this.deliver({ type: 'workload', name: WORKLOAD, status: { health, inFlight, exits: this.#exits } });
   }
-}
-
-/** Only two releases need the wire format to understand each other. Null: the receiver drops the message. */
-function readMessages(from: Release, to: Release, messages: readonly Message[]): readonly Message[] | null {
-  const read = from === to ? null : to.decodeMessages(from.encodeMessages(messages));
-  return read === null ? messages : read.ok ? read.value : null;
-}
-
-function readExchange(from: Release, to: Release, exchange: Exchange): Exchange | null {
-  const read = from === to ? null : to.decodeExchange(from.encodeExchange(exchange));
-  return read === null ? exchange : read.ok ? read.value : null;
 }
 
 const NO_ANSWER = { ok: false, error: { kind: 'unknown', code: 'TimeoutError', message: 'No answer.' } } as const;

@@ -12,6 +12,7 @@ const USAGE = `Usage: npm run dst -- [options]
   --scaling         scale the cluster with a changing load
   --replicas        use workloads with a number of replicas
   --stops           stop agents in every phase
+  --health          deploy bad releases, hang workloads, and delete records
   --unshared        scope the client tokens of EC2 to the caller
   --gossip <preset> lan or local (default: chosen by the seed)
   --unclaimed       launch without claims, for comparison
@@ -31,6 +32,7 @@ function flagsOf(args: readonly string[]) {
         scaling: { type: 'boolean', default: false },
         replicas: { type: 'boolean', default: false },
         stops: { type: 'boolean', default: false },
+        health: { type: 'boolean', default: false },
         unshared: { type: 'boolean', default: false },
         gossip: { type: 'string' },
         unclaimed: { type: 'boolean', default: false },
@@ -63,6 +65,7 @@ if (!Number.isSafeInteger(seeds) || seeds < 1 || !Number.isSafeInteger(from)) {
 const { TaskWorld } = await import('./tasks/world.js');
 const { World } = await import('./world.js');
 const { Fallback, REQUESTS_ONLY } = await import('../lambda/race.js');
+const { healthSchedule } = await import('./health.js');
 const startedMs = performance.now();
 let failed = 0;
 let steps = 0;
@@ -73,17 +76,19 @@ const count = (what: string, n: number): void => {
 for (let seed = from; seed < from + seeds; seed++) {
   const world = values.tasks
     ? new TaskWorld(seed, { trace: values.trace })
-    : new World(seed, {
-        trace: values.trace,
-        agentsOnly: true,
-        scaling: values.scaling,
-        replicas: values.replicas,
-        stops: values.stops,
-        claims: !values.unclaimed,
-        ...(gossip === undefined ? {} : { gossip }),
-        ...(values.unshared ? { behavior: { fleetTokenScope: 'none' } } : {}),
-      });
-  if (world instanceof World) new Fallback(world, REQUESTS_ONLY);
+    : values.health
+      ? healthSchedule(seed, values.trace)
+      : new World(seed, {
+          trace: values.trace,
+          agentsOnly: true,
+          scaling: values.scaling,
+          replicas: values.replicas,
+          stops: values.stops,
+          claims: !values.unclaimed,
+          ...(gossip === undefined ? {} : { gossip }),
+          ...(values.unshared ? { behavior: { fleetTokenScope: 'none' } } : {}),
+        });
+  if (world instanceof World && !values.health) new Fallback(world, REQUESTS_ONLY);
   try {
     const report = world.run();
     steps += report.steps;
@@ -96,7 +101,7 @@ for (let seed = from; seed < from + seeds; seed++) {
     process.stdout.write(`seed ${seed}: ${error instanceof Error ? error.message : String(error)}\n`);
     if (values.trace && error instanceof Error) process.stdout.write(`${error.stack}\n`);
     process.stdout.write(
-      `  replay: npm run dst -- ${values.tasks ? '--tasks ' : ''}${values.scaling ? '--scaling ' : ''}${values.replicas ? '--replicas ' : ''}${values.stops ? '--stops ' : ''}${gossip === undefined ? '' : `--gossip ${gossip} `}--from ${seed} --seeds 1 --trace\n`,
+      `  replay: npm run dst -- ${values.tasks ? '--tasks ' : ''}${values.scaling ? '--scaling ' : ''}${values.replicas ? '--replicas ' : ''}${values.stops ? '--stops ' : ''}${values.health ? '--health ' : ''}${gossip === undefined ? '' : `--gossip ${gossip} `}--from ${seed} --seeds 1 --trace\n`,
     );
   }
   if (values.trace) process.stdout.write(`${JSON.stringify(world.plan)}\n${world.trace.join('\n')}\n`);

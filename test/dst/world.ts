@@ -80,7 +80,7 @@ export class World implements Surroundings {
   readonly #checkers: Checkers;
   readonly #keepTrace: boolean;
   readonly #tamper: NonNullable<WorldOptions['tamper']>;
-  #spec: Spec;
+  spec: Spec;
   #steps = 0;
   #lostAll = false;
   readonly #agentsOnly: boolean;
@@ -104,8 +104,8 @@ export class World implements Surroundings {
     this.cloud = new ModelCloud(this.plan, this.#context(0));
     this.cloud.claims = options.claims ?? true;
     this.smallestDesired = this.plan.nodes;
-    this.#spec = firstSpecOf(this);
-    this.cloud.spec = JSON.stringify(this.#spec);
+    this.spec = firstSpecOf(this);
+    this.cloud.spec = JSON.stringify(this.spec);
     this.#checkers = new Checkers(this);
   }
 
@@ -122,8 +122,8 @@ export class World implements Surroundings {
     // The last replicas may still move.
     if (this.replicas.length > 0) this.#runUntil(this.queue.nowMs + ROLL_MS);
     if (!(this.#lostAll && this.#agentsOnly)) {
-      if (this.replicas.length > 0) this.#checkers.copiesAtEnd(this.replicas, this.#spec.desired);
-      this.#checkers.atEnd(this.slots(), wantedRevision(this.#spec));
+      if (this.replicas.length > 0) this.#checkers.copiesAtEnd(this.replicas, this.spec.desired);
+      this.#checkers.atEnd(this.slots(), wantedRevision(this.spec));
       if (this.load.length > 0) this.#checkers.sizesAtEnd(this.cloud.sizes, this.load.at(-1)?.inFlight ?? 0);
     }
     const { seed, plan } = this;
@@ -139,7 +139,7 @@ export class World implements Surroundings {
   }
 
   #rolling(): boolean {
-    const wanted = wantedRevision(this.#spec);
+    const wanted = wantedRevision(this.spec);
     // The last node may still drain.
     const isOld = (m: Machine): boolean => m.running && !this.hung.has(m.id) && m.controller.revision !== wanted;
     return [...this.machines.values()].some(isOld);
@@ -147,7 +147,7 @@ export class World implements Surroundings {
 
   /** The slots that the cluster should have now. */
   slots(): ReadonlySet<number> {
-    return slotsOf(sizedSpec(this.#spec, this.cloud.sizes.at(-1) ?? null));
+    return slotsOf(sizedSpec(this.spec, this.cloud.sizes.at(-1) ?? null));
   }
 
   releaseOf(templateVersion: number): Release {
@@ -205,7 +205,7 @@ export class World implements Surroundings {
     for (let slot = 0; slot < this.plan.nodes; slot++) {
       const slotLaunch = { slot, generation: 1, attempt: 0 };
       const ctx = this.#context(0);
-      const request = launchRequest(this.#spec, slotLaunch);
+      const request = launchRequest(this.spec, slotLaunch);
       const answer = this.cloud.carryOut({ op: 'launch', request }, 'lifecycle', ctx) as Outcome<'launch'>;
       const instanceId = answer.ok ? (answer.value.instanceIds[0] ?? '') : '';
       const launched = { instanceId, atMs: ctx.wallMs };
@@ -325,16 +325,16 @@ export class World implements Surroundings {
         return;
       }
       case 'hold':
-        this.#publish({ policy: { ...this.#spec.policy, paused: true } });
+        this.publish({ policy: { ...this.spec.policy, paused: true } });
         this.queue.after(event.forMs, () => this.#unpause());
         return;
       case 'scale':
         this.smallestDesired = Math.min(this.smallestDesired, event.desired);
-        this.#publish({ desired: event.desired });
+        this.publish({ desired: event.desired });
         return;
       case 'template': {
         const templateVersion = this.cloud.newTemplateVersion(ctx);
-        this.#publish({ launch: { ...this.#spec.launch, templateVersion } });
+        this.publish({ launch: { ...this.spec.launch, templateVersion } });
         return;
       }
     }
@@ -342,20 +342,20 @@ export class World implements Surroundings {
 
   #changeCopies(): void {
     this.replicas = this.replicas.map((copy) => ({ ...copy, replicas: 1 + randomInt(this.rng, this.plan.nodes) }));
-    const workloads = this.#spec.workloads.map((workload) => {
+    const workloads = this.spec.workloads.map((workload) => {
       const copy = this.replicas.find(({ name }) => name === workload.name);
       return copy === undefined || workload.kind === 'tasks' ? workload : { ...workload, replicas: copy.replicas };
     });
-    this.#publish({ workloads });
+    this.publish({ workloads });
   }
 
   #unpause(): void {
-    if (this.#spec.policy.paused) this.#publish({ policy: { ...this.#spec.policy, paused: false } });
+    if (this.spec.policy.paused) this.publish({ policy: { ...this.spec.policy, paused: false } });
   }
 
-  #publish(change: Partial<Spec>): void {
-    this.#spec = { ...this.#spec, ...change, version: this.#spec.version + 1 };
-    this.cloud.spec = JSON.stringify(this.#spec);
+  publish(change: Partial<Spec>): void {
+    this.spec = { ...this.spec, ...change, version: this.spec.version + 1 };
+    this.cloud.spec = JSON.stringify(this.spec);
   }
 
   #victims(): Machine[] {

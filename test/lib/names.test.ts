@@ -12,9 +12,9 @@ import { newApp } from './synth.js';
 it('uses the same names as core/', () => {
   expect(names.TAG_CLUSTER).toBe(TAG.cluster);
   expect(names.TAG_CLUSTER_UID).toBe(TAG.clusterUid);
-  const { state, blockedDisruption, aliveMembers, launchDenied, crashLoop, load, answers, failedCheck } = TAG;
+  const { state, blockedDisruption, aliveMembers, launchDenied, crashLoop, load, answers, failedCheck, repair } = TAG;
   expect(names.OWN_TAGS).toEqual([
-    ...[state, blockedDisruption, aliveMembers, launchDenied, crashLoop, load, answers, failedCheck],
+    ...[state, blockedDisruption, aliveMembers, launchDenied, crashLoop, load, answers, failedCheck, repair],
   ]);
   expect(names.CLUSTER_NAME).toEqual(spec.CLUSTER_NAME);
   expect(names.LEASE_KEY).toBe(LEASE_KEY);

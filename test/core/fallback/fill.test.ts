@@ -48,6 +48,8 @@ class Aws {
       case 'putObject':
         this.records.push(`${call.key} ${JSON.parse(call.body).by} ${JSON.parse(call.body).instanceId}`);
         return ok(null);
+      case 'readRelease':
+        return ok(null);
       default:
         throw new Error(`unexpected call ${call.op}`);
     }
@@ -63,8 +65,8 @@ describe('filling slots', () => {
   it('uses the same launch token as an agent, and checks the node once', () => {
     const aws = new Aws();
     const { result, ops } = fill(aws, [act(0), act(2)]);
-    // Read the record, claim, launch, write the result, and check the node.
-    expect(ops.filter((_, i) => i % 2 === 0)).toEqual([
+    // After the release record: read the slot record, claim, launch, write the result, and check the node.
+    expect(ops.slice(1).filter((_, i) => i % 2 === 0)).toEqual([
       'readSlotRecord',
       'writeSlotRecord',
       'launch',

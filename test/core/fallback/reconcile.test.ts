@@ -75,6 +75,7 @@ describe('the reconciler', () => {
         partitioned: 0,
         launchDenied: 0,
         crashLoops: 0,
+        sharedFailures: 0,
         stoppedUpdates: 0,
         answers: null,
       },

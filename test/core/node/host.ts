@@ -5,6 +5,7 @@ import type { Signal } from '../../../core/interruption/signals.js';
 import { createNode, nextDeadlineMs, stepNode } from '../../../core/node/node.js';
 import type { NodeEffect, NodeEvent } from '../../../core/node/port.js';
 import type { NodeIdentity, NodeState } from '../../../core/node/state.js';
+import type { ReleaseRecord } from '../../../core/release/record.js';
 import { seededRng } from '../../../core/rng.js';
 import type { SlotLaunch } from '../../../core/slots/slot-generation.js';
 import type { Spec } from '../../../core/spec/spec.js';
@@ -20,9 +21,15 @@ interface HostOptions {
   readonly spec?: Spec;
   readonly keepInstance?: boolean;
   readonly seed?: number;
+  /** The test answers the calls for the proof of a version. Absent: they get no answer. */
+  readonly proves?: boolean;
+  readonly release?: ReleaseRecord;
+  readonly trial?: string;
 }
 
 export const SELF = 'i-5';
+
+const OF_PROOF: readonly string[] = ['readRelease', 'writeRelease', 'readTargetHealth'];
 
 export class Host {
   state: NodeState;
@@ -33,8 +40,12 @@ export class Host {
   readonly open: OpenCall[] = [];
   readonly spec: Spec;
   readonly #rng;
+  readonly #proves: boolean;
 
-  constructor({ slotLaunch = slotLaunchOf(1, 4), spec = specOf(), keepInstance = false, seed = 1 }: HostOptions = {}) {
+  constructor(options: HostOptions = {}) {
+    const { slotLaunch = slotLaunchOf(1, 4), spec = specOf(), keepInstance = false, seed = 1 } = options;
+    const { proves = false, release = null, trial = null } = options;
+    this.#proves = proves;
     this.spec = spec;
     this.#rng = seededRng(seed);
     const identity: NodeIdentity = {
@@ -43,13 +54,14 @@ export class Host {
       slotLaunch,
       templateVersion: spec.launch.templateVersion,
       templateDigest: spec.launch.templateDigest ?? null,
+      trial,
       zone: 'us-east-1a',
       instanceType: 'm7g.large',
       lifecycle: 'spot',
       freeMemoryMiB: 1_024,
       freeGpuMemoryMiB: 0,
     };
-    this.state = createNode({ identity, spec, keepInstance }, at(0, this.#rng));
+    this.state = createNode({ identity, spec, keepInstance, release }, at(0, this.#rng));
   }
 
   /** Sends one event at the current time and returns the effects of this step. */
@@ -57,7 +69,10 @@ export class Host {
     const { state, effects } = stepNode(this.state, event, at(this.now, this.#rng));
     this.state = state;
     this.effects.push(...effects);
-    for (const effect of effects) if (effect.type === 'call') this.open.push({ id: effect.id, call: effect.call });
+    for (const effect of effects) {
+      if (effect.type !== 'call' || (OF_PROOF.includes(effect.call.op) && !this.#proves)) continue;
+      this.open.push({ id: effect.id, call: effect.call });
+    }
     return effects;
   }
 

@@ -112,6 +112,7 @@ it('clears the tags of an earlier agent process only with the first tag', () => 
       'synkti:load': '',
       'synkti:answers': '',
       'synkti:failed-check': '',
+      'synkti:repair': '',
     },
     { 'synkti:state': 'draining' },
   ]);
@@ -130,7 +131,14 @@ it('writes the state tag alone when EC2 denies the other tags', () => {
   expect(keys.slice(0, 2)).toEqual([
     [
       ...['synkti:state', 'synkti:disruption-blocked', 'synkti:alive-members'],
-      ...['synkti:launch-denied', 'synkti:crash-loop', 'synkti:load', 'synkti:answers', 'synkti:failed-check'],
+      ...[
+        'synkti:launch-denied',
+        'synkti:crash-loop',
+        'synkti:load',
+        'synkti:answers',
+        'synkti:failed-check',
+        'synkti:repair',
+      ],
     ],
     ['synkti:state'],
   ]);

@@ -93,6 +93,9 @@ function someOutcome(rng: Rng, { call }: OpenCall): Outcome {
           ? null
           : { etag: 'e', slotLaunch: slotLaunchOf(call.slot, 1 + randomInt(rng, 8), randomInt(rng, 4)) },
       };
+    case 'readTargetHealth':
+      return { ok: true, value: { state: one(rng, ['healthy', 'unhealthy']), reason: null, description: null } };
+    case 'writeRelease':
     case 'writeSlotRecord':
       return { ok: true, value: { etag: 'e' } };
     case 'readSpec': {
@@ -197,6 +200,7 @@ describe('a controller with random events', () => {
         const host = new Host({
           seed,
           keepInstance,
+          proves: true,
           slotLaunch: slotLaunchOf(randomInt(rng, 4), 1 + randomInt(rng, 3)),
         });
         const watch = new Watch();
@@ -221,7 +225,7 @@ describe('a controller with random events', () => {
     fc.assert(
       fc.property(fc.integer(), (seed) => {
         const rng = seededRng(seed);
-        const host = new Host({ seed });
+        const host = new Host({ seed, proves: true });
         for (let i = 0; i < 150; i++) {
           someStep(rng, host);
           host.step();

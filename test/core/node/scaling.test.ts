@@ -140,10 +140,11 @@ describe('a node of a cluster that scales', () => {
     expect(written(host)?.record).toMatchObject({ desired: 0, change: { cause: 'tasks', load: 0 } });
   });
 
-  it('makes no AWS calls for scaling while the size stays the same', () => {
+  it('writes nothing while the size stays the same, and reads the record as rarely as the spec', () => {
     const host = decider();
     for (let i = 0; i < 60; i++) second(host, 9);
-    expect([...host.calls('readSize'), ...host.calls('writeSize')]).toHaveLength(1);
+    expect(host.calls('writeSize')).toEqual([]);
+    expect(host.calls('readSize').length).toBeLessThanOrEqual(1 + host.now / host.state.timings.specPollMs);
   });
 
   it('writes the measured load into its tag when the load has changed', () => {

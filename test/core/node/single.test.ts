@@ -93,6 +93,7 @@ describe('registration in a target group', () => {
           'synkti:load': '',
           'synkti:answers': '',
           'synkti:failed-check': '',
+          'synkti:repair': '',
         },
       },
     ]);

@@ -320,6 +320,7 @@ function anySpec(): fc.Arbitrary<Spec> {
       taskWaitMs: ms,
       unresponsiveTimeoutMs: ms,
       bootTimeoutMs: ms,
+      repair: fc.boolean(),
       paused: fc.boolean(),
       pausedUntilMs: fc.option(fc.nat().map(wallMs)),
       admission: fc.constantFrom('finish' as const, 'evacuate' as const),

@@ -148,6 +148,7 @@ describe('permissions of a node', () => {
         'synkti:load',
         'synkti:answers',
         'synkti:failed-check',
+        'synkti:repair',
       ],
     });
   });

@@ -1,0 +1,69 @@
+/**
+ * Selects the version of a new node while the version of the spec has not proved itself. The rolling update launches one
+ * node to try it, with the tag `synkti:trial`. All other launches use the launch template of the last version that
+ * worked, and their agents take its workloads from the release record. So a node that was launched shortly before a
+ * deployment does not run the new workloads either.
+ */
+import type { NodeView } from '../cloud.js';
+import { failedBoots } from '../slots/nodes.js';
+import { isCurrent, isSameVersion, isTemplateCurrent, type Origin, workloadsDigest } from '../spec/revision.js';
+import type { PoolSpec, Spec } from '../spec/spec.js';
+import { formerVersion, type ProvenVersion, type ReleaseRecord, workloadsOf } from './record.js';
+
+/** The spec for the launch of a node that replaces a lost one or fills a new slot. */
+export function provenSpec(spec: Spec, record: ReleaseRecord | null): Spec {
+  const former = formerVersion(spec, record);
+  if (former === null) return spec;
+  const { templateDigest: _, ...launch } = spec.launch;
+  const { templateVersion, templateDigest } = former;
+  const pools = templateDigest === spec.launch.templateDigest ? launch.pools : poolsFor(former, launch.pools);
+  return { ...spec, launch: { ...launch, templateVersion, ...(templateDigest && { templateDigest }), pools } };
+}
+
+/** The new instance types may have another architecture than the former machine image. */
+function poolsFor({ instanceTypes }: ProvenVersion, pools: readonly PoolSpec[]): readonly PoolSpec[] {
+  const shared = pools.filter(({ instanceType }) => instanceTypes.includes(instanceType));
+  if (shared.length > 0) return shared;
+  const subnets = new Map(pools.map(({ zone, subnetId }) => [zone, subnetId]));
+  return [...subnets].flatMap(([zone, subnetId]) =>
+    instanceTypes.map((instanceType) => ({ instanceType, zone, subnetId })),
+  );
+}
+
+/** The spec for the launch of a node with the newest version. */
+export function newestSpec(spec: Spec, record: ReleaseRecord | null): Spec {
+  const isProven = record?.proven != null && isCurrent(record.proven.revision, spec);
+  return isProven ? spec : { ...spec, launch: { ...spec.launch, trial: workloadsDigest(spec) } };
+}
+
+/**
+ * True if the last two nodes of a slot were launched with the former version and could not boot, for example because
+ * their files are gone. Then the newest version is the better choice.
+ */
+export function isFormerUnbootable(inSlot: readonly NodeView[]): boolean {
+  const last = failedBoots(inSlot).slice(0, 2);
+  return last.length === 2 && last.every(({ trial = null }) => trial === null);
+}
+
+/** The tags of a node that say what it was launched for. */
+export interface Launched extends Origin {
+  readonly trial?: string | null | undefined;
+}
+
+/** The spec with the workloads that a starting agent runs. */
+export function specToRun(node: Launched, spec: Spec, record: ReleaseRecord | null): Spec {
+  const former = formerVersion(spec, record);
+  if (isTemplateCurrent(node, spec.launch) && (former === null || node.trial === workloadsDigest(spec))) return spec;
+  const hasTemplate = ({ templateVersion, templateDigest }: ProvenVersion): boolean =>
+    templateDigest === null ? templateVersion === node.templateVersion : templateDigest === node.templateDigest;
+  // The files and images on the node are those of its template.
+  const version = [record?.proven, record?.previous].find((one) => one != null && hasTemplate(one));
+  return version == null ? spec : { ...spec, workloads: workloadsOf(version) };
+}
+
+/** True if the record says that the version of a node has worked. */
+export function hasWorked(revision: string, spec: Spec, record: ReleaseRecord | null): boolean {
+  const { proven = null, previous = null } = record ?? {};
+  if (isCurrent(revision, spec)) return proven !== null && isCurrent(proven.revision, spec);
+  return [proven, previous].some((version) => version !== null && isSameVersion(version.revision, revision));
+}
