@@ -5,6 +5,7 @@ import { UserError } from '../../core/text/user-error.js';
 import { type ClusterAccess, openCluster } from '../open.js';
 import type { Session } from '../session.js';
 import { freshRuns, missingMembers, refuseUsed } from './ids.js';
+import { ignoresOutputs } from './output.js';
 import { type PutEnd, putTasks } from './put.js';
 import type { QueueReader } from './reader.js';
 import { misfit, roomOf } from './room.js';
@@ -49,12 +50,18 @@ export async function checkTasks(session: Session, access: ClusterAccess, submis
     tasks = freshRuns(tasks, known.leftovers);
   }
   const client = await session.client('s3');
+  const withOutput = tasks.findIndex(({ output }) => output !== undefined);
+  if (withOutput >= 0 && (await ignoresOutputs(client, spec.bucket))) {
+    throw new UserError(
+      `${submission.placeOf(withOutput)} has an output folder, but cluster "${name}" has a release before 0.3, which would not keep it. Deploy the cluster with this release first.`,
+    );
+  }
   const transfer = transferWith(client, spec.bucket);
   return { cluster: name, tasks, store, reader, transfer, folders, givenIds, arrays };
 }
 
 /** @throws errors of the SDK while it uploads the folders */
-export async function submitTasks(accepted: Accepted, options: SubmitOptions): Promise<PutEnd> {
+export async function submitTasks(accepted: Omit<Accepted, 'reader'>, options: SubmitOptions): Promise<PutEnd> {
   const { tasks, store, transfer, folders, givenIds, arrays } = accepted;
   const { signal, onSent, onUploaded } = options;
   for (const folder of folders) {
