@@ -40,6 +40,10 @@ export interface BatchTask {
   readonly priority?: number;
   /** S3 folders, such as the `outputUri` of an earlier state: `[sfn.JsonPath.stringAt('$.outputUri')]`. */
   readonly data?: string[];
+  /**
+   * Time between SIGTERM and SIGKILL. With the default of 30 s, a task with checkpoints on a draining node gets as long as
+   * its upload allows.
+   */
   readonly stopTimeout?: string;
 }
 

@@ -47,7 +47,7 @@ export async function get(place: Place, operands: readonly string[], flags: GetF
 
 function gotText({ tasks, files, bytes, unchanged }: Got, what: GetOptions['what'], folder: string): string {
   const whose = tasks.length === 1 ? `${what} of ${tasks[0]?.id}` : `${what}s of ${tasks.length} tasks`;
-  if (files === 0) return `There are no files in the ${whose}.\n`;
+  if (files === 0) return `The ${whose} contained no files.\n`;
   const kept = unchanged === 0 ? '' : ` The folder already had ${unchanged === files ? 'all' : unchanged} of them.`;
   return `Downloaded the ${whose} to ${folder}: ${countText(files, 'file')}, ${showBytes(bytes)}.${kept}\n`;
 }

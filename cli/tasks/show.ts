@@ -3,6 +3,7 @@
 import type { Cost } from '../../cluster/tasks/cost.js';
 import { isOutputLost, OUTPUT_LOST, outputUriOf } from '../../cluster/tasks/output.js';
 import { endedMs, isFinal, type TaskView } from '../../cluster/tasks/view.js';
+import { isQuietState } from '../../core/tasks/queue/checkpoint-states.js';
 import type { Attempt, TaskSpec, TaskWork } from '../../core/tasks/queue/task.js';
 import { columns, countText, showBytes, showMiB, showPercent, showSpan, timeText } from '../../core/text/format.js';
 import { printable } from '../../core/text/printable.js';
@@ -29,9 +30,13 @@ export function showText(
   const progress = lease?.progress ?? lease?.checkpoint?.progress ?? null;
   if (progress !== null && task.state !== 'done') facts.push(['Progress', showPercent(progress)]);
   const checkpoint = lease?.checkpoint ?? spec?.resume ?? null;
-  if (checkpoint !== null && task.state !== 'done') {
+  if (checkpoint !== null && (task.state !== 'done' || lease?.output?.files === 0)) {
     const share = checkpoint.progress === null ? '' : ` at ${showPercent(checkpoint.progress)}`;
-    facts.push(['Checkpoint', `${showBytes(checkpoint.bytes)}${share}, ${showSpan(checkpoint.doneMs)} of computation`]);
+    const which = isQuietState(checkpoint) ? ' (the older, quiet state)' : '';
+    facts.push([
+      'Checkpoint',
+      `${showBytes(checkpoint.bytes)}${share}, ${showSpan(checkpoint.doneMs)} of computation${which}`,
+    ]);
   }
   const unsaved = lease?.saveProblem ?? null;
   if (unsaved !== null && !isFinal(task.state)) facts.push(['Not saved', printable(unsaved.replace(/\s+/g, ' '))]);
@@ -79,6 +84,7 @@ function specFacts(spec: TaskSpec, nowMs: number): [string, string][] {
 
 function outputFacts({ id, run, state, lease }: TaskView, spec: TaskSpec | null, bucket: string): [string, string][] {
   const uri = outputUriOf(bucket, lease);
+  if (lease?.output?.files === 0) return [['Output', 'none: the task wrote no file into the folder']];
   if (uri !== null && lease?.output !== undefined) {
     const size = `${countText(lease.output.files, 'file')}, ${showBytes(lease.output.bytes)}`;
     return [

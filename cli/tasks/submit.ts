@@ -74,7 +74,10 @@ export function register(program: Command): void {
     )
     .option('--secret <name=arn>', 'Environment variable from a secret in Secrets Manager (repeatable).', collect)
     .option('--array <range>', 'Submit equal tasks with these indexes in SYNKTI_ARRAY_INDEX, such as 0-9999.')
-    .option('--stop-timeout <time>', 'Time between SIGTERM and SIGKILL (default: 30s).')
+    .option(
+      '--stop-timeout <time>',
+      'Time between SIGTERM and SIGKILL (default: 30s, and in a drain as long as the upload of a checkpoint allows).',
+    )
     .optionsGroup('Cluster:');
   addClusterOptions(command)
     .addHelpText('after', EXAMPLES)

@@ -91,13 +91,13 @@ export function register(program: Command): void {
       .description('Download the output folder of a task that is done.')
       .argument('<id>', 'ID of a task or an array. Each task of an array gets a subfolder with its index.')
       .argument('[folder]', 'Local folder for the files (default: the ID).')
-      .option('--checkpoint', 'Download the last checkpoint of a task that is not done.')
+      .option('--checkpoint', 'Download the last checkpoint of a task that runs or has failed.')
       .option('--force', 'Replace existing files that differ.'),
   ).action(act(get));
   addClusterOptions(
     tasks
       .command('clean')
-      .description('Delete checkpoints of failed and canceled tasks.')
+      .description('Delete the checkpoints that ended tasks have left.')
       .option('--older-than <time>', 'Minimum time since the task ended.', '30d')
       .option('--dry-run', 'List the checkpoints and delete nothing.'),
   ).action(act(clean));

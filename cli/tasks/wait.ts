@@ -33,7 +33,7 @@ export async function waitForTasks(session: CommandSession, accepted: Accepted, 
     const ids = several(lost.map(({ id }) => id));
     writeError(`synkti: ${countText(lost.length, 'task')} kept no files, because ${OUTPUT_LOST}: ${ids}\n`);
   }
-  const kept = tasks.find(({ lease }) => lease?.output !== undefined);
+  const kept = tasks.find(({ lease }) => (lease?.output?.files ?? 0) > 0);
   if (kept !== undefined && !session.json) {
     writeError(`To download the output:\n  synkti tasks get ${kept.array ?? kept.id}${same}\n`);
   }

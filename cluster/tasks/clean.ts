@@ -1,7 +1,7 @@
 /**
  * Finds checkpoints that are no longer needed. Nodes delete the checkpoints of completed runs. Those of failed and
- * canceled runs stay for a retry, until this code deletes them. It deletes all checkpoints of a task ID or none,
- * because later runs can refer to unchanged files of earlier runs.
+ * canceled runs, and of runs with an empty output folder, stay until this code deletes them. It deletes all checkpoints of
+ * a task ID or none, because later runs can refer to unchanged files of earlier runs.
  */
 import { CHECKPOINTS } from '../../core/tasks/queue/keys.js';
 import type { StoreEntry } from '../../core/tasks/worker/port.js';

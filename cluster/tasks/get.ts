@@ -77,11 +77,15 @@ async function findFiles(options: GetOptions): Promise<Pick<Got, 'tasks' | 'miss
 /** Returns the files, or the reason why there are none. */
 async function outputOf(task: TaskView, { store }: GetOptions): Promise<RemoteFolder | string> {
   const { id, state, lease } = task;
-  if (state === 'done' && lease?.output !== undefined) return listOutput(store, task, lease.output);
+  const orCheckpoint =
+    (lease?.checkpoint ?? null) === null ? null : ' To download its last checkpoint, add --checkpoint.';
+  if (state === 'done' && lease?.output !== undefined) {
+    if (lease.output.files > 0) return listOutput(store, task, lease.output);
+    return `Task "${id}" wrote no file into its output folder.${orCheckpoint ?? ''}`;
+  }
   if (state !== 'done') {
     const next = isFinal(state) ? '' : ` To wait for it: synkti tasks follow ${id}`;
-    const hint = (lease?.checkpoint ?? null) === null ? next : ' To download its last checkpoint, add --checkpoint.';
-    return `Task "${id}" is ${state}, and only a task that is done has an output.${hint}`;
+    return `Task "${id}" is ${state}, and only a task that is done has an output.${orCheckpoint ?? next}`;
   }
   if (isOutputLost((await specOf(store, task))?.output, lease)) {
     return `Task "${id}" kept no files, because ${OUTPUT_LOST}. Upgrade the cluster, and run: synkti tasks retry ${id} --from-start`;
@@ -93,7 +97,8 @@ async function outputOf(task: TaskView, { store }: GetOptions): Promise<RemoteFo
 async function checkpointOf(task: TaskView, options: GetOptions): Promise<RemoteFolder | string> {
   const { store, reader } = options;
   const { id, state, lease } = task;
-  if (state === 'done') {
+  // An empty output folder is probably a mistake, so nodes then keep the checkpoints.
+  if (state === 'done' && lease?.output?.files !== 0) {
     const hint = lease?.output === undefined ? '' : ' To download its output, leave out --checkpoint.';
     return `Task "${id}" is done, so its checkpoints are deleted.${hint}`;
   }

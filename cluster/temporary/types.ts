@@ -59,6 +59,10 @@ export interface TaskOptions {
   readonly retries?: number;
   readonly priority?: number;
   readonly data?: string | readonly string[];
+  /**
+   * Time between SIGTERM and SIGKILL. With the default of 30 s, a task with checkpoints on a draining node gets as long as
+   * its upload allows.
+   */
   readonly stopTimeout?: string;
   /** Submits an array of this many equal tasks. Each gets its index in SYNKTI_ARRAY_INDEX. */
   readonly count?: number;

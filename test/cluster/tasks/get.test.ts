@@ -230,6 +230,15 @@ describe('the checkpoint of a task', () => {
     expect(contents()).toEqual({ 'step-3/model': 'three', optimizer: 'of step 3' });
   });
 
+  it('is still there if the task is done, but wrote no output', async () => {
+    const checkpoint = await bucket.save(TRAIN, 1, { model: 'one' });
+    const output = { fencingToken: 1, files: 0, bytes: 0 };
+    await bucket.archive(TRAIN, leaseOf(TRAIN, 'done', { checkpoint, output }));
+    await expect(get('train')).rejects.toThrow(/wrote no file into its output folder\. .* add --checkpoint/);
+    await getCheckpoint();
+    expect(contents()).toEqual({ model: 'one' });
+  });
+
   it('of a failed task stays until it is cleaned', async () => {
     const checkpoint = await bucket.save(TRAIN, 1, { model: 'one' });
     await bucket.archive(TRAIN, leaseOf(TRAIN, 'failed', { checkpoint }));
