@@ -98,6 +98,8 @@ function start(overrides: Partial<HostParts> = {}) {
         acts.push(`stop ${name} ${timeoutMs <= 100}`);
         host.push({ type: 'workload', name, status: { health: 'stopped', inFlight: 0 } });
       },
+      restart: () => {},
+      lastOutput: async () => '',
       setAttentive: (attentive) => {
         if (attentive && acts.at(-1) !== 'attentive') acts.push('attentive');
       },
@@ -149,6 +151,8 @@ describe('host', () => {
           throw new Error('boom');
         },
         stop: () => {},
+        restart: () => {},
+        lastOutput: async () => '',
         setAttentive: () => {},
       },
     });
