@@ -6,6 +6,7 @@ import { checkLease, type Lease } from '../core/fallback/lease.js';
 import { assess, classOf, METRIC_OF } from '../core/fallback/outcome.js';
 import { publishEvents, publishTaskEvents } from '../core/fallback/publish.js';
 import { startFromZero } from '../core/fallback/start.js';
+import { keepWorkdirs } from '../core/fallback/workdirs.js';
 import { loadPercent, measuredLoad } from '../core/scaling/measured.js';
 import { lastChange } from '../core/scaling/text.js';
 import { after } from '../core/time.js';
@@ -88,6 +89,8 @@ export const createReconcilerHandler =
       (await runScript(publishEvents(events, spec), rest)) ??
       (runsTasks ? await runScript(publishTaskEvents(spec, restUntilMs), rest) : null);
     if (unpublished !== null) telemetry.log('warn', 'events-unpublished', { error: unpublished });
+    const unkept = runsTasks ? await runScript(keepWorkdirs(spec.bucket, after(restUntilMs, -LOG_MS)), rest) : null;
+    if (unkept !== null) telemetry.log('warn', 'workdirs-not-renewed', { error: unkept });
     const { again } = assessment;
     // The function's error metric shows this. The next scheduled run tries again.
     if (again?.kind === 'configuration') throw new Error(`${again.code}: ${again.message}`);

@@ -46,7 +46,7 @@ import { addPermissions } from './policy.js';
 import { describeScaling, type Scaling, writtenScaling } from './scaling.js';
 import { specJson } from './spec-json.js';
 import { clusterBucket, gossipKey, keepBucket, keepsTasks, keepVersions, LOG_RETENTION } from './storage.js';
-import { expireTasks, grantSubmit, recordPermission, taskPermissions } from './tasks.js';
+import { expireTasks, grantSubmit, reconcilerTaskPermissions, taskPermissions } from './tasks.js';
 import { validateCluster } from './validation/cluster.js';
 import type { Workload, WrittenWorkload } from './workload.js';
 
@@ -323,7 +323,7 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
     const tasks = workload._tasks;
     if (tasks !== undefined) {
       addPermissions(this.#policy, ...taskPermissions(this.bucket, tasks));
-      addPermissions(this.#reconcilerPolicy, recordPermission(this.bucket));
+      addPermissions(this.#reconcilerPolicy, ...reconcilerTaskPermissions(this.bucket));
       expireTasks(this.#bucket, tasks);
       if (keepsTasks(this._props, workload)) keepBucket(this, this.#bucket);
       for (const { image, repository } of tasks.images ?? []) {

@@ -15,7 +15,7 @@ const TASKS = 'tasks/';
 const ENDED = 'tasks/ended/';
 /** Prefixes of records, logs, and output folders of completed and failed tasks. */
 const KEPT: readonly string[] = [ENDED, 'tasks/failed/', 'tasks/logs/', 'tasks/outputs/'];
-/** Prefix of working folders. `synkti submit` uploads a folder again if it is older than this number of days. */
+/** Prefix of working folders. Each is written again within this number of days while a task needs it. */
 const WORKDIRS = 'tasks/workdirs/';
 const WORKDIR_RENEWAL_DAYS = 14;
 const TASK_RETENTION = Duration.days(90);
@@ -32,11 +32,15 @@ export const taskPermissions = (bucket: s3.IBucket, options: TasksOptions): read
   ...(options.images ?? []).flatMap(({ repository }) => pullPermissions(repository)),
 ];
 
-/** Lets the reconciler read the records of ended tasks, to publish events. */
-export const recordPermission = (bucket: s3.IBucket): Permission =>
-  allow('TaskRecords', ['s3:GetObject'], [bucket.arnForObjects(`${ENDED}*`)], {
-    wildcards: 'Each object has the records of several tasks.',
-  });
+/** Lets the reconciler publish the ends of tasks, and keep the working folders of open tasks. */
+export const reconcilerTaskPermissions = (bucket: s3.IBucket): readonly Permission[] => [
+  allow('TaskRecords', ['s3:GetObject'], [bucket.arnForObjects(`${ENDED}*`), bucket.arnForObjects('tasks/open/*')], {
+    wildcards: 'Each object has the records of one or several tasks.',
+  }),
+  allow('RenewWorkdirs', ['s3:GetObject', 's3:PutObject'], [bucket.arnForObjects(`${WORKDIRS}*`)], {
+    wildcards: 'The key of a working folder is its digest, which nodes verify.',
+  }),
+];
 
 /** Allows reads of a whole bucket, because users name the data when they submit a task. */
 const readPermissions = (bucket: s3.IBucket): readonly Permission[] => [

@@ -16,6 +16,7 @@ import { callerOf, type Handlers } from '../calls.js';
 import { type ClientConfig, clientOptions } from '../client.js';
 import { sharedCalls } from '../cloud.js';
 import { describeTargets } from '../describe.js';
+import { renewObject } from '../renew-object.js';
 import { deleteObjects, listPage, putText, readText } from '../s3.js';
 import { fallbackEc2Calls } from './ec2.js';
 import { findInstanceTypes } from './instance-types.js';
@@ -158,6 +159,13 @@ const fallbackS3Calls = (client: () => S3Client) =>
       const { objects } = await listPage(client(), { Bucket, Prefix: ENDED, StartAfter, MaxKeys }, options);
       return objects.map(({ key, modifiedMs, bytes }) => ({ key, writtenMs: modifiedMs, bytes }));
     },
+
+    async findObjects({ bucket: Bucket, prefix: Prefix, after: StartAfter, limit: MaxKeys }, options) {
+      const { objects, more } = await listPage(client(), { Bucket, Prefix, StartAfter, MaxKeys }, options);
+      return { objects: objects.map(({ key, modifiedMs, bytes }) => ({ key, writtenMs: modifiedMs, bytes })), more };
+    },
+
+    renewObject: ({ bucket, key }, options) => renewObject(client(), bucket, key, options),
 
     readObject: async ({ bucket, key, maxBytes }, options) =>
       (await readText(client(), bucket, key, maxBytes, options))?.text ?? null,

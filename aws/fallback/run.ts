@@ -5,13 +5,14 @@ import type { Context, MonoMs } from '../../core/time.js';
 /** The timeouts of the agents. */
 const TIMEOUT_MS = 5_000;
 const LAUNCH_TIMEOUT_MS = 15_000;
-/** The timeout for lists. Thousands of nodes or volumes need many pages. */
+/** The timeout for lists and copies. Thousands of nodes or volumes need many pages. */
 const READ_TIMEOUT_MS = 20_000;
 const LONG_READS: ReadonlySet<AnyCall['op']> = new Set([
   'findNodes',
   'findImpaired',
   'findInstanceTypes',
   'findOrphans',
+  'renewObject',
 ]);
 /** The number of simultaneous calls. It equals a client's sockets, so that no call spends its timeout in a queue. */
 const AT_ONCE = 4;

@@ -10,6 +10,7 @@ import type { QueueReader, Snapshot } from '../../cluster/tasks/reader.js';
 import { nextRun } from '../../cluster/tasks/retry.js';
 import type { QueueStore } from '../../cluster/tasks/store.js';
 import { isFinal, type TaskView } from '../../cluster/tasks/view.js';
+import { renewFolders } from '../../cluster/tasks/workdir.js';
 import { countText, several, showBytes } from '../../core/text/format.js';
 import { suggestion } from '../../core/text/nearest.js';
 import { visible } from '../../core/text/printable.js';
@@ -255,6 +256,7 @@ async function retry(place: Place, ids: readonly string[], flags: Flags): Promis
     next.flatMap((spec) => spec ?? []),
     leftovers,
   );
+  await renewFolders(store, await session.client('s3'), runs);
   const { signal } = new AbortController();
   const end = await putTasks(store, runs, { signal, checkIds: true, now: Date.now });
   if (end.type === 'not-put') {

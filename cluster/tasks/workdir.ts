@@ -6,16 +6,18 @@
 import { createHash } from 'node:crypto';
 import { existsSync, lstatSync, readdirSync, readFileSync, realpathSync, type Stats, statSync } from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
+import type { S3Client } from '@aws-sdk/client-s3';
 import ignore, { type Ignore } from 'ignore';
 import { inParallel } from '../../aws/parallel.js';
+import { renewObject } from '../../aws/renew-object.js';
 import type { Transfer, UploadedPart } from '../../aws/transfer.js';
 import { zip } from '../../aws/zip.js';
 import type { Parsed } from '../../core/spec/field.js';
 import { BOUNDS } from '../../core/tasks/queue/fields.js';
-import { workdirKey } from '../../core/tasks/queue/keys.js';
-import type { Workdir } from '../../core/tasks/queue/task.js';
+import { WORKDIR_RENEWAL_MS, workdirKey } from '../../core/tasks/queue/keys.js';
+import type { TaskSpec, Workdir } from '../../core/tasks/queue/task.js';
 import { countText, showBytes } from '../../core/text/format.js';
-import { messageOf } from '../../core/text/user-error.js';
+import { messageOf, UserError } from '../../core/text/user-error.js';
 import type { QueueStore } from './store.js';
 
 export interface PackedFolder extends Workdir {
@@ -156,8 +158,6 @@ function rulesAbove(folder: string): readonly Rules[] {
 /** Each part can be repeated separately after an error. */
 const PART_BYTES = 8 * 1_048_576;
 const PARTS_AT_ONCE = 4;
-/** An archive expires at least `taskRetention` after its last use: lib/tasks.ts adds this time. */
-const RENEW_MS = 14 * 86_400_000;
 
 /**
  * Returns false if the bucket already has the archive. If an upload is canceled, the bucket deletes its parts after one
@@ -171,7 +171,7 @@ export async function uploadFolder(
 ): Promise<boolean> {
   const key = workdirKey(sha256);
   const { entries, nowMs } = await store.list(key);
-  if (entries.some((entry) => entry.key === key && nowMs - entry.modifiedMs < RENEW_MS)) return false;
+  if (entries.some((entry) => entry.key === key && nowMs - entry.modifiedMs < WORKDIR_RENEWAL_MS)) return false;
   if (body.length <= PART_BYTES) {
     await transfer.put(key, body, { signal, sha256 });
     onSent(body.length);
@@ -193,4 +193,19 @@ export async function uploadFolder(
   );
   await transfer.completeUpload(key, id, parts, signal);
   return true;
+}
+
+/** Keeps the archives of tasks that run again, which may be about to expire. @throws UserError if one has expired */
+export async function renewFolders(store: QueueStore, client: S3Client, tasks: readonly TaskSpec[]): Promise<void> {
+  const users = new Map(
+    tasks.flatMap(({ id, workdir }) => (workdir === undefined ? [] : [[workdirKey(workdir.sha256), id] as const])),
+  );
+  await inParallel([...users], async ([key, id]) => {
+    const { entries, nowMs } = await store.list(key);
+    const entry = entries.find((one) => one.key === key);
+    if (entry === undefined) {
+      throw new UserError(`The working folder of task "${id}" has expired. Submit the task again, with another ID.`);
+    }
+    if (nowMs - entry.modifiedMs >= WORKDIR_RENEWAL_MS) await renewObject(client, store.bucket, key);
+  });
 }

@@ -45,6 +45,10 @@ export interface FallbackCalls extends CloudCalls {
   publish(call: { events: readonly ClusterEvent[] }): null;
   /** Lists journals of ended tasks whose keys follow `after`. */
   findJournals(call: { bucket: string; after: string; limit: number }): readonly Journal[];
+  /** Lists a page of the objects with this prefix whose keys follow `after`. */
+  findObjects(call: { bucket: string; prefix: string; after: string; limit: number }): ListedPage;
+  /** Writes an object again with the same content, so that its lifecycle starts again. */
+  renewObject(call: { bucket: string; key: string }): null;
   /** Returns null if the object does not exist. Fails if it is larger than `maxBytes`. */
   readObject(call: { bucket: string; key: string; maxBytes: number }): string | null;
   /** Delivers a message of a queue again after this time, instead of after the queue's visibility timeout. */
@@ -73,8 +77,15 @@ export interface ClusterEvent {
   readonly detail: Readonly<Record<string, unknown>>;
 }
 
+export interface ListedPage {
+  readonly objects: readonly ListedObject[];
+  readonly more: boolean;
+}
+
 /** An object with the records of ended tasks. */
-export interface Journal {
+export type Journal = ListedObject;
+
+export interface ListedObject {
   readonly key: string;
   /** In whole seconds. */
   readonly writtenMs: WallMs;

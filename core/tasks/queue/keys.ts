@@ -34,6 +34,12 @@ export const CHECKPOINTS = 'tasks/checkpoints/';
 export const OUTPUTS = 'tasks/outputs/';
 export const WORKDIRS = 'tasks/workdirs/';
 
+/**
+ * An archive that is needed is written again at this age: by a submission, a retry, or the reconciler. It expires 14 days
+ * plus `taskRetention` after its last write (lib/tasks.ts), so these writes may be a week late.
+ */
+export const WORKDIR_RENEWAL_MS = 7 * 86_400_000;
+
 /** 9 digits in base 36 are sufficient for the next 3,000 years. */
 const TIME_DIGITS = 9;
 

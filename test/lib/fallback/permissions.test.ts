@@ -90,6 +90,11 @@ const ASKED: Readonly<Record<Op, readonly Call[]>> = {
   readMarker: [['read the mark of an event', 's3:GetObject', `${BUCKET}/events/SlotEmpty-0.2`]],
   publish: [['publish', 'events:PutEvents', EVENT_BUS, { 'events:source': ['synkti'] }]],
   findJournals: [['list task records', 's3:ListBucket', BUCKET, { 's3:prefix': 'tasks/ended/' }]],
+  findObjects: [['list working folders', 's3:ListBucket', BUCKET, { 's3:prefix': 'tasks/workdirs/' }]],
+  renewObject: [
+    ['read a working folder', 's3:GetObject', `${BUCKET}/tasks/workdirs/a.zip`],
+    ['write a working folder', 's3:PutObject', `${BUCKET}/tasks/workdirs/a.zip`],
+  ],
   readObject: [['read task records', 's3:GetObject', `${BUCKET}/tasks/ended/0-i-1-1.jsonl`]],
   deleteStack: [['delete the stack', 'cloudformation:DeleteStack', STACK_ID]],
   returnMessage: [
@@ -116,6 +121,7 @@ const ALL: readonly Op[] = [
   'writeSlotRecord',
   'findReport',
   'findJournals',
+  'findObjects',
 ];
 const EVENT_OPS: readonly Op[] = ['createMarker', 'readMarker', 'publish'];
 const OPS: Readonly<Record<Name, readonly Op[]>> = {
@@ -238,8 +244,11 @@ describe.each(Object.keys(OPS) as Name[])('permissions of the function %s', (nam
 it('the reconciler can read the records of tasks only if the cluster has tasks', async () => {
   const before = policyOf('FallbackReconcilerPolicy').map(({ Sid }) => Sid);
   const policy = policyOf('FallbackReconcilerPolicy', synth({ workload: Workload.tasks() }).template);
-  expect(policy.map(({ Sid }) => Sid).filter((sid) => !before.includes(sid))).toEqual(['TaskRecords']);
-  for (const call of ASKED.readObject) expect(await isAllowed(call, policy)).toBe(true);
+  expect(policy.map(({ Sid }) => Sid).filter((sid) => !before.includes(sid))).toEqual(['TaskRecords', 'RenewWorkdirs']);
+  const open = `${BUCKET}/tasks/open/4-000000000-a.1`;
+  const calls: readonly Call[] = [...ASKED.readObject, ...ASKED.renewObject, ['read a task', 's3:GetObject', open]];
+  for (const call of calls) expect(await isAllowed(call, policy)).toBe(true);
+  expect(await isAllowed(['submit a task', 's3:PutObject', open], policy)).toBe(false);
 });
 
 describe('permissions of the reconciler with a lease', () => {
