@@ -1,6 +1,7 @@
 /** Submits tasks: checks all of them against the cluster, uploads their working folders, and adds them to the queue. */
 import { type Transfer, transferWith } from '../../aws/transfer.js';
 import type { TaskSpec } from '../../core/tasks/queue/task.js';
+import { violatedRule } from '../../core/tasks/rules.js';
 import { UserError } from '../../core/text/user-error.js';
 import { type ClusterAccess, openCluster } from '../open.js';
 import type { Session } from '../session.js';
@@ -8,7 +9,7 @@ import { freshRuns, missingMembers, refuseUsed } from './ids.js';
 import { ignoresOutputs } from './output.js';
 import { type PutEnd, putTasks } from './put.js';
 import type { QueueReader } from './reader.js';
-import { misfit, roomOf } from './room.js';
+import { misfit, roomOf, tasksOf } from './room.js';
 import type { QueueStore } from './store.js';
 import type { Submission } from './submission.js';
 import { type PackedFolder, uploadFolder } from './workdir.js';
@@ -41,6 +42,8 @@ export async function checkTasks(session: Session, access: ClusterAccess, submis
   tasks.forEach((task, index) => {
     const problem = misfit(task, room, name);
     if (problem !== null) throw new UserError(`${submission.placeOf(index)}: ${task.id} ${problem}`);
+    const violation = violatedRule(task, tasksOf(spec), spec.bucket);
+    if (violation !== null) throw new UserError(`${submission.placeOf(index)}: ${task.id} ${violation}.`);
   });
   let { arrays } = submission;
   if (givenIds) {

@@ -58,13 +58,22 @@ it('has examples that can be submitted', () => {
 });
 
 it('has the variables that the agent sets', () => {
-  const source = readFileSync(join(ROOT, 'agent/tasks/execution.ts'), 'utf8');
+  const source = readFileSync(join(ROOT, 'agent/tasks/execution-program.ts'), 'utf8');
   const set = [...source.matchAll(/\b(SYNKTI_[A-Z_]+):/g)].map(([, name]) => name ?? '');
   expect(table('Variable').flatMap(([name = '']) => names(name))).toEqual([...set, ARRAY_INDEX]);
 });
 
 it('has every folder of the queue', () => {
-  const places = [keys.OPEN, keys.LEASES, keys.WORKDIRS, keys.CHECKPOINTS, keys.ENDED, keys.FAILED, keys.LOGS];
+  const places = [
+    keys.OPEN,
+    keys.LEASES,
+    keys.WORKDIRS,
+    keys.CHECKPOINTS,
+    keys.OUTPUTS,
+    keys.ENDED,
+    keys.FAILED,
+    keys.LOGS,
+  ];
   expect(table('Folder in `tasks/`').flatMap(([name = '']) => names(name))).toEqual(
     places.map((place) => place.slice(keys.TASKS.length)),
   );
