@@ -205,10 +205,12 @@ export class Workload {
     if (this.#what.kind === 'tasks') {
       const { memory, gpuMemory, maxTasksPerNode, lease, processes, useImageUser, needsInstanceMetadata, shmSize } =
         this.#what.options;
+      const { dataBuckets = [] } = this.#what.options;
       return {
         kind: 'tasks',
         name: this.name,
-        environment,
+        // Nodes compare the `data` of tasks with this variable: see core/tasks/rules.ts.
+        environment: { ...environment, SYNKTI_DATA_BUCKETS: dataBuckets.map(({ bucketName }) => bucketName).join(' ') },
         secrets,
         memoryMiB: memory?.toMebibytes(WHOLE),
         gpuMemoryMiB: gpuMemory?.toMebibytes(WHOLE),
