@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import { isConfirmed } from '../../../core/tasks/queue/checkpoint-states.js';
 import { CHECKPOINTS, LEASES, OUTPUTS, outputPrefix } from '../../../core/tasks/queue/keys.js';
 import { parseLease, parseManifest } from '../../../core/tasks/queue/parse.js';
 import { type Lease, type Manifest, taskKey } from '../../../core/tasks/queue/task.js';
@@ -16,7 +17,7 @@ export class BucketWatch {
   readonly #bucket: string;
   readonly #tasks = new Map<string, Seen>();
   /** By the key of the manifest. */
-  readonly #contents = new Map<string, Contents>();
+  readonly #manifests = new Map<string, { readonly contents: Contents; readonly lastCharacter: string }>();
   /** The sizes of output files by their keys, for each prefix of a holder. */
   readonly #outputs = new Map<string, Map<string, number>>();
 
@@ -26,15 +27,17 @@ export class BucketWatch {
 
   observe(event: EmulatorEvent): void {
     if (event.type !== 'object' || event.change.bucket !== this.#bucket) return;
-    const { type, key, size, atMs, text } = event.change;
+    const { type, key, size, text } = event.change;
     if (key.startsWith(OUTPUTS)) this.#output(key, type === 'put' ? size : null);
     if (type !== 'put') return;
     if (key.startsWith(LEASES)) {
       const lease = parseLease(text() ?? '');
-      if (lease.ok) this.#lease(lease.value, atMs);
+      if (lease.ok) this.#lease(lease.value);
     } else if (key.startsWith(CHECKPOINTS) && key.endsWith('.json')) {
-      const manifest = parseManifest(text() ?? '');
-      if (manifest.ok) this.#contents.set(key, contentsOf(manifest.value));
+      const body = text() ?? '';
+      const manifest = parseManifest(body);
+      if (manifest.ok)
+        this.#manifests.set(key, { contents: contentsOf(manifest.value), lastCharacter: body.slice(-1) });
     }
   }
 
@@ -58,7 +61,7 @@ export class BucketWatch {
     else sizes.set(key, size);
   }
 
-  #lease(lease: Lease, atMs: number): void {
+  #lease(lease: Lease): void {
     const seen: Seen = this.#tasks.get(taskKey(lease)) ?? { lease, checkpoints: [], lowestProgress: new Map() };
     this.#tasks.set(taskKey(lease), seen);
     // A node can claim an archived task by mistake. It then deletes that lease again.
@@ -67,16 +70,8 @@ export class BucketWatch {
     const { checkpoint, progress, fencingToken: holder } = lease;
     if (progress !== null) seen.lowestProgress.set(holder, Math.min(progress, seen.lowestProgress.get(holder) ?? 1));
     if (checkpoint === null || seen.checkpoints.some(({ manifest }) => manifest === checkpoint.manifest)) return;
-    const { manifest, fencingToken, bytes } = checkpoint;
-    const contents = this.#contents.get(manifest) ?? null;
-    seen.checkpoints.push({
-      manifest,
-      fencingToken,
-      committedMs: atMs,
-      bytes,
-      progress: checkpoint.progress,
-      contents,
-    });
+    const { contents = null, lastCharacter = '' } = this.#manifests.get(checkpoint.manifest) ?? {};
+    seen.checkpoints.push({ ...checkpoint, contents, isConfirmed: isConfirmed(lastCharacter, checkpoint) });
   }
 }
 

@@ -3,9 +3,17 @@ import { type Finding, seconds } from '../../../cluster/checks/checks.js';
 import { countText, showBytes, showPercent } from '../../../core/text/format.js';
 import { showDuration } from '../../../core/text/values.js';
 import { lastLine } from '../stories.js';
-import { executionsOf, hasSameFiles, isEmpty, type OwnExecution, wasInterrupted } from './executions.js';
+import {
+  executionsOf,
+  hasSameFiles,
+  isEmpty,
+  type OwnExecution,
+  wasCutShort,
+  wasDrained,
+  wasInterrupted,
+} from './executions.js';
 import type { OwnTask, OwnTaskFacts } from './facts.js';
-import { REAL_WINDOW_MS, realNoticeText, realSaveText, timingOf } from './real-node.js';
+import { REAL_WINDOW_MS, realNoticeText, realSaveText, realSignals, timingOf } from './real-node.js';
 
 export const OWN_TASK_CHECK_TEXT = {
   'tasks-succeed': 'Every task succeeds',
@@ -66,7 +74,7 @@ function failureOf({ key, lease }: OwnTask): string | null {
 function savesComplete(histories: readonly History[], noticeMs: number): Finding {
   const problems = histories.flatMap(({ task, executions }) =>
     executions
-      .filter((execution) => wasInterrupted(execution) && (execution.hadNotice || execution.plan !== null))
+      .filter((execution) => wasInterrupted(execution) && wasDrained(execution))
       .map((execution) => {
         const problem = cutShort(task, execution, noticeMs) ?? lostUpload(execution, noticeMs);
         return problem === null ? null : `${nameOf(task, execution)}: ${problem}`;
@@ -77,38 +85,41 @@ function savesComplete(histories: readonly History[], noticeMs: number): Finding
 
 /** Explains why the program ended before it had saved. Null: it did not. */
 function cutShort(task: OwnTask, execution: OwnExecution, noticeMs: number): string | null {
-  const { stop, upload, saved, restored } = execution;
+  const { stop, exitCode } = execution;
   if (stop === null) {
     if (execution.end !== 'lost') return null;
-    return `the node ended while the program still ran. If it was expected to finish in time, correct "expected" or the progress in its marker. ${realNoticeText(noticeMs)}`;
+    return `the node lost the task while the program still ran. If it was expected to finish in time, correct "expected" or the progress in its marker. ${realNoticeText(noticeMs)}`;
   }
-  if (stop.marked || stop.endedBy === 'exit') return null;
-  if (stop.endedBy === 'SIGKILL') {
-    return `the program was killed ${seconds(stop.allowedMs)} after the first signal, before it had saved. Save faster, or raise stopTimeout (${showDuration(task.stopTimeoutMs)}). After the save, replace the marker or exit. ${realSaveText(task, stop)}`;
+  if (!wasCutShort(execution)) return null;
+  const after = seconds(stop.endedAfterMs);
+  const orNone = 'If it does not save when it is notified, set "notify": "none".';
+  switch (stop.endedBy) {
+    case 'SIGKILL': {
+      const { isLimitedByStopTimeout } = realSignals(task, stop);
+      const raise = isLimitedByStopTimeout
+        ? `Raise stopTimeout (${showDuration(task.stopTimeoutMs)}), or save`
+        : 'Save';
+      return `the program was killed ${after} after the first signal, before it had saved. ${raise} faster. After the save, replace the marker or exit. ${realSaveText(task, stop)}`;
+    }
+    case 'SIGTERM':
+      return `SIGTERM ended the program ${after} after the notification, before it had saved. Save faster or handle SIGTERM, and replace the marker after the save. ${orNone} ${realSaveText(task, stop)}`;
+    case 'exit':
+      return `the program exited${exitCode === null ? '' : ` with code ${exitCode}`} ${after} after the notification, without a new checkpoint. Check its output for an error, and replace the marker after the save. ${orNone}`;
   }
-  // A program without a handler relies on its regular checkpoints. One without markers shows a save by new files.
-  const hasNewFiles = upload?.confirmed === false && !hasSameFiles(saved, restored);
-  if (!stop.notified || hasNewFiles) return null;
-  return `SIGTERM ended the program ${seconds(stop.saveMs)} after the notification, before it had saved. Save faster, and then replace the marker. If it does not save when it is notified, set "notify": "none". ${realSaveText(task, stop)}`;
 }
 
 /** Explains why the last state of the program did not reach the lease. Null: it did. */
 function lostUpload(execution: OwnExecution, noticeMs: number): string | null {
-  const { stop, plan, upload, uploadProblem, saved } = execution;
-  const fix = `Write a smaller checkpoint, or save more often, because unchanged files are not uploaded again. ${realNoticeText(noticeMs)}`;
+  const { stop, plan, upload, uploadProblem, saved, redoneMs } = execution;
+  const fix = `Write a smaller checkpoint, or change fewer files, because unchanged ones are not uploaded again. ${realNoticeText(noticeMs)}`;
   if (uploadProblem !== null) {
     const isLate = /not enough time|no response/.test(uploadProblem);
     return `the last upload failed: ${uploadProblem}.${isLate ? ` ${fix}` : ''}`;
   }
-  const isCommitted = saved !== null && stop !== null && saved.committedMs >= stop.signaledMs;
-  if (upload !== null && !saved?.manifest.endsWith(`/${upload.seq}.json`)) {
-    return `the upload ended too late for the next execution. ${fix}`;
-  }
-  const isSkipped = plan === 'restart' && execution.workedMs >= MIN_WORK_MS && execution.redoneMs > 0;
-  if (isSkipped && !isCommitted)
-    return `the node did not upload the checkpoint, because it had too little time. ${fix}`;
-  if (stop?.marked === true && !isCommitted) return `the program saved, but its upload did not complete. ${fix}`;
-  return null;
+  if (upload !== null) return upload.seq === saved?.seq ? null : `the upload ended too late. ${fix}`;
+  if (stop?.marked === true) return `the program saved, but its upload did not complete. ${fix}`;
+  const isSkipped = plan === 'restart' && redoneMs >= MIN_WORK_MS;
+  return isSkipped ? `the node had too little time to upload the checkpoint. ${fix}` : null;
 }
 
 /** Returns one entry for each execution that had work of an interrupted one to continue. */
@@ -128,15 +139,13 @@ function whyEmpty({ checkpoint }: OwnTask, before: OwnExecution): string {
   const folder = `"${checkpoint?.folder}"`;
   if (before.end === 'failed') return `${start} The program failed with its only checkpoint. Use the marker.`;
   if (!isEmpty(before.saved ?? before.restored)) return `${start} The node did not restore the checkpoint.`;
-  if (!before.hadNotice && before.plan === null) {
+  if (!wasDrained(before)) {
     const intervalMs = checkpoint?.intervalMs ?? null;
     const interval = intervalMs === null ? 'none' : showDuration(intervalMs);
     return `${start} Its node failed without notice before a checkpoint with files was uploaded. Let the program save regularly to ${folder}, and shorten the interval (${interval}), for example: "checkpoint": {"folder": ${folder}, "interval": "5s"}`;
   }
   const { stop } = before;
-  const wasCutShort =
-    stop !== null && !stop.marked && (stop.endedBy === 'SIGKILL' || (stop.notified && stop.endedBy !== 'exit'));
-  if (wasCutShort) return `${start} The program was ended before it had saved.`;
+  if (wasCutShort(before)) return `${start} The program ended before it had saved.`;
   if (before.saved === null && (before.uploadProblem !== null || before.plan === 'restart' || stop?.marked === true)) {
     return `${start} The upload of its checkpoint was lost.`;
   }
@@ -163,7 +172,7 @@ function timingProblems({ task, executions }: History): (string | null)[] {
     if (fitsRealNotice) return [null];
     const problem =
       saveMs > saveLimitMs
-        ? `the save took ${seconds(saveMs)}, but a real node would have killed the program after ${seconds(saveLimitMs)}`
+        ? `the save took ${seconds(saveMs)}, but a real node would have ended the program after ${seconds(saveLimitMs)}`
         : `the save and the upload took ${seconds(saveMs + uploadMs)}, but a real node would have ended after ${seconds(REAL_WINDOW_MS)}`;
     return [`${nameOf(task, execution)}: ${problem}. Write a smaller checkpoint, or rely on regular ones.`];
   });

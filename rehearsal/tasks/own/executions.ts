@@ -1,4 +1,5 @@
 /** Combines the lease, the checkpoints, and the agents' events of a user's task into its executions. Pure. */
+import { isQuietState } from '../../../core/tasks/queue/checkpoint-states.js';
 import type { Attempt } from '../../../core/tasks/queue/task.js';
 import type { AgentEvent, Notice, OwnTask, StoredCheckpoint } from './facts.js';
 
@@ -24,9 +25,9 @@ export interface OwnExecution {
   readonly stop: Stop | null;
   /** What the leaving node planned for the task: see core/placement/evacuate.ts. */
   readonly plan: string | null;
-  /** The last upload of a checkpoint that ended after the first signal. */
+  /** The upload of its last state, after the first signal. */
   readonly upload: Upload | null;
-  /** Why the last attempt to upload a checkpoint failed. Null: it succeeded, or there was none. */
+  /** Why the last attempt to upload a checkpoint failed, during a drain or before. Null: it succeeded, or there was none. */
   readonly uploadProblem: string | null;
   /** Its last checkpoint that the lease named. */
   readonly saved: StoredCheckpoint | null;
@@ -43,8 +44,10 @@ export interface Stop {
   readonly marked: boolean;
   /** `exit`: the program exited by itself. */
   readonly endedBy: 'exit' | 'SIGTERM' | 'SIGKILL';
-  /** Time from the first signal until SIGKILL was due. */
-  readonly allowedMs: number;
+  /** Time from the first signal to SIGTERM. Null: the program exited before. */
+  readonly terminatedAfterMs: number | null;
+  /** Time from the first signal to the end of the program. */
+  readonly endedAfterMs: number;
 }
 
 export interface Upload {
@@ -58,8 +61,15 @@ export interface Upload {
 /** A shell reports with this code that SIGTERM ended its child. */
 const TERMINATED_IN_SHELL = 143;
 
+/** Times in the log can be this much later than the events. */
+const LOG_DELAY_MS = 50;
+
 export const wasInterrupted = ({ end }: OwnExecution): boolean =>
   end === 'interrupted' || end === 'handed-off' || end === 'lost';
+
+/** False: the node failed or lost its lease, without a chance to stop the task. */
+export const wasDrained = ({ hadNotice, plan, stop }: OwnExecution): boolean =>
+  hadNotice || plan !== null || stop !== null;
 
 export const isEmpty = (checkpoint: StoredCheckpoint | null): boolean =>
   checkpoint === null || checkpoint.contents?.files === 0;
@@ -67,6 +77,16 @@ export const isEmpty = (checkpoint: StoredCheckpoint | null): boolean =>
 /** False if the contents of one of them are unknown. */
 export const hasSameFiles = (a: StoredCheckpoint | null, b: StoredCheckpoint | null): boolean =>
   a === b || (isEmpty(a) && isEmpty(b)) || (a?.contents != null && a.contents.digest === b?.contents?.digest);
+
+/**
+ * Checks if the program ended before it had saved. A program without a handler is not asked to save, and relies on its
+ * regular checkpoints. One that uses no marker shows a save by its new files.
+ */
+export function wasCutShort({ stop, saved, restored }: OwnExecution): boolean {
+  if (stop === null || stop.marked) return false;
+  if (stop.endedBy === 'SIGKILL') return true;
+  return stop.notified && (saved?.isConfirmed === true || hasSameFiles(saved ?? restored, restored));
+}
 
 export function executionsOf(task: OwnTask, notices: readonly Notice[]): OwnExecution[] {
   const attempts = task.lease?.attempts ?? [];
@@ -81,8 +101,8 @@ export function executionsOf(task: OwnTask, notices: readonly Notice[]): OwnExec
     if (started === undefined && task.events.length > 0) return [];
     const startedMs = started?.atMs ?? attempt.startedMs;
     const endedMs = attempt.endedMs ?? attempts[index + 1]?.startedMs ?? startedMs;
-    const stop = stopOf(last('task-stopped'));
-    const lastUpload = last('checkpoint-saved', 'checkpoint-failed');
+    const stop = stopOf(last('task-stopped'), last('task-evacuated'));
+    const lastUpload = last('checkpoint-saved', 'checkpoint-failed', 'checkpoint-not-saved');
     const restored =
       started === undefined
         ? task.checkpoints.findLast((checkpoint) => checkpoint.fencingToken < fencingToken)
@@ -101,31 +121,43 @@ export function executionsOf(task: OwnTask, notices: readonly Notice[]): OwnExec
         stop,
         plan: textOf(last('task-evacuated'), 'kind'),
         upload: uploadOf(last('checkpoint-saved'), stop),
-        uploadProblem: lastUpload?.code === 'checkpoint-failed' ? textOf(lastUpload, 'why') : null,
-        saved: task.checkpoints.findLast((checkpoint) => checkpoint.fencingToken === fencingToken) ?? null,
+        uploadProblem: textOf(lastUpload, 'why'),
+        saved: task.checkpoints.findLast((one) => one.fencingToken === fencingToken && !isQuietState(one)) ?? null,
       },
     ];
   });
 }
 
-function stopOf(event: AgentEvent | undefined): Stop | null {
+/** @param evacuated logged with SIGTERM, if the program received it */
+function stopOf(event: AgentEvent | undefined, evacuated: AgentEvent | undefined): Stop | null {
   if (event === undefined) return null;
   const { notified, marked, killed, signal, exitCode } = event.fields;
   const saveMs = numberOf(event, 'saveMs');
+  const terminatedAfterMs = typeof event.fields.terminatedAfterMs === 'number' ? event.fields.terminatedAfterMs : null;
   const isTerminated = signal === 'SIGTERM' || exitCode === TERMINATED_IN_SHELL;
+  // A program can run on after its last marker, so `saveMs` does not always end with the program.
+  const signaledMs =
+    marked === true && terminatedAfterMs !== null && evacuated !== undefined
+      ? evacuated.atMs - terminatedAfterMs
+      : event.atMs - saveMs;
   return {
-    signaledMs: event.atMs - saveMs,
+    signaledMs,
     notified: notified === true,
     saveMs,
     marked: marked === true,
     endedBy: killed === true ? 'SIGKILL' : isTerminated ? 'SIGTERM' : 'exit',
-    allowedMs: numberOf(event, 'allowedMs'),
+    terminatedAfterMs,
+    endedAfterMs: event.atMs - signaledMs,
   };
 }
 
 function uploadOf(event: AgentEvent | undefined, stop: Stop | null): Upload | null {
   if (event === undefined || stop === null || event.atMs < stop.signaledMs) return null;
   const [seq, ms, bytes] = [numberOf(event, 'seq'), numberOf(event, 'uploadMs'), numberOf(event, 'bytes')];
+  // An upload that was in progress at the last marker has an older state.
+  if (stop.marked && event.fields.last !== true && event.atMs - ms < stop.signaledMs + stop.saveMs - LOG_DELAY_MS) {
+    return null;
+  }
   return { seq, ms, bytes, confirmed: event.fields.confirmed !== false };
 }
 

@@ -48,8 +48,9 @@ export interface StoredCheckpoint {
   /** The key of the manifest. */
   readonly manifest: string;
   readonly fencingToken: number;
-  /** When the lease first named it. */
-  readonly committedMs: number;
+  readonly seq: number;
+  /** True if a marker of the task confirmed that the files are consistent. */
+  readonly isConfirmed: boolean;
   readonly bytes: number;
   readonly progress: number | null;
   /** Null: the manifest was too large to keep. */

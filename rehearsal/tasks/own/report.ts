@@ -2,7 +2,8 @@
 import { seconds } from '../../../cluster/checks/checks.js';
 import { DEFAULT_TASKS } from '../../../core/spec/workloads.js';
 import { countText, several, showBytes, wrap } from '../../../core/text/format.js';
-import { executionsOf, hasSameFiles, isEmpty, type OwnExecution, type Stop, wasInterrupted } from './executions.js';
+import { MIN_WORK_MS } from './checks.js';
+import { executionsOf, isEmpty, type OwnExecution, type Stop, wasDrained, wasInterrupted } from './executions.js';
 import type { OwnTask, OwnTaskFacts } from './facts.js';
 import { REAL_NOTICE_MS, REAL_WINDOW_MS, type Timing, timingOf } from './real-node.js';
 
@@ -44,7 +45,7 @@ export function ownTasksText(facts: OwnTaskFacts, leaseMs: number): string[] {
 }
 
 function executionText(task: OwnTask, execution: OwnExecution): string {
-  const { stop, saved, restored, upload } = execution;
+  const { stop, saved, upload, redoneMs } = execution;
   const hasState = task.checkpoint !== null && wasInterrupted(execution);
   const timing = hasState ? timingOf(task, execution) : null;
   const sentences = [
@@ -54,11 +55,9 @@ function executionText(task: OwnTask, execution: OwnExecution): string {
     hasState && upload !== null ? `The upload of ${showBytes(upload.bytes)} took ${seconds(upload.ms)}.` : null,
     timing === null || isEmpty(saved) ? null : fitText(timing),
     hasState && upload?.confirmed === false && !isEmpty(saved)
-      ? 'No marker confirmed that the files were complete.'
+      ? 'The files may be incomplete, because it uses no marker.'
       : null,
-    hasState && !isEmpty(restored) && hasSameFiles(saved ?? restored, restored)
-      ? 'It added nothing to its checkpoint, so its work repeats.'
-      : null,
+    wasInterrupted(execution) && redoneMs >= MIN_WORK_MS ? `${seconds(redoneMs)} of work were lost.` : null,
   ];
   return sentences.filter((sentence) => sentence !== null).join(' ');
 }
@@ -72,29 +71,27 @@ function startText({ checkpoint }: OwnTask, { number, restored, isFallback }: Ow
   return `Started with ${which} (${files}${showBytes(restored.bytes)}).`;
 }
 
-function endText({ end, exitCode, workedMs, hadNotice, plan }: OwnExecution): string {
+function endText(execution: OwnExecution): string {
+  const { end, exitCode, workedMs, hadNotice } = execution;
   const after = `after ${seconds(workedMs)}`;
   if (end === null) return 'Still ran at the end.';
   if (end === 'done') return `Done ${after}.`;
   if (end === 'canceled') return `Canceled ${after}.`;
   if (end === 'failed') return `Failed ${after}${exitCode === null ? '' : ` with exit code ${exitCode}`}.`;
   if (hadNotice) return `Interrupted ${after}.`;
-  return plan === null ? `Lost its node ${after}.` : `Stopped for a drain ${after}.`;
+  return wasDrained(execution) ? `Stopped for a drain ${after}.` : `Lost its node ${after}.`;
 }
 
-function saveText({ notified, marked, endedBy, saveMs, allowedMs }: Stop): string {
-  if (marked || endedBy === 'exit') {
-    const killed = endedBy === 'SIGKILL' ? ', but it did not exit and was killed' : '';
-    return `${marked ? 'The save' : 'Its exit'} took ${seconds(saveMs)}${killed}.`;
+function saveText({ marked, endedBy, saveMs, endedAfterMs }: Stop): string {
+  if (marked) {
+    return `The save took ${seconds(saveMs)}${endedBy === 'SIGKILL' ? ', but it did not exit and was killed' : ''}.`;
   }
-  if (endedBy === 'SIGKILL') return `It was killed ${seconds(allowedMs)} later, without a new marker.`;
-  return notified
-    ? `SIGTERM ended it ${seconds(saveMs)} later, without a new marker.`
-    : 'SIGTERM ended it without a save, so the work since its last checkpoint repeats.';
+  const how = { exit: 'It exited', SIGTERM: 'SIGTERM ended it', SIGKILL: 'It was killed' }[endedBy];
+  return `${how} ${seconds(endedAfterMs)} later, without a new marker.`;
 }
 
 function fitText({ fitsRealNotice, neededBytesPerSecond: rate }: Timing): string {
-  if (!fitsRealNotice || rate === null) return 'This does not fit a real notice.';
+  if (!fitsRealNotice) return 'This does not fit a real notice.';
   return `This fits a real notice${rate < TRIVIAL_RATE ? '' : `, if the node uploads at least ${showBytes(rate)}/s`}.`;
 }
 

@@ -36,12 +36,20 @@ const event = (atMs: number, fencingToken: number, code: string, fields = {}): A
 
 function factsWith(changes: Changes = {}): OwnTaskFacts {
   const { noticeMs = 120_000, end = 'interrupted', startedMs = 0, plan = 'full' } = changes;
-  const stop = { notified: true, marked: true, killed: false, saveMs: 2_000, allowedMs: 60_000, ...changes.stop };
+  const stop = { notified: true, marked: true, killed: false, saveMs: 2_000, terminatedAfterMs: null, ...changes.stop };
   const upload = { seq: 1, last: true, bytes: 100, uploadMs: 500, confirmed: true, ...changes.upload };
   const stoppedMs = NOTICE_AT_MS + stop.saveMs;
   const endedMs = stoppedMs + upload.uploadMs;
   const contents = { files: 1, digest: 'a' };
-  const checkpoint = { manifest: MANIFEST, fencingToken: 1, committedMs: endedMs, bytes: 100, progress: 0.4, contents };
+  const checkpoint = {
+    manifest: MANIFEST,
+    fencingToken: 1,
+    seq: 1,
+    isConfirmed: true,
+    bytes: 100,
+    progress: 0.4,
+    contents,
+  };
   const attempts = [
     { ...attempt(1, 'i-a', end), startedMs, endedMs, redoneMs: changes.checkpoint === null ? NOTICE_AT_MS : 0 },
     { ...attempt(2, 'i-b', 'done'), startedMs: endedMs, endedMs: endedMs + 5_000 },
@@ -57,7 +65,9 @@ function factsWith(changes: Changes = {}): OwnTaskFacts {
     outputFiles: { files: 0, bytes: 0 },
     events: [
       event(startedMs, 1, 'task-started', { restored: null }),
-      ...(noticeMs === null ? [] : [event(NOTICE_AT_MS, 1, 'task-evacuated', { kind: plan })]),
+      ...(noticeMs === null
+        ? []
+        : [event(NOTICE_AT_MS + (stop.terminatedAfterMs ?? 0), 1, 'task-evacuated', { kind: plan })]),
       ...(changes.stop === null ? [] : [event(stoppedMs, 1, 'task-stopped', stop)]),
       ...(changes.upload === null ? [] : [event(endedMs, 1, 'checkpoint-saved', upload)]),
       event(endedMs, 2, 'task-started', { restored: changes.checkpoint === null ? null : MANIFEST }),
@@ -87,7 +97,7 @@ const UNHANDLED = { notified: false, marked: false, signal: 'SIGTERM', saveMs: 5
 describe("the checks of the user's tasks", () => {
   it.each<[string, Changes]>([
     ['saves when it is notified', {}],
-    ['saves and exits without a marker', { stop: { marked: false, exitCode: 0 }, upload: { confirmed: false } }],
+    ['saves and exits without a marker', { stop: { marked: false, exitCode: 0 }, checkpoint: { isConfirmed: false } }],
     ['saves, and is then killed because it does not exit', { stop: { killed: true } }],
     ['has no handler, but regular checkpoints', { stop: UNHANDLED }],
     ['continues from a regular checkpoint after a node failure', NODE_FAILURE],
@@ -109,25 +119,31 @@ describe("the checks of the user's tasks", () => {
   });
 
   it.each([
-    ['SIGKILL', { killed: true }, 'was killed 60.0 s after the first signal, before it had saved'],
+    ['SIGKILL', { killed: true }, 'was killed 2.0 s after the first signal, before it had saved'],
     ['SIGTERM', { signal: 'SIGTERM' }, 'SIGTERM ended the program 2.0 s after the notification'],
     ['SIGTERM below a shell', { exitCode: 143 }, 'SIGTERM ended the program'],
+    ['a crash', { exitCode: 1 }, 'the program exited 2.0 s after the notification, without a new checkpoint'],
   ])('fail if %s comes before the save, although an older checkpoint exists', (_, stop, reason) => {
     expect(failures({ stop: { ...stop, marked: false } })).toEqual({ 'saves-complete': says(reason) });
   });
 
   it('fail if the node ends while the program runs', () => {
     expect(failures({ end: 'lost', stop: null, upload: null })).toEqual({
-      'saves-complete': says('the node ended while the program still ran'),
+      'saves-complete': says('the node lost the task while the program still ran'),
     });
   });
 
   it.each<[string, Changes, string]>([
     ['fails', { events: [event(99_000, 1, 'checkpoint-failed', { why: 'not enough time' })] }, 'failed: not enough'],
     ['is not in the lease', { upload: { seq: 2 } }, 'ended too late'],
+    [
+      'has an older state',
+      { upload: null, events: [event(12_100, 1, 'checkpoint-saved', { seq: 1, uploadMs: 5_000 })] },
+      'did not complete',
+    ],
     ['never ends', { upload: null }, 'its upload did not complete'],
   ])('fail if the final upload %s, although an older checkpoint exists', (_, changes, reason) => {
-    expect(failures({ checkpoint: { committedMs: 3_000 }, ...changes })).toEqual({ 'saves-complete': says(reason) });
+    expect(failures(changes)).toEqual({ 'saves-complete': says(reason) });
   });
 
   it.each<[string, Changes, string]>([
@@ -166,14 +182,14 @@ describe("the checks of the user's tasks", () => {
 describe('the comparison with a real node', () => {
   it('says that a real node would have waited longer', () => {
     const stop = { marked: false, killed: true };
-    const short = failures({ noticeMs: 6_000, stop: { ...stop, allowedMs: 3_000 } });
+    const short = failures({ noticeMs: 6_000, stop: { ...stop, saveMs: 3_000 } });
     expect(short['saves-complete']).toMatch(/A real node would have waited up to .* add --notice 120s/);
-    const long = failures({ noticeMs: 600_000, stop: { ...stop, allowedMs: 500_000 } });
+    const long = failures({ noticeMs: 600_000, stop: { ...stop, saveMs: 500_000 } });
     expect(long['saves-complete']).toContain('A real node waits only');
   });
 
   it.each<[Changes, string]>([
-    [{ stop: { saveMs: 150_000 } }, 'the save took 150.0 s, but a real node would have killed'],
+    [{ stop: { saveMs: 150_000 } }, 'the save took 150.0 s, but a real node would have ended the program after 69.9 s'],
     [{ upload: { uploadMs: 130_000 } }, 'the save and the upload took 132.0 s, but a real node would have ended'],
   ])('fails a save that needed a longer notice than the real one', (changes, reason) => {
     expect(failures({ noticeMs: 300_000, ...changes })).toEqual({ 'fits-real-notice': says(reason) });
@@ -181,7 +197,7 @@ describe('the comparison with a real node', () => {
   });
 
   it('names the upload rate that a large checkpoint needs', () => {
-    expect(text({ upload: { bytes: 11_600 * MIB } })).toMatch(/if the node uploads at least 1\d\d MiB\/s/);
+    expect(text({ upload: { bytes: 11_000 * MIB } })).toMatch(/if the node uploads at least 1\d\d MiB\/s/);
   });
 
   it('names the shortened times, and paths that differ', () => {
