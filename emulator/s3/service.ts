@@ -8,6 +8,7 @@ import { copyObject, deleteObject, deleteObjects, putObject, readObject } from '
 import { type Place, parseXml, placeOf, records, refuseQuery, type S3Call, textOf } from './request.js';
 import { errorResponse, notImplemented, S3Error, s3Error, xmlResponse } from './response.js';
 import { S3Store } from './store.js';
+import { Uplink } from './uplink.js';
 
 /**
  * S3's REST API. Conditional writes must work as in S3, but no maintained npm package supports them: s3rver (last
@@ -67,7 +68,7 @@ export function createS3(options: S3Options): S3 {
   const now = options.wallClock ?? (() => Date.now());
   const { directory, memoryBytes = 64 * 1024 * 1024, inlineBytes = 1024 * 1024 } = options;
   const store = new S3Store(new BlobStore(directory, memoryBytes, inlineBytes));
-  const uploadMs = uploadTimes(options.uploadBytesPerSecond ?? null);
+  const uplinkOf = uplinks(options.uploadBytesPerSecond ?? null);
   const callOf = (request: WireRequest, { bucket, key }: Place): S3Call => ({
     store,
     request,
@@ -91,11 +92,12 @@ export function createS3(options: S3Options): S3 {
       }),
   });
   const handle = async (request: WireRequest): Promise<WireResponse> => {
-    const delayMs = Math.min(uploadMs(request, now()), MAX_DELAY_MS);
-    if (delayMs > 0) await new Promise((resolve) => setTimeout(resolve, delayMs));
-    // If the sender disconnects first, the upload fails.
-    if (delayMs > 0 && request.isGone?.() === true)
-      throw s3Error('RequestTimeout', 'The connection ended before the whole body had arrived');
+    const uplink = uplinkOf(request);
+    if (uplink !== null) {
+      const isGone = (): boolean => request.isGone?.() === true;
+      await uplink.send(request.body.length, isGone);
+      if (isGone()) throw s3Error('RequestTimeout', 'The connection ended before the whole body had arrived');
+    }
     const place = placeOf(request.path);
     const operation = operationOf(request, place);
     if (operation === null) {
@@ -254,24 +256,17 @@ function putBucketTagging({ bucket, request }: S3Call): WireResponse {
   return { status: 204 };
 }
 
-/** Clients and the server reach their own timeouts earlier. */
-const MAX_DELAY_MS = 600_000;
 /** Maximum number of recorded nodes. */
 const MAX_LINKS = 10_000;
 
-/**
- * Returns a function for the duration of an upload that starts now. All requests of a node share one link. Users and
- * functions have no limit.
- */
-function uploadTimes(bytesPerSecond: number | null): (request: WireRequest, nowMs: number) => number {
-  /** Time at which each node's link becomes free. */
-  const freeAtMs = new Map<string, number>();
-  return ({ method, principal: by, body }, nowMs) => {
-    if (bytesPerSecond === null || by.kind !== 'node' || method !== 'PUT') return 0;
-    const from = Math.max(nowMs, freeAtMs.get(by.instanceId) ?? 0);
-    const until = from + Math.round((body.length * 1_000) / bytesPerSecond);
-    if (freeAtMs.size >= MAX_LINKS) freeAtMs.clear();
-    freeAtMs.set(by.instanceId, until);
-    return until - nowMs;
+/** Returns a function that finds the link of a request. All uploads of a node share one. Null: it has no limit. */
+function uplinks(bytesPerSecond: number | null): (request: WireRequest) => Uplink | null {
+  const links = new Map<string, Uplink>();
+  return ({ method, principal: by }) => {
+    if (bytesPerSecond === null || by.kind !== 'node' || method !== 'PUT') return null;
+    const link = links.get(by.instanceId) ?? new Uplink(bytesPerSecond);
+    if (links.size >= MAX_LINKS) links.clear();
+    links.set(by.instanceId, link);
+    return link;
   };
 }

@@ -28,6 +28,9 @@ export type OwnTaskCheckId = keyof typeof OWN_TASK_CHECK_TEXT;
 /** A program that has run for less time has not had a chance to save anything. */
 export const MIN_WORK_MS = 2_000;
 
+const LOST_LEASE =
+  'its node could not renew the lease during the drain, so another node took the task. This machine may be too busy for the short leases of a rehearsal. To use real ones, add --real-time.';
+
 /** A task with a checkpoint folder, and its executions. */
 interface History {
   readonly task: OwnTask;
@@ -76,7 +79,9 @@ function savesComplete(histories: readonly History[], noticeMs: number): Finding
     executions
       .filter((execution) => wasInterrupted(execution) && wasDrained(execution))
       .map((execution) => {
-        const problem = cutShort(task, execution, noticeMs) ?? lostUpload(execution, noticeMs);
+        const problem = execution.lostLease
+          ? LOST_LEASE
+          : (cutShort(task, execution, noticeMs) ?? lostUpload(execution, noticeMs));
         return problem === null ? null : `${nameOf(task, execution)}: ${problem}`;
       }),
   );
@@ -88,7 +93,7 @@ function cutShort(task: OwnTask, execution: OwnExecution, noticeMs: number): str
   const { stop, exitCode } = execution;
   if (stop === null) {
     if (execution.end !== 'lost') return null;
-    return `the node lost the task while the program still ran. If it was expected to finish in time, correct "expected" or the progress in its marker. ${realNoticeText(noticeMs)}`;
+    return `the node ended while the program still ran. If it was expected to finish in time, correct "expected" or the progress in its marker. ${realNoticeText(noticeMs)}`;
   }
   if (!wasCutShort(execution)) return null;
   const after = seconds(stop.endedAfterMs);
@@ -145,7 +150,9 @@ function whyEmpty({ checkpoint }: OwnTask, before: OwnExecution): string {
     return `${start} Its node failed without notice before a checkpoint with files was uploaded. Let the program save regularly to ${folder}, and shorten the interval (${interval}), for example: "checkpoint": {"folder": ${folder}, "interval": "5s"}`;
   }
   const { stop } = before;
-  if (wasCutShort(before)) return `${start} The program ended before it had saved.`;
+  if (before.lostLease) return `${start} Its node had lost the lease.`;
+  if (wasCutShort(before) || (stop === null && before.end === 'lost'))
+    return `${start} The program ended before it had saved.`;
   if (before.saved === null && (before.uploadProblem !== null || before.plan === 'restart' || stop?.marked === true)) {
     return `${start} The upload of its checkpoint was lost.`;
   }

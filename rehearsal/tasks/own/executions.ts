@@ -21,6 +21,8 @@ export interface OwnExecution {
   readonly isFallback: boolean;
   /** True if its node received an interruption notice before the execution ended. */
   readonly hadNotice: boolean;
+  /** True if its lease expired before the end of the notice, while the node was still there. */
+  readonly lostLease: boolean;
   /** Null: the node did not stop the program. */
   readonly stop: Stop | null;
   /** What the leaving node planned for the task: see core/placement/evacuate.ts. */
@@ -100,7 +102,8 @@ export function executionsOf(task: OwnTask, notices: readonly Notice[]): OwnExec
     // If the agents' logs are not available, the lease is the only evidence.
     if (started === undefined && task.events.length > 0) return [];
     const startedMs = started?.atMs ?? attempt.startedMs;
-    const endedMs = attempt.endedMs ?? attempts[index + 1]?.startedMs ?? startedMs;
+    const nextMs = attempts[index + 1]?.startedMs ?? startedMs;
+    const endedMs = attempt.endedMs ?? nextMs;
     const stop = stopOf(last('task-stopped'), last('task-evacuated'));
     const lastUpload = last('checkpoint-saved', 'checkpoint-failed', 'checkpoint-not-saved');
     const restored =
@@ -118,6 +121,9 @@ export function executionsOf(task: OwnTask, notices: readonly Notice[]): OwnExec
         restored: restored ?? null,
         isFallback: last('task-run')?.fields.fallback === true,
         hadNotice: notices.some((notice) => notice.instanceId === instanceId && notice.atMs <= endedMs),
+        lostLease:
+          end === 'lost' &&
+          notices.some((one) => one.instanceId === instanceId && one.atMs <= nextMs && nextMs < one.deadlineMs),
         stop,
         plan: textOf(last('task-evacuated'), 'kind'),
         upload: uploadOf(last('checkpoint-saved'), stop),

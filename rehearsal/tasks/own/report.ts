@@ -48,6 +48,8 @@ function executionText(task: OwnTask, execution: OwnExecution): string {
   const { stop, saved, upload, redoneMs } = execution;
   const hasState = task.checkpoint !== null && wasInterrupted(execution);
   const timing = hasState ? timingOf(task, execution) : null;
+  // The lease also counts the time that a program needs to exit after its save.
+  const lostMs = timing !== null && stop?.marked === true ? 0 : redoneMs - (stop?.endedAfterMs ?? 0);
   const sentences = [
     startText(task, execution),
     endText(execution),
@@ -57,7 +59,7 @@ function executionText(task: OwnTask, execution: OwnExecution): string {
     hasState && upload?.confirmed === false && !isEmpty(saved)
       ? 'The files may be incomplete, because it uses no marker.'
       : null,
-    wasInterrupted(execution) && redoneMs >= MIN_WORK_MS ? `${seconds(redoneMs)} of work were lost.` : null,
+    wasInterrupted(execution) && lostMs >= MIN_WORK_MS ? `${seconds(lostMs)} of work were lost.` : null,
   ];
   return sentences.filter((sentence) => sentence !== null).join(' ');
 }

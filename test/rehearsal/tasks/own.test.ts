@@ -128,9 +128,13 @@ describe("the checks of the user's tasks", () => {
   });
 
   it('fail if the node ends while the program runs', () => {
-    expect(failures({ end: 'lost', stop: null, upload: null })).toEqual({
-      'saves-complete': says('the node lost the task while the program still ran'),
+    expect(failures({ noticeMs: 2_000, end: 'lost', stop: null, upload: null })).toEqual({
+      'saves-complete': says('the node ended while the program still ran'),
     });
+  });
+
+  it('blame the short lease, and not the program, if it expires during the notice', () => {
+    expect(failures({ end: 'lost', upload: null })).toEqual({ 'saves-complete': says('lease .* add --real-time') });
   });
 
   it.each<[string, Changes, string]>([
