@@ -17,6 +17,7 @@ export const OWN_TAGS: readonly string[] = [
   'synkti:answers',
   'synkti:failed-check',
   'synkti:repair',
+  'synkti:workloads',
 ];
 
 /** Tags that every launch request sets on its instance. */

@@ -5,6 +5,7 @@
 import { type CloudError, isDenied, type Outcome } from '../cloud.js';
 import { liveMembers } from '../gossip/gossip.js';
 import { aliveMembersTag, TAG } from '../slots/tags.js';
+import { digestOf } from '../spec/revision.js';
 import { after } from '../time.js';
 import type { NodeState, OwnTag } from './state.js';
 import { isCallOpen, type Step, sendCall } from './step.js';
@@ -66,6 +67,7 @@ function writePhase(state: NodeState, step: Step): void {
   // The agent may have restarted, and its tags may be out of date.
   if (written === null && !bare)
     for (const [tag, own] of Object.entries(state.ownTags)) if (own.written === '') tags[TAG[tag as OwnTag]] = '';
+  if (written === null && !bare) tags[TAG.workloads] = digestOf(state.revision);
   sendCall(
     state,
     'tag',

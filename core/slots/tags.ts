@@ -45,6 +45,8 @@ export const TAG = {
   failedCheck: 'synkti:failed-check',
   /** The node writes here what it does about an unhealthy workload: see release/repair-tag.ts. Empty or absent: nothing. */
   repair: 'synkti:repair',
+  /** With its first state tag, the node writes here the digest of the workloads that it runs. */
+  workloads: 'synkti:workloads',
 } as const;
 
 /** The slot launch in the tags; null if the tags are missing or invalid. */
@@ -124,6 +126,7 @@ export const readNodeTags = (tags: Tags, nowMs: WallMs) => ({
   answers: parseAnswers(tags[TAG.answers]),
   failedCheck: tags[TAG.failedCheck] || null,
   repair: repairFromTag(tags[TAG.repair]),
+  workloads: tags[TAG.workloads] || null,
 });
 
 export type NodeTags = Readonly<ReturnType<typeof readNodeTags>>;

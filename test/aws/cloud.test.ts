@@ -189,6 +189,7 @@ describe('nodes', () => {
       trial: null,
       failedCheck: null,
       repair: null,
+      workloads: null,
       answers: null,
       load: [],
       endReason: null,

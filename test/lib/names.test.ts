@@ -14,7 +14,18 @@ it('uses the same names as core/', () => {
   expect(names.TAG_CLUSTER_UID).toBe(TAG.clusterUid);
   const { state, blockedDisruption, aliveMembers, launchDenied, crashLoop, load, answers, failedCheck, repair } = TAG;
   expect(names.OWN_TAGS).toEqual([
-    ...[state, blockedDisruption, aliveMembers, launchDenied, crashLoop, load, answers, failedCheck, repair],
+    ...[
+      state,
+      blockedDisruption,
+      aliveMembers,
+      launchDenied,
+      crashLoop,
+      load,
+      answers,
+      failedCheck,
+      repair,
+      TAG.workloads,
+    ],
   ]);
   expect(names.CLUSTER_NAME).toEqual(spec.CLUSTER_NAME);
   expect(names.LEASE_KEY).toBe(LEASE_KEY);

@@ -1,7 +1,9 @@
 /** A node reports in a tag that its gossip reaches few members. */
+
 import { describe, expect, it } from 'vitest';
 import type { Outcome } from '../../../core/cloud.js';
 import { aliveMembersFromTags } from '../../../core/slots/tags.js';
+import { workloadsDigest } from '../../../core/spec/revision.js';
 import { wallMs } from '../../../core/time.js';
 import { EPOCH_MS, failure, memberOf, nodeViewOf, slotLaunchOf, specOf } from '../fixtures.js';
 import { Host, type OpenCall, SELF } from './host.js';
@@ -113,6 +115,7 @@ it('clears the tags of an earlier agent process only with the first tag', () => 
       'synkti:answers': '',
       'synkti:failed-check': '',
       'synkti:repair': '',
+      'synkti:workloads': workloadsDigest(host.spec),
     },
     { 'synkti:state': 'draining' },
   ]);
@@ -138,6 +141,7 @@ it('writes the state tag alone when EC2 denies the other tags', () => {
         'synkti:answers',
         'synkti:failed-check',
         'synkti:repair',
+        'synkti:workloads',
       ],
     ],
     ['synkti:state'],

@@ -1,7 +1,9 @@
 /** One controller alone: its events and its effects. */
+
 import { describe, expect, it } from 'vitest';
 import type { NodeCall } from '../../../core/cloud.js';
 import type { NodeEffect } from '../../../core/node/port.js';
+import { workloadsDigest } from '../../../core/spec/revision.js';
 import { failure, memberOf, nodeViewOf, policyOf, slotLaunchOf, specOf } from '../fixtures.js';
 import { drain, Host, SELF, servingHost } from './host.js';
 
@@ -94,6 +96,7 @@ describe('registration in a target group', () => {
           'synkti:answers': '',
           'synkti:failed-check': '',
           'synkti:repair': '',
+          'synkti:workloads': workloadsDigest(host.spec),
         },
       },
     ]);

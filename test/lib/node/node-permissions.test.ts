@@ -149,6 +149,7 @@ describe('permissions of a node', () => {
         'synkti:answers',
         'synkti:failed-check',
         'synkti:repair',
+        'synkti:workloads',
       ],
     });
   });
