@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import type { ClientConfig } from '../aws/client.js';
 import type { Cloud } from '../aws/cloud.js';
 import { createLogs } from '../aws/logs.js';
+import { assignToServices, type Device, idleDevices } from '../core/gpus.js';
 import { specToRun } from '../core/release/versions.js';
 import { reservedSecrets } from '../core/spec/secrets.js';
 import type { Spec, TasksWorkload } from '../core/spec/spec.js';
@@ -25,7 +26,7 @@ import { type Attempt, failed, until } from './retry.js';
 import { createController, readSecret, readSpec, releaseReader, workloadEnvironment } from './start.js';
 import { createTaskBridge, type TaskBridge } from './tasks/bridge.js';
 import { loadTasks } from './tasks/load.js';
-import { readGpus, startUsage } from './usage.js';
+import { type Gpus, readGpus, startUsage } from './usage.js';
 import { createWorkloads } from './workloads.js';
 
 /** What the agent has before its node starts. */
@@ -85,7 +86,7 @@ export async function startNode(agent: Agent, signal: AbortSignal): Promise<Node
     socket,
     log,
     state: createController(identity, spec, config.keepInstance, clock(), gpus.memoryMiB, release.record),
-    ...openWorkloads(agent, running, gpus.count, socket, receivers),
+    ...openWorkloads(agent, running, gpus, socket, receivers),
     observe: (state) => receivers.tasks?.observe(state),
     onExit: agent.onExit,
   });
@@ -132,7 +133,7 @@ async function openSocket(
 }
 
 /** Creates the drivers of the workloads, and sends their output to CloudWatch Logs if the spec has a log group. */
-function openWorkloads(agent: Agent, spec: Spec, gpuCount: number, socket: GossipSocket, receivers: Receivers) {
+function openWorkloads(agent: Agent, spec: Spec, gpus: Gpus, socket: GossipSocket, receivers: Receivers) {
   const { config, log, clock, identity, client, cloud, closers } = agent;
   const { bindAddress, stateDir, taskUsers, serviceUsers, localPorts } = config;
   const logDir = join(stateDir, 'logs');
@@ -149,20 +150,25 @@ function openWorkloads(agent: Agent, spec: Spec, gpuCount: number, socket: Gossi
           log: log.write,
         });
 
+  const { byService, crowded, rest } = assignToServices(spec.workloads, idleDevices(gpus.devicesMiB));
+  for (const workload of crowded) log.write('warn', 'gpus-crowded', { workload });
+
   function createDriver(name: string, onHealth: DriverContext['onHealth']): Driver {
     const workload = spec.workloads.find((one) => one.name === name);
     if (workload === undefined) throw new Error(`No driver for the workload ${name}`);
     if (workload.kind === 'tasks') {
-      receivers.tasks = createTasks(agent, spec, workload, socket, receivers, onHealth);
+      receivers.tasks = createTasks(agent, spec, workload, rest, socket, receivers, onHealth);
       return receivers.tasks.driver;
     }
+    const devices = byService.get(name) ?? [];
     const context: DriverContext = {
+      devices,
       bindAddress,
       logDir,
       stateDir,
       cloud,
       onHealth,
-      environment: workloadEnvironment(identity, gpuCount),
+      environment: workloadEnvironment(identity, devices.length > 0 ? devices.length : gpus.count),
       copiesOutput: output !== null,
       user: serviceUsers.get(name),
       hasTaskPrivileges: taskUsers.length > 0 || serviceUsers.size > 0,
@@ -198,6 +204,7 @@ function createTasks(
   { config, log, clock, identity, client, cloud }: Agent,
   spec: Spec,
   workload: TasksWorkload,
+  devices: readonly Device[],
   { ask, answer }: GossipSocket,
   receivers: Receivers,
   onHealth: DriverContext['onHealth'],
@@ -206,6 +213,7 @@ function createTasks(
     loadTasks({
       spec,
       workload,
+      devices,
       identity,
       client,
       clock,

@@ -1,7 +1,7 @@
 import { execFile, spawn } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
+import { needsGpu, serviceRequest } from '../core/gpus.js';
 import type { NodeEvent, OpenTasks } from '../core/node/port.js';
-import { requestedReplicas } from '../core/node/replicas.js';
 import type { ScalingMetric, Spec } from '../core/spec/spec.js';
 import type { Log } from './log.js';
 
@@ -86,18 +86,20 @@ function watchGpus(signal: AbortSignal) {
 /** Time limit in ms, because a blocked driver must not block the node. */
 const TIMEOUT_MS = 10_000;
 
-/** The GPUs of a node. All values are 0 if they are unknown, or if no workload needs them. */
+/** The GPUs of a node. There are none if they are unknown, or if no workload needs them. */
 export interface Gpus {
   readonly count: number;
   readonly memoryMiB: number;
+  /** The memory of each device. Empty if the driver does not report it for all of them. */
+  readonly devicesMiB: readonly number[];
 }
 
-const NONE: Gpus = { count: 0, memoryMiB: 0 };
+const NONE: Gpus = { count: 0, memoryMiB: 0, devicesMiB: [] };
 
-/** Reads the GPUs of this node if a workload uses all of them, or if replicas need GPU memory. */
+/** Reads the GPUs of this node if a service or the tasks need some. */
 export function readGpus(spec: Spec, log: Log['write'], program = 'nvidia-smi'): Promise<Gpus> {
-  const usesAll = spec.workloads.some((workload) => workload.kind === 'container' && workload.gpus < 0);
-  if (!usesAll && !requestedReplicas(spec).some(({ gpuMemoryMiB }) => gpuMemoryMiB > 0)) return Promise.resolve(NONE);
+  const isNeeded = spec.workloads.some((one) => needsGpu(serviceRequest(one)) || (one.gpuMemoryMiB ?? 0) > 0);
+  if (!isNeeded) return Promise.resolve(NONE);
   const args = ['--query-gpu=memory.total', '--format=csv,noheader,nounits'];
   return new Promise((resolve) => {
     execFile(program, args, { timeout: TIMEOUT_MS, maxBuffer: 65_536 }, (error, stdout) => {
@@ -110,6 +112,7 @@ export function readGpus(spec: Spec, log: Log['write'], program = 'nvidia-smi'):
 /** The driver prints one line per GPU. Text such as `[N/A]` counts as 0 MiB. */
 function gpusIn(text: string): Gpus {
   const lines = text.split('\n').filter((line) => line.trim() !== '');
-  const memoryMiB = lines.reduce((sum, line) => sum + (/^\s*\d{1,7}\s*$/.test(line) ? Number(line) : 0), 0);
-  return { count: lines.length, memoryMiB };
+  const sizes = lines.map((line) => (/^\s*\d{1,7}\s*$/.test(line) ? Number(line) : 0));
+  const memoryMiB = sizes.reduce((sum, size) => sum + size, 0);
+  return { count: lines.length, memoryMiB, devicesMiB: sizes.includes(0) ? [] : sizes };
 }

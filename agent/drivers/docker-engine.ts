@@ -286,10 +286,22 @@ function container(body: string): Container {
   };
 }
 
+interface ContainerGpus {
+  readonly gpus: number;
+  /** The devices that the agent assigned. Without them, Docker takes the first ones. */
+  readonly devices?: readonly number[] | undefined;
+}
+
+function deviceRequests({ gpus, devices = [] }: ContainerGpus) {
+  if (gpus === 0 && devices.length === 0) return {};
+  const selected = devices.length === 0 ? { Count: gpus } : { DeviceIDs: devices.map(String) };
+  return { DeviceRequests: [{ Driver: '', ...selected, Capabilities: [['gpu']] }] };
+}
+
 /** What the containers of services and tasks have in common in their `HostConfig`. */
 export const hostConfig = (
   mounts: readonly { readonly source: string; readonly target: string; readonly readOnly: boolean }[],
-  gpus: number,
+  gpus: ContainerGpus,
   shmSizeMiB: number | undefined,
 ) => ({
   ...(mounts.length === 0
@@ -302,7 +314,7 @@ export const hostConfig = (
           ReadOnly: readOnly,
         })),
       }),
-  ...(gpus === 0 ? {} : { DeviceRequests: [{ Driver: '', Count: gpus, Capabilities: [['gpu']] }] }),
+  ...deviceRequests(gpus),
   ...(shmSizeMiB === undefined ? {} : { ShmSize: shmSizeMiB * 1_048_576 }),
   LogConfig: { Type: 'json-file', Config: { 'max-size': '8m', 'max-file': '2' } },
   RestartPolicy: { Name: 'no' },

@@ -235,7 +235,7 @@ function containerBody(workload: ContainerWorkload, variables: Variables, contex
       .map(([key, value]) => `${key}=${value}`)
       .sort(),
     ...(port === null ? {} : { ExposedPorts: { [`${port}/tcp`]: {} } }),
-    HostConfig: { ...network, ...hostConfig(mounts, gpus, shmSizeMiB) },
+    HostConfig: { ...network, ...hostConfig(mounts, { gpus, devices: context.devices }, shmSizeMiB) },
   };
   const make = createHash('sha256').update(JSON.stringify(config)).digest('hex').slice(0, 16);
   return { ...config, Labels: { [LABEL.workload]: workload.name, [LABEL.make]: make } };

@@ -39,6 +39,8 @@ export interface DriverContext {
   readonly bindAddress: string;
   /** Additional environment variables. */
   readonly environment: Readonly<Record<string, string>>;
+  /** The indexes of the workload's GPUs. Absent or empty: it needs none, or the node does not know its devices. */
+  readonly devices?: readonly number[];
   /** Folder for the workloads' logs. */
   readonly logDir: string;
   /** True if the logs must contain the output of running containers. Otherwise, Docker has it. */

@@ -2,6 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { deviceVariables } from '../../core/gpus.js';
 import type { ProcessWorkload } from '../../core/spec/spec.js';
 import { messageOf } from '../../core/text/user-error.js';
 import type { Driver, DriverContext } from './driver.js';
@@ -116,6 +117,7 @@ function invocationOf({ command, port }: ProcessWorkload, variables: Variables, 
     ...process.env,
     ...context.environment,
     ...(context.user === undefined ? {} : accountOf(context.user, `/var/lib/synkti-${context.user}`)),
+    ...deviceVariables(context.devices ?? []),
     HOST: context.bindAddress,
     ...(port === null ? {} : { PORT: String(port) }),
     ...variables,

@@ -27,6 +27,7 @@ interface ContainerPlan {
   readonly workingDirectory?: string | null;
   readonly network: 'bridge' | 'host' | 'none';
   readonly gpus: number;
+  readonly devices?: readonly number[];
   readonly memoryMiB: number;
   /** Absent: Docker's default. */
   readonly shmSizeMiB?: number | undefined;
@@ -223,7 +224,7 @@ function bodyOf(plan: ContainerPlan) {
       CapDrop: ['MKNOD'],
       ...(plan.user === null ? {} : { SecurityOpt: ['no-new-privileges'] }),
       Memory: plan.memoryMiB * 1_048_576,
-      ...hostConfig(plan.mounts, plan.gpus, plan.shmSizeMiB),
+      ...hostConfig(plan.mounts, plan, plan.shmSizeMiB),
     },
   };
 }

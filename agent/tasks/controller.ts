@@ -23,7 +23,7 @@ export function createController(options: WorkerOptions, ctx: Context) {
         phase: state.phase,
         counters,
         /** Number of open tasks in the queue. */
-        queued: state.queue.entries.length,
+        queued: state.queue.entries.length + state.queue.unread,
         /** When the last complete read of the queue started. Null: there was none. */
         queueSeenMs: state.queue.seenMs,
         tasks: [...state.held.values()].map(({ key, spec, fencingToken, program, saves, register }) => ({

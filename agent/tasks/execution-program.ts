@@ -1,6 +1,7 @@
 /** Starts the program of an execution in its prepared folders, as a process or as a container. */
 import { mkdir, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
+import { deviceVariables } from '../../core/gpus.js';
 import type { TasksWorkload } from '../../core/spec/spec.js';
 import { type TaskSpec, taskKey } from '../../core/tasks/queue/task.js';
 import type { RehearsalFolders } from '../config.js';
@@ -13,6 +14,8 @@ import type { Wrapper } from './stable-paths.js';
 interface ProgramParts {
   readonly spec: TaskSpec;
   readonly fencingToken: number;
+  /** The indexes of the task's GPUs. */
+  readonly devices?: readonly number[];
   readonly workload: Pick<TasksWorkload, 'useImageUser' | 'needsInstanceMetadata' | 'shmSizeMiB'>;
   /** Environment variables that describe the node. */
   readonly environment: Readonly<Record<string, string>>;
@@ -45,13 +48,14 @@ export const IN_CONTAINER: TaskFolders = {
 const NAMELESS = { HOME: '/tmp', USER: 'synkti', LOGNAME: 'synkti' };
 
 export async function startProgram(parts: ProgramParts, start: ProgramStart): Promise<Begun> {
-  const { spec, fencingToken, workload, images } = parts;
+  const { spec, fencingToken, workload, images, devices = [] } = parts;
   const { place, visible, data, variables, signal } = start;
   const { work } = spec;
   const environment = {
     ...variables,
     // A task cannot replace the variables of the node.
     ...parts.environment,
+    ...(devices.length === 0 ? {} : { SYNKTI_GPUS: String(devices.length) }),
     SYNKTI_TASK_ID: spec.id,
     SYNKTI_RUN: String(spec.run),
     SYNKTI_FENCING_TOKEN: String(fencingToken),
@@ -70,7 +74,7 @@ export async function startProgram(parts: ProgramParts, start: ProgramStart): Pr
     return startProcess({
       command: work.command,
       cwd: place.work,
-      environment,
+      environment: { ...environment, ...deviceVariables(devices) },
       user: start.user,
       mount: start.mount,
       logPath: place.logPath,
@@ -93,6 +97,7 @@ export async function startProgram(parts: ProgramParts, start: ProgramStart): Pr
     user: useImageUser ? null : `${process.geteuid?.()}:${process.getegid?.()}`,
     network: needsInstanceMetadata ? 'host' : 'bridge',
     gpus: work.gpus,
+    devices,
     memoryMiB: spec.memoryMiB,
     shmSizeMiB: workload.shmSizeMiB,
     environment: { ...(useImageUser ? {} : NAMELESS), ...environment },

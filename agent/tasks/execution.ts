@@ -61,6 +61,8 @@ export interface ExecutionParts extends TaskNode {
   readonly spec: TaskSpec;
   readonly fencingToken: number;
   readonly restore: CheckpointRef | null;
+  /** The indexes of the task's GPUs. */
+  readonly devices?: readonly number[];
   readonly uploader: Uploader;
   readonly downloader: Downloader;
   readonly cache: FolderCache;

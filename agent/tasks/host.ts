@@ -177,11 +177,11 @@ export class TasksHost {
     }
   }
 
-  #runTask({ spec, fencingToken, restore }: EffectOf<'run-task'>): void {
+  #runTask({ spec, fencingToken, restore, devices = [] }: EffectOf<'run-task'>): void {
     const name = `${taskKey(spec)}.${fencingToken}`;
     if (this.#executions.has(name)) return;
     if (this.#executions.size >= MAX_EXECUTIONS) throw new Error(`more than ${MAX_EXECUTIONS} tasks on this node`);
-    this.#executions.set(name, new Execution({ ...this.#shared, spec, fencingToken, restore }));
+    this.#executions.set(name, new Execution({ ...this.#shared, spec, fencingToken, restore, devices }));
   }
 
   #changeTask(effect: TaskEffect): void {

@@ -2,6 +2,7 @@ import { freemem } from 'node:os';
 import type { ClientConfig } from '../../aws/client.js';
 import { createStore } from '../../aws/store.js';
 import { createTransfer } from '../../aws/transfer.js';
+import type { Device } from '../../core/gpus.js';
 import { safetyView } from '../../core/node/safety.js';
 import type { NodeState } from '../../core/node/state.js';
 import type { Spec, TasksWorkload } from '../../core/spec/spec.js';
@@ -33,6 +34,8 @@ interface TasksParts
   > {
   readonly spec: Spec;
   readonly workload: TasksWorkload;
+  /** The GPUs, less what services use. */
+  readonly devices: readonly Device[];
   readonly identity: Identity;
   readonly client: ClientConfig;
   /** State of the node's controller. Null before it starts. */
@@ -43,7 +46,7 @@ interface TasksParts
 /** Memory for the node itself in MiB, if the spec sets no limit for tasks. */
 const KEPT_MIB = 512;
 
-export async function loadTasks(parts: TasksParts): Promise<TasksHost> {
+export async function loadTasks({ devices, ...parts }: TasksParts): Promise<TasksHost> {
   const { spec, workload, identity, clock, log, stateDir } = parts;
   const engine = () => createEngine();
   const users = createTaskUsers(parts.taskUsers);
@@ -52,7 +55,7 @@ export async function loadTasks(parts: TasksParts): Promise<TasksHost> {
   if (left > 0) log('warn', 'orphaned-tasks-ended', { tasks: left });
   const memoryMiB = workload.memoryMiB ?? Math.max(0, Math.floor(freemem() / 1_048_576) - KEPT_MIB);
   const config = { ...parts.client, bucket: spec.bucket };
-  const room = { memoryMiB, gpuMemoryMiB: workload.gpuMemoryMiB };
+  const room = { memoryMiB, gpuMemoryMiB: workload.gpuMemoryMiB, devices };
   const { instanceId: id, instanceType, zone, lifecycle } = identity;
   const worker = { id, instanceType, zone, lifecycle };
   const admit = admitIfSafe(worker, room, () => {

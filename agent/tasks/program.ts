@@ -6,6 +6,7 @@ import { accountOf, type Invocation, withoutPrivileges } from '../drivers/privil
 import { groupRuns, orphanedProcessesOf, processStat, signal } from '../drivers/process-group.js';
 import { processTreeOf } from '../drivers/process-tree.js';
 import { ProgramSignals } from '../drivers/program-signals.js';
+import { outOfMemoryKills, withMemoryProblem } from './out-of-memory.js';
 import { isRunnable, type Wrapper } from './stable-paths.js';
 import { asUser, endProcesses } from './task-users.js';
 
@@ -73,6 +74,7 @@ export async function startProcess(plan: ProcessPlan): Promise<Begun> {
   // A shell that writes to /dev/stderr opens the file again as its own user.
   if (user !== null) fchownSync(log.fd, user, user);
   const orphans = orphanedProcessesOf(plan.stateDir, 'task');
+  const killsBefore = outOfMemoryKills();
   let child: ChildProcess;
   try {
     child = spawn(name, args, {
@@ -110,7 +112,7 @@ export async function startProcess(plan: ProcessPlan): Promise<Begun> {
     while (groupRuns(pid)) await sleep(WATCH_MS);
     orphans.forget();
     log.close();
-    return isInterrupted ? INTERRUPTED : end;
+    return isInterrupted ? INTERRUPTED : withMemoryProblem(end, outOfMemoryKills() > killsBefore);
   });
 
   return {

@@ -53,7 +53,7 @@ export function* keepWorkdirs(bucket: string, untilMs: MonoMs): Script<CloudErro
   if (last !== null && last.after === undefined && Math.abs(wallMs - last.startedMs) < PASS_MS) return null;
   const pass: Pass = { bucket, untilMs, due: new Set(), after: last?.after ?? OPEN };
   const error = (yield* findDue(pass, wallMs)) ?? (yield* readQueue(pass, wallMs));
-  const position: Position = { startedMs: last?.after === undefined ? wallMs : last.startedMs, after: pass.after };
+  const position = { startedMs: last?.after === undefined ? wallMs : last.startedMs, after: pass.after };
   const written = yield* call({ op: 'putObject', bucket, key: POSITION_KEY, body: JSON.stringify(position) });
   return error ?? (written.ok ? null : written.error);
 }

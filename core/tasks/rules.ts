@@ -27,7 +27,7 @@ export function violatedRule({ work, workdir, data }: TaskSpec, rules: TaskRules
   if (work.kind === 'container' && workdir?.setup !== undefined) {
     return 'has a setup, which does not apply to an image. Run the commands when you build the image';
   }
-  if (work.kind === 'container' && work.gpus > 0 && rules.gpuMemoryMiB === 0) {
+  if ((work.gpus ?? 0) > 0 && rules.gpuMemoryMiB === 0) {
     return 'needs a GPU, but the cluster has none for tasks. Set gpuMemory in Workload.tasks';
   }
   const buckets = rules.environment[DATA_BUCKETS]?.split(' ');

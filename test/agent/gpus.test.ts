@@ -26,12 +26,16 @@ function specWith(change: object): Spec {
 
 describe('readGpus', () => {
   const needs = specWith({ replicas: 1, gpuMemoryMiB: 20_000 });
-  const NONE = { count: 0, memoryMiB: 0 };
+  const NONE = { count: 0, memoryMiB: 0, devicesMiB: [] };
 
   it('returns the number of GPUs and the sum of their memory', async () => {
     const codes: string[] = [];
     const smi = program("printf '23028\\n 23028 \\n[N/A]\\n'");
-    expect(await readGpus(needs, (_, code) => codes.push(code), smi)).toEqual({ count: 3, memoryMiB: 46_056 });
+    expect(await readGpus(needs, (_, code) => codes.push(code), smi)).toEqual({
+      count: 3,
+      memoryMiB: 46_056,
+      devicesMiB: [],
+    });
     const container = { kind: 'container', image: 'x', command: undefined, gpus: -1 };
     expect((await readGpus(specWith(container), (_, code) => codes.push(code), smi)).count).toBe(3);
     expect(codes).toEqual([]);

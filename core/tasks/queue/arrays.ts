@@ -10,7 +10,7 @@ import { type ArrayEntry, arrayKey, type OpenEntry, parseArrayKey, parseOpenKey 
 import { MAX_SPEC_TEXT } from './parse.js';
 import { type Run, type TaskRecord, type TaskSpec, taskSpec } from './task.js';
 
-const PART_TASKS = 500;
+export const PART_TASKS = 500;
 export const ARRAY_INDEX = 'SYNKTI_ARRAY_INDEX';
 /** So that each member has a valid ID. */
 export const MAX_ARRAY_ID = 57;

@@ -4,6 +4,7 @@
  * starts the next run of the same ID. At most one execution of a run completes.
  */
 import { FORMAT } from '../../formats.js';
+import type { GpuRequest } from '../../gpus.js';
 import { type Field, optional, orNull, Problem, type ReadBy, type Readers } from '../../spec/field.js';
 import { secretReferences } from '../../spec/secrets.js';
 import type { MonoMs } from '../../time.js';
@@ -55,6 +56,8 @@ const PROCESS = {
     if (command[0] === '') throw new Problem(`${field.name} has no program.`);
     return command;
   },
+  /** Absent: as few GPUs as the task's GPU memory needs. */
+  gpus: optional((field) => field.integer(1, BOUNDS.gpus)),
 } satisfies Readers;
 
 const CONTAINER = {
@@ -169,6 +172,8 @@ const TASK = {
   data: (field) => field.list(0, BOUNDS.data).map((one) => one.text(DATA_URL, 's3://bucket/prefix')),
   /** The maximum time between SIGTERM and SIGKILL, in ms. */
   stopTimeoutMs: (field) => field.integer(0, BOUNDS.timeoutMs),
+  /** The longest computing time of this run over all its executions, in ms. Then it fails. Absent: there is no limit. */
+  timeLimitMs: optional((field) => field.integer(1, BOUNDS.durationMs)),
   /** The checkpoint from which this run starts. Null: it starts from the beginning. */
   resume: orNull(checkpointRef),
   /** The open object of the task, if the task belongs to an array: arrays.ts. */
@@ -326,3 +331,5 @@ export function runOf(key: string): Run {
  * request.
  */
 export const leaseEndMs = (renewalSentMs: MonoMs, leaseMs: number): MonoMs => (renewalSentMs + leaseMs) as MonoMs;
+
+export const gpuRequestOf = ({ work, gpuMemoryMiB }: TaskSpec): GpuRequest => ({ gpus: work.gpus ?? 0, gpuMemoryMiB });

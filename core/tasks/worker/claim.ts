@@ -22,6 +22,7 @@ import { archiveTask } from './archive.js';
 import { callStore, log, waitsUntil } from './calls.js';
 import type { StoreOutcome } from './port.js';
 import { beginWrite, emptyRegister, NOT_READ } from './register.js';
+import { devicesFor, freeRoom } from './room.js';
 import { ageOf, forgetEntry, openSeenMs, sawLease } from './seen.js';
 import type { Held, Receipt, SeenLease, WorkerState } from './state.js';
 import { retryDelayMs } from './timings.js';
@@ -31,6 +32,7 @@ export function newHeld(state: WorkerState, spec: TaskSpec, fencingToken: number
     key: taskKey(spec),
     spec,
     fencingToken,
+    devices: state.reserved.get(taskKey(spec))?.devices ?? devicesFor(spec, freeRoom(state)) ?? [],
     openSeenMs: openSeenMs(state.queue, taskKey(spec)),
     received,
     verification: received === null ? { dueMs: NEVER, tries: 0 } : null,

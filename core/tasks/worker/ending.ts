@@ -3,6 +3,7 @@
  * folder after a success, or the last marked checkpoint after a failure. Then the task is done, failed, or free for
  * another attempt.
  */
+import { showSpan } from '../../text/format.js';
 import { after } from '../../time.js';
 import { isQuietState } from '../queue/checkpoint-states.js';
 import { outputPrefix } from '../queue/keys.js';
@@ -22,6 +23,14 @@ const OLDER_STATE =
   'The task failed soon after it resumed from a checkpoint without a marker, which may be incomplete. Its next execution starts from the older state in which the folder was quiet.';
 const NEWER_STATE =
   'The task also failed with the older state of its checkpoint folder. Its next execution starts from the newest state.';
+/** Shells and Docker report a fatal signal as 128 plus its number on Linux. */
+const SIGNAL_CODES: ReadonlyMap<number | null, string> = new Map([
+  [132, 'SIGILL'],
+  [134, 'SIGABRT'],
+  [135, 'SIGBUS'],
+  [137, 'SIGKILL'],
+  [139, 'SIGSEGV'],
+]);
 const NO_OUTPUT = 'The output folder is empty, so the checkpoints of the task are kept.';
 
 /** Returns true if the lease is being written. Otherwise an upload is in progress, and the lease needs its renewals. */
@@ -29,7 +38,8 @@ export function settleEnded(state: WorkerState, held: Held, lease: Lease): boole
   const { ended, saves } = held;
   if (ended === null) return false;
   if (howItEnded(held) === 'done') return complete(state, held, lease, ended);
-  if (saves.markerMs !== null && !isOutOfTime(state)) {
+  // A program that crashed may have been writing, but one that was stopped had the time to save.
+  if ((saves.markerMs !== null || held.stop === 'time-limit') && !isOutOfTime(state)) {
     if (saves.sending === null && hasUnsavedState(held)) beginSave(state, held, after(state.nowMs, MAX_SAVE_MS), true);
     if (saves.sending !== null) return false;
   }
@@ -44,7 +54,7 @@ function complete(state: WorkerState, held: Held, lease: Lease, { exitCode, tail
     state.emit({ type: 'save-output', ...executionOf(held), prefix: outputPrefix(spec, held.fencingToken) });
     return false;
   }
-  if (output === 'uploading') {
+  if (output === 'uploading' || output === 'failed') {
     if (!isOutOfTime(state)) return false;
     // The node ends before the upload does. The next execution produces the output again.
     log(state, 'warn', 'output-not-saved', { ...executionOf(held), why: 'not enough time' });
@@ -75,7 +85,7 @@ export function handleOutput(
   }
   log(state, 'warn', 'output-not-saved', { ...executionOf(held), why: event.why });
   const problem = `cannot upload the output folder: ${event.why}`;
-  held.output = null;
+  held.output = 'failed';
   held.ended = { ...held.ended, problem, isNodeProblem: event.isNodeProblem, tail: withLine(held.ended.tail, problem) };
 }
 
@@ -83,20 +93,34 @@ function fail(state: WorkerState, held: Held, lease: Lease, ended: Ended): void 
   const { exitCode, signal, problem, isNodeProblem } = ended;
   const kept = newest(held, lease);
   const other = isSuspect(held, ended) ? (held.origin?.otherState ?? null) : null;
-  const tail = other === null ? ended.tail : withLine(ended.tail, isQuietState(other) ? OLDER_STATE : NEWER_STATE);
+  const notes = [causeOf(held, ended), other && (isQuietState(other) ? OLDER_STATE : NEWER_STATE)];
+  const tail = notes.reduce<string>((text, line) => (line === null ? text : withLine(text, line)), ended.tail);
   const failures = lease.failures + (isNodeProblem ? 0 : 1);
-  const outcome = failures > held.spec.retries ? 'failed' : 'free';
+  const outcome = failures > held.spec.retries || held.stop === 'time-limit' ? 'failed' : 'free';
   const change = { state: outcome, holder: null, checkpoint: other ?? kept, failures, tail } as const;
   const next = changedLease(state, lease, change, closingOf(state, held, change, isNodeProblem ? 'lost' : 'failed'));
   log(state, 'warn', 'task-failed', { task: held.key, exitCode, signal, failures, isNodeProblem, problem });
   beginWrite(state, held, next, outcome);
 }
 
+/** Explains an end for which the program's own output has no reason. */
+function causeOf({ stop, spec }: Held, { signal, exitCode, problem }: Ended): string | null {
+  if (stop === 'time-limit') return `The task reached its time limit of ${showSpan(spec.timeLimitMs ?? 0)}.`;
+  if (problem !== null) return null;
+  if (signal !== null) return `The task was ended by the signal ${signal}.`;
+  const behind = SIGNAL_CODES.get(exitCode);
+  return behind === undefined ? null : `Exit code ${exitCode} usually means that the signal ${behind} ended the task.`;
+}
+
 const newest = ({ saves }: Held, lease: Lease): CheckpointRef | null => saves.uncommitted ?? lease.checkpoint;
 
 /** Checks if the program may have failed because the state that it started from is incomplete. */
-const isSuspect = ({ saves, startedMs }: Held, ended: Ended): boolean =>
-  saves.markerMs === null && !saves.hasNewState && ended.problem === null && ended.atMs - (startedMs ?? 0) < SOON_MS;
+const isSuspect = ({ saves, startedMs, stop }: Held, ended: Ended): boolean =>
+  stop === null &&
+  saves.markerMs === null &&
+  !saves.hasNewState &&
+  ended.problem === null &&
+  ended.atMs - (startedMs ?? 0) < SOON_MS;
 
 const withLine = (text: string, line: string): string =>
   lastOf(`${text}${text === '' || text.endsWith('\n') ? '' : '\n'}${line}\n`);

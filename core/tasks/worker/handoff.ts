@@ -42,7 +42,8 @@ export function reconcileOffers(state: WorkerState, { deadlineMs, settleMs }: Le
   const tasks = open.map((held) => ({
     task: held.key,
     memoryMiB: held.spec.memoryMiB,
-    gpuMemoryMiB: held.spec.gpuMemoryMiB,
+    // A task with whole GPUs names no memory, but needs a peer that has some.
+    gpuMemoryMiB: Math.max(held.spec.gpuMemoryMiB, Math.min(1, held.spec.work.gpus ?? 0)),
     stateMiB: stateMiB(held),
     data: cachedDataOf(held.spec).map(cachedDataDigest),
   }));

@@ -20,6 +20,7 @@ import { beginWrite, handleWriteResult, isCertain, isHolder, reconcileWrite } fr
 import { handleCommit, reconcileSaves } from './saves.js';
 import { sawLease } from './seen.js';
 import type { Held, WorkerState } from './state.js';
+import { reconcileTimeLimit } from './time-limit.js';
 
 const RENEWALS_A_LEASE = 3;
 /**
@@ -52,6 +53,7 @@ export function reconcileHeld(state: WorkerState, held: Held): void {
     else held.stop = 'leaving';
   }
   reconcileRunOut(state, held);
+  reconcileTimeLimit(state, held);
   reconcileSaves(state, held);
   if (register.write === null && state.held.has(held.key)) write(state, held);
 }
@@ -173,7 +175,9 @@ export function handleRegisterResult(state: WorkerState, held: Held, outcome: St
 
 /** Handles the planned release of a lease. */
 function leave(state: WorkerState, held: Held, lease: Lease): void {
-  if (held.ended?.longLog === true) {
+  // The lease has only the tail of the last execution.
+  const isTailKept = lease.state === 'done' || lease.state === 'failed';
+  if (held.ended !== null && (held.ended.longLog || (!isTailKept && held.ended.tail !== ''))) {
     const key = logKey(held.spec, lease.state === 'held' ? lease.fencingToken - 1 : lease.fencingToken);
     state.emit({ type: 'save-task-log', ...executionOf(held), key });
   }

@@ -10,7 +10,7 @@
  */
 
 import type { TaskSpec } from '../queue/task.js';
-import { type FreeRoom, fits } from './room.js';
+import { devicesFor, type FreeRoom, fits, less } from './room.js';
 import type { WorkerState } from './state.js';
 
 /** Checks if a node reserves room for a task that has been first for `standsFirstMs`. The assigned node has rank 0. */
@@ -26,4 +26,5 @@ export const fitsBeside = (spec: TaskSpec, free: FreeRoom, kept: TaskSpec): bool
   fits(spec, free) &&
   free.slots > 1 &&
   spec.memoryMiB <= free.memoryMiB - kept.memoryMiB &&
-  (spec.gpuMemoryMiB === 0 || spec.gpuMemoryMiB <= free.gpuMemoryMiB - kept.gpuMemoryMiB);
+  (spec.gpuMemoryMiB === 0 || spec.gpuMemoryMiB <= free.gpuMemoryMiB - kept.gpuMemoryMiB) &&
+  (devicesFor(spec, free)?.length === 0 || devicesFor(kept, less(free, spec)) !== null);

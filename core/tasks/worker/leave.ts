@@ -28,7 +28,7 @@ export function beginLeaving(state: WorkerState, deadlineMs: MonoMs, cause: stri
   state.reserved.clear();
   // Programs that are stopping already were promised more time than is left.
   for (const held of state.held.values()) {
-    if (held.stop !== 'leaving') continue;
+    if (held.stop === null) continue;
     const { killMs } = timesOf(state, held, state.leaving);
     stopProgram(state, held, 'leaving', Math.max(killMs - state.nowMs, (deadlineMs - settleMs - state.nowMs) / 2));
   }

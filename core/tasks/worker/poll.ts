@@ -10,8 +10,8 @@
 import type { CloudError } from '../../cloud.js';
 import { randomBetween } from '../../rng.js';
 import { after, earliest, type MonoMs, NEVER } from '../../time.js';
-import { coversTask, entriesOf, parseArrayPart } from '../queue/arrays.js';
-import { LEASES, OPEN, parseArrayKey, parseLeaseKey, parseOpenKey } from '../queue/keys.js';
+import { coversTask, entriesOf, PART_TASKS, parseArrayPart } from '../queue/arrays.js';
+import { type ArrayEntry, LEASES, OPEN, parseArrayKey, parseLeaseKey, parseOpenKey } from '../queue/keys.js';
 import { isApparentlyFree } from '../queue/leases.js';
 import { taskKey } from '../queue/task.js';
 import { assignTasks, rankedNodes, rankOf } from './assign.js';
@@ -25,6 +25,9 @@ import { CLOCK_STEP_MS, retryDelayMs } from './timings.js';
 const PAGE_KEYS = 1_000;
 /** The maximum number of simultaneous reads of parts. */
 const PART_READS = 8;
+/** The most parts, and the most tasks of parts, that a node keeps in memory. */
+const MAX_PARTS = 2_000;
+const MAX_MEMBERS = 50_000;
 /** The maximum number of pages with 1,000 keys that a poll reads of the queue or of the leases. */
 const MAX_PAGES = 100;
 /** After this number of failed attempts, the poll stops until the next one. */
@@ -51,6 +54,7 @@ export function reconcilePoll(state: WorkerState): void {
     sentMs: state.nowMs,
     includeLeases,
     isWhole: false,
+    unread: 0,
     open: [],
     parts: [],
     leases: new Map(),
@@ -73,7 +77,7 @@ export function reconcilePoll(state: WorkerState): void {
 function pagesOf({ queue, counters, peers, options }: WorkerState): number {
   const running = (peers.length + 1) * options.workload.maxTasks;
   const enough = 1 + Math.ceil(running / PAGE_KEYS);
-  const foundNothing = !queue.isWhole && counters.claims === queue.claims;
+  const foundNothing = (!queue.isWhole || queue.unread > 0) && counters.claims === queue.claims;
   return foundNothing ? Math.min(MAX_PAGES, 2 * Math.max(enough, queue.pages)) : enough;
 }
 
@@ -138,13 +142,15 @@ function retryPoll(state: WorkerState, poll: QueuePoll, error: CloudError): void
 /** Reads the parts of arrays that have changed since the last poll, and then lists the leases. */
 function readParts(state: WorkerState, poll: QueuePoll): void {
   const { queue } = state;
-  const first = poll.parts.slice(0, queue.pages);
+  const first = firstParts(state, poll);
   const changed = first.filter(({ key, etag }) => queue.parts.get(key)?.etag !== etag);
   for (const { key } of changed.slice(0, PART_READS)) {
     callStore(state, { for: 'poll' }, { op: 'get', key }, (part, sentMs) => handlePart(state, key, sentMs, part));
   }
   if (changed.length > 0) return;
-  queue.parts = new Map([...queue.parts].filter(([key]) => first.some((entry) => entry.key === key)));
+  const keys = new Set(first.map(({ key }) => key));
+  queue.parts = new Map([...queue.parts].filter(([key]) => keys.has(key)));
+  poll.unread = poll.parts.slice(first.length).reduce((sum, part) => sum + tasksIn(state, part), 0);
   for (const entry of first) {
     const seen = queue.parts.get(entry.key);
     if (seen?.part == null) continue;
@@ -157,6 +163,22 @@ function readParts(state: WorkerState, poll: QueuePoll): void {
     return;
   }
   finish(state, poll);
+}
+
+/** Returns as many parts as hold the tasks that the same pages of single tasks would. Small arrays need many parts. */
+function firstParts(state: WorkerState, { parts }: QueuePoll): QueuePoll['parts'] {
+  const wanted = Math.min(MAX_MEMBERS, state.queue.pages * PAGE_KEYS);
+  let count = 0;
+  for (let tasks = 0; count < Math.min(parts.length, MAX_PARTS) && tasks < wanted; count++) {
+    tasks += tasksIn(state, parts[count] as ArrayEntry);
+  }
+  return parts.slice(0, count);
+}
+
+/** Returns the number of open tasks in a part. For one that was not read, its key gives the largest possible number. */
+function tasksIn({ queue }: WorkerState, { key, from, to }: ArrayEntry): number {
+  const seen = queue.parts.get(key);
+  return seen === undefined ? Math.max(0, Math.min(PART_TASKS, to - from + 1)) : (seen.part?.open.length ?? 0);
 }
 
 function handlePart(state: WorkerState, key: string, sentMs: MonoMs, outcome: StoreOutcome<'get'>): void {
@@ -208,6 +230,7 @@ function finish(state: WorkerState, poll: QueuePoll): void {
   queue.seenMs = poll.sentMs;
   queue.polledMs = state.nowMs;
   queue.isWhole = poll.isWhole;
+  queue.unread = poll.unread;
   queue.changed = true;
   keepReadLeases(state, poll);
   const known = new Set(queue.entries.map(taskKey));

@@ -127,6 +127,8 @@ export type WorkerEffect =
       readonly spec: TaskSpec;
       readonly fencingToken: number;
       readonly restore: CheckpointRef | null;
+      /** The indexes of the task's GPUs. Absent: it has none, or the node does not know its devices. */
+      readonly devices?: readonly number[];
     }
   /** Notifies the task of a drain, as `checkpoint.notify` defines it. `task-not-notified` follows if that fails. */
   | ({ readonly type: 'notify-task'; readonly deadlineMs: WallMs } & ExecutionId)

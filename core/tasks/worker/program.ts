@@ -18,7 +18,8 @@ export function startProgram(state: WorkerState, held: Held, restore: Checkpoint
     restore: restore?.manifest ?? null,
     fallback: restore !== null && isQuietState(restore),
   });
-  state.emit({ type: 'run-task', spec: held.spec, fencingToken: held.fencingToken, restore });
+  const { spec, fencingToken, devices } = held;
+  state.emit({ type: 'run-task', spec, fencingToken, restore, ...(devices.length === 0 ? {} : { devices }) });
 }
 
 /** Sends SIGTERM once. SIGKILL follows after the timeout, or earlier if a later call says so. */
@@ -123,6 +124,7 @@ export function closingOf(
 /** Interprets the exit of a program. After a request to stop, exit code 0 means that the task saved its state. */
 export function howItEnded(held: Held): 'done' | 'failed' | 'interrupted' {
   const { ended } = held;
+  if (held.stop === 'time-limit') return 'failed';
   if (ended === null || held.stop !== null) return 'interrupted';
-  return ended.exitCode === 0 && ended.problem === null ? 'done' : 'failed';
+  return ended.exitCode === 0 && held.output !== 'failed' ? 'done' : 'failed';
 }

@@ -20,7 +20,7 @@ import { newHeld } from './claim.js';
 import type { Note, StoreOutcome } from './port.js';
 import { drop, hasExited, startProgram, stopProgram } from './program.js';
 import { beginWrite, isFor } from './register.js';
-import { acceptsWork, fits, freeRoom } from './room.js';
+import { acceptsWork, devicesFor, fits, freeRoom } from './room.js';
 import type { Held, Receipt, WorkerState } from './state.js';
 import { CLOCK_STEP_MS } from './timings.js';
 
@@ -43,7 +43,8 @@ export function handleOffer(state: WorkerState, from: string, note: Note & { rea
     if (state.reserved.size >= MAX_RESERVED || !fits(note.spec, freeRoom(state))) return refuse('no room');
   }
   const untilMs = after(state.nowMs, Math.min(MAX_KEEP_MS, note.keepMs));
-  state.reserved.set(task, { spec: note.spec, from, untilMs });
+  const devices = known?.devices ?? devicesFor(note.spec, freeRoom(state)) ?? [];
+  state.reserved.set(task, { spec: note.spec, devices, from, untilMs });
   return { type: 'accept', task };
 }
 
@@ -55,7 +56,6 @@ export function handleTake(state: WorkerState, from: string, note: Note & { read
   if (!acceptsWork(state) || known !== undefined || reserved?.from !== from) {
     return { type: 'refuse', task, reason: 'no room reserved' };
   }
-  state.reserved.delete(task);
   const receipt: Receipt = {
     from,
     sinceMs: state.nowMs,
@@ -65,6 +65,7 @@ export function handleTake(state: WorkerState, from: string, note: Note & { read
     pollMs: after(state.nowMs, pollMs(state)),
   };
   const held = newHeld(state, reserved.spec, note.fencingToken + 1, receipt);
+  state.reserved.delete(task);
   state.held.set(task, held);
   startProgram(state, held, note.checkpoint ?? reserved.spec.resume);
   return { type: 'taking', task };

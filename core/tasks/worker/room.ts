@@ -1,6 +1,7 @@
 /** Computes the memory on this node that tasks use, that is reserved for peers, and that is free. Tells it to peers. */
+import { assignDevices, withAssignment } from '../../gpus.js';
 import { after } from '../../time.js';
-import type { TaskSpec } from '../queue/task.js';
+import { gpuRequestOf, type TaskSpec } from '../queue/task.js';
 import { waitsUntil } from './calls.js';
 import { allowedSlots } from './node-problem.js';
 import type { Room, WorkerState } from './state.js';
@@ -12,24 +13,26 @@ export interface FreeRoom extends Room {
 
 export function freeRoom(state: WorkerState): FreeRoom {
   const { room, workload } = state.options;
-  let { memoryMiB, gpuMemoryMiB } = room;
-  let slots = workload.maxTasks;
-  const subtract = (spec: TaskSpec): void => {
-    memoryMiB -= spec.memoryMiB;
-    gpuMemoryMiB -= spec.gpuMemoryMiB;
-    slots--;
-  };
-  for (const held of state.held.values()) subtract(held.spec);
-  for (const [task, { spec }] of state.reserved) if (!state.held.has(task)) subtract(spec);
-  return { memoryMiB, gpuMemoryMiB, slots: state.isCordoned ? 0 : allowedSlots(state, slots) };
+  let free: FreeRoom = { ...room, slots: workload.maxTasks };
+  for (const { spec, devices } of state.held.values()) free = less(free, spec, devices);
+  for (const [task, { spec, devices }] of state.reserved) if (!state.held.has(task)) free = less(free, spec, devices);
+  return { ...free, slots: state.isCordoned ? 0 : allowedSlots(state, free.slots) };
 }
 
-export const fits = (spec: Pick<TaskSpec, 'memoryMiB' | 'gpuMemoryMiB'>, free: FreeRoom): boolean =>
-  free.slots > 0 && spec.memoryMiB <= free.memoryMiB && spec.gpuMemoryMiB <= free.gpuMemoryMiB;
+/** Returns the GPUs that a task gets in this room, or null if they are not free. */
+export const devicesFor = (spec: TaskSpec, { devices = [] }: Room): readonly number[] | null =>
+  assignDevices(gpuRequestOf(spec), devices);
 
-export const less = (free: FreeRoom, spec: TaskSpec): FreeRoom => ({
+export const fits = (spec: TaskSpec, free: FreeRoom): boolean =>
+  free.slots > 0 &&
+  spec.memoryMiB <= free.memoryMiB &&
+  spec.gpuMemoryMiB <= free.gpuMemoryMiB &&
+  devicesFor(spec, free) !== null;
+
+export const less = (free: FreeRoom, spec: TaskSpec, assigned = devicesFor(spec, free) ?? []): FreeRoom => ({
   memoryMiB: free.memoryMiB - spec.memoryMiB,
   gpuMemoryMiB: free.gpuMemoryMiB - spec.gpuMemoryMiB,
+  devices: withAssignment(free.devices ?? [], gpuRequestOf(spec), assigned),
   slots: free.slots - 1,
 });
 
@@ -51,7 +54,11 @@ export function dropExpired(state: WorkerState): void {
 export function reconcilePublish(state: WorkerState): void {
   const { published, timings } = state;
   if (published !== null && waitsUntil(state, after(published.atMs, timings.publishMs))) return;
-  const { memoryMiB, gpuMemoryMiB, slots } = freeRoom(state);
+  const { memoryMiB, slots, devices = [], ...free } = freeRoom(state);
+  // Tasks that have whole devices name no GPU memory.
+  const onDevicesMiB = devices.reduce((sum, { freeMiB }) => sum + Math.max(0, freeMiB), 0);
+  const isIdle = devices.every(({ freeMiB, totalMiB }) => freeMiB === totalMiB);
+  const gpuMemoryMiB = isIdle ? free.gpuMemoryMiB : Math.min(free.gpuMemoryMiB, onDevicesMiB);
   // Publish only room that other nodes can use.
   const open = acceptsWork(state) && slots > 0;
   const reported = {

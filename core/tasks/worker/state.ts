@@ -1,4 +1,5 @@
 import type { DeadlinePolicy } from '../../deadline/policy.js';
+import type { Device } from '../../gpus.js';
 import type { TasksWorkload } from '../../spec/spec.js';
 import type { Context, MonoMs } from '../../time.js';
 import type { ArrayPart } from '../queue/arrays.js';
@@ -19,6 +20,8 @@ export interface WorkerIdentity {
 export interface Room {
   readonly memoryMiB: number;
   readonly gpuMemoryMiB: number;
+  /** The GPUs, with the memory that is free on each. Absent or empty: the node has none, or does not know them. */
+  readonly devices?: readonly Device[];
 }
 
 /** Returns null if a task can start now beside the running ones, or the reason why not. */
@@ -157,6 +160,8 @@ export interface Queue {
   polledMs: MonoMs;
   /** Whether the last poll listed all open tasks. */
   isWhole: boolean;
+  /** The tasks of arrays that the last poll listed but did not read. Some of them may have ended. */
+  unread: number;
   /** The number of pages of open tasks that a poll lists, and the claims before the last one. */
   pages: number;
   claims: number;
@@ -187,6 +192,7 @@ export interface QueuePoll {
   readonly open: OpenEntry[];
   /** Whether the poll listed all open tasks. */
   isWhole: boolean;
+  unread: number;
   readonly leases: Map<string, SeenLease>;
   after: string | null;
   pages: number;
@@ -250,6 +256,8 @@ export interface Held {
   readonly key: string;
   readonly spec: TaskSpec;
   readonly fencingToken: number;
+  /** The indexes of the GPUs that the task may use. */
+  readonly devices: readonly number[];
   /** When the last request that showed the open object was sent. */
   openSeenMs: MonoMs;
   /** Null: this node claimed the task itself. */
@@ -270,7 +278,7 @@ export interface Held {
   /** When the program received SIGTERM, and when SIGKILL follows. Null: it has received no SIGTERM. */
   termination: { readonly atMs: MonoMs; readonly killMs: MonoMs } | null;
   /** The upload of the output folder, or null if it has not started. */
-  output: 'uploading' | OutputRef | null;
+  output: 'uploading' | 'failed' | OutputRef | null;
   readonly saves: Saves;
   evacuation: {
     readonly kind: 'finish' | 'full' | 'partial' | 'restart';
@@ -281,7 +289,7 @@ export interface Held {
 }
 
 /** Why the worker stopped a program. Then its exit code does not show whether the task failed. */
-export type StopReason = 'leaving' | 'lost' | 'kept';
+export type StopReason = 'leaving' | 'lost' | 'kept' | 'time-limit';
 
 export interface Ended {
   readonly atMs: MonoMs;
@@ -353,6 +361,7 @@ export interface Receipt {
 
 export interface Reservation {
   readonly spec: TaskSpec;
+  readonly devices: readonly number[];
   readonly from: string;
   readonly untilMs: MonoMs;
 }

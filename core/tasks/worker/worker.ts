@@ -63,6 +63,7 @@ export function createWorker(options: WorkerOptions, ctx: Context): WorkerState 
       seenMs: null,
       polledMs: ctx.nowMs,
       isWhole: true,
+      unread: 0,
       pages: 1,
       claims: 0,
       idleSinceMs: null,

@@ -4,6 +4,7 @@ import { planReconciliation } from '../../../core/fallback/reconcile.js';
 import { isCordoned, taskDeadlineMs } from '../../../core/node/tasks.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import { DEFAULT_TASKS } from '../../../core/spec/workloads.js';
+import { wallMs } from '../../../core/time.js';
 import { ago, inShort, node, sweepFacts } from '../fallback/scene.js';
 import { memberOf, policyOf, slotLaunchOf, specOf } from '../fixtures.js';
 import { Host } from './host.js';
@@ -12,7 +13,7 @@ const HOUR = 3_600_000;
 const workloads = [
   {
     ...{ ...DEFAULT_TASKS, kind: 'tasks', name: 'tasks', port: null, environment: {}, health: null },
-    ...{ inFlightPath: null, targetGroupArns: [], stopTimeoutMs: 30_000 },
+    ...{ inFlightPath: null, targetGroupArns: [], stopTimeoutMs: 30_000, memoryMiB: null, gpuMemoryMiB: 0 },
   },
 ] as Spec['workloads'];
 const ROOM = { freeMemoryMiB: 0, freeGpuMemoryMiB: 0, cachedData: [], work: 0, onDemandRequested: false, tasks: [] };
@@ -94,7 +95,7 @@ describe('the reconciler', () => {
       node(0, 1, { launchTimeMs: ago(99 * HOUR), ...change }),
       ...(isReplaced ? [node(0, 2, { launchTimeMs })] : []),
     ];
-    const facts = sweepFacts(nodes, { specChangedMs: launchTimeMs }, { desired, workloads });
+    const facts = sweepFacts(nodes, { specChangedMs: wallMs(launchTimeMs) }, { desired, workloads });
     return inShort(planReconciliation(facts).actions).filter((action) => action.startsWith('end'));
   };
 

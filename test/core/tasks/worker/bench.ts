@@ -8,7 +8,7 @@ import { type Context, monoMs, wallMs } from '../../../../core/time.js';
 import { SPEC } from './samples.js';
 
 export const EPOCH = 1_780_000_000_000;
-const OPTIONS: WorkerOptions = {
+export const OPTIONS: WorkerOptions = {
   identity: { id: 'i-1', instanceType: 'm7g.large', zone: 'us-east-1a', lifecycle: 'spot' },
   workload: {
     ...{ name: 'tasks', kind: 'tasks', port: null, environment: {}, health: null, inFlightPath: null },

@@ -62,6 +62,48 @@ describe('a task that fails', () => {
   });
 });
 
+describe('the reason of a failure', () => {
+  it.each([
+    [null, 'SIGSEGV', 'The task was ended by the signal SIGSEGV.\n'],
+    [137, null, 'Exit code 137 usually means that the signal SIGKILL ended the task.\n'],
+    [1, null, ''],
+  ])('with exit code %s and signal %s is in the tail', (exitCode, signal, tail) => {
+    const scene = new Scene();
+    scene.exit(exitCode, { signal });
+    expect(scene.lease.tail).toBe(tail);
+  });
+
+  it('stays in a log of its own, because the next execution replaces the tail', () => {
+    const scene = new Scene();
+    scene.exit(1, { tail: 'Traceback\n' });
+    expect(scene.effects('save-task-log')).toMatchObject([{ key: 'tasks/logs/a.1/1.log' }]);
+  });
+});
+
+describe('a time limit', () => {
+  it('counts all executions, and fails the task without a retry, whatever its exit code', () => {
+    const scene = new Scene({ checkpoint: null, timeLimitMs: 3_600_000 });
+    scene.pass(2_400_000);
+    scene.exit(1);
+    scene.pass(1_150_000);
+    expect(scene.effects('stop-task')).toEqual([]);
+    scene.pass(150_000);
+    expect(scene.effects('stop-task')).toMatchObject([{ fencingToken: 2, timeoutMs: 30_000 }]);
+    scene.exit(0);
+    expect(scene.lease).toMatchObject({ state: 'failed', tail: 'The task reached its time limit of 1h.\n' });
+  });
+
+  it('starts again for a retry, and keeps the state that the task saves at its stop', () => {
+    const scene = new Scene({ ...RETRY, timeLimitMs: 100_000 });
+    scene.pass(80_000);
+    expect(scene.effects('stop-task')).toEqual([]);
+    scene.pass(20_000);
+    scene.exit(0);
+    scene.saved();
+    expect(scene.lease).toMatchObject({ state: 'failed', checkpoint: { seq: 1 } });
+  });
+});
+
 describe('a checkpoint', () => {
   it('that the task confirmed is never replaced by a folder without a marker', () => {
     const scene = new Scene(RETRY, { isConfirmed: true, otherState: null });
@@ -153,6 +195,22 @@ describe('an array', () => {
     return { scene, keys: [...parts.keys()] };
   }
 
+  it('runs beside many other small ones', () => {
+    const scene = new Scene({ memoryMiB: 1 }, undefined, { maxTasks: 21 });
+    for (const id of ['b', 'c', 'd', 'e', 'f']) {
+      const parts = arrayParts(task(id, { memoryMiB: 1 }), [0, 1, 2, 3]);
+      for (const [key, part] of parts) scene.s3.put('cli', key, JSON.stringify(part));
+    }
+    scene.pass(70_000);
+    expect(scene.effects('run-task')).toHaveLength(21);
+  });
+
+  it('counts for scaling with the tasks that the node has not read', () => {
+    const { entries, unread } = withArray(5_000).scene.bench.state.queue;
+    expect(entries.length + unread).toBe(5_001);
+    expect(unread).toBeGreaterThan(0);
+  });
+
   it('whose part becomes unreadable does not end the worker', () => {
     const { scene, keys } = withArray(2);
     const [member] = scene.effects('run-task').slice(1);
@@ -164,8 +222,8 @@ describe('an array', () => {
   });
 
   it('keeps the leases of tasks in parts that the node has not read', () => {
-    const { scene } = withArray(20_000);
-    const lease = { ...LEASE, id: 'many-19999', state: 'free', holder: null };
+    const { scene } = withArray(51_000);
+    const lease = { ...LEASE, id: 'many-50999', state: 'free', holder: null };
     scene.s3.put('i-2', leaseKey(lease), JSON.stringify(lease));
     scene.pass(900_000);
     expect(scene.s3.objects.has(leaseKey(lease))).toBe(true);
