@@ -1,6 +1,5 @@
 import {
   type aws_cloudwatch as cloudwatch,
-  Duration,
   aws_ec2 as ec2,
   aws_elasticloadbalancingv2 as elbv2,
   type aws_events as events,
@@ -15,7 +14,7 @@ import {
   Token,
 } from 'aws-cdk-lib';
 import { Construct } from 'constructs';
-import { type AgentAsset, agentAsset } from './bundles.js';
+import { agentAsset } from './bundles.js';
 import { type Capacity, resolveCapacity } from './capacity.js';
 import type { ISynktiCluster, SynktiClusterProps } from './cluster-props.js';
 import { clusterRule } from './events.js';
@@ -25,27 +24,20 @@ import type { FallbackFunction } from './fallback/function.js';
 import { bucketContents, type ChosenTypes, chosenTypes, slotsResource } from './fallback/slots.js';
 import { ImportedCluster, publishAttributes } from './imported-cluster.js';
 import { type Bound, LoadBalancing } from './load-balancing.js';
-import { type Machine, resolveMachine } from './machine.js';
+import { resolveMachine } from './machine.js';
 import { ClusterMetrics, FallbackMetrics } from './monitoring/metrics.js';
 import { monitor } from './monitoring/monitoring.js';
 import { defaultClusterName, specParameterName } from './names.js';
-import { CACHE_EXPIRATION, type CompileCache, compileCache } from './node/compile-cache.js';
-import { allowImageVolumes, type BootImage, imageVolume } from './node/image-volume.js';
+import { BootContents } from './node/boot-contents.js';
+import { keepContainerPermissions, keepNodePermissions } from './node/former-permissions.js';
+import { allowImageVolumes } from './node/image-volume.js';
 import { gossipGroup, nodeLaunchTemplate, templateDigest } from './node/launch-template.js';
-import {
-  containerRole,
-  nodePermissions,
-  outputPermission,
-  pullPermissions,
-  TargetPermissions,
-} from './node/node-permissions.js';
-import { usersOfNode } from './node/task-users.js';
-import { type NodeFiles, nodeUserData } from './node/user-data.js';
+import { containerRole, nodePermissions, outputPermission, TargetPermissions } from './node/node-permissions.js';
 import { grantVolumeKey } from './node/volume-key.js';
 import { addPermissions } from './policy.js';
 import { describeScaling, type Scaling, writtenScaling } from './scaling.js';
 import { specJson } from './spec-json.js';
-import { clusterBucket, gossipKey, keepBucket, keepsTasks, keepVersions, LOG_RETENTION } from './storage.js';
+import { clusterBucket, gossipKey, keepBucket, keepsTasks, LOG_RETENTION } from './storage.js';
 import { expireTasks, grantSubmit, reconcilerTaskPermissions, taskPermissions } from './tasks.js';
 import { validateCluster } from './validation/cluster.js';
 import type { Workload, WrittenWorkload } from './workload.js';
@@ -100,9 +92,7 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
   readonly #registered: { readonly targets: elbv2.ITargetGroup; readonly workload: Workload }[] = [];
   readonly #scaling: Scaling[] = [];
   readonly #written: WrittenWorkload[] = [];
-  readonly #files: NodeFiles[] = [];
-  readonly #images: BootImage[] = [];
-  readonly #compileCaches: CompileCache[] = [];
+  readonly #boot = new BootContents();
   readonly #targetPermissions: TargetPermissions;
   readonly #reconcilerPolicy: iam.Policy;
   readonly #chosenTypes: ChosenTypes | undefined;
@@ -138,7 +128,7 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
       cluster: this.clusterName,
       role: this.role,
       securityGroup: this.securityGroup,
-      userData: () => this.#userData(agent, machine),
+      userData: () => this.#boot.userData(this, agent, machine, this.#interruption.handler.functionName),
     });
 
     const { subnets } = props.vpc.selectSubnets({ ...this.#subnets, onePerAz: true });
@@ -179,7 +169,9 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
       this.#chosenTypes = chosenTypes(this, fallback, requirements, capacity.architecture, subnets);
     }
     const typeNames = this.#chosenTypes?.names ?? capacity.types.map((type) => type.toString());
-    addPermissions(this.#policy, ...nodePermissions(this, subnets, typeNames, interruption), agent.permission);
+    const ofNodes = nodePermissions(this, subnets, typeNames, interruption);
+    addPermissions(this.#policy, ...ofNodes, agent.permission);
+    keepNodePermissions(this, this.#policy, ofNodes);
     if (props.workloadLogGroup !== undefined) addPermissions(this.#policy, outputPermission(props.workloadLogGroup));
     if (machine.imageSnapshots) this.specParameter.node.addDependency(allowImageVolumes(this));
     this.#targetPermissions = new TargetPermissions(this.#policy, launchers, reconciler.policy);
@@ -300,62 +292,22 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
       logBucket: this.#bucket,
     });
     if (bound.targets !== undefined) this.#register(bound.targets, workload);
-    workload._files.forEach((files, index) => {
-      const source = files.source._bind(new Construct(scope, `Files${index}`), this.bucket);
-      if (files.source._needsVersions) keepVersions(this.#bucket);
-      addPermissions(this.#policy, ...source.permissions);
-      this.#files.push({ folder: workload._folder(index, files), source });
-    });
-    const { image, repository } = workload._container ?? {};
-    if (repository !== undefined) addPermissions(this.#policy, ...pullPermissions(repository));
+    addPermissions(this.#policy, ...this.#boot.add(scope, workload, this.#bucket));
     // The nodes read the secrets as soon as they read the spec.
     for (const [, secret] of workload._secrets) secret.grantRead(this.role).applyBefore(this.specParameter);
-    // Only the nodes with a replica need its image. They pull a public image themselves.
-    const isPulled = repository !== undefined || workload._options.replicas === undefined;
-    if (image !== undefined && isPulled) this.#images.push({ registry: repository?.registryUri, image });
-    const cache = compileCache(workload, this.#bucket);
-    if (cache !== undefined) {
-      // CloudFormation does not allow equal rules.
-      if (this.#compileCaches.length === 0) this.#bucket.addLifecycleRule(CACHE_EXPIRATION);
-      this.#compileCaches.push(cache);
-      addPermissions(this.#policy, ...cache.permissions);
-    }
     const tasks = workload._tasks;
     if (tasks !== undefined) {
       addPermissions(this.#policy, ...taskPermissions(this.bucket, tasks));
       addPermissions(this.#reconcilerPolicy, ...reconcilerTaskPermissions(this.bucket));
       expireTasks(this.#bucket, tasks);
       if (keepsTasks(this._props, workload)) keepBucket(this, this.#bucket);
-      for (const { image, repository } of tasks.images ?? []) {
-        this.#images.push({ registry: repository.registryUri, image });
-      }
     }
     const role = containerRole(scope, workload, this.role, this.#policy);
+    if (role !== undefined) keepContainerPermissions(role, workload._access);
     const targetGroupArns = bound.targets === undefined ? [] : [bound.targets.targetGroupArn];
     this.#written.push(workload._written(targetGroupArns, role?.roleArn));
     this._workloads.push(workload);
     return bound;
-  }
-
-  #userData(agent: AgentAsset, machine: Machine): string {
-    const { failover } = this._props;
-    const stopTimeouts = this._workloads.map((workload) => workload._options.stopTimeout ?? Duration.seconds(30));
-    const drain = failover?.drainTime ?? Duration.minutes(2);
-    return nodeUserData({
-      agent,
-      region: Stack.of(this).region,
-      needsDocker: this._workloads.some((workload) => workload.isContainer),
-      taskUsers: usersOfNode(this._workloads.flatMap((workload) => workload._taskUsers ?? [])),
-      files: this.#files,
-      images: this.#images,
-      compileCaches: this.#compileCaches,
-      imageVolume:
-        machine.imageSnapshots && this.#images.length > 0 ? imageVolume(this, machine, this.#images) : undefined,
-      // When systemd stops the agent, it drains the node, stops the workloads, and uploads the final log.
-      stopSeconds: drain.toSeconds() + Math.max(...stopTimeouts.map((time) => time.toSeconds())) + 30,
-      keepBrokenNodes: machine.keepBrokenNodes,
-      interruptionFunction: this.#interruption.handler.functionName,
-    });
   }
 
   #spec(capacity: Capacity, subnets: readonly ec2.ISubnet[]): string {

@@ -10,8 +10,8 @@ describe.each(Object.entries(EXAMPLES))('example %s', (_name, make) => {
   const app = newApp();
   const stack = Stack.of(make(app));
 
-  it('synthesizes without errors and warnings, with at most 60 resources', () => {
-    expect(Object.keys(Template.fromStack(stack).toJSON().Resources).length).toBeLessThanOrEqual(60);
+  it('synthesizes without errors and warnings, with at most 65 resources', () => {
+    expect(Object.keys(Template.fromStack(stack).toJSON().Resources).length).toBeLessThanOrEqual(65);
     expect(complaints(stack)).toEqual([]);
   });
 

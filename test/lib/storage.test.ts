@@ -66,7 +66,8 @@ describe('the bucket of a cluster that runs tasks', () => {
   const policies = ({ template }: ReturnType<typeof synth>) => {
     const [bucket] = Object.values(template.findResources('AWS::S3::Bucket'));
     const [contents] = Object.values(template.findResources('Custom::SynktiContents'));
-    return [bucket?.DeletionPolicy, contents?.Properties.Empty, Object.keys(template.findOutputs('*')).length];
+    const outputs = Object.keys(template.findOutputs('*')).filter((id) => id.includes('KeptBucket'));
+    return [bucket?.DeletionPolicy, contents?.Properties.Empty, outputs.length];
   };
 
   it('stays when the stack is deleted, and an output says so', () => {

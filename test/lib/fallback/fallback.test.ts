@@ -217,11 +217,11 @@ describe.each(Object.entries(EXAMPLES))('resource order in example %s', (_name, 
   const slots = only(order.keys(), /(?<!Empty)Slots/);
   const contents = only(order.keys(), /Contents/);
 
-  const isTrigger = (id: string): boolean => /Fallback(Schedule|Submissions)/.test(id);
+  const isLater = (id: string): boolean => /Fallback(Schedule|Submissions)|DeploymentWait/.test(id);
 
   it('creates the slots after all that nodes need, so that the nodes terminate first', () => {
     // Policies of other stacks do not matter here.
-    const own = [...order.keys()].filter((id) => id.startsWith(cluster.node.id) && id !== slots && !isTrigger(id));
+    const own = [...order.keys()].filter((id) => id.startsWith(cluster.node.id) && id !== slots && !isLater(id));
     expect(own.length).toBeGreaterThan(40);
     expect(own.filter((id) => !order.get(slots)?.has(id))).toEqual([]);
   });
@@ -237,7 +237,7 @@ describe.each(Object.entries(EXAMPLES))('resource order in example %s', (_name, 
     const writers = [...order.keys()].filter((id) =>
       /(NodePolicy|BucketPolicy)|(Interruption|Termination|Reconciler)Policy/.test(id),
     );
-    expect(writers).toHaveLength(5);
+    expect(writers).toHaveLength(6);
     for (const id of writers) expect([id, order.get(id)?.has(contents)]).toEqual([id, true]);
     expect([...(order.get(contents) ?? [])].some((id) => /Bucket/.test(id))).toBe(true);
     expect([...(order.get(contents) ?? [])].some((id) => /LifecycleRole/.test(id))).toBe(true);

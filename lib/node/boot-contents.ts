@@ -1,0 +1,69 @@
+import { Duration, Stack, type aws_s3 as s3 } from 'aws-cdk-lib';
+import { Construct } from 'constructs';
+import type { AgentAsset } from '../bundles.js';
+import type { Machine } from '../machine.js';
+import type { OwnCluster } from '../own-cluster.js';
+import type { Permission } from '../policy.js';
+import { keepVersions } from '../storage.js';
+import type { Workload } from '../workload.js';
+import { CACHE_EXPIRATION, type CompileCache, compileCache } from './compile-cache.js';
+import { type BootImage, imageVolume } from './image-volume.js';
+import { pullPermissions } from './node-permissions.js';
+import { usersOfNode } from './task-users.js';
+import { type NodeFiles, nodeUserData } from './user-data.js';
+
+/** Collects the files, images, and caches that a node downloads for its workloads, and writes its boot script. */
+export class BootContents {
+  readonly #files: NodeFiles[] = [];
+  readonly #images: BootImage[] = [];
+  readonly #compileCaches: CompileCache[] = [];
+
+  /** Returns the permissions that a node needs for the downloads. @param bucket the cluster's own bucket */
+  add(scope: Construct, workload: Workload, bucket: s3.Bucket): readonly Permission[] {
+    const permissions: Permission[] = [];
+    workload._files.forEach((files, index) => {
+      const source = files.source._bind(new Construct(scope, `Files${index}`), bucket);
+      if (files.source._needsVersions) keepVersions(bucket);
+      permissions.push(...source.permissions);
+      this.#files.push({ folder: workload._folder(index, files), source });
+    });
+    const { image, repository } = workload._container ?? {};
+    if (repository !== undefined) permissions.push(...pullPermissions(repository));
+    // Only the nodes with a replica need its image. They pull a public image themselves.
+    const isPulled = repository !== undefined || workload._options.replicas === undefined;
+    if (image !== undefined && isPulled) this.#images.push({ registry: repository?.registryUri, image });
+    const cache = compileCache(workload, bucket);
+    if (cache !== undefined) {
+      // CloudFormation does not allow equal rules.
+      if (this.#compileCaches.length === 0) bucket.addLifecycleRule(CACHE_EXPIRATION);
+      this.#compileCaches.push(cache);
+      permissions.push(...cache.permissions);
+    }
+    for (const { image, repository } of workload._tasks?.images ?? []) {
+      this.#images.push({ registry: repository.registryUri, image });
+    }
+    return permissions;
+  }
+
+  /** @param interruptionFunction the name of the function that nodes ask for a replacement */
+  userData(cluster: OwnCluster, agent: AgentAsset, machine: Machine, interruptionFunction: string): string {
+    const { _props: props, _workloads: workloads } = cluster;
+    const stopTimeouts = workloads.map((workload) => workload._options.stopTimeout ?? Duration.seconds(30));
+    const drain = props.failover?.drainTime ?? Duration.minutes(2);
+    const images = this.#images;
+    return nodeUserData({
+      agent,
+      region: Stack.of(cluster).region,
+      needsDocker: workloads.some((workload) => workload.isContainer),
+      taskUsers: usersOfNode(workloads.flatMap((workload) => workload._taskUsers ?? [])),
+      files: this.#files,
+      images,
+      compileCaches: this.#compileCaches,
+      imageVolume: machine.imageSnapshots && images.length > 0 ? imageVolume(cluster, machine, images) : undefined,
+      // When systemd stops the agent, it drains the node, stops the workloads, and uploads the final log.
+      stopSeconds: drain.toSeconds() + Math.max(...stopTimeouts.map((time) => time.toSeconds())) + 30,
+      keepBrokenNodes: machine.keepBrokenNodes,
+      interruptionFunction,
+    });
+  }
+}
