@@ -34,6 +34,7 @@ import { allowImageVolumes } from './node/image-volume.js';
 import { gossipGroup, nodeLaunchTemplate, templateDigest } from './node/launch-template.js';
 import { containerRole, nodePermissions, outputPermission, TargetPermissions } from './node/node-permissions.js';
 import { grantVolumeKey } from './node/volume-key.js';
+import { grantOperate, grantRead } from './operators.js';
 import { addPermissions } from './policy.js';
 import { describeScaling, type Scaling, writtenScaling } from './scaling.js';
 import { specJson } from './spec-json.js';
@@ -234,6 +235,19 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
 
   public grantSubmit(grantee: iam.IGrantable): iam.Grant {
     return grantSubmit(this, grantee);
+  }
+
+  /** Allow a principal the commands that only read this cluster, such as `synkti status`, `savings`, and `doctor`. */
+  public grantRead(grantee: iam.IGrantable): iam.Grant {
+    return grantRead(this, grantee);
+  }
+
+  /**
+   * Allow a principal to read and to change this cluster, for example with `synkti scale`, `update`, and `drain`.
+   * **This includes `synkti exec`, which runs commands on the nodes as root.**
+   */
+  public grantOperate(grantee: iam.IGrantable): iam.Grant {
+    return grantOperate(this, this._props.vpc.selectSubnets({ ...this.#subnets, onePerAz: true }).subnets, grantee);
   }
 
   /**

@@ -78,7 +78,8 @@ function rowOf(
     if (group === undefined) return [];
     const target = group.targets.find(({ instanceId }) => instanceId === node.instanceId);
     const isHealthy = isHealthyIn(group, target);
-    return [{ arn, state: target?.state ?? null, reason: target?.reason ?? null, isHealthy }];
+    const check = target?.failedCheck === undefined ? {} : { failedCheck: target.failedCheck };
+    return [{ arn, state: target?.state ?? null, reason: target?.reason ?? null, isHealthy, ...check }];
   });
   return {
     node,

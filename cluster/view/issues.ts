@@ -101,8 +101,12 @@ function nodeIssues(row: NodeRow, spec: Spec): Issue[] {
   }
   if (condition === 'unhealthy') {
     const bad = row.health.filter(({ isHealthy }) => !isHealthy);
-    const reason = bad.map((one) => one.reason ?? one.state ?? 'not registered').join('; ');
+    const reason = bad.map((one) => one.failedCheck ?? one.reason ?? one.state ?? 'not registered').join('; ');
     found.push(issueOf('unhealthy', `${place(row)} runs but is not healthy: ${reason}.`, [row]));
+  } else if (node.failedCheck && condition === 'serving') {
+    found.push(issueOf('unhealthy', `${place(row)} fails the health check of its agent: ${node.failedCheck}.`, [row]));
+  } else if (node.failedCheck && condition === 'booting') {
+    found.push(issueOf('starting', `${place(row)} is not healthy yet. Its last check: ${node.failedCheck}.`, [row]));
   }
   const looping = node.crashLoop ?? null;
   if (looping !== null) {

@@ -6,8 +6,9 @@
 
 import { GetConsoleOutputCommand, type Instance } from '@aws-sdk/client-ec2';
 import { ListObjectsV2Command } from '@aws-sdk/client-s3';
-import { describeInstances, describeTargets, type SpotPrice } from '../../aws/describe.js';
+import { describeInstances, type SpotPrice } from '../../aws/describe.js';
 import { nodeView } from '../../aws/ec2.js';
+import { describeTargetsWithChecks } from '../../aws/failed-checks.js';
 import { inParallel } from '../../aws/parallel.js';
 import { s3Calls } from '../../aws/s3.js';
 import { failedBoots, inSlot, isHolder } from '../../core/slots/nodes.js';
@@ -105,7 +106,7 @@ function transitionMs(reason: string | undefined): number | null {
 }
 
 async function readTargets(session: Session, arn: string): Promise<TargetGroupAnswer> {
-  return { arn, targets: await describeTargets(await session.client('elbv2'), arn) };
+  return { arn, targets: await describeTargetsWithChecks(await session.client('elbv2'), arn) };
 }
 
 /**

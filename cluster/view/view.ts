@@ -23,6 +23,8 @@ export interface NodeRow {
     readonly state: HealthState | null;
     readonly reason: string | null;
     readonly isHealthy: boolean;
+    /** The last check of the load balancer, with its port, path, and result. Absent unless the target is unhealthy. */
+    readonly failedCheck?: string;
   }[];
   readonly ageMs: number;
   /** Spot price of its pool. Null: on-demand or unknown. */

@@ -40,8 +40,13 @@ export async function entryPointTo(
       for (const { ListenerArn, Port, DefaultActions = [] } of Listeners) {
         const url = listeners.find(({ port }) => port === Port)?.url;
         if (url === undefined) continue;
-        if (DefaultActions.some(isOurs)) return { url, path: null, headers: {} };
         const { Rules = [] } = await client.send(new DescribeRulesCommand({ ListenerArn }));
+        // No request reaches the default action behind a rule for all paths, such as that of a public language model.
+        const isHidden = Rules.some(
+          ({ Conditions: [first, ...others] = [] }) =>
+            others.length === 0 && first?.PathPatternConfig?.Values?.includes('*'),
+        );
+        if (DefaultActions.some(isOurs) && !isHidden) return { url, path: null, headers: {} };
         const rule = Rules.find(({ Actions = [] }) => Actions.some(isOurs));
         if (rule !== undefined) return { url, ...requestFor(rule.Conditions ?? []) };
       }
