@@ -5,10 +5,10 @@
  * whole update has succeeded. A managed policy does not count towards the size limit of the inline policies.
  */
 import { createHash } from 'node:crypto';
-import { aws_iam as iam, Lazy, Stack, Validations } from 'aws-cdk-lib';
-import { Construct } from 'constructs';
+import { Aspects, aws_iam as iam, Lazy, Stack, Validations } from 'aws-cdk-lib';
+import type { Construct } from 'constructs';
 import type { OwnCluster } from '../own-cluster.js';
-import type { Permission } from '../policy.js';
+import { acknowledgeWildcards, type Permission } from '../policy.js';
 
 /**
  * Keeps the permissions for the workloads, and those that the app grants to the cluster.
@@ -30,7 +30,7 @@ export function keepNodePermissions(cluster: OwnCluster, policy: iam.Policy, com
 
 export function keepContainerPermissions(role: iam.Role, permissions: readonly Permission[]): void {
   const statements = permissions.map(({ statement }) => statement);
-  keepUntilProof(new Construct(role.node.scope ?? role, 'ContainerPermissions'), {
+  keepUntilProof(role, {
     role,
     documents: () => [new iam.PolicyDocument({ statements })],
   });
@@ -39,6 +39,9 @@ export function keepContainerPermissions(role: iam.Role, permissions: readonly P
 interface Statement {
   readonly Sid?: string;
   readonly Effect: string;
+  readonly Action?: string | readonly string[];
+  /** Resolved, so an element can be a function of CloudFormation. */
+  readonly Resource?: string | readonly string[];
 }
 
 interface CopyProps {
@@ -52,7 +55,7 @@ interface CopyProps {
 }
 
 function keepUntilProof(scope: Construct, { role, documents, except, version }: CopyProps): void {
-  const statements = (): readonly object[] =>
+  const statements = (): readonly Statement[] =>
     documents()
       .flatMap((document): readonly Statement[] => Stack.of(scope).resolve(document.toJSON())?.Statement ?? [])
       // A denial that the new version removes must not keep it from proving itself.
@@ -66,8 +69,16 @@ function keepUntilProof(scope: Construct, { role, documents, except, version }: 
       `Keeps the permissions of a version until the next has proved itself: ${Lazy.uncachedString({ produce: digest })} ${version ?? ''}`.trim(),
     policyDocument: Lazy.uncachedAny({ produce: () => ({ Version: '2012-10-17', Statement: statements() }) }),
   });
-  Validations.of(copy).acknowledge({
-    id: 'AwsSolutions-IAM5',
-    reason: 'The policy only repeats statements of the inline policies of the same role.',
-  });
+  // cdk-nag reports each wildcard at its source. The grants of the app are known only at synth.
+  Aspects.of(copy).add({ visit: () => acknowledgeCopies(copy, statements()) });
+}
+
+function acknowledgeCopies(copy: Construct, statements: readonly Statement[]): void {
+  const reason = 'The policy only repeats statements of the inline policies of the same role.';
+  for (const { Action = [], Resource = [] } of statements) {
+    acknowledgeWildcards(copy, [Resource].flat(), reason);
+    for (const action of [Action].flat().filter((one) => one.includes('*'))) {
+      Validations.of(copy).acknowledge({ id: `AwsSolutions-IAM5[Action::${action}]`, reason });
+    }
+  }
 }

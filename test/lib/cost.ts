@@ -62,6 +62,7 @@ export const STANDING: readonly string[] = Object.keys(METRICS).filter(
       'DesiredSlots',
       'LoadPercent',
       'CrashLoops',
+      'SharedFailures',
       'StoppedUpdates',
       ...RELAY,
     ].includes(name),

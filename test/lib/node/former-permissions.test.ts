@@ -1,9 +1,10 @@
 import { aws_iam as iam, aws_s3 as s3 } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
+import { AwsSolutionsChecks } from 'cdk-nag';
 import { describe, expect, it } from 'vitest';
 import { schemaOf } from '../../../emulator/cloudformation/forms.js';
 import { FileSource, SynktiCluster, Workload } from '../../../lib/index.js';
-import { newStack } from '../synth.js';
+import { newStack, synth } from '../synth.js';
 
 describe('the copy of the permissions', () => {
   function copyOf(prefix: string) {
@@ -30,4 +31,13 @@ describe('the copy of the permissions', () => {
     expect(copyOf('v1').Description).toEqual(copyOf('v1').Description);
     expect(copyOf('v1').Description).not.toEqual(copyOf('v2').Description);
   });
+});
+
+it('lets cdk-nag report the wildcards of a grant only at their source', () => {
+  const { cluster, stack } = synth({});
+  cluster.bucket.grantReadWrite(cluster);
+  Template.fromStack(stack);
+  const report = JSON.stringify(new AwsSolutionsChecks(stack.node.root).validateScope(stack.node.root).violations);
+  expect(report).toContain('NodeRole/DefaultPolicy');
+  expect(report).not.toContain('UntilProof');
 });
