@@ -3,6 +3,7 @@
  * cluster/tasks/states.ts describes what it does.
  */
 import { Duration, aws_events as events, aws_events_targets as targets } from 'aws-cdk-lib';
+import { specParameterArn } from '../node/launch-permissions.js';
 import type { OwnCluster } from '../own-cluster.js';
 import { allow, type Permission } from '../policy.js';
 import { LOG_RETENTION, sendEvents } from '../storage.js';
@@ -36,7 +37,8 @@ export function statesFunction(cluster: OwnCluster): FallbackFunction {
   return made;
 }
 
-function permissions({ bucket }: OwnCluster): readonly Permission[] {
+function permissions(cluster: OwnCluster): readonly Permission[] {
+  const { bucket } = cluster;
   const objects = (...prefixes: readonly string[]): string[] => prefixes.map((p) => bucket.arnForObjects(`${p}*`));
   const puts = objects('tasks/open/', 'tasks/lease/', 'tasks/submitted', 'tasks/workdirs/', 'states/');
   const ofTasks = { wildcards: 'Each task has its own objects.' };
@@ -45,6 +47,10 @@ function permissions({ bucket }: OwnCluster): readonly Permission[] {
     allow(null, ['s3:PutObject'], puts, ofTasks),
     allow(null, ['s3:DeleteObject'], objects('states/', 'tasks/open/'), ofTasks),
     allow(null, ['s3:ListBucket'], [bucket.bucketArn]),
+    allow(null, ['ssm:GetParameter'], [specParameterArn(cluster)]),
+    allow(null, ['ec2:DescribeInstanceTypes'], ['*'], {
+      wildcards: 'EC2 has no narrower permission to describe instance types.',
+    }),
     allow(null, ['states:SendTaskSuccess', 'states:SendTaskFailure', 'states:SendTaskHeartbeat'], ['*'], {
       wildcards: 'These actions have no resources. They require the token of a waiting state.',
     }),
