@@ -30,7 +30,9 @@ export interface Stub {
   readonly inFlightPath: string | null;
 }
 
-const TIMES = (Object.keys(POLICY) as (keyof PolicySpec)[]).filter((name) => 'shortenInRehearsal' in POLICY[name]);
+const TIMES = (Object.keys(POLICY) as (keyof PolicySpec)[]).filter(
+  (name) => (POLICY[name] as { shortenInRehearsal?: boolean }).shortenInRehearsal === true,
+);
 
 interface Adapted {
   readonly value: string;
