@@ -21,6 +21,7 @@ import {
   RegisterTargetsCommand,
 } from '@aws-sdk/client-elastic-load-balancing-v2';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { describeTargetsWithChecks } from '../../../aws/failed-checks.js';
 import { type AddressBlock, allocateAddresses } from '../../../emulator/address.js';
 import { Elbv2 } from '../../../emulator/elbv2/elbv2.js';
 import type { ElbRun } from '../../../emulator/elbv2/group-runtime.js';
@@ -32,7 +33,7 @@ import { answer, startTarget, type TestTarget } from '../balancer/targets.js';
 import { clientConfig, startTestEndpoint } from '../endpoint.js';
 import { eventually } from '../eventually.js';
 
-/** Health checks run every 250 ms with a timeout of 150 ms. A deregistration delay of 120 s ends after 6 s. */
+/** Health checks run every 250 ms and time out after 150 ms without a network. A deregistration delay of 120 s ends after 6 s. */
 const TIME_SCALE = 0.05;
 const LAG_MS = 200;
 
@@ -247,6 +248,19 @@ describe('targets', () => {
     await healthIs(arn, 'i-lost unhealthy Target.Timeout', 'i-dead unhealthy Target.FailedHealthChecks');
     const statuses = [(await fetch(url)).status, (await fetch(url)).status];
     expect(statuses.sort()).toEqual([502, 504]);
+  });
+
+  it('have the real timeout for a response, and a failed check is described with its port and path', async () => {
+    const slow = await boot('i-slow', (_request, response) => void sleep(1_000).then(() => response.end()));
+    const broken = await boot('i-broken', (_request, response) => void response.writeHead(500).end());
+    const arn = await newGroup({ HealthCheckTimeoutSeconds: 4 });
+    await newListener(arn);
+    await register(arn, slow, broken);
+    await healthIs(arn, 'i-slow healthy', 'i-broken unhealthy Target.ResponseCodeMismatch');
+    expect((await describeTargetsWithChecks(client, arn)).map(({ failedCheck }) => failedCheck)).toEqual([
+      undefined,
+      `GET /health on port ${broken.Port} from the load balancer: status 500`,
+    ]);
   });
 
   it('are removed when their instance terminates', async () => {
