@@ -93,5 +93,5 @@ describe.each(Object.entries(ROWS))('the role %s', (role, rows) => {
 
 it('names each tag that a node can write', () => {
   const named = rowsBelow('Nodes').flatMap(({ places }) => places.filter((place) => place.startsWith('synkti:')));
-  expect(named).toEqual(OWN_TAGS);
+  expect(named.sort()).toEqual([...OWN_TAGS].sort());
 });
