@@ -39,7 +39,9 @@ function serve(request: IncomingMessage, response: ServerResponse): void {
   // While the server stops, the load balancer must not reuse this connection.
   if (stopping) response.setHeader('connection', 'close');
   const url = new URL(request.url ?? '/', 'http://service');
-  if (url.pathname === '/' && (url.pathname !== healthPath || ready)) work(url, response);
+  // As the stub of a public language model, the service gets requests only below /v1/.
+  const isWork = url.pathname === '/' || url.pathname === '/v1/';
+  if (isWork && (url.pathname !== healthPath || ready)) work(url, response);
   else if (url.pathname === healthPath) answer(response, ready ? 200 : 503, ready ? 'ok' : 'starting');
   else if (url.pathname === '/in-flight')
     answer(response, 200, JSON.stringify({ inFlight, requests }), 'application/json');
