@@ -1,0 +1,86 @@
+/**
+ * Boots nodes from their user data, with systemd and Docker, and interrupts one. Then a submitter tries to get the
+ * privileges of the agent. Run it as root with `npx tsx test/integ/boot.ts` after `npm run build`. With the argument
+ * `containers`, the cluster has `processes: false`.
+ */
+import { createHash } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { zip } from '../../aws/zip.js';
+import { openKey, workdirKey } from '../../core/tasks/queue/keys.js';
+import { taskFrom } from '../../core/tasks/queue/submission.js';
+import { wallMs } from '../../core/time.js';
+import { buildImage } from '../agent/engine.js';
+import { check, journey, ROOT, say, type User } from './journeys/shell.js';
+
+const IMAGE = 'public.ecr.aws/synkti-test/web:1';
+const only = process.argv[2] ?? '';
+const CLI = `${process.execPath} ${ROOT}/dist/synkti.mjs`;
+const WHO = 'echo "user $(id -u) $(grep CapEff /proc/self/status)"';
+
+/** Commands that run in the network of the rehearsal. */
+interface Submitter {
+  readonly synkti: string;
+  upload(key: string, body: string | Uint8Array): void;
+}
+
+await journey(async (user) => {
+  buildImage(IMAGE, 'CMD ["/bin/httpd", "-f", "-p", "80", "-h", "/"]');
+  const app = `npx tsx test/lib/node/boot-app.ts ${IMAGE} ${only}`;
+  const flags = '--boot --notice 30s --wait 3m --interrupt 0@3s --keep';
+  const rehearsal = user.start(`${CLI} rehearse --app '${app}' ${flags}`, ROOT);
+  try {
+    const shown = await rehearsal.shows(/The cluster runs until you press Ctrl-C[\s\S]*get-parameter/);
+    say(shown.slice(0, shown.indexOf('The cluster runs')));
+    const submitter = submitterOf(user, shown, rehearsal.child.pid ?? 0);
+    if (only !== 'containers') await replaceSetpriv(user, submitter);
+    await forgeSetup(user, submitter);
+  } finally {
+    rehearsal.child.kill('SIGTERM');
+    await rehearsal.ended;
+  }
+  const { code, output } = await rehearsal.ended;
+  check(code === 0, 'the rehearsal passes', output);
+});
+
+function submitterOf(user: User, shown: string, rehearsal: number): Submitter {
+  for (const [, name = '', value] of shown.matchAll(/^ {2}export (\w+)=(.*)$/gm)) user.environment[name] = value;
+  // The rehearsal runs itself again in a network of its own.
+  const children = readFileSync(`/proc/${rehearsal}/task/${rehearsal}/children`, 'utf8').trim().split(' ');
+  const inner = children.find((pid) => readFileSync(`/proc/${pid}/cmdline`, 'utf8').includes('rehearse'));
+  const inside = `nsenter --net=/proc/${inner}/ns/net --`;
+  const bucket = /s3:\/\/([^/]+)\//.exec(shown.slice(shown.indexOf('aws s3 ls')))?.[1];
+  return {
+    synkti: `${inside} ${CLI}`,
+    upload(key, body) {
+      user.write('object', body);
+      user.shell(`${inside} aws --endpoint-url "$AWS_ENDPOINT_URL" s3 cp object s3://${bucket}/${key}`);
+    },
+  };
+}
+
+async function replaceSetpriv(user: User, { synkti }: Submitter): Promise<void> {
+  user.write('job/setpriv', `#!/bin/sh\necho replaced; ${WHO}\n`);
+  const command = ['sh', '-c', `${WHO}; pwd -P; echo end of the task`];
+  const task = { id: 'path', workdir: 'job', setup: WHO, command, env: { PATH: '.:/usr/bin:/bin' } };
+  user.write('path.jsonl', JSON.stringify(task));
+  user.shell(`chmod +x job/setpriv && ${synkti} submit path.jsonl --cluster boot`);
+  const output = await user.repeat(`${synkti} tasks logs path --cluster boot`, /end of the task|replaced/);
+  const isUnprivileged = /^user 7000\d CapEff:\s+0+$/m.test(output) && !output.includes('replaced');
+  check(isUnprivileged, 'a task with its own setpriv in its PATH has its own user and no capabilities', output);
+  check(output.includes('/var/lib/synkti/running/path/work\n'), 'its path does not depend on the execution', output);
+}
+
+/** `synkti submit` refuses a setup for a container, but a submitter can write the task to the bucket. */
+async function forgeSetup(user: User, { synkti, upload }: Submitter): Promise<void> {
+  const body = zip([{ path: 'a', bytes: Buffer.from('a') }]);
+  const workdir = { sha256: createHash('sha256').update(body).digest('hex'), bytes: body.length };
+  const parsed = taskFrom({ id: 'forged', image: IMAGE, workdir: '.', retries: 0 }, 'task', {
+    ...{ wallMs: wallMs(Date.now()), newId: () => '', variable: () => undefined },
+    pack: () => ({ ok: true, value: { ...workdir, setup: `${WHO}; exit 1` } }),
+  });
+  if (!parsed.ok) throw new Error(parsed.problem);
+  upload(workdirKey(workdir.sha256), body);
+  upload(openKey(parsed.value), JSON.stringify(parsed.value));
+  const output = await user.repeat(`${synkti} tasks logs forged --cluster boot`, /the task has a setup|CapEff/);
+  check(!output.includes('CapEff'), 'a node refuses the setup of a container', output);
+}
