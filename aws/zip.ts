@@ -79,6 +79,8 @@ export function unzip(file: Buffer): ZipEntry[] {
     const data = start + 30 + file.readUInt16LE(start + 26) + file.readUInt16LE(start + 28);
     const packed = file.subarray(data, data + packedSize);
     if (method !== 0 && method !== 8) throw new RangeError(`${path} uses the unsupported compression method ${method}`);
+    // Otherwise, many entries could each copy the whole file without counting toward the limit.
+    if (method === 0 && packedSize !== size) throw new RangeError(`${path} has two different sizes`);
     const bytes = method === 0 ? Buffer.from(packed) : inflateRawSync(packed, { maxOutputLength: Math.max(size, 1) });
     entries.push({ path, bytes });
   }

@@ -8,14 +8,14 @@ import { runningDir } from './stable-paths.js';
 import { asUser, endUser, removal, run, type TaskUsers } from './task-users.js';
 
 /**
- * The folders of one execution. `<state dir>/tasks/<id>.<run>.<fencing token>` is its `root`, with `task.log`, which is
- * read-only for the task. Its `home` is the root too, or the path of stable-paths.ts, and contains what the task uses:
+ * The folders of one execution. `<state dir>/tasks/<id>.<run>.<fencing token>` is its `root`, with the log and the
+ * snapshots. Only the agent can open it. Its `home` is the root too, or the path of stable-paths.ts, and contains:
  *
  * - `work` is the working directory, and contains the checkpoint folder.
  * - `marker` contains the checkpoint marker.
  * - `data` is read-only for the task.
  *
- * Other users can open these folders, but cannot list the folder above.
+ * Other users can open a home outside the root, but cannot list it or the folder above.
  */
 export interface ExecutionFolders {
   readonly root: string;
@@ -54,7 +54,8 @@ export function foldersOf(stateDir: string, execution: string, ownHome?: string)
 }
 
 export async function createFolders({ root, home, work, marker }: ExecutionFolders): Promise<void> {
-  for (const folder of [root, home]) await mkdir(folder, { recursive: true, mode: 0o711 });
+  await mkdir(root, { recursive: true, mode: 0o700 });
+  await mkdir(home, { recursive: true, mode: 0o711 });
   await mkdir(work, { mode: 0o700 });
   await mkdir(marker, { mode: 0o700 });
 }

@@ -95,8 +95,11 @@ describe('process driver', () => {
 
   it('runs a program as a user of its own, without the groups and capabilities of the agent', async ({ skip }) => {
     skip(process.getuid?.() !== 0, 'Only root can start programs as other users.');
-    const command = ['sh', '-c', 'id -u; id -G; echo $HOME; grep CapPrm /proc/self/status; exec sleep 60'];
-    const { driver, healths, output, pids } = run({ command }, { user: 69_999, hasTaskPrivileges: true });
+    const script = 'PATH=/usr/bin:/bin; id -u; id -G; echo $HOME; grep CapPrm /proc/self/status; exec sleep 60';
+    const command = ['/bin/sh', '-c', script];
+    // The step that drops the privileges must not depend on the variables of the workload.
+    const environment = { PATH: '/nonexistent' };
+    const { driver, healths, output, pids } = run({ command, environment }, { user: 69_999, hasTaskPrivileges: true });
     driver.start();
     await eventually(
       () => safely(output),

@@ -140,6 +140,8 @@ describe('a container task', () => {
       (seen) => seen.some(({ type }) => type === 'task-ended'),
     );
     const owner = statSync(join(stateDir, 'tasks/train.1.1/work/state/model')).uid;
+    // With `useImageUser`, all users can write to the folders, so the folder above must keep other tasks out.
+    expect(statSync(join(stateDir, 'tasks/train.1.1')).mode & 0o777).toBe(0o700);
     const saved = await execution.save(1, nowMs() + 10_000);
     await execution.drop();
     return { owner, saved, logged, left: readdirSync(join(stateDir, 'tasks')) };
