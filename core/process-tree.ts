@@ -1,7 +1,7 @@
 /**
  * Selects the processes of a program that receive a signal. A shell does not pass signals on, so the program below it
  * must get them directly. The topmost process with a handler is responsible for its own children: a trainer needs its
- * data loaders while it saves, and `torchrun` stops its workers itself.
+ * data loaders while it saves.
  */
 export type StopSignal = 'SIGUSR1' | 'SIGTERM';
 
@@ -9,6 +9,7 @@ export interface TreeProcess {
   readonly pid: number;
   readonly parent: number;
   readonly isShell: boolean;
+  readonly isLauncher: boolean;
   /** The signals for which the process has a handler. */
   readonly handles: readonly StopSignal[];
 }
@@ -17,18 +18,46 @@ const SHELLS: ReadonlySet<string> = new Set(['sh', 'ash', 'bash', 'dash', 'ksh',
 
 /** Decides by the arguments, because the name of a process is that of its script. A login shell starts with `-`. */
 export function isShell([program = '', applet = '']: readonly string[]): boolean {
-  const name = program.slice(program.lastIndexOf('/') + 1).replace(/^-/, '');
+  const name = baseName(program).replace(/^-/, '');
   return SHELLS.has(name === 'busybox' ? applet : name);
 }
+
+const LAUNCHER = /^(torchrun|torch\.distributed\.(run|launch)|accelerate|deepspeed|timeout|uv|dumb-init)$/;
+
+/**
+ * Returns true for programs that have handlers only to pass signals on, but do it badly for a save. `torchrun` and
+ * `timeout` also end the data loaders, and others send the signal to a shell, or to a program without a handler.
+ */
+export function isLauncher([program = '', first = '', second = '']: readonly string[]): boolean {
+  const script = first === '-m' ? second : first;
+  return LAUNCHER.test(baseName(baseName(program).startsWith('python') ? script : program));
+}
+
+const baseName = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
+
+/** Deeper processes get only SIGKILL. Without a limit, a task could overflow the stack of the agent. */
+const MAX_DEPTH = 100;
 
 /** Selects the processes at and below `member`. `below` returns the selection among its descendants. */
 type Select<P> = (member: P, below: () => readonly P[]) => readonly P[];
 
 function select<P extends TreeProcess>(tree: readonly P[], rule: Select<P>): readonly P[] {
   const pids = new Set(tree.map(({ pid }) => pid));
-  const visit = (member: P): readonly P[] =>
-    rule(member, () => tree.filter(({ parent }) => parent === member.pid).flatMap(visit));
-  return tree.filter(({ parent }) => !pids.has(parent)).flatMap(visit);
+  const visit = (level: readonly P[], depth: number): readonly P[] =>
+    level.flatMap((member) =>
+      rule(member, () =>
+        depth < MAX_DEPTH
+          ? visit(
+              tree.filter(({ parent }) => parent === member.pid),
+              depth + 1,
+            )
+          : [],
+      ),
+    );
+  return visit(
+    tree.filter(({ parent }) => !pids.has(parent)),
+    1,
+  );
 }
 
 /**
@@ -37,23 +66,26 @@ function select<P extends TreeProcess>(tree: readonly P[], rule: Select<P>): rea
  */
 export const receiversOfNotification = <P extends TreeProcess>(tree: readonly P[]): readonly P[] =>
   select(tree, (member, below) => {
-    if (!member.handles.includes('SIGUSR1')) return below();
+    if (member.isLauncher || !member.handles.includes('SIGUSR1')) return below();
     return member.isShell ? [member, ...below()] : [member];
   });
 
 /**
- * Returns the processes that can save their work after SIGTERM. A shell with a trap comes after its programs. So a trap
- * that cleans up does not disturb them, and a trap that forwards the signal does not send it a second time.
+ * Returns the processes that can save their work after SIGTERM. A launcher or a shell with a trap comes after its programs.
+ * So a trap that cleans up does not disturb them, and a trap that forwards the signal does not send it twice.
  *
  * @param notified processes that have shown by their handler for SIGUSR1 that they are the program
  */
 export const handlersOfTermination = <P extends TreeProcess>(
   tree: readonly P[],
   notified: ReadonlySet<number>,
+  paused: ReadonlySet<number>,
 ): readonly P[] =>
   select(tree, (member, below) => {
+    // Such a launcher would wait forever for a paused process below it.
+    if (member.isLauncher && paused.has(member.pid)) return below();
     const hasHandler = member.handles.includes('SIGTERM');
-    if (!member.isShell && (hasHandler || notified.has(member.pid))) return [member];
+    if (!member.isShell && !member.isLauncher && (hasHandler || notified.has(member.pid))) return [member];
     const programs = below();
     return programs.length === 0 && hasHandler ? [member] : programs;
   });

@@ -67,7 +67,7 @@ const FOREVER_MS = 2 ** 31 - 1;
 const OWNER = 'synkti.owner';
 
 /** Options of a request, with defaults for the limits. */
-interface CallOptions extends Partial<Pick<HttpRequest, 'body' | 'timeoutMs' | 'onData' | 'signal'>> {
+interface CallOptions extends Partial<Pick<HttpRequest, 'body' | 'timeoutMs' | 'onData' | 'signal' | 'agent'>> {
   /** Statuses that also mean success. */
   readonly also?: readonly number[];
 }
@@ -119,8 +119,11 @@ export function createEngine(
       return call('GET', `/exec/${created.value}/json`, exitCodeOf);
     },
 
-    /** Returns the ID of the default network. Docker creates it again at each start, unless containers survived. */
-    bridgeId: () => call('GET', '/networks/bridge', idOf),
+    /**
+     * Returns the ID of the default network. Docker creates it again at each start, unless containers survived. The call
+     * uses a new connection, because Docker still answers on open ones while it shuts down.
+     */
+    bridgeId: () => call('GET', '/networks/bridge', idOf, { agent: false }),
 
     /** Negotiates the API version. Call it first. */
     async connect(): Promise<Reply<string>> {

@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { isShell, type StopSignal, type TreeProcess } from '../../core/process-tree.js';
+import { isLauncher, isShell, type StopSignal, type TreeProcess } from '../../core/process-tree.js';
 import { hasSignal, processIds, processStat, procFile, SIGTERM, SIGUSR1 } from './process-group.js';
 
 /** A process of this machine. Its ID and its start time identify it. */
@@ -13,8 +13,8 @@ interface Row {
   readonly parent: number;
   readonly group: number;
   readonly startedTicks: number;
-  /** The program, if `ps` named it. */
-  readonly program?: string;
+  /** The words of the command line, if `ps` named them. */
+  readonly command?: readonly string[];
 }
 
 const SIGVTALRM = 26;
@@ -56,13 +56,14 @@ const rowsOfProc = (): readonly Row[] => (processIds() ?? []).flatMap((pid) => r
 
 function described({ pid, parent, startedTicks }: Row): LiveProcess {
   const status = procFile(pid, 'status');
-  const shell = isShell(procFile(pid, 'cmdline').split('\0'));
+  const command = procFile(pid, 'cmdline').split('\0');
+  const shell = isShell(command);
   const catches = (signal: number): boolean => hasSignal(status, 'SigCgt', signal);
   const handles: StopSignal[] = [];
   // With a trap for EXIT, Bash catches all fatal signals, runs that trap, and dies. No script has a trap for SIGVTALRM.
   if (catches(SIGUSR1) && !(shell && catches(SIGVTALRM))) handles.push('SIGUSR1');
   if (catches(SIGTERM) || (shell && hasSignal(status, 'SigIgn', SIGTERM))) handles.push('SIGTERM');
-  return { pid, parent, startedTicks, isShell: shell, handles };
+  return { pid, parent, startedTicks, isShell: shell, isLauncher: isLauncher(command), handles };
 }
 
 function rowsOfPs(): readonly Row[] {
@@ -70,17 +71,18 @@ function rowsOfPs(): readonly Row[] {
     const columns = ['pid', 'ppid', 'pgid', 'stat', 'args'].flatMap((name) => ['-o', `${name}=`]);
     const lines = execFileSync('ps', ['-A', ...columns], { encoding: 'utf8', maxBuffer: 2 ** 26 }).split('\n');
     return lines.flatMap((line) => {
-      const [pid, parent, group, state = 'Z', program = ''] = line.trim().split(/\s+/);
+      const [pid, parent, group, state = 'Z', ...command] = line.trim().split(/\s+/);
       if (state.startsWith('Z')) return [];
-      return [{ pid: Number(pid), parent: Number(parent), group: Number(group), startedTicks: 0, program }];
+      return [{ pid: Number(pid), parent: Number(parent), group: Number(group), startedTicks: 0, command }];
     });
   } catch {
     return [];
   }
 }
 
-function assumed({ pid, parent, startedTicks, program = '' }: Row): LiveProcess {
-  const shell = isShell([program]);
-  const isPassive = shell || /(^|\/)(tee|cat|grep|sed|awk|sleep)$/.test(program);
-  return { pid, parent, startedTicks, isShell: shell, handles: isPassive ? [] : ['SIGUSR1', 'SIGTERM'] };
+function assumed({ pid, parent, startedTicks, command = [] }: Row): LiveProcess {
+  const shell = isShell(command);
+  const isPassive = shell || /(^|\/)(tee|cat|grep|sed|awk|sleep)$/.test(command[0] ?? '');
+  const handles: StopSignal[] = isPassive ? [] : ['SIGUSR1', 'SIGTERM'];
+  return { pid, parent, startedTicks, isShell: shell, isLauncher: isLauncher(command), handles };
 }

@@ -105,9 +105,9 @@ export class ProgramSignals {
     const shells = ancestors.filter((process) => process.isShell && !receivers.includes(process));
     if (shells.length === 0) return;
     await this.#pause(shells);
-    const commands = [...ancestors, ...receivers].filter(
-      ({ pid, parent }) => this.#paused.has(parent) && !this.#paused.has(pid),
-    );
+    // A process above a paused shell cannot end.
+    const blocked = new Set([...shells, ...ancestorsOf(tree, shells)]);
+    const commands = [...ancestors, ...receivers].filter((one) => this.#paused.has(one.parent) && !blocked.has(one));
     void this.#untilEnded(commands).then(() => {
       if (!this.#hasRootEnded) this.#stopping ??= this.#terminate();
     });
@@ -119,7 +119,9 @@ export class ProgramSignals {
     while (!this.#isKilled) {
       const tree = target.list();
       const hasRoot = tree.some(({ pid }) => pid === target.root);
-      let receivers = handlersOfTermination(tree, this.#notified);
+      const paused = tree.filter(({ pid }) => this.#paused.has(pid));
+      await this.#pause(ancestorsOf(tree, paused));
+      let receivers = handlersOfTermination(tree, this.#notified, this.#paused);
       if (receivers.length === 0 && hasRoot) {
         receivers = programsOf(tree, this.#paused);
         if (receivers.length > 0 && hasOutput) {
@@ -133,7 +135,10 @@ export class ProgramSignals {
         this.#kill();
         return;
       }
-      await this.#pause(ancestorsOf(tree, receivers));
+      // The workers of a launcher can need it while they save, because it has their rendezvous store.
+      const isNeeded = ({ pid, isLauncher }: LiveProcess) =>
+        isLauncher && receivers.some(({ parent }) => parent === pid);
+      await this.#pause(ancestorsOf(tree, receivers).filter((ancestor) => !isNeeded(ancestor)));
       for (const { pid } of receivers) {
         await target.send(pid, 'SIGTERM');
         if (this.#paused.delete(pid)) await target.send(pid, 'SIGCONT');

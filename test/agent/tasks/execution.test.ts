@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { createEngine, type DockerEngine } from '../../../agent/drivers/docker-engine.js';
 import { outputOf } from '../../../agent/drivers/log-file.js';
-import { catches, groupRuns, orphanedProcessesOf, signal } from '../../../agent/drivers/process-group.js';
+import { groupRuns, orphanedProcessesOf } from '../../../agent/drivers/process-group.js';
 import { Execution } from '../../../agent/tasks/execution.js';
 import { endOrphans } from '../../../agent/tasks/execution-folders.js';
 import { createFolderCache, type FolderCache } from '../../../agent/tasks/folder-cache.js';
@@ -225,25 +225,33 @@ describe('execution', () => {
     expect(await ended()).toMatchObject({ exitCode: null, problem: expect.stringContaining('only containers') });
   });
 
-  it.each(['an outage', 'a new network', 'nothing'])('reads exit code 0 of a container after %s', async (sign) => {
-    const docker = await startScriptedEngine();
-    docker.images.add('a');
-    let network = 'first';
-    let cuts = 0;
-    docker.bend = ({ path }) => {
-      if (cuts-- > 0) return 'cut';
-      if (path !== '/networks/bridge' || sign === 'an outage') return null;
-      return { status: 200, body: JSON.stringify({ Id: network }) };
-    };
-    engine = () => createEngine(docker.socketPath);
-    const { started, ended } = run(specOf([], { work: { kind: 'container', image: 'a', args: [], gpus: 0 } }));
-    await started();
-    if (sign === 'an outage') cuts = 3;
-    if (sign === 'a new network') network = 'second';
-    for (const container of docker.containers.values()) container.running = false;
-    const restart = { exitCode: null, problem: 'Docker restarted, and stopped the container', isNodeProblem: true };
-    expect(await ended().finally(docker.close)).toMatchObject(sign === 'nothing' ? { exitCode: 0 } : restart);
-  });
+  it.each(['an outage', 'a new network', 'a closed socket', 'nothing'])(
+    'reads exit code 0 of a container after %s',
+    async (sign) => {
+      const docker = await startScriptedEngine();
+      docker.images.add('a');
+      let network = 'first';
+      let cuts = 0;
+      docker.bend = ({ path }) => {
+        if (cuts-- > 0) return 'cut';
+        if (path !== '/networks/bridge' || sign === 'an outage') return null;
+        return { status: 200, body: JSON.stringify({ Id: network }) };
+      };
+      engine = () => createEngine(docker.socketPath);
+      const { started, ended } = run(specOf([], { work: { kind: 'container', image: 'a', args: [], gpus: 0 } }));
+      await started();
+      if (sign === 'an outage') cuts = 3;
+      if (sign === 'a closed socket') {
+        // Docker keeps answering on the connections that are open.
+        await eventually(() => docker.requests.some(({ path }) => path.endsWith('/wait')), Boolean);
+        rmSync(docker.socketPath);
+      }
+      if (sign === 'a new network') network = 'second';
+      for (const container of docker.containers.values()) container.running = false;
+      const restart = { exitCode: null, problem: 'Docker restarted, and stopped the container', isNodeProblem: true };
+      expect(await ended().finally(docker.close)).toMatchObject(sign === 'nothing' ? { exitCode: 0 } : restart);
+    },
+  );
 
   it('runs no setup for a container', async () => {
     const body = zip([{ path: 'a', bytes: Buffer.from('a') }]);
@@ -381,13 +389,4 @@ describe('executions of a previous agent', () => {
     expect(existsSync(root)).toBe(false);
     expect(orphanedProcessesOf(root, 'task').end()).toBe(false);
   });
-});
-
-it('reads which signals a process handles', () => {
-  const noop = (): void => {};
-  process.on('SIGUSR2', noop);
-  expect(catches(process.pid, 12)).toBe(true);
-  process.off('SIGUSR2', noop);
-  expect(catches(process.pid, 9)).toBe(false);
-  expect(signal(2 ** 22 + 1, 'SIGTERM', true)).toBe(false);
 });

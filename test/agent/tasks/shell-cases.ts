@@ -46,6 +46,8 @@ export const SHELL_CASES: readonly ShellCase[] = [
   { name: 'a pipe', script: 'saver TERM 2>&1 | cat; echo next', act: 'stop' },
   { name: 'a pipe to a loop', script: 'saver TERM | while read l; do echo $l; done; echo next', act: 'stop' },
   { name: 'a launcher without handlers', script: 'flock $READY.lock saver TERM; echo next', act: 'stop' },
+  { name: 'a launcher that signals its whole group', script: 'timeout 1000 saver TERM; echo next', act: 'stop' },
+  { name: 'a shell below a launcher', script: `timeout 1000 sh -c 'saver USR1; echo next'; echo next`, act: 'notify' },
   {
     name: 'a trap that cleans up',
     script: 'trap "echo cleanup; exit 1" TERM; saver TERM; echo next',

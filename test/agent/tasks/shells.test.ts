@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { signal } from '../../../agent/drivers/process-group.js';
+import { catches, signal } from '../../../agent/drivers/process-group.js';
 import { processTreeOf } from '../../../agent/drivers/process-tree.js';
 import { startProcess } from '../../../agent/tasks/program.js';
 import { LONG } from '../../campaign.js';
@@ -85,4 +85,13 @@ it.skipIf(!existsSync('/bin/ps'))('finds the processes with ps if there is no /p
   await eventually(kinds, (seen) => seen.sort().join() === 'program 0,program 2,shell 0').finally(() =>
     signal(pid, 'SIGKILL', true),
   );
+});
+
+it('reads which signals a process handles', () => {
+  const noop = (): void => {};
+  process.on('SIGUSR2', noop);
+  expect(catches(process.pid, 12)).toBe(true);
+  process.off('SIGUSR2', noop);
+  expect(catches(process.pid, 9)).toBe(false);
+  expect(signal(2 ** 22 + 1, 'SIGTERM', true)).toBe(false);
 });

@@ -1,0 +1,57 @@
+import { expect, it } from 'vitest';
+import {
+  handlersOfTermination,
+  isLauncher,
+  isShell,
+  receiversOfNotification,
+  type TreeProcess,
+} from '../../core/process-tree.js';
+
+const member = (
+  pid: number,
+  parent: number,
+  kind: 'shell' | 'launcher' | 'program',
+  ...handles: TreeProcess['handles']
+) => ({
+  ...{ pid, parent, handles },
+  isShell: kind === 'shell',
+  isLauncher: kind === 'launcher',
+});
+const pids = (members: readonly TreeProcess[]): number[] => members.map(({ pid }) => pid);
+
+it('selects the workers of a launcher, and spares data loaders and `tee`', () => {
+  const tree = [
+    member(1, 0, 'shell'),
+    member(2, 1, 'launcher', 'SIGUSR1', 'SIGTERM'),
+    member(3, 2, 'program', 'SIGUSR1', 'SIGTERM'),
+    member(4, 3, 'program', 'SIGUSR1', 'SIGTERM'),
+    member(5, 1, 'program'),
+  ];
+  expect(pids(receiversOfNotification(tree))).toEqual([3]);
+  expect(pids(handlersOfTermination(tree, new Set(), new Set()))).toEqual([3]);
+});
+
+it('stops a notified program without a handler for SIGTERM, and not its data loader or the shell above', () => {
+  const tree = [
+    member(1, 0, 'shell', 'SIGTERM'),
+    member(2, 1, 'program', 'SIGUSR1'),
+    member(3, 2, 'program', 'SIGTERM'),
+  ];
+  expect(pids(handlersOfTermination(tree, new Set([2]), new Set()))).toEqual([2]);
+});
+
+it('survives a chain of 20,000 processes', () => {
+  const tree = Array.from({ length: 20_000 }, (_, parent) => member(parent + 1, parent, 'shell'));
+  expect(handlersOfTermination(tree, new Set(), new Set())).toEqual([]);
+});
+
+it('recognizes shells by their arguments', () => {
+  const commands = [['/bin/bash', 'run.sh'], ['-zsh'], ['/bin/busybox', 'sh'], ['busybox', 'httpd'], ['ssh'], []];
+  expect(commands.map(isShell)).toEqual([true, true, true, false, false, false]);
+});
+
+it('recognizes launchers by their arguments', () => {
+  const launchers = [['/env/bin/python3.11', '/env/bin/torchrun'], ['python', '-m', 'torch.distributed.run'], ['uv']];
+  const programs = [['python', 'train.py', 'torchrun'], ['python', '-m', 'train'], ['train', 'timeout'], []];
+  expect([...launchers, ...programs].filter(isLauncher)).toEqual(launchers);
+});
