@@ -246,7 +246,8 @@ function hostOf(session: Session, stack: StackRun): NonNullable<Player['host']> 
 async function startTasks(session: Session, settings: NonNullable<Settings['tasks']>, stack: StackRun) {
   const { cloud, player, display, listeners, signal, atEnd } = session;
   const { noticeMs } = session.settings.timings;
-  const tasks = new TaskRun({ settings, cloud, noticeMs, report: display.note }, stack.spec);
+  const limitsUploads = session.settings.faults.uploads?.bytesPerSecond != null;
+  const tasks = new TaskRun({ settings, cloud, noticeMs, limitsUploads, report: display.note }, stack.spec);
   atEnd(() => tasks.stop());
   listeners.push((event) => tasks.observe(event));
   player.pause = (row, lastsMs) => tasks.pause(row, lastsMs);

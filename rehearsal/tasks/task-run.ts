@@ -28,6 +28,7 @@ interface TaskRunOptions {
   readonly cloud: AwsEmulator;
   /** Length of an interruption notice. */
   readonly noticeMs: number;
+  readonly limitsUploads: boolean;
   /** Prints one line. */
   readonly report: (text: string) => void;
 }
@@ -182,6 +183,7 @@ export class TaskRun {
     return {
       tasks: specs.map((spec) => ({ ...spec, ...bucket.stored(spec.key), events: logged.get(spec.key) ?? [] })),
       noticeMs: this.#options.noticeMs,
+      limitsUploads: this.#options.limitsUploads,
       notices: events.filter((event) => event.type === 'notice').filter(({ instanceId }) => !failed.has(instanceId)),
     };
   }

@@ -8,6 +8,8 @@ export interface OwnTaskFacts {
   readonly tasks: readonly OwnTask[];
   /** Length of an interruption notice in this rehearsal. */
   readonly noticeMs: number;
+  /** True if `--upload-rate` limits the uploads of nodes. */
+  readonly limitsUploads: boolean;
   /** The interruption notices that EC2 sent. */
   readonly notices: readonly Notice[];
 }

@@ -104,7 +104,8 @@ function pathsText({ tasks }: OwnTaskFacts): string | null {
 }
 
 /** Names the times of this rehearsal that had an effect and are not those of AWS. */
-function realNodeTexts({ noticeMs }: OwnTaskFacts, leaseMs: number, executions: readonly OwnExecution[]): string[] {
+function realNodeTexts(facts: OwnTaskFacts, leaseMs: number, executions: readonly OwnExecution[]): string[] {
+  const { noticeMs, limitsUploads } = facts;
   const interrupted = executions.filter(wasInterrupted);
   const texts: string[] = [];
   if (noticeMs !== REAL_NOTICE_MS && interrupted.some(({ hadNotice }) => hadNotice)) {
@@ -112,7 +113,7 @@ function realNodeTexts({ noticeMs }: OwnTaskFacts, leaseMs: number, executions: 
       `The notice lasted ${seconds(noticeMs)}. A real one lasts ${seconds(REAL_NOTICE_MS)}, of which tasks have ${seconds(REAL_WINDOW_MS)} for their saves and uploads. A real node does not stop a task that it expects to finish in that time.`,
     );
   }
-  if (interrupted.some(({ upload }) => upload !== null && upload.bytes >= TRIVIAL_RATE)) {
+  if (!limitsUploads && interrupted.some(({ upload }) => upload !== null && upload.bytes >= TRIVIAL_RATE)) {
     texts.push('Uploads stayed on this machine. To try the speed of a network, add for example --upload-rate 50MiB.');
   }
   if (leaseMs < DEFAULT_TASKS.leaseMs && interrupted.some(({ end }) => end === 'lost')) {

@@ -76,7 +76,12 @@ function factsWith(changes: Changes = {}): OwnTaskFacts {
     ...changes.task,
   };
   const notice = { instanceId: 'i-a', atMs: NOTICE_AT_MS, deadlineMs: NOTICE_AT_MS + (noticeMs ?? 0) };
-  return { tasks: [task], noticeMs: noticeMs ?? 6_000, notices: noticeMs === null ? [] : [notice] };
+  return {
+    tasks: [task],
+    limitsUploads: false,
+    noticeMs: noticeMs ?? 6_000,
+    notices: noticeMs === null ? [] : [notice],
+  };
 }
 
 /** The reasons of the failed checks. */
