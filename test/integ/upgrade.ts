@@ -28,12 +28,17 @@ const SHOWN = [
   /The former app replaces all nodes again:?\s+complete after/,
 ];
 
-/** The roles of 0.1.0 lack permissions that EC2 may check, and the emulator does. docs/construct.md has these lines. */
+/**
+ * The roles of 0.1.0 lack permissions that EC2 may check, as the emulator does, and its nodes cannot download the agent of
+ * another release. docs/permissions.md has these lines.
+ */
 const ADDED_TO_APP: Readonly<Partial<Record<Version, string>>> = {
   '0.1.0': `
 const image = stack.formatArn({ service: 'ec2', account: '', resource: 'image/*' });
 const group = stack.formatArn({ service: 'ec2', resource: 'security-group', resourceName: cluster.securityGroup.securityGroupId });
 cluster.role.addToPrincipalPolicy(new iam.PolicyStatement({ actions: ['ec2:CreateFleet'], resources: [image, group] }));
+const agents = cluster.node.findChild('Agent').bucket.arnForObjects('*.mjs');
+cluster.role.addToPrincipalPolicy(new iam.PolicyStatement({ actions: ['s3:GetObject'], resources: [agents] }));
 const tagAtLaunch = new iam.PolicyStatement({
   actions: ['ec2:CreateTags'],
   resources: ['*'],
