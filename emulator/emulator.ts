@@ -278,6 +278,7 @@ function interfaceOf(
   const { machines } = instances;
   return {
     ...controls,
+    stackStatuses: new Map(),
     endpoint: url,
     region,
     runDir: dir.path,

@@ -32,6 +32,8 @@ export interface AwsEmulator
   readonly secrets: Secrets;
   readonly parameters: ParameterStore;
   readonly documents: Documents;
+  /** The status of each stack that `deploy` runs, by its ID. */
+  readonly stackStatuses: Map<string, () => string>;
   /** The value of a parameter in SSM, or of its version `name:version`; null when it does not exist. @throws AwsError */
   parameter(name: string): string | null;
   calls(): CallCount[];

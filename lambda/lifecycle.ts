@@ -1,6 +1,7 @@
 /**
- * Handles the custom resources of the stack. They launch the first nodes, terminate the last ones, empty the bucket,
- * and select instance types. The function always responds, because a stack without a response is blocked.
+ * Handles the custom resources of the stack. They launch the first nodes, wait for the proof of a version, terminate
+ * the last nodes, empty the bucket, and select instance types.
+ * The function always responds, because a stack without a response is blocked.
  */
 
 import { runScript } from '../aws/fallback/run.js';
@@ -28,6 +29,7 @@ import { messageOf } from '../core/text/user-error.js';
 import { after, type Context, earliest } from '../core/time.js';
 import { putAnswer } from './answer.js';
 import { budgetEnd, type HandlerParts, type LambdaContext, lambdaHandler, readCluster } from './host.js';
+import { unlessRollback, waitForProof } from './proof.js';
 import { countFallbackAction } from './telemetry.js';
 
 /** How long a deployment waits for the first launches. Agents and the reconciler continue after that. */
@@ -61,12 +63,14 @@ export const createLifecycleHandler =
       telemetry.log('error', 'lifecycle-failed', { stack: error instanceof Error ? (error.stack ?? reason) : reason });
       answer = failed(reason);
     }
+    answer = await unlessRollback(parts, request, answer);
     const id = idOf(parts, request);
     telemetry.log(answer.status === 'SUCCESS' ? 'info' : 'error', 'answered', { type: request.type, id, ...answer });
     await put(request.responseUrl, answerBody(request, id, answer));
   };
 
 async function answerTo(parts: HandlerParts, request: StackRequest, context: LambdaContext): Promise<StackAnswer> {
+  if (request.proof !== null) return waitForProof(parts, request, request.proof, endOf(context, parts.clock()));
   if (request.contents !== null) return handleContents(parts, request, request.contents, context);
   if (request.requirements !== null) return chooseTypes(parts, request, request.requirements, context);
   if (request.type === 'Delete') return remove(parts, request, context);
@@ -90,6 +94,7 @@ function formerName({ settings }: HandlerParts, { type, physicalResourceId }: St
 function idOf(parts: HandlerParts, request: StackRequest): string {
   const { type, physicalResourceId, clusterUid, contents, requirements } = request;
   const { settings } = parts;
+  if (request.proof !== null) return physicalResourceId ?? `proof of ${settings.cluster}`;
   if (requirements !== null) return physicalResourceId ?? `instance types of ${settings.cluster}`;
   // The ID of bucket contents is the bucket's name. If the name changes, CloudFormation deletes the contents of the old
   // bucket.
@@ -121,7 +126,7 @@ async function launch(
     );
   }
   const filled = await runScript(untilDeleted(fillEmptySlots(seen, options), parts.settings.specParameter), parts);
-  if (filled === null) return succeeded('The spec no longer requests nodes.');
+  if (filled === null) return answerOfSeeding([], 0, type);
   countFallbackAction(parts.telemetry, assess({ carriedOut: 0, failures: [], filled }));
   parts.telemetry.log('info', 'slots-filled', { desired: spec.desired, filled });
   const problem = filled.length === 0 ? null : await runScript(failedLaunch(spec, start.wallMs), parts);

@@ -63,6 +63,15 @@ export interface SynktiClusterProps {
    */
   readonly failover?: FailoverOptions;
   /**
+   * Make a deployment wait until one node has been healthy with the new version for a minute. If that fails, the
+   * deployment fails with the reason, and CloudFormation restores the former version. Missing capacity does not fail it.
+   *
+   * Without the wait, the agents still keep a bad version from spreading, but only `synkti status` reports it.
+   *
+   * @default true
+   */
+  readonly waitForHealthyNode?: boolean;
+  /**
    * The machine image and the root volume of the nodes.
    *
    * @default - Amazon Linux 2023

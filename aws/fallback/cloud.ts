@@ -1,4 +1,4 @@
-import { CloudFormationClient, DeleteStackCommand } from '@aws-sdk/client-cloudformation';
+import { CloudFormationClient, DeleteStackCommand, DescribeStacksCommand } from '@aws-sdk/client-cloudformation';
 import { EventBridgeClient, PutEventsCommand } from '@aws-sdk/client-eventbridge';
 import { HeadObjectCommand, ListObjectVersionsCommand, type S3Client } from '@aws-sdk/client-s3';
 import { ChangeMessageVisibilityCommand, GetQueueUrlCommand, SQSClient } from '@aws-sdk/client-sqs';
@@ -62,6 +62,11 @@ export function createFallbackCloud(config: ClientConfig) {
     async deleteStack({ stackId: StackName }, options) {
       await cloudformation().send(new DeleteStackCommand({ StackName }), options);
       return null;
+    },
+
+    async readStackStatus({ stackId: StackName }, options) {
+      const { Stacks = [] } = await cloudformation().send(new DescribeStacksCommand({ StackName }), options);
+      return Stacks[0]?.StackStatus ?? 'DELETE_COMPLETE';
     },
 
     async readSpecParameter({ parameter: Name }, options) {

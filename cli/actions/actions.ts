@@ -131,11 +131,12 @@ Examples:
   synkti update --again  replace every node, with a copy of the current version
   synkti update --dry-run
 
-If a rolling update is already running, this command watches it. Agents update
-one slot at a time: they launch a replacement and drain the old node when the
-replacement serves. If a replacement does not become healthy, the update stops.
-Exit codes: 0 success; 1 the safety check failed, or a timeout; 2 invalid
-arguments.`;
+If a rolling update is already running, such as after cdk deploy, this command
+watches it to its end. Agents update one slot at a time: they launch a
+replacement and drain the old node when the replacement serves. If the new
+version fails, the command prints the reason and the last lines of its log.
+Exit codes: 0 every slot serves with the new version; 1 the version failed, the
+safety check failed, or a timeout; 2 invalid arguments.`;
 
 interface UpdateFlags extends ActionFlags {
   readonly to?: string;
@@ -149,7 +150,7 @@ function addUpdate(command: Command): void {
     )
     .option('--to <version>', 'Launch template version (default: the newest).')
     .option('--again', 'Replace all nodes with a copy of the current version.');
-  addActionOptions(command)
+  addActionOptions(command, { hasTimeout: false })
     .addHelpText('after', UPDATE_EXAMPLES)
     .action(async (flags: UpdateFlags) => {
       const to = flags.to === undefined ? null : readWhole(flags.to, '--to', 1, 1_000_000);

@@ -28,15 +28,15 @@ export interface ActionFlags extends ClusterFlags {
 
 const POLL_INTERVAL_MS = 2_000;
 
-export function addActionOptions(command: Command, { waits = true } = {}): Command {
+export function addActionOptions(command: Command, { waits = true, hasTimeout = true } = {}): Command {
   command
     .option('--dry-run', 'Show the plan and the safety check, and change nothing.')
     .option('-y, --yes', 'Do not ask for confirmation.')
     .option('--force', 'Continue even if the safety check fails.');
   if (waits) {
-    command
-      .option('--no-wait', 'Return without waiting for completion.')
-      .option('--timeout <time>', 'Longest time to wait for completion.', '15m');
+    command.option('--no-wait', 'Return without waiting for completion.');
+    if (hasTimeout) command.option('--timeout <time>', 'Longest time to wait for completion.', '15m');
+    else command.option('--timeout <time>', 'Longest time to wait for completion (default: while it advances).');
   }
   return addClusterOptions(command);
 }
@@ -105,11 +105,16 @@ async function act(
   }
   if (plan.progress === undefined || flags.wait === false) return end(0);
   const progress = async (): Promise<Progress> => plan.progress?.(await readView()) ?? { done: true, text: '' };
-  const watched = await watch(progress, session, context);
+  const patienceMs = flags.timeout === undefined ? plan.patienceMs : undefined;
+  const watched = await watch(progress, session, context, patienceMs);
   const { goOn = 'Check progress with: synkti status --watch' } = plan;
   if (watched.end === 'interrupted') say(`Stopped watching. The action continues. ${goOn}`);
-  if (watched.end === 'timeout') say(`Not complete after ${showDuration(timeoutMs)}. The action continues. ${goOn}`);
-  const code = { done: 0, timeout: 1, interrupted: 130 }[watched.end];
+  const late =
+    patienceMs === undefined
+      ? `Not complete after ${showDuration(timeoutMs)}`
+      : `No progress for ${showDuration(patienceMs)}`;
+  if (watched.end === 'timeout') say(`${late}. The action continues. ${goOn}`);
+  const code = { done: 0, failed: 1, timeout: 1, interrupted: 130 }[watched.end];
   const interrupted = watched.end === 'interrupted';
   return end(code, { interrupted, watched: { ...watched, tookMs: Math.round(watched.tookMs) } });
 }
@@ -125,7 +130,7 @@ export function planJson({ title, steps, safety, undo, notes, nothing }: ActionP
 }
 
 interface Watched {
-  readonly end: 'done' | 'timeout' | 'interrupted';
+  readonly end: 'done' | 'failed' | 'timeout' | 'interrupted';
   readonly tookMs: number;
   /** The state at the end. */
   readonly state: string;
@@ -135,13 +140,16 @@ async function watch(
   progress: () => Promise<Progress>,
   session: CommandSession,
   { signal, timeoutMs, say }: ActionContext,
+  patienceMs: number | undefined,
 ): Promise<Watched> {
   const began = performance.now();
+  let limitMs = patienceMs ?? timeoutMs;
+  let step = 0;
   let state = '';
   for (;;) {
     const tookMs = performance.now() - began;
     if (signal.aborted) return { end: 'interrupted', tookMs, state };
-    if (tookMs > timeoutMs) return { end: 'timeout', tookMs, state };
+    if (tookMs > limitMs) return { end: 'timeout', tookMs, state };
     let now: Progress;
     try {
       now = await progress();
@@ -154,6 +162,9 @@ async function watch(
     if (now.text !== state) say(`${session.colors.dim(`${Math.round(tookMs / 1_000)} s`.padStart(6))}  ${now.text}`);
     state = now.text;
     if (now.done) return { end: 'done', tookMs: performance.now() - began, state };
+    if (now.hasFailed === true) return { end: 'failed', tookMs: performance.now() - began, state };
+    if (patienceMs !== undefined && (now.isHeld === true || (now.step ?? 0) > step)) limitMs = tookMs + patienceMs;
+    step = Math.max(step, now.step ?? 0);
     await pause(POLL_INTERVAL_MS, signal);
   }
 }

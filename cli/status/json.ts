@@ -11,6 +11,7 @@ export function statusJson(view: ClusterView) {
     region: view.region,
     specVersion: spec.version,
     templateVersion: spec.launch.templateVersion,
+    release: releaseJson(view),
     desired: spec.desired,
     ...scalingJson(spec, view.load),
     // Null: unknown, because a target group cannot be read.
@@ -31,6 +32,14 @@ export function statusJson(view: ClusterView) {
     issues: view.issues,
     unseen: view.unseen,
   };
+}
+
+/** Null: the agents have recorded nothing about versions. */
+function releaseJson({ release }: ClusterView) {
+  if (release === null) return null;
+  const trial = release.state === 'proven' ? null : release.trial;
+  const { reason = null, workload = null, check = null, instanceId = null, log = [] } = trial ?? {};
+  return { state: release.state, reason, workload, check, instanceId, log };
 }
 
 /** Empty: the number of slots is fixed. */

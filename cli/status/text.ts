@@ -1,6 +1,7 @@
 /** Formats `synkti status` as text. */
 
 import { groupName, targetGroupsOf } from '../../cluster/view/answers.js';
+import { trialLog } from '../../cluster/view/release-issues.js';
 import type { ClusterView, Level, NodeCondition, NodeRow, PoolRow, SlotRow } from '../../cluster/view/view.js';
 import { scalingText } from '../../core/scaling/text.js';
 import { countText, elapsedText, shortZone, showMiB, timeText, usdText, wrap } from '../../core/text/format.js';
@@ -30,6 +31,7 @@ export function statusText(view: ClusterView, options: StatusOptions): string {
     nodeLines(view, options),
     poolLines(view, options),
     issueLines(view, options),
+    logLines(view, options),
     unseen.map((line) => colors.yellow(line)),
   ]);
 }
@@ -197,6 +199,11 @@ function poolLines(view: ClusterView, { colors, width, all }: StatusOptions): st
   const rest = pools.length - shown.length;
   const more = rest > 0 ? [colors.dim(`and ${countText(rest, 'pool')} more (show with --all)`)] : [];
   return [...tableLines(shown, columns, width, colors), ...more];
+}
+
+function logLines(view: ClusterView, { colors, width }: StatusOptions): string[] {
+  const lines = trialLog(view).map((line) => colors.dim(`  ${line}`.slice(0, width)));
+  return lines.length === 0 ? [] : ['The last lines of the log of the new version:', ...lines];
 }
 
 const HEADS: Readonly<Record<Level, string>> = { down: 'Down', risk: 'At risk', waiting: 'Ongoing' };

@@ -6,6 +6,12 @@ import type { Safety } from './safety.js';
 export interface Progress {
   readonly done: boolean;
   readonly text: string;
+  /** The action cannot complete, and the text says why. */
+  readonly hasFailed?: boolean;
+  /** Increases as the action advances, for example with each replaced node. */
+  readonly step?: number;
+  /** The action waits on purpose, for a time that has its own limit. */
+  readonly isHeld?: boolean;
 }
 
 /** Progress towards a state in which nodes serve. It is not done while their health is unknown. */
@@ -30,6 +36,8 @@ export interface ActionPlan {
   carryOut(did: (text: string) => void, context: ActionContext): Promise<ActionResult | undefined>;
   /** Absent: the action completes immediately. */
   progress?(view: ClusterView): Progress;
+  /** Without `--timeout`, the wait ends only after this time without a new step. Absent: the default timeout applies. */
+  readonly patienceMs?: number;
   /** How to check the progress later. Absent: with synkti status. */
   readonly goOn?: string;
 }

@@ -8,9 +8,10 @@ import { UserError } from '../../core/text/user-error.js';
 import { wallMs } from '../../core/time.js';
 import type { Cluster } from '../open.js';
 import type { Session } from '../session.js';
+import { trialLog } from '../view/release-issues.js';
 import type { ClusterView, NodeRow } from '../view/view.js';
 import { type ActionPlan, type Progress, servingProgress } from './plan.js';
-import { checkSafetyInOrder } from './safety.js';
+import { checkSafetyInOrder, type Safety } from './safety.js';
 import { applyEdit, specStep } from './scale.js';
 import { driftText, type SpecJson } from './spec.js';
 
@@ -30,10 +31,12 @@ export async function updatePlan(
   const newest = await newestVersion(session, templateId, to);
   const wanted = again ? newest + 1 : (to ?? newest);
   const old = view.nodes.filter(
-    ({ node, condition }) =>
-      condition !== 'ending' && node.templateVersion !== wanted && slotsOf(view.spec).has(node.slotLaunch?.slot ?? -1),
+    (row) =>
+      row.condition !== 'ending' && isBehind(row, wanted) && slotsOf(view.spec).has(row.node.slotLaunch?.slot ?? -1),
   );
-  const rolling = wanted === now && old.length > 0 && old.every((row) => row.old !== false);
+  // After a first deployment, a version can fail although no node has another one.
+  const isUnproven = view.issues.some(({ kind }) => kind === 'version-failed' || kind === 'version-on-trial');
+  const rolling = wanted === now && (old.length > 0 || isUnproven) && old.every((row) => row.old !== false);
   // The digest describes the version of the last deployment and its copies.
   const keepsDigest = again || wanted === now;
   const title = rolling
@@ -42,7 +45,7 @@ export async function updatePlan(
       ? `Update cluster "${cluster.name}": every node to version ${now} of ${templateId}`
       : `Update cluster "${cluster.name}" from version ${now} to ${wanted} of ${templateId}`;
   const copy = `Create version ${wanted} of ${templateId} as a copy of version ${now}.`;
-  const roll = `Replace ${countText(old.length, 'node')} of another version, one slot at a time. Each node drains when its replacement serves. If a replacement is not healthy in time, the agents terminate it and stop the update.`;
+  const roll = `Replace ${countText(old.length, 'node')} of another version, one slot at a time. Each node drains when its replacement serves, and not before the version has proved itself. If a replacement is not healthy in time, the agents terminate it and stop the update.`;
   const { pools } = view.spec.launch;
   // To undo an update in progress, return to the version of the remaining nodes.
   const back = rolling ? (oldestVersion(old) ?? now) : now;
@@ -53,8 +56,11 @@ export async function updatePlan(
       ...(rolling ? [] : [specStep(cluster.parameter, `templateVersion ${wanted}`)]),
       roll,
     ],
-    safety: checkSafetyInOrder('replace', old, view),
-    undo: `synkti update --to ${back} --cluster ${cluster.name} rolls back in the same way${again ? '. The copy remains and costs nothing' : ''}.`,
+    safety: rolling ? WATCHING : checkSafetyInOrder('replace', old, view),
+    undo:
+      rolling && back === now
+        ? 'Deploy the former version.'
+        : `synkti update --to ${back} --cluster ${cluster.name} rolls back in the same way${again ? '. The copy remains and costs nothing' : ''}.`,
     notes: [
       ...(pools.length === 0 ? ['The spec has no capacity pool, so nodes cannot launch.'] : []),
       ...(isPaused(view.spec.policy, wallMs(view.atMs))
@@ -64,7 +70,7 @@ export async function updatePlan(
     ],
     goOn: `Check progress with: synkti update --to ${wanted} --cluster ${cluster.name}. See what blocks the update with: synkti status`,
     nothing:
-      wanted === now && old.length === 0
+      wanted === now && old.length === 0 && !rolling
         ? `Every node of cluster "${cluster.name}" already runs ${wanted === newest ? 'the newest version' : 'version'} ${now}. Use synkti update --again to replace the nodes anyway.`
         : null,
     async carryOut(did, { signal, say }) {
@@ -77,9 +83,18 @@ export async function updatePlan(
       }
       return applyEdit(cluster, did, `version ${version} of ${templateId} requested`, setVersion(version, keepsDigest));
     },
-    progress: rolled,
+    progress: (seen) => ({ ...rolled(seen), ...advanceOf(seen) }),
+    patienceMs: view.spec.policy.bootTimeoutMs + view.spec.policy.drainMs + AROUND_BOOT_MS,
   };
 }
+
+/** For the agents to read the spec, for the launch, and for the proof. */
+const AROUND_BOOT_MS = 480_000;
+
+const WATCHING: Safety = { safe: true, why: 'The command only watches. The agents check each disruption themselves.' };
+
+/** True if the node has another version of the launch template, or other workloads than the spec. */
+const isBehind = ({ node, old }: NodeRow, version: number): boolean => node.templateVersion !== version || old === true;
 
 /** Null: no node has a version tag. */
 function oldestVersion(rows: readonly NodeRow[]): number | null {
@@ -96,11 +111,11 @@ const setVersion =
     json.launch = { ...launch, ...digest, templateVersion: version, exactVersion: true };
   };
 
-/** Done when every node runs the version of the spec and every slot serves. */
+/** Done when every node runs the version of the spec and every slot serves. Fails if that version has failed. */
 export function rolled(view: ClusterView): Progress {
   const { desired, launch } = view.spec;
   const live = view.nodes.filter(({ condition }) => condition !== 'ending');
-  const old = live.filter(({ node }) => node.templateVersion !== launch.templateVersion);
+  const old = live.filter((row) => isBehind(row, launch.templateVersion));
   const serving = view.slots.filter(({ state }) => state === 'serving').length;
   const slots = old.flatMap(({ node }) => node.slotLaunch?.slot ?? []);
   const rest =
@@ -108,8 +123,21 @@ export function rolled(view: ClusterView): Progress {
       ? ''
       : `; remaining: ${slots.length === 1 ? 'slot' : 'slots'} ${slots.slice(0, 8).join(', ')}${slots.length > 8 ? ', ...' : ''}`;
   const text = `${live.length - old.length} of ${countText(live.length, 'node')} at version ${launch.templateVersion}, ${serving} of ${countText(desired, 'slot')} serving${rest}.`;
-  return servingProgress(old.length === 0 && serving === desired && live.length === desired, text, view);
+  const failure = view.issues.find(({ kind }) => kind === 'version-failed');
+  if (failure !== undefined)
+    return { done: false, hasFailed: true, text: [failure.text, ...trialLog(view)].join('\n') };
+  const trial = view.issues.find(({ kind }) => kind === 'version-on-trial');
+  const done = old.length === 0 && serving === desired && live.length === desired && trial === undefined;
+  const holds = view.issues.filter(({ kind }) => kind === 'version-on-trial' || kind === 'unsafe' || kind === 'paused');
+  const whole = [text, ...(done ? [] : holds.slice(0, 3).map((issue) => issue.text))].join(' ');
+  return servingProgress(done, whole, view);
 }
+
+/** Each new node that serves is a step. An old node can wait for its tasks for hours, up to `failover.taskWaitTime`. */
+const advanceOf = ({ nodes, spec }: ClusterView): Pick<Progress, 'step' | 'isHeld'> => ({
+  step: nodes.filter((row) => row.condition === 'serving' && !isBehind(row, spec.launch.templateVersion)).length,
+  isHeld: nodes.some(({ node }) => node.blockedDisruption?.includes('takes no new tasks') === true),
+});
 
 /** @throws UserError if the template or the requested version does not exist */
 async function newestVersion(session: Session, templateId: string, asked: number | null): Promise<number> {

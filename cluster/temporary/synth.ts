@@ -104,6 +104,8 @@ function propsOf(stack: Stack, request: Request, { vpcId, cidr, subnets }: Place
     capacity: { ...request.capacity, desired: request.nodes, ...(types.length === 0 ? {} : { instanceTypes: types }) },
     machine: request.machine,
     lease: Duration.seconds(request.leaseMs / 1_000),
+    // The owner itself waits until the nodes serve.
+    waitForHealthyNode: false,
     // The reconciler also checks the lease.
     failover: { reconcileInterval: RECONCILE_INTERVAL, ...request.failover },
     ...(request.loadBalancing === null ? {} : { loadBalancing: request.loadBalancing }),

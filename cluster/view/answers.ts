@@ -1,6 +1,7 @@
 /** The responses of AWS about a cluster. */
 import type { SpotPrice, TargetAnswer } from '../../aws/describe.js';
 import type { NodeView } from '../../core/cloud.js';
+import type { ReleaseRecord } from '../../core/release/record.js';
 import type { SlotLaunch } from '../../core/slots/slot-generation.js';
 import type { Spec } from '../../core/spec/spec.js';
 
@@ -93,6 +94,8 @@ export interface Answers {
   readonly reports: readonly ReportHead[];
   /** Slot records of empty slots. */
   readonly slotRecords: ReadonlyMap<number, SlotLaunch>;
+  /** Absent or null: there is none, or it was not read. */
+  readonly release?: ReleaseRecord | null;
   /** Slots whose last nodes could not boot. Absent: not read. */
   readonly bootFailures?: readonly BootFailure[];
   readonly unseen: readonly Unseen[];

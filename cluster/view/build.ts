@@ -1,7 +1,8 @@
 /** Builds the view of a cluster from the responses of AWS. Pure. */
+import { releaseState } from '../../core/release/record.js';
 import { measuredLoad } from '../../core/scaling/measured.js';
 import { inSlot, isHolder, isLiveNode } from '../../core/slots/nodes.js';
-import { isTemplateCurrent } from '../../core/spec/revision.js';
+import { isTemplateCurrent, workloadsDigest } from '../../core/spec/revision.js';
 import { type Spec, slotsOf } from '../../core/spec/spec.js';
 import { type Answers, groupText, isHealthyIn, type OpsNode, poolName, targetGroupsOf } from './answers.js';
 import { findIssues } from './issues.js';
@@ -27,6 +28,7 @@ export function viewOf(spec: Spec, region: string, answers: Answers): ClusterVie
     atMs: answers.atMs,
     region,
     spec,
+    release: answers.release == null ? null : releaseState(spec, answers.release),
     slots,
     nodes: rows,
     pools: poolsOf(spec, live, prices),
@@ -87,8 +89,15 @@ function rowOf(
     health,
     ageMs: Math.max(0, answers.atMs - node.launchTimeMs),
     usdPerHour: node.lifecycle === 'spot' ? (prices.get(poolName(node.instanceType, node.zone)) ?? null) : null,
-    old: node.templateVersion === null ? null : !isTemplateCurrent(node, spec.launch),
+    old: isOld(node, spec),
   };
+}
+
+function isOld(node: OpsNode, spec: Spec): boolean | null {
+  // A node that does not serve yet has not reported its workloads, and agents of 0.2.0 never do.
+  const digest = node.workloads ?? node.trial ?? null;
+  if (digest !== null && digest !== workloadsDigest(spec)) return true;
+  return node.templateVersion === null ? null : !isTemplateCurrent(node, spec.launch);
 }
 
 function conditionOf(node: OpsNode, health: NodeRow['health']): NodeCondition {

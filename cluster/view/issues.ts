@@ -10,6 +10,7 @@ import { countText, elapsedText, timeText } from '../../core/text/format.js';
 import { wallMs } from '../../core/time.js';
 import { safetyView } from '../change/safety.js';
 import type { Answers, OpsNode } from './answers.js';
+import { findReleaseIssues } from './release-issues.js';
 import { findReplicaIssues } from './replica-issues.js';
 import {
   type Issue,
@@ -181,7 +182,9 @@ function waiting(view: Observed, answers: Pick<Answers, 'specChangedMs'>): Issue
   }
   const notServing = slots.filter(({ state }) => state !== 'serving');
   const hold = notServing.length === 0 ? '' : ` The agents wait until every slot serves (${named(notServing)}).`;
-  found.push(...findUpdateIssues(view, hold, answers.specChangedMs ?? null));
+  const unproven = findReleaseIssues(view);
+  found.push(...unproven);
+  if (unproven.length === 0) found.push(...findUpdateIssues(view, hold, answers.specChangedMs ?? null));
   const outside = surplusNodes(nodes, spec);
   if (outside.length > 0) {
     const text = `Scale-in in progress: ${countText(outside.length, 'surplus node')} beyond the desired ${spec.desired}.${hold}`;
@@ -236,7 +239,10 @@ function findUpdateIssues(view: Observed, hold: string, changedMs: number | null
     const reason = lost === null ? '' : ` Its last replacement ${lost.instanceId} terminated.`;
     return [stopIssue(view, next, `No node was replaced for ${elapsedText(quietMs)}.${reason}`)];
   }
-  const text = `Rolling update in progress: ${old.length} of ${countText(nodes.length, 'node')} not yet on template version ${spec.launch.templateVersion}.${hold}`;
+  const { templateVersion } = spec.launch;
+  const sameTemplate = old.every(({ node }) => node.templateVersion === templateVersion);
+  const wanted = sameTemplate ? 'the new workloads' : `template version ${templateVersion}`;
+  const text = `Rolling update in progress: ${old.length} of ${countText(nodes.length, 'node')} not yet on ${wanted}.${hold}`;
   return [issueOf('update', text, old)];
 }
 

@@ -11,6 +11,7 @@ import { nodeView } from '../../aws/ec2.js';
 import { describeTargetsWithChecks } from '../../aws/failed-checks.js';
 import { inParallel } from '../../aws/parallel.js';
 import { s3Calls } from '../../aws/s3.js';
+import { type ReleaseRecord, releaseIn } from '../../core/release/record.js';
 import { failedBoots, inSlot, isHolder } from '../../core/slots/nodes.js';
 import type { SlotLaunch } from '../../core/slots/slot-generation.js';
 import { TAG } from '../../core/slots/tags.js';
@@ -59,17 +60,23 @@ export async function readAnswers(session: Session, spec: Spec, known: Known = {
   const orElse = optional(session, unseen, known.failed);
   const arns = targetGroupsOf(spec.workloads);
   const reading = readNodes(session, spec);
-  const [nodes, groups, prices, reports] = await Promise.all([
+  const [nodes, groups, prices, reports, release] = await Promise.all([
     reading,
     inParallel(arns, (arn) => orElse(groupText(arn), readTargets(session, arn), null)),
     known.prices ??
       reading.then((all) => orElse('spot prices', readSpotPrices(session, [...spec.launch.pools, ...all]), [])),
     known.reports ?? orElse(REPORTS, readReports(session, spec.bucket, unseen), []),
+    orElse('the release record', readRelease(session, spec), null),
   ]);
   const slotRecords = await orElse('slot records', readSlotRecords(session, spec, nodes), new Map());
   const bootFailures = await orElse('console output', readBootFailures(session, spec, nodes), []);
   const answered = groups.filter((group) => group !== null);
-  return { atMs: Date.now(), nodes, groups: answered, prices, reports, slotRecords, bootFailures, unseen };
+  return { atMs: Date.now(), nodes, groups: answered, prices, reports, slotRecords, release, bootFailures, unseen };
+}
+
+async function readRelease(session: Session, { bucket }: Spec): Promise<ReleaseRecord | null> {
+  const client = await session.client('s3');
+  return releaseIn(await s3Calls(() => client).readRelease({ bucket }, { abortSignal: AbortSignal.timeout(10_000) }));
 }
 
 export async function readNodes(session: Session, spec: Pick<Spec, 'cluster' | 'clusterUid'>): Promise<OpsNode[]> {

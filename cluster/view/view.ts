@@ -1,6 +1,7 @@
 /** The state of a cluster for operators: slots, nodes, pools, workloads, and issues. */
 
 import type { HealthState, SpotPrice } from '../../aws/describe.js';
+import type { ReleaseState } from '../../core/release/record.js';
 import type { SlotGeneration, SlotLaunch } from '../../core/slots/slot-generation.js';
 import { type MeasuredLoad, type Spec, slotsOf } from '../../core/spec/spec.js';
 import type { OpsNode, ReportHead, Unseen } from './answers.js';
@@ -29,7 +30,7 @@ export interface NodeRow {
   readonly ageMs: number;
   /** Spot price of its pool. Null: on-demand or unknown. */
   readonly usdPerHour: number | null;
-  /** A rolling update will replace the node, because its launch template differs. Null: unknown. */
+  /** A rolling update will replace the node, because its launch template or its workloads differ. Null: unknown. */
   readonly old: boolean | null;
 }
 
@@ -121,6 +122,8 @@ const ISSUE_LEVELS = {
   standby: 'waiting',
   update: 'waiting',
   'update-stopped': 'risk',
+  'version-failed': 'risk',
+  'version-on-trial': 'waiting',
   'scale-in': 'waiting',
   'on-demand': 'waiting',
   unsafe: 'waiting',
@@ -153,6 +156,8 @@ export interface ClusterView {
   readonly atMs: number;
   readonly region: string;
   readonly spec: Spec;
+  /** Whether the version of the spec has proved itself. Null: the agents have recorded nothing, or it is unknown. */
+  readonly release: ReleaseState | null;
   readonly slots: readonly SlotRow[];
   /**
    * All nodes that are not terminated, by slot and generation. Nodes without a slot or outside of the spec come last.

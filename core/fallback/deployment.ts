@@ -157,10 +157,10 @@ export function emptySpec(text: string, parameterVersion: number): string | null
 /** EC2 reclaimed the node, or a user terminated it. The cluster's settings are not the cause. */
 const NO_MISTAKE = /^Server\.(Spot|InsufficientInstanceCapacity)|^Client\.UserInitiated/;
 
-const CLOCKS_DIFFER_MS = 5_000;
+export const CLOCKS_DIFFER_MS = 5_000;
 
 /** Fixes for the causes that EC2's codes represent. */
-const FIXES: Readonly<Record<string, string>> = {
+export const FIXES: Readonly<Record<string, string>> = {
   'Client.InternalError':
     'Usually, a customer managed key encrypts the volumes by default. Set machine.volumeKey to this key.',
   'Client.VolumeLimitExceeded': 'Request a higher EBS quota, or reduce machine.rootVolumeSize.',

@@ -41,6 +41,8 @@ export interface FallbackCalls extends CloudCalls {
   readMarker(call: { bucket: string; key: string }): WallMs | null;
   /** Starts the deletion of a stack. Succeeds if the stack no longer exists. */
   deleteStack(call: { stackId: string }): null;
+  /** Reads the status of a stack, such as `UPDATE_ROLLBACK_IN_PROGRESS`. */
+  readStackStatus(call: { stackId: string }): string;
   /** Sends at most ten events to EventBridge. Fails if EventBridge rejects one of them. */
   publish(call: { events: readonly ClusterEvent[] }): null;
   /** Lists journals of ended tasks whose keys follow `after`. */

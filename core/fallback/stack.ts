@@ -24,6 +24,21 @@ export interface StackRequest {
   readonly contents: Contents | null;
   /** Present if the resource is a selection of instance types: the requirements, not validated. */
   readonly requirements: string | null;
+  /** Present if the resource is a stage of the wait for the proof of a version. */
+  readonly proof: ProofStage | null;
+}
+
+/** The result of a stage that leaves the decision to the next one. */
+export const PENDING = 'pending';
+
+export interface ProofStage {
+  /** The result of the stage before this one. */
+  readonly previous: string;
+  readonly isLast: boolean;
+  /** Says if the first launches lacked capacity or quota. */
+  readonly shortage: string;
+  /** Whether a slot had a node after these launches. */
+  readonly hasNodes: boolean;
 }
 
 export interface Contents {
@@ -39,7 +54,9 @@ export function readStackRequest(event: unknown): StackRequest | null {
     event;
   if (RequestType !== 'Create' && RequestType !== 'Update' && RequestType !== 'Delete') return null;
   if (!isText(ResponseURL) || !isText(StackId) || !isText(RequestId) || !isText(LogicalResourceId)) return null;
-  const { ClusterUid, Bucket, Empty, Requirements } = isObject(ResourceProperties) ? ResourceProperties : {};
+  const properties = isObject(ResourceProperties) ? ResourceProperties : {};
+  const { ClusterUid, Bucket, Empty, Requirements, Previous, IsLast, Shortage, Nodes } = properties;
+  const shortage = isText(Shortage) ? Shortage : NO_SHORTAGE;
   return {
     type: RequestType,
     responseUrl: ResponseURL,
@@ -49,8 +66,11 @@ export function readStackRequest(event: unknown): StackRequest | null {
     physicalResourceId: isText(PhysicalResourceId) ? PhysicalResourceId : null,
     clusterUid: typeof ClusterUid === 'string' && /^[a-z0-9]{1,12}$/.test(ClusterUid) ? ClusterUid : null,
     // CloudFormation passes all values as text.
-    contents: isText(Bucket) ? { bucket: Bucket, empty: Empty === 'true' } : null,
+    contents: isText(Bucket) && !isText(Previous) ? { bucket: Bucket, empty: Empty === 'true' } : null,
     requirements: isText(Requirements) ? Requirements : null,
+    proof: isText(Previous)
+      ? { previous: Previous, isLast: IsLast === 'true', shortage, hasNodes: Nodes !== '0' }
+      : null,
   };
 }
 
@@ -99,10 +119,49 @@ export function answerOfSeeding(filled: readonly Filled[], held: number, type: S
     const { code, message } = wrong.error;
     return failed(`Cannot launch the nodes: ${code}: ${message}`);
   }
-  if (empty.length === 0) return succeeded(`${countText(launched, 'node')} launched, ${held} already running.`);
+  const running = `${countText(launched, 'node')} launched, ${held} already running`;
+  const Nodes = String(launched + held);
+  if (empty.length === 0) return { ...succeeded(`${running}.`), data: { Shortage: NO_SHORTAGE, Nodes } };
   const codes = [...new Set(empty.map(({ error }) => error?.code ?? 'OutOfTime'))].sort().join(', ');
-  const reason = `${countText(launched, 'node')} launched, ${held} already running, ${empty.length} missing (${codes}). The reconciler continues to launch them.`;
-  return succeeded(reason);
+  const quota = empty.some(({ error }) => error?.kind === 'quota') ? ' Request a higher quota: see synkti doctor.' : '';
+  const goesOn = `The reconciler continues to launch them.${quota}`;
+  const Shortage = `${empty.length} of ${countText(filled.length + held, 'node')} could not be launched (${codes}). ${goesOn}`;
+  return { ...succeeded(`${running}, ${empty.length} missing (${codes}). ${goesOn}`), data: { Shortage, Nodes } };
+}
+
+export const NO_SHORTAGE = 'No node is missing.';
+
+/** The response has the result twice. */
+const MAX_RESULT_BYTES = 1_000;
+
+export const answerOfProof = (result: string): StackAnswer => ({
+  ...succeeded(cut(result, MAX_RESULT_BYTES)),
+  data: { Result: cut(result, MAX_RESULT_BYTES) },
+});
+
+/** The reason has as many of the last lines of the log as fit. */
+export function failureOfProof(text: string, log: readonly string[]): StackAnswer {
+  const head = cut(`The new version did not prove itself. ${text}`, MAX_RESULT_BYTES);
+  let reason = head;
+  for (let count = 1; count <= log.length; count++) {
+    const lines = log.slice(-count).map((line) => cut(line, MAX_LOG_LINE_BYTES));
+    const longer = [head, 'The last lines of its log:', ...lines].join('\n');
+    if (bytesOf(longer) <= MAX_REASON_BYTES) reason = longer;
+  }
+  return failed(reason);
+}
+
+const MAX_LOG_LINE_BYTES = 300;
+/** Leaves room for the IDs in the response. */
+const MAX_REASON_BYTES = 2_500;
+
+/** The size of a text in the response. */
+const bytesOf = (text: string): number => new TextEncoder().encode(JSON.stringify(text)).length;
+
+function cut(text: string, maxBytes: number): string {
+  let rest = text.slice(0, maxBytes);
+  while (bytesOf(rest) > maxBytes) rest = rest.slice(0, -10);
+  return rest;
 }
 
 const isMistake = (error: CloudError): boolean =>
@@ -165,7 +224,7 @@ export function answerBody(
 ): string {
   return JSON.stringify({
     Status: status,
-    Reason: reason.slice(0, 1_000),
+    Reason: cut(reason, data === undefined ? MAX_REASON_BYTES : MAX_RESULT_BYTES),
     PhysicalResourceId: physicalResourceId,
     StackId: request.stackId,
     RequestId: request.requestId,

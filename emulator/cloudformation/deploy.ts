@@ -84,6 +84,7 @@ export class Stack implements StackContext {
     this.stack = { name: stackName, id, region, accountId };
     this.#parameters = parameters ?? {};
     this.#engine = new StackEngine(this, { hooks: hooks ?? {}, exports: exports ?? new Map(), onEvent });
+    cloud.stackStatuses.set(id, () => this.#engine.status);
   }
 
   /** Hooks of the current deployment or rollback. */
@@ -132,6 +133,7 @@ export class Stack implements StackContext {
 
   /** Closes sockets but deletes no resources. Idempotent. */
   close(): void {
+    this.cloud.stackStatuses.delete(this.stack.id);
     this.clients.close();
   }
 

@@ -23,6 +23,7 @@ import { outputKey, resolveValue } from './intrinsics.js';
 import { Props } from './props.js';
 import type { Call, ResourceType, ResourceTypes, StackContext } from './resource-type.js';
 import { stackScope } from './scope.js';
+import type { StackStatus } from './stack-record.js';
 import { recorded, stubReason } from './stub-resource.js';
 import type { Resource, Template } from './template.js';
 import { BALANCER } from './types/balancer.js';
@@ -77,6 +78,7 @@ export class StackEngine {
   readonly #options: EngineOptions;
   /** Hooks of the current deployment or rollback. */
   hooks: TemplateHooks;
+  status: StackStatus = 'CREATE_IN_PROGRESS';
   /** In the order of creation. */
   #entries = new Map<string, Entry>();
   /** Replaced resources that still exist. */
@@ -102,20 +104,21 @@ export class StackEngine {
   /** @throws DeployError after the rollback */
   async apply(request: StackRequest, signal?: AbortSignal): Promise<void> {
     const former = this.#applied;
+    const [operation, rollback] =
+      former === null ? (['CREATE', 'ROLLBACK'] as const) : (['UPDATE', 'UPDATE_ROLLBACK'] as const);
     try {
+      this.status = `${operation}_IN_PROGRESS`;
       await this.#apply(request, signal);
       this.#applied = request;
+      this.status = `${operation}_COMPLETE`;
     } catch (error) {
       const failure = asDeployError(error, null, '');
+      this.status = `${rollback}_IN_PROGRESS`;
       const leftovers = await this.#rollBack(former);
-      throw leftovers === null
-        ? failure
-        : new DeployError(
-            failure.code,
-            `${failure.message} The rollback failed, too: ${leftovers}`,
-            failure.logicalId,
-            error,
-          );
+      this.status = `${rollback}_${leftovers === null ? 'COMPLETE' : 'FAILED'}`;
+      if (leftovers === null) throw failure;
+      const message = `${failure.message} The rollback failed, too: ${leftovers}`;
+      throw new DeployError(failure.code, message, failure.logicalId, error);
     }
   }
 

@@ -55,6 +55,9 @@ export function cloudformationService({ stacks, cloud }: CloudformationOptions):
         };
       }),
       action(DescribeStacksCommand, ({ StackName: name, NextToken: _ }) => {
+        // A stack that was not created through this API has only a status.
+        const status = stacks.find(name ?? '') === null ? cloud().stackStatuses.get(name ?? '') : undefined;
+        if (status !== undefined) return { Stacks: [{ StackId: name, StackStatus: status() }] };
         const found =
           name === undefined
             ? stacks.list().filter(({ status }) => status !== 'DELETE_COMPLETE')

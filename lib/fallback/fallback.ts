@@ -5,7 +5,7 @@
  *     scheduled change                                    -> queue (30 s) -> interruption
  *     state change of an instance                         -> queue (60 s) -> termination
  *     schedule                                                            -> reconciler
- *     CloudFormation (slots.ts)                                           -> lifecycle
+ *     CloudFormation (slots.ts, proof.ts)                                 -> lifecycle
  */
 import {
   Duration,
@@ -37,6 +37,7 @@ import {
   READ_ORPHANS,
   READ_TYPES,
   serviceRolePermissions,
+  stackStatusPermissions,
   terminatePermissions,
 } from './permissions.js';
 
@@ -136,6 +137,7 @@ export class Fallback extends Construct {
         ...orphanPermissions(cluster),
         ...serviceRolePermissions(cluster),
         ...clearSpecPermissions(cluster),
+        ...stackStatusPermissions(cluster),
         ...terminatePermissions(cluster),
       ],
       // In a separate policy, because the other one depends on the launch template and on all permissions of the nodes.

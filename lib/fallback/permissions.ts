@@ -106,6 +106,11 @@ export const leasePermissions = (cluster: OwnCluster): readonly Permission[] => 
   allow('DeleteStack', ['cloudformation:DeleteStack'], [Stack.of(cluster).stackId]),
 ];
 
+/** Tell a rollback from a deployment. CloudFormation sends the same request for both. */
+export const stackStatusPermissions = (cluster: OwnCluster): readonly Permission[] => [
+  allow('ReadStackStatus', ['cloudformation:DescribeStacks'], [Stack.of(cluster).stackId]),
+];
+
 /** Empty the cluster's own bucket before CloudFormation deletes it. */
 export const emptyBucketPermissions = ({ bucket }: OwnCluster): readonly Permission[] => [
   allow('ListVersions', ['s3:ListBucketVersions'], [bucket.bucketArn]),

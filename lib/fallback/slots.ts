@@ -19,15 +19,15 @@ import {
   type aws_s3 as s3,
   Token,
 } from 'aws-cdk-lib';
-import type { Construct } from 'constructs';
-import { Dependable, type IConstruct, type IDependable } from 'constructs';
+import { Construct, Dependable, type IConstruct, type IDependable } from 'constructs';
 import { type InstanceRequirements, requirementsJson } from '../instance-requirements.js';
 import type { OwnCluster } from '../own-cluster.js';
 import { clusterUid } from '../spec-json.js';
 import { type Fallback, LIFECYCLE_TIMEOUT } from './fallback.js';
+import { awaitProof } from './proof.js';
 
 /**
- * Launches the first nodes, and terminates all nodes at deletion.
+ * Launches the first nodes, waits for the proof of their version, and terminates all nodes at deletion.
  *
  * @param network the resources that nodes need to reach the internet
  */
@@ -37,10 +37,16 @@ export function slotsResource(cluster: OwnCluster, fallback: Fallback, network: 
     resourceType: 'Custom::SynktiSlots',
     serviceToken: lifecycle.handler.functionArn,
     serviceTimeout: LIFECYCLE_TIMEOUT,
-    // Updates this resource when the spec changes.
-    properties: { ClusterUid: clusterUid(Stack.of(cluster)), Spec: cluster.specParameter.stringValue },
+    properties: {
+      ClusterUid: clusterUid(Stack.of(cluster)),
+      // Updates this resource when the spec changes, and when it has the attributes of an earlier release.
+      Spec: cluster.specParameter.stringValue,
+      Attributes: 'Nodes,Shortage',
+    },
   });
-  resource.node.addDependency(...network, allBut(cluster, fallback, [resource, ...triggers]));
+  const deployment = new Construct(cluster, 'Deployment');
+  awaitProof(cluster, deployment, fallback, resource);
+  resource.node.addDependency(...network, allBut(cluster, fallback, [resource, deployment, ...triggers]));
   for (const trigger of triggers) trigger.node.addDependency(resource);
 }
 

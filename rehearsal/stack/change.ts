@@ -60,6 +60,14 @@ export function withNewLaunchTemplate(template: unknown, cluster: string): unkno
   throw new UserError(`--update needs a launch template, but the template has none for the cluster ${cluster}.`);
 }
 
+/** Makes a deployment end without the proof of its version, by giving the first stage of the wait a result. */
+export const withoutWait = (template: unknown): unknown =>
+  mapResources(template, (resource) => {
+    const properties = members(resource.Properties);
+    if (resource.Type !== 'Custom::SynktiProof' || properties.Previous !== 'pending') return resource;
+    return { ...resource, Properties: { ...properties, Previous: 'The rehearsal watches the nodes itself.' } };
+  });
+
 function another(data: Members): Members {
   const [first, ...rest] = Array.isArray(data.BlockDeviceMappings) ? (data.BlockDeviceMappings as Json[]) : [];
   const { VolumeSize, ...ebs } = members(members(first).Ebs);

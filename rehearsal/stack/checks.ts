@@ -85,9 +85,15 @@ function appDeployed(evidence: Evidence, { changes }: StackFacts, app: DeployedA
   if (rollout === undefined) return { figure: '-', because: [`the deployment failed: ${problem ?? 'it did not end'}`] };
   const toMs = rollout.doneMs ?? evidence.timeline.endedMs;
   const served = servedDuring(evidence, changes, atMs, toMs);
-  const done = rollout.doneMs === null ? 'not complete' : `complete after ${seconds(toMs - atMs)}`;
-  const late =
-    rollout.doneMs === null && rollout.left.length === 0 ? ['not every slot had one healthy node in time'] : [];
+  const { restored, doneMs, left } = rollout;
+  const { desired } = evidence.timeline;
+  const unfinished =
+    restored === undefined
+      ? 'not complete'
+      : `rolled back, ${restored} of ${countText(desired, 'slot')} on the former version`;
+  const done = doneMs === null ? unfinished : `complete after ${seconds(toMs - atMs)}`;
+  const isLate = doneMs === null && left.length === 0 && restored !== desired;
+  const late = isLate ? ['not every slot had one healthy node in time'] : [];
   return {
     figure: `${done}, at least ${countText(served.least, 'node')} serving`,
     because: [...rollout.because, ...late, ...served.problem, ...rollout.left],

@@ -3,8 +3,9 @@ import { slotsOf } from '../../core/spec/spec.js';
 import { isHealed, type Look, targetOf } from '../answers.js';
 import type { RehearsalTimeline } from '../checks.js';
 import type { Recorder } from '../recorder.js';
-import { exitText, isUpdateHalted, lastLogLines, serviceState } from '../service-log.js';
+import { isUpdateHalted, lastLogLines } from '../service-log.js';
 import { denialText } from './facts.js';
+import { unhealthyText } from './rollback.js';
 import { StackRun, type StackRunOptions } from './stack-run.js';
 import { changesToCheck, checkContainers, type Rollout } from './upgrade.js';
 
@@ -61,11 +62,20 @@ export const extraMs = (run: StackRun): number =>
   (run.changes.length > 0 ? run.desired * ROLL_MS : 0) + (run.waitsForSpot ? RETURN_MS : 0);
 
 /** True if the nodes did not follow the last deployment of the app. Then no more changes follow by themselves. */
-export const isStopped = ({ busy, changes }: StackRun): boolean => !busy && changes.at(-1)?.rollout?.doneMs === null;
+export const isStopped = (run: StackRun): boolean =>
+  !run.busy && run.changes.at(-1)?.rollout?.doneMs === null && !(isRolledBack(run) && run.hasActionWithin(GOES_ON_MS));
+
+/** After a rollback, the scenario continues until it has a pause of this length. */
+const GOES_ON_MS = 60_000;
+
+/** True if the last deployment failed. The cluster must then recover with the former version. */
+const isRolledBack = ({ changes }: StackRun): boolean => changes.at(-1)?.rollout?.restored !== undefined;
+
+const isStuck = (run: StackRun): boolean => isStopped(run) && !isRolledBack(run);
 
 /** True if every slot has one healthy node of the desired version and no other node runs. */
 export function settled(look: Look, run: StackRun): boolean {
-  if (run.isDeleted || isStopped(run)) return true;
+  if (run.isDeleted || isStuck(run)) return true;
   const view = look();
   const { launch } = run.spec;
   const slots = [...slotsOf(run.spec)];
@@ -103,12 +113,7 @@ export async function followRollout(options: FollowOptions): Promise<Rollout> {
   return {
     doneMs: null,
     left: old.map(({ node }) => `slot ${node.slotLaunch?.slot} still has ${node.instanceId}`),
-    because: failed.map((id) => {
-      const service = serviceState(cloud, [id]);
-      const exits = exitText(service);
-      const why = exits === null ? service.problem : `the ${exits}`;
-      return `${id} with the new version did not become healthy${why === null ? '' : `: ${why}`}`;
-    }),
+    because: failed.map((id) => unhealthyText(cloud, id)),
     log: failed.length === 0 ? [] : lastLogLines(cloud, workload.name, failed),
   };
 }
@@ -136,7 +141,7 @@ export function neverHealthy(events: readonly TimelineEvent[], sinceMs: number, 
  */
 export function upToEnd(timeline: RehearsalTimeline, run: StackRun): RehearsalTimeline {
   const deletion = run.changes.find(({ what }) => what === 'delete');
-  if (deletion === undefined) return isStopped(run) ? { ...timeline, cutShort: true } : timeline;
+  if (deletion === undefined) return isStuck(run) ? { ...timeline, cutShort: true } : timeline;
   const events = timeline.events.filter(({ atMs }) => atMs <= deletion.atMs);
   return { ...timeline, events, endedMs: Math.min(timeline.endedMs, deletion.atMs), cutShort: true };
 }

@@ -19,6 +19,7 @@ import { type EntryPoint, entryPointTo } from './entry-point.js';
 import { type ChangeFact, permissionFacts, type StackFacts } from './facts.js';
 import { requiredResources, templateHooks } from './hooks.js';
 import { remainingResources } from './inventory.js';
+import { restoredSlots, rolledBack } from './rollback.js';
 import type { DeployedStack } from './settings.js';
 import { DeployedStacks } from './stacks.js';
 import { type AppSource, NodeWorkloads, type Rollout } from './upgrade.js';
@@ -86,7 +87,7 @@ export class StackRun {
       required: requiredResources,
     };
     const stacks = new DeployedStacks({ ...options, hooks, parameters: stack.parameters });
-    return new StackRun(options, stacks, await stacks.deploy(stack.before, stack));
+    return new StackRun(options, stacks, await stacks.deploy(stack.before, stack, stack.upgrade !== undefined));
   }
 
   get spec(): Spec {
@@ -160,7 +161,17 @@ export class StackRun {
     this.#enqueue(async () => {
       const change = this.changes.at(-1);
       if (change?.problem === null) change.rollout = await follow();
+      else if (change !== undefined) change.rollout = rolledBack(change, this.#options);
     });
+  }
+
+  /** True if the scenario has an action within this time. */
+  hasActionWithin(ms: number): boolean {
+    const { acts } = this.#options.settings.scenario;
+    const deployedMs = this.changes.find(({ app }) => app === 'current')?.atMs ?? 0;
+    const elapsedMs = Date.now() - deployedMs + (acts.find(({ act }) => act.type === 'deploy')?.atMs ?? 0);
+    // The timer of an action can be late.
+    return acts.some(({ atMs }) => atMs > elapsedMs - 1_000 && atMs <= elapsedMs + ms);
   }
 
   scale(nodes: number): void {
@@ -185,6 +196,8 @@ export class StackRun {
   async facts(): Promise<StackFacts> {
     await this.#work;
     const { cloud, stack } = this.#options;
+    const last = this.changes.at(-1);
+    if (last?.rollout?.restored !== undefined) last.rollout = { ...last.rollout, ...restoredSlots(this, cloud) };
     return {
       name: stack.name,
       resources: this.#resources,
@@ -215,7 +228,7 @@ export class StackRun {
       const change = this.#begin(what, desired, app);
       try {
         const source = { ...(version ?? this.#source), template: make(this.#source.template) };
-        await this.#stacks.deploy(version?.before ?? [], { ...source, name: stack.name });
+        await this.#stacks.deploy(version?.before ?? [], { ...source, name: stack.name }, app !== undefined);
         this.#source = source;
         this.#spec = specIn(cloud, stack.cluster.cluster);
         this.#end(change, null);
@@ -224,7 +237,9 @@ export class StackRun {
         );
       } catch (error) {
         this.#end(change, messageOf(error));
-        report(`stack update failed: ${messageOf(error)}`);
+        // The rollback has written the spec again.
+        this.#spec = specIn(cloud, stack.cluster.cluster);
+        report(`stack update failed: ${messageOf(error).split('\n')[0]}`);
       }
     });
   }

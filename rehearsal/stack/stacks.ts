@@ -10,6 +10,7 @@ import {
   type TemplateHooks,
 } from '../../emulator/index.js';
 import type { StackSource } from './assembly.js';
+import { withoutWait } from './change.js';
 
 interface StacksOptions {
   readonly cloud: AwsEmulator;
@@ -30,10 +31,15 @@ export class DeployedStacks {
     this.#options = options;
   }
 
-  /** Creates the stacks or updates them, in this order. Returns the last one. @throws DeployError */
-  async deploy(before: readonly StackSource[], last: StackSource): Promise<Stack> {
-    for (const source of before) await this.#deploy(source);
-    return this.#deploy(last);
+  /**
+   * Creates the stacks or updates them, in this order. Returns the last one.
+   *
+   * @param waits true: the last stack waits for the proof of its version, if its template does
+   * @throws DeployError
+   */
+  async deploy(before: readonly StackSource[], last: StackSource, waits = false): Promise<Stack> {
+    for (const source of before) await this.#deploy({ ...source, template: withoutWait(source.template) });
+    return this.#deploy(waits ? last : { ...last, template: withoutWait(last.template) });
   }
 
   async #deploy({ name, template, assetsDir }: StackSource): Promise<Stack> {
@@ -76,7 +82,9 @@ export class DeployedStacks {
 }
 
 function reportOf({ what, logicalId, type, ms, reason }: ResourceEvent, report: (text: string) => void): void {
-  if (what === 'failed') report(`${logicalId} (${type}) failed: ${reason ?? 'no reason given'}`);
+  // Most stages of the wait only pass a result on.
+  if (type === 'Custom::SynktiProof' && what !== 'failed' && ms < 3_000) return;
+  if (what === 'failed') report(`${logicalId} (${type}) failed: ${reason?.split('\n')[0] ?? 'no reason given'}`);
   else if (what !== 'created' && what !== 'deleted') report(`${logicalId} (${type}) was ${what}`);
   else if (type.startsWith('Custom::')) report(`${logicalId} (${type}) was ${what} in ${(ms / 1_000).toFixed(1)} s`);
 }

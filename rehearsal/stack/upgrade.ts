@@ -121,6 +121,8 @@ export function changesToCheck({ former, current }: Upgrade): string[] {
 export interface Rollout {
   /** When every slot had a healthy node of the deployed version. Null: never. */
   readonly doneMs: number | null;
+  /** Present if the deployment failed: the number of slots that serve with the former version at the end. */
+  readonly restored?: number;
   /** The nodes of the other version at the end, by slot. */
   readonly left: readonly string[];
   /** Why the update stopped. */
@@ -129,7 +131,7 @@ export interface Rollout {
   readonly log: readonly string[];
 }
 
-/** Remembers the workloads of each node, because their digest is in no tag. */
+/** Remembers the workloads of each node, because agents of 0.1.0 and 0.2.0 do not report them in a tag. */
 export class NodeWorkloads {
   readonly #digests = new Map<string, string>();
 
@@ -143,6 +145,6 @@ export class NodeWorkloads {
   /** True if the rolling update still replaces this node. */
   isOld({ node, old }: NodeRow, { spec }: Pick<ClusterView, 'spec'>): boolean {
     const wanted = workloadsDigest(spec);
-    return old === true || (this.#digests.get(node.instanceId) ?? wanted) !== wanted;
+    return old === true || (node.workloads ?? this.#digests.get(node.instanceId) ?? wanted) !== wanted;
   }
 }

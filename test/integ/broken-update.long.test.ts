@@ -1,13 +1,13 @@
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { Workload } from '../../lib/index.js';
+import { FileSource, Workload } from '../../lib/index.js';
 import { findBundles } from '../../rehearsal/bundles.js';
 import { Run } from '../cli/spawn.js';
 import { synthesizeCluster } from './template.js';
 
-it('reports a new version that never becomes healthy, also if EC2 interrupts the node that updates', async () => {
+it.concurrent('reports a new version that never becomes healthy, also if EC2 interrupts the node that updates', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'broken-update-'));
   const synthesize = (name: string, command: string[]): string =>
     synthesizeCluster(
@@ -31,3 +31,61 @@ it('reports a new version that never becomes healthy, also if EC2 interrupts the
   );
   expect(out).toMatch(/^Last lines of i-\w+\/state\/logs\/\w+\.log:\nno configuration$/m);
 });
+
+const server = (status: number): string => `
+  const answer = (_, response) => response.writeHead(${status}).end();
+  require('node:http').createServer({ keepAliveTimeout: 75_000 }, answer).listen(process.env.PORT, process.env.HOST);`;
+
+// Each release has its own files, so the replacement of a good node needs the permissions of the former deployment.
+it.concurrent.each([
+  {
+    what: 'exits at its start',
+    program: 'console.log("missing setting"); process.exit(1);',
+    health: { healthCheck: { path: '/' } },
+    reason: /The workload \w+ exited \d+ times in a row/,
+    log: 'missing setting',
+  },
+  {
+    what: 'answers 500, and only the load balancer checks it',
+    program: `console.log("listening"); ${server(500)}`,
+    health: {},
+    reason: /The load balancer has not called the workload \w+ healthy .*500/,
+    log: 'listening',
+  },
+])(
+  'rolls back a release that $what, while EC2 interrupts all good nodes',
+  { timeout: 600_000 },
+  async ({ program, health, reason, log }) => {
+    const folder = mkdtempSync(join(tmpdir(), 'bad-release-'));
+    function synthesize(name: string, text: string): string {
+      const source = join(folder, name, 'program');
+      mkdirSync(source, { recursive: true });
+      writeFileSync(join(source, 'server.cjs'), text);
+      const files = [{ source: FileSource.asset(source), path: '/opt/shop' }];
+      const workload = Workload.process({
+        command: [process.execPath, '/opt/shop/server.cjs'],
+        port: 8080,
+        files,
+        ...health,
+      });
+      synthesizeCluster(join(folder, name), { desired: 2 }, workload);
+      return join(folder, name, 'cdk.out');
+    }
+    const [former, current] = [synthesize('former', server(200)), synthesize('current', program)];
+    const interruptions = ['--interrupt', '1@4s', '--interrupt', '0@45s'];
+    const run = new Run(['rehearse', '--app', current, '--upgrade-from', former, ...interruptions]);
+    const { code, out, err } = await run.ended;
+    await run.cleanUp();
+    rmSync(folder, { recursive: true });
+    const report = out.replace(/\s+/g, ' ');
+    expect(code, out + err).toBe(1);
+    const failures = (out.match(/^FAIL .*/gm) ?? []).filter((line) => !line.includes('without errors of its own'));
+    expect(failures, out).toEqual([expect.stringContaining('The current app replaces all nodes')]);
+    expect(report).toContain('rolled back, 2 of 2 slots on the former version');
+    expect(report).toMatch(/the deployment failed: .*The new version did not prove itself/);
+    expect(report).toMatch(reason);
+    expect(report).toMatch(/ 0 failed/);
+    expect(report).not.toMatch(/skipped|The rollback failed/);
+    expect(out).toMatch(new RegExp(`^Last lines of .*\\n${log}$`, 'm'));
+  },
+);

@@ -1,9 +1,10 @@
 /**
  * Deploys the example stack with the real fallback functions to MiniStack, an AWS emulator by other authors. It checks
- * the replacement after a notice, after a termination, and by the reconciler, then an update and the deletion. Run it
- * with `npx tsx test/integ/ministack.ts` after `npm run build`. It needs the command `ministack` from PyPI.
+ * the replacement after a notice, after a termination, and by the reconciler, then an update, a failed deployment with its
+ * rollback, and the deletion. Run it with `npx tsx test/integ/ministack.ts` after `npm run build`. It needs the command `ministack` from PyPI.
  *
- * All connections use loopback. MiniStack gives every caller the same identity, so no agents run.
+ * All connections use loopback. MiniStack gives every caller the same identity, so no agents run. This script
+ * writes the release record in their place.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
@@ -15,8 +16,12 @@ import { CloudFormationClient, type Stack } from '@aws-sdk/client-cloudformation
 import { DescribeInstancesCommand, EC2Client, TerminateInstancesCommand } from '@aws-sdk/client-ec2';
 import { CreateBucketCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3';
 import { ListQueuesCommand, SendMessageCommand, SQSClient } from '@aws-sdk/client-sqs';
-import { PutParameterCommand, SSMClient } from '@aws-sdk/client-ssm';
+import { GetParameterCommand, PutParameterCommand, SSMClient } from '@aws-sdk/client-ssm';
 import { zip } from '../../aws/zip.js';
+import { RELEASE_KEY, type ReleaseRecord, releaseText } from '../../core/release/record.js';
+import { parseSpec } from '../../core/spec/parse.js';
+import { countedSpec, type Spec } from '../../core/spec/spec.js';
+import { provenOf, recordOf, trialOf } from '../core/release-fixtures.js';
 
 const ROOT = join(import.meta.dirname, '../..');
 const REGION = 'us-east-1';
@@ -163,12 +168,28 @@ async function test(endpoint: string, folder: string): Promise<void> {
       }),
     );
   };
+  const readSpec = async (): Promise<Spec> => {
+    const [Name = ''] = /\/synkti\/[a-z0-9-]+\/spec/.exec(template) ?? [];
+    const { Parameter } = await ssm.send(new GetParameterCommand({ Name }));
+    const parsed = parseSpec(countedSpec(Parameter?.Value ?? '', Parameter?.Version ?? 0));
+    if (!parsed.ok) throw new Error(parsed.problem);
+    return parsed.value;
+  };
+  const writeRelease = ({ bucket: Bucket }: Spec, parts: Partial<ReleaseRecord>) =>
+    s3.send(new PutObjectCommand({ Bucket, Key: RELEASE_KEY, Body: releaseText(recordOf(parts)) }));
   const Capabilities: cfn.Capability[] = ['CAPABILITY_NAMED_IAM'];
 
   await stacks.send(
     new cfn.CreateStackCommand({ StackName: STACK, TemplateURL: await upload('first.json', template), Capabilities }),
   );
+  await until('the first nodes run', 300, async () => (await nodes()).size === NODES);
+  const good = await readSpec();
+  await writeRelease(good, { proven: provenOf(good) });
   await until('the stack exists', 300, () => settled('CREATE_COMPLETE'));
+  const result = (await stack())?.Outputs?.find(({ OutputKey }) =>
+    OutputKey?.includes('DeploymentResult'),
+  )?.OutputValue;
+  if (!result?.includes('has proved itself')) throw new Error(`The result of the deployment is: ${result}`);
   const first = await nodes();
   if (first.size !== NODES) throw new Error(`The stack has ${first.size} nodes, not ${NODES}.`);
 
@@ -221,6 +242,22 @@ async function test(endpoint: string, folder: string): Promise<void> {
   );
   await until('the update is complete', 300, () => settled('UPDATE_COMPLETE'));
   await until('the update adds a node', 30, async () => (await nodes()).has('6.1'));
+
+  const bad = larger.replace('nginx:', 'broken:');
+  const isBad = (spec: Spec): boolean => JSON.stringify(spec.workloads).includes('broken:');
+  await stacks.send(
+    new cfn.UpdateStackCommand({ StackName: STACK, TemplateURL: await upload('third.json', bad), Capabilities }),
+  );
+  await until('the spec has a bad release', 60, async () => isBad(await readSpec()));
+  // Without a proven version, a rollback that waited for a proof would not end.
+  await writeRelease(good, { trial: trialOf(await readSpec(), { log: ['missing setting'] }) });
+  await until('the deployment is rolled back', 300, () => settled('UPDATE_ROLLBACK_COMPLETE'));
+  const { StackEvents = [] } = await stacks.send(new cfn.DescribeStackEventsCommand({ StackName: STACK }));
+  if (!StackEvents.some(({ ResourceStatusReason: why = '' }) => /exited 3 times[\s\S]*missing setting/.test(why))) {
+    throw new Error('No event of the stack has the reason and the log.');
+  }
+  if (isBad(await readSpec())) throw new Error('The rollback did not restore the spec.');
+  if ((await nodes()).size < NODES) throw new Error('The rollback terminated nodes.');
 
   await stacks.send(new cfn.DeleteStackCommand({ StackName: STACK }));
   await until('the stack is deleted', 400, () => settled('DELETE_COMPLETE'));

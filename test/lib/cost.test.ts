@@ -44,7 +44,7 @@ describe('cost of monitoring for six nodes', () => {
   });
 
   it('covers all resources', () => {
-    expect(Object.keys(everything)).toHaveLength(62);
+    expect(Object.keys(everything)).toHaveLength(66);
   });
 
   it('is unknown for an unknown resource type', () => {

@@ -56,6 +56,7 @@ it('deletes its stack with its own permissions when the lease expires, and leave
     capacity: { desired: 0, instanceTypes: [new ec2.InstanceType('m7g.large')] },
     failover: { reconcileInterval: Duration.minutes(1) },
     lease: Duration.minutes(2),
+    waitForHealthyNode: false,
   });
   const { directory, stacks } = app.synth();
   const template = stacks[0]?.template;
@@ -65,6 +66,7 @@ it('deletes its stack with its own permissions when the lease expires, and leave
     const { Variables } = (Properties as { Environment?: { Variables: Record<string, string> } }).Environment ?? {};
     if (Variables?.SYNKTI_LEASE_MS !== undefined) Variables.SYNKTI_LEASE_MS = String(LEASE_MS);
   }
+  template.Outputs = {};
   const own = openClients(cloud);
   const { files } = readAssets(directory, { name: 'Lent', id: '', region: REGION, accountId: ACCOUNT });
   await publishAssets({ clients: own, atEnd: () => {} }, files);

@@ -97,6 +97,7 @@ const ASKED: Readonly<Record<Op, readonly Call[]>> = {
   ],
   readObject: [['read task records', 's3:GetObject', `${BUCKET}/tasks/ended/0-i-1-1.jsonl`]],
   deleteStack: [['delete the stack', 'cloudformation:DeleteStack', STACK_ID]],
+  readStackStatus: [['read the status of the stack', 'cloudformation:DescribeStacks', STACK_ID]],
   returnMessage: [
     ['find the queue', 'sqs:GetQueueUrl', QUEUE],
     ['return a message', 'sqs:ChangeMessageVisibility', QUEUE],
@@ -142,6 +143,7 @@ const OPS: Readonly<Record<Name, readonly Op[]>> = {
   Lifecycle: [
     ...ALL,
     'writeSpecParameter',
+    'readStackStatus',
     'terminate',
     'findOrphans',
     'deleteOrphan',

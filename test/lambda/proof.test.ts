@@ -1,0 +1,205 @@
+/** The wait of a deployment, with the times of AWS in virtual time. CloudFormation runs its stages one after another. */
+import { describe, expect, it } from 'vitest';
+import type { NodeView } from '../../core/cloud.js';
+import type { AnyCall, AnyOutcome } from '../../core/fallback/port.js';
+import { releaseText } from '../../core/release/record.js';
+import { DEFAULT_POLICY } from '../../core/spec/policy.js';
+import { workloadsDigest } from '../../core/spec/revision.js';
+import type { Spec } from '../../core/spec/spec.js';
+import type { HandlerParts } from '../../lambda/host.js';
+import { createLifecycleHandler } from '../../lambda/lifecycle.js';
+import { ok } from '../core/fallback/play.js';
+import { node } from '../core/fallback/scene.js';
+import { at, EPOCH_MS, failure, specOf } from '../core/fixtures.js';
+import { provenOf, recordOf, trialOf } from '../core/release-fixtures.js';
+
+const MINUTE = 60_000;
+const SPEC = specOf({ version: 5, policy: DEFAULT_POLICY, gossip: { ...specOf().gossip, preset: 'lan' } });
+const FORMER = provenOf({ ...SPEC, launch: { ...SPEC.launch, templateVersion: 2 } });
+const OLD = [0, 1, 2].map((slot) => node(slot, 1, { templateVersion: 2, launchTimeMs: EPOCH_MS - 60 * MINUTE }));
+const tried = (generation: number, change: Partial<NodeView> = {}): NodeView =>
+  node(0, generation, { templateVersion: 3, trial: workloadsDigest(SPEC), phase: null, ...change });
+const UNBOOTED = { state: 'terminated', endReason: 'Client.InstanceInitiatedShutdown' } as const;
+
+interface World {
+  readonly type?: 'Create' | 'Update';
+  readonly spec?: Spec;
+  readonly nodes?: (nowMs: number) => readonly NodeView[];
+  readonly record?: (nowMs: number) => Parameters<typeof recordOf>[0] | null;
+  readonly status?: (nowMs: number) => AnyOutcome;
+  /** The attributes of the slots. */
+  readonly slots?: object;
+}
+
+interface Response {
+  readonly Status: string;
+  readonly Reason: string;
+  readonly Data?: { readonly Result: string };
+}
+
+/** Sends requests to the function, and checks that it keeps the limits of Lambda and CloudFormation. */
+function functionIn({
+  spec = SPEC,
+  nodes = () => [...OLD, tried(2)],
+  record = () => ({ proven: FORMER }),
+  status,
+}: World) {
+  let nowMs = 0;
+  const answer = (call: AnyCall): AnyOutcome => {
+    const stored = record(nowMs);
+    if (call.op === 'readStackStatus') return status?.(nowMs) ?? ok('UPDATE_IN_PROGRESS');
+    if (call.op === 'readSpecParameter') return ok({ text: JSON.stringify(spec), version: 5, changedMs: EPOCH_MS });
+    if (call.op === 'readRelease') return ok(stored && { text: releaseText(recordOf(stored)) });
+    return call.op === 'findNodes' ? ok(nodes(nowMs)) : failure('configuration');
+  };
+  const parts: HandlerParts = {
+    settings: { cluster: 'web', specParameter: '/synkti/web/spec', drainDocument: null, region: 'r', lease: null },
+    telemetry: { log: () => {}, count: () => {} },
+    callAws: async (call) => answer(call),
+    clock: () => at(nowMs),
+    pause: async (ms) => {
+      nowMs += ms;
+    },
+  };
+  return async (RequestType: string, ResourceProperties: object): Promise<Response & { readonly minutes: number }> => {
+    const endMs = nowMs + 15 * MINUTE;
+    let body = '';
+    const ids = { StackId: 's'.repeat(250), RequestId: 'r'.repeat(36), LogicalResourceId: 'l'.repeat(255) };
+    await createLifecycleHandler(parts, async (_url, text) => {
+      body = text;
+    })(
+      { RequestType, ResponseURL: 'u', ...ids, ResourceProperties },
+      { getRemainingTimeInMillis: () => endMs - nowMs },
+    );
+    expect(nowMs).toBeLessThan(endMs - 30_000);
+    expect(Buffer.byteLength(body)).toBeLessThanOrEqual(4_096);
+    return { ...JSON.parse(body), minutes: Math.round(nowMs / MINUTE) };
+  };
+}
+
+/** Returns the response of the stage that fails, or of the last of four. */
+async function deploy(world: World) {
+  const ask = functionIn(world);
+  const common = { Bucket: 'synkti-web', Shortage: 'No node is missing.', Nodes: '3', ...world.slots };
+  for (let stage = 1, Previous = 'pending'; ; stage++) {
+    const response = await ask(world.type ?? 'Update', { ...common, Previous, IsLast: String(stage === 4) });
+    if (stage === 4 || response.Data === undefined) return response;
+    Previous = response.Data.Result;
+  }
+}
+
+describe('a deployment', () => {
+  it('succeeds when the version has proved itself, also after the time of several invocations', async () => {
+    const spec = { ...SPEC, policy: { ...SPEC.policy, bootTimeoutMs: 45 * MINUTE } };
+    const record = (nowMs: number) => ({ proven: nowMs < 40 * MINUTE ? FORMER : provenOf(spec) });
+    expect(await deploy({ spec, record })).toMatchObject({
+      Status: 'SUCCESS',
+      Data: { Result: 'This version has proved itself on i-0-1. No node is missing.' },
+      minutes: 40,
+    });
+  });
+
+  it('fails with the reason and the last lines of the log', async () => {
+    const trial = trialOf(SPEC, { log: ['starting', '\u001b[31mno configuration'] });
+    const { Status, Reason, minutes } = await deploy({
+      record: (nowMs) => ({ proven: FORMER, trial: nowMs < 3 * MINUTE ? null : trial }),
+    });
+    expect([Status, minutes]).toEqual(['FAILED', 3]);
+    expect(Reason.split('\n')).toEqual([
+      'The new version did not prove itself. On i-0-2: The workload api exited 3 times in a row.',
+      'The last lines of its log:',
+      'starting',
+      '?[31mno configuration',
+    ]);
+  });
+
+  it('keeps the end of a log that does not fit into the response', async () => {
+    const log = [...Array.from({ length: 19 }, () => '界"'.repeat(250)), 'the end'];
+    const { Reason } = await deploy({ record: () => ({ trial: trialOf(SPEC, { log, reason: '界'.repeat(500) }) }) });
+    expect(Reason).toMatch(/\nthe end$/);
+  });
+
+  it('ignores the failure of an earlier deployment of the same version', async () => {
+    const trial = trialOf(SPEC, { specVersion: 3 });
+    const record = (nowMs: number) => (nowMs < 4 * MINUTE ? { proven: FORMER, trial } : { proven: provenOf(SPEC) });
+    expect(await deploy({ record })).toMatchObject({ Status: 'SUCCESS', minutes: 4 });
+  });
+
+  it('fails if the first nodes end before an agent runs', async () => {
+    const nodes = (nowMs: number) => [tried(1, UNBOOTED), tried(2, nowMs < 4 * MINUTE ? {} : UNBOOTED), tried(3)];
+    const { Status, Reason, minutes } = await deploy({ type: 'Create', nodes, record: () => null });
+    expect([Status, minutes]).toEqual(['FAILED', 4]);
+    expect(Reason).toMatch(/2 nodes ended during the boot .* The boot script failed\./);
+  });
+
+  it('fails if the agent of the new node reports nothing', async () => {
+    const { Status, Reason, minutes } = await deploy({});
+    expect([Status, minutes]).toEqual(['FAILED', 30]);
+    expect(Reason).toContain('The agent of i-0-2 has reported nothing.');
+  });
+
+  it('waits while a download advances, and fails with the last stage', async () => {
+    const nodes = (nowMs: number) => [tried(2, { progress: { atMs: EPOCH_MS + nowMs, writtenMiB: nowMs } })];
+    const { Status, Reason, minutes } = await deploy({ nodes });
+    expect([Status, minutes]).toEqual(['FAILED', 56]);
+    expect(Reason).toContain('The deployment cannot wait longer.');
+  });
+
+  it('succeeds without capacity for a new node, and says so', async () => {
+    const reclaimed = tried(2, { state: 'terminated', endReason: 'Server.SpotInstanceTermination' });
+    const { Status, Data, minutes } = await deploy({ nodes: () => [...OLD, reclaimed] });
+    expect([Status, minutes]).toEqual(['SUCCESS', 10]);
+    expect(Data?.Result).toMatch(/^This version has not proved itself yet, because no node could start with it\./);
+  });
+
+  it('waits while the agents replace lost nodes before they try the version', async () => {
+    const booting = node(1, 2, { templateVersion: 2, phase: null });
+    const nodes = (nowMs: number) => [...OLD, nowMs < 20 * MINUTE ? booting : tried(2)];
+    const record = (nowMs: number) => ({ proven: FORMER, trial: nowMs < 24 * MINUTE ? null : trialOf(SPEC) });
+    expect(await deploy({ nodes, record })).toMatchObject({ Status: 'FAILED', minutes: 24 });
+  });
+
+  it('succeeds at once if the first launches found no quota, and says so', async () => {
+    const slots = { Nodes: '0', Shortage: '3 of 3 nodes could not be launched (VcpuLimitExceeded).' };
+    const { Status, Data, minutes } = await deploy({ type: 'Create', nodes: () => [], record: () => null, slots });
+    expect([Status, minutes]).toEqual(['SUCCESS', 0]);
+    expect(Data?.Result).toMatch(/not proved itself yet.*\(VcpuLimitExceeded\)\.$/);
+  });
+
+  it('waits for first nodes that EC2 does not list yet', async () => {
+    const nodes = (nowMs: number) => (nowMs < 3 * MINUTE ? [] : [tried(1)]);
+    const record = (nowMs: number) => (nowMs < 8 * MINUTE ? null : { trial: trialOf(SPEC) });
+    expect(await deploy({ type: 'Create', nodes, record })).toMatchObject({ Status: 'FAILED', minutes: 8 });
+  });
+
+  it('succeeds at once for a cluster without nodes', async () => {
+    const world = { spec: { ...SPEC, desired: 0 }, nodes: () => [], slots: { Nodes: '0' } };
+    expect(await deploy(world)).toMatchObject({ Status: 'SUCCESS', minutes: 0 });
+  });
+});
+
+describe('a rollback', () => {
+  const record = () => ({ trial: trialOf(SPEC) });
+  const status = () => ok('UPDATE_ROLLBACK_IN_PROGRESS');
+
+  it('succeeds at once, even if the former version fails, too', async () => {
+    expect(await deploy({ record, status })).toMatchObject({ Status: 'SUCCESS', minutes: 0 });
+  });
+
+  it('succeeds if the slots cannot be filled', async () => {
+    const slots = (world: World) => functionIn({ ...world, nodes: () => [] })('Update', { ClusterUid: 'e1' });
+    expect((await slots({})).Status).toBe('FAILED');
+    expect(await slots({ status })).toMatchObject({ Status: 'SUCCESS', Data: { Nodes: '0' } });
+  });
+
+  it('is assumed if the status of the stack is unknown, and the output names the failure', async () => {
+    const { Status, Data } = await deploy({ record, status: () => failure('configuration', 'AccessDenied') });
+    expect(Status).toBe('SUCCESS');
+    expect(Data?.Result).toMatch(/^This version has FAILED.*AccessDenied.*exited 3 times/);
+  });
+
+  it('ends the wait of an update that a user cancels', async () => {
+    const canceled = (nowMs: number) => (nowMs < 2 * MINUTE ? ok('UPDATE_IN_PROGRESS') : status());
+    expect(await deploy({ status: canceled })).toMatchObject({ Status: 'SUCCESS', minutes: 2 });
+  });
+});
