@@ -44,10 +44,11 @@ beforeAll(async () => {
   });
   expect(stderr).not.toMatch(/ERROR/);
   const whole = JSON.parse(readFileSync(join(out, 'SynktiExample.template.json'), 'utf8'));
-  // Its function waits in real time. test/integ rehearses the stack with it.
-  for (const [id, { Type }] of Object.entries<{ Type: string }>(whole.Resources)) {
-    if (Type === 'Custom::SynktiSlots') delete whole.Resources[id];
-  }
+  // Their function waits in real time. test/integ rehearses the stack with them.
+  const resources = Object.entries<{ Type: string; DependsOn?: string[] }>(whole.Resources);
+  for (const [id, { Type }] of resources) if (/^Custom::Synkti(Slots|Proof)$/.test(Type)) delete whole.Resources[id];
+  for (const [, one] of resources) one.DependsOn &&= one.DependsOn.filter((id) => id in whole.Resources);
+  for (const id of Object.keys(whole.Outputs)) if (id.includes('DeploymentResult')) delete whole.Outputs[id];
   template = JSON.stringify(whole);
   const places = placesOf(JSON.parse(template), { region: REGION });
   const boot = planFromUserData();
