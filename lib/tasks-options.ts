@@ -84,6 +84,13 @@ export interface TasksOptions {
    */
   readonly processes?: boolean;
   /**
+   * Version of Python for commands and their setups, such as `'3.12'`. Nodes install it at their boot, and tasks find it
+   * as `python` and `python3`. Amazon Linux 2023 has 3.11 to 3.14. Containers have the Python of their image.
+   *
+   * @default - the `python3` of the machine image. Amazon Linux 2023 has 3.9, which current numpy and torch do not support
+   */
+  readonly python?: string;
+  /**
    * Run containers as the user of their image, which is often root. By default, they run as the agent's user. Set this
    * for images that work only with their own user. Their checkpoints must be readable for all users, and the agent
    * copies them before the upload.
@@ -92,9 +99,9 @@ export interface TasksOptions {
    */
   readonly useImageUser?: boolean;
   /**
-   * Size of the shared memory, `/dev/shm`, of each task in a container. Raise it for data loaders with several processes.
+   * Size of the shared memory, `/dev/shm`, of each task in a container. What a task uses of it counts as its memory.
    *
-   * @default Size.mebibytes(64)
+   * @default - the `memory` of the task
    */
   readonly shmSize?: Size;
   /**

@@ -108,9 +108,13 @@ export class Workload {
     if (this.#what.kind === 'process' && this.#what.hasOwnUser) {
       return { count: 0, needsInstanceMetadata: true, services: [this.name] };
     }
-    const { processes, maxTasksPerNode, needsInstanceMetadata } = this._tasks ?? { processes: false };
+    const { processes, maxTasksPerNode, needsInstanceMetadata, python } = this._tasks ?? { processes: false };
     if (processes === false) return undefined;
-    return { count: maxTasksPerNode ?? DEFAULT_TASKS_PER_NODE, needsInstanceMetadata: needsInstanceMetadata ?? false };
+    return {
+      count: maxTasksPerNode ?? DEFAULT_TASKS_PER_NODE,
+      needsInstanceMetadata: needsInstanceMetadata ?? false,
+      python,
+    };
   }
 
   /** @internal */
@@ -205,12 +209,16 @@ export class Workload {
     if (this.#what.kind === 'tasks') {
       const { memory, gpuMemory, maxTasksPerNode, lease, processes, useImageUser, needsInstanceMetadata, shmSize } =
         this.#what.options;
-      const { dataBuckets = [] } = this.#what.options;
+      const { dataBuckets = [], python } = this.#what.options;
       return {
         kind: 'tasks',
         name: this.name,
-        // Nodes compare the `data` of tasks with this variable: see core/tasks/rules.ts.
-        environment: { ...environment, SYNKTI_DATA_BUCKETS: dataBuckets.map(({ bucketName }) => bucketName).join(' ') },
+        // Nodes read these variables: see core/tasks/rules.ts.
+        environment: {
+          ...environment,
+          SYNKTI_DATA_BUCKETS: dataBuckets.map(({ bucketName }) => bucketName).join(' '),
+          ...(python === undefined ? {} : { SYNKTI_PYTHON: python }),
+        },
         secrets,
         memoryMiB: memory?.toMebibytes(WHOLE),
         gpuMemoryMiB: gpuMemory?.toMebibytes(WHOLE),

@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { ObjectPage } from '../../aws/s3.js';
@@ -10,16 +11,31 @@ import { Damaged, type Downloader } from './restore.js';
 const MAX_OBJECTS = 100_000;
 const PAGE_TIMEOUT_MS = 30_000;
 
-/**
- * Downloads the data at `s3://bucket/prefix`. The cache identifies it by the URL, so the data at a URL must not change:
- * use a new prefix for new data.
- */
+/** What S3 has at `s3://bucket/prefix` now. */
+interface ListedData {
+  readonly bucket: string;
+  readonly objects: readonly DataObject[];
+  /** It changes when an object is added, replaced, or deleted, so that no task gets an outdated folder from the cache. */
+  readonly version: string;
+}
+
+/** @throws Damaged if there are no objects, or too many */
+export async function listData(
+  url: string,
+  transfer: Pick<Transfer, 'list'>,
+  signal: AbortSignal,
+): Promise<ListedData> {
+  const { bucket, prefix } = placeOf(url);
+  const objects = await listAll(transfer, bucket, prefix, signal);
+  if (objects.length === 0) throw new Damaged(`there are no objects under ${url}`);
+  const hash = createHash('sha256');
+  for (const { key, etag, bytes } of objects) hash.update(`${key}\0${etag}\0${bytes}\0`);
+  return { bucket, objects, version: hash.digest('hex') };
+}
+
 export const fillWithData =
-  (url: string, transfer: Pick<Transfer, 'list'>, downloader: Downloader): Fill =>
+  ({ bucket, objects }: ListedData, downloader: Downloader): Fill =>
   async ({ folder, signal, makeRoom }) => {
-    const { bucket, prefix } = placeOf(url);
-    const objects = await listAll(transfer, bucket, prefix, signal);
-    if (objects.length === 0) throw new Damaged(`there are no objects under ${url}`);
     await makeRoom(objects.reduce((sum, one) => sum + one.bytes, 0));
     for (const parent of new Set(objects.map(({ path }) => dirname(path)))) {
       await mkdir(join(folder, parent), { recursive: true });
@@ -42,6 +58,7 @@ interface DataObject {
   /** Path in the data's folder. */
   readonly path: string;
   readonly bytes: number;
+  readonly etag: string;
 }
 
 async function listAll(
@@ -56,7 +73,7 @@ async function listAll(
     const page: ObjectPage = await withDeadline(PAGE_TIMEOUT_MS, signal, (timed) =>
       transfer.list(bucket, prefix, from, timed),
     );
-    for (const { key, bytes } of page.objects) {
+    for (const { key, bytes, etag } of page.objects) {
       // The S3 console creates such objects for folders.
       if (key.endsWith('/')) continue;
       const path = pathBelow(key, prefix);
@@ -64,8 +81,9 @@ async function listAll(
       if (path === null) continue;
       const problem = pathProblem(path);
       if (problem !== null) throw new Damaged(`the key ${JSON.stringify(key.slice(0, 100))} in ${bucket} ${problem}`);
-      if (found.length >= MAX_OBJECTS) throw new Damaged(`there are more than ${MAX_OBJECTS} objects`);
-      found.push({ key, path, bytes });
+      if (found.length >= MAX_OBJECTS)
+        throw new Damaged(`s3://${bucket}/${prefix} has more than ${MAX_OBJECTS} objects. Pack them into archives`);
+      found.push({ key, path, bytes, etag });
     }
     after = page.objects.at(-1)?.key ?? null;
     if (!page.more || after === null) return found;

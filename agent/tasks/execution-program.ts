@@ -44,6 +44,7 @@ export const IN_CONTAINER: TaskFolders = {
   markerPath: '/synkti/marker/consistent',
   data: '/synkti/data',
 };
+const DOCKER_SHM_MIB = 64;
 /** The image does not know the agent's user, and many programs need a home folder and a user name. */
 const NAMELESS = { HOME: '/tmp', USER: 'synkti', LOGNAME: 'synkti' };
 
@@ -99,7 +100,8 @@ export async function startProgram(parts: ProgramParts, start: ProgramStart): Pr
     gpus: work.gpus,
     devices,
     memoryMiB: spec.memoryMiB,
-    shmSizeMiB: workload.shmSizeMiB,
+    // Data loaders pass their batches through shared memory. It counts as memory of the container.
+    shmSizeMiB: workload.shmSizeMiB ?? Math.max(DOCKER_SHM_MIB, spec.memoryMiB),
     environment: { ...(useImageUser ? {} : NAMELESS), ...environment },
     workingDirectory: spec.workdir === undefined ? null : IN_CONTAINER.work,
     mounts: [

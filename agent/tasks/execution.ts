@@ -14,7 +14,7 @@ import { outputOf, tailOf } from '../drivers/log-file.js';
 import type { Log } from '../log.js';
 import { type ReadSecret, readSecrets } from '../secrets.js';
 import { type CheckpointParts, Checkpoints, type Saved } from './checkpoint.js';
-import { fillWithData } from './data.js';
+import { fillWithData, listData } from './data.js';
 import {
   createFolders,
   type ExecutionFolders,
@@ -50,6 +50,8 @@ export interface TaskNode {
     Pick<TasksWorkload, 'secrets' | 'useImageUser' | 'needsInstanceMetadata' | 'shmSizeMiB'>;
   /** The name of the cluster's bucket. */
   readonly bucket?: string;
+  /** The PATH of commands and setups. Absent: that of the agent. */
+  readonly processPath?: string | undefined;
   readonly readSecret: ReadSecret;
   readonly users: TaskUsers;
   readonly engine: () => DockerEngine;
@@ -235,19 +237,26 @@ export class Execution {
     await createFolders(place);
     if (!(await cache.hasSpace())) throw new Error('the disk of the node is full');
     this.#isNodeProblem = false;
+    const { processPath } = this.#parts;
     const environment = {
+      // Python buffers its output if that is not a terminal, so the log would stay empty for hours.
+      PYTHONUNBUFFERED: '1',
       ...this.#parts.environment,
       ...workload.environment,
+      ...(isProcess && processPath !== undefined ? { PATH: processPath } : {}),
       ...(await this.#secrets(workload.secrets)),
     };
     let variables = { ...environment, ...spec.environment, ...(await this.#secrets(spec.secrets)) };
     const data: string[] = [];
-    for (const url of spec.data) data.push(await this.#cached(url, fillWithData(url, transfer, downloader)));
+    for (const url of spec.data) {
+      const listed = await listData(url, transfer, signal);
+      data.push(await this.#cached(url, fillWithData(listed, downloader), listed.version));
+    }
     const { workdir } = spec;
     if (workdir !== undefined) {
       const fill = fillWithWorkdir({ workdir, downloader, users, environment });
       const folder = await this.#cached(workdirName(workdir), fill);
-      variables = { ...variables, ...(await copyWorkdir(folder, place.work)) };
+      variables = { ...variables, ...(await copyWorkdir(folder, place.work, processPath)) };
     }
     if (spec.checkpoint !== null) await refuseLinks(place.work, spec.checkpoint.folder);
     const origin = restore === null ? null : await readOrigin(downloader, this.#task, restore, signal);
@@ -318,8 +327,8 @@ export class Execution {
     return secrets.value;
   }
 
-  async #cached(source: string, fill: Fill): Promise<string> {
-    const name = cacheName(source);
+  async #cached(source: string, fill: Fill, version = ''): Promise<string> {
+    const name = cacheName(source, version);
     const { folder, warm } = await this.#parts.cache.acquire(name, fill, this.#canceler.signal);
     this.#acquired.push(name);
     this.#isWarm &&= warm;

@@ -195,8 +195,8 @@ async function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<
 }
 
 /** The name contains the digest that peers receive, so a restarted agent knows its folders. */
-export const cacheName = (source: string): string =>
-  `${createHash('sha256').update(source).digest('hex').slice(0, 32)}-${cachedDataDigest(source)}`;
+export const cacheName = (source: string, version = ''): string =>
+  `${createHash('sha256').update(source).update(version).digest('hex').slice(0, 32)}-${cachedDataDigest(source)}`;
 
 const CACHED = /^[0-9a-f]{32}-([0-9a-z]{1,7})$/;
 

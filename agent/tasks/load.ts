@@ -15,6 +15,7 @@ import { dataDir } from './data.js';
 import { endOrphans } from './execution-folders.js';
 import { cachedDataIn } from './folder-cache.js';
 import { TasksHost, type TasksHostParts } from './host.js';
+import { pathWithPython } from './python.js';
 import { createTaskUsers } from './task-users.js';
 
 /** Creates all objects for tasks at their first use. See bridge.ts. */
@@ -68,6 +69,7 @@ export async function loadTasks({ devices, ...parts }: TasksParts): Promise<Task
     ...parts,
     controller: createController(options, clock()),
     bucket: spec.bucket,
+    processPath: await pathWithPython(workload.environment, stateDir, log),
     nodeId: identity.instanceId,
     store: createStore(config),
     transfer: createTransfer(config),

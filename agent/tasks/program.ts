@@ -59,6 +59,11 @@ export type Begun =
 
 /** Size of the stored output: the current file and the previous one. */
 const MAX_LOG_BYTES = 8 * 1_048_576;
+/**
+ * Amazon Linux keeps /tmp in memory. This folder is on the disk, `endUser` cleans it, and its path is short enough for
+ * the Unix sockets of Python's multiprocessing.
+ */
+const TEMPORARY = '/var/tmp';
 const WATCH_MS = 50;
 /** Errors if the node has no memory, processes, or open files left. */
 const EXHAUSTED: ReadonlySet<string | undefined> = new Set(['EAGAIN', 'ENOMEM', 'EMFILE', 'ENFILE']);
@@ -129,7 +134,7 @@ export async function startProcess(plan: ProcessPlan): Promise<Begun> {
 }
 
 function invocationOf({ command, cwd, environment, user, mount }: ProcessPlan): Invocation {
-  const account = user === null ? {} : accountOf(user, cwd);
+  const account = user === null ? {} : { ...accountOf(user, cwd), TMPDIR: TEMPORARY };
   const direct: Invocation = { command, environment: { ...process.env, ...NO_KEYS, ...account, ...environment } };
   if (user !== null) return withoutPrivileges((program) => asUser(user, program), direct);
   // The direct start of a missing program fails with a better reason than the wrapper would.

@@ -92,7 +92,7 @@ async function runSetup(setup: string, parts: WorkdirParts, { folder, scratch, s
       cwd: work,
       environment: {
         ...parts.environment,
-        ...pythonEnvironment(folder),
+        ...pythonEnvironment(folder, parts.environment.PATH),
         // The user's own cache stays in use in a rehearsal.
         ...(user === null ? {} : { XDG_CACHE_HOME: cache }),
       },
@@ -130,19 +130,23 @@ async function takeBack(work: string, python: string, cache: string): Promise<vo
 }
 
 /** Activates the virtual environment, if there is one. */
-function pythonEnvironment(folder: string): Readonly<Record<string, string>> {
+function pythonEnvironment(folder: string, path = process.env.PATH): Readonly<Record<string, string>> {
   const python = join(folder, 'python');
-  return { VIRTUAL_ENV: python, PATH: `${join(python, 'bin')}:${process.env.PATH ?? '/usr/local/bin:/usr/bin:/bin'}` };
+  return { VIRTUAL_ENV: python, PATH: `${join(python, 'bin')}:${path ?? '/usr/local/bin:/usr/bin:/bin'}` };
 }
 
 /** Copies the folder for an execution. Returns the variables that its program needs. */
-export async function copyWorkdir(folder: string, target: string): Promise<Readonly<Record<string, string>>> {
+export async function copyWorkdir(
+  folder: string,
+  target: string,
+  path?: string,
+): Promise<Readonly<Record<string, string>>> {
   // On file systems that support it, the copies share their disk space.
   const copy = process.platform === 'linux' ? ['cp', '-a', '--reflink=auto'] : ['cp', '-a'];
   if (!(await run([...copy, `${join(folder, 'work')}/.`, target]))) {
     throw new Error('cannot copy the working folder. The disk may be full');
   }
-  return existsSync(join(folder, 'python', 'bin')) ? pythonEnvironment(folder) : {};
+  return existsSync(join(folder, 'python', 'bin')) ? pythonEnvironment(folder, path) : {};
 }
 
 /** Adds the output of a failed setup to the log of a task. */

@@ -122,7 +122,7 @@ const TASKS = {
   useImageUser: flag,
   /** Tasks can reach the metadata service and the credentials of the node. Absent: they cannot. */
   needsInstanceMetadata,
-  /** Size of the shared memory of each task container; absent: 64 MiB, Docker's default. */
+  /** Size of the shared memory of each task container; absent: the memory of its task. */
   shmSizeMiB,
 } satisfies Readers;
 

@@ -13,6 +13,8 @@ export type TaskRules = Pick<TasksWorkload, 'environment' | 'processes'> & Parti
  * a spec with unknown fields. Absent: the stack is older, and only the role limits `data`.
  */
 export const DATA_BUCKETS = 'SYNKTI_DATA_BUCKETS';
+/** A variable of the workload with its option `python`, for the same reason. */
+export const PYTHON = 'SYNKTI_PYTHON';
 
 /**
  * Describes the first rule that the task violates, as the rest of a sentence about the task. Null: there is none.

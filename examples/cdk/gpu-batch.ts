@@ -24,6 +24,7 @@ export function gpuBatch(scope: Construct, vpc: ec2.IVpc, data: s3.IBucket, ci: 
       gpuMemory: Size.gibibytes(22),
       memory: Size.gibibytes(13),
       maxTasksPerNode: 2,
+      python: '3.12',
       environment: { HF_HUB_OFFLINE: '1' },
       dataBuckets: [data],
       taskRetention: Duration.days(365),

@@ -18,6 +18,8 @@ export interface TaskUsers {
   readonly count: number;
   /** Whether the tasks need it. */
   readonly needsInstanceMetadata: boolean;
+  /** The version of Python that the tasks need. Absent: that of the machine image. */
+  readonly python?: string;
   /** Names of the services with a user of their own. */
   readonly services?: readonly string[];
 }
@@ -25,8 +27,8 @@ export interface TaskUsers {
 /** Combines the users that the workloads need. */
 export function usersOfNode(needed: readonly TaskUsers[]): TaskUsers | undefined {
   if (needed.length === 0) return undefined;
-  const { count, needsInstanceMetadata } = needed.find((users) => users.count > 0) ?? NO_TASKS;
-  return { count, needsInstanceMetadata, services: needed.flatMap(({ services = [] }) => services) };
+  const tasks = needed.find((users) => users.count > 0) ?? NO_TASKS;
+  return { ...tasks, services: needed.flatMap(({ services = [] }) => services) };
 }
 
 const NO_TASKS: TaskUsers = { count: 0, needsInstanceMetadata: true };
@@ -47,6 +49,7 @@ function blocked({ count, needsInstanceMetadata, services = [] }: TaskUsers): st
 /** Returns commands for the user data. */
 export const taskPackages = (users: TaskUsers): readonly string[] => [
   'need setpriv util-linux setpriv',
+  ...(users.python === undefined ? [] : [`need python${users.python} python${users.python} "Python ${users.python}"`]),
   ...(blocked(users) === null ? [] : ['need iptables iptables-nft iptables']),
 ];
 

@@ -124,6 +124,12 @@ export function* taskProblems(workloads: readonly Workload[], gpuNodes: boolean)
   }
   for (const workload of found) {
     for (const problem of ownTaskProblems(workload)) yield `Workload ${workload.name}: ${problem}`;
+    if (workload._tasks?.processes !== false && workload._tasks?.python === undefined) {
+      yield [
+        'synkti:python',
+        `Workload ${workload.name}: On Amazon Linux 2023, commands run on Python 3.9, for which current numpy and torch do not install. Set python, such as '3.12'.`,
+      ];
+    }
     if (gpuNodes && workload.gpus === 0) {
       yield [
         'synkti:gpuMemory',
@@ -134,7 +140,10 @@ export function* taskProblems(workloads: readonly Workload[], gpuNodes: boolean)
 }
 
 function* ownTaskProblems(workload: Workload): Generator<string> {
-  const { memory, maxTasksPerNode: most, lease, containers, processes, images } = workload._tasks ?? {};
+  const { memory, maxTasksPerNode: most, lease, containers, processes, images, python } = workload._tasks ?? {};
+  if (python !== undefined && !(typeof python === 'string' && /^3\.\d{1,2}$/.test(python))) {
+    yield `python is ${JSON.stringify(python)}. Use the first two numbers of a version as text, such as '3.12'.`;
+  }
   const kibibytes = memory?.toKibibytes();
   if (kibibytes !== undefined && kibibytes < 1_024) yield 'memory is less than 1 MiB. Use at least 1 MiB.';
   if (most !== undefined && !(Number.isInteger(most) && most >= 1 && most <= 256)) {

@@ -5,8 +5,10 @@
 import { DEFAULT_POLICY, POLICY, type PolicySpec } from '../../core/spec/policy.js';
 import { DEFAULT_SCALING } from '../../core/spec/spec.js';
 import { CONTAINER, DEFAULT_HEALTH, DEFAULT_TASKS, PROCESS } from '../../core/spec/workloads.js';
+import { PYTHON } from '../../core/tasks/rules.js';
 import { DeployError, isObject, type Json, type JsonObject } from '../../emulator/index.js';
 import { listOf, specIn } from './places.js';
+import { pythonDifference } from './python.js';
 
 export interface RehearsalOptions {
   /** Stubs in place of containers or processes, by workload name. */
@@ -92,7 +94,12 @@ function workload(
   changes: string[],
 ): Json {
   const name = String(given.name);
-  if (given.kind === 'tasks') return queue(given, name, options.timeScale ?? 1, changes);
+  if (given.kind === 'tasks') {
+    const selected = isObject(given.environment) ? given.environment[PYTHON] : undefined;
+    const difference = given.processes === false ? null : pythonDifference(selected?.toString());
+    if (difference !== null) changes.push(difference);
+    return queue(given, name, options.timeScale ?? 1, changes);
+  }
   const port = typeof given.port === 'number' ? portOf(given.port) : null;
   if (port !== null && port !== given.port) {
     changes.push(`The workload ${name} uses port ${port} instead of port ${given.port}.`);

@@ -210,8 +210,8 @@ describe('invalid tasks options', () => {
     complaints(synth({ workload, capacity: { instanceTypes: [...types] } }).stack).join('\n');
 
   it('have no error if they are valid', () => {
-    expect(said(Workload.tasks())).toBe('');
-    expect(said(Workload.tasks({ gpuMemory: Size.gibibytes(22) }), GPU_TYPES)).toBe('');
+    expect(said(Workload.tasks({ processes: false }))).toBe('');
+    expect(said(Workload.tasks({ python: '3.12', gpuMemory: Size.gibibytes(22) }), GPU_TYPES)).toBe('');
   });
 
   it.each<[string, TasksOptions, RegExp]>([
@@ -221,6 +221,8 @@ describe('invalid tasks options', () => {
       /error: .*requires GPUs, but i3en.large, .* have none/,
     ],
     ['too little memory', { memory: Size.kibibytes(1) }, /error: Workload tasks: memory is less than 1 MiB/],
+    ['no version of Python', {}, /warning: .*Python 3.9.*synkti:python/],
+    ['a command as the version of Python', { python: 'python3' }, /error: .*python is "python3". Use/],
     ['half a task', { maxTasksPerNode: 0.5 }, /maxTasksPerNode is 0.5. Use a whole number from 1 to 256/],
     [
       'neither containers nor processes',
@@ -245,4 +247,12 @@ describe('invalid tasks options', () => {
     cluster.addWorkload(Workload.tasks({ name: 'more' }));
     expect(complaints(stack).join()).toContain('The workloads tasks and more both run tasks');
   });
+});
+
+it('installs the selected Python at the boot, and tells the agent', () => {
+  const { stack, vpc } = newStack();
+  new SynktiCluster(stack, 'Web', { vpc, workload: Workload.tasks({ python: '3.12' }) });
+  const text = JSON.stringify(Template.fromStack(stack).toJSON());
+  expect(text).toContain('need python3.12 python3.12');
+  expect(text).toMatch(/SYNKTI_PYTHON\W+3\.12/);
 });

@@ -4,7 +4,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { type GossipSocket, openGossipSocket } from '../../../agent/gossip-socket.js';
 import { createTaskBridge } from '../../../agent/tasks/bridge.js';
 import type { TaskController } from '../../../agent/tasks/controller.js';
-import { fillWithData, pathBelow } from '../../../agent/tasks/data.js';
+import { fillWithData, listData, pathBelow } from '../../../agent/tasks/data.js';
 import { cachedDataIn, cacheName, createFolderCache, type Fill } from '../../../agent/tasks/folder-cache.js';
 import { TasksHost } from '../../../agent/tasks/host.js';
 import { createMeter } from '../../../agent/tasks/requests.js';
@@ -228,7 +228,11 @@ describe('data', () => {
     });
     const cache = {
       acquire: (url: string, aborted: AbortSignal) =>
-        folders.acquire(cacheName(url), fillWithData(url, bucket.transfer, downloader), aborted),
+        folders.acquire(
+          cacheName(url),
+          async (target) => fillWithData(await listData(url, bucket.transfer, aborted), downloader)(target),
+          aborted,
+        ),
       release: (url: string) => folders.release(cacheName(url)),
     };
     const a = 's3://tasks-bucket/models/a';

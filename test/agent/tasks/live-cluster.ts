@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { createController } from '../../../agent/tasks/controller.js';
-import { TasksHost } from '../../../agent/tasks/host.js';
+import { TasksHost, type TasksHostParts } from '../../../agent/tasks/host.js';
 import { createTaskUsers } from '../../../agent/tasks/task-users.js';
 import { systemClock } from '../../../aws/clock.js';
 import { createStore } from '../../../aws/store.js';
@@ -20,7 +20,7 @@ import { type Bucket, newRoot, openBucket } from './world.js';
 
 export type LiveCluster = Awaited<ReturnType<typeof openCluster>>;
 
-function startNode(bucket: Bucket, id: string, stateDir: string) {
+function startNode(bucket: Bucket, id: string, stateDir: string, more: Partial<TasksHostParts>) {
   const clock = systemClock();
   const lines: { code: string; fields: LogFields }[] = [];
   const workload = { ...DEFAULT_TASKS, kind: 'tasks', name: 'tasks', environment: {} } as TasksWorkload;
@@ -46,6 +46,7 @@ function startNode(bucket: Bucket, id: string, stateDir: string) {
     onPublish() {},
     onHealth() {},
     log: (_, code, fields = {}) => void lines.push({ code, fields }),
+    ...more,
   });
   host.push({ type: 'start' });
   return {
@@ -66,12 +67,13 @@ export async function openCluster() {
   let spec: TaskSpec | null = null;
   return {
     bucket,
+    root,
     diaryPath,
     /** The lines that the programs wrote to the file in DIARY. */
     diary: () => (existsSync(diaryPath) ? readFileSync(diaryPath, 'utf8').trim().split('\n') : []),
 
-    start(stateDir = join(root, `node-${nodes.length}`)) {
-      const node = startNode(bucket, `i-${nodes.length}`, stateDir);
+    start(stateDir = join(root, `node-${nodes.length}`), more: Partial<TasksHostParts> = {}) {
+      const node = startNode(bucket, `i-${nodes.length}`, stateDir, more);
       nodes.push(node);
       return node;
     },

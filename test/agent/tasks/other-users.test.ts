@@ -255,7 +255,7 @@ describe('a process task', () => {
       mkdir -m 700 state/private; umask 077; echo one > state/private/file; mkdir -m 500 read-only
       mkdir -p ${rest}/closed; touch ${rest}/file ${rest}/closed/file; chmod 0 ${rest}/closed; chmod 555 ${rest}
       setsid sleep 1000 & echo 0.5 > "$SYNKTI_CHECKPOINT_MARKER"`;
-    const other = `id -u; cat ${stateDir}/running/probe/work/state/private/file 2>&1 | grep -c denied`;
+    const other = `id -u; dirname $(mktemp); cat ${stateDir}/running/probe/work/state/private/file 2>&1 | grep -c denied`;
     const second = 'echo two >> state/private/file; cat state/private/file; touch "$SYNKTI_CHECKPOINT_MARKER"';
     const { tails, problems } = await probe([
       { script: first },
@@ -265,7 +265,7 @@ describe('a process task', () => {
     expect(problems).toEqual([]);
     const words = (text = '') => text.split('\n').filter((line) => !line.includes('Permission denied'));
     expect(words(tails[0])).toEqual(['70300', '70300', 'refused', 'CapPrm:\t0000000000000000', '']);
-    expect(tails.slice(1)).toEqual(['70301\n1\n', 'one\ntwo\n']);
+    expect(tails.slice(1)).toEqual(['70301\n/var/tmp\n1\n', 'one\ntwo\n']);
     expect(readdirSync(join(stateDir, 'running'))).toEqual([]);
     expect(readdirSync(join(stateDir, 'tasks'))).toEqual([]);
     expect(existsSync(rest)).toBe(false);
