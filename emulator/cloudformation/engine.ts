@@ -23,7 +23,6 @@ import { outputKey, resolveValue } from './intrinsics.js';
 import { Props } from './props.js';
 import type { Call, ResourceType, ResourceTypes, StackContext } from './resource-type.js';
 import { stackScope } from './scope.js';
-import type { StackStatus } from './stack-record.js';
 import { recorded, stubReason } from './stub-resource.js';
 import type { Resource, Template } from './template.js';
 import { BALANCER } from './types/balancer.js';
@@ -78,7 +77,8 @@ export class StackEngine {
   readonly #options: EngineOptions;
   /** Hooks of the current deployment or rollback. */
   hooks: TemplateHooks;
-  status: StackStatus = 'CREATE_IN_PROGRESS';
+  /** The status of the stack, as CloudFormation names it. */
+  status = 'CREATE_IN_PROGRESS';
   /** In the order of creation. */
   #entries = new Map<string, Entry>();
   /** Replaced resources that still exist. */

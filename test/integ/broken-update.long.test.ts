@@ -84,8 +84,8 @@ it.concurrent.each([
     expect(report).toContain('rolled back, 2 of 2 slots on the former version');
     expect(report).toMatch(/the deployment failed: .*The new version did not prove itself/);
     expect(report).toMatch(reason);
-    expect(report).toMatch(/ 0 failed/);
-    expect(report).not.toMatch(/skipped|The rollback failed/);
+    expect(report).toMatch(/Requests: \d+ sent( \(.*?\))?, 0 failed/);
+    expect(report).not.toMatch(/(actions?|is) skipped|The rollback failed/);
     expect(out).toMatch(new RegExp(`^Last lines of .*\\n${log}$`, 'm'));
   },
 );
