@@ -243,7 +243,8 @@ async function test(endpoint: string, folder: string): Promise<void> {
   await until('the update is complete', 300, () => settled('UPDATE_COMPLETE'));
   await until('the update adds a node', 30, async () => (await nodes()).has('6.1'));
 
-  const bad = larger.replace('nginx:', 'broken:');
+  const bad = larger.replace(/(\\"image\\":\\"[^"]*)nginx:/, '$1broken:');
+  if (bad === larger) throw new Error('The spec in the template has no image.');
   const isBad = (spec: Spec): boolean => JSON.stringify(spec.workloads).includes('broken:');
   await stacks.send(
     new cfn.UpdateStackCommand({ StackName: STACK, TemplateURL: await upload('third.json', bad), Capabilities }),
