@@ -40,7 +40,7 @@ it('refuses data with more than 100,000 objects before it lists the rest', async
       bytes: 1,
       modifiedMs: wallMs(1),
     });
-    return { objects: Array.from({ length: 1_000 }, objectOf), more: true, next: null, nowMs: wallMs(1) };
+    return { objects: Array.from({ length: 1_000 }, objectOf), more: true, next: undefined, nowMs: wallMs(1) };
   };
   await expect(listData('s3://bucket/set', { list }, new AbortController().signal)).rejects.toThrow(/more than 100000/);
   expect(pages).toBe(101);
