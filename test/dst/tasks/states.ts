@@ -240,8 +240,11 @@ export class StatesWorld {
       const task = this.#tokens.get(token);
       if (task === undefined) continue;
       const [id = '', run = ''] = task.split('.');
-      // A state can get the result of its former attempt, if Step Functions did not see that the submission succeeded.
-      const ends = [run, String(Number(run) - 1)].map((one) => checkers.completed.get(`${id}.${one}`)?.state);
+      // A state can get the result of any earlier attempt, if Step Functions did not see that the submission succeeded.
+      const ends = Array.from(
+        { length: Number(run) },
+        (_, n) => checkers.completed.get(`${id}.${Number(run) - n}`)?.state,
+      );
       const isRight = answer === 'Success' ? ends.includes('done') : ends[0] !== 'done';
       if (!isRight) throw new Violation(`the state of ${task} got ${answer}, but the task is ${ends[0]}`);
     }
