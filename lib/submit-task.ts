@@ -1,9 +1,13 @@
+import { existsSync, readdirSync, statSync } from 'node:fs';
+import { join } from 'node:path';
 import {
+  Annotations,
   aws_s3_assets as assets,
   aws_iam as iam,
   SizeRoundingBehavior,
   aws_stepfunctions as sfn,
   aws_stepfunctions_tasks as sfnTasks,
+  Token,
   Tokenization,
 } from 'aws-cdk-lib';
 import type { Construct } from 'constructs';
@@ -20,7 +24,7 @@ export interface BatchTask {
   readonly image?: string;
   readonly args?: string[];
   readonly gpus?: number;
-  /** Local folder that the task gets as its working folder. It is uploaded at deployment. */
+  /** Local folder that the task gets as its working folder. It is uploaded at deployment, without virtual environments. */
   readonly workdir?: string;
   readonly setup?: string;
   readonly env?: { [name: string]: string };
@@ -57,9 +61,10 @@ export interface SynktiSubmitTaskProps extends sfn.TaskStateBaseProps {
 /**
  * A state that runs a task on a cluster, and waits for its end. The result has the fields `id`, `output` (the end of the
  * log), `result` (its last line, if that is JSON), and, if the task has an `output` folder, `outputUri` (the S3 address of
- * its files). The state fails with `Synkti.TaskFailed`, `Synkti.TaskCanceled`, or `Synkti.InvalidTask`. When the state or
- * its execution ends early, the task is canceled. With `IntegrationPattern.REQUEST_RESPONSE`, the state only submits the
- * task, and the result is its `id`.
+ * its files). The state fails with `Synkti.TaskFailed`, `Synkti.TaskCanceled`, `Synkti.ResultTooLarge`, or
+ * `Synkti.InvalidTask`, also if the task fits on no node. When the state or its execution ends early, the task is canceled.
+ * With `IntegrationPattern.REQUEST_RESPONSE`, the state only submits the task, and the result is its `id`. A
+ * `heartbeatTimeout` must be at least 6 minutes.
  *
  * @example
  * declare const cluster: SynktiCluster;
@@ -88,7 +93,7 @@ export class SynktiSubmitTask extends sfnTasks.LambdaInvoke {
       ...(waits ? { integrationPattern: sfn.IntegrationPattern.WAIT_FOR_TASK_TOKEN } : { payloadResponseOnly: true }),
     });
     this.addRetry({ errors: ['Synkti.Unavailable', 'Lambda.TooManyRequestsException'], maxAttempts: 6 });
-    this.node.addValidation({ validate: () => problems(props) });
+    this.node.addValidation({ validate: () => [...problems(props)] });
   }
 }
 
@@ -115,23 +120,59 @@ const written = (task: BatchTask): object =>
 /** The function copies the folder to the cluster's bucket. */
 function workdir(scope: Construct, id: string, { workdir: path }: BatchTask, policy: iam.Policy): object {
   if (path === undefined) return {};
-  const asset = new assets.Asset(scope, id, { path });
+  const entries = statSync(path, { throwIfNoEntry: false })?.isDirectory() ? readdirSync(path) : [];
+  // Virtual environments work only where they were created.
+  const exclude = entries.filter((name) =>
+    ['pyvenv.cfg', 'conda-meta'].some((sign) => existsSync(join(path, name, sign))),
+  );
+  const asset = new assets.Asset(scope, id, { path, exclude });
+  if (entries.includes('.env')) {
+    const message = `Everyone who submits tasks to the cluster can read ${join(path, '.env')}. Move it, and use secrets.`;
+    Annotations.of(asset).addWarningV2('synkti:workdirHasEnvFile', message);
+  }
   const resources = [asset.bucket.arnForObjects(asset.s3ObjectKey)];
   policy.addStatements(new iam.PolicyStatement({ actions: ['s3:GetObject'], resources }));
   return { workdir: asset.s3ObjectUrl };
 }
 
+/** The function sends a heartbeat for each waiting state every 5 minutes: lib/fallback/states.ts. */
+const MIN_HEARTBEAT_SECONDS = 360;
+
 /** Finds mistakes before the deployment. The function finds the others before it submits the task. */
-function problems({ cluster, task }: SynktiSubmitTaskProps): string[] {
+function* problems(props: SynktiSubmitTaskProps): Generator<string> {
+  const { cluster, task, heartbeat, heartbeatTimeout, integrationPattern } = props;
   const tasks = cluster._workloads.find((workload) => workload._tasks !== undefined)?._tasks;
   if (tasks === undefined) {
-    return [`The cluster ${cluster.clusterName} runs no tasks. Call cluster.addWorkload(Workload.tasks()).`];
+    yield `The cluster ${cluster.clusterName} runs no tasks. Call cluster.addWorkload(Workload.tasks()).`;
+    return;
   }
-  const { command, image, memory = '' } = task;
-  if ((command === undefined) === (image === undefined)) return ['Set either command or image of the task.'];
-  const [, amount, unit] = /^([\d.]+) ?([MG])iB$/.exec(memory) ?? [];
-  const most = tasks.memory?.toMebibytes({ rounding: SizeRoundingBehavior.FLOOR }) ?? Number.POSITIVE_INFINITY;
-  return Number(amount) * (unit === 'G' ? 1_024 : 1) > most
-    ? [`The task needs ${memory} of memory, but a node has ${most} MiB for tasks. Raise memory of Workload.tasks.`]
-    : [];
+  const { command, image, memory, gpuMemory, gpus = 0 } = task;
+  if ((command === undefined) === (image === undefined)) yield 'Set either command or image of the task.';
+  else if (command !== undefined && tasks.processes === false) {
+    yield 'The task runs a command, but the cluster runs only containers. Set image, or processes of Workload.tasks.';
+  } else if (image !== undefined && tasks.containers === false) {
+    yield 'The task has an image, but the cluster runs no containers. Set command, or containers of Workload.tasks.';
+  }
+  const most = tasks.memory?.toMebibytes(WHOLE) ?? Number.POSITIVE_INFINITY;
+  if (mebibytesIn(memory) > most) {
+    yield `The task needs ${memory} of memory, but a node has ${most} MiB for tasks. Raise memory of Workload.tasks.`;
+  }
+  const mostOnGpu = tasks.gpuMemory?.toMebibytes(WHOLE) ?? 0;
+  if (mebibytesIn(gpuMemory) > mostOnGpu || (gpus > 0 && mostOnGpu === 0)) {
+    const needs = gpuMemory === undefined ? 'a GPU' : `${gpuMemory} of GPU memory`;
+    yield `The task needs ${needs}, but a node has ${mostOnGpu} MiB of GPU memory for tasks. Raise gpuMemory of Workload.tasks.`;
+  }
+  const waits = integrationPattern !== sfn.IntegrationPattern.REQUEST_RESPONSE;
+  const seconds = waits ? (heartbeatTimeout?.seconds ?? heartbeat?.toSeconds()) : undefined;
+  if (seconds !== undefined && !Token.isUnresolved(seconds) && seconds < MIN_HEARTBEAT_SECONDS) {
+    yield `A heartbeatTimeout of ${seconds} seconds would cancel healthy tasks, because Synkti sends a heartbeat every 5 minutes. Use at least 6 minutes, or remove it.`;
+  }
+}
+
+const WHOLE = { rounding: SizeRoundingBehavior.FLOOR };
+
+/** Returns NaN for a value from the input of the state. */
+function mebibytesIn(size = ''): number {
+  const [, amount, prefix = '', binary] = /^([\d.]+) ?([MGT])(i?)B$/.exec(size) ?? [];
+  return (Number(amount) * (binary === 'i' ? 1_024 : 1_000) ** (2 + 'MGT'.indexOf(prefix))) / 1_048_576;
 }

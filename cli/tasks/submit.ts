@@ -65,7 +65,7 @@ export function register(program: Command): void {
     .option('--retries <number>', 'Number of retries after the task fails (default: 2).')
     .option('--priority <number>', 'Priority from 0 to 9, where 9 runs first (default: 5).')
     .option('--data <place>', 'Download s3://bucket/prefix to the node and cache it (repeatable).', collect)
-    .option('--workdir <folder>', 'Send this folder, without files in .gitignore and .synktiignore.')
+    .option('--workdir <folder>', 'Send this folder, without ignored files and virtual environments.')
     .option('--setup <command>', 'Shell command to run in the folder once per node, before the first task.')
     .option(
       '--env <name=value>',
@@ -104,7 +104,7 @@ async function send(
   isFile: boolean,
 ): Promise<number> {
   const accepted = await checkTasks(session, flags, submission);
-  const { cluster: name, tasks, arrays } = accepted;
+  const { cluster: name, tasks, arrays, existing } = accepted;
   const total = tasks.reduce((sum, { id }) => sum + (arrays.get(id)?.length ?? 1), 0);
   const isTerminal = process.stderr.isTTY === true;
   const live = isTerminal && total > 100;
@@ -130,17 +130,21 @@ async function send(
     return result;
   }, words);
   if (end.type === 'not-put') return notPut(session, end, total, name);
+  if (existing > 0)
+    writeError(
+      `${countText(existing, 'task')} of the array already existed, and ${existing === 1 ? 'is' : 'are'} not submitted again.\n`,
+    );
   writeError(deletionNote(tasks, isFile));
   if (flags.wait === true) {
     if (!session.json) writeError(`${queuedText(name, tasks, total)}\n`);
     return await waitForTasks(session, accepted, flags);
   }
-  writeOut(session.json ? jsonOf(name, tasks) : textOf(name, tasks, total, flags));
+  writeOut(session.json ? jsonOf(name, tasks, existing) : textOf(name, tasks, total, flags));
   return 0;
 }
 
 /** Users expect to find the files of their last checkpoint. Returns an empty text if no task needs the note. */
-export function deletionNote(tasks: readonly TaskSpec[], isFile: boolean): string {
+function deletionNote(tasks: readonly TaskSpec[], isFile: boolean): string {
   const affected = tasks.filter(({ checkpoint, output }) => checkpoint !== null && output === undefined);
   const folder = affected[0]?.checkpoint?.folder;
   if (folder === undefined) return '';
@@ -155,14 +159,28 @@ export function deletionNote(tasks: readonly TaskSpec[], isFile: boolean): strin
   return `Note: the files in ${folder} are deleted when ${which} done.\nTo keep them, add ${fix}\n`;
 }
 
-function uploadedText({ folder, files, body, skipped }: PackedFolder, isNew: boolean): string {
+function uploadedText(packed: PackedFolder, isNew: boolean): string {
+  const { folder, files, body, skipped, environments, sensitive } = packed;
   const what = `${countText(files, 'file')}, ${showBytes(body.length)}`;
-  const links = skipped.length === 0 ? '' : `Not sent, because they link to other folders: ${several(skipped)}\n`;
-  return `${isNew ? `Uploaded ${folder}: ${what}.` : `The bucket already has ${folder}: ${what}.`}\n${links}`;
+  const lines = [isNew ? `Uploaded ${folder}: ${what}.` : `The bucket already has ${folder}: ${what}.`];
+  if (skipped.length > 0) lines.push(`Not sent, because they link to other folders: ${several(skipped)}`);
+  if (environments.length > 0) {
+    lines.push(
+      `Not sent, because virtual environments work only here: ${several(environments)}`,
+      'To install packages on the node, use --setup.',
+    );
+  }
+  if (sensitive.length > 0) {
+    lines.push(
+      `Warning: everyone who submits tasks to this cluster can read ${several(sensitive)}.`,
+      'Exclude files with secrets in .synktiignore, and use --secret.',
+    );
+  }
+  return `${lines.join('\n')}\n`;
 }
 
-function jsonOf(cluster: string, tasks: readonly TaskSpec[]): string {
-  return `${JSON.stringify({ format: 1, cluster, tasks: tasks.map(({ id, run }) => ({ id, run })) }, null, 2)}\n`;
+function jsonOf(cluster: string, tasks: readonly TaskSpec[], existing: number): string {
+  return `${JSON.stringify({ format: 1, cluster, tasks: tasks.map(({ id, run }) => ({ id, run })), existing }, null, 2)}\n`;
 }
 
 const queuedText = (cluster: string, tasks: readonly TaskSpec[], total: number): string =>

@@ -2,14 +2,14 @@
  * Reads the capacity of the cluster's nodes for tasks. A task that needs more would wait indefinitely, so it is
  * rejected.
  */
-import { DescribeInstanceTypesCommand } from '@aws-sdk/client-ec2';
+import { DescribeInstanceTypesCommand, type EC2Client } from '@aws-sdk/client-ec2';
 import { deniedAction } from '../../aws/failure.js';
 import { allOf } from '../../aws/pages.js';
 import type { Spec, TasksWorkload } from '../../core/spec/spec.js';
 import type { TaskSpec } from '../../core/tasks/queue/task.js';
+import { violatedRule } from '../../core/tasks/rules.js';
 import { showMiB } from '../../core/text/format.js';
 import { UserError } from '../../core/text/user-error.js';
-import type { Session } from '../session.js';
 
 export interface Room {
   /** Capacity of the largest node in MiB. Null: unknown. */
@@ -35,7 +35,7 @@ export function tasksOf(spec: Spec): TasksWorkload {
 }
 
 /** Reads the sizes of the instance types from EC2 only if the spec does not define them. */
-export async function roomOf(session: Session, spec: Spec): Promise<Room> {
+export async function roomOf(session: { client(name: 'ec2'): Promise<EC2Client> }, spec: Spec): Promise<Room> {
   const { memoryMiB, gpuMemoryMiB, processes = true } = tasksOf(spec);
   const given = { memoryMiB, gpuMemoryMiB, processes, gpus: null, source: 'Workload.tasks' };
   if (memoryMiB !== null && gpuMemoryMiB === 0) return given;
@@ -67,6 +67,12 @@ export async function roomOf(session: Session, spec: Spec): Promise<Room> {
     if (deniedAction(error) !== null) return given;
     throw error;
   }
+}
+
+/** Explains why the cluster cannot or may not run the task, as the end of a sentence. Returns null if it can. */
+export function whyUnfit(task: TaskSpec, spec: Spec, room: Room): string | null {
+  const violation = violatedRule(task, tasksOf(spec), spec.bucket);
+  return misfit(task, room, spec.cluster) ?? (violation === null ? null : `${violation}.`);
 }
 
 /** Explains why no node can run the task, as the end of a sentence. Returns null if the task fits. */

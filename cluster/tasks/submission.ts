@@ -2,7 +2,7 @@
 import { closeSync, openSync, readSync } from 'node:fs';
 import { isatty } from 'node:tty';
 import type { Parsed } from '../../core/spec/field.js';
-import { parseSubmissions, type SubmissionContext, taskFrom } from '../../core/tasks/queue/submission.js';
+import { parseSubmissions, type SubmissionContext, taskFrom, tasksFrom } from '../../core/tasks/queue/submission.js';
 import type { TaskSpec } from '../../core/tasks/queue/task.js';
 import { taskTexts } from '../../core/tasks/queue/task-texts.js';
 import { shellWord } from '../../core/text/split-command.js';
@@ -62,14 +62,8 @@ export interface Submission {
 
 /** Creates tasks from objects with the keys of a file line. @throws UserError */
 export function submissionOf(lines: readonly unknown[]): Submission {
-  const placeOf = (index: number): string => `Task ${index + 1}`;
-  const found = collect('task', Date.now(), (ctx) =>
-    lines.map((line, index) => good(taskFrom(line, placeOf(index), ctx))),
-  );
-  const ids = new Set<string>();
-  const twice = found.tasks.find(({ id }) => ids.size === ids.add(id).size);
-  if (twice !== undefined) throw new UserError(`Two tasks have the id "${twice.id}". Use unique ids.`);
-  return { ...found, placeOf };
+  const found = collect('task', Date.now(), (ctx) => good(tasksFrom(lines, ctx)));
+  return { ...found, placeOf: (index) => `Task ${index + 1}` };
 }
 
 /** @param word the start of generated IDs */

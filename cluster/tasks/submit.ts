@@ -1,7 +1,6 @@
 /** Submits tasks: checks all of them against the cluster, uploads their working folders, and adds them to the queue. */
 import { type Transfer, transferWith } from '../../aws/transfer.js';
 import type { TaskSpec } from '../../core/tasks/queue/task.js';
-import { violatedRule } from '../../core/tasks/rules.js';
 import { UserError } from '../../core/text/user-error.js';
 import { type ClusterAccess, openCluster } from '../open.js';
 import type { Session } from '../session.js';
@@ -9,7 +8,8 @@ import { freshRuns, missingMembers, refuseUsed } from './ids.js';
 import { ignoresOutputs } from './output.js';
 import { type PutEnd, putTasks } from './put.js';
 import type { QueueReader } from './reader.js';
-import { misfit, roomOf, tasksOf } from './room.js';
+import { roomOf, whyUnfit } from './room.js';
+import { refuseOtherWork } from './same-work.js';
 import type { QueueStore } from './store.js';
 import type { Submission } from './submission.js';
 import { type PackedFolder, uploadFolder } from './workdir.js';
@@ -20,6 +20,8 @@ export interface Accepted extends Pick<Submission, 'folders' | 'givenIds' | 'arr
   readonly tasks: readonly TaskSpec[];
   readonly store: QueueStore;
   readonly reader: QueueReader;
+  /** The number of tasks of arrays that an earlier submission has created. */
+  readonly existing: number;
   readonly transfer: Transfer;
 }
 
@@ -40,15 +42,14 @@ export async function checkTasks(session: Session, access: ClusterAccess, submis
   let { tasks } = submission;
   const room = await roomOf(session, spec);
   tasks.forEach((task, index) => {
-    const problem = misfit(task, room, name);
+    const problem = whyUnfit(task, spec, room);
     if (problem !== null) throw new UserError(`${submission.placeOf(index)}: ${task.id} ${problem}`);
-    const violation = violatedRule(task, tasksOf(spec), spec.bucket);
-    if (violation !== null) throw new UserError(`${submission.placeOf(index)}: ${task.id} ${violation}.`);
   });
   let { arrays } = submission;
   if (givenIds) {
     const known = await reader.read();
     refuseUsed(tasks, known.tasks, name);
+    await refuseOtherWork(store, tasks, arrays, known.tasks);
     arrays = missingMembers(arrays, known.tasks, name);
     tasks = freshRuns(tasks, known.leftovers);
   }
@@ -60,11 +61,18 @@ export async function checkTasks(session: Session, access: ClusterAccess, submis
     );
   }
   const transfer = transferWith(client, spec.bucket);
-  return { cluster: name, tasks, store, reader, transfer, folders, givenIds, arrays };
+  const existing = [...submission.arrays].reduce(
+    (sum, [id, all]) => sum + all.length - (arrays.get(id)?.length ?? 0),
+    0,
+  );
+  return { cluster: name, tasks, store, reader, existing, transfer, folders, givenIds, arrays };
 }
 
 /** @throws errors of the SDK while it uploads the folders */
-export async function submitTasks(accepted: Omit<Accepted, 'reader'>, options: SubmitOptions): Promise<PutEnd> {
+export async function submitTasks(
+  accepted: Omit<Accepted, 'reader' | 'existing'>,
+  options: SubmitOptions,
+): Promise<PutEnd> {
   const { tasks, store, transfer, folders, givenIds, arrays } = accepted;
   const { signal, onSent, onUploaded } = options;
   for (const folder of folders) {

@@ -1,13 +1,11 @@
 /**
  * Packs a folder of the user for tasks, and uploads it. Its key is its digest, so the same contents are uploaded only
- * once. It leaves out files that `.gitignore` and `.synktiignore` exclude, and the folder `.git`.
+ * once. workdir-files.ts selects its files.
  */
 
 import { createHash } from 'node:crypto';
-import { existsSync, lstatSync, readdirSync, readFileSync, realpathSync, type Stats, statSync } from 'node:fs';
-import { dirname, join, relative, sep } from 'node:path';
+import { readFileSync, realpathSync, statSync } from 'node:fs';
 import type { S3Client } from '@aws-sdk/client-s3';
-import ignore, { type Ignore } from 'ignore';
 import { inParallel } from '../../aws/parallel.js';
 import { renewObject } from '../../aws/renew-object.js';
 import type { Transfer, UploadedPart } from '../../aws/transfer.js';
@@ -19,6 +17,7 @@ import type { TaskSpec, Workdir } from '../../core/tasks/queue/task.js';
 import { countText, showBytes } from '../../core/text/format.js';
 import { messageOf, UserError } from '../../core/text/user-error.js';
 import type { QueueStore } from './store.js';
+import { type Found, selectFiles } from './workdir-files.js';
 
 export interface PackedFolder extends Workdir {
   /** As the user named it. */
@@ -27,23 +26,15 @@ export interface PackedFolder extends Workdir {
   readonly body: Buffer;
   /** Links to files outside the folder, which are not in the archive. */
   readonly skipped: readonly string[];
+  /** Virtual environments, which are not in the archive. */
+  readonly environments: readonly string[];
+  /** Files of the archive that often contain secrets. */
+  readonly sensitive: readonly string[];
 }
 
 const MAX_FILES = 20_000;
-/** Later files take precedence. */
-const RULE_FILES = ['.gitignore', '.synktiignore'];
-
-interface Rules {
-  readonly base: string;
-  readonly rules: Ignore;
-}
-
-interface Found {
-  /** Relative to the folder, with `/` separators. */
-  readonly path: string;
-  readonly source: string;
-  readonly bytes: number;
-}
+/** `.env` and `.env.local`, but not `.env.example`. */
+const SECRETS_FILE = /(^|\/)\.env(\.(?!example$|sample$|template$|dist$)[^/]+)?$/;
 
 /** Packs each folder once, and keeps the results. */
 export function createPacker() {
@@ -67,14 +58,15 @@ function pack(folder: string): Parsed<PackedFolder> {
   try {
     const root = realpathSync(folder);
     if (!statSync(root).isDirectory()) return no(`${folder} is not a folder`);
-    const skipped: string[] = [];
-    const found = [...filesIn(root, root, rulesAbove(root), skipped)];
+    const { files: found, skipped, environments } = selectFiles(root);
     const total = found.reduce((sum, { bytes }) => sum + bytes, 0);
     if (found.length === 0) return no(`${folder} contains no files to send`);
     if (total > BOUNDS.workdirBytes || found.length > MAX_FILES) return no(tooLarge(folder, found, total));
     const body = zip(found.map(({ path, source }) => ({ path, bytes: readFileSync(source) })));
     const sha256 = createHash('sha256').update(body).digest('hex');
-    return { ok: true, value: { folder, files: found.length, sha256, bytes: body.length, body, skipped } };
+    const sensitive = found.map(({ path }) => path).filter((path) => SECRETS_FILE.test(path));
+    const notes = { skipped, environments, sensitive };
+    return { ok: true, value: { folder, files: found.length, sha256, bytes: body.length, body, ...notes } };
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     return no(code === 'ENOENT' ? `${folder} does not exist` : `cannot read ${folder}: ${messageOf(error)}`);
@@ -98,61 +90,6 @@ function tooLarge(folder: string, found: readonly Found[], total: number): strin
     ? `${showBytes(total)}, and the limit is ${showBytes(BOUNDS.workdirBytes)}`
     : `${found.length} files, and the limit is ${MAX_FILES}`;
   return `${folder} has ${what}. The largest entries are ${largest.join(', ')}. Exclude files in .synktiignore, and upload large data to S3 for "data"`;
-}
-
-function* filesIn(root: string, folder: string, above: readonly Rules[], skipped: string[]): Generator<Found> {
-  const rules = [...rulesOf(folder), ...above];
-  for (const name of readdirSync(folder).sort()) {
-    if (name === '.git') continue;
-    const source = join(folder, name);
-    let stats: Stats = lstatSync(source);
-    if (isIgnored(source, stats.isDirectory(), rules)) continue;
-    const path = relative(root, source).split(sep).join('/');
-    if (stats.isDirectory()) {
-      yield* filesIn(root, source, rules, skipped);
-      continue;
-    }
-    if (stats.isSymbolicLink()) {
-      const target = existsSync(source) ? realpathSync(source) : '';
-      if (!target.startsWith(root + sep) || !statSync(target).isFile()) {
-        skipped.push(path);
-        continue;
-      }
-      stats = statSync(target);
-    }
-    if (stats.isFile()) yield { path, source, bytes: stats.size };
-  }
-}
-
-/** The rules of the nearest folder take precedence, as in Git. */
-function isIgnored(path: string, isFolder: boolean, rules: readonly Rules[]): boolean {
-  for (const one of rules) {
-    const { ignored, unignored } = one.rules.test(
-      `${relative(one.base, path).split(sep).join('/')}${isFolder ? '/' : ''}`,
-    );
-    if (ignored || unignored) return ignored;
-  }
-  return false;
-}
-
-function rulesOf(folder: string): readonly Rules[] {
-  const files = RULE_FILES.map((name) => join(folder, name)).filter((path) => existsSync(path));
-  if (files.length === 0) return [];
-  const rules = ignore();
-  for (const file of files) rules.add(readFileSync(file, 'utf8'));
-  return [{ base: folder, rules }];
-}
-
-/** Rules of the folders above, up to the root of the Git repository. */
-function rulesAbove(folder: string): readonly Rules[] {
-  const found: Rules[] = [];
-  for (let at = folder; !existsSync(join(at, '.git')); ) {
-    const parent = dirname(at);
-    if (parent === at) return [];
-    found.push(...rulesOf(parent));
-    at = parent;
-  }
-  return found;
 }
 
 /** Each part can be repeated separately after an error. */

@@ -1,4 +1,7 @@
-import { Size, aws_stepfunctions as sfn } from 'aws-cdk-lib';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { aws_s3_assets as assets, Duration, Size, aws_stepfunctions as sfn } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
 import { describe, expect, it } from 'vitest';
 import {
@@ -55,6 +58,11 @@ describe('a state that runs a task', () => {
     });
   });
 
+  it('takes the output of an earlier state as data', () => {
+    const { Parameters } = stateOf({ command: ['a'], output: 'out', data: [JsonPath.stringAt('$.outputUri')] });
+    expect(Parameters.Payload.task).toEqual({ command: ['a'], output: 'out', 'data.$': 'States.Array($.outputUri)' });
+  });
+
   it('does not wait with REQUEST_RESPONSE', () => {
     const integrationPattern = sfn.IntegrationPattern.REQUEST_RESPONSE;
     const { Resource, Parameters } = stateOf({ command: ['true'] }, { integrationPattern });
@@ -100,10 +108,36 @@ it.each([
   [{}, Workload.tasks(), 'Set either command or image of the task.'],
   [{ command: ['a'], image: 'b' }, Workload.tasks(), 'Set either command or image of the task.'],
   [{ command: ['a'], memory: '8GiB' }, Workload.tasks({ memory: Size.gibibytes(4) }), 'The task needs 8GiB of memory'],
+  [{ command: ['a'], memory: '8GB' }, Workload.tasks({ memory: Size.gibibytes(4) }), 'The task needs 8GB of memory'],
+  [{ image: 'a', gpuMemory: '16GiB' }, Workload.tasks(), 'The task needs 16GiB of GPU memory'],
+  [{ image: 'a', gpus: 1 }, Workload.tasks(), 'The task needs a GPU'],
+  [{ image: 'a' }, Workload.tasks({ containers: false }), 'the cluster runs no containers'],
+  [{ command: ['a'] }, Workload.tasks({ processes: false }), 'the cluster runs only containers'],
   [{ command: ['a'] }, Workload.process({ command: ['b'] }), 'The cluster batch runs no tasks.'],
 ])('reports a mistake before the deployment: %j', (task, workload, message) => {
   const { stack } = machineWith(task, {}, workload);
   expect(() => Template.fromStack(stack)).toThrow(message);
+});
+
+it('rejects a heartbeatTimeout that would cancel healthy tasks', () => {
+  const after = (minutes: number) => ({ heartbeatTimeout: sfn.Timeout.duration(Duration.minutes(minutes)) });
+  expect(() => stateOf({ command: ['a'] }, after(5))).toThrow('Use at least 6 minutes');
+  expect(stateOf({ command: ['a'] }, after(6)).HeartbeatSeconds).toBe(360);
+});
+
+it('uploads a working folder without virtual environments, and warns about .env', () => {
+  const workdir = mkdtempSync(join(tmpdir(), 'state-workdir-'));
+  try {
+    mkdirSync(join(workdir, '.venv'));
+    for (const path of ['.venv/pyvenv.cfg', '.env', 'train.py']) writeFileSync(join(workdir, path), '');
+    const { stack } = machineWith({ command: ['a'], workdir });
+    const asset = stack.node.findChild('TrainWorkdir') as assets.Asset;
+    expect(asset.assetHash).toBe(new assets.Asset(stack, 'Expected', { path: workdir, exclude: ['.venv'] }).assetHash);
+    expect(asset.assetHash).not.toBe(new assets.Asset(stack, 'Whole', { path: workdir }).assetHash);
+    expect(JSON.stringify(asset.node.metadata)).toContain('synkti:workdirHasEnvFile');
+  } finally {
+    rmSync(workdir, { recursive: true, force: true });
+  }
 });
 
 it('adds nothing to clusters without states', () => {

@@ -15,7 +15,7 @@ import { parseSecret, SECRET_FORM, VARIABLE } from '../../spec/secrets.js';
 import { show } from '../../text/format.js';
 import { nearest } from '../../text/nearest.js';
 import type { WallMs } from '../../time.js';
-import { MAX_ARRAY_ID } from './arrays.js';
+import { ARRAY_INDEX, MAX_ARRAY_ID, memberId } from './arrays.js';
 import { BOUNDS, DATA_URL, HOOK_URL, IMAGE, pathProblem, taskId } from './fields.js';
 import { MAX_SPEC_TEXT } from './parse.js';
 import {
@@ -24,6 +24,7 @@ import {
   type TaskDeadline,
   type TaskSpec,
   type TaskWork,
+  taskSpec,
   type Workdir,
 } from './task.js';
 import { taskTexts } from './task-texts.js';
@@ -39,7 +40,7 @@ export const TASK_DEFAULTS = {
   deadlinePolicy: 'uniform-progress',
 } as const;
 
-/** The maximum number of tasks in a file. */
+/** The maximum number of tasks in a submission. */
 const MAX_SUBMISSIONS = 100_000;
 
 export interface SubmissionContext {
@@ -54,26 +55,42 @@ export interface SubmissionContext {
   readonly arrays?: Map<string, readonly number[]>;
 }
 
-/** Parses all tasks of a file. IDs must be unique. Error messages use `name` for the file. */
+/** Parses all tasks of a file. Error messages use `name` for the file. */
 export const parseSubmissions = (text: string, name: string, ctx: SubmissionContext): Parsed<readonly TaskSpec[]> =>
   parsed(() => {
-    const lineOf = new Map<string, number>();
-    let total = 0;
+    const add = collector(name, ctx);
     const tasks = taskTexts(text).map(({ line, text: one }) => {
       const place = `${name}, line ${line}`;
-      const task = taskOf(one, place, ctx);
-      const other = lineOf.get(task.id);
-      if (other !== undefined) {
-        throw new Problem(`${place}: the id ${show(task.id)} is already used in line ${other}. Use unique ids.`);
-      }
-      lineOf.set(task.id, line);
-      total += ctx.arrays?.get(task.id)?.length ?? 1;
-      if (total > MAX_SUBMISSIONS) throw new Problem(`${name} has more than ${MAX_SUBMISSIONS} tasks. Split the file.`);
-      return task;
+      return add(taskOf(one, place, ctx), place, `line ${line}`);
     });
     if (tasks.length === 0) throw new Problem(`${name} contains no task.`);
     return tasks;
   });
+
+/** Creates the tasks of a program from objects with the keys of a line, with the same checks as for a file. */
+export const tasksFrom = (values: readonly unknown[], ctx: SubmissionContext): Parsed<readonly TaskSpec[]> =>
+  parsed(() => {
+    const add = collector('The list', ctx);
+    return values.map((value, at) => add(build(value, `Task ${at + 1}`, ctx), `Task ${at + 1}`, `task ${at + 1}`));
+  });
+
+/** Returns a function that checks each task against the earlier ones of a submission: their IDs, and their number. */
+function collector(name: string, ctx: SubmissionContext): (task: TaskSpec, place: string, short: string) => TaskSpec {
+  const owners = new Map<string, string>();
+  let total = 0;
+  return (task, place, short) => {
+    const indexes = ctx.arrays?.get(task.id);
+    total += indexes?.length ?? 1;
+    for (const id of [task.id, ...(indexes ?? []).map((index) => memberId(task.id, index))]) {
+      const other = owners.get(id);
+      if (other !== undefined)
+        throw new Problem(`${place}: the id ${show(id)} is already used in ${other}. Use unique ids.`);
+      owners.set(id, short);
+    }
+    if (total > MAX_SUBMISSIONS) throw new Problem(`${name} has more than ${MAX_SUBMISSIONS} tasks. Split it.`);
+    return task;
+  };
+}
 
 /**
  * Creates a task from an object with the keys of a line. Absent keys and null select the defaults. Error messages start with
@@ -98,6 +115,8 @@ function build(value: unknown, place: string, ctx: SubmissionContext): TaskSpec 
     checkTogether((key) => ((value as Readonly<Record<string, unknown>>)[key] ?? null) !== null);
     const task = specOf(line.fields(keys), ctx);
     if (JSON.stringify(task).length > MAX_SPEC_TEXT) throw new Problem('the task is too long.');
+    // Nothing is submitted that nodes cannot read.
+    taskSpec(new Field('', task));
     return task;
   } catch (error) {
     if (!(error instanceof Problem)) throw error;
@@ -163,6 +182,9 @@ function specOf(line: Line, ctx: SubmissionContext): TaskSpec {
   if (indexes !== null) {
     if (id.length > MAX_ARRAY_ID) {
       throw new Problem(`has an id of more than ${MAX_ARRAY_ID} characters, but is an array.`);
+    }
+    if (Object.keys(env).length >= BOUNDS.variables) {
+      throw new Problem(`"env" has ${BOUNDS.variables} variables, and an array adds ${ARRAY_INDEX}. Remove one.`);
     }
     ctx.arrays?.set(id, indexes);
   }

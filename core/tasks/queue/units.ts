@@ -44,8 +44,16 @@ const MOMENT = /^\d{4}-\d{2}-\d{2}T\d{2}:\d{2}(:\d{2}(\.\d{1,3})?)?(Z|[+-]\d{2}:
 /** Parses a time such as `2026-11-24T10:00Z`, or a duration from now such as `12h`. */
 export function readMoment(field: Field, nowMs: WallMs): WallMs {
   const { json } = field;
-  const ms =
-    typeof json === 'string' && MOMENT.test(json) ? Date.parse(json) : nowMs + (durationIn(json) ?? Number.NaN);
+  const isMoment = typeof json === 'string' && MOMENT.test(json);
+  const ms = isMoment ? Date.parse(json) : nowMs + (durationIn(json) ?? Number.NaN);
+  // `Date.parse` moves February 30 into March.
+  if (
+    isMoment &&
+    Number.isFinite(ms) &&
+    !new Date(Date.parse(json.slice(0, 10))).toISOString().startsWith(json.slice(0, 10))
+  ) {
+    throw new Problem(`${field.name} ${show(json)} is not a date, because this month is shorter.`);
+  }
   if (Number.isFinite(ms)) return wallMs(ms);
   throw field.wrong('a time with its zone such as "2026-11-24T10:00Z", or a duration from now such as "12h"');
 }

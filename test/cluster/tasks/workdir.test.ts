@@ -1,4 +1,5 @@
 /** Tests which files of a working folder reach the bucket, and how often. */
+import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -55,6 +56,43 @@ describe('a working folder', () => {
     // The rules of the repository also apply to its subfolders.
     write({ 'src/notes.md': '', 'src/other.log': '' });
     expect(pathsIn(packed(join(root, 'src')).body)).toEqual(['.gitignore', 'data/small.csv', 'run.log']);
+  });
+
+  it('has the files that Git tracks, unless .synktiignore excludes them', () => {
+    const tracked = ['config.log', 'data/labels.csv', 'data/large.bin', 'data/ü ber.txt'];
+    write({ '.gitignore': '*.log\ndata/\n', '.synktiignore': '*.bin\n', 'run.log': '', 'data/set.csv': '' });
+    write(Object.fromEntries(tracked.map((path) => [path, ''])));
+    for (const args of [
+      ['init', '--quiet'],
+      ['add', '--force', ...tracked],
+    ])
+      execFileSync('git', args, { cwd: root, stdio: 'ignore' });
+    expect(pathsIn(packed().body)).toEqual([
+      '.gitignore',
+      '.synktiignore',
+      'config.log',
+      'data/labels.csv',
+      'data/ü ber.txt',
+    ]);
+    expect(pathsIn(packed(join(root, 'data')).body)).toEqual(['labels.csv', 'ü ber.txt']);
+  });
+
+  it('has no virtual environments, and names files with secrets', () => {
+    write({ '.venv/pyvenv.cfg': '', 'a/conda/conda-meta/history': '', 'env/gym.py': '', 'kept/pyvenv.cfg': '' });
+    write({ '.synktiignore': '!kept\n', '.env': '', '.env.example': '', 'a/.env.local': '' });
+    const { body, environments, sensitive } = packed();
+    expect(pathsIn(body)).toEqual([
+      '.env',
+      '.env.example',
+      '.synktiignore',
+      'a/.env.local',
+      'env/gym.py',
+      'kept/pyvenv.cfg',
+    ]);
+    expect({ environments, sensitive }).toEqual({
+      environments: ['.venv', 'a/conda'],
+      sensitive: ['.env', 'a/.env.local'],
+    });
   });
 
   it('follows links only to files inside', () => {
