@@ -35,6 +35,8 @@ export interface BatchTask {
   readonly gpuMemory?: string;
   /** Such as `2h`. */
   readonly expected?: string;
+  /** Longest computing time over all executions, such as `10h`. Then the task fails. */
+  readonly timeLimit?: string;
   /** Time from the start of the state, such as `12h`. */
   readonly deadline?: string;
   readonly checkpoint?: string;

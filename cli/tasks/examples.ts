@@ -40,6 +40,7 @@ export const EXAMPLES = {
   retry: examples(
     [
       'synkti tasks retry train-7 --cluster training                from its last checkpoint',
+      'synkti tasks retry train-7 --memory 8GiB --cluster training',
       'synkti tasks retry train-7 train-8 --from-start --cluster training',
     ],
     '0 the tasks are in the queue again; 1 AWS failed; 2 no such task, or it has not ended.',

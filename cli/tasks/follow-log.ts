@@ -8,10 +8,10 @@ import type { QueueReader } from '../../cluster/tasks/reader.js';
 import type { QueueStore } from '../../cluster/tasks/store.js';
 import { isFinal, type TaskView } from '../../cluster/tasks/view.js';
 import { LOGS } from '../../core/tasks/queue/keys.js';
-import { printable } from '../../core/text/printable.js';
 import { UserError } from '../../core/text/user-error.js';
 import type { CommandSession } from '../session.js';
 import { change } from './follow.js';
+import { readableChunks } from './readable-log.js';
 
 interface FollowLogOptions {
   readonly session: CommandSession;
@@ -39,6 +39,7 @@ export async function followLog(first: TaskView, options: FollowLogOptions): Pro
   let position: { readonly fencingToken: number; readonly byte: number } | null = null;
   /** A character can be in two chunks. */
   let decoder = new TextDecoder();
+  const readable = readableChunks();
   let seen = '';
   let problem = '';
   let mayReadNodes = true;
@@ -63,7 +64,7 @@ export async function followLog(first: TaskView, options: FollowLogOptions): Pro
   async function print(text: string): Promise<void> {
     if (text === '') return;
     seen = (seen + text).slice(-SEEN);
-    await write(options.terminal ? printable(text) : text);
+    await write(options.terminal ? readable(text) : text);
   }
 
   /** Prints new output of the current execution. */

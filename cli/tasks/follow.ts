@@ -1,6 +1,7 @@
 /** Watches tasks until all have ended, and prints changes. */
 import { setTimeout as wait } from 'node:timers/promises';
 import { AwsFailure } from '../../cluster/explain.js';
+import { failureCause } from '../../cluster/tasks/failure.js';
 import { pick } from '../../cluster/tasks/ids.js';
 import type { QueueReader } from '../../cluster/tasks/reader.js';
 import { isFinal, nodeOf, type TaskView } from '../../cluster/tasks/view.js';
@@ -93,7 +94,8 @@ export function change(before: TaskView | undefined, now: TaskView, nowMs: numbe
     const runs = attempts > 1 ? ` in ${attempts} attempts` : '';
     const code =
       last?.exitCode === null || last === undefined || now.state !== 'failed' ? '' : ` with exit code ${last.exitCode}`;
-    return `${name} is ${now.state}${code}${runs}, ${showSpan(nowMs - now.submittedMs)} after it was submitted`;
+    const cause = failureCause(now.lease);
+    return `${name} is ${now.state}${cause === null ? code : ` (${cause})`}${runs}, ${showSpan(nowMs - now.submittedMs)} after it was submitted`;
   }
   const was = before?.lease?.fencingToken ?? 0;
   if (now.state === 'running' && ((now.lease?.fencingToken ?? 0) !== was || before?.state !== 'running')) {

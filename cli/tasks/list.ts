@@ -1,5 +1,6 @@
 /** Lists the tasks of a cluster. */
 
+import { failureCause } from '../../cluster/tasks/failure.js';
 import { outputUriOf } from '../../cluster/tasks/output.js';
 import type { Snapshot } from '../../cluster/tasks/reader.js';
 import { endedMs, nodeOf, STATES, type State, type TaskView } from '../../cluster/tasks/view.js';
@@ -99,9 +100,10 @@ function row(tasks: readonly TaskView[], nowMs: number): string[] {
   const { lease } = task;
   const name = task.run === 1 ? task.id : task.key;
   const attempts = lease?.attempts.length ?? 0;
+  const cause = failureCause(lease);
   return [
     name,
-    task.overdue ? 'waiting (its node failed)' : task.state,
+    task.overdue ? 'waiting (its node failed)' : `${task.state}${cause === null ? '' : ` (${cause})`}`,
     task.state === 'done' ? '100%' : showPercent(lease?.progress ?? lease?.checkpoint?.progress ?? null),
     attempts === 0 ? '-' : String(attempts),
     showSpan(nowMs - task.submittedMs),
@@ -123,5 +125,6 @@ export const listJson = (task: TaskView, bucket: string): object => ({
   node: nodeOf(task),
   endedMs: endedMs(task),
   array: task.array,
+  cause: failureCause(task.lease),
   outputUri: outputUriOf(bucket, task.lease),
 });

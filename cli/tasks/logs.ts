@@ -3,8 +3,8 @@
 import type { QueueStore } from '../../cluster/tasks/store.js';
 import { isFinal, type TaskView } from '../../cluster/tasks/view.js';
 import { LOGS } from '../../core/tasks/queue/keys.js';
-import { printable } from '../../core/text/printable.js';
 import { UserError } from '../../core/text/user-error.js';
+import { readableChunks, readableLog } from './readable-log.js';
 
 interface LogOptions {
   /** Fencing token of an execution. Null: the last one. */
@@ -35,13 +35,16 @@ export async function writeLog(store: QueueStore, task: TaskView, options: LogOp
   const last = attempts.at(-1)?.fencingToken ?? 0;
   const wanted = fencingToken ?? last;
   if (fences.includes(wanted)) {
+    // A character can be in two chunks.
+    const decoder = new TextDecoder();
+    const readable = readableChunks();
     const safe = async (chunk: Uint8Array): Promise<void> =>
-      await write(options.terminal ? printable(Buffer.from(chunk).toString('utf8')) : chunk);
+      await write(options.terminal ? readable(decoder.decode(chunk, { stream: true })) : chunk);
     if (await store.copy(`${LOGS}${task.key}/${wanted}.log`, safe)) return;
   }
   const tail = task.lease?.tail ?? '';
   if (tail !== '' && (fencingToken === null || fencingToken === last)) {
-    await write(`${(options.terminal ? printable(tail) : tail).trimEnd()}\n`);
+    await write(`${(options.terminal ? readableLog(tail) : tail).trimEnd()}\n`);
     return;
   }
   if (attempts.length === 0) throw new UserError(`Task "${task.id}" has no log because it has not run yet.`);

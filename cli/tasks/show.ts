@@ -1,6 +1,7 @@
 /** Shows all information about a task. */
 
 import type { Cost } from '../../cluster/tasks/cost.js';
+import { failureCause } from '../../cluster/tasks/failure.js';
 import { isOutputLost, OUTPUT_LOST, outputUriOf } from '../../cluster/tasks/output.js';
 import { endedMs, isFinal, type TaskView } from '../../cluster/tasks/view.js';
 import { isQuietState } from '../../core/tasks/queue/checkpoint-states.js';
@@ -8,6 +9,7 @@ import type { Attempt, TaskSpec, TaskWork } from '../../core/tasks/queue/task.js
 import { columns, countText, showBytes, showMiB, showPercent, showSpan, timeText } from '../../core/text/format.js';
 import { printable } from '../../core/text/printable.js';
 import type { Colors } from '../flags.js';
+import { readableLog } from './readable-log.js';
 
 /** @param spec null: the task was deleted in the meantime */
 export function showText(
@@ -26,6 +28,7 @@ export function showText(
   ];
   if (until !== null) facts.push(['Ended', `${timeText(until)} UTC, ${showSpan(until - task.submittedMs)} after`]);
   if (spec !== null) facts.push(...specFacts(spec, nowMs));
+  if (failureCause(lease) === 'out of memory') facts.push(['Fix', `synkti tasks retry ${task.id} --memory SIZE`]);
   facts.push(...outputFacts(task, spec, bucket));
   const progress = lease?.progress ?? lease?.checkpoint?.progress ?? null;
   if (progress !== null && task.state !== 'done') facts.push(['Progress', showPercent(progress)]);
@@ -48,14 +51,15 @@ export function showText(
   const lines = [c.bold(task.run === 1 ? task.id : `${task.id}, run ${task.run}`), columns(facts)];
   if (attempts.length > 0) lines.push('', attemptTable(attempts, nowMs, c));
   if (lease !== null && lease.tail !== '')
-    lines.push('', c.bold('Last lines of the log'), printable(lease.tail).trimEnd());
+    lines.push('', c.bold('Last lines of the log'), readableLog(lease.tail).trimEnd());
   return `${lines.join('\n')}\n`;
 }
 
 function endOf({ state, lease }: TaskView): string {
   const last = lease?.attempts.at(-1);
   if (state !== 'failed' || last === undefined) return '';
-  const code = last.exitCode === null ? '' : ` (exit code ${last.exitCode})`;
+  const reasons = [failureCause(lease) ?? [], last.exitCode === null ? [] : `exit code ${last.exitCode}`].flat();
+  const code = reasons.length === 0 ? '' : ` (${reasons.join(', ')})`;
   return `${code} after ${countText(lease?.failures ?? 0, 'failure')}`;
 }
 
@@ -67,6 +71,7 @@ function specFacts(spec: TaskSpec, nowMs: number): [string, string][] {
     ['Priority', `${spec.priority}; ${spec.retries === 1 ? '1 retry' : `${spec.retries} retries`}`],
   ];
   if (spec.expectedMs !== null) facts.push(['Expected', `${showSpan(spec.expectedMs)} of computation`]);
+  if (spec.timeLimitMs !== undefined) facts.push(['Time limit', `${showSpan(spec.timeLimitMs)} of computation`]);
   if (spec.deadline !== null) {
     const left = spec.deadline.atMs - nowMs;
     facts.push(['Deadline', `${timeText(spec.deadline.atMs)} UTC, ${left > 0 ? `in ${showSpan(left)}` : 'past'}`]);
@@ -135,6 +140,7 @@ export const showJson = (task: TaskView, spec: TaskSpec | null, cost: Cost, buck
   costUsd: cost.usd,
   costWithout: cost.without,
   redoneMs: (task.lease?.attempts ?? []).reduce((sum, { redoneMs }) => sum + redoneMs, 0),
+  cause: failureCause(task.lease),
   outputUri: outputUriOf(bucket, task.lease),
   spec,
   lease: task.lease,

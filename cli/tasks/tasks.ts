@@ -8,9 +8,13 @@ import { freshRuns, pick } from '../../cluster/tasks/ids.js';
 import { putTasks } from '../../cluster/tasks/put.js';
 import type { QueueReader, Snapshot } from '../../cluster/tasks/reader.js';
 import { nextRun } from '../../cluster/tasks/retry.js';
+import { misfit, roomOf } from '../../cluster/tasks/room.js';
 import type { QueueStore } from '../../cluster/tasks/store.js';
 import { isFinal, type TaskView } from '../../cluster/tasks/view.js';
 import { renewFolders } from '../../cluster/tasks/workdir.js';
+import { Field, parsed } from '../../core/spec/field.js';
+import type { Spec } from '../../core/spec/spec.js';
+import { readMiB } from '../../core/tasks/queue/units.js';
 import { countText, several, showBytes } from '../../core/text/format.js';
 import { suggestion } from '../../core/text/nearest.js';
 import { visible } from '../../core/text/printable.js';
@@ -32,6 +36,7 @@ import { showJson, showText } from './show.js';
 interface Place {
   readonly session: CommandSession;
   readonly cluster: string;
+  readonly spec: Spec;
   readonly store: QueueStore;
   readonly reader: QueueReader;
 }
@@ -76,7 +81,8 @@ export function register(program: Command): void {
       .command('retry')
       .description('Run ended tasks again from their last checkpoints.')
       .argument('<id...>')
-      .option('--from-start', 'Start from the beginning, without a checkpoint.'),
+      .option('--from-start', 'Start from the beginning, without a checkpoint.')
+      .option('--memory <size>', 'Memory on the node for the new run, for example 8GiB (default: as before).'),
   ).action(act(retry));
   addClusterOptions(
     tasks
@@ -113,6 +119,7 @@ interface Flags extends ClusterFlags, GetFlags {
   readonly all?: boolean;
   readonly interval?: string;
   readonly fromStart?: boolean;
+  readonly memory?: string;
   readonly fence?: string;
   readonly follow?: boolean;
   readonly olderThan?: string;
@@ -122,14 +129,18 @@ interface Flags extends ClusterFlags, GetFlags {
 /** Merges options before the subcommand, as in `synkti tasks --cluster x show y`. */
 const act =
   (work: (place: Place, ids: readonly string[], flags: Flags) => Promise<number>) =>
-  async (...parsed: unknown[]): Promise<void> => {
-    const command = parsed.at(-1) as Command;
+  async (...given: unknown[]): Promise<void> => {
+    const command = given.at(-1) as Command;
     const flags = command.optsWithGlobals() as Flags;
     checkFlags(flags);
     if (command.name() === 'tasks') refuseWords(command);
     process.exitCode = await withSession(flags, async (session) => {
       const cluster = await openCluster(flags, session, { needsSize: false });
-      return await work({ session, cluster: cluster.name, ...(await cluster.tasks()) }, command.args, flags);
+      return await work(
+        { session, cluster: cluster.name, spec: cluster.spec, ...(await cluster.tasks()) },
+        command.args,
+        flags,
+      );
     });
   };
 
@@ -143,12 +154,20 @@ function refuseWords(command: Command): void {
 }
 
 /** Runs before any AWS call. @throws UserError */
-function checkFlags({ state, interval, fence, follow: follows, olderThan }: Flags): void {
+function checkFlags({ state, interval, fence, follow: follows, olderThan, memory }: Flags): void {
+  if (memory !== undefined) readMemory(memory);
   readStates(state);
   if (interval !== undefined) readDuration(interval, '--interval', 1_000, 3_600_000);
   if (fence !== undefined) readWhole(fence, '--fence', 1, 1_000_000_000);
   if (fence !== undefined && follows === true) throw new UserError('Use either --fence or --follow, not both.');
   if (olderThan !== undefined) readDuration(olderThan, '--older-than', 0, 10 * YEAR_MS);
+}
+
+/** Accepts the same sizes as `synkti submit`. @throws UserError */
+function readMemory(text: string): number {
+  const size = parsed(() => readMiB(new Field('--memory', /^\d{1,15}$/.test(text) ? Number(text) : text)));
+  if (size.ok && size.value > 0) return size.value;
+  throw new UserError(size.ok ? '--memory must be a size above 0.' : size.problem);
 }
 
 const YEAR_MS = 365 * 86_400_000;
@@ -250,12 +269,20 @@ async function retry(place: Place, ids: readonly string[], flags: Flags): Promis
       );
     }
   }
-  const options = { fromStart: flags.fromStart === true, nowMs: Date.now() };
+  const memoryMiB = flags.memory === undefined ? undefined : readMemory(flags.memory);
+  const options = { fromStart: flags.fromStart === true, nowMs: Date.now(), memoryMiB };
   const next = await inParallel(picked, (task) => nextRun(store, task, options));
   const runs = freshRuns(
     next.flatMap((spec) => spec ?? []),
     leftovers,
   );
+  if (memoryMiB !== undefined) {
+    const room = await roomOf(session, place.spec);
+    for (const run of runs) {
+      const problem = misfit(run, room, cluster);
+      if (problem !== null) throw new UserError(`${run.id} ${problem}`);
+    }
+  }
   await renewFolders(store, await session.client('s3'), runs);
   const { signal } = new AbortController();
   const end = await putTasks(store, runs, { signal, checkIds: true, now: Date.now });

@@ -1,6 +1,5 @@
 /** The address of a task's results, and the reason if it has none. */
-import { GetBucketLifecycleConfigurationCommand, type S3Client } from '@aws-sdk/client-s3';
-import { ENDED, OUTPUTS, outputPrefix } from '../../core/tasks/queue/keys.js';
+import { outputPrefix } from '../../core/tasks/queue/keys.js';
 import type { Lease } from '../../core/tasks/queue/task.js';
 
 /** Returns null unless the task is done and its node has uploaded its output folder. Another task can take it as `data`. */
@@ -15,14 +14,3 @@ export const isOutputLost = (folder: string | undefined, lease: Lease | null): b
 
 /** The reason for {@link isOutputLost}, as a part of a sentence. */
 export const OUTPUT_LOST = 'its node had a release before 0.3, which keeps no output folder';
-
-/**
- * Returns true if the cluster was deployed with a release before 0.3. The spec does not name its release, because nodes
- * of 0.1 reject new fields. But each release lets the records of tasks expire, and only newer ones their outputs.
- */
-export async function ignoresOutputs(client: S3Client, Bucket: string): Promise<boolean> {
-  // This check is optional, so a missing permission must not prevent the submission.
-  const answer = await client.send(new GetBucketLifecycleConfigurationCommand({ Bucket })).catch(() => null);
-  const prefixes = (answer?.Rules ?? []).map(({ Filter, Prefix }) => Filter?.Prefix ?? Prefix);
-  return prefixes.includes(ENDED) && !prefixes.includes(OUTPUTS);
-}

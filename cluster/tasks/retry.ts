@@ -9,7 +9,7 @@ import { isFinal, type TaskView } from './view.js';
 export async function nextRun(
   store: QueueStore,
   view: TaskView,
-  options: { readonly fromStart: boolean; readonly nowMs: number },
+  options: { readonly fromStart: boolean; readonly nowMs: number; readonly memoryMiB?: number | undefined },
 ): Promise<TaskSpec> {
   const { id, state, spec, lease } = view;
   if (!isFinal(state)) {
@@ -35,6 +35,7 @@ export async function nextRun(
   return {
     ...alone,
     run: spec.run + 1,
+    memoryMiB: options.memoryMiB ?? spec.memoryMiB,
     submittedMs: wallMs(options.nowMs),
     // The new run gets the same amount of time as the previous one.
     deadline:

@@ -5,10 +5,11 @@
 import { DescribeInstanceTypesCommand, type EC2Client } from '@aws-sdk/client-ec2';
 import { deniedAction } from '../../aws/failure.js';
 import { allOf } from '../../aws/pages.js';
+import { assignDevices, idleDevices } from '../../core/gpus.js';
 import type { Spec, TasksWorkload } from '../../core/spec/spec.js';
-import type { TaskSpec } from '../../core/tasks/queue/task.js';
+import { gpuRequestOf, type TaskSpec } from '../../core/tasks/queue/task.js';
 import { violatedRule } from '../../core/tasks/rules.js';
-import { showMiB } from '../../core/text/format.js';
+import { countText, showMiB } from '../../core/text/format.js';
 import { UserError } from '../../core/text/user-error.js';
 
 export interface Room {
@@ -16,6 +17,8 @@ export interface Room {
   readonly memoryMiB: number | null;
   readonly gpuMemoryMiB: number;
   readonly gpus: number | null;
+  /** The memory of each GPU in MiB, for each instance type whose GPUs are known. */
+  readonly devices?: readonly (readonly number[])[];
   /** False: only containers are allowed. */
   readonly processes?: boolean;
   /** Origin of the numbers, for messages. */
@@ -44,6 +47,7 @@ export async function roomOf(session: { client(name: 'ec2'): Promise<EC2Client> 
     const ec2 = await session.client('ec2');
     let most = 0;
     let gpus = 0;
+    const devices: number[][] = [];
     for (let at = 0; at < types.length; at += NAMES) {
       // Use a filter, because EC2 rejects a list with an unknown instance type.
       const Filters = [{ Name: 'instance-type', Values: types.slice(at, at + NAMES) }];
@@ -51,17 +55,17 @@ export async function roomOf(session: { client(name: 'ec2'): Promise<EC2Client> 
       for (const { MemoryInfo, GpuInfo } of await allOf(pages, ({ InstanceTypes = [] }) => InstanceTypes)) {
         most = Math.max(most, (MemoryInfo?.SizeInMiB ?? 0) - LEFT_FREE_MIB);
         gpus = Math.max(gpus, GpuInfo?.Gpus?.reduce((sum, { Count }) => sum + (Count ?? 0), 0) ?? 0);
+        const sizes = (GpuInfo?.Gpus ?? []).flatMap((gpu) =>
+          Array<number>(gpu.Count ?? 0).fill(gpu.MemoryInfo?.SizeInMiB ?? 0),
+        );
+        if (sizes.length > 0 && !sizes.includes(0)) devices.push(sizes);
       }
     }
     if (most <= 0) return given;
-    return memoryMiB === null
-      ? {
-          ...given,
-          memoryMiB: most,
-          gpus,
-          source: types.length === 1 ? 'its instance type' : `the largest of its ${types.length} instance types`,
-        }
-      : { ...given, gpus };
+    const found = { ...given, gpus, ...(devices.length === 0 ? {} : { devices }) };
+    if (memoryMiB !== null) return found;
+    const source = types.length === 1 ? 'its instance type' : `the largest of its ${types.length} instance types`;
+    return { ...found, memoryMiB: most, source };
   } catch (error) {
     // This check is optional, so a missing permission must not prevent the submission.
     if (deniedAction(error) !== null) return given;
@@ -85,7 +89,8 @@ export function misfit(task: TaskSpec, room: Room, cluster: string): string | nu
     const [needs, has] = distinctMiB(memoryMiB, room.memoryMiB);
     return `needs ${needs} of memory, but a node of "${cluster}" has ${has} for tasks (${room.source}). Request less memory, or use larger instance types.`;
   }
-  const gpus = work.kind === 'container' ? work.gpus : 0;
+  const request = gpuRequestOf(task);
+  const { gpus } = request;
   if (gpuMemoryMiB > room.gpuMemoryMiB || (gpus > 0 && room.gpuMemoryMiB === 0)) {
     const needs = gpuMemoryMiB > 0 ? `${showMiB(gpuMemoryMiB)} of GPU memory` : `${gpus} GPU${gpus > 1 ? 's' : ''}`;
     const has = room.gpuMemoryMiB === 0 ? 'no GPU for tasks' : `${showMiB(room.gpuMemoryMiB)} of it`;
@@ -93,6 +98,11 @@ export function misfit(task: TaskSpec, room: Room, cluster: string): string | nu
   }
   if (room.gpus !== null && gpus > room.gpus) {
     return `needs ${gpus} GPUs, but a node of "${cluster}" has at most ${room.gpus}.`;
+  }
+  if (room.devices?.every((sizes) => assignDevices(request, idleDevices(sizes)) === null)) {
+    const largest = showMiB(Math.max(...room.devices.flat()));
+    const on = gpus === 0 ? '' : ` on ${countText(gpus, 'GPU')}`;
+    return `needs ${showMiB(gpuMemoryMiB)} of GPU memory${on}, but no node of "${cluster}" has such GPUs. The largest one has ${largest}.`;
   }
   return null;
 }

@@ -42,6 +42,7 @@ const TASK_OPTIONS = {
   workdir: asGiven,
   setup: asGiven,
   stopTimeout: asGiven,
+  timeLimit: asGiven,
   array: asGiven,
 } as const;
 type TaskOption = keyof typeof TASK_OPTIONS;

@@ -5,7 +5,7 @@ import { UserError } from '../../core/text/user-error.js';
 import { type ClusterAccess, openCluster } from '../open.js';
 import type { Session } from '../session.js';
 import { freshRuns, missingMembers, refuseUsed } from './ids.js';
-import { ignoresOutputs } from './output.js';
+import { findTooNew } from './older-cluster.js';
 import { type PutEnd, putTasks } from './put.js';
 import type { QueueReader } from './reader.js';
 import { roomOf, whyUnfit } from './room.js';
@@ -54,12 +54,8 @@ export async function checkTasks(session: Session, access: ClusterAccess, submis
     tasks = freshRuns(tasks, known.leftovers);
   }
   const client = await session.client('s3');
-  const withOutput = tasks.findIndex(({ output }) => output !== undefined);
-  if (withOutput >= 0 && (await ignoresOutputs(client, spec.bucket))) {
-    throw new UserError(
-      `${submission.placeOf(withOutput)} has an output folder, but cluster "${name}" has a release before 0.3, which would not keep it. Deploy the cluster with this release first.`,
-    );
-  }
+  const tooNew = await findTooNew(client, spec.bucket, tasks);
+  if (tooNew !== null) throw new UserError(`${submission.placeOf(tooNew.index)} ${tooNew.problem}`);
   const transfer = transferWith(client, spec.bucket);
   const existing = [...submission.arrays].reduce(
     (sum, [id, all]) => sum + all.length - (arrays.get(id)?.length ?? 0),

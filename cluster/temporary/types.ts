@@ -52,6 +52,8 @@ export interface TaskOptions {
   readonly memory?: string | number;
   readonly gpuMemory?: string | number;
   readonly expected?: string;
+  /** Longest computing time over all executions, such as `10h`. Then the task fails. */
+  readonly timeLimit?: string;
   readonly deadline?: string | { readonly at: string; readonly policy?: 'uniform-progress' | 'adaptive' };
   readonly checkpoint?: string | { readonly folder: string; readonly interval?: string; readonly notify?: string };
   /** Folder with the results, relative to the working folder. It is uploaded before the task is done. */

@@ -145,6 +145,7 @@ const keysOf = (ctx: SubmissionContext) =>
     priority: (field) => field.integer(0, BOUNDS.priority, TASK_DEFAULTS.priority),
     data: optional(data),
     stopTimeout: optional(stopTimeout),
+    timeLimit: optional((field) => positive(field, 'time', readDuration(field))),
     workdir: optional((field) => field.text(/./s, 'a folder such as "."')),
     setup: optional(text),
     secrets: optional(secrets),
@@ -160,9 +161,8 @@ function checkTogether(has: (key: keyof Line) => boolean): void {
   if (has('command') && has('image')) {
     throw new Problem('has a "command" and an "image". For a container, specify the command as "args".');
   }
-  const extra = (['args', 'gpus'] as const).find(has);
-  if (extra !== undefined && !has('image')) {
-    throw new Problem(`"${extra}" requires an "image". For a process, add the arguments to "command".`);
+  if (has('args') && !has('image')) {
+    throw new Problem('"args" requires an "image". For a process, add the arguments to "command".');
   }
   if (!has('command') && !has('image')) throw new Problem('has neither a "command" nor an "image".');
   if (has('setup') && has('image')) {
@@ -212,6 +212,7 @@ function specOf(line: Line, ctx: SubmissionContext): TaskSpec {
     priority: line.priority,
     data: line.data ?? [],
     stopTimeoutMs: line.stopTimeout ?? TASK_DEFAULTS.stopTimeoutMs,
+    ...(line.timeLimit === undefined ? {} : { timeLimitMs: line.timeLimit }),
     resume: null,
   };
 }
@@ -231,7 +232,9 @@ function range(field: Field): { readonly from: number; readonly to: number } {
 }
 
 const work = ({ command = [], image, args = [], gpus = 0 }: Line): TaskWork =>
-  image === undefined ? { kind: 'process', command } : { kind: 'container', image, args, gpus };
+  image === undefined
+    ? { kind: 'process', command, ...(gpus === 0 ? {} : { gpus }) }
+    : { kind: 'container', image, args, gpus };
 
 function command(field: Field): readonly string[] {
   if (typeof field.json === 'string') {

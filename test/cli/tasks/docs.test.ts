@@ -60,7 +60,11 @@ it('has examples that can be submitted', () => {
 it('has the variables that the agent sets', () => {
   const source = readFileSync(join(ROOT, 'agent/tasks/execution-program.ts'), 'utf8');
   const set = [...source.matchAll(/\b(SYNKTI_[A-Z_]+):/g)].map(([, name]) => name ?? '');
-  expect(table('Variable').flatMap(([name = '']) => names(name))).toEqual([...set, ARRAY_INDEX]);
+  expect(
+    table('Variable')
+      .flatMap(([name = '']) => names(name))
+      .sort(),
+  ).toEqual([...set, ARRAY_INDEX].sort());
 });
 
 it('has every folder of the queue', () => {

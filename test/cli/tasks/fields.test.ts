@@ -59,7 +59,7 @@ describe('the fields of a task file', () => {
       priority: 0,
       data: 's3://abc',
     };
-    const times = { expected: '1h', deadline: '2h', stopTimeout: '1s' };
+    const times = { expected: '1h', deadline: '2h', stopTimeout: '1s', timeLimit: '3h' };
     const lines: Readonly<Record<string, unknown>>[] = [
       { command: ['a'], ...shared, ...times, checkpoint: 'ck', output: 'out', workdir: '.', setup: 'true' },
       { image: 'a', args: ['b'], gpus: 1 },
@@ -103,4 +103,10 @@ it('accepts February 29 of a leap year, in each time zone', () => {
   expect(taskFrom(task({ expected: '1m', deadline }), 'x', context())).toMatchObject({
     value: { deadline: { atMs: Date.parse(deadline) } },
   });
+});
+
+it('stores the GPUs of a command only if it has some, because nodes of 0.1 reject the field', () => {
+  const workOf = (gpus: number) => submissionOf([task({ gpus })]).tasks[0]?.work;
+  expect(workOf(2)).toStrictEqual({ kind: 'process', command: ['true'], gpus: 2 });
+  expect(workOf(0)).toStrictEqual({ kind: 'process', command: ['true'] });
 });

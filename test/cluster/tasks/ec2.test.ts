@@ -2,12 +2,12 @@
 import { describe, expect, it } from 'vitest';
 import type { Session } from '../../../cluster/session.js';
 import { costOf } from '../../../cluster/tasks/cost.js';
-import { roomOf } from '../../../cluster/tasks/room.js';
+import { misfit, roomOf } from '../../../cluster/tasks/room.js';
 import type { TasksWorkload } from '../../../core/spec/spec.js';
 import { DEFAULT_TASKS } from '../../../core/spec/workloads.js';
 import { wallMs } from '../../../core/time.js';
 import { specOf } from '../../core/fixtures.js';
-import { attemptOf, NOW_MS, sdkError } from './fake-queue.js';
+import { attemptOf, NOW_MS, sdkError, specOf as taskOf } from './fake-queue.js';
 
 interface Sent {
   readonly input: Readonly<Record<string, unknown>>;
@@ -99,4 +99,18 @@ describe('roomOf', () => {
       expect(await roomOf(sessionWith(answer), spec({}))).toMatchObject({ memoryMiB: null, gpus: null });
     }
   });
+});
+
+it('rejects a task whose share of GPU memory exceeds each device', async () => {
+  const tasks = { kind: 'tasks', name: 'tasks', memoryMiB: null, gpuMemoryMiB: 65_536, ...DEFAULT_TASKS };
+  const GpuInfo = { Gpus: [{ Count: 4, MemoryInfo: { SizeInMiB: 16_384 } }] };
+  const session = sessionWith(() => ({ InstanceTypes: [{ MemoryInfo: { SizeInMiB: 8_192 }, GpuInfo }] }));
+  const room = await roomOf(session, specOf({ workloads: [tasks as TasksWorkload] }));
+  const on = (gpus: number) =>
+    misfit(taskOf('a', { gpuMemoryMiB: 32_768, work: { kind: 'process', command: ['a'], gpus } }), room, 'web');
+  expect(on(2)).toBeNull();
+  expect(on(1)).toBe(
+    'needs 32 GiB of GPU memory on 1 GPU, but no node of "web" has such GPUs. The largest one has 16 GiB.',
+  );
+  expect(on(5)).toBe('needs 5 GPUs, but a node of "web" has at most 4.');
 });

@@ -6,7 +6,7 @@ import { ENDED, leaseKey, OUTPUTS } from '../../../core/tasks/queue/keys.js';
 import { xmlResponse } from '../../../emulator/s3/response.js';
 import { type Ended, Run } from '../../cli/spawn.js';
 import type { TestBucket } from './bucket.js';
-import { leaseOf } from './fake-queue.js';
+import { leaseOf, specOf } from './fake-queue.js';
 import { environmentOf, failed, startCluster, submitted } from './idle-cluster.js';
 
 /** Each call starts a process, which can be slow on a busy machine. */
@@ -102,4 +102,30 @@ it('submit rejects an output folder only for a cluster of an older release', { t
   });
   deployWith(ENDED, OUTPUTS);
   expect(await synkti('submit', '--output', 'out', '--', 'true')).toMatchObject({ code: 0 });
+});
+
+it('tasks retry --memory gives the next run more memory, as far as a node has it', { timeout }, async () => {
+  const spec = specOf('hungry');
+  await bucket.archive(spec, { ...failed(spec, 137), tail: 'the task used more than its memory of 512 MiB\n' });
+  expect((await synkti('tasks', '--state', 'failed')).out).toMatch(/^hungry +failed \(out of memory\)/m);
+  expect(await synkti('tasks', 'retry', 'hungry', '--memory', '5GiB')).toMatchObject({
+    code: 2,
+    err: expect.stringContaining('needs 5 GiB of memory'),
+  });
+  expect(await synkti('tasks', 'retry', 'hungry', '--memory', '2GiB')).toMatchObject({ code: 0 });
+  expect(JSON.parse((await synkti('tasks', 'show', 'hungry', '--json')).out).spec).toMatchObject({
+    run: 2,
+    memoryMiB: 2_048,
+  });
+});
+
+it('submit continues only the same array, and says how many tasks existed', { timeout }, async () => {
+  const submit = (range: string, program: string) => synkti('submit', '--id', 'sweep', '--array', range, '--', program);
+  expect(await submit('0-2', 'true')).toMatchObject({ code: 0, err: '' });
+  expect(await submit('0-4', 'false')).toMatchObject({ code: 2, err: expect.stringContaining('command or image') });
+  expect(await submit('0-4', 'true')).toMatchObject({
+    code: 0,
+    out: expect.stringMatching(/^2 tasks in the queue/),
+    err: expect.stringMatching(/^3 tasks of the array already existed/),
+  });
 });

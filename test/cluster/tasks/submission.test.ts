@@ -115,7 +115,7 @@ describe('a command line', () => {
     ],
     ['a size that is none', { memory: '4 gigs' }, ['x'], 'The task: "memory" must be a size'],
     ['half a retry', { retries: '1.5' }, ['x'], 'The task: "retries" must be a whole number from 0 to 100, not "1.5".'],
-    ['GPUs of a process', { gpus: '1' }, ['x'], '"gpus" requires an "image"'],
+    ['a time limit without a unit', { timeLimit: '10' }, ['x'], '"timeLimit" must be a duration'],
     ['a variable without a name', { env: ['=A'] }, ['x'], 'Invalid --env "=A". Use NAME or NAME=VALUE.'],
     ['a variable that is not set', { env: ['NOT_SET_HERE'] }, ['x'], 'the variable NOT_SET_HERE is not set here'],
     ['a secret without an ARN', { secret: ['TOKEN'] }, ['x'], '--secret requires NAME=ARN'],

@@ -109,7 +109,7 @@ describe('a submission', () => {
     [{}, 'has neither a "command" nor an "image".'],
     [{ ...C, image: 'x' }, 'has a "command" and an "image". For a container, specify the command as "args".'],
     [{ image: 'x', command: 'a b' }, 'has a "command" and an "image". For a container, specify the command as "args".'],
-    [{ ...C, gpus: 1 }, '"gpus" requires an "image". For a process, add the arguments to "command".'],
+    [{ ...C, args: [] }, '"args" requires an "image". For a process, add the arguments to "command".'],
     [
       { command: 'sleep 5' },
       '"command" must be a list such as ["python", "train.py"]. For a shell, use ["sh", "-c", "..."].',

@@ -1,0 +1,25 @@
+/** Prepares the log of a task for a terminal. */
+import { printable } from '../../core/text/printable.js';
+
+/** A progress bar draws its line again after a carriage return. This keeps the last drawing of each line. */
+export const readableLog = (text: string): string =>
+  printable(
+    text
+      .split('\n')
+      .map((line) => line.split('\r').findLast((drawing) => drawing.trim() !== '') ?? line.replaceAll('\r', ''))
+      .join('\n'),
+  );
+
+/** Returns a function for the chunks of a log. A bar that continues in the next chunk gets a new line there. */
+export function readableChunks(): (text: string) => string {
+  let isLineOpen = false;
+  let hasReturned = false;
+  return (chunk) => {
+    const text = hasReturned ? `\r${chunk}` : chunk;
+    const isRedrawn = isLineOpen && /^[^\n\r]*\r[^\n]*\S/.test(text);
+    const shown = `${isRedrawn ? '\n' : ''}${readableLog(text)}`;
+    hasReturned = text.endsWith('\r');
+    if (shown !== '') isLineOpen = !shown.endsWith('\n');
+    return shown;
+  };
+}
