@@ -4,6 +4,7 @@
  * than those of the agents, so it acts only if no agent did.
  */
 import type { NodeView } from '../cloud.js';
+import { NODE_TIMINGS } from '../node/timings.js';
 import { addAnswers, type RecentAnswers } from '../relay/recent.js';
 import {
   bootPauseMs,
@@ -16,7 +17,7 @@ import {
   partitionedNodes,
 } from '../slots/nodes.js';
 import { yieldsTo } from '../slots/surplus.js';
-import { isPaused, type Spec, slotsOf } from '../spec/spec.js';
+import { isPaused, type PolicySpec, type Spec, slotsOf } from '../spec/spec.js';
 import { MAX_STOP_MS } from '../tasks/worker/stop-times.js';
 import { type WallMs, wallMs } from '../time.js';
 import type { ClusterState, FallbackAction, TerminationReason } from './action.js';
@@ -130,11 +131,16 @@ function brokenNodes(facts: ReconciliationFacts): ReadonlyMap<string, Terminatio
     if (!isLiveNode(node)) continue;
     const unresponsive = (node.phase ?? null) === null && targets !== null && !answering.has(node.instanceId);
     if (failing.has(node.instanceId)) found.set(node.instanceId, 'impaired');
-    else if (unresponsive && isBootOverdue(node, spec.policy, wallMs)) {
+    else if (unresponsive && isBootOverdue(node, bootPolicyOf(node, spec), wallMs)) {
       found.set(node.instanceId, node.slotLaunch === null ? 'no-slot' : 'never-served');
     }
   }
   return found;
+}
+
+/** A node that tries a version also needs the time to prove it, or to record why it fails. */
+function bootPolicyOf({ trial = null }: NodeView, { policy, gossip }: Spec): Pick<PolicySpec, 'bootTimeoutMs'> {
+  return { bootTimeoutMs: policy.bootTimeoutMs + (trial === null ? 0 : 3 * NODE_TIMINGS[gossip.preset].provingMs) };
 }
 
 type End = FallbackAction & { readonly type: 'end' };

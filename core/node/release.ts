@@ -35,7 +35,8 @@ export function reconcileRelease(state: NodeState, step: Step): void {
     release.passingSinceMs = isPassing ? (release.passingSinceMs ?? step.nowMs) : null;
   } else release.passingSinceMs = null;
   const { passingSinceMs } = release;
-  const hasPassed = passingSinceMs !== null && !step.waitsUntil(after(passingSinceMs, state.timings.provingMs));
+  const hasPassed =
+    passingSinceMs !== null && !step.waitsUntil(after(passingSinceMs, state.timings.provingMs)) && !hasExited(state);
   // Replicas run on a few nodes only, so the update continues until each one has run with this version.
   const proves = hasPassed && isCandidate && areReplicasCurrent(state);
   admit(state, hasPassed && !proves, step);
@@ -44,6 +45,10 @@ export function reconcileRelease(state: NodeState, step: Step): void {
   if (next !== null && release.stored !== null) write(state, next, release.stored.etag, step);
   else if (next !== null || isReadDue(state, step)) read(state, step);
 }
+
+/** A program that has exited counts only when it has run steadily since. */
+const hasExited = ({ workloads }: NodeState): boolean =>
+  [...workloads.values()].some(({ status }) => (status.exits ?? 0) > 0);
 
 /** @param hasPassed the node has been healthy for long enough, but cannot record that as a proof */
 function admit(state: NodeState, hasPassed: boolean, step: Step): void {

@@ -155,7 +155,10 @@ export class Checkers {
   sizesAtEnd(sizes: readonly SizeRecord[], inFlight: number): void {
     sizes.forEach((size, i) => {
       const before = sizes[i - 1];
-      if (before !== undefined && (size.revision <= before.revision || size.change.from !== before.desired))
+      // A record that an agent restores repeats the last change.
+      const isRestored = size.desired === before?.desired && size.change.atMs === before.change.atMs;
+      const continues = isRestored || size.change.from === before?.desired;
+      if (before !== undefined && (size.revision <= before.revision || !continues))
         throw this.#violation(`size ${size.revision} does not continue from size ${before.revision}`);
     });
     const needed = inFlight / IN_FLIGHT_PER_NODE;

@@ -6,6 +6,8 @@ import { readTypeRequirements, type TypeRequirements } from '../../core/fallback
 import { readEvent } from '../../core/fallback/event.js';
 import { readStackRequest } from '../../core/fallback/stack.js';
 import { readImds, SIGNAL_NAMES } from '../../core/interruption/signals.js';
+import { parseRelease, releaseText } from '../../core/release/record.js';
+import { provenSpec, specToRun } from '../../core/release/versions.js';
 import { launchRequest } from '../../core/slots/launch.js';
 import { parseSpec } from '../../core/spec/parse.js';
 import { contentKey } from '../../core/tasks/queue/keys.js';
@@ -22,6 +24,7 @@ import { AwsError } from '../../emulator/wire/error.js';
 import { Params } from '../../emulator/wire/form.js';
 import { reportOf } from '../cluster/page/ui-scene.js';
 import { specOf } from '../core/fixtures.js';
+import { nextSpec, OLD, recordOf } from '../core/release/fixtures.js';
 import { CHECKPOINT, LEASE, FULL_SPEC as SPEC, USER } from '../core/tasks/worker/samples.js';
 import { awsAnswers } from './aws-answers.js';
 import { datagrams } from './datagrams.js';
@@ -50,6 +53,20 @@ function refused(why: string): false {
 function must(holds: boolean, what: string): void {
   if (!holds) throw new Error(what);
 }
+
+const releases: Target = {
+  name: 'release records',
+  samples: [Buffer.from(releaseText(recordOf(OLD)))],
+  share: 1,
+  take(input) {
+    const parsed = parseRelease(input.toString('utf8'));
+    if (!parsed.ok) return refused(parsed.problem);
+    // An agent starts with a valid record, and a function launches with it.
+    const spec = provenSpec(specToRun(OLD.launch, nextSpec(), parsed.value), parsed.value);
+    must(launchRequest(spec, { slot: 0, generation: 1, attempt: 0 }).overrides.length > 0, 'a launch has a pool');
+    return true;
+  },
+};
 
 const specs: Target = {
   name: 'specs',
@@ -253,6 +270,7 @@ export const openTargets = async (): Promise<readonly Target[]> => [
   datagrams(),
   manifests,
   specs,
+  releases,
   taskFiles,
   await awsAnswers(),
   events,
