@@ -24,12 +24,12 @@ export const CAUSES = {
   surplus: { replacement: 'never', title: 'surplus node', text: 'it was a surplus node' },
   superseded: { replacement: 'never', title: 'duplicate node', text: 'a newer node has its slot' },
   update: { replacement: 'always', title: 'rolling update', text: 'a rolling update replaced it' },
+  stop: { replacement: 'if-desired', title: 'stopped', text: 'a user stopped it, or the agent failed' },
   repair: {
     replacement: 'if-desired',
     title: 'repair',
     text: 'its workload stayed unhealthy although it was restarted',
   },
-  stop: { replacement: 'if-desired', title: 'stopped', text: 'a user stopped it, or the agent failed' },
 } satisfies Readonly<Record<string, Cause>>;
 
 export type DrainCause = keyof typeof CAUSES;

@@ -41,6 +41,8 @@ export interface Facts {
 
 /** EC2 allows 50 tags for an instance. Synkti uses 16 of them: see core/slots/tags.ts. */
 const MAX_TAGS = 34;
+/** With more tags, a node serves, but may have no room for all tags that report its problems. */
+const ROOMY_TAGS = 30;
 /** AWS recommends at least ten types over all zones. */
 const BROAD_POOLS = 10;
 /** The limit of the parser of the spec. */
@@ -185,6 +187,11 @@ function* templateProblems(cluster: OwnCluster): Generator<Finding> {
     .flatMap(({ Tags }) => Tags.map(({ Key }) => Key));
   if (keys.length > MAX_TAGS) {
     yield `The app adds ${keys.length} tags to each node, but EC2 allows 50, and Synkti needs ${50 - MAX_TAGS}. Use at most ${MAX_TAGS} tags, or exclude AWS::EC2::LaunchTemplate from some of them.`;
+  } else if (keys.length > ROOMY_TAGS) {
+    yield [
+      'synkti:tags',
+      `The app adds ${keys.length} tags to each node. EC2 allows 50, so nodes may be unable to report their problems to synkti status and the alarms. Use at most ${ROOMY_TAGS} tags.`,
+    ];
   }
 }
 

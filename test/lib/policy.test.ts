@@ -39,6 +39,7 @@ const NEEDED: readonly Call[] = [
   ['read status checks', 'ec2:DescribeInstanceStatus', '*'],
   ['register', 'elasticloadbalancing:RegisterTargets', '$TARGETS'],
   ['deregister', 'elasticloadbalancing:DeregisterTargets', '$TARGETS'],
+  ['read the health of its target', 'elasticloadbalancing:DescribeTargetHealth', '*'],
   ['read a slot record', 's3:GetObject', `${BUCKET}/slots/3.json`],
   ['write a slot record', 's3:PutObject', `${BUCKET}/slots/3.json`],
   ['miss a slot record', 's3:ListBucket', BUCKET],

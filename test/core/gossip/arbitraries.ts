@@ -37,7 +37,8 @@ export const meta: fc.Arbitrary<Meta> = fc.record({
   revision: name,
   standby: fc.constantFrom('none', 'keep', 'release'),
   provisioning: fc.array(slotLaunch, { maxLength: MAX_PROVISIONING }),
-  leaving: fc.option(fc.record({ cause: fc.constantFrom(...CAUSE_NAMES), deadlineMs: whole.map(wallMs) })),
+  // Gossip has codes for the causes of the first release, and sends later ones as `stop`.
+  leaving: fc.option(fc.record({ cause: fc.constantFrom(...CAUSE_NAMES.slice(0, 8)), deadlineMs: whole.map(wallMs) })),
 });
 
 const memberOf = (status: fc.Arbitrary<Member['status']>): fc.Arbitrary<Member> =>

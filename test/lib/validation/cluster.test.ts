@@ -335,10 +335,10 @@ describe('what comes after', () => {
           for (let i = 0; i < count; i++) Tags.of(app).add(`tag-${i}`, 'x');
         },
       ).join('\n');
-    // The node's name, and Synkti's tags.
-    const most = 50 - 1 - Object.keys(TAG).length;
-    expect(withTags(most)).toBe('');
-    expect(withTags(most + 1)).toMatch(/error: The app adds 35 tags to each node.*Use at most 34 tags/);
+    // The node's name, and Synkti's tags. Earlier releases allowed 34, so these cause only a warning.
+    expect(withTags(50 - 1 - Object.keys(TAG).length)).toBe('');
+    expect(withTags(34)).toMatch(/^warning: The app adds 34 tags.*Use at most 30 tags/);
+    expect(withTags(35)).toMatch(/error: The app adds 35 tags to each node.*Use at most 34 tags/);
   });
 
   it('reports a listener rule with more than five values', () => {
