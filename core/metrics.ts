@@ -35,6 +35,7 @@ export const METRICS = {
   PartitionedNodes: STATE,
   NodeLaunchesDenied: STATE,
   CrashLoops: STATE,
+  SharedFailures: STATE,
   StoppedUpdates: STATE,
   /** These five only if the cluster runs an answer relay. Each one covers the last 15 minutes. */
   RelayedAnswers: STATE,

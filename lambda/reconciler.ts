@@ -61,6 +61,7 @@ export const createReconcilerHandler =
       SurplusNodes: counts.surplus,
       PartitionedNodes: counts.partitioned,
       CrashLoops: counts.crashLoops || null,
+      SharedFailures: counts.sharedFailures || null,
       StoppedUpdates: counts.stoppedUpdates || null,
       NodeLaunchesDenied: counts.launchDenied || null,
       // Clusters without answer relays have none of these.

@@ -1,5 +1,6 @@
 /** Finds the issues of a cluster. Each is a sentence, and the most severe ones come first. */
 
+import { repairText } from '../../core/release/repair-tag.js';
 import { neededAfterLoss, poolName, possibleLossesOf } from '../../core/safety/check.js';
 import { capacityTypeOf } from '../../core/slots/launch.js';
 import { isBootOverdue, partitionedNodes } from '../../core/slots/nodes.js';
@@ -114,6 +115,12 @@ function nodeIssues(row: NodeRow, spec: Spec): Issue[] {
     const output = `synkti logs ${node.slotLaunch?.slot ?? node.instanceId} --workload ${looping.split(' ')[0]}`;
     const text = `${place(row)} restarts ${looping} again and again. For its output: ${output}`;
     found.push(issueOf('crash-loop', text, [row]));
+  }
+  const repair = node.repair ?? null;
+  if (repair !== null) {
+    const output = `synkti logs ${node.slotLaunch?.slot ?? node.instanceId} --workload ${repair.workload}`;
+    const text = `${place(row)}: ${repairText(repair)} For its output: ${output}`;
+    found.push(issueOf(repair.action === 'shared' ? 'shared-failure' : 'repair', text, [row]));
   }
   if (condition === 'booting' && isBootOverdue(node, spec.policy, wallMs(node.launchTimeMs + ageMs))) {
     const text = `${place(row)} was launched ${elapsedText(ageMs)} ago but does not serve yet. After ${elapsedText(spec.policy.bootTimeoutMs)}, the agents replace it.`;

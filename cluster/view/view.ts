@@ -108,6 +108,8 @@ const ISSUE_LEVELS = {
   'empty-slot': 'down',
   unhealthy: 'down',
   'crash-loop': 'down',
+  'shared-failure': 'down',
+  repair: 'risk',
   'stuck-boot': 'risk',
   'boot-failure': 'down',
   duplicates: 'risk',

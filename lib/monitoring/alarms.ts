@@ -62,18 +62,19 @@ function clusterAlarms(cluster: OwnCluster, { fallback, onDemandBase }: Watched)
       id: 'OperatorActionRequired',
       anchor: 'operator-action-required',
       message:
-        'EC2 rejects launches, a workload exits repeatedly, a rolling update has stopped, events are in the dead-letter queue, or nodes cannot reach each other. Run synkti status and synkti doctor to find the cause.',
+        'EC2 rejects launches, a workload exits repeatedly, most nodes are unhealthy, a rolling update has stopped, events are in the dead-letter queue, or nodes cannot reach each other. Run synkti status and synkti doctor to find the cause.',
       metric: new cloudwatch.MathExpression({
         label:
-          'Dead-letter events, configuration errors, exceeded quotas, partitioned nodes, crash loops, stopped updates',
+          'Dead-letter events, configuration errors, exceeded quotas, partitioned nodes, crash loops, shared failures, stopped updates',
         expression:
-          'FILL(letters, 0) + FILL(configuration, 0) + FILL(quota, 0) + FILL(partitioned, 0) + FILL(crashes, 0) + FILL(updates, 0)',
+          'FILL(letters, 0) + FILL(configuration, 0) + FILL(quota, 0) + FILL(partitioned, 0) + FILL(crashes, 0) + FILL(shared, 0) + FILL(updates, 0)',
         usingMetrics: {
           letters: cluster.deadLetterQueue.metricApproximateNumberOfMessagesVisible({ statistic: 'Maximum' }),
           configuration: fallback.sum('ConfigurationError'),
           quota: fallback.sum('QuotaExceeded'),
           partitioned: fallback.most('PartitionedNodes'),
           crashes: fallback.most('CrashLoops'),
+          shared: fallback.most('SharedFailures'),
           updates: fallback.most('StoppedUpdates'),
         },
         period: Duration.minutes(5),

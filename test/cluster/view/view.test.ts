@@ -4,6 +4,7 @@ import { describe, expect, it } from 'vitest';
 import type { TargetAnswer } from '../../../aws/describe.js';
 import { statusJson } from '../../../cli/status/json.js';
 import { statusText } from '../../../cli/status/text.js';
+import { repairFromTag } from '../../../core/release/repair-tag.js';
 import { policyOf, specOf, TARGET_GROUP } from '../../core/fixtures.js';
 import { answersOf, idOf, kinds, NOW_MS, opsNode, target, UNREAD, view } from '../scene.js';
 
@@ -101,6 +102,16 @@ describe('viewOf', () => {
       'a crash loop',
       [[...WIDE_POOLS.slice(0, 2), opsNode(2, 1, { crashLoop: 'api', zone: 'us-east-1b' })]],
       ['crash-loop'],
+    ],
+    [
+      'a restarted workload',
+      [[...WIDE_POOLS.slice(0, 2), opsNode(2, 1, { repair: repairFromTag('restarted api 1 9'), zone: 'us-east-1b' })]],
+      ['repair'],
+    ],
+    [
+      'a shared cause',
+      [[...WIDE_POOLS.slice(0, 2), opsNode(2, 1, { repair: repairFromTag('shared api 1 9'), zone: 'us-east-1b' })]],
+      ['shared-failure'],
     ],
     ['one pool', [[opsNode(0), opsNode(1), opsNode(2)]], ['largest-pool']],
     ['one on-demand', [[...WIDE_POOLS.slice(0, 2), opsNode(2, 1, { lifecycle: 'on-demand' })]], ['on-demand']],
