@@ -105,7 +105,7 @@ export class World implements Surroundings {
     this.cloud.claims = options.claims ?? true;
     this.smallestDesired = this.plan.nodes;
     this.spec = firstSpecOf(this);
-    this.cloud.spec = JSON.stringify(this.spec);
+    this.cloud.spec = this.#specText();
     this.#checkers = new Checkers(this);
   }
 
@@ -355,7 +355,13 @@ export class World implements Surroundings {
 
   publish(change: Partial<Spec>): void {
     this.spec = { ...this.spec, ...change, version: this.spec.version + 1 };
-    this.cloud.spec = JSON.stringify(this.spec);
+    this.cloud.spec = this.#specText();
+  }
+
+  /** Agents of 0.1.0 refuse fields that they do not know. A deployment writes these only if the app sets them. */
+  #specText(): string {
+    const later = this.#releases.length > 1 ? ['repair', 'taskWaitMs'] : [];
+    return JSON.stringify(this.spec, (key, value) => (later.includes(key) ? undefined : value));
   }
 
   #victims(): Machine[] {
