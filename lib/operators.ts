@@ -1,5 +1,11 @@
 /** Permissions for the command line: one set to inspect a cluster, and one to change it. */
-import { type aws_ec2 as ec2, aws_iam as iam, aws_s3_assets as s3assets, Stack, type aws_ssm as ssm } from 'aws-cdk-lib';
+import {
+  type aws_ec2 as ec2,
+  aws_iam as iam,
+  Stack,
+  aws_s3_assets as s3assets,
+  type aws_ssm as ssm,
+} from 'aws-cdk-lib';
 import { Construct } from 'constructs';
 import { ec2Arn, launchPermissions, serviceRoleArn, specParameterArn, tagsOf } from './node/launch-permissions.js';
 import { SERVICE_ROLES, volumeKeyPermissions } from './node/volume-key.js';

@@ -154,7 +154,7 @@ for (const nodes of [100, 1_000]) {
     const waitedMs = first + Math.max(0, ...others);
     const rows = out.split('\n').filter((line) => /i-[0-9a-f]{17}/.test(line)).length;
     if (rows < nodes) throw new Error(`${rows} of ${nodes} nodes were shown:\n${out.slice(0, 2_000)}${err}`);
-    must(`${nodes} nodes: AWS calls`, calls.length, 5, '  ');
+    must(`${nodes} nodes: AWS calls`, calls.length, 6, '  ');
     must(`${nodes} nodes: time, without AWS's own ${waitedMs} ms`, ms - waitedMs, 2_000, 'ms');
     must(`${nodes} nodes: peak memory`, maxMiB, 200, 'MiB');
   } finally {

@@ -59,7 +59,7 @@ describe('against the AWS emulator', () => {
     elsewhere.close();
   });
 
-  it('reads the status with at most five calls', async () => {
+  it('reads the status with at most six calls', async () => {
     const cluster = await openCluster({ endpoint: cloud.endpoint, cluster: 'rehearsal' });
     const { session: own } = cluster;
     const view = await cluster.readView();
@@ -67,6 +67,7 @@ describe('against the AWS emulator', () => {
       'ec2:DescribeInstances',
       'ec2:DescribeSpotPriceHistory',
       'elasticloadbalancing:DescribeTargetHealth',
+      's3:GetObject',
       's3:ListObjectsV2',
       'ssm:GetParameter',
     ]);

@@ -3,7 +3,7 @@ import { Scaling, SynktiCluster, type SynktiClusterProps, Workload } from '../..
 import { complaints, newStack, WEB } from '../synth.js';
 
 const limits = { min: 2, max: 20 };
-const tasks = Workload.tasks();
+const tasks = Workload.tasks({ python: '3.12' });
 
 function said(props: Partial<SynktiClusterProps>): readonly string[] {
   const { stack, vpc } = newStack();
