@@ -3,6 +3,7 @@
 import { type Incident, launcherText, needsReplacement, type Step } from '../../cluster/incidents/incident.js';
 import type { Incidents } from '../../cluster/incidents/read.js';
 import { CAUSES } from '../../core/interruption/causes.js';
+import { repairText } from '../../core/release/repair-tag.js';
 import { countText, elapsedText, secondsText, shortZone, timeText, usdText, wrap } from '../../core/text/format.js';
 import type { Colors } from '../flags.js';
 import { type Column, paragraphs, tableLines } from '../table.js';
@@ -17,7 +18,7 @@ export interface TextOptions {
 }
 
 export function listText(
-  { incidents, total, unreadable, unseen }: Omit<Incidents, 'load'>,
+  { incidents, total, unreadable, unseen, repairs = [] }: Omit<Incidents, 'load' | 'repairs'> & Partial<Incidents>,
   options: TextOptions,
 ): string {
   const { colors, width, region, nowMs } = options;
@@ -64,7 +65,10 @@ export function listText(
   ].map((note) => colors.dim(note));
   const wrong = unreadable.map((key) => colors.yellow(`Skipped ${key}: not a valid incident report.`));
   const dark = unseen.map(({ what, why }) => colors.yellow(`Cannot read ${what}. ${why}`));
-  return `${[...lines, ...notes, ...wrong, ...dark].join('\n')}\n`;
+  const repaired = repairs.flatMap((one) =>
+    wrap(`${one.instanceId}, ${elapsedText(nowMs - one.atMs)} ago: ${repairText(one)}`, width),
+  );
+  return `${[...lines, ...repaired, ...notes, ...wrong, ...dark].join('\n')}\n`;
 }
 
 const isLate = ({ drainedMs, deadlineMs, steps }: Incident): boolean =>

@@ -17,12 +17,13 @@ The command prints an address on 127.0.0.1 with a secret token. The page changes
 nothing: for each node, it shows commands that you can copy.
 
 Synkti reads from AWS only while a browser shows the page. Each update needs one
-call for the spec, one per 1,000 nodes, and one per target group. It reads
-prices every 5 minutes, and incident reports after each loss and every minute.
-With one target group, that is about 20 calls per minute at --every 10s, and 25
-while nodes drain. If the cluster runs tasks, it counts them every 30 s, with at
-most 15 list calls and 100 reads. If there are more tasks, the numbers end with
-+. If AWS throttles, the page updates half as often, down to once in 5 minutes.
+call for the spec, one for the release record, one per 1,000 nodes, and one per
+target group. It reads prices every 5 minutes, and incident reports after each
+loss and every minute. With one target group, that is about 26 calls per minute
+at --every 10s, and 31 while nodes drain. If the cluster runs tasks, it counts
+them every 30 s, with at most 15 list calls and 100 reads. If there are more
+tasks, the numbers end with +. If AWS throttles, the page updates half as often,
+down to once in 5 minutes.
 
 Requests, failures, and p99 latency come from CloudWatch and application load
 balancers. They cover the last hour by minute, with some minutes of delay.

@@ -2,8 +2,10 @@
 import { GetObjectCommand } from '@aws-sdk/client-s3';
 import { classify } from '../../aws/errors.js';
 import { inParallel } from '../../aws/parallel.js';
+import type { Repair } from '../../core/release/repair-tag.js';
 import { measuredLoad } from '../../core/scaling/measured.js';
 import { type LaunchRecord, launchRecordKey } from '../../core/slots/launch.js';
+import { isLiveNode } from '../../core/slots/nodes.js';
 import { nextGeneration, type SlotGeneration, slotLabel } from '../../core/slots/slot-generation.js';
 import type { MeasuredLoad, Spec } from '../../core/spec/spec.js';
 import type { Attempt } from '../../core/tasks/queue/task.js';
@@ -22,6 +24,8 @@ export interface Incidents {
   readonly total: number;
   readonly unreadable: readonly string[];
   readonly unseen: readonly Unseen[];
+  /** The recent repairs of nodes that still run. A node that a repair has replaced is an incident. */
+  readonly repairs: readonly (Repair & { readonly instanceId: string })[];
   /** The measured load of a cluster that scales with it. Empty: unknown. */
   readonly load: readonly MeasuredLoad[];
 }
@@ -75,7 +79,10 @@ export async function readIncidents(session: Session, spec: Spec, wanted: Wanted
     .sort((a, b) => b.atMs - a.atMs || (a.id < b.id ? -1 : 1))
     .slice(0, wanted.limit);
   const total = new Set(heads.map(({ instanceId }) => instanceId)).size;
-  return { incidents, total, unreadable, unseen, load: measuredLoad(nodes) };
+  const repairs = nodes
+    .filter(isLiveNode)
+    .flatMap(({ instanceId, repair }) => (repair == null ? [] : [{ instanceId, ...repair }]));
+  return { incidents, total, unreadable, unseen, repairs, load: measuredLoad(nodes) };
 }
 
 /** Returns one report for each node. The node's own report takes precedence over that of the fallback functions. */

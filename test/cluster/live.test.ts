@@ -1,12 +1,16 @@
 /** Reads a cluster from the AWS emulator through the SDK clients. */
+import pc from 'picocolors';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { createCloud } from '../../aws/cloud.js';
+import { listText } from '../../cli/incidents/text.js';
 import { examine } from '../../cluster/doctor/checks.js';
 import { gather } from '../../cluster/doctor/gather.js';
 import { findCluster, listClusters, openCluster } from '../../cluster/open.js';
 import { openSession, type Session } from '../../cluster/session.js';
 import { startDrainSteps } from '../../core/drain/steps.js';
+import { repairTag } from '../../core/release/repair-tag.js';
 import { launchRecordCall } from '../../core/slots/launch.js';
+import { TAG } from '../../core/slots/tags.js';
 import type { Spec } from '../../core/spec/spec.js';
 import { wallMs } from '../../core/time.js';
 import type { AwsEmulator } from '../../emulator/emulator.js';
@@ -76,6 +80,24 @@ describe('against the AWS emulator', () => {
     expect(view.unseen).toEqual([]);
     expect(own.clockAheadMs()).not.toBeNull();
     cluster.close();
+  });
+
+  it('lists the restart of a workload beside the incidents', async () => {
+    const { instanceId = '' } = cloud.instances().at(-1) ?? {};
+    const repair = { action: 'restarted', workload: 'web', restarts: 1, atMs: wallMs(Date.now()) } as const;
+    const tags = { [TAG.repair]: repairTag(repair) };
+    await createCloud(clientConfig(cloud)).call({ op: 'tagNode', instanceId, tags }, 60_000);
+    const { readIncidents } = await openCluster({}, session);
+    const found = await readIncidents({ sinceMs: 0, limit: 10, id: null, onDemand: new Map() });
+    const text = listText(found, {
+      width: 200,
+      colors: pc.createColors(false),
+      region: 'us-east-1',
+      nowMs: Date.now(),
+    });
+    expect(text).toMatch(
+      new RegExp(`${instanceId}, .* ago: The workload web stayed unhealthy, so the agent restarted it`),
+    );
   });
 
   it('combines the report, the launch record, and EC2 data into an incident', async () => {
