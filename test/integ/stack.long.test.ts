@@ -174,13 +174,21 @@ describe('a rehearsal with a stack', () => {
 
   it('requires every IAM statement, and AWS denies no call', () => {
     expect(cloud.iam.permissionLog.denials()).toEqual([]);
-    const superfluous = unneeded(cloud.iam.past(), cloud.iam.permissionLog.records(), () => []);
+    // The copy for the former version repeats statements, so that none of them would seem necessary.
+    const roles = cloud.iam
+      .past()
+      .map((one) => ({ ...one, policies: one.policies.filter(({ name }) => !name.includes('UntilProof')) }));
+    const superfluous = unneeded(roles, cloud.iam.permissionLog.records(), () => []);
+    // If a call needed the copy, no statement of the node would be listed.
+    expect(superfluous.map(({ sid }) => sid)).toContain('RequestNode');
     const unused = superfluous
       .map(({ roleArn, sid }) => `${/Web\w+Role/.exec(roleArn)} ${sid}`)
       // A slot record is missing only for a slot that a scale-out adds, which does not happen here.
       .filter((one) => !one.endsWith(' DetectMissingObjects'))
       // A node asks the function only after a denied launch, as in denied-launch.long.test.ts.
       .filter((one) => one !== 'WebNodeRole RequestNode')
+      // Only an update asks whether the stack rolls back, as in broken-update.long.test.ts.
+      .filter((one) => one !== 'WebFallbackLifecycleRole ReadStackStatus')
       // The reconciler publishes events about tasks, empty slots, and required actions. This rehearsal has none of them.
       .filter((one) => !/^WebFallbackReconcilerRole\w* Publish(ed)?Events$/.test(one));
     expect(unused).toEqual([]);
