@@ -18,7 +18,8 @@ import { QUICK } from './synth.js';
 /** Replaces the function of the cluster's custom resources, which would wait for nodes. */
 const ANSWERS = `export const handler = async ({ ResponseURL, PhysicalResourceId = 'x' }) => {
   const { request } = await import('node:https');
-  const body = JSON.stringify({ Status: 'SUCCESS', PhysicalResourceId, Data: { Names: 'm7i.large', InstanceTypes: '["m7i.large"]' } });
+  const Data = { Names: 'm7i.large', InstanceTypes: '["m7i.large"]', Shortage: '', Nodes: '0', Result: 'No nodes.' };
+  const body = JSON.stringify({ Status: 'SUCCESS', PhysicalResourceId, Data });
   await new Promise((resolve) => request(ResponseURL, { method: 'PUT', headers: { 'content-length': body.length } }, resolve).end(body));
 };`;
 
@@ -57,6 +58,7 @@ const FORMS: Readonly<Record<string, RegExp>> = {
   SEARCH: /^https:\/\/[\w.-]+\.amazonaws\.com$/,
   SITE: /^http:\/\/[\w.-]+\.s3-website-eu-west-1\.amazonaws\.com$/,
   STREAM: /^arn:aws:dynamodb:eu-west-1:123456789012:/,
+  SYNKTI_DATA_BUCKETS: /^[a-z0-9. -]*$/,
   TABLE: /^(?:Shop|Data)-\w+-[0-9a-f]{12}$/,
 };
 
