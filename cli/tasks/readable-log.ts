@@ -1,10 +1,15 @@
 /** Prepares the log of a task for a terminal. */
 import { printable } from '../../core/text/printable.js';
 
+/** The codes with which progress bars set colors, erase their line, and move between nested bars. */
+// biome-ignore lint/suspicious/noControlCharactersInRegex: these codes start with a control character
+const DRAWING_CODE = /\u001b\[(?:[\d;]*[mKA]|\?25[lh])/g;
+
 /** A progress bar draws its line again after a carriage return. This keeps the last drawing of each line. */
 export const readableLog = (text: string): string =>
   printable(
     text
+      .replace(DRAWING_CODE, '')
       .split('\n')
       .map((line) => line.split('\r').findLast((drawing) => drawing.trim() !== '') ?? line.replaceAll('\r', ''))
       .join('\n'),

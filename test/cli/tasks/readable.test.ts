@@ -45,3 +45,7 @@ it.each([
   expect(failureCause(leaseOf(spec, 'done', { tail }))).toBeNull();
   expect(failureCause(leaseOf(spec, 'failed', { tail: `${tail}step 8\nTraceback\n` }))).toBeNull();
 });
+
+it('leaves out the colors of a progress bar, and shows other control codes as text', () => {
+  expect(readableLog('15%|\u001b[32m##\u001b[0m|\u001b[K \u001b]0;title')).toBe('15%|##| ?]0;title');
+});

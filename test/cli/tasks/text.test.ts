@@ -81,7 +81,7 @@ it('shows a task with its attempts, redone work, cost, and last log lines', asyn
     attempts,
     failures: 1,
     checkpoint: checkpointOf(spec),
-    tail: 'boom \u001b[31m\n',
+    tail: 'boom \u001b[2J\n',
   });
   for (const _ of queue.archive(spec, lease));
   const text = showText(await viewOf(queue, 'a'), spec, { usd: 0.0123, without: null }, NOW_MS, plain, queue.bucket);
@@ -105,7 +105,7 @@ it('shows a task with its attempts, redone work, cost, and last log lines', asyn
       '2      i-2   m7g.large spot us-east-1a  2026-11-24 09:58:30  1m 30s  -       failed, exit code 3',
       '',
       'Last lines of the log',
-      'boom ?[31m',
+      'boom ?[2J',
       '',
     ].join('\n'),
   );
