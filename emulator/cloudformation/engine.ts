@@ -325,8 +325,9 @@ export class StackEngine {
     try {
       if (former !== null) await this.#apply(former);
       else {
-        // CloudFormation deletes the resources of a failed first deployment regardless of their policies.
+        // `Retain` also keeps the resources of a failed first deployment, but this policy does not.
         for (const [id, entry] of this.#entries) {
+          if (entry.policies.DeletionPolicy !== 'RetainExceptOnCreate') continue;
           this.#entries.set(id, { ...entry, policies: { ...entry.policies, DeletionPolicy: 'Delete' } });
         }
         await this.remove();

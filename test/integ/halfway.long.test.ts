@@ -8,8 +8,10 @@
 import { join } from 'node:path';
 import { Stack } from 'aws-cdk-lib';
 import { describe, expect, it } from 'vitest';
+import type { ResourceEvent } from '../../emulator/cloudformation/engine.js';
 import { creationOrder, dependencyGraph, type Graph } from '../../emulator/cloudformation/graph.js';
 import { type AwsEmulator, deploy, parseTemplate, startEmulator } from '../../emulator/index.js';
+import { withoutWait } from '../../rehearsal/stack/change.js';
 import { templateHooks } from '../../rehearsal/stack/hooks.js';
 import { remainingResources } from '../../rehearsal/stack/inventory.js';
 import { placesOf } from '../../rehearsal/stack/places.js';
@@ -38,7 +40,8 @@ function synthesize(name: string): Example {
   const cluster = EXAMPLES[name]?.(app);
   if (cluster === undefined) throw new Error(`There is no example ${name}.`);
   const assembly = app.synth();
-  const { template } = assembly.getStackArtifact(Stack.of(cluster).artifactId);
+  // The nodes of this test do not boot, so a deployment would wait for a healthy one until `bootTimeout`.
+  const template = withoutWait(assembly.getStackArtifact(Stack.of(cluster).artifactId).template);
   const graph = dependencyGraph(parseTemplate(template).Resources, () => true);
   return { template, assetsDir: assembly.directory, graph };
 }
@@ -86,14 +89,19 @@ async function stopAt({ template, assetsDir, graph }: Example, slow: string, how
   }
   try {
     const hooks = { ...templateHooks({ docker: true, gossip: 'local' }), beforeResource };
-    const onEvent = ({ logicalId }: { readonly logicalId: string }): void => void missing.delete(logicalId);
+    // A cluster with tasks keeps its bucket.
+    const kept = ['role ci'];
+    const onEvent = ({ what, logicalId, physicalId }: ResourceEvent): void => {
+      missing.delete(logicalId);
+      if (what === 'retained') kept.push(`bucket ${physicalId}`);
+    };
     const input = { stackName: 'Halfway', template, assetsDir, hooks, onEvent, signal: cancellation.signal };
     const error = await deploy(input, cloud).then(
       () => 'The deployment succeeded.',
       ({ message }: Error) => message,
     );
     const there = await remainingResources([], cloud, clientConfig(cloud));
-    return { error, left: there.filter((one) => one !== 'role ci') };
+    return { error, left: there.filter((one) => !kept.includes(one)) };
   } finally {
     await cloud.stop();
   }

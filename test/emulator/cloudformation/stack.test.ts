@@ -152,6 +152,16 @@ describe('a stack', () => {
     expect([await read('/t/taken'), await read('/t/odd')]).toEqual(['x', 'ParameterNotFound']);
   });
 
+  test.each([
+    ['Retain', 'retained First'],
+    ['RetainExceptOnCreate', 'deleted First'],
+  ])('follows the policy %s when a first deployment fails', async (DeletionPolicy, last) => {
+    const First = { Type: 'AWS::S3::Bucket', DeletionPolicy };
+    const Odd = { ...parameter('/t/odd', ''), DependsOn: 'First' };
+    await expect(make({ First, Odd })).rejects.toThrow(/Odd/);
+    expect(events).toEqual(['created First', 'failed Odd', last]);
+  });
+
   test('retains resources by their policy, and cannot delete a bucket with objects', async () => {
     const bucket = (DeletionPolicy: string) => ({ Type: 'AWS::S3::Bucket', DeletionPolicy });
     const stack = await make({ Kept: bucket('Retain'), Full: bucket('Delete') });
