@@ -1,11 +1,10 @@
 /** Submits batch tasks from a program, like `synkti submit`. */
-import { messageOf, UserError } from '../../core/text/user-error.js';
-import { openSession } from '../session.js';
 import { submissionOf } from '../tasks/submission.js';
 import { checkTasks, submitTasks as submit } from '../tasks/submit.js';
 import { TemporaryClusterError } from './error.js';
 import { type AwsOptions, checkAws } from './options-aws.js';
 import type { TaskOptions } from './types.js';
+import { asLibraryError, withSession } from './with-session.js';
 
 export interface SubmitOptions extends AwsOptions {
   /** Default: SYNKTI_CLUSTER, or the only cluster of the Region. */
@@ -19,8 +18,7 @@ export async function submitTasks(tasks: readonly TaskOptions[], options: Submit
   checkAws(options);
   try {
     const submission = submissionOf(tasks);
-    const session = await openSession(options, process.env, { byProgram: true });
-    try {
+    return await withSession(options, async (session) => {
       const accepted = await checkTasks(session, options, submission);
       const end = await submit(accepted, { signal: options.signal ?? new AbortController().signal });
       if (end.type === 'put') return accepted.tasks.map(({ id }) => id);
@@ -32,13 +30,8 @@ export async function submitTasks(tasks: readonly TaskOptions[], options: Submit
           ? `Another user submitted the same IDs at the same time: ${end.duplicates.join(', ')}.`
           : session.explain(end.error).message;
       throw new TemporaryClusterError(end.why === 'duplicate' ? 'OPTION' : 'AWS', `${reason}${rest}`, end.error);
-    } catch (error) {
-      throw error instanceof TemporaryClusterError ? error : session.explain(error);
-    } finally {
-      session.close();
-    }
+    });
   } catch (error) {
-    if (error instanceof TemporaryClusterError) throw error;
-    throw new TemporaryClusterError(error instanceof UserError ? 'OPTION' : 'AWS', messageOf(error), error);
+    throw asLibraryError(error);
   }
 }

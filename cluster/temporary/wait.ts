@@ -1,15 +1,14 @@
 /** Waits for batch tasks in a program, like `synkti tasks follow`. */
 import { pause } from '../../aws/parallel.js';
-import { messageOf, UserError } from '../../core/text/user-error.js';
 import { AwsFailure } from '../explain.js';
 import { type Cluster, openCluster } from '../open.js';
-import { openSession } from '../session.js';
 import { pick } from '../tasks/ids.js';
 import { outputUriOf } from '../tasks/output.js';
 import { isFinal, type TaskView } from '../tasks/view.js';
 import { TemporaryClusterError } from './error.js';
 import { type AwsOptions, checkAws } from './options-aws.js';
 import type { TaskResult } from './types.js';
+import { withSession } from './with-session.js';
 
 export interface WaitOptions extends AwsOptions {
   /** Default: SYNKTI_CLUSTER, or the only cluster of the Region. */
@@ -25,28 +24,18 @@ const MAX_FAILURES = 30;
 /** Returns the results in the order of the IDs. An array has one for each of its tasks. @throws TemporaryClusterError */
 export async function waitForTasks(ids: readonly string[], options: WaitOptions = {}): Promise<TaskResult[]> {
   checkAws(options);
-  try {
-    const session = await openSession(options, process.env, { byProgram: true });
-    try {
-      const cluster = await openCluster(options, session, { needsSize: false });
-      const tasks = await endedTasks(cluster, ids, options.signal ?? new AbortController().signal);
-      return tasks.map(({ id, run, state, lease }) => ({
-        id,
-        run,
-        state: state as TaskResult['state'],
-        exitCode: lease?.attempts.at(-1)?.exitCode ?? null,
-        output: lease?.tail ?? '',
-        outputUri: outputUriOf(cluster.spec.bucket, lease),
-      }));
-    } catch (error) {
-      throw error instanceof TemporaryClusterError ? error : session.explain(error);
-    } finally {
-      session.close();
-    }
-  } catch (error) {
-    if (error instanceof TemporaryClusterError) throw error;
-    throw new TemporaryClusterError(error instanceof UserError ? 'OPTION' : 'AWS', messageOf(error), error);
-  }
+  return withSession(options, async (session) => {
+    const cluster = await openCluster(options, session, { needsSize: false });
+    const tasks = await endedTasks(cluster, ids, options.signal ?? new AbortController().signal);
+    return tasks.map(({ id, run, state, lease }) => ({
+      id,
+      run,
+      state: state as TaskResult['state'],
+      exitCode: lease?.attempts.at(-1)?.exitCode ?? null,
+      output: lease?.tail ?? '',
+      outputUri: outputUriOf(cluster.spec.bucket, lease),
+    }));
+  });
 }
 
 async function endedTasks(cluster: Cluster, ids: readonly string[], signal: AbortSignal): Promise<readonly TaskView[]> {
