@@ -33,6 +33,7 @@ describe('each check', () => {
     ['bench/a.ts', "console.error('up');", /stdout/],
     ['agent/a.ts', 'const retries = options.retries || 3;', /\?\?/],
     ['lib/a.ts', 'f(options.retries || 1_000)', /\?\?/],
+    ['test/a.test.ts', '  ...{ a, b },', /surrounding object/],
     ['test/a.test.ts', "it.skip('works', () => {});", /run/],
     ['test/a.test.ts', "describe.only('all', () => {});", /run/],
     ['test/a.test.ts', "test.concurrent.only('all', () => {});", /run/],

@@ -18,7 +18,6 @@ const inCore = inFolders('core');
 const inTests = inFolders('test');
 const all = (): boolean => true;
 
-/** In two parts, so that this file does not contain the word. */
 const CHECKS: readonly Check[] = [
   {
     name: 'Math.random',
@@ -90,6 +89,12 @@ const CHECKS: readonly Check[] = [
     applies: all,
   },
   {
+    name: 'a spread of an object literal',
+    pattern: /^\s*\.\.\.\{ /,
+    instead: 'Write the properties into the surrounding object.',
+    applies: all,
+  },
+  {
     name: 'a path of one machine',
     pattern: /(?<![\w.$}])\/(home|Users|root|work)\/\w/,
     instead: 'Take the path from import.meta.url, os.tmpdir() or an option.',
@@ -98,6 +103,7 @@ const CHECKS: readonly Check[] = [
   },
   {
     name: 'unfinished work',
+    // The words are in two parts, so that this file does not contain them.
     pattern: new RegExp(`\\b(${['TO', 'FIX'].map((start, i) => start + ['DO', 'ME'][i]).join('|')}|XXX)\\b`),
     instead: 'Finish it, or open an issue.',
     applies: all,

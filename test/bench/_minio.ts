@@ -40,8 +40,12 @@ export async function withMinio(parent: string, act: (minio: Minio) => Promise<v
   const exited = once(server, 'exit');
   const environment = {
     ...base,
-    ...{ AWS_ACCESS_KEY_ID: user, AWS_SECRET_ACCESS_KEY: password, AWS_REGION: 'us-east-1' },
-    ...{ AWS_EC2_METADATA_DISABLED: 'true', SSL_CERT_FILE: certificate, NODE_EXTRA_CA_CERTS: certificate },
+    AWS_ACCESS_KEY_ID: user,
+    AWS_SECRET_ACCESS_KEY: password,
+    AWS_REGION: 'us-east-1',
+    AWS_EC2_METADATA_DISABLED: 'true',
+    SSL_CERT_FILE: certificate,
+    NODE_EXTRA_CA_CERTS: certificate,
   };
   function emptyBucket(): void {
     for (const name of readdirSync(join(objects, BUCKET))) rmSync(join(objects, BUCKET, name), { recursive: true });

@@ -77,7 +77,12 @@ if (!['minio', 'openssl', 'taskset'].every(has) || peers.length === 0 || !nodeVe
 
 const { outputFiles } = await build({
   entryPoints: [join(import.meta.dirname, '_checkpoint-client.ts')],
-  ...{ bundle: true, minify: true, write: false, platform: 'node', format: 'esm', mainFields: ['module', 'main'] },
+  bundle: true,
+  minify: true,
+  write: false,
+  platform: 'node',
+  format: 'esm',
+  mainFields: ['module', 'main'],
   plugins: [sdkSchemas, noCredentialChain],
   banner: { js: "import{createRequire as __cr}from'node:module';const require=__cr(import.meta.url);" },
   define: { SYNKTI_TRANSFER_PROGRAM: JSON.stringify(await transferProgram()) },

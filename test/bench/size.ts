@@ -33,9 +33,17 @@ const options = { endpoint: cloud.endpoint, region: cloud.region, credentials: c
 async function createCluster(name: string): Promise<void> {
   await new S3Client(options).send(new CreateBucketCommand({ Bucket: name }));
   const spec = {
-    ...{ format: 1, version: 1, cluster: name, clusterUid: name, desired: 0, bucket: name, policy: {} },
+    format: 1,
+    version: 1,
+    cluster: name,
+    clusterUid: name,
+    desired: 0,
+    bucket: name,
+    policy: {},
     launch: {
-      ...{ templateId: 'lt-0123456789abcdef0', templateVersion: 1, onDemandAfter: null },
+      templateId: 'lt-0123456789abcdef0',
+      templateVersion: 1,
+      onDemandAfter: null,
       pools: [{ instanceType: 'm7g.large', zone: ZONE, subnetId: 'subnet-a' }],
     },
     workloads: [{ kind: 'tasks', name: 'tasks' }],
@@ -101,8 +109,16 @@ function claimFirstTask(id: string, bucket: string): Promise<void> {
   const context = (): Context => ({ nowMs: monoMs(performance.now()), wallMs: wallMs(Date.now()), rng });
   const room = { memoryMiB: 4_096, gpuMemoryMiB: 0 };
   const workload = {
-    ...{ name: 'tasks', port: null, environment: {}, health: null, inFlightPath: null },
-    ...{ targetGroupArns: [], stopTimeoutMs: 30_000, maxTasks: 4, leaseMs: 60_000, ...room },
+    name: 'tasks',
+    port: null,
+    environment: {},
+    health: null,
+    inFlightPath: null,
+    targetGroupArns: [],
+    stopTimeoutMs: 30_000,
+    maxTasks: 4,
+    leaseMs: 60_000,
+    ...room,
     kind: 'tasks' as const,
   };
   const identity = { id, instanceType: 'm7g.large', zone: ZONE, lifecycle: 'spot' } as const;
@@ -132,8 +148,12 @@ function claimFirstTask(id: string, bucket: string): Promise<void> {
     };
     const peers = NODES.filter((other) => other !== id).map(
       (other): PeerView => ({
-        ...{ id: other, address: { host: '127.0.0.1', port: 1 }, leaving: false, cachedData: [] },
-        ...{ freeMemoryMiB: room.memoryMiB, freeGpuMemoryMiB: 0 },
+        id: other,
+        address: { host: '127.0.0.1', port: 1 },
+        leaving: false,
+        cachedData: [],
+        freeMemoryMiB: room.memoryMiB,
+        freeGpuMemoryMiB: 0,
       }),
     );
     push({ type: 'peers', peers });
@@ -154,26 +174,34 @@ const JOBS: readonly {
   readonly run: (count: number, cluster: string) => Promise<Run>;
 }[] = [
   {
-    ...{ job: 'submit, tasks of a file', usual: 1_000, limit: 10 },
+    job: 'submit, tasks of a file',
+    usual: 1_000,
+    limit: 10,
     run: command((n, at) => ['submit', tasksFile('old', n), ...aws(at)]),
   },
   {
-    ...{ job: 'tasks cancel', usual: 1_000 },
+    job: 'tasks cancel',
+    usual: 1_000,
     run: command((n, at) => ['tasks', 'cancel', ...ids(n), ...aws(at)]),
   },
   {
-    ...{ job: 'submit, twice as many', usual: 2_000, limit: 20 },
+    job: 'submit, twice as many',
+    usual: 2_000,
+    limit: 20,
     run: command((n, at) => ['submit', tasksFile('new', n), ...aws(at)]),
   },
   { job: 'tasks, after that', usual: 3_000, limit: 5, run: command((_, at) => ['tasks', ...aws(at)]) },
   { job: 'idle nodes claim', usual: 3_000, limit: 15, run: (_, at) => claimByNodes(at) },
   {
-    ...{ job: 'submit, an array', usual: 1_000, limit: 10 },
+    job: 'submit, an array',
+    usual: 1_000,
+    limit: 10,
     run: command((n, at) => ['submit', ...aws(at), '--array', `0-${n - 1}`, '--', 'true']),
   },
   { job: 'tasks, with the array', usual: 4_000, limit: 10, run: command((_, at) => ['tasks', ...aws(at)]) },
   {
-    ...{ job: 'sweep, scenarios', usual: 300 },
+    job: 'sweep, scenarios',
+    usual: 300,
     run: command((n) => ['sweep', gridFile(n), '--output', join(folder, `out-${n}`)]),
   },
   { job: 'simulate, tasks', usual: 200, run: command((n) => ['simulate', '--runs', '5', '--tasks', `${n}`]) },

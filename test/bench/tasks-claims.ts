@@ -101,8 +101,17 @@ function play(seed: string, taskMs: readonly [number, number], slots: number): R
       {
         identity: { id: idOf(n), instanceType: 'c7g.large', zone: 'us-east-1a', lifecycle: 'spot' },
         workload: {
-          ...{ name: 'batch', kind: 'tasks', port: null, environment: {}, health: null, inFlightPath: null },
-          ...{ targetGroupArns: [], stopTimeoutMs: 30_000, memoryMiB: 4_096, gpuMemoryMiB: 0, maxTasks: slots },
+          name: 'batch',
+          kind: 'tasks',
+          port: null,
+          environment: {},
+          health: null,
+          inFlightPath: null,
+          targetGroupArns: [],
+          stopTimeoutMs: 30_000,
+          memoryMiB: 4_096,
+          gpuMemoryMiB: 0,
+          maxTasks: slots,
           leaseMs: 60_000,
         },
         capacity: { memoryMiB: 4_096, gpuMemoryMiB: 0 },
@@ -111,8 +120,12 @@ function play(seed: string, taskMs: readonly [number, number], slots: number): R
       context(),
     ),
     view: {
-      ...{ id: idOf(n), address: { host: '10.0.0.1', port: 7946 }, leaving: false, freeMemoryMiB: 4_096 },
-      ...{ freeGpuMemoryMiB: 0, cachedData: [] },
+      id: idOf(n),
+      address: { host: '10.0.0.1', port: 7946 },
+      leaving: false,
+      freeMemoryMiB: 4_096,
+      freeGpuMemoryMiB: 0,
+      cachedData: [],
     },
     work: 0,
     wakeAtMs: Number.POSITIVE_INFINITY,
@@ -148,7 +161,13 @@ function play(seed: string, taskMs: readonly [number, number], slots: number): R
         later(50, () => tell(agent, { type: 'task-started', task, fencingToken }));
         later(50 + randomBetween(rng, ...taskMs), () =>
           tell(agent, {
-            ...{ type: 'task-ended', task, fencingToken, exitCode: 0, signal: null, problem: null, tail: '' },
+            type: 'task-ended',
+            task,
+            fencingToken,
+            exitCode: 0,
+            signal: null,
+            problem: null,
+            tail: '',
             longLog: false,
           }),
         );
@@ -205,10 +224,22 @@ function play(seed: string, taskMs: readonly [number, number], slots: number): R
   const submittedMs = nowMs;
   for (let n = 0; n < TASKS; n++) {
     const spec: TaskSpec = {
-      ...{ format: 1, id: `task-${n}`, run: 1, submittedMs: wallMs(START_MS + nowMs), environment: {} },
+      format: 1,
+      id: `task-${n}`,
+      run: 1,
+      submittedMs: wallMs(START_MS + nowMs),
+      environment: {},
       work: { kind: 'process', command: ['true'] },
-      ...{ memoryMiB: 256, gpuMemoryMiB: 0, expectedMs: null, deadline: null, checkpoint: null, retries: 0 },
-      ...{ priority: 5, data: [], stopTimeoutMs: 1_000, resume: null },
+      memoryMiB: 256,
+      gpuMemoryMiB: 0,
+      expectedMs: null,
+      deadline: null,
+      checkpoint: null,
+      retries: 0,
+      priority: 5,
+      data: [],
+      stopTimeoutMs: 1_000,
+      resume: null,
     };
     etags += 1;
     objects.set(openKey(spec), { body: JSON.stringify(spec), etag: `"${etags}"`, atMs: nowMs });

@@ -13,7 +13,9 @@ const member = (
   kind: 'shell' | 'launcher' | 'program',
   ...handles: TreeProcess['handles']
 ) => ({
-  ...{ pid, parent, handles },
+  pid,
+  parent,
+  handles,
   isShell: kind === 'shell',
   isLauncher: kind === 'launcher',
 });

@@ -116,7 +116,11 @@ const served = optional({
 });
 const own = fc.oneof(
   fc.tuple(served, optional({ workingDirectory: fc.constant('/opt') })).map((parts) => ({
-    ...{ ...parts[1], kind: 'process', command: ['a', 'b'], port: 80, ...parts[0] },
+    ...parts[1],
+    kind: 'process',
+    command: ['a', 'b'],
+    port: 80,
+    ...parts[0],
   })),
   fc
     .tuple(

@@ -121,7 +121,8 @@ const taskFiles: Target = {
   take(input) {
     let ids = 0;
     const parsed = parseSubmissions(input.toString('utf8'), 'tasks.jsonl', {
-      ...{ wallMs: NOW, newId: () => `id-${++ids}` },
+      wallMs: NOW,
+      newId: () => `id-${++ids}`,
       ...USER,
     });
     if (!parsed.ok) return refused(parsed.error);

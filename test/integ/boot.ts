@@ -75,7 +75,9 @@ async function forgeSetup(user: User, { synkti, upload }: Submitter): Promise<vo
   const body = zip([{ path: 'a', bytes: Buffer.from('a') }]);
   const workdir = { sha256: createHash('sha256').update(body).digest('hex'), bytes: body.length };
   const parsed = taskFrom({ id: 'forged', image: IMAGE, workdir: '.', retries: 0 }, 'task', {
-    ...{ wallMs: wallMs(Date.now()), newId: () => '', variable: () => undefined },
+    wallMs: wallMs(Date.now()),
+    newId: () => '',
+    variable: () => undefined,
     pack: () => ({ ok: true, value: { ...workdir, setup: `${WHO}; exit 1` } }),
   });
   if (!parsed.ok) throw new Error(parsed.error);

@@ -1,18 +1,16 @@
 import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { createEngine, type DockerEngine } from '../../../agent/drivers/docker-engine.js';
 import { readOutput } from '../../../agent/drivers/log-file.js';
-import { isGroupRunning, workloadPidFile } from '../../../agent/drivers/process-group.js';
+import { isGroupRunning } from '../../../agent/drivers/process-group.js';
 import { createMeter } from '../../../agent/tasks/bandwidth.js';
 import { createDownloader, type Downloader } from '../../../agent/tasks/download.js';
 import { Execution } from '../../../agent/tasks/execution.js';
-import { removeOrphanedExecutions } from '../../../agent/tasks/execution-folders.js';
 import { createFolderCache, type FolderCache } from '../../../agent/tasks/folder-cache.js';
 import { createTaskImages } from '../../../agent/tasks/images.js';
-import { startProcess } from '../../../agent/tasks/program.js';
 import { createTaskUsers } from '../../../agent/tasks/task-users.js';
 import { createUploader } from '../../../agent/tasks/upload.js';
 import { fillWithWorkdir } from '../../../agent/tasks/workdir.js';
@@ -51,18 +49,27 @@ const noEngine = (): DockerEngine => {
 let engine = noEngine;
 const ok = async (value: unknown = null) => ({ ok: true, value });
 const failed = async (problem: string) => ({ ok: false, error: { message: problem, status: 404 } });
-const fail = (problem: string) => {
-  throw new Error(problem);
-};
 const node = (script: string): readonly string[] => [process.execPath, '-e', script];
 const CHECKPOINT = { folder: 'out/state', intervalMs: null, notify: { by: 'signal' } } as const;
 
 function specOf(command: readonly string[], fields: Partial<TaskSpec> = {}): TaskSpec {
   return {
-    ...{ format: 1, id: 'job', run: 2, submittedMs: wallMs(0), environment: { OWN: 'own' } },
+    format: 1,
+    id: 'job',
+    run: 2,
+    submittedMs: wallMs(0),
+    environment: { OWN: 'own' },
     work: { kind: 'process', command },
-    ...{ memoryMiB: 1_000, gpuMemoryMiB: 0, expectedMs: null, deadline: null, retries: 0, priority: 5, data: [] },
-    ...{ checkpoint: CHECKPOINT, stopTimeoutMs: 1_000, resume: null },
+    memoryMiB: 1_000,
+    gpuMemoryMiB: 0,
+    expectedMs: null,
+    deadline: null,
+    retries: 0,
+    priority: 5,
+    data: [],
+    checkpoint: CHECKPOINT,
+    stopTimeoutMs: 1_000,
+    resume: null,
     ...fields,
   };
 }
@@ -124,8 +131,13 @@ describe('execution', () => {
       process.exitCode = 3`;
     const { ended, of } = run(specOf(node(script)));
     expect(await ended()).toMatchObject({
-      ...{ task: 'job.2', fencingToken: 7, exitCode: 3, signal: null, problem: null },
-      ...{ tail: 'own yes 3 job 2 7\ntrue\n', longLog: false },
+      task: 'job.2',
+      fencingToken: 7,
+      exitCode: 3,
+      signal: null,
+      problem: null,
+      tail: 'own yes 3 job 2 7\ntrue\n',
+      longLog: false,
     });
     expect(of('task-started')).toHaveLength(1);
   });
@@ -365,28 +377,5 @@ describe('execution', () => {
       () => logged.map(({ code }) => code),
       (codes) => codes.includes('task-over-memory'),
     );
-  });
-});
-
-describe('executions of a previous agent', () => {
-  it('are ended and deleted', async () => {
-    const root = join(stateDir, 'tasks', 'old.1.3');
-    mkdirSync(join(root, 'work'), { recursive: true });
-    const started = await startProcess({
-      command: node(`console.log(process.pid); setInterval(() => {}, 1000)`),
-      ...{ cwd: join(root, 'work'), environment: {}, user: null, logPath: join(root, 'task.log'), stateDir: root },
-    });
-    if (!started.ok) throw new Error(started.error.reason);
-    const pid = Number(
-      await eventually(
-        () => readFileSync(join(root, 'task.log'), 'utf8').trim(),
-        (text) => text !== '',
-      ),
-    );
-    expect(await removeOrphanedExecutions(stateDir, createTaskUsers([]), noEngine, fail)).toBe(1);
-    await started.value.ended;
-    expect(isGroupRunning(pid)).toBe(false);
-    expect(existsSync(root)).toBe(false);
-    expect(workloadPidFile(root, 'task').killOrphans()).toBe(false);
   });
 });

@@ -15,8 +15,15 @@ const NEW = nextSpec('new');
 
 describe('the state of a release', () => {
   const trial: Trial = {
-    ...{ revision: wantedRevision(NEW), specVersion: 2, hasFailed: true, reason: 'It exits.', workload: 'api' },
-    ...{ check: null, log: ['no setting'], instanceId: 'i-2', atMs: wallMs(EPOCH_MS) },
+    revision: wantedRevision(NEW),
+    specVersion: 2,
+    hasFailed: true,
+    reason: 'It exits.',
+    workload: 'api',
+    check: null,
+    log: ['no setting'],
+    instanceId: 'i-2',
+    atMs: wallMs(EPOCH_MS),
   };
 
   it.each([
@@ -82,7 +89,10 @@ describe('a function that fills a slot before the proof', () => {
   }
   const unbooted = (generation: number, trial: string | null = null): NodeView =>
     nodeViewOf(`i-${generation}`, slotLaunchOf(0, generation), {
-      ...{ state: 'terminated', phase: null, endReason: 'Client.InstanceInitiatedShutdown', trial },
+      state: 'terminated',
+      phase: null,
+      endReason: 'Client.InstanceInitiatedShutdown',
+      trial,
     });
 
   it('launches the former version', () => expect(launches([])).toEqual(['3']));

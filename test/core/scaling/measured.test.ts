@@ -30,7 +30,8 @@ it('ignores invalid tags, because a node writes them itself', () => {
 it('uses the report of the serving node in the lowest slot', () => {
   const report = (slot: number, cpu: number, phase: 'serving' | 'draining') => ({
     ...nodeViewOf(`i-${slot}`, slotLaunchOf(slot)),
-    ...{ phase, load: loadOf(cpu, 150) },
+    phase,
+    load: loadOf(cpu, 150),
   });
   const load = measuredLoad([report(2, 12, 'serving'), report(1, 11, 'serving'), report(0, 10, 'draining')]);
   expect(load).toEqual(loadOf(11, 150));

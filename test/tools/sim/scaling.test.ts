@@ -4,7 +4,10 @@ import { type SimulateOptions, simulate } from '../../../tools/sim/index.js';
 /** Three times the load after ten minutes. */
 const rates = Array.from({ length: 1_800 }, (_, second) => (second < 600 ? 60 : 180));
 const spike: Partial<SimulateOptions> = {
-  ...{ workload: 'scaling', load: { name: 'steps.csv', rates }, runs: 2, preemptionRate: 0 },
+  workload: 'scaling',
+  load: { name: 'steps.csv', rates },
+  runs: 2,
+  preemptionRate: 0,
   policies: ['auto-scaling', 'synkti', 'synkti-30', 'fixed'],
 };
 

@@ -163,7 +163,11 @@ describe('chooseSubnets', () => {
   });
 
   const made = (id: string, zone: string, more: Partial<Subnet> = {}): Subnet => ({
-    ...{ id, zone, vpcId: 'vpc-1', freeAddresses: 9, isPublic: false },
+    id,
+    zone,
+    vpcId: 'vpc-1',
+    freeAddresses: 9,
+    isPublic: false,
     ...more,
   });
 
@@ -182,8 +186,15 @@ describe('chooseSubnets', () => {
 describe('servingSlots', () => {
   it('counts each slot with a running node once', () => {
     const node = (slot: number | null, state: string, phase: TemporaryNode['phase']): TemporaryNode => ({
-      ...{ id: `i-${slot}`, slot, state, phase },
-      ...{ zone: 'a', instanceType: 'm7g.large', capacityType: 'spot', address: null, privateAddress: null },
+      id: `i-${slot}`,
+      slot,
+      state,
+      phase,
+      zone: 'a',
+      instanceType: 'm7g.large',
+      capacityType: 'spot',
+      address: null,
+      privateAddress: null,
     });
     const nodes = [
       node(0, 'running', 'serving'),

@@ -29,7 +29,9 @@ function table(head: string): string[][] {
 const names = (cell: string): string[] => [...cell.matchAll(/`([^`]+)`/g)].map(([, name]) => name ?? '');
 let ids = 0;
 const context = {
-  ...{ wallMs: wallMs(0), newId: () => `x${++ids}`, variable: () => 'value' },
+  wallMs: wallMs(0),
+  newId: () => `x${++ids}`,
+  variable: () => 'value',
   pack: () => ({ ok: true, value: { sha256: 'a'.repeat(64), bytes: 1 } }) as const,
 };
 

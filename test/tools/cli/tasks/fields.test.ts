@@ -11,7 +11,10 @@ import { readSubmission, submissionOf } from '../../../../tools/client/tasks/sub
 
 const NOW_MS = Date.parse('2026-11-24T10:00Z');
 const context = () => ({
-  ...{ wallMs: wallMs(NOW_MS), newId: () => 'a', variable: () => undefined, arrays: new Map() },
+  wallMs: wallMs(NOW_MS),
+  newId: () => 'a',
+  variable: () => undefined,
+  arrays: new Map(),
   pack: () => ({ ok: true, value: { sha256: 'a'.repeat(64), bytes: 1 } }) as const,
 });
 

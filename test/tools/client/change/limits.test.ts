@@ -47,7 +47,8 @@ describe('scalingText', () => {
   it('shows the targets, the measured load, and the last change with its reason', () => {
     const sizeChange = {
       ...({ cause: 'concurrency', load: 61, headroom: 0, from: 3 } as const),
-      ...{ atMs: wallMs(NOW_MS - 240_000), by: 'i-1' },
+      atMs: wallMs(NOW_MS - 240_000),
+      by: 'i-1',
     };
     const load = [{ metric: 'concurrency', perNode: 7.64 }] as const;
     const change = 'Last change: from 3 to 8 slots 4m ago, for 61 requests in flight.';

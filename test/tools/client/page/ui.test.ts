@@ -156,7 +156,11 @@ describe('the picture of a cluster in AWS', () => {
     const tally = { waiting: 5, running: 3, done: 100, failed: 1, canceled: 1, least: { open: false, ended: true } };
     const history = new ClusterHistory(view(HEALTHY), NONE);
     expect(pictureIn(history, { tasks: tasksCard(tally) }).parts.tasks).toEqual({
-      ...{ submitted: 110, waiting: 5, running: 3, done: 100, ended: 2 },
+      submitted: 110,
+      waiting: 5,
+      running: 3,
+      done: 100,
+      ended: 2,
       atLeast: ['submitted', 'done', 'ended'],
     });
     expect(tasksCard({ ...tally, least: { open: true, ended: false } }).atLeast).toEqual([

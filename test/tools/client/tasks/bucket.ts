@@ -61,7 +61,13 @@ export async function startBucket(name: string, others: readonly Service[] = [])
     put(journalKey(spec.submittedMs, 'i-1', ++journals), `${JSON.stringify({ spec, lease })}\n`);
 
   return {
-    ...{ directory, url: endpoint.url, s3, client, hooks, put, archive },
+    directory,
+    url: endpoint.url,
+    s3,
+    client,
+    hooks,
+    put,
+    archive,
     store: queueStore(client, name),
 
     /** Uploads the output folder, and archives the task as done. */
