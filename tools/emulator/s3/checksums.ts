@@ -52,33 +52,56 @@ function crc32c(data: Buffer): number {
   return ~crc >>> 0;
 }
 
-/** The polynomial of the NVMe specification (Rocksoft model: ad93d23594c93659, reflected), in two halves of 32 bits. */
-const CRC64_HIGH = new Uint32Array(256);
-const CRC64_LOW = new Uint32Array(256);
+/**
+ * The tables for the polynomial of the NVMe specification (Rocksoft model: ad93d23594c93659, reflected), in two halves
+ * of 32 bits. The entry at `256 * n + byte` is the effect of that byte if n more bytes follow it.
+ */
+const CRC64_HIGH = new Int32Array(8 * 256);
+const CRC64_LOW = new Int32Array(8 * 256);
 for (let byte = 0; byte < 256; byte++) {
   let high = 0;
   let low = byte;
-  for (let bit = 0; bit < 8; bit++) {
-    const carry = low & 1;
-    low = ((low >>> 1) | (high << 31)) >>> 0;
-    high >>>= 1;
-    if (carry === 1) {
-      high = (high ^ 0x9a6c9329) >>> 0;
-      low = (low ^ 0xac4bc9b5) >>> 0;
+  for (let following = 0; following < 8; following++) {
+    for (let bit = 0; bit < 8; bit++) {
+      const carry = low & 1;
+      low = (low >>> 1) | (high << 31);
+      high >>>= 1;
+      if (carry === 1) {
+        high ^= 0x9a6c9329;
+        low ^= 0xac4bc9b5;
+      }
     }
+    CRC64_HIGH[256 * following + byte] = high;
+    CRC64_LOW[256 * following + byte] = low;
   }
-  CRC64_HIGH[byte] = high;
-  CRC64_LOW[byte] = low;
 }
 
+/** Returns the combined effect of the four bytes of a little-endian word, if `following` more bytes follow it. */
+const wordEffect = (table: Int32Array, word: number, following: number): number =>
+  (table[256 * (following + 3) + (word & 0xff)] ?? 0) ^
+  (table[256 * (following + 2) + ((word >>> 8) & 0xff)] ?? 0) ^
+  (table[256 * (following + 1) + ((word >>> 16) & 0xff)] ?? 0) ^
+  (table[256 * following + (word >>> 24)] ?? 0);
+
+/**
+ * Takes eight bytes at a time (slicing-by-8). S3 computes this checksum for each upload that brings none, such as the
+ * files of a checkpoint, so it limits the upload rate of a rehearsal.
+ */
 function crc64nvme(data: Buffer): Buffer {
-  let high = 0xffffffff;
-  let low = 0xffffffff;
-  for (const byte of data) {
+  const words = new DataView(data.buffer, data.byteOffset, data.length);
+  let high = ~0;
+  let low = ~0;
+  let offset = 0;
+  for (; offset + 8 <= data.length; offset += 8) {
+    const first = low ^ words.getInt32(offset, true);
+    const second = high ^ words.getInt32(offset + 4, true);
+    high = wordEffect(CRC64_HIGH, first, 4) ^ wordEffect(CRC64_HIGH, second, 0);
+    low = wordEffect(CRC64_LOW, first, 4) ^ wordEffect(CRC64_LOW, second, 0);
+  }
+  for (const byte of data.subarray(offset)) {
     const index = (low ^ byte) & 0xff;
-    const shifted = ((low >>> 8) | (high << 24)) >>> 0;
-    low = (shifted ^ (CRC64_LOW[index] ?? 0)) >>> 0;
-    high = ((high >>> 8) ^ (CRC64_HIGH[index] ?? 0)) >>> 0;
+    low = ((low >>> 8) | (high << 24)) ^ (CRC64_LOW[index] ?? 0);
+    high = (high >>> 8) ^ (CRC64_HIGH[index] ?? 0);
   }
   return Buffer.concat([uint32(~high), uint32(~low)]);
 }

@@ -115,11 +115,16 @@ describe('objects', () => {
     await expect(get('bad')).rejects.toMatchObject({ name: 'NoSuchKey' });
   });
 
-  it.each(['CRC32', 'CRC32C', 'SHA1', 'SHA256'] as const)("accept the SDK's checksum for %s", async (algorithm) => {
-    await put(`sum-${algorithm}`, 'abc', { ChecksumAlgorithm: algorithm });
-    const read = await get(`sum-${algorithm}`, { ChecksumMode: 'ENABLED' });
-    expect(read[`Checksum${algorithm}`]).toBeTruthy();
-  });
+  it.each(['CRC32', 'CRC32C', 'CRC64NVME', 'SHA1', 'SHA256'] as const)(
+    "accept the SDK's checksum for %s",
+    async (algorithm) => {
+      // Each byte value occurs at each position of a word, and the last word is incomplete.
+      const body = Buffer.from(Array.from({ length: 8 * 257 + 5 }, (_, index) => index % 257));
+      await put(`sum-${algorithm}`, body, { ChecksumAlgorithm: algorithm });
+      const read = await get(`sum-${algorithm}`, { ChecksumMode: 'ENABLED' });
+      expect(read[`Checksum${algorithm}`]).toBeTruthy();
+    },
+  );
 
   it('are copied with their metadata or with new metadata', async () => {
     await put('source', 'data', { Metadata: { a: '1' } });
