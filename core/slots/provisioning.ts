@@ -48,7 +48,15 @@
  */
 
 import { backoffMs } from '../backoff.js';
-import type { Claim, CloudCall, LaunchedNode, Outcome, SlotRecord, TaggedOutcome } from '../cloud.js';
+import {
+  type Claim,
+  type CloudCall,
+  isDenied,
+  type LaunchedNode,
+  type Outcome,
+  type SlotRecord,
+  type TaggedOutcome,
+} from '../cloud.js';
 import { invariant, mustExist } from '../invariant.js';
 import type { Spec } from '../spec/spec.js';
 import { after, type Context, type MonoMs, NEVER, type WallMs } from '../time.js';
@@ -60,6 +68,7 @@ import {
   type Provisioning,
   resetAttempt,
   retrySoon,
+  SEARCH_TIMEOUT_MS,
   startProvisioning,
   startWatching,
 } from './provisioning-state.js';
@@ -68,6 +77,11 @@ import type { SlotLaunch } from './slot-generation.js';
 
 /** How long S3 may fail before a caller launches without a claim. A higher value delays launches during an outage. */
 export const RECORD_TIMEOUT_MS = 10_000;
+/**
+ * The same limit for a caller whose last launch was denied. Its next launch is likely to use up another token without a
+ * node. Unless the slot record says so, each such token costs the next caller a whole search.
+ */
+export const DENIED_RECORD_TIMEOUT_MS = SEARCH_TIMEOUT_MS;
 /** How often a caller tries to write its final result to the slot record before it continues without that. */
 const MAX_RECORD_WRITES = 3;
 
@@ -216,7 +230,9 @@ const stageAfterClaim = ({ searchingSinceMs }: Provisioning): 'launch' | 'search
 function handleRecordUnavailable(state: Provisioning, ctx: Context): Provisioning {
   const sinceMs = state.recordUnavailableSinceMs ?? ctx.nowMs;
   const next: Provisioning = { ...state, recordUnavailableSinceMs: sinceMs };
-  if (ctx.nowMs - sinceMs >= RECORD_TIMEOUT_MS) return { ...next, stage: stageAfterClaim(state), dueMs: ctx.nowMs };
+  const wasDenied = state.lastError !== null && isDenied(state.lastError);
+  const timeoutMs = wasDenied ? DENIED_RECORD_TIMEOUT_MS : RECORD_TIMEOUT_MS;
+  if (ctx.nowMs - sinceMs >= timeoutMs) return { ...next, stage: stageAfterClaim(state), dueMs: ctx.nowMs };
   return { ...next, stage: 'slot-record', dueMs: after(ctx.nowMs, backoffMs(1, ctx.rng)) };
 }
 

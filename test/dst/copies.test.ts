@@ -8,6 +8,8 @@ describe('fault schedules with replicas', () => {
   playSchedules(LONG ? 1 : 2, runs(2, 6), { replicas: true });
   // An older node that EC2 never ended was mistaken for the replacement.
   if (LONG) playSchedules(50_725, 50_725, { replicas: true, gossip: 'local' });
+  // A denied node used up a second client token while S3 failed, so its peer had to search twice.
+  if (LONG) playSchedules(22, 22, { replicas: true });
 });
 
 describe('the checkers of replicas', () => {

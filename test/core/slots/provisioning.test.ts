@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { FIRST_PAUSE_MS } from '../../../core/backoff.js';
 import type { Outcome } from '../../../core/cloud.js';
-import { dueCall, RECORD_TIMEOUT_MS } from '../../../core/slots/provisioning.js';
+import { DENIED_RECORD_TIMEOUT_MS, dueCall, RECORD_TIMEOUT_MS } from '../../../core/slots/provisioning.js';
 import { SEARCH_TIMEOUT_MS } from '../../../core/slots/provisioning-state.js';
 import { at, failure, nodeViewOf, slotLaunchOf } from '../fixtures.js';
 import { LAUNCHED, NO_RECORD, nodes, ProvisioningRun, poolErrors, recordAt, WRITTEN } from './provisioning-run.js';
@@ -38,6 +38,17 @@ describe('provisioning', () => {
     expect(run.now).toBeGreaterThanOrEqual(RECORD_TIMEOUT_MS);
     expect(run.now).toBeLessThan(RECORD_TIMEOUT_MS + 2_000);
     expect(run.step(LAUNCHED).op).toBe('launch');
+  });
+
+  it('waits longer for the slot record after a denied launch, and then launches without a claim', () => {
+    const run = new ProvisioningRun();
+    run.next(NO_RECORD);
+    run.next(failure('configuration', 'UnauthorizedOperation'));
+    run.step(failure('unknown'));
+    const outageMs = run.provisioning.dueMs;
+    while (run.provisioning.stage !== 'launch') run.step(failure('unknown'));
+    expect(run.now - outageMs).toBeGreaterThanOrEqual(DENIED_RECORD_TIMEOUT_MS);
+    expect(run.now - outageMs).toBeLessThan(DENIED_RECORD_TIMEOUT_MS + 2_000);
   });
 });
 
