@@ -33,7 +33,7 @@ import { readScript } from './script.js';
 import { sourcesIn } from './sources.js';
 import { readStack, type StackSettings, tasksWith } from './stack/settings.js';
 import { readTasks, type TaskSettings } from './tasks/settings.js';
-import { type Timings, timings } from './timings.js';
+import { type Timings, timings, withGossipFor } from './timings.js';
 import { checkTogether, defaultFromMs, parseTrace, type Trace, tracePlan } from './trace.js';
 import { checkIsolation, checkPortFree, readWorkload, type WorkloadFlags, type WorkloadSettings } from './workload.js';
 
@@ -167,7 +167,7 @@ function settingsWith(
     realTime,
   );
   const times = {
-    ...usual,
+    ...withGossipFor(tasks === null ? 0 : Math.min(tasks.count, nodes * tasks.perNode), usual),
     waitsForCrashes: flags.wait !== undefined || stack !== null,
     startMs: readFlag(flags, 'wait') ?? Math.max(usual.startMs, (nodes * NODE_START_MS) / availableParallelism()),
     ...(llm === null ? {} : { deregistrationDelayMs: ANSWER_SHARE * usual.noticeMs }),

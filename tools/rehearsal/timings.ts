@@ -56,6 +56,19 @@ export function timings(realTime: boolean, noticeMs: number | null, stack = fals
   return { ...Object.fromEntries(times), noticeMs: noticeMs ?? usualMs, gossip: realTime ? 'lan' : 'local' };
 }
 
+/** With more tasks at the same time, agents on two cores often respond later than the fast gossip allows. */
+const MAX_TASKS_FOR_FAST_GOSSIP = 30;
+
+/**
+ * Selects the gossip of real nodes if many tasks share this machine. With the fast one, late responses cause false
+ * suspicions, whose messages delay the agents even more, until leases expire and tasks repeat work.
+ */
+export function withGossipFor(concurrentTasks: number, times: Timings): Timings {
+  if (concurrentTasks <= MAX_TASKS_FOR_FAST_GOSSIP) return times;
+  const [, silentLimitMs] = TIMES.silentLimitMs;
+  return { ...times, gossip: 'lan', silentLimitMs };
+}
+
 /** True if notices or the times of the policy are shorter than on AWS. */
 export const isShortened = ({ noticeMs, policyScale }: Timings): boolean => noticeMs < 120_000 || policyScale < 1;
 

@@ -27,6 +27,14 @@ const file = (name: string, ...lines: readonly string[]): string => {
 };
 
 describe('task settings', () => {
+  it.each([
+    [{ tasks: '200' }, 'local', 10_000],
+    [{ tasks: '30', nodes: '8' }, 'local', 10_000],
+    [{ tasks: '200', nodes: '8' }, 'lan', 45_000],
+  ])('select the gossip by the number of concurrent tasks: %o', async (flags, gossip, silentLimitMs) => {
+    expect((await all(flags)).timings).toMatchObject({ gossip, silentLimitMs });
+  });
+
   it('are null by default', () => {
     expect(read({})).toBeNull();
   });
