@@ -50,7 +50,7 @@ afterAll(async () => {
   await rm(directory, { recursive: true, force: true });
 });
 
-const put = (Key: string, Body: string, more: object = {}) =>
+const put = (Key: string, Body: string | Buffer, more: object = {}) =>
   client.send(new PutObjectCommand({ Bucket, Key, Body, ...more }));
 const get = (Key: string, more: object = {}) => client.send(new GetObjectCommand({ Bucket, Key, ...more }));
 const md5 = (data: string | Buffer): string => createHash('md5').update(data).digest('hex');
