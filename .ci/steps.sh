@@ -20,9 +20,13 @@ is_wanted() {
 
 duration_text() { printf '%d:%02d' $(($1 / 60)) $(($1 % 60)); }
 
-# Prints the lines of a log that say what failed, or its last lines if there are none.
+# Prints the lines of a log that say what failed, or its last lines if there are none. Vitest prints colors if `CI` is
+# set, and they would hide the start of a line.
 reasons_of() {
-  { grep -aE -m 4 -A 2 --no-group-separator '^(\[ *[0-9.]+ s\])? *(FAIL|Expected:)' "$1" || tail -n 6 "$1"; } | cut -c 1-300
+  local plain="$1.plain"
+  sed $'s/\e\\[[0-9;]*m//g' "$1" > "$plain"
+  { grep -aE -m 4 -A 2 --no-group-separator '^(\[ *[0-9.]+ s\])? *(FAIL|Expected:)' "$plain" || tail -n 6 "$plain"; } |
+    cut -c 1-300
 }
 
 # Runs a command or a function in a new process session. Linux divides the CPU between sessions first. In a shared one,

@@ -38,6 +38,13 @@ describe.skipIf(process.platform !== 'linux')('the steps of CI', () => {
     expect(steps.slice(0, 3)).toEqual(['FAILED [main] rehearse', '  [main] FAIL  A check', '  [main]   its reason']);
   });
 
+  it('repeat the name of a failed test that was printed in color', () => {
+    const { steps } = run(
+      String.raw`tests() { printf '\e[41m\e[1m FAIL \e[22m\e[49m a.test.ts\n'; seq 9; false; }; step tests`,
+    );
+    expect(steps.slice(0, 2)).toEqual(['FAILED [main] tests', '  [main]  FAIL  a.test.ts']);
+  });
+
   it('fail at the first failed command of a function, also in a lane', () => {
     const { status, output } = run('half() { false; echo reached; }; lane_a() { step half; }; lanes a');
     expect([status, output.includes('reached')]).toEqual([1, false]);
