@@ -25,6 +25,9 @@ function eventfulRun(seed: number): World {
   return world;
 }
 
+/** In this run, lost probes cause a brief suspicion just when the period with packet loss ends. */
+const SUSPICION_AT_THE_END = { seed: 2, laterMs: 24_590, picks: [] };
+
 describe('gossip with replayed and invalid datagrams', () => {
   it('changes nothing when any node receives old datagrams again', () => {
     const replay = fc.record({
@@ -47,6 +50,9 @@ describe('gossip with replayed and invalid datagrams', () => {
           world.run(world.nowMs + 15);
         }
         world.run(world.nowMs + 30_000);
+        // Lost probes cause brief suspicions at any time, so agreement at a given moment needs a network without loss.
+        world.loss = 0;
+        world.run(world.nowMs + 5_000);
         const running = new Set(world.running());
         const falseFailures = world.changes.filter(
           (n) => (n.change === 'died' || n.change === 'left') && running.has(n.member.id),
@@ -54,7 +60,7 @@ describe('gossip with replayed and invalid datagrams', () => {
         expect(falseFailures).toEqual([]);
         expect(world.agreed()).toBe(true);
       }),
-      { numRuns: runs(2, 10) },
+      { numRuns: runs(2, 10), examples: [[SUSPICION_AT_THE_END]] },
     );
   });
 

@@ -93,6 +93,8 @@ export class World {
   trace = 0;
   /** True if traffic from one ID to another is blocked. */
   cut: (from: string, to: string) => boolean = () => false;
+  /** The current share of lost datagrams. */
+  loss: number;
   readonly #options: WorldOptions;
   readonly #agenda = new Agenda();
   readonly #net: Rng;
@@ -102,6 +104,7 @@ export class World {
 
   constructor(options: WorldOptions) {
     this.#options = options;
+    this.loss = options.loss ?? 0;
     this.#net = forkRng(seededRng(options.seed), 'network');
   }
 
@@ -285,11 +288,11 @@ export class World {
     const sealed = this.#pack(from, body);
     from.datagrams++;
     this.#note(to.host, sealed);
-    const { loss = 0, duplicates = 0, record = false } = this.#options;
+    const { duplicates = 0, record = false } = this.#options;
     if (record) this.recorded.push({ atMs: this.nowMs, from: from.address, to, messages });
     const replicas = chance(this.#net, duplicates) ? 2 : 1;
     for (let i = 0; i < replicas; i++) {
-      const lost = chance(this.#net, loss);
+      const lost = chance(this.#net, this.loss);
       const delay = this.#delay();
       if (lost) continue;
       this.at(this.nowMs + delay, () => {
