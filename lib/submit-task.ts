@@ -58,6 +58,7 @@ export interface BatchTask {
 export interface SynktiSubmitTaskProps extends sfn.TaskStateBaseProps {
   /** The cluster that runs the task. */
   readonly cluster: SynktiCluster;
+  /** The command or container to run, with its settings. */
   readonly task: BatchTask;
 }
 

@@ -11,8 +11,13 @@ import { documents, sources } from './sources.js';
 const ROOT = join(import.meta.dirname, '..');
 const pages = documents().filter(({ path }) => path !== 'API.md' && path !== 'tools/emulator/README.md');
 
+const anchorsOf = (text: string): string[] => [
+  ...headingAnchorsOf(text),
+  ...[...text.matchAll(/<a [^>]*\bid="([^"]+)"/g)].map(([, id = '']) => id),
+];
+
 /** The anchors that GitHub gives to the headings. */
-const anchorsOf = (text: string) =>
+const headingAnchorsOf = (text: string): string[] =>
   text
     .replace(/```[\s\S]*?```/g, '')
     .split('\n')
