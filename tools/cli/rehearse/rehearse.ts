@@ -34,40 +34,7 @@ import { otherProtocolHint } from '../../rehearsal/stack/protocols.js';
 import { collect } from '../flags.js';
 import { onSignals } from '../signals.js';
 import { writeOut } from '../terminal.js';
-
-const EXAMPLES = `
-Examples:
-  # Interrupt nodes as on a simulated spot market.
-  synkti rehearse
-  # Compare with a cluster that does not react to notices.
-  synkti rehearse --compare
-  # Repeat the same interruptions.
-  synkti rehearse --seed 42
-  # Interrupt half of the nodes at the same time.
-  synkti rehearse --interrupt 0,1,2@5s
-  # Crash a node without notice.
-  synkti rehearse --kill 2@10s
-  # Replay recorded spot capacity.
-  synkti rehearse --trace us-east-1f_v100_1.json
-  # Run your own service; it listens on $PORT.
-  synkti rehearse --workload "node server.js" --health /healthz
-  # Deploy your own CDK stack with its functions.
-  synkti rehearse --app "npx tsx bin/app.ts"
-  # Run your own job against its cluster, while a node is interrupted.
-  synkti rehearse --app --run "python job.py" --interrupt 1@5s
-  # Scale with a load that triples for a minute.
-  synkti rehearse --nodes 3 --load spike
-  # Run batch tasks while nodes are interrupted.
-  synkti rehearse --tasks 200
-  # Stream responses of an LLM while nodes are interrupted.
-  synkti rehearse --llm
-  # Open a live page and interrupt nodes yourself.
-  synkti rehearse --ui
-  # Keep the cluster running, for example for the AWS CLI.
-  synkti rehearse --keep
-
-Exit codes: 0 all checks passed; 1 a check failed; 2 invalid arguments; 130
-canceled (Ctrl-C).`;
+import { addHelpLevels } from './help.js';
 
 export function register(program: Command): void {
   const command = program
@@ -88,7 +55,8 @@ export function register(program: Command): void {
     option.negate = false;
     command.addOption(read === LIST ? option.argParser(collect) : option);
   }
-  command.addHelpText('after', EXAMPLES).action(async (other: readonly string[], flags: Flags) => {
+  addHelpLevels(command);
+  command.action(async (other: readonly string[], flags: Flags) => {
     if (other.length > 0) {
       const text = other.join(' ').slice(0, 80);
       const name = firstGiven(flags, ['run', 'workload', 'app']);
