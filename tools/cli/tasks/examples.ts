@@ -57,7 +57,7 @@ export const EXAMPLES = {
       '# New output, until the task ends.',
       'synkti tasks logs -f train-7 --cluster training',
       '# An earlier execution (see tasks show).',
-      'synkti tasks logs train-7 --cluster training --fence 3',
+      'synkti tasks logs train-7 --cluster training --execution 3',
       'synkti tasks logs train-7 --cluster training --json | jq -r .text',
     ],
     '0 success, even without a log; 1 with --follow: the task failed or was canceled; 2 no such task or execution; 130 canceled (Ctrl-C). For --follow, you need the permissions of synkti exec.',

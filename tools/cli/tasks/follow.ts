@@ -91,7 +91,7 @@ export function change(before: TaskView | undefined, now: TaskView, nowMs: numbe
   const attempts = now.lease?.attempts.length ?? 0;
   if (isFinal(now.state)) {
     if (before !== undefined && before.state === now.state) return null;
-    const runs = attempts > 1 ? ` in ${attempts} attempts` : '';
+    const runs = attempts > 1 ? ` in ${attempts} executions` : '';
     const code =
       last?.exitCode === null || last === undefined || now.state !== 'failed' ? '' : ` with exit code ${last.exitCode}`;
     const cause = failureCause(now.lease);
@@ -102,7 +102,7 @@ export function change(before: TaskView | undefined, now: TaskView, nowMs: numbe
     const from = now.lease?.checkpoint ?? null;
     const at =
       from === null ? '' : from.progress === null ? ' from its checkpoint' : ` from ${showPercent(from.progress)}`;
-    return `${name} runs on ${nodeOf(now) ?? '?'}${at}${attempts > 1 ? `, attempt ${attempts}` : ''}`;
+    return `${name} runs on ${nodeOf(now) ?? '?'}${at}${attempts > 1 ? `, execution ${attempts}` : ''}`;
   }
   if (now.state === 'waiting' && before?.state === 'running') {
     return `${name} waits again: its node ${now.overdue ? 'failed' : `released it (${last?.end ?? 'no reason'})`}`;

@@ -59,7 +59,7 @@ export function listText(
   const listed = all ? shown.map((task) => [task]) : withArrays(shown);
   const some = all ? listed : listed.slice(0, MOST);
   const rows = some.map((tasks) => row(tasks, snapshot.nowMs));
-  const table = columns([['TASK', 'STATE', 'PROGRESS', 'ATTEMPTS', 'AGE', 'NODE'], ...rows]).split('\n');
+  const table = columns([['TASK', 'STATE', 'PROGRESS', 'EXECUTIONS', 'AGE', 'NODE'], ...rows]).split('\n');
   table.forEach((line, i) => {
     const state = stateOf(some[i - 1] ?? []);
     lines.push(i === 0 ? c.bold(line) : state === 'failed' ? c.red(line) : state === 'running' ? c.green(line) : line);

@@ -128,7 +128,7 @@ function workText(work: TaskWork): string {
 }
 
 const attemptColumns = (nowMs: number): Column<Attempt>[] => [
-  { head: 'FENCE', value: ({ fencingToken }) => String(fencingToken) },
+  { head: 'EXECUTION', value: ({ fencingToken }) => String(fencingToken) },
   { head: 'NODE', value: ({ instanceId }) => instanceId },
   { head: 'POOL', dropOrder: 1, value: ({ instanceType, lifecycle, zone }) => `${instanceType} ${lifecycle} ${zone}` },
   { head: 'STARTED', dropOrder: 2, value: ({ startedMs }) => timeText(startedMs) },

@@ -1,4 +1,4 @@
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import { inParallel } from '../../../aws/parallel.js';
 import { cancelTasks, specOf } from '../../../aws/tasks/end.js';
 import { freshRuns, pick } from '../../../aws/tasks/ids.js';
@@ -92,7 +92,9 @@ export function register(program: Command): void {
       .description('Show the output of a task.')
       .argument('<id>')
       .option('-f, --follow', 'Print new output until the task ends.')
-      .option('--fence <number>', 'Fencing token of an execution, from tasks show (default: the last).'),
+      .option('--execution <number>', 'Number of an execution, from tasks show (default: the last).')
+      // This is the name of --execution in earlier releases.
+      .addOption(new Option('--fence <number>').hideHelp().conflicts('execution')),
   ).action(act(logs));
   addClusterOptions(
     tasks
@@ -122,6 +124,7 @@ interface Flags extends ClusterFlags, GetFlags {
   readonly interval?: string;
   readonly fromStart?: boolean;
   readonly memory?: string;
+  readonly execution?: string;
   readonly fence?: string;
   readonly follow?: boolean;
   readonly olderThan?: string;
@@ -155,13 +158,22 @@ function refuseWords(command: Command): void {
   throw new UserError(`Unknown subcommand "${word.slice(0, 70)}" of synkti tasks.${hint}`);
 }
 
+/** Returns the fencing token of the execution that the user has selected. Null: the last one. @throws UserError */
+function readExecution({ execution, fence, follow: follows }: Flags): number | null {
+  const [given, option] = fence === undefined ? [execution, '--execution'] : [fence, '--fence'];
+  if (given === undefined) return null;
+  const fencingToken = readWhole(given, option, 1, 1_000_000_000);
+  if (follows === true) throw new UserError(`Use either ${option} or --follow, not both.`);
+  return fencingToken;
+}
+
 /** Runs before any AWS call. @throws UserError */
-function checkFlags({ state, interval, fence, follow: follows, olderThan, memory }: Flags): void {
+function checkFlags(flags: Flags): void {
+  const { state, interval, olderThan, memory } = flags;
   if (memory !== undefined) readMemory(memory);
   readStates(state);
   if (interval !== undefined) readDuration(interval, '--interval', 1_000, 3_600_000);
-  if (fence !== undefined) readWhole(fence, '--fence', 1, 1_000_000_000);
-  if (fence !== undefined && follows === true) throw new UserError('Use either --fence or --follow, not both.');
+  readExecution(flags);
   if (olderThan !== undefined) readDuration(olderThan, '--older-than', 0, 10 * YEAR_MS);
 }
 
@@ -320,8 +332,7 @@ async function logs({ session, cluster, store, reader }: Place, ids: readonly st
   const terminal = process.stdout.isTTY === true && !session.json;
   const output = { terminal, write: lines?.feed ?? writeWhole, say: writeError };
   if (flags.follow !== true) {
-    const fencingToken = flags.fence === undefined ? null : readWhole(flags.fence, '--fence', 1, 1_000_000_000);
-    await writeLog(store, task, { ...output, fencingToken });
+    await writeLog(store, task, { ...output, fencingToken: readExecution(flags) });
     await lines?.end();
     return 0;
   }

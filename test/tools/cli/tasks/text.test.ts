@@ -43,12 +43,12 @@ describe('task list', () => {
       [
         '5 tasks: 3 waiting, 1 running, 1 done',
         '',
-        'TASK     STATE    PROGRESS  ATTEMPTS  AGE  NODE',
-        'running  running  45%       2         10m  i-2',
-        'urgent   waiting  -         -         1s   -',
-        'early    waiting  -         -         10m  -',
-        'late     waiting  -         -         1s   -',
-        'good     done     100%      1         10m  i-1',
+        'TASK     STATE    PROGRESS  EXECUTIONS  AGE  NODE',
+        'running  running  45%       2           10m  i-2',
+        'urgent   waiting  -         -           1s   -',
+        'early    waiting  -         -           10m  -',
+        'late     waiting  -         -           1s   -',
+        'good     done     100%      1           10m  i-1',
         '',
       ].join('\n'),
     );
@@ -100,9 +100,9 @@ it('shows a task with its attempts, redone work, cost, and last log lines', asyn
       'Redone      20s of computation',
       'Cost        $0.0123',
       '',
-      'FENCE  NODE  POOL                       FOR     REDONE  END',
-      '1      i-1   m7g.large spot us-east-1a  3m 20s  20s     interrupted',
-      '2      i-2   m7g.large spot us-east-1a  1m 30s  -       failed, exit code 3',
+      'EXECUTION  NODE  POOL                       FOR     REDONE  END',
+      '1          i-1   m7g.large spot us-east-1a  3m 20s  20s     interrupted',
+      '2          i-2   m7g.large spot us-east-1a  1m 30s  -       failed, exit code 3',
       '',
       'Last lines of the log',
       'boom ?[2J',
@@ -142,14 +142,14 @@ describe('tasks follow', () => {
     expect(change(waiting, running, NOW_MS)).toBe('a runs on i-1');
     expect(change(running, await at('held', { progress: 0.09 }), NOW_MS)).toBe(null);
     expect(change(running, await at('held', { progress: 0.31 }), NOW_MS)).toBe('a is at 31%');
-    expect(change(running, moved, NOW_MS)).toBe('a runs on i-2 from 60%, attempt 2');
+    expect(change(running, moved, NOW_MS)).toBe('a runs on i-2 from 60%, execution 2');
     expect(change(running, await at('free', { attempts: [attemptOf(1, { end: 'interrupted' })] }), NOW_MS)).toBe(
       'a waits again: its node released it (interrupted)',
     );
     expect(change(moved, await at('done'), NOW_MS)).toBe('a is done, 10m after it was submitted');
     const failed = { attempts: [attemptOf(1), attemptOf(2, { end: 'failed', exitCode: 9 })] };
     expect(change(moved, await at('failed', failed), NOW_MS)).toBe(
-      'a has failed with exit code 9 in 2 attempts, 10m after it was submitted',
+      'a has failed with exit code 9 in 2 executions, 10m after it was submitted',
     );
   });
 
