@@ -62,7 +62,7 @@ export const HEADINGS: Readonly<Record<string, string>> = {
 };
 
 /** Structs whose fields another page lists. */
-const ELSEWHERE: Readonly<Record<string, string>> = { BatchTask: 'tasks.md#submit-tasks' };
+const ELSEWHERE: Readonly<Record<string, string>> = { BatchTask: 'task-reference.md#submit-tasks' };
 
 const HEAD = `# Options of the construct
 

@@ -34,7 +34,7 @@ export interface TemporaryCluster extends AsyncDisposable {
   delete(): Promise<void>;
 }
 
-/** A batch task, with the same fields as a line of a task file: see docs/tasks.md. Set either `command` or `image`. */
+/** A batch task, with the same fields as a line of a task file: see docs/task-reference.md. Set either `command` or `image`. */
 export interface TaskOptions {
   readonly id?: string;
   readonly command?: readonly string[];

@@ -44,7 +44,7 @@ function sample(page: string, text: string): string {
 }
 
 function writeSamples(user: User): void {
-  user.write('job/train.py', sample('docs/tasks.md', 'SYNKTI_CHECKPOINT_MARKER'));
+  user.write('job/train.py', sample('docs/first-task.md', 'SYNKTI_CHECKPOINT_MARKER'));
   user.write('mine.ts', sample('docs/simulation.md', '--policy ./mine.ts'));
   user.write('grid.json', readFileSync(join(ROOT, 'examples/grid.json')));
   const report = { format: 1, command: 'verify-aws', behavior: { fleetTokenScope: 'role' }, measured: {} };
@@ -76,7 +76,7 @@ async function openPage(user: User, command: string): Promise<void> {
   }
 }
 
-/** Starts the rehearsal of docs/tasks.md, and runs the commands that name its endpoint. Other tests can use that port. */
+/** Starts the rehearsal of docs/first-task.md, and runs the commands that name its endpoint. Other tests can use that port. */
 async function useEndpoint(user: User, rehearsal: string): Promise<void> {
   const port = String(await freePort());
   const own = { ...user.environment };

@@ -1,4 +1,4 @@
-/** Compares docs/tasks.md with the code: fields, defaults, variables, keys, and permissions. */
+/** Compares docs/task-reference.md with the code: fields, defaults, variables, keys, and permissions. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -10,7 +10,7 @@ import { TASK_DEFAULTS } from '../../../../core/tasks/queue/task-input.js';
 import { wallMs } from '../../../../core/time.js';
 
 const ROOT = join(import.meta.dirname, '../../../..');
-const text = readFileSync(join(ROOT, 'docs/tasks.md'), 'utf8');
+const text = readFileSync(join(ROOT, 'docs/task-reference.md'), 'utf8');
 
 /** Returns the rows of the table whose header starts with this text. */
 function table(head: string): string[][] {
