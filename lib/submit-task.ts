@@ -16,7 +16,7 @@ import { statesFunction } from './fallback/states.js';
 import { type Finding, report } from './validation/finding.js';
 
 /**
- * A batch task, with the same fields as a line of a file for `synkti submit`: docs/tasks.md describes them. Set either
+ * A batch task, with the same fields as a line of a file for `synkti submit`: docs/task-reference.md describes them. Set either
  * `command` or `image`. Values can come from the input of a state, such as `sfn.JsonPath.stringAt('$.rate')`.
  */
 export interface BatchTask {

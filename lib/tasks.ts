@@ -74,7 +74,7 @@ export function expireTasks(bucket: s3.Bucket, options: TasksOptions): void {
 }
 
 /**
- * Grants exactly the permissions that `synkti submit` and `synkti tasks` use. docs/tasks.md lists them by call. If the
+ * Grants exactly the permissions that `synkti submit` and `synkti tasks` use. docs/permissions.md lists them by call. If the
  * grantee is a construct, the wildcards under `tasks/` are acknowledged for cdk-nag. The last wildcard is not, because
  * that would hide other findings.
  */

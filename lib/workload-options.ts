@@ -145,7 +145,7 @@ export interface WorkloadOptions {
   readonly inFlightPath?: string;
   /**
    * Requests can take longer than 30 seconds, such as streamed answers. A drain then waits for them as long as an
-   * interruption notice allows, which is about 100 seconds. So use a short `stopTimeout`.
+   * interruption notice allows, minus `stopTimeout`. So use a short `stopTimeout`.
    *
    * @default false
    */

@@ -63,3 +63,12 @@ it('names no repository of Synkti, because whoever owns that address could run c
   const naming = [...documents(), ...sources()].filter(({ text }) => /github\.com\/synkti\b/.test(text));
   expect(naming.map(({ path }) => path)).toEqual([]);
 });
+
+it("needs none of the inner terms on users' pages", () => {
+  const forUsers = pages.filter(({ path }) => /^(README|docs\/)/.test(path) && path !== 'docs/architecture.md');
+  for (const { path, text } of forUsers) {
+    // Names in code cannot change. Instance types and models have generations of their own.
+    const prose = text.replace(/```[\s\S]*?```|`[^`]*`|current generation|generation config/g, '');
+    expect(prose.match(/\b(generation|fenc(e|ing)|proof|prove[ds]? itself)\b/gi), path).toBeNull();
+  }
+});
