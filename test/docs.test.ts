@@ -40,6 +40,39 @@ it.each(pages)('$path links to existing places', ({ path, text }) => {
   }
 });
 
+/** Deployed alarms and the messages of releases 0.1.0 to 0.3.0 name these places, so they must stay. */
+const RELEASED_LINKS = [
+  'runbook.md#empty-slots',
+  'runbook.md#too-few-healthy-nodes',
+  'runbook.md#failed-requests',
+  'runbook.md#operator-action-required',
+  'runbook.md#node-launches-denied',
+  'runbook.md#fallback-active',
+  'runbook.md#excess-cost',
+  'construct.md#encrypt-volumes-with-your-own-key',
+  'recipes.md#migrate-a-database',
+  'permissions.md#imported-volume-keys',
+  'cost.md',
+  'events.md',
+  'network.md',
+  'simulation.md',
+  'tasks.md',
+  'web-service.md',
+];
+
+it.each(RELEASED_LINKS)('keeps docs/%s, which a release names', (link) => {
+  const [file = '', anchor] = link.split('#');
+  const page = pages.find(({ path }) => path === `docs/${file}`);
+  expect(page).toBeDefined();
+  if (anchor !== undefined) expect(anchorsOf(page?.text ?? '')).toContain(anchor);
+});
+
+it('leads from docs/tasks.md to the fields and the permissions, which releases look for there', () => {
+  const text = readFileSync(join(ROOT, 'docs/tasks.md'), 'utf8');
+  expect(text).toContain('(task-reference.md#submit-tasks)');
+  expect(text).toContain('(permissions.md#submitting-tasks)');
+});
+
 describe('the commands in', () => {
   const found = pages.map(({ path, text }) => ({ path, commands: commandsIn(text) }));
 
@@ -64,11 +97,15 @@ it('names no repository of Synkti, because whoever owns that address could run c
   expect(naming.map(({ path }) => path)).toEqual([]);
 });
 
+/** These pages explain the design, or the flags that disturb it. */
+const ABOUT_THE_PROTOCOL = ['docs/concepts.md', 'docs/cli.md', 'docs/rehearsal-reference.md'];
+
 it("needs none of the inner terms on users' pages", () => {
   const forUsers = pages.filter(({ path }) => /^(README|docs\/)/.test(path) && path !== 'docs/architecture.md');
   for (const { path, text } of forUsers) {
     // Names in code cannot change. Instance types and models have generations of their own.
     const prose = text.replace(/```[\s\S]*?```|`[^`]*`|current generation|generation config/g, '');
     expect(prose.match(/\b(generation|fenc(e|ing)|proof|prove[ds]? itself)\b/gi), path).toBeNull();
+    if (!ABOUT_THE_PROTOCOL.includes(path)) expect(prose.match(/\b(gossip|claims?|revisions?)\b/gi), path).toBeNull();
   }
 });
