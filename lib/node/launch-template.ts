@@ -111,8 +111,9 @@ export function templateDigest(template: ec2.LaunchTemplate, { securityGroupId }
         ? [group.stack.resolve([group.groupName ?? '', group.groupDescription])]
         : [],
     );
+  // The metadata depends on how the app is run: the CDK's command adds the construct's path, unless a flag forbids it.
   const text = [Stack.of(template).resolve(resource._toCloudFormation()), ...others]
-    .map((part) => JSON.stringify(part))
+    .map((part) => JSON.stringify(part, (key, value: unknown) => (key === 'Metadata' ? undefined : value)))
     .join('');
   const hash = createHash('sha256').update(text).digest('hex').slice(0, 12);
   return [hash, securityGroupId, ...resolvedImageId(resource)].join('-');

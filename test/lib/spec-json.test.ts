@@ -19,8 +19,9 @@ import {
   type SynktiClusterProps,
   Workload,
 } from '../../lib/index.js';
+import { templateDigest } from '../../lib/node/launch-template.js';
 import { deployed } from './resolve.js';
-import { complaints, newStack, synth } from './synth.js';
+import { complaints, newApp, newStack, synth, WEB } from './synth.js';
 
 /** Returns the deployed value of the parameter. */
 function specText(props?: Partial<SynktiClusterProps>): string {
@@ -99,6 +100,15 @@ describe('spec in the template', () => {
       'AWS::S3::Bucket',
       { NotificationConfiguration: Match.absent() },
     );
+  });
+
+  it('has the same template digest with and without the paths that the command of the CDK adds', () => {
+    const [withPaths, without] = [true, false].map((paths) => {
+      const { stack, vpc } = newStack(newApp({ context: { 'aws:cdk:enable-path-metadata': paths } }));
+      const cluster = new SynktiCluster(stack, 'Web', { vpc, workload: WEB });
+      return templateDigest(cluster.launchTemplate, cluster.securityGroup).slice(0, 12);
+    });
+    expect(withPaths).toBe(without);
   });
 
   it('has a new template digest if the launch template changed', () => {
