@@ -129,10 +129,11 @@ export async function findCluster(
     const parsed = parseSpec(countedSpec(Parameter?.Value ?? '', parameterVersion));
     if (!parsed.ok) throw new AwsFailure(`Cannot read the spec of cluster "${name}" (${parameter}): ${parsed.error}`);
     // AWS_REGION may be meant for AWS and not for a rehearsal, so only an explicit --region is an error.
-    const elsewhere = flags.region === undefined ? null : otherRegion(parsed.value, session);
-    if (elsewhere !== null) {
+    const elsewhere = otherRegion(parsed.value, session);
+    if (elsewhere !== null && flags.region !== undefined) {
       throw new UserError(`Cluster "${name}" is in ${elsewhere}, not in ${session.region}. Use --region ${elsewhere}.`);
     }
+    session.region = elsewhere ?? session.region;
     const changedMs = Parameter?.LastModifiedDate?.getTime() ?? null;
     const spec = needsSize ? await withSize(session, parsed.value) : parsed.value;
     return { name, parameter, spec, parameterVersion, changedMs };

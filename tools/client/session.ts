@@ -47,7 +47,8 @@ export interface Clients {
 }
 
 export interface Session {
-  readonly region: string;
+  /** It changes when the session finds the cluster of a rehearsal in another Region. */
+  region: string;
   /** Null: the default AWS endpoints. */
   readonly endpoint: string | null;
   /** Null: no profile is set. */

@@ -60,6 +60,8 @@ describe('against the AWS emulator', () => {
     }
     const elsewhere = await openSession({ endpoint: cloud.endpoint }, { AWS_REGION: 'eu-central-1' });
     expect((await findCluster(elsewhere, {})).name).toBe('rehearsal');
+    // `doctor` asks for permissions with ARNs of this Region.
+    expect(elsewhere.region).toBe('us-east-1');
     elsewhere.close();
   });
 
