@@ -174,7 +174,9 @@ function launchFailure(error: CloudError | null, row: NodeRow): Error {
 /** Done when the old node is gone and its replacement serves. Nodes outside of the spec get no replacement. */
 export function handedOver(old: NodeRow, view: ClusterView, outside: boolean): Progress {
   const now = view.nodes.find(({ node }) => node.instanceId === old.node.instanceId);
-  const mine = now === undefined || now.condition === 'ending' ? 'gone' : now.condition;
+  // The load balancer shows a drain some seconds before the node's tags do.
+  const isDeregistered = now?.condition === 'unhealthy' && now.health.some(({ state }) => state === 'draining');
+  const mine = now === undefined || now.condition === 'ending' ? 'gone' : isDeregistered ? 'draining' : now.condition;
   const next = replacementOf(old, view);
   const gone = `${old.node.instanceId} ${mine === 'gone' ? 'terminated' : `is ${mine}`}`;
   if (outside) return { done: mine === 'gone', text: `${gone}.` };

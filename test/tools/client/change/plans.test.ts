@@ -13,7 +13,8 @@ import { rolled } from '../../../../tools/client/change/update.js';
 import type { Cluster } from '../../../../tools/client/open.js';
 import type { OpsNode } from '../../../../tools/client/view/answers.js';
 import type { ClusterView } from '../../../../tools/client/view/view.js';
-import { idOf, opsNode, UNREAD, view } from '../scene.js';
+import { TARGET_GROUP } from '../../../core/fixtures.js';
+import { idOf, opsNode, target, UNREAD, view } from '../scene.js';
 
 const three = [opsNode(0), opsNode(1), opsNode(2)];
 const row = (of: ClusterView, slot: number, generation = 1) => pickNode(idOf(slot, generation), of);
@@ -216,6 +217,12 @@ describe('planText', () => {
 
 describe('progress', () => {
   const old = row(view(three, {}, { desired: 3 }), 1);
+
+  it('calls a deregistered node draining before its tags do', () => {
+    const groups = [{ arn: TARGET_GROUP, targets: [target(opsNode(1), 'draining')] }];
+    const { text } = handedOver(old, view([opsNode(1)], { groups }, { desired: 3 }), false);
+    expect(text).toBe(`${idOf(1)} is draining, no replacement yet.`);
+  });
 
   it('completes a replacement when the old node is gone and the new one serves', () => {
     const at = (...nodes: Parameters<typeof view>[0]) => handedOver(old, view(nodes, {}, { desired: 3 }), false);
