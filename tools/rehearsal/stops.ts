@@ -6,7 +6,7 @@ import { countText } from '../../core/text/format.js';
 import { type Finding, seconds } from '../client/checks/checks.js';
 import { exitsOf } from '../client/checks/failures.js';
 import { type Evidence, endOf, type Story } from '../client/checks/incidents.js';
-import { REAL_WINDOW_MS } from './tasks/own/real-node.js';
+import { REAL_STOP_MS } from './tasks/own/real-node.js';
 import { REAL_NOTICE_MS } from './timings.js';
 
 /** A stop of a workload, from the log of its agent. */
@@ -172,7 +172,7 @@ function killText(kills: readonly WorkloadStop[], { stopTimeoutsMs, isShortened,
     ? ' It gets its signal only after the requests of the service. To give it the whole notice, set stopWhen: StopWhen.DRAIN_STARTS.'
     : '';
   if (isShortened) {
-    const realMs = Math.min(stopTimeoutMs, REAL_WINDOW_MS);
+    const realMs = Math.min(stopTimeoutMs, REAL_STOP_MS);
     return `${what} This rehearsal shortens the times: on AWS, it has up to ${seconds(realMs)}. To test whether that is enough, add --notice 120s.${earlier}`;
   }
   return `${what} The notice of ${seconds(REAL_NOTICE_MS)} leaves no more time, also on AWS.${earlier || ' Let it exit sooner after the signal.'}`;

@@ -9,8 +9,10 @@ import { REAL_NOTICE_MS } from '../../timings.js';
 import { type OwnExecution, type Stop, wasCutShort } from './executions.js';
 import type { OwnTaskSpec } from './facts.js';
 
+/** How long after a real notice a node kills its workloads. */
+export const REAL_STOP_MS = planDrain(REAL_NOTICE_MS, DEFAULT_POLICY, 0).stoppedBy;
 /** The part of a real notice that tasks have for their saves and uploads. */
-export const REAL_WINDOW_MS = planDrain(REAL_NOTICE_MS, DEFAULT_POLICY, 0).stoppedBy - SETTLE_MS;
+export const REAL_WINDOW_MS = REAL_STOP_MS - SETTLE_MS;
 /** A node learns of a notice up to a second late, and a program needs a moment to end. */
 const TOLERANCE_MS = 3_000;
 
