@@ -191,4 +191,13 @@ describe("EC2's list of nodes", () => {
     expect(findFailedZones([trial], again, NOW)).toEqual(['a']);
     expect(findFailedZones([trial, node(0, 3, { zone: 'b', trial: 'v2' })], specOf(), NOW)).toEqual(['a']);
   });
+
+  it('blames the zone of a trial that is tried again, even if its tags show no failure yet', () => {
+    const again = specOf({ launch: { ...specOf().launch, trial: 'v2' } });
+    const { templateVersion } = again.launch;
+    const draining = node(0, 2, { zone: 'a', phase: 'draining', trial: 'v2', templateVersion });
+    expect(findFailedZones([draining], again, NOW)).toEqual(['a']);
+    // The same workloads on an earlier template are another version.
+    expect(findFailedZones([{ ...draining, templateVersion: templateVersion - 1 }], again, NOW)).toEqual([]);
+  });
 });
