@@ -36,8 +36,8 @@ export interface TasksOptions {
    */
   readonly maxTasksPerNode?: number;
   /**
-   * Duration of a task's lease, from 10 seconds to one hour. If a node does not renew a lease in this time, another
-   * node continues the task. Lower it to detect failed nodes sooner. Raise it to send fewer requests to S3: a node
+   * How long a node that fails without a notice keeps its tasks, from 10 seconds to one hour. If it does not renew a
+   * task's lease in this time, another node continues the task. Lower it to detect failed nodes sooner. Raise it to send fewer requests to S3: a node
    * renews each lease three times in this duration.
    *
    * @default Duration.minutes(1)

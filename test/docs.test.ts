@@ -98,7 +98,7 @@ it('names no repository of Synkti, because whoever owns that address could run c
 });
 
 /** These pages explain the design, or the flags that disturb it. */
-const ABOUT_THE_PROTOCOL = ['docs/concepts.md', 'docs/cli.md', 'docs/rehearsal-reference.md'];
+const ABOUT_THE_PROTOCOL = ['docs/concepts.md', 'docs/cli.md'];
 
 it("needs none of the inner terms on users' pages", () => {
   const forUsers = pages.filter(({ path }) => /^(README|docs\/)/.test(path) && path !== 'docs/architecture.md');

@@ -81,18 +81,21 @@ const failover = objectOf<FailoverOptions>({
   reconcileInterval: duration,
 });
 
-const machine = objectOf<MachineOptions>({
-  image: having('getImage', 'an ec2.IMachineImage, such as ec2.MachineImage.genericLinux(...)'),
-  rootVolumeSize: size,
-  rootVolumeThroughput: size,
-  rootVolumeIops: number,
-  volumeKey: having('keyArn', 'a kms.IKey'),
-  imageSnapshots: looseBoolean,
-  rootDeviceName: text,
-  keepBrokenNodes: looseBoolean,
-  bootCommands: texts,
-  proxy: objectOf<ProxyOptions>({ url: required(text), noProxy: texts }),
-});
+const machine = objectOf<MachineOptions>(
+  {
+    image: having('getImage', 'an ec2.IMachineImage, such as ec2.MachineImage.genericLinux(...)'),
+    rootVolumeSize: size,
+    rootVolumeThroughput: size,
+    rootVolumeIops: number,
+    volumeKey: having('keyArn', 'a kms.IKey'),
+    imageSnapshots: looseBoolean,
+    rootDeviceName: text,
+    keepBrokenNodes: looseBoolean,
+    bootCommands: texts,
+    proxy: objectOf<ProxyOptions>({ url: required(text), noProxy: texts }),
+  },
+  { maxNodeAge: 'Use capacity: { maxNodeAge }.' },
+);
 
 export const monitoring = skippable(
   objectOf<MonitoringOptions>({

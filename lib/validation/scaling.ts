@@ -37,7 +37,7 @@ export function* scalingProblems(
   if (min === 0 && !schedule.some((one) => one.min > 0)) yield* zeroProblems(names, workloads);
   for (const { start, end, days, timeZone, min: least } of schedule) {
     if (!(minuteOf(start) < minuteOf(end)))
-      yield `capacity.schedule has the time ${start} to ${end}. Use times such as 07:45 and 18:00, with the end after the start.`;
+      yield `capacity.schedule has the time ${start} to ${end}. Use times such as 07:45 and 18:00, with the end after the start. Hours over midnight need two entries, of which the first ends at 24:00.`;
     const unknown = days?.find((day) => dayOf(day) < 0);
     if (unknown !== undefined) yield `capacity.schedule has the day ${unknown}. Use MON, TUE, WED, THU, FRI, SAT, SUN.`;
     if (timeZone !== undefined && !isTimeZone(timeZone))
