@@ -134,6 +134,22 @@ describe('checkpoint', () => {
     expect(found.a?.slice(1)).toBe(found.b?.slice(1));
   });
 
+  it('keeps the marked state if the task writes into small files during the upload', async () => {
+    const names = Array.from({ length: 200 }, (_, index) => `part-${index}`);
+    let hasWritten = false;
+    const put: Transfer['put'] = (key, body, options) => {
+      if (!hasWritten) for (const name of names) at.write(name, `new ${name}`);
+      hasWritten = true;
+      return bucket.transfer.put(key, body, options);
+    };
+    const at: Place = place({ fencingToken: fencingToken(), transfer: { ...bucket.transfer, put } });
+    for (const name of names) at.write(name, `old ${name}`);
+    at.marker();
+    await sleep(100);
+    const found = contents((await back(await saved(at, 1))).folder);
+    expect(found).toEqual(Object.fromEntries(names.map((name) => [name, `old ${name}`])));
+  });
+
   it('rejects links to files outside, and ignores special files', async () => {
     const at = place({ fencingToken: fencingToken() });
     at.write('real', 'x');

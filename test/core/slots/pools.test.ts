@@ -2,9 +2,12 @@ import { describe, expect, it } from 'vitest';
 import type { PoolChoice } from '../../../core/cloud.js';
 import { pick, randomInt, seededRng, shuffled } from '../../../core/rng.js';
 import { launchRequest } from '../../../core/slots/launch.js';
+import { widen } from '../../../core/slots/plan.js';
 import { findFailedZones, placedNodes, RECLAIMED_POOL_MS } from '../../../core/slots/pool-facts.js';
 import { choosePools, type PlacedNode, type PoolFacts, poolsIn, type WantedNode } from '../../../core/slots/pools.js';
+import { startProvisioning } from '../../../core/slots/provisioning-state.js';
 import type { Spec } from '../../../core/spec/spec.js';
+import { monoMs } from '../../../core/time.js';
 import { ago, NOW, node } from '../fallback/scene.js';
 import { slotLaunchOf, specOf } from '../fixtures.js';
 
@@ -200,4 +203,9 @@ describe("EC2's list of nodes", () => {
     // The same workloads on an earlier template are another version.
     expect(findFailedZones([{ ...draining, templateVersion: templateVersion - 1 }], again, NOW)).toEqual([]);
   });
+});
+
+it('lets a caller that took over the failed plan of another start its own sequence of requests', () => {
+  const tookOver = startProvisioning('required', slotLaunchOf(0), { nowMs: monoMs(0), wallMs: NOW, rng: seededRng(1) });
+  expect(widen(tookOver, false)).toEqual(tookOver);
 });
