@@ -11,7 +11,7 @@ import type { DockerEngine } from './docker-engine.js';
 import { exitedWith } from './exit-status.js';
 import { signalName } from './process-group.js';
 import { ProgramSignals, type SignalTarget } from './program-signals.js';
-import { killedAfterTimeout, type StopOutcome } from './stop-outcome.js';
+import { killedAfterTimeout, killedWithoutDocker, type StopOutcome } from './stop-outcome.js';
 
 /** The exit code of a container that SIGKILL has ended. */
 const SIGKILL_EXIT_CODE = 137;
@@ -103,6 +103,7 @@ async function stopThroughDocker(
     return killed;
   }
   const after = await engine.inspect(id);
+  if (!stopped.ok && !after.ok) return killedWithoutDocker(stopped.error.message);
   const exitCode = after.ok ? (after.value?.exitCode ?? null) : null;
   return exitCode === null || exitCode === SIGKILL_EXIT_CODE ? killed : { exitCode };
 }

@@ -4,7 +4,7 @@ import { ORDERLY_EXIT_CODES } from '../../core/process-tree.js';
 /** How a stop went. A stop that had nothing to report has no fields. The names of the fields appear in the log. */
 export interface StopOutcome {
   /** Present if the program got SIGKILL, with the reason. */
-  readonly killed?: { readonly cause: 'timeout' | 'no-handler' | 'left-behind'; readonly why: string };
+  readonly killed?: { readonly cause: 'timeout' | 'no-handler' | 'left-behind' | 'no-docker'; readonly why: string };
   /** A sentence that names a program that the stop signal ended at once, because the program has no handler. */
   readonly unhandled?: string;
   /** The program's exit code, if it is known. If a signal ended the program, it is 128 plus the signal's number. */
@@ -51,6 +51,11 @@ export function killedAfterTimeout(name: string, signal: string, commands: Progr
       : `, because it still waited for ${listNames(commands)}. A shell runs its trap only after the current command, so start that command with exec, or in the background`;
   return { killed: { cause: 'timeout', why: `${name} did not exit in time after ${signal}${hint}` } };
 }
+
+/** The container runs on without a signal, until Docker is back and removes it. */
+export const killedWithoutDocker = (error: string): StopOutcome => ({
+  killed: { cause: 'no-docker', why: `Docker did not respond: ${error}` },
+});
 
 /** A container's first process was a shell that exited too early, so Linux killed the programs below it. */
 export const killedWithShell = (shell: string, programs: Programs): StopOutcome => ({

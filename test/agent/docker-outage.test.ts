@@ -61,6 +61,15 @@ describe('a singleton whose container runs while Docker is down', () => {
   });
 });
 
+it('blames Docker and not the program if Docker is down during a stop', async () => {
+  const { driver, healths, logged } = start({});
+  await until(() => healths.includes('healthy'));
+  engine.bend = () => 'cut';
+  driver.stop(MINUTE_MS);
+  await until(() => logged.join().includes('workload-killed'));
+  expect(logged.join()).toContain('Docker did not respond');
+});
+
 it('starts the main container after a minute, if a sidecar that is not essential never becomes healthy', async () => {
   const timing = { intervalMs: 50, timeoutMs: 50, healthyAfter: 1, unhealthyAfter: 1 };
   const sidecar = { name: 'logs', image: 'logs:1', args: [], environment: {}, essential: false, stopTimeoutMs: 0 };

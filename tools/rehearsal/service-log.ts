@@ -66,7 +66,8 @@ function stopsIn(entries: readonly LogEntry[], instanceId: string): WorkloadStop
     const tookMs = start === undefined ? timeoutMs : atMs - start.atMs;
     const why = entry.why === '' ? null : entry.why;
     const hasHandler = isKilled ? cause !== 'no-handler' : why === null;
-    stops.push({ instanceId, workload, sidecar, atMs, timeoutMs, tookMs, isKilled, hasHandler, why, exitCode });
+    const stop = { instanceId, workload, sidecar, atMs, timeoutMs, tookMs, isKilled, hasHandler, why, exitCode };
+    stops.push(cause === 'no-docker' ? { ...stop, isDockerDown: true } : stop);
   }
   const open = { instanceId, tookMs: null, isKilled: false, hasHandler: true, why: null, exitCode: null };
   const unfinished = [...begun.values()].map(({ workload, sidecar, atMs, timeoutMs }) => ({

@@ -26,6 +26,8 @@ export interface WorkloadStop {
   readonly hasHandler: boolean;
   /** The agent's explanation, or null if the program handled the signal and exited. */
   readonly why: string | null;
+  /** True if the agent could not send the signal, because Docker did not respond. */
+  readonly isDockerDown?: boolean;
   /** The exit code, or null if it is unknown. If a signal ended the program, it is 128 plus the signal's number. */
   readonly exitCode: number | null;
 }
@@ -161,6 +163,7 @@ const TOLERANCE_MS = 500;
 function killText(kills: readonly WorkloadStop[], { stopTimeoutsMs, isShortened, waiting }: WorkloadFacts): string {
   const longest = kills.reduce((a, b) => (b.timeoutMs > a.timeoutMs ? b : a));
   const { workload, timeoutMs, hasHandler, why } = longest;
+  if (longest.isDockerDown) return `${nameOf(longest)} got no stop signal (${why}). Your program is not the cause.`;
   const times = kills.length === 1 ? '' : ` ${kills.length} times`;
   const when = hasHandler ? ` ${seconds(timeoutMs)} after its stop signal` : '';
   const what = `${nameOf(longest)} was killed${times}${times && when ? ',' : ''}${when}${why === null ? '' : ` (${why})`}, so any work in progress was lost.`;

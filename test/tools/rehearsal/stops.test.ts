@@ -33,6 +33,11 @@ describe('the check of stops', () => {
     expect(checkOf(factsOf(5_000, [STOPPED]))).toMatchObject({ state: 'pass', figure: '1 stop within 3.0 s' });
   });
 
+  it('does not blame a worker that got no signal because Docker was down', () => {
+    const line = { code: 'workload-killed', cause: 'no-docker', why: 'Docker did not respond' };
+    expect(checkOf(factsOf(30_000, [line]))?.because).toEqual([expect.stringMatching(/Your program is not the cause/)]);
+  });
+
   it.each([
     [
       'a shortened notice',
