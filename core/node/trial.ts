@@ -33,7 +33,9 @@ export function trialToReport(state: Writable<'release'>, step: Step): Trial | n
   const recorded = releaseState(spec, release.record);
   if (recorded.state !== 'pending') return null;
   const isCandidate = isCurrent(state.revision, spec);
-  const finding = isCandidate ? findOwnProblem(state, step) : explainHaltedUpdate(state);
+  const finding = isCandidate
+    ? findOwnProblem(state, step)
+    : (explainHaltedUpdate(state) ?? explainRefusal(state, step));
   // As long as the version still has time, the first report is enough.
   if (finding === null || (!finding.hasFailed && recorded.trial !== null)) return null;
   const first = recorded.trial?.firstFailure;
@@ -130,6 +132,18 @@ function explainHaltedUpdate({ update, spec }: ReadonlyState): Finding | null {
       ? 'The nodes with this version did not boot. Run synkti status to see why.'
       : `The node ${update.replacementId} with this version did not become healthy.`;
   return { hasFailed: true, reason, workload: null, check: null, instanceId: update.replacementId };
+}
+
+/** EC2's errors for a machine image that does not exist, or that does not fit the template's volumes. */
+const REFUSED_IMAGE = /^(InvalidAMIID|InvalidBlockDeviceMapping)/;
+
+/** No other zone and no later attempt helps if EC2 refuses the image. A new image gets some time to become available. */
+function explainRefusal({ update, provisionings, identity, timings }: ReadonlyState, step: Step): Finding | null {
+  const error = provisionings.get(identity.slotLaunch.slot)?.lastError ?? null;
+  if (update === null || update.isHalted || error === null || !REFUSED_IMAGE.test(error.code)) return null;
+  if (step.scheduleIfFuture(after(update.startedMs, 2 * timings.provingMs))) return null;
+  const reason = truncate(`EC2 refuses to launch this version: ${error.message} (${error.code})`);
+  return { hasFailed: true, reason, workload: null, check: null, instanceId: null };
 }
 
 /** Returns the last lines of the workload's log, or null while the host is still reading them. */

@@ -18,6 +18,7 @@ export class Scene {
   /** The text of the release record. */
   stored: string | null;
   balancer = PASSES;
+  launchOutcome: Outcome = { ok: true, value: { instanceIds: ['i-9'], errors: [] } };
   /** By instance ID. This node is generation 4 of slot 1. */
   readonly peers: Record<string, Partial<Meta>> = {
     'i-1': { slotLaunch: slotLaunchOf(0) },
@@ -70,7 +71,7 @@ export class Scene {
       case 'readTargetHealth':
         return { ok: true, value: this.balancer };
       case 'launch':
-        return { ok: true, value: { instanceIds: ['i-9'], errors: [] } };
+        return this.launchOutcome;
       case 'writeSlotRecord':
         return { ok: true, value: { etag: 'e' } };
       case 'findNodes':

@@ -3,7 +3,7 @@ import { listNodes } from '../../../core/node/node-list.js';
 import { releaseState, releaseText, type Trial } from '../../../core/release/record.js';
 import { wantedRevision, workloadsDigest } from '../../../core/spec/revision.js';
 import { monoMs, wallMs } from '../../../core/time.js';
-import { policyOf, slotLaunchOf } from '../fixtures.js';
+import { failure, policyOf, slotLaunchOf } from '../fixtures.js';
 import { nextSpec, OLD, recordOf } from '../release/fixtures.js';
 import { FAILS, PASSES, Scene } from './health-scene.js';
 
@@ -186,6 +186,21 @@ describe('the node that updates', () => {
     scene.pass(5);
     expect([scene.host.state.leaving?.cause, scene.record?.proven]).toEqual(['superseded', null]);
   });
+});
+
+it.each([
+  ['InvalidAMIID.NotFound', 'failed'],
+  ['InvalidSubnetID.NotFound', 'pending'],
+])('blames the version for the error %s of a launch only if it is about the image', (code, state) => {
+  const scene = new Scene(OLD, recordOf(OLD));
+  scene.peers['i-1'] = { slotLaunch: slotLaunchOf(0), revision: wantedRevision(NEW) };
+  scene.launchOutcome = failure('configuration', code);
+  scene.pass(1);
+  scene.host.state.spec = NEW;
+  scene.pass(15);
+  expect(releaseState(NEW, scene.record).state).toBe('pending');
+  scene.pass(15);
+  expect(releaseState(NEW, scene.record).state).toBe(state);
 });
 
 it('writes a deleted release record again', () => {
