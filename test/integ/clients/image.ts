@@ -20,7 +20,8 @@ for package in (boto3, dateutil, jmespath, s3transfer, urllib3):
     copy(package.__path__[0], "root/packages/" + package.__name__)
 shutil.copy(six.__file__, "root/packages")
 os.mkdir("root/bin")
-shutil.copy(sys.executable, "root/bin/python3")`;
+shutil.copy(sys.executable, "root/bin/python3")
+shutil.copy(shutil.which("test"), "root/bin/test")`;
 
 /** The last three variables would keep some clients from their role, unless the agent changes them. */
 const VARIABLES = [

@@ -8,6 +8,9 @@ import time
 
 # The first process of a container ignores signals without a handler. The imports below take seconds.
 signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
+# The health check looks for this file, so that no interruption starts before the handler exists.
+if sys.argv[2] == "service":
+    open("/ready", "w").close()
 
 import boto3
 import botocore.config

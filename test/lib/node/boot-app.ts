@@ -35,6 +35,7 @@ cluster.addWorkload(
     name: 'clients',
     image: clients,
     entryPoint: ['/bin/python3', '/probe.py', 'reports', 'service'],
+    healthCheck: { command: ['CMD', '/bin/test', '-e', '/ready'] },
     role: roleOf('service'),
     needsInstanceMetadata: true,
     replicas: 1,
