@@ -44,6 +44,18 @@ const llamaModel = join(process.env.XDG_CACHE_HOME || join(homedir(), '.cache'),
 export const LLAMA =
   llamaServer === null || !existsSync(llamaModel) ? null : { server: llamaServer, model: llamaModel };
 
+/** What this machine has for each tag. A test with such a tag can still be skipped, for example because it is slow. */
+const FOUND: Readonly<Record<string, unknown>> = {
+  browser: BROWSER,
+  'aws-cli': AWS_CLI,
+  docker: BUSYBOX,
+  'dumb-init': DUMB_INIT,
+  llama: LLAMA,
+  python: PYTHON,
+  xfs: MKFS_XFS,
+};
+export const isFound = (tag: string): boolean => (FOUND[tag] ?? null) !== null;
+
 function findProgram(...names: readonly string[]): string | null {
   const folders = (process.env.PATH ?? '').split(delimiter).filter((folder) => folder !== '');
   const paths = names.flatMap((name) => folders.map((folder) => join(folder, name)));

@@ -1,6 +1,6 @@
 /** Lists the skipped tests with their reasons after Vitest's own summary. */
 import type { Reporter, TestModule } from 'vitest/node';
-import { PROGRAM_TAGS } from './programs.js';
+import { isFound, PROGRAM_TAGS } from './programs.js';
 
 export class SkippedReporter implements Reporter {
   onTestRunEnd(modules: readonly TestModule[]): void {
@@ -9,13 +9,13 @@ export class SkippedReporter implements Reporter {
   }
 }
 
-/** Tests without a reason were left out by a filter on the command line. */
+/** Tests without a reason run only in `test:long`, or were left out by a filter on the command line. */
 function skippedTests(modules: readonly TestModule[]): string[] {
   const byReason = new Map<string, string[]>();
   for (const module of modules) {
     for (const test of module.children.allTests('skipped')) {
       const { note } = test.result() as { readonly note?: string };
-      const reason = note ?? PROGRAM_TAGS.find(({ name }) => test.tags.includes(name))?.description;
+      const reason = note ?? PROGRAM_TAGS.find(({ name }) => test.tags.includes(name) && !isFound(name))?.description;
       if (reason !== undefined) byReason.set(reason, [...(byReason.get(reason) ?? []), test.fullName]);
     }
   }
