@@ -133,6 +133,8 @@ const SCALING = {
   /** Maximum number of additional nodes after recent interruptions. */
   overprovision: (field) => field.integer(0, MAX_NODES, 0),
   schedule: (field): readonly ScheduledMinimum[] => field.list(0, 50).map(scheduled),
+  /** The most vCPUs that the nodes of all slots may have together. Absent: there is no limit. */
+  totalVCpuMax: optional((field) => field.integer(1, 1_000_000)),
   /** A user has set the number of slots until this time. */
   pin: optional((field) => field.fields(PIN)),
 } satisfies Readers;

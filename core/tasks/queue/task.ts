@@ -8,6 +8,7 @@
  */
 import { FORMAT } from '../../formats.js';
 import type { GpuRequest } from '../../gpus.js';
+import type { Resources } from '../../resources.js';
 import { type Field, optional, orNull, Problem, type ReadBy, type Readers } from '../../spec/field.js';
 import { secretReferences } from '../../spec/secrets.js';
 import { after, type MonoMs } from '../../time.js';
@@ -156,6 +157,8 @@ const TASK = {
   secrets: optional(secretReferences),
   /** A folder from the user. Each execution gets a copy as its working folder, which is otherwise empty. */
   workdir: optional((field): Workdir => field.kept(WORKDIR)),
+  /** The vCPUs that the task reserves. If this is absent, it reserves none. */
+  cpus: optional((field) => field.integer(1, 4_096)),
   /** The memory that the task needs on a node. */
   memoryMiB: (field) => field.integer(1, BOUNDS.memoryMiB),
   gpuMemoryMiB: (field) => field.integer(0, BOUNDS.memoryMiB),
@@ -350,5 +353,13 @@ export const leaseEndMs = (renewalSentMs: MonoMs, leaseMs: number): MonoMs => af
 
 export const taskGpuRequest = ({ work, gpuMemoryMiB }: TaskSpec): GpuRequest => ({
   gpus: work.gpus ?? 0,
+  gpuMemoryMiB,
+});
+
+/** A task that names its GPU memory can share GPUs, so it needs no whole ones. */
+export const taskResources = ({ cpus = 0, memoryMiB, gpuMemoryMiB, work }: TaskSpec): Resources => ({
+  cpus,
+  memoryMiB,
+  gpus: gpuMemoryMiB > 0 ? 0 : (work.gpus ?? 0),
   gpuMemoryMiB,
 });
