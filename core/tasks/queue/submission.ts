@@ -17,8 +17,9 @@ import { show } from '../../text/format.js';
 import { ARRAY_INDEX_VARIABLE, MAX_ARRAY_ID_LENGTH, memberId } from './arrays.js';
 import { BOUNDS } from './fields.js';
 import { MAX_SPEC_TEXT } from './parse.js';
-import { type TaskSpec, type TaskWork, taskSpec, type Workdir } from './task.js';
-import { type InputContext, rejectUnknownKeys, TASK_DEFAULTS, type TaskInput, taskInputReaders } from './task-input.js';
+import { newTaskSpec, type TaskSpec, type TaskWork, type Workdir } from './task.js';
+import { type InputContext, rejectUnknownKeys } from './task-input.js';
+import { storedOptions, type TaskInput, taskInputReaders } from './task-options.js';
 import { taskTexts } from './task-texts.js';
 
 const MAX_TASKS_PER_SUBMISSION = 100_000;
@@ -101,8 +102,6 @@ function readTask(value: unknown, location: string, ctx: SubmissionContext): Tas
     checkKeyCombinations((key) => !input.at(key).absent);
     const task = toTaskSpec(input.fields(readers), ctx);
     if (JSON.stringify(task).length > MAX_SPEC_TEXT) throw new Problem('the task is too long.');
-    // Running the nodes' own reader ensures that nothing is submitted that they would reject.
-    taskSpec(new Field('', task));
     return task;
   } catch (error) {
     if (!(error instanceof Problem)) throw error;
@@ -137,9 +136,9 @@ function checkKeyCombinations(has: (key: keyof TaskInput) => boolean): void {
   }
 }
 
-/** Checks the rules that involve several values, and fills in the defaults. */
+/** Checks the rules that involve several values. */
 function toTaskSpec(input: TaskInput, ctx: SubmissionContext): TaskSpec {
-  const { id = ctx.newId(), env, secrets, expected: expectedMs = null, deadline = null } = input;
+  const { id = ctx.newId(), env, secrets, expected: expectedMs, deadline } = input;
   const indexes = arrayIndexes(input);
   if (indexes !== null) {
     checkArrayLimits(id, env);
@@ -150,28 +149,9 @@ function toTaskSpec(input: TaskInput, ctx: SubmissionContext): TaskSpec {
   if (deadline !== null && ctx.wallMs + (expectedMs ?? 0) > deadline.atMs) {
     throw new Problem('cannot meet its "deadline", because its "expected" duration is longer.');
   }
-  return {
-    format: 1,
-    id,
-    run: 1,
-    submittedMs: ctx.wallMs,
-    work: toTaskWork(input),
-    environment: env,
-    ...(secrets === undefined ? {} : { secrets }),
-    ...(input.workdir === undefined ? {} : { workdir: packWorkdir(input.workdir, input, ctx) }),
-    memoryMiB: input.memory ?? TASK_DEFAULTS.memoryMiB,
-    gpuMemoryMiB: input.gpuMemory ?? 0,
-    expectedMs,
-    deadline,
-    checkpoint: input.checkpoint ?? null,
-    ...(input.output === undefined ? {} : { output: input.output }),
-    retries: input.retries,
-    priority: input.priority,
-    data: input.data ?? [],
-    stopTimeoutMs: input.stopTimeout ?? TASK_DEFAULTS.stopTimeoutMs,
-    ...(input.timeLimit === undefined ? {} : { timeLimitMs: input.timeLimit }),
-    resume: null,
-  };
+  const workdir = input.workdir === undefined ? undefined : packWorkdir(input.workdir, input, ctx);
+  const fields = { id, run: 1, submittedMs: ctx.wallMs, work: toTaskWork(input), workdir, ...storedOptions(input) };
+  return newTaskSpec(new Field('', fields));
 }
 
 /** Returns the indexes for `"count": 3` or `"array": "0-2"`, or null if the task is not an array. */

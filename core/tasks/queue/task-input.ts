@@ -1,7 +1,4 @@
-/**
- * Defines the keys that users can write in a task, and validates the value of each one. submission.ts checks the rules
- * that involve several keys, and builds the stored spec.
- */
+/** Validates the values that users can write in a task. task-options.ts has the table of the keys. */
 
 import { Field, optional, Problem, type ReadBy, type Readers } from '../../spec/field.js';
 import { parseSecret, SECRET_FORM, VARIABLE } from '../../spec/secrets.js';
@@ -9,7 +6,7 @@ import { show } from '../../text/format.js';
 import { nearest } from '../../text/nearest.js';
 import type { WallMs } from '../../time.js';
 import { MINUTE_MS, SECOND_MS } from '../../units.js';
-import { BOUNDS, DATA_URL, HOOK_URL, IMAGE, pathProblem, taskId } from './fields.js';
+import { BOUNDS, DATA_URL, HOOK_URL, pathProblem } from './fields.js';
 import { type CheckpointSpec, DEFAULT_STOP_TIMEOUT_MS, type TaskDeadline } from './task.js';
 import { readDuration, readMiB, readPointInTime } from './units.js';
 
@@ -30,37 +27,7 @@ export interface InputContext {
   variable(name: string): string | undefined;
 }
 
-/** Returns a reader for each key of a task. */
-export const taskInputReaders = (ctx: InputContext) =>
-  ({
-    id: optional(taskId),
-    command: optional(readCommand),
-    image: optional((field) => field.text(IMAGE, 'an image such as "repo/name:tag"')),
-    args: optional(readArguments),
-    gpus: optional((field) => field.integer(0, BOUNDS.gpus)),
-    env: (field) => readEnvironment(field, ctx),
-    memory: optional((field) => requirePositive(field, 'size', readMiB(field))),
-    gpuMemory: optional(readMiB),
-    expected: optional((field) => requirePositive(field, 'time', readDuration(field))),
-    deadline: optional((field) => readDeadline(field, ctx.wallMs)),
-    checkpoint: optional(readCheckpoint),
-    output: optional(readSubfolder),
-    retries: (field) => field.integer(0, BOUNDS.retries, TASK_DEFAULTS.retries),
-    priority: (field) => field.integer(0, BOUNDS.priority, TASK_DEFAULTS.priority),
-    data: optional(readDataUrls),
-    stopTimeout: optional(readStopTimeout),
-    timeLimit: optional((field) => requirePositive(field, 'time', readDuration(field))),
-    workdir: optional((field) => field.text(/./s, 'a folder such as "."')),
-    setup: optional(readText),
-    secrets: optional(readSecrets),
-    count: optional((field) => field.integer(1, BOUNDS.arrayIndex + 1)),
-    array: optional(readIndexRange),
-  }) satisfies Readers;
-
-/** A task with the keys that the user wrote, and with validated values. Sizes are in MiB, and durations in ms. */
-export type TaskInput = ReadBy<ReturnType<typeof taskInputReaders>>;
-
-function readCommand(field: Field): readonly string[] {
+export function readCommand(field: Field): readonly string[] {
   if (typeof field.json === 'string') {
     throw new Problem(
       `${field.name} must be a list such as ["python", "train.py"]. For a shell, use ["sh", "-c", "..."].`,
@@ -71,11 +38,11 @@ function readCommand(field: Field): readonly string[] {
   return command;
 }
 
-const readArguments = (field: Field): readonly string[] =>
+export const readArguments = (field: Field): readonly string[] =>
   readList(field, BOUNDS.arguments, `a list of at most ${BOUNDS.arguments} strings`).map(readText);
 
 /** A variable whose value is null takes its value from the user's environment. */
-function readEnvironment(field: Field, ctx: InputContext): Readonly<Record<string, string>> {
+export function readEnvironment(field: Field, ctx: InputContext): Readonly<Record<string, string>> {
   return Object.fromEntries(
     readVariableNames(field).map((name) => {
       const given = field.at(name);
@@ -88,7 +55,7 @@ function readEnvironment(field: Field, ctx: InputContext): Readonly<Record<strin
   );
 }
 
-const readSecrets = (field: Field): Readonly<Record<string, string>> =>
+export const readSecrets = (field: Field): Readonly<Record<string, string>> =>
   Object.fromEntries(
     readVariableNames(field).map((name) => {
       const { json } = field.at(name);
@@ -116,7 +83,7 @@ const DEADLINE = {
 } satisfies Readers;
 
 /** Accepts a time, or an object with a time and a policy. */
-function readDeadline(field: Field, nowMs: WallMs): TaskDeadline {
+export function readDeadline(field: Field, nowMs: WallMs): TaskDeadline {
   const { at, policy } = typeof field.json === 'object' ? readStrictly(field, DEADLINE) : { at: field };
   const atMs = readPointInTime(at, nowMs);
   if (atMs <= nowMs) throw new Problem(`${at.name} ${show(at.json)} is in the past.`);
@@ -140,14 +107,14 @@ const CHECKPOINT = {
 } satisfies Readers;
 
 /** Accepts a folder, or an object with a folder and more settings. */
-function readCheckpoint(field: Field): CheckpointSpec {
+export function readCheckpoint(field: Field): CheckpointSpec {
   const settings = typeof field.json === 'object' ? field : new Field(field.name, { folder: field.json });
   const { folder, interval, notify } = readStrictly(settings, CHECKPOINT);
   return { folder, intervalMs: interval, notify };
 }
 
 /** Reads a folder inside the task's working folder, and removes a leading `./` and a trailing `/`. */
-function readSubfolder(field: Field): string {
+export function readSubfolder(field: Field): string {
   const folder = field.text(/^/, "a folder in the task's working folder");
   const trimmed = folder.replace(/^(\.\/)+/, '').replace(/\/+$/, '');
   const problem = pathProblem(trimmed);
@@ -156,19 +123,19 @@ function readSubfolder(field: Field): string {
 }
 
 /** Accepts one S3 URL, or a list of them. */
-function readDataUrls(field: Field): readonly string[] {
+export function readDataUrls(field: Field): readonly string[] {
   const urls =
     typeof field.json === 'string' ? [field] : readList(field, BOUNDS.data, `at most ${BOUNDS.data} S3 URLs`);
   return urls.map((url) => url.text(DATA_URL, 'an S3 URL such as "s3://bucket/prefix"'));
 }
 
-function readStopTimeout(field: Field): number {
+export function readStopTimeout(field: Field): number {
   const ms = readDuration(field);
   if (ms > BOUNDS.timeoutMs) throw new Problem(`${field.name} must be at most one hour.`);
   return ms;
 }
 
-function readIndexRange(field: Field): { readonly from: number; readonly to: number } {
+export function readIndexRange(field: Field): { readonly from: number; readonly to: number } {
   const text = typeof field.json === 'string' ? field.json : '';
   const [, from, to] = /^([0-9]{1,5})-([0-9]{1,5})$/.exec(text) ?? [];
   if (from !== undefined && Number(from) <= Number(to)) return { from: Number(from), to: Number(to) };
@@ -193,6 +160,9 @@ function readStrictly<R extends Readers>(field: Field, readers: R): ReadBy<R> {
   return field.fields(readers);
 }
 
+export const readPositiveMiB = (field: Field): number => requirePositive(field, 'size', readMiB(field));
+export const readPositiveDuration = (field: Field): number => requirePositive(field, 'time', readDuration(field));
+
 function requirePositive(field: Field, quantity: 'size' | 'time', value: number): number {
   if (value > 0) return value;
   throw new Problem(`${field.name} must be a ${quantity} above 0.`);
@@ -204,7 +174,7 @@ function readList(field: Field, maxLength: number, expected: string): readonly F
 }
 
 /** Reads text that can be passed to a process, as an argument or in its environment. */
-function readText(field: Field): string {
+export function readText(field: Field): string {
   const value = field.text(/^/, 'text');
   if (value.includes('\0')) throw new Problem(`${field.name} contains a NUL character.`);
   if (value.length <= BOUNDS.argumentLength) return value;

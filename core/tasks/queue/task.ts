@@ -197,6 +197,9 @@ export interface TaskSpec extends ReadBy<typeof TASK> {
 
 export const taskSpec = (field: Field): TaskSpec => ({ format: field.format(FORMAT.task), ...field.kept(TASK) });
 
+/** Builds a spec with the nodes' own readers, so that nothing is submitted that they would reject. */
+export const newTaskSpec = (field: Field): TaskSpec => ({ format: FORMAT.task, ...field.fields(TASK) });
+
 const ATTEMPT = {
   fencingToken,
   instanceId,

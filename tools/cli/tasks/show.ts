@@ -6,6 +6,7 @@ import type { NoticeWarning } from '../../../core/tasks/notice-fit.js';
 import { isQuietState } from '../../../core/tasks/queue/checkpoint-states.js';
 import { keepsCheckpoints } from '../../../core/tasks/queue/leases.js';
 import type { Attempt, TaskSpec, TaskWork } from '../../../core/tasks/queue/task.js';
+import { optionFacts } from '../../../core/tasks/queue/task-options.js';
 import { countText, showBytes, showMiB, showPercent, showSpan, timeText, wrap } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
 import { wrapAroundCommands } from '../../client/suggestions.js';
@@ -89,21 +90,7 @@ function specFacts(spec: TaskSpec, nowMs: number): [string, string][] {
     ['Needs', `${showMiB(spec.memoryMiB)} of memory${gpu}`],
     ['Priority', `${spec.priority}; ${spec.retries === 1 ? '1 retry' : `${spec.retries} retries`}`],
   ];
-  if (spec.expectedMs !== null) facts.push(['Expected', `${showSpan(spec.expectedMs)} of computation`]);
-  if (spec.timeLimitMs !== undefined) facts.push(['Time limit', `${showSpan(spec.timeLimitMs)} of computation`]);
-  if (spec.deadline !== null) {
-    const left = spec.deadline.atMs - nowMs;
-    facts.push(['Deadline', `${timeText(spec.deadline.atMs)} UTC, ${left > 0 ? `in ${showSpan(left)}` : 'past'}`]);
-  }
-  if (spec.checkpoint !== null) {
-    const { folder, intervalMs } = spec.checkpoint;
-    facts.push([
-      'Saves',
-      `${folder}, ${intervalMs === null ? 'on request' : `every ${showSpan(intervalMs)}`} and after an interruption notice`,
-    ]);
-  }
-  if (spec.data.length > 0) facts.push(['Data', spec.data.join(' ')]);
-  return facts;
+  return [...facts, ...optionFacts(spec, nowMs)];
 }
 
 function outputFacts({ id, run, state, lease }: TaskView, spec: TaskSpec | null, bucket: string): [string, string][] {

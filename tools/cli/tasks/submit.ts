@@ -8,8 +8,9 @@ import { shellWord } from '../../../core/text/split-command.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { completeCommands } from '../../client/suggestions.js';
 import type { PutEnd } from '../../client/tasks/put.js';
-import { readSubmission, type Submission, type TaskFlags } from '../../client/tasks/submission.js';
+import { readSubmission, type Submission } from '../../client/tasks/submission.js';
 import { checkTasks, submitTasks } from '../../client/tasks/submit.js';
+import { isRepeatable, TASK_FLAGS, type TaskFlags } from '../../client/tasks/task-flags.js';
 import type { PackedFolder } from '../../client/tasks/workdir.js';
 import { addClusterOptions, type ClusterFlags, collect, splitOperands } from '../flags.js';
 import { type CommandSession, withSession } from '../session.js';
@@ -51,36 +52,13 @@ export function register(program: Command): void {
     .argument('[file]', 'File with one JSON object per task and line, or - for standard input.')
     .argument('[command...]', 'Program and arguments after --, run without a shell.')
     .option('--wait', 'Follow the tasks until they end, and exit with their status.')
-    .optionsGroup('Options for a command after --:')
-    .option('--id <id>', 'ID of lowercase letters, digits, and hyphens (default: generated).')
-    .option('--image <image>', 'Container image; the words after -- are its arguments.')
-    .option('--gpus <number>', 'Number of GPUs (default: 0).')
-    .option('--memory <size>', 'Memory on the node, for example 4GiB (default: 512MiB).')
-    .option('--gpu-memory <size>', 'GPU memory on the node (default: none).')
-    .option('--expected <time>', 'Expected run time, for example 2h.')
-    .option('--time-limit <time>', 'Longest computing time over all executions, such as 10h; then the task fails.')
-    .option('--deadline <time>', 'Deadline: 12h from now, or 2026-11-24T10:00Z; needs --expected.')
-    .option('--checkpoint <folder>', 'Folder with checkpoints, relative to the working folder.')
-    .option('--checkpoint-interval <time>', 'Longest time between two checkpoints, or none (default: 10m).')
-    .option('--notify <how>', 'Notification of an interruption: signal, none, or a URL of the task (default: signal).')
-    .option('--output <folder>', 'Folder with the results, relative to the working folder; for synkti tasks get.')
-    .option('--retries <number>', 'Number of retries after the task fails (default: 2).')
-    .option('--priority <number>', 'Priority from 0 to 9, where 9 runs first (default: 5).')
-    .option('--data <place>', 'Download s3://bucket/prefix to the node and cache it (repeatable).', collect)
-    .option('--workdir <folder>', 'Send this folder, without ignored files and unused virtual environments.')
-    .option('--setup <command>', 'Shell command to run in the folder once per node, before the first task.')
-    .option(
-      '--env <name=value>',
-      'Environment variable; NAME alone uses its value in this shell (repeatable).',
-      collect,
-    )
-    .option('--secret <name=arn>', 'Environment variable from a secret in Secrets Manager (repeatable).', collect)
-    .option('--array <range>', 'Submit equal tasks with these indexes in SYNKTI_ARRAY_INDEX, such as 0-9999.')
-    .option(
-      '--stop-timeout <time>',
-      'Time between SIGTERM and SIGKILL (default: 30s, and in a drain as long as the upload of a checkpoint allows).',
-    )
-    .optionsGroup('Cluster:');
+    .optionsGroup('Options for a command after --:');
+  for (const flag of TASK_FLAGS) {
+    const [usage, help] = flag;
+    if (isRepeatable(flag)) command.option(usage, help, collect);
+    else command.option(usage, help);
+  }
+  command.optionsGroup('Cluster:');
   addClusterOptions(command)
     .addHelpText('after', EXAMPLES)
     .action(async (_file: unknown, _rest: unknown, flags: SubmitFlags, ran: Command) => {

@@ -10,46 +10,10 @@ import { decodeText, WHOLE_LINE } from '../../../core/text/decode.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import { shellWord } from '../../../core/text/split-command.js';
 import { UserError } from '../../../core/text/user-error.js';
-import { readVariable } from '../../../core/text/values.js';
 import { wallMs } from '../../../core/time.js';
 import { MIB } from '../../../core/units.js';
+import { firstGivenFlag, lineOfFlags, type TaskFlags } from './task-flags.js';
 import { createPacker, type PackedFolder } from './workdir.js';
-
-type Value = string | readonly string[];
-
-const asGiven = (value: Value): unknown => value;
-const listOf = (value: Value): readonly string[] => (typeof value === 'string' ? [value] : value);
-/** Converts numbers. The parser of the line reports other values. */
-const numeric = (value: Value): unknown =>
-  typeof value === 'string' && /^\d{1,15}$/.test(value) ? Number(value) : value;
-
-/** The task options of the command line. Each returns the value of the key in a file line. */
-const TASK_OPTIONS = {
-  id: asGiven,
-  image: asGiven,
-  gpus: numeric,
-  memory: numeric,
-  gpuMemory: numeric,
-  expected: asGiven,
-  deadline: asGiven,
-  checkpoint: asGiven,
-  checkpointInterval: asGiven,
-  notify: asGiven,
-  output: asGiven,
-  retries: numeric,
-  priority: numeric,
-  data: listOf,
-  env: (value: Value) => Object.fromEntries(listOf(value).map(readVariable)),
-  secret: (value: Value) => Object.fromEntries(listOf(value).map(readSecret)),
-  workdir: asGiven,
-  setup: asGiven,
-  stopTimeout: asGiven,
-  timeLimit: asGiven,
-  array: asGiven,
-} as const;
-type TaskOption = keyof typeof TASK_OPTIONS;
-
-export type TaskFlags = Partial<Record<TaskOption, Value>>;
 
 export interface Submission {
   readonly tasks: readonly TaskSpec[];
@@ -99,7 +63,7 @@ export function readSubmission(
   nowMs: number = Date.now(),
 ): Submission {
   const [file, extra] = words;
-  const given = optionsIn(flags);
+  const given = firstGivenFlag(flags);
   if (extra !== undefined) {
     throw new UserError(
       `Unexpected argument "${extra}". Enter a command after --, for example: synkti submit -- ${words.map(shellWord).join(' ')}`,
@@ -108,10 +72,8 @@ export function readSubmission(
   if (file !== undefined && command !== null) {
     throw new UserError(`Use either the file ${file} or a command after --, not both.`);
   }
-  if (file !== undefined && given[0] !== undefined) {
-    throw new UserError(
-      `${optionName(given[0])} applies only to a command after --. In a file, set the value on each line.`,
-    );
+  if (file !== undefined && given !== undefined) {
+    throw new UserError(`${given} applies only to a command after --. In a file, set the value on each line.`);
   }
   return file === undefined ? fromCommand(command, flags, nowMs) : fromFile(file, nowMs);
 }
@@ -124,38 +86,15 @@ function fromFile(file: string, nowMs: number): Submission {
   return { ...found, placeOf: (index) => `${name}, line ${lines[index] ?? '?'}` };
 }
 
-const optionsIn = (flags: TaskFlags): readonly TaskOption[] =>
-  (Object.keys(TASK_OPTIONS) as TaskOption[]).filter((name) => flags[name] !== undefined);
-
 function fromCommand(command: readonly string[] | null, flags: TaskFlags, nowMs: number): Submission {
   const { image } = flags;
   if (image === undefined && (command === null || command.length === 0)) {
     throw new UserError('Enter a file with tasks or a command after --, for example: synkti submit -- python train.py');
   }
-  const needsFolder = optionsIn(flags).find((name) => name === 'checkpointInterval' || name === 'notify');
-  if (flags.checkpoint === undefined && needsFolder !== undefined) {
-    throw new UserError(`${optionName(needsFolder)} requires --checkpoint with a folder.`);
-  }
-  const values = Object.fromEntries(optionsIn(flags).map((name) => [name, TASK_OPTIONS[name](flags[name] ?? '')]));
-  const { checkpoint: folder, checkpointInterval: interval, notify, secret: secrets, ...others } = values;
-  const line = {
-    ...others,
-    ...(image === undefined ? { command } : { args: command ?? [] }),
-    secrets,
-    checkpoint: folder === undefined ? undefined : { folder, interval, notify },
-  };
+  const line = { ...lineOfFlags(flags), ...(image === undefined ? { command } : { args: command ?? [] }) };
   const word = String(image ?? command?.[0] ?? '');
   const found = collect(word, nowMs, (ctx) => [good(taskFrom(line, 'The task', ctx))]);
   return { ...found, placeOf: () => 'The task' };
-}
-
-/** Returns `--checkpoint-interval` for `checkpointInterval`. */
-const optionName = (name: string): string => `--${name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
-
-function readSecret(pair: string): readonly [name: string, arn: string] {
-  const cut = pair.indexOf('=');
-  if (cut < 1) throw new UserError('--secret requires NAME=ARN with the ARN of a secret in Secrets Manager.');
-  return [pair.slice(0, cut), pair.slice(cut + 1)];
 }
 
 function good<T>(parsed: Result<T>): T {

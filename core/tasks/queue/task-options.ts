@@ -1,0 +1,184 @@
+/**
+ * The table of the options that users can write in a task. Task files, the flags of `synkti submit`, the stored spec,
+ * and `synkti tasks show` all follow it. A new option needs a row here, a field in task.ts, and a property in the two
+ * public interfaces, `TaskOptions` and `BatchTask`. submission.ts checks the rules that involve several options.
+ */
+import { type Field, optional, orNull, type ReadBy } from '../../spec/field.js';
+import { showSpan, timeText } from '../../text/format.js';
+import { BOUNDS, IMAGE, taskId } from './fields.js';
+import type { TaskSpec } from './task.js';
+import * as input from './task-input.js';
+import { type InputContext, TASK_DEFAULTS } from './task-input.js';
+import { readMiB } from './units.js';
+
+/** A flag, its help, and the form of its value, which is text by default. The last three forms are repeatable. */
+export type TaskFlag = readonly [usage: string, help: string, form?: 'number' | 'list' | 'variables' | 'secrets'];
+
+export interface TaskOption {
+  /** Validates the value that the user wrote, or supplies the default. */
+  readonly read: (field: Field, ctx: InputContext) => unknown;
+  readonly flag?: TaskFlag;
+  /** The field of the spec that takes the value as it is. Without it, submission.ts combines the value with others. */
+  readonly stored?: keyof TaskSpec;
+  /** The label of a line in `synkti tasks show`, and its text. The line is left out if the text is null. */
+  readonly shown?: readonly [label: string, text: (spec: TaskSpec, nowMs: number) => string | null];
+  /** The flags for the other keys of an option that can be an object. `flag` then sets the key `folder`. */
+  readonly parts?: Readonly<Record<string, TaskFlag>>;
+}
+
+const computation = (ms: number | null = null): string | null =>
+  ms === null ? null : `${showSpan(ms)} of computation`;
+
+function deadlineText({ deadline }: TaskSpec, nowMs: number): string | null {
+  if (deadline === null) return null;
+  const leftMs = deadline.atMs - nowMs;
+  return `${timeText(deadline.atMs)} UTC, ${leftMs > 0 ? `in ${showSpan(leftMs)}` : 'past'}`;
+}
+
+function checkpointText({ checkpoint }: TaskSpec): string | null {
+  if (checkpoint === null) return null;
+  const when = checkpoint.intervalMs === null ? 'on request' : `every ${showSpan(checkpoint.intervalMs)}`;
+  return `${checkpoint.folder}, ${when} and after an interruption notice`;
+}
+
+/** The rows are in the order of the help. */
+const OPTIONS = {
+  id: {
+    read: optional(taskId),
+    flag: ['--id <id>', 'ID of lowercase letters, digits, and hyphens (default: generated).'],
+  },
+  command: { read: optional(input.readCommand) },
+  image: {
+    read: optional((field) => field.text(IMAGE, 'an image such as "repo/name:tag"')),
+    flag: ['--image <image>', 'Container image; the words after -- are its arguments.'],
+  },
+  args: { read: optional(input.readArguments) },
+  gpus: {
+    read: optional((field) => field.integer(0, BOUNDS.gpus)),
+    flag: ['--gpus <number>', 'Number of GPUs (default: 0).', 'number'],
+  },
+  memory: {
+    read: (field) => (field.absent ? TASK_DEFAULTS.memoryMiB : input.readPositiveMiB(field)),
+    flag: ['--memory <size>', 'Memory on the node, for example 4GiB (default: 512MiB).', 'number'],
+    stored: 'memoryMiB',
+  },
+  gpuMemory: {
+    read: (field) => (field.absent ? 0 : readMiB(field)),
+    flag: ['--gpu-memory <size>', 'GPU memory on the node (default: none).', 'number'],
+    stored: 'gpuMemoryMiB',
+  },
+  expected: {
+    read: orNull(input.readPositiveDuration),
+    flag: ['--expected <time>', 'Expected run time, for example 2h.'],
+    stored: 'expectedMs',
+    shown: ['Expected', ({ expectedMs }) => computation(expectedMs)],
+  },
+  timeLimit: {
+    read: optional(input.readPositiveDuration),
+    flag: ['--time-limit <time>', 'Longest computing time over all executions, such as 10h; then the task fails.'],
+    stored: 'timeLimitMs',
+    shown: ['Time limit', ({ timeLimitMs }) => computation(timeLimitMs)],
+  },
+  deadline: {
+    read: (field, ctx) => (field.absent ? null : input.readDeadline(field, ctx.wallMs)),
+    flag: ['--deadline <time>', 'Deadline: 12h from now, or 2026-11-24T10:00Z; needs --expected.'],
+    stored: 'deadline',
+    shown: ['Deadline', deadlineText],
+  },
+  checkpoint: {
+    read: orNull(input.readCheckpoint),
+    flag: ['--checkpoint <folder>', 'Folder with checkpoints, relative to the working folder.'],
+    parts: {
+      interval: ['--checkpoint-interval <time>', 'Longest time between two checkpoints, or none (default: 10m).'],
+      notify: [
+        '--notify <how>',
+        'Notification of an interruption: signal, none, or a URL of the task (default: signal).',
+      ],
+    },
+    stored: 'checkpoint',
+    shown: ['Saves', checkpointText],
+  },
+  output: {
+    read: optional(input.readSubfolder),
+    flag: ['--output <folder>', 'Folder with the results, relative to the working folder; for synkti tasks get.'],
+    stored: 'output',
+  },
+  retries: {
+    read: (field) => field.integer(0, BOUNDS.retries, TASK_DEFAULTS.retries),
+    flag: ['--retries <number>', 'Number of retries after the task fails (default: 2).', 'number'],
+    stored: 'retries',
+  },
+  priority: {
+    read: (field) => field.integer(0, BOUNDS.priority, TASK_DEFAULTS.priority),
+    flag: ['--priority <number>', 'Priority from 0 to 9, where 9 runs first (default: 5).', 'number'],
+    stored: 'priority',
+  },
+  data: {
+    read: (field) => (field.absent ? [] : input.readDataUrls(field)),
+    flag: ['--data <place>', 'Download s3://bucket/prefix to the node and cache it (repeatable).', 'list'],
+    stored: 'data',
+    shown: ['Data', ({ data }) => (data.length === 0 ? null : data.join(' '))],
+  },
+  workdir: {
+    read: optional((field) => field.text(/./s, 'a folder such as "."')),
+    flag: ['--workdir <folder>', 'Send this folder, without ignored files and unused virtual environments.'],
+  },
+  setup: {
+    read: optional(input.readText),
+    flag: ['--setup <command>', 'Shell command to run in the folder once per node, before the first task.'],
+  },
+  env: {
+    read: input.readEnvironment,
+    flag: [
+      '--env <name=value>',
+      'Environment variable; NAME alone uses its value in this shell (repeatable).',
+      'variables',
+    ],
+    stored: 'environment',
+  },
+  secrets: {
+    read: optional(input.readSecrets),
+    flag: ['--secret <name=arn>', 'Environment variable from a secret in Secrets Manager (repeatable).', 'secrets'],
+    stored: 'secrets',
+  },
+  count: { read: optional((field) => field.integer(1, BOUNDS.arrayIndex + 1)) },
+  array: {
+    read: optional(input.readIndexRange),
+    flag: ['--array <range>', 'Submit equal tasks with these indexes in SYNKTI_ARRAY_INDEX, such as 0-9999.'],
+  },
+  stopTimeout: {
+    read: (field) => (field.absent ? TASK_DEFAULTS.stopTimeoutMs : input.readStopTimeout(field)),
+    flag: [
+      '--stop-timeout <time>',
+      'Time between SIGTERM and SIGKILL (default: 30s, and in a drain as long as the upload of a checkpoint allows).',
+    ],
+    stored: 'stopTimeoutMs',
+  },
+} as const satisfies Readonly<Record<string, TaskOption>>;
+
+type OptionName = keyof typeof OPTIONS;
+type OptionReaders = { readonly [K in OptionName]: (field: Field) => ReturnType<(typeof OPTIONS)[K]['read']> };
+
+/** A task with validated values and defaults. Sizes are in MiB, and durations in ms. */
+export type TaskInput = ReadBy<OptionReaders>;
+
+export const TASK_OPTIONS = Object.entries(OPTIONS) as readonly (readonly [name: OptionName, option: TaskOption])[];
+
+/** Returns a reader for each key of a task. */
+export const taskInputReaders = (ctx: InputContext): OptionReaders =>
+  Object.fromEntries(
+    TASK_OPTIONS.map(([name, { read }]) => [name, (field: Field) => read(field, ctx)]),
+  ) as OptionReaders;
+
+/** Returns the fields of the spec that take the value of an option as it is. */
+export const storedOptions = (task: TaskInput): object =>
+  Object.fromEntries(
+    TASK_OPTIONS.flatMap(([name, { stored }]) => (stored === undefined ? [] : [[stored, task[name]]])),
+  );
+
+/** Returns the labels and texts with which `synkti tasks show` describes the options of a task. */
+export const optionFacts = (spec: TaskSpec, nowMs: number): [label: string, text: string][] =>
+  TASK_OPTIONS.flatMap(([, { shown }]) => {
+    const text = shown?.[1](spec, nowMs) ?? null;
+    return shown === undefined || text === null ? [] : [[shown[0], text]];
+  });

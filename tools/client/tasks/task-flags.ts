@@ -1,0 +1,71 @@
+/** Turns the flags of `synkti submit` into the keys of a line in a task file, by the table of task options. */
+import { TASK_OPTIONS, type TaskFlag } from '../../../core/tasks/queue/task-options.js';
+import { UserError } from '../../../core/text/user-error.js';
+import { readVariable } from '../../../core/text/values.js';
+
+type Value = string | readonly string[];
+
+/** The values as the argument parser returns them, such as `checkpointInterval` for `--checkpoint-interval`. */
+export type TaskFlags = Readonly<Record<string, unknown>>;
+
+export const TASK_FLAGS: readonly TaskFlag[] = TASK_OPTIONS.flatMap(([, { flag, parts = {} }]) =>
+  flag === undefined ? [] : [flag, ...Object.values(parts)],
+);
+
+export const isRepeatable = ([, , form]: TaskFlag): boolean => form !== undefined && form !== 'number';
+
+const flagName = ([usage]: TaskFlag): string => usage.replace(/ .*/, '');
+
+function givenValue(flag: TaskFlag, flags: TaskFlags): Value | undefined {
+  const key = flagName(flag)
+    .slice(2)
+    .replace(/-(.)/g, (_, letter: string) => letter.toUpperCase());
+  return flags[key] as Value | undefined;
+}
+
+/** Returns the name of the first of the candidates that the user gave, such as `--memory`. */
+export const firstGivenFlag = (flags: TaskFlags, candidates: readonly TaskFlag[] = TASK_FLAGS): string | undefined =>
+  candidates.filter((flag) => givenValue(flag, flags) !== undefined).map(flagName)[0];
+
+/** @throws UserError */
+export function lineOfFlags(flags: TaskFlags): Record<string, unknown> {
+  const line: Record<string, unknown> = {};
+  for (const [name, { flag, parts }] of TASK_OPTIONS) {
+    if (flag === undefined) continue;
+    const value = readFlag(flag, flags);
+    if (parts === undefined) line[name] = value;
+    else if (value !== undefined) {
+      const others = Object.entries(parts).map(([key, part]) => [key, readFlag(part, flags)]);
+      line[name] = { folder: value, ...Object.fromEntries(others) };
+    } else {
+      const lonely = firstGivenFlag(flags, Object.values(parts));
+      if (lonely !== undefined) throw new UserError(`${lonely} requires ${flagName(flag)} with a folder.`);
+    }
+  }
+  return line;
+}
+
+function readFlag(flag: TaskFlag, flags: TaskFlags): unknown {
+  const value = givenValue(flag, flags);
+  if (value === undefined) return undefined;
+  const list = typeof value === 'string' ? [value] : value;
+  switch (flag[2]) {
+    case 'number':
+      // The parser of the line reports other values.
+      return typeof value === 'string' && /^\d{1,15}$/.test(value) ? Number(value) : value;
+    case 'list':
+      return list;
+    case 'variables':
+      return Object.fromEntries(list.map(readVariable));
+    case 'secrets':
+      return Object.fromEntries(list.map(readSecret));
+    case undefined:
+      return value;
+  }
+}
+
+function readSecret(pair: string): readonly [name: string, arn: string] {
+  const cut = pair.indexOf('=');
+  if (cut < 1) throw new UserError('--secret requires NAME=ARN with the ARN of a secret in Secrets Manager.');
+  return [pair.slice(0, cut), pair.slice(cut + 1)];
+}
