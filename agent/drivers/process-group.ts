@@ -36,13 +36,15 @@ export function isGroupRunning(leader: number): boolean {
   });
 }
 
-interface ProcessStat {
+export interface ProcessStat {
   /** The state's letter from proc(5), such as `T` for a paused process and `Z` for a zombie. */
   readonly state: string;
   readonly parent: number;
   readonly group: number;
   /** The start time in clock ticks since boot. It tells apart processes that have had the same ID. */
   readonly startedTicks: number;
+  /** The CPU time in clock ticks, including that of the children that the process has waited for. */
+  readonly cpuTicks: number;
 }
 
 /** Returns true for a process that has exited but is still listed, because its parent has not reaped it yet. */
@@ -63,7 +65,8 @@ export function parseStat(text: string): ProcessStat | null {
   const [state, parent, group] = fields;
   const startTime = fields[19];
   if (state === undefined || group === undefined || startTime === undefined) return null;
-  return { state, parent: Number(parent), group: Number(group), startedTicks: Number(startTime) };
+  const cpuTicks = fields.slice(11, 15).reduce((sum, ticks) => sum + Number(ticks), 0);
+  return { state, parent: Number(parent), group: Number(group), startedTicks: Number(startTime), cpuTicks };
 }
 
 /** Returns the IDs of all processes, or null if /proc does not exist. */

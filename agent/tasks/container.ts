@@ -18,6 +18,7 @@ import { hostConfig } from '../drivers/docker-host-config.js';
 import { ProgramSignals } from '../drivers/program-signals.js';
 import { HIDDEN_WRITERS, withPauses } from './pause.js';
 import { INTERRUPTED, type Program, type ProgramExit, type StartResult } from './program.js';
+import { meterUsage } from './usage.js';
 
 export interface ContainerOptions {
   readonly name: string;
@@ -103,8 +104,7 @@ export async function startContainer(engine: DockerEngine, options: ContainerOpt
       // services.
       throw new Error('the container has no address');
     },
-    // Docker enforces the memory limit, so the agent does not need to measure it.
-    memoryBytes: async () => null,
+    sampleUsage: processes === null ? () => null : meterUsage(processes.root, options.memoryMiB),
   });
 }
 

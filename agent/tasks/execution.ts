@@ -208,7 +208,8 @@ export class Execution {
     await this.#monitor?.close();
     const { tail, longLog } = await readTail(this.#folders.logPath);
     for (const name of this.#cacheNames) cache.release(name);
-    onEvent({ type: 'task-ended', task: this.#task, fencingToken, ...exit, tail, longLog });
+    const usage = this.#monitor?.usage;
+    onEvent({ type: 'task-ended', task: this.#task, fencingToken, ...exit, tail, longLog, ...(usage && { usage }) });
   }
 
   /** Resolves when the program has ended, and rejects if it could not be started. */

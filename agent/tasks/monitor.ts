@@ -1,14 +1,16 @@
 /**
- * Watches a running task. It tells the worker when the task replaces its checkpoint marker and how large the checkpoint
- * folder is, and it logs a warning when a process uses more memory than its task declared.
+ * Watches a running task. It tells the worker when the task replaces its checkpoint marker, how large the checkpoint
+ * folder is, and what the program has used. It logs a warning when a process uses more memory than its task declared.
  */
 import { type FSWatcher, watch } from 'node:fs';
-import { MIB, SECOND_MS } from '../../core/units.js';
+import type { Usage } from '../../core/tasks/queue/task.js';
+import { SECOND_MS } from '../../core/units.js';
 import type { Checkpoints } from './checkpoint.js';
 import type { ExecutionFolders } from './execution-folders.js';
 import type { ExecutionOptions } from './execution-options.js';
 import { readMarker } from './marker.js';
 import type { Program } from './program.js';
+import { sampleIntervalMs } from './usage.js';
 
 interface MonitorOptions
   extends Pick<ExecutionFolders, 'markerFolder' | 'markerPath'>,
@@ -35,15 +37,22 @@ export class Monitor {
   #markerCheck: Promise<void> = Promise.resolve();
   /** True while a marker check is waiting to start. Further requests share that check. */
   #isMarkerCheckQueued = false;
-  #nextMemoryCheckMs = 0;
-  /** The result of the last memory check, so that the warning is logged only when the limit is crossed. */
-  #wasOverMemoryLimit = false;
+  readonly #startedMs = performance.now();
+  #sampleTimer: NodeJS.Timeout | undefined;
+  #usage: Usage | null = null;
+  #usageReportedMs = this.#startedMs;
   #isClosed = false;
 
   constructor(options: MonitorOptions) {
     this.#options = options;
     this.#markerWatcher = options.checkpoints === null ? null : this.#watchMarker();
     this.#schedulePoll(0);
+    this.#scheduleSample(0);
+  }
+
+  /** What the program has used up to the last sample, or null if there is none. */
+  get usage(): Usage | null {
+    return this.#usage;
   }
 
   /** Polls more often from now on, because the worker plans its last save from the folder's size. */
@@ -55,6 +64,7 @@ export class Monitor {
 
   /** Stops watching, after the program has ended. */
   async close(): Promise<void> {
+    clearTimeout(this.#sampleTimer);
     this.#options.checkpoints?.onProgramEnded();
     // The task may have replaced its marker just before it exited.
     await this.#checkMarker();
@@ -109,20 +119,28 @@ export class Monitor {
     if (size !== null && !this.#isClosed) {
       onEvent({ type: 'task-size', task, fencingToken, changedBytes: size.changedBytes, bytes: size.bytes });
     }
-    if (startMs >= this.#nextMemoryCheckMs) await this.#checkMemory();
     const intervalMs = checkpoints?.usesMarkers === false ? FAST_POLL_MS : this.#pollIntervalMs;
     this.#schedulePoll(Math.max(intervalMs, (performance.now() - startMs) * MIN_PAUSE_FACTOR));
   }
 
-  async #checkMemory(): Promise<void> {
-    const { task, spec, program, log } = this.#options;
-    // With half an interval, every regular poll checks the memory, but not every fast poll of a task without a marker.
-    this.#nextMemoryCheckMs = performance.now() + this.#pollIntervalMs / 2;
-    const bytes = await program.memoryBytes();
-    const isOverLimit = bytes !== null && bytes > spec.memoryMiB * MIB;
-    if (isOverLimit && !this.#wasOverMemoryLimit) {
-      log('warn', 'task-over-memory', { task, memoryMiB: Math.round(bytes / MIB), limitMiB: spec.memoryMiB });
+  #scheduleSample(minDelayMs: number): void {
+    const delayMs = Math.max(minDelayMs, sampleIntervalMs(performance.now() - this.#startedMs));
+    this.#sampleTimer = setTimeout(() => this.#sample(), delayMs);
+  }
+
+  #sample(): void {
+    const { task, fencingToken, spec, program, log, onEvent } = this.#options;
+    const startMs = performance.now();
+    const wasWithinLimit = (this.#usage?.peakMemoryMiB ?? 0) <= spec.memoryMiB;
+    const usage = program.sampleUsage();
+    this.#usage = usage;
+    this.#scheduleSample((performance.now() - startMs) * MIN_PAUSE_FACTOR);
+    if (usage === null) return;
+    if (wasWithinLimit && usage.peakMemoryMiB > spec.memoryMiB) {
+      log('warn', 'task-over-memory', { task, memoryMiB: usage.peakMemoryMiB, limitMiB: spec.memoryMiB });
     }
-    this.#wasOverMemoryLimit = isOverLimit;
+    if (startMs - this.#usageReportedMs < POLL_MS) return;
+    this.#usageReportedMs = startMs;
+    onEvent({ type: 'task-usage', task, fencingToken, usage });
   }
 }

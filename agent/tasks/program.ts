@@ -3,18 +3,19 @@
  * in container.ts.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { fchownSync, readdirSync, readFileSync } from 'node:fs';
+import { fchownSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { failure, type Result, success } from '../../core/result.js';
 import { MIB } from '../../core/units.js';
 import { openLogFile } from '../drivers/log-file.js';
 import { type Invocation, loginVariables, withoutPrivileges } from '../drivers/privileges.js';
-import { isGroupRunning, processStat, workloadPidFile } from '../drivers/process-group.js';
+import { isGroupRunning, workloadPidFile } from '../drivers/process-group.js';
 import { ProgramSignals, processGroupTarget } from '../drivers/program-signals.js';
 import { countOutOfMemoryKills, withMemoryProblem } from './out-of-memory.js';
 import { type Writers, withPauses } from './pause.js';
 import { type CommandWrapper, isRunnable } from './stable-paths.js';
 import { asUser, killUserProcesses, processesOfUser } from './task-users.js';
+import { meterUsage, type UsageMeter } from './usage.js';
 
 /** A task's program, which is either a process group or a container. */
 export interface Program {
@@ -33,8 +34,7 @@ export interface Program {
   stop(timeoutMs: number): void;
   /** Returns the IP address at which the program's ports can be reached. */
   host(): Promise<string>;
-  /** Returns the program's current memory use, or null if it is not measured. */
-  memoryBytes(): Promise<number | null>;
+  readonly sampleUsage: UsageMeter;
 }
 
 export interface ProgramExit {
@@ -144,7 +144,7 @@ export async function startProcess(options: ProcessOptions): Promise<StartResult
     expectNotification: () => signals.expectNotification(),
     stop: (timeoutMs) => signals.stop(timeoutMs),
     host: async () => '127.0.0.1',
-    memoryBytes: async () => (processStat(pid) === null ? null : groupMemoryBytes(pid)),
+    sampleUsage: meterUsage(pid),
   });
 }
 
@@ -170,26 +170,4 @@ function describeSpawnError(executable: string, { code, message }: NodeJS.ErrnoE
     default:
       return `cannot start ${executable}: ${message}`;
   }
-}
-
-const PAGE_BYTES = 4_096;
-
-/** Returns a process group's resident memory, or null without /proc. Shared pages count once for each process. */
-function groupMemoryBytes(groupId: number): number | null {
-  let entries: string[];
-  try {
-    entries = readdirSync('/proc');
-  } catch {
-    return null;
-  }
-  let pages = 0;
-  for (const entry of entries) {
-    if (!/^\d+$/.test(entry) || processStat(Number(entry))?.group !== groupId) continue;
-    try {
-      pages += Number(readFileSync(`/proc/${entry}/statm`, 'latin1').split(' ')[1] ?? 0);
-    } catch {
-      // The process has exited in the meantime.
-    }
-  }
-  return pages * PAGE_BYTES;
 }

@@ -295,8 +295,8 @@ it('creates a new driver after a stop, and ignores the old one', () => {
 });
 
 it('reads a stat line of a process with brackets in its name', () => {
-  const stat = `7 (a) b) c) S 1 5 5 0 -1 4194560 1 0 0 0 0 0 0 0 20 0 1 0 8714 0 0`;
-  expect(parseStat(stat)).toEqual({ state: 'S', parent: 1, group: 5, startedTicks: 8714 });
+  const stat = `7 (a) b) c) S 1 5 5 0 -1 4194560 1 0 0 0 1 20 300 4000 20 0 1 0 8714 0 0`;
+  expect(parseStat(stat)).toEqual({ state: 'S', parent: 1, group: 5, startedTicks: 8714, cpuTicks: 4321 });
   expect(parseStat('')).toBeNull();
 });
 

@@ -200,6 +200,16 @@ export const taskSpec = (field: Field): TaskSpec => ({ format: field.format(FORM
 /** Builds a spec with the nodes' own readers, so that nothing is submitted that they would reject. */
 export const newTaskSpec = (field: Field): TaskSpec => ({ format: FORMAT.task, ...field.fields(TASK) });
 
+const USAGE = {
+  /** The most memory that the program's processes held at one time. */
+  peakMemoryMiB: (field) => field.integer(0, Number.MAX_SAFE_INTEGER),
+  /** The CPU time of all its processes and threads together. */
+  cpuMs: (field) => field.integer(0, Number.MAX_SAFE_INTEGER),
+} satisfies Readers;
+
+/** What an execution has used, as far as the node's samples show. */
+export interface Usage extends ReadBy<typeof USAGE> {}
+
 const ATTEMPT = {
   fencingToken,
   instanceId,
@@ -212,10 +222,12 @@ const ATTEMPT = {
   /** How the execution ended. `lost` means that its node failed without notice, or had a problem that ended it. */
   end: orNull((field) => field.word<'done' | 'failed' | 'interrupted' | 'handed-off' | 'canceled' | 'lost'>()),
   exitCode: orNull((field) => field.integer(-(2 ** 31), 2 ** 32)),
-  /** The share of the node that the task used, from 0 to 1. It is the larger of its memory and GPU memory shares. */
+  /** The share of the node that the task reserved, from 0 to 1, by the resource of which it reserved the most. */
   share: (field) => field.number(0, 1),
   /** The computing time that a later execution had to repeat. */
   redoneMs: duration,
+  /** This is absent if the node took no sample, or if it is older than 0.4. */
+  usage: optional((field): Usage => field.kept(USAGE)),
 } satisfies Readers;
 
 /** One execution of a run. With the instance's price, `share` gives its cost. */

@@ -2,10 +2,12 @@
  * Builds the next version of a lease for each change that this node makes. Besides naming its holder, a lease keeps the
  * history of the task's executions, which it calls attempts. lease-writes.ts writes the result to S3.
  */
+import { dominantShare, NO_RESOURCES } from '../../resources.js';
+import { instanceSize } from '../../scaling/instance-sizes.js';
 import type { WallMs } from '../../time.js';
 import { type AttemptEnd, closeAttempt, MAX_LOST, unclaimedLease, withLine } from '../queue/leases.js';
-import { type Attempt, type Lease, MAX_ATTEMPTS, type TaskSpec } from '../queue/task.js';
-import type { WorkerState } from './state.js';
+import { type Attempt, type Lease, MAX_ATTEMPTS, type TaskSpec, taskKey, taskResources } from '../queue/task.js';
+import type { WorkerOptions, WorkerState } from './state.js';
 
 /** When a lease has too many attempts, this many of the oldest are kept along with the newest. */
 const OLDEST_ATTEMPTS_KEPT = 10;
@@ -58,8 +60,15 @@ export function unrecoverableLease(state: WorkerState, previous: Lease, previous
  * @param end how this node's attempt ended, or null if it continues
  */
 export function changedLease(state: WorkerState, lease: Lease, change: LeaseChange, end: AttemptEnd | null): Lease {
-  const attempts = end === null ? lease.attempts : closeAttempt(lease.attempts, lease.fencingToken, end, state.wallMs);
+  const measured = withUsage(state, lease);
+  const attempts = end === null ? measured : closeAttempt(measured, lease.fencingToken, end, state.wallMs);
   return { ...lease, ...change, attempts, nonce: newNonce(state) };
+}
+
+function withUsage(state: WorkerState, lease: Lease): readonly Attempt[] {
+  const { usage, fencingToken } = state.tasks.get(taskKey(lease)) ?? {};
+  if (usage === undefined) return lease.attempts;
+  return lease.attempts.map((attempt) => (attempt.fencingToken === fencingToken ? { ...attempt, usage } : attempt));
 }
 
 /** Adds this node's attempt if the lease lacks it, which is the case when a peer has just transferred the lease. */
@@ -70,11 +79,6 @@ export function withOwnAttempt(state: WorkerState, lease: Lease, spec: TaskSpec)
 
 function newAttempt({ options, wallMs }: WorkerState, spec: TaskSpec, fencingToken: number): Attempt {
   const { identity } = options;
-  const fraction = (usedMiB: number, totalMiB: number): number => (totalMiB > 0 ? Math.min(1, usedMiB / totalMiB) : 0);
-  const share = Math.max(
-    fraction(spec.memoryMiB, options.capacity.memoryMiB),
-    fraction(spec.gpuMemoryMiB, options.capacity.gpuMemoryMiB),
-  );
   return {
     fencingToken,
     instanceId: identity.id,
@@ -85,9 +89,15 @@ function newAttempt({ options, wallMs }: WorkerState, spec: TaskSpec, fencingTok
     endedMs: null,
     end: null,
     exitCode: null,
-    share: Math.round(share * 10_000) / 10_000,
+    share: Math.round(shareOfNode(spec, options) * 10_000) / 10_000,
     redoneMs: 0,
   };
+}
+
+/** A task pays for the resource that it makes scarcest, because other tasks cannot use the rest without that one. */
+function shareOfNode(spec: TaskSpec, { capacity, identity }: WorkerOptions): number {
+  const gpus = capacity.devices?.length || (instanceSize(identity.instanceType)?.gpus ?? 0);
+  return Math.min(1, dominantShare(taskResources(spec), { ...NO_RESOURCES, ...capacity, gpus }));
 }
 
 /** Returns the lease's attempts, after closing that of a holder that disappeared without releasing the lease. */

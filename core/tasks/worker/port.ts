@@ -9,7 +9,7 @@ import type { CallOf, CloudResult } from '../../cloud.js';
 import type { Address } from '../../gossip/member.js';
 import type { LogFields, LogLevel } from '../../node/port.js';
 import type { MonoMs, WallMs } from '../../time.js';
-import type { CheckpointRef, Lease, TaskSpec } from '../queue/task.js';
+import type { CheckpointRef, Lease, TaskSpec, Usage } from '../queue/task.js';
 
 export type WorkerEvent =
   /** The state's `wakeMs` has been reached. */
@@ -51,7 +51,10 @@ export type WorkerEvent =
       readonly tail: string;
       /** True if the output is longer than the tail. The full log is then on this node. */
       readonly longLog: boolean;
+      readonly usage?: Usage;
     } & ExecutionId)
+  /** What the running program has used so far. */
+  | ({ readonly type: 'task-usage'; readonly usage: Usage } & ExecutionId)
   /** A notification reached no handler, so the task will not save its state before SIGTERM. */
   | ({ readonly type: 'task-not-notified' } & ExecutionId)
   /** The task replaced its checkpoint marker, so its folder is consistent. */

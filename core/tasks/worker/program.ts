@@ -108,6 +108,7 @@ export function handleProgramEnded(
   const { exitCode, signal, problem, isNodeProblem = false } = event;
   const tail = truncateTail(problem === null ? event.tail : `${event.tail}${problem}\n`);
   task.program = 'ended';
+  if (event.usage !== undefined) task.usage = event.usage;
   task.exit = { atMs: state.nowMs, exitCode, signal, problem, isNodeProblem, tail, hasLongLog: event.longLog };
   // Many programs react to a notification by saving and exiting, some with code 0. That does not mean they are done.
   if (task.notification?.isDelivered === true) task.stopReason ??= 'drain';

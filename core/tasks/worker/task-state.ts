@@ -1,6 +1,6 @@
 /** The state that the worker keeps for each task on this node. holding.ts describes the life cycle of such a task. */
 import type { MonoMs } from '../../time.js';
-import type { CheckpointRef, Lease, OutputRef, TaskSpec } from '../queue/task.js';
+import type { CheckpointRef, Lease, OutputRef, TaskSpec, Usage } from '../queue/task.js';
 import type { CheckpointOrigin } from './port.js';
 
 /** One execution of a task on this node, from the claim or handoff until the node lets go of the task. */
@@ -28,6 +28,8 @@ export interface OwnedTask {
   origin: CheckpointOrigin | null;
   /** How the program ended, or null if it has not. */
   exit: ProgramExit | null;
+  /** What the program has used. It is absent until the host reports it, and each write of the lease records it. */
+  usage?: Usage;
   /** Why the worker stopped the program or decided not to start it, or null if it has done neither. */
   stopReason: StopReason | null;
   /**

@@ -223,6 +223,9 @@ function handleTaskEvent(state: WorkerState, event: TaskEvent): void {
       // A program that ended on its own leaves nothing to hand off.
       if (task.stopReason === null) cancelOffer(state, task);
       return;
+    case 'task-usage':
+      if (task.exit === null) task.usage = event.usage;
+      return;
     case 'output-saved':
     case 'output-failed':
       handleOutputResult(state, task, event);
