@@ -1,3 +1,4 @@
+import { fits } from '../resources.js';
 import { compareText } from '../text/format.js';
 import { planPlacement } from './plan.js';
 
@@ -59,9 +60,12 @@ class Room {
     this.host = host;
   }
 
-  has({ memoryMiB, gpuMemoryMiB }: ReplicaRequest): boolean {
+  has(request: ReplicaRequest): boolean {
     const { host } = this;
-    return this.memoryMiB + memoryMiB <= host.memoryMiB && this.gpuMemoryMiB + gpuMemoryMiB <= host.gpuMemoryMiB;
+    return fits(request, {
+      memoryMiB: host.memoryMiB - this.memoryMiB,
+      gpuMemoryMiB: host.gpuMemoryMiB - this.gpuMemoryMiB,
+    });
   }
 
   give({ name, memoryMiB, gpuMemoryMiB }: ReplicaRequest): void {

@@ -1,4 +1,5 @@
 import { planPlacement } from '../placement/plan.js';
+import { fits } from '../resources.js';
 import type { PolicySpec } from '../spec/spec.js';
 
 /**
@@ -98,7 +99,7 @@ function checkSafetyWith(
   const remaining = staying(after);
   // A running task frees all of its memory when it ends. So a displaced task gets a place sooner or later, unless it
   // fits on no node, even an idle one.
-  const lost = view.tasks.find((task) => task.node === node.id && !remaining.some((one) => fitsNode(task, one)));
+  const lost = view.tasks.find((task) => task.node === node.id && !remaining.some((one) => fits(task, one)));
   if (lost !== undefined) return unsafe('task', `${without}, no other node would have room for task ${nameOf(lost)}.`);
 
   // The check allows losses that follow from the spec. A scale-in may lower the limits, because the owner requested it.
@@ -137,7 +138,7 @@ export function possibleLossesOf(view: SafetyView): readonly Loss[] {
   const lossOf = (pool: string): Loss => {
     const remaining = nodes.filter((node) => !isSpot(node) || node.pool !== pool);
     const served = servedBy(remaining);
-    const isStuck = (task: SafeTask): boolean => !remaining.some((node) => fitsNode(task, node));
+    const isStuck = (task: SafeTask): boolean => !remaining.some((node) => fits(task, node));
     return {
       pool,
       served,
@@ -200,7 +201,7 @@ export function admit(
   if (node === undefined) {
     return unsafe('unknown', `Node ${id} is missing or draining, so no task can start on it.`);
   }
-  if (task.memoryMiB > node.freeMemoryMiB || task.gpuMemoryMiB > node.freeGpuMemoryMiB) {
+  if (!fits(task, { memoryMiB: node.freeMemoryMiB, gpuMemoryMiB: node.freeGpuMemoryMiB })) {
     const free = `${node.freeMemoryMiB} MiB of memory and ${node.freeGpuMemoryMiB} MiB of GPU memory`;
     const needs = `Task ${task.task} needs ${task.memoryMiB} and ${task.gpuMemoryMiB} MiB, but node ${id} has only ${free} free.`;
     return unsafe('room', needs);
@@ -240,7 +241,7 @@ function unsaved(view: SafetyView, pool: string): number {
   const lost = new Set(nodes.filter((node) => isSpot(node) && node.pool === pool).map(({ id }) => id));
   const others = nodes.filter(({ id }) => !lost.has(id));
   const savable = view.tasks.filter(
-    (task) => task.node !== null && lost.has(task.node) && others.some((node) => fitsNode(task, node)),
+    (task) => task.node !== null && lost.has(task.node) && others.some((node) => fits(task, node)),
   );
   return savable.length - planPlacement(savable, others).placed;
 }
@@ -292,6 +293,3 @@ export const poolName = (pool: { readonly instanceType: string; readonly zone: s
   `${pool.instanceType} in ${pool.zone}`;
 
 export const staying = (view: SafetyView): readonly SafeNode[] => view.nodes.filter((node) => !node.leaving);
-
-const fitsNode = (task: SafeTask, node: SafeNode): boolean =>
-  task.memoryMiB <= node.memoryMiB && task.gpuMemoryMiB <= node.gpuMemoryMiB;

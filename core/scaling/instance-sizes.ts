@@ -13,7 +13,8 @@ const GIB_PER_VCPU: Readonly<Record<string, number>> = { c: 2, m: 4, r: 8, i: 8 
 
 /** Returns null if the name does not tell the size. */
 export function instanceSize(instanceType: string): InstanceSize | null {
-  const [, series = '', size = '', factor = ''] = /^([a-z]+)\d[a-z0-9-]*\.(large|(\d*)xlarge)$/.exec(instanceType) ?? [];
+  const [, series = '', size = '', factor = ''] =
+    /^([a-z]+)\d[a-z0-9-]*\.(large|(\d*)xlarge)$/.exec(instanceType) ?? [];
   const gibPerVCpu = GIB_PER_VCPU[series];
   if (gibPerVCpu === undefined) return null;
   const vCpus = size === 'large' ? 2 : 4 * (factor === '' ? 1 : Number(factor));

@@ -4,17 +4,13 @@
  */
 import { admit, poolName, type SafeNode, type SafetyView } from '../../safety/check.js';
 import { type TaskSpec, taskKey } from '../queue/task.js';
-import type { Admission, Resources, WorkerIdentity } from './state.js';
+import type { Admission, Capacity, WorkerIdentity } from './state.js';
 
 /**
  * @param getView returns the cluster as this node knows it, or null if it is still unknown. The view's data about this
  * node can be outdated, so the check replaces it with the worker's own.
  */
-export function admitIfSafe(
-  identity: WorkerIdentity,
-  capacity: Resources,
-  getView: () => SafetyView | null,
-): Admission {
+export function admitIfSafe(identity: WorkerIdentity, capacity: Capacity, getView: () => SafetyView | null): Admission {
   return (spec, running) => {
     const view = getView();
     if (view === null) return 'The state of the cluster is still unknown.';
@@ -33,7 +29,7 @@ export function admitIfSafe(
 
 function describeSelf(
   identity: WorkerIdentity,
-  capacity: Resources,
+  capacity: Capacity,
   running: readonly TaskSpec[],
   view: SafetyView,
 ): SafeNode {

@@ -1,7 +1,7 @@
 /** Publishes the worker's part of this node's gossip record. Peers use it to steal tasks and to plan handoffs. */
 import { after } from '../../time.js';
 import { acceptsTasks, freeResources } from './resources.js';
-import type { Resources, WorkerState } from './state.js';
+import type { Capacity, WorkerState } from './state.js';
 import { emit, scheduleIfFuture } from './step.js';
 
 /** Publishes the record if it has changed, but at most once per `publishMs`. */
@@ -26,7 +26,7 @@ export function reconcilePublish(state: WorkerState): void {
 }
 
 /** A task that takes whole GPUs declares no GPU memory, so the devices may have less free than the total suggests. */
-function usableGpuMemoryMiB({ gpuMemoryMiB, devices = [] }: Resources): number {
+function usableGpuMemoryMiB({ gpuMemoryMiB, devices = [] }: Capacity): number {
   if (devices.every(({ freeMiB, totalMiB }) => freeMiB === totalMiB)) return gpuMemoryMiB;
   const freeOnDevicesMiB = devices.reduce((sum, { freeMiB }) => sum + Math.max(0, freeMiB), 0);
   return Math.min(gpuMemoryMiB, freeOnDevicesMiB);

@@ -1,16 +1,21 @@
-/** Works out which of this node's memory, GPUs, and task slots are free, and whether a task fits into them. */
-import { assignDevices, withAssignment } from '../../gpus.js';
-import { type TaskSpec, taskGpuRequest } from '../queue/task.js';
+/** Works out which of this node's resources and task slots are free, and whether a task fits into them. */
+import { assignDevices, type Device, withAssignment } from '../../gpus.js';
+import { fits as fitsResources, type Resources, subtract } from '../../resources.js';
+import { type TaskSpec, taskGpuRequest, taskResources } from '../queue/task.js';
 import { allowedSlots } from './node-problem.js';
-import type { Resources, WorkerState } from './state.js';
+import type { Capacity, WorkerState } from './state.js';
 
 export interface FreeResources extends Resources {
+  readonly devices?: readonly Device[];
   /** How many more tasks the node may take. */
   readonly slots: number;
 }
 
 /** Returns the resources that this node would have free without any tasks or reservations. */
 export const totalResources = ({ options }: WorkerState): FreeResources => ({
+  cpus: Number.POSITIVE_INFINITY,
+  // The devices decide whether a task gets its GPUs.
+  gpus: Number.POSITIVE_INFINITY,
   ...options.capacity,
   slots: options.workload.maxTasks,
 });
@@ -26,14 +31,11 @@ export function freeResources(state: WorkerState): FreeResources {
 }
 
 /** Returns the indexes of the GPUs that a task would get, or null if not enough of them are free. */
-export const selectDevices = (spec: TaskSpec, { devices = [] }: Resources): readonly number[] | null =>
+export const selectDevices = (spec: TaskSpec, { devices = [] }: Capacity): readonly number[] | null =>
   assignDevices(taskGpuRequest(spec), devices);
 
 export const fits = (spec: TaskSpec, free: FreeResources): boolean =>
-  free.slots > 0 &&
-  spec.memoryMiB <= free.memoryMiB &&
-  spec.gpuMemoryMiB <= free.gpuMemoryMiB &&
-  selectDevices(spec, free) !== null;
+  free.slots > 0 && fitsResources(taskResources(spec), free) && selectDevices(spec, free) !== null;
 
 /** Returns what remains free once a task runs on the given GPUs, which default to those that it would get. */
 export const subtractTask = (
@@ -41,8 +43,7 @@ export const subtractTask = (
   spec: TaskSpec,
   devices: readonly number[] = selectDevices(spec, free) ?? [],
 ): FreeResources => ({
-  memoryMiB: free.memoryMiB - spec.memoryMiB,
-  gpuMemoryMiB: free.gpuMemoryMiB - spec.gpuMemoryMiB,
+  ...subtract(free, taskResources(spec)),
   devices: withAssignment(free.devices ?? [], taskGpuRequest(spec), devices),
   slots: free.slots - 1,
 });

@@ -8,7 +8,8 @@
  * twice as long as the one before it, which keeps the number of nodes that hold back resources for one task small.
  * Tasks that are older or more urgent, and tasks that arrive by handoff, are never delayed.
  */
-import type { TaskSpec } from '../queue/task.js';
+import { fits as fitsResources, subtract } from '../../resources.js';
+import { type TaskSpec, taskResources } from '../queue/task.js';
 import { type FreeResources, fits, selectDevices, subtractTask, totalResources } from './resources.js';
 import type { WorkerState } from './state.js';
 
@@ -24,6 +25,5 @@ export const fitsOnEmptyNode = (state: WorkerState, spec: TaskSpec): boolean =>
 export const fitsBeside = (spec: TaskSpec, free: FreeResources, starving: TaskSpec): boolean =>
   fits(spec, free) &&
   free.slots > 1 &&
-  spec.memoryMiB <= free.memoryMiB - starving.memoryMiB &&
-  (spec.gpuMemoryMiB === 0 || spec.gpuMemoryMiB <= free.gpuMemoryMiB - starving.gpuMemoryMiB) &&
+  fitsResources(taskResources(spec), subtract(free, taskResources(starving))) &&
   (selectDevices(spec, free)?.length === 0 || selectDevices(starving, subtractTask(free, spec)) !== null);

@@ -4,6 +4,7 @@
  */
 import type { DeadlinePolicy } from '../../deadline/policy.js';
 import type { Device } from '../../gpus.js';
+import type { Resources } from '../../resources.js';
 import type { TasksWorkload } from '../../spec/spec.js';
 import type { MonoMs, Rng, WallMs } from '../../time.js';
 import type { Lease, TaskRecord, TaskSpec } from '../queue/task.js';
@@ -20,10 +21,10 @@ export interface WorkerIdentity {
   readonly lifecycle: 'spot' | 'on-demand';
 }
 
-/** The memory and the GPUs that are available to tasks. */
-export interface Resources {
-  readonly memoryMiB: number;
-  readonly gpuMemoryMiB: number;
+/** The resources that are available to tasks. */
+export interface Capacity extends Pick<Resources, 'memoryMiB' | 'gpuMemoryMiB'> {
+  /** The number of vCPUs. If this is absent, there is no limit. */
+  readonly cpus?: number;
   /** The GPUs and their free memory. The list is absent or empty if the node has no GPUs or cannot detect them. */
   readonly devices?: readonly Device[];
 }
@@ -35,7 +36,7 @@ export interface WorkerOptions {
   readonly identity: WorkerIdentity;
   readonly workload: TasksWorkload;
   /** The total resources that this node offers to tasks. */
-  readonly capacity: Resources;
+  readonly capacity: Capacity;
   readonly preset: 'lan' | 'local';
   /** Digests of the data that an earlier agent process left in the cache. */
   readonly cachedData?: readonly string[];

@@ -2,14 +2,14 @@
 import { leaseKey, manifestKey, openKey } from '../../../../core/tasks/queue/keys.js';
 import type { Lease, TaskSpec } from '../../../../core/tasks/queue/task.js';
 import type { CheckpointOrigin, WorkerEffect, WorkerEvent } from '../../../../core/tasks/worker/port.js';
-import type { Resources } from '../../../../core/tasks/worker/state.js';
+import type { Capacity } from '../../../../core/tasks/worker/state.js';
 import { wallMs } from '../../../../core/time.js';
 import { ModelS3 } from '../../../dst/tasks/s3.js';
 import { Bench, EPOCH, OPTIONS, task } from './bench.js';
 
 type Ended = Partial<Extract<WorkerEvent, { type: 'task-ended' }>>;
 
-type NodeSize = Partial<Resources> & { maxTasks?: number };
+type NodeSize = Partial<Capacity> & { maxTasks?: number };
 
 const MAX_EFFECTS = 5_000;
 

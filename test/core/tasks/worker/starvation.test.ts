@@ -132,10 +132,12 @@ describe('reserved room', () => {
 
   it('contains only what the task needs', () => {
     const gpu = { ...SPEC, memoryMiB: 1_000, gpuMemoryMiB: 16_000 };
-    const free = { memoryMiB: 4_000, gpuMemoryMiB: 8_000, slots: 3 };
+    const free = { memoryMiB: 4_000, gpuMemoryMiB: 8_000, cpus: 4, gpus: 0, slots: 3 };
     expect(fitsBeside({ ...SPEC, memoryMiB: 3_000, gpuMemoryMiB: 0 }, free, gpu)).toBe(true);
     expect(fitsBeside({ ...SPEC, memoryMiB: 3_001, gpuMemoryMiB: 0 }, free, gpu)).toBe(false);
     expect(fitsBeside({ ...SPEC, memoryMiB: 500, gpuMemoryMiB: 1 }, free, gpu)).toBe(false);
-    expect(fitsBeside({ ...SPEC, memoryMiB: 500, gpuMemoryMiB: 0 }, { ...free, slots: 1 }, gpu)).toBe(false);
+    expect(fitsBeside({ ...SPEC, memoryMiB: 500, gpuMemoryMiB: 0 }, { ...free, cpus: 4, gpus: 0, slots: 1 }, gpu)).toBe(
+      false,
+    );
   });
 });
