@@ -14,14 +14,15 @@
 import { adaptive, PlanCache } from '../../deadline/adaptive.js';
 import type { DeadlinePolicy, Placement } from '../../deadline/policy.js';
 import { uniformProgress } from '../../deadline/rules.js';
+import { fits as fitsResources } from '../../resources.js';
 import { after } from '../../time.js';
 import { committedWorkMs } from '../queue/leases.js';
-import { type TaskDeadline, type TaskSpec, taskKey } from '../queue/task.js';
+import { type TaskDeadline, type TaskSpec, taskKey, taskResources } from '../queue/task.js';
 import { readSpec } from './choose.js';
 import { claimStatus, findSpec } from './observed.js';
 import { workDoneMs } from './program.js';
 import { isWatcher } from './ranking.js';
-import { freeResources } from './resources.js';
+import { fits, freeResources } from './resources.js';
 import type { WorkerState } from './state.js';
 import { log, scheduleIfFuture } from './step.js';
 
@@ -79,8 +80,8 @@ function ownPlacement({ drain, options }: WorkerState): Placement {
 /** Returns the waiting tasks that are known to have a deadline, and starts reading the first few unknown specs. */
 function waitingDeadlineTasks(state: WorkerState): DeadlineTask[] {
   const { queue } = state;
-  // While the watcher has a free slot, tasks are not waiting for capacity: it or their assigned node will claim them.
-  if (freeResources(state).slots > 0 || !isWatcher(state)) return [];
+  if (queue.entries.length === 0 || !isWatcher(state)) return [];
+  const free = freeResources(state);
   const tasks: DeadlineTask[] = [];
   let reads = 0;
   for (const entry of queue.entries) {
@@ -88,12 +89,15 @@ function waitingDeadlineTasks(state: WorkerState): DeadlineTask[] {
     if (state.tasks.has(key) || claimStatus(state, key).type === 'unavailable') continue;
     const observed = findSpec(queue, entry);
     if (observed === undefined) {
+      // With a free slot, the node may be about to claim the task, which reads its spec anyway.
+      if (free.slots > 0 && !isPassedOver(state, key)) continue;
       if (++reads > MAX_READS_PER_CHECK) break;
       readSpec(state, entry);
       continue;
     }
     const { spec } = observed;
-    if (spec === null || spec.deadline === null) continue;
+    // A task that fits here is not waiting for capacity: the watcher or its assigned node will claim it.
+    if (spec === null || spec.deadline === null || fits(spec, free)) continue;
     const lease = queue.leases.get(taskKey(spec))?.lease ?? null;
     const doneMs = committedWorkMs(lease === 'invalid' ? null : lease, spec);
     tasks.push({ spec, doneMs, placement: { kind: 'idle' } });
@@ -110,8 +114,6 @@ function needsOnDemand(state: WorkerState, { spec, doneMs, placement }: Deadline
   const deadlineMs = deadline.atMs - spec.submittedMs;
   const leftMs = Math.max(0, expectedMs - doneMs);
   if (deadlineMs <= 0 || leftMs <= 0) return false;
-  const hasSlotHere = state.drain === null && freeResources(state).slots > 0;
-  const fitsOnPeer = state.peers.some((peer) => !peer.leaving && peer.freeMemoryMiB >= spec.memoryMiB);
   const choice = policy.step({
     elapsedMs: Math.max(0, Math.min(deadlineMs, state.wallMs - spec.submittedMs)),
     deadlineMs,
@@ -121,10 +123,27 @@ function needsOnDemand(state: WorkerState, { spec, doneMs, placement }: Deadline
     changeoverLeftMs: 0,
     tickMs: state.timings.pollMs,
     running: placement,
-    available: [placement.kind === 'spot' || hasSlotHere || fitsOnPeer],
+    available: [placement.kind === 'spot' || fitsOnPeer(state, spec)],
     priceRatio: PRICE_RATIO,
   });
   return choice.kind === 'on-demand';
+}
+
+/** Gossip does not say how many vCPUs a peer has free, so a task that no peer has claimed in time fits on none. */
+function fitsOnPeer(state: WorkerState, spec: TaskSpec): boolean {
+  if (isPassedOver(state, taskKey(spec))) return false;
+  // A task that takes whole GPUs declares no GPU memory, but it still needs a peer that has some.
+  const need = { ...taskResources(spec), gpuMemoryMiB: Math.max(spec.gpuMemoryMiB, Math.min(1, spec.work.gpus ?? 0)) };
+  return state.peers.some(
+    (peer) =>
+      !peer.leaving && fitsResources(need, { memoryMiB: peer.freeMemoryMiB, gpuMemoryMiB: peer.freeGpuMemoryMiB }),
+  );
+}
+
+/** True if the task has been claimable for so long that every node with room for it would have seen it. */
+function isPassedOver({ queue, timings, nowMs }: WorkerState, key: string): boolean {
+  const sinceMs = queue.waiting.get(key)?.claimableSinceMs ?? nowMs;
+  return nowMs - sinceMs > timings.maxQueueAgeMs + timings.stalledNodeMs;
 }
 
 /** Returns the task's policy, or null if the node already tracks too many tasks to add another. */
