@@ -15,15 +15,23 @@ import {
   slotsOf,
 } from '../spec/spec.js';
 import { wallMs } from '../time.js';
+import type { InstanceSize } from './instance-sizes.js';
 
 /** The key is in the folder of the slot records, which have the same writers. */
 export const SIZE_KEY = 'slots/size.json';
+
+export type SlotSizes = Readonly<Record<number, InstanceSize>>;
+export type SizeLimit = 'max' | 'totalVCpuMax';
 
 export interface SizeRecord {
   /** Increases with each write. The highest revision is valid. */
   readonly revision: number;
   readonly desired: number;
   readonly removedSlots: readonly number[];
+  /** The size of each slot's next node, unless it is the cheapest size: see node-sizes.ts. */
+  readonly sizes?: SlotSizes;
+  /** The limit that keeps the cluster from adding a node for a waiting task, if there is one. */
+  readonly limitedBy?: SizeLimit;
   /** The version of the spec that the writer knew. */
   readonly specVersion: number;
   /** The last change of `desired`. */
@@ -44,6 +52,8 @@ function sizeOf(field: Field): SizeRecord {
   field.format(FORMAT.sizeRecord);
   const change = field.at('change');
   const load = change.at('load');
+  const sizes = field.at('sizes');
+  const limitedBy = field.at('limitedBy');
   return {
     ...field.rest('format'),
     revision: field.at('revision').integer(1, MAX_REVISION),
@@ -52,6 +62,8 @@ function sizeOf(field: Field): SizeRecord {
       .at('removedSlots')
       .list(0, MAX_SLOTS)
       .map((slot) => slot.integer(0, 2 * MAX_SLOTS)),
+    ...(!sizes.absent && { sizes: slotSizes(sizes) }),
+    ...(!limitedBy.absent && { limitedBy: limitedBy.word<SizeLimit>() }),
     specVersion: field.at('specVersion').integer(0, Number.MAX_SAFE_INTEGER),
     change: {
       ...change.rest(),
@@ -65,6 +77,12 @@ function sizeOf(field: Field): SizeRecord {
   };
 }
 
+const amount = (field: Field): number => field.integer(0, Number.MAX_SAFE_INTEGER);
+const INSTANCE_SIZE = { vCpus: amount, memoryMiB: amount, gpus: amount, gpuMemoryMiB: amount };
+
+const slotSizes = (field: Field): SlotSizes =>
+  Object.fromEntries(Object.keys(field.rest()).map((slot) => [slot, field.at(slot).fields(INSTANCE_SIZE)]));
+
 /** The spec with the current number of slots, within the limits of the spec. Null: there is no valid record. */
 export function sizedSpec(
   spec: Spec,
@@ -74,7 +92,15 @@ export function sizedSpec(
   if (scaling === undefined) return spec;
   const desired = Math.min(scaling.max, Math.max(scaling.min, record?.desired ?? spec.desired));
   const removedSlots = record?.removedSlots ?? spec.removedSlots ?? [];
-  return { ...spec, desired, removedSlots, ...(record?.change === undefined ? {} : { sizeChange: record.change }) };
+  const { slotSizes: _, sizeLimit: __, ...deployed } = spec;
+  return {
+    ...deployed,
+    desired,
+    removedSlots,
+    ...(record?.change !== undefined && { sizeChange: record.change }),
+    ...(record?.sizes !== undefined && { slotSizes: record.sizes }),
+    ...(record?.limitedBy !== undefined && { sizeLimit: record.limitedBy }),
+  };
 }
 
 /**
@@ -89,8 +115,13 @@ export function resized(
   const slots = new Set(slotsOf(spec));
   for (const slot of removable) if (slots.size > desired) slots.delete(slot);
   for (let slot = 0; slots.size < desired; slot++) slots.add(slot);
+  return withSlots(slots);
+}
+
+/** Describes a set of slots as the size record does. */
+export function withSlots(slots: ReadonlySet<number>): Pick<SizeRecord, 'desired' | 'removedSlots'> {
   const last = Math.max(-1, ...slots);
   const removedSlots: number[] = [];
   for (let slot = 0; slot < last; slot++) if (!slots.has(slot)) removedSlots.push(slot);
-  return { desired, removedSlots };
+  return { desired: slots.size, removedSlots };
 }

@@ -1,4 +1,5 @@
 import type { FORMAT } from '../formats.js';
+import type { InstanceSize } from '../scaling/instance-sizes.js';
 import { isTimeZone } from '../scaling/local-time.js';
 import { isObject, jsonIn } from '../text/json.js';
 import { type WallMs, wallMs } from '../time.js';
@@ -192,6 +193,10 @@ export interface Spec extends ReadBy<typeof SPEC> {
   readonly removedSlots?: readonly number[];
   /** The last change of the number of slots. Only core/scaling/size.ts sets it. */
   readonly sizeChange?: SizeChange;
+  /** The sizes of the slots' next nodes, from the size record. Only core/scaling/size.ts sets them. */
+  readonly slotSizes?: Readonly<Record<number, InstanceSize>>;
+  /** The limit that keeps the cluster from adding a node for a waiting task. Only core/scaling/size.ts sets it. */
+  readonly sizeLimit?: 'max' | 'totalVCpuMax';
 }
 
 /** Callers ask for each member or node, and the slots change only with the spec. */
