@@ -7,6 +7,7 @@
  * 2. Change the default of a field freely. No default affects the revision of a spec: see spec/revision.ts.
  * 3. Gossip has a fixed layout, so its new fields have another place: see gossip/codec.ts.
  * 4. Increase a version only if older releases must not read the data. They then report it and continue without it.
+ * 5. A task that older nodes would run wrongly names what it needs in `requires`: see tasks/queue/features.ts.
  *
  * test/formats has samples of each release. It also runs the readers of older releases on the data of this one.
  */
@@ -32,6 +33,8 @@ export const FORMAT = {
   array: 1,
   lease: 1,
   manifest: 1,
+  /** A task or an array that has the field `requires`. */
+  taskWithFeatures: 2,
   /** S3 `checkpoints/`: tasks/queue/checkpoint-details.ts. */
   checkpointDetails: 1,
   /** S3 `unsaved/`: tasks/queue/unsaved.ts. */

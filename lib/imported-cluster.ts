@@ -14,16 +14,24 @@ import {
 import { Construct } from 'constructs';
 import type { ISynktiCluster } from './cluster-props.js';
 import { clusterRule } from './events.js';
-import { attributesParameterName, specParameterName } from './names.js';
+import { attributesParameterName, specParameterName, TASK_FEATURES } from './names.js';
 import type { Scaling } from './scaling.js';
 import { grantSubmit } from './tasks.js';
 
-/** Writes the parameter that {@link ImportedCluster} reads. */
+/**
+ * Writes the parameter that {@link ImportedCluster} reads. All releases select its items by position, so new ones go at
+ * the end. `synkti submit` reads the features.
+ */
 export function publishAttributes(scope: Construct, cluster: ISynktiCluster): void {
   new ssm.StringParameter(scope, 'Attributes', {
     parameterName: attributesParameterName(cluster.clusterName),
     description: 'Bucket, role, and security group for SynktiCluster.fromClusterName',
-    stringValue: [cluster.bucket.bucketName, cluster.role.roleArn, cluster.securityGroup.securityGroupId].join(','),
+    stringValue: [
+      cluster.bucket.bucketName,
+      cluster.role.roleArn,
+      cluster.securityGroup.securityGroupId,
+      `features=${TASK_FEATURES.join(' ')}`,
+    ].join(','),
   });
 }
 

@@ -2,10 +2,11 @@
  * Resources for tasks: the permissions of nodes and users, and the expiration of objects under `tasks/` in the bucket.
  * core/tasks/queue/keys.ts describes these objects.
  */
-import { Duration, aws_iam as iam, type aws_s3 as s3 } from 'aws-cdk-lib';
+import { Duration, aws_iam as iam, Stack, type aws_s3 as s3 } from 'aws-cdk-lib';
 import { Construct } from 'constructs';
 import type { ISynktiCluster } from './cluster-props.js';
 import { decryptPermissions } from './files.js';
+import { attributesParameterName } from './names.js';
 import { pullPermissions } from './node/node-permissions.js';
 import { acknowledgeWildcards, allow, type Permission } from './policy.js';
 import type { TasksOptions } from './tasks-options.js';
@@ -82,6 +83,11 @@ export function grantSubmit(cluster: ISynktiCluster, grantee: iam.IGrantable): i
   const { bucket, specParameter } = cluster;
   const objects = (...prefixes: readonly string[]): string[] => prefixes.map((p) => bucket.arnForObjects(`${p}*`));
   const inTasks = { StringLike: { 's3:prefix': `${TASKS}*` } };
+  const attributesArn = Stack.of(specParameter).formatArn({
+    service: 'ssm',
+    resource: 'parameter',
+    resourceName: attributesParameterName(cluster.clusterName).slice(1),
+  });
   const reads = objects(TASKS);
   const puts = objects('tasks/open/', 'tasks/submitted', 'tasks/lease/', 'tasks/ended/', WORKDIRS);
   const deletes = objects('tasks/open/', 'tasks/checkpoints/');
@@ -92,7 +98,7 @@ export function grantSubmit(cluster: ISynktiCluster, grantee: iam.IGrantable): i
     acknowledgeWildcards(grantPrincipal, [...reads, ...puts, ...deletes], 'Users choose the names of tasks.');
   }
   return [
-    allow(['ssm:GetParameter'], [specParameter.parameterArn]),
+    allow(['ssm:GetParameter'], [specParameter.parameterArn, attributesArn]),
     allow(['s3:ListBucket'], [bucket.bucketArn], { conditions: inTasks }),
     allow(['s3:GetObject'], reads),
     allow(['s3:PutObject'], puts),

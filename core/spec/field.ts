@@ -118,12 +118,13 @@ export class Field {
     return Object.fromEntries(Object.entries(this.#object()).filter(([key]) => !optional.includes(key)));
   }
 
-  /** The version of a format. */
-  format<V extends number>(known: V): V {
+  /** The version of a format, which must be one of the known ones. */
+  format<V extends number>(...known: readonly V[]): V {
     const { json } = this.at('format');
-    if (json === known) return known;
-    const newer = typeof json === 'number' && json > known ? ', which only a newer release of Synkti can read' : '';
-    throw new Problem(`${this.name}.format must be ${known}, not ${show(json)}${newer}.`);
+    if (known.includes(json as V)) return json as V;
+    const isNewer = typeof json === 'number' && json > Math.max(...known);
+    const newer = isNewer ? ', which only a newer release of Synkti can read' : '';
+    throw new Problem(`${this.name}.format must be ${known.join(' or ')}, not ${show(json)}${newer}.`);
   }
 
   integer(low: number, high: number, fallback?: number): number {

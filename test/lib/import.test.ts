@@ -1,6 +1,7 @@
 import { aws_ec2 as ec2, aws_s3 as s3 } from 'aws-cdk-lib';
 import { Match, Template } from 'aws-cdk-lib/assertions';
 import { expect, it } from 'vitest';
+import { FEATURES } from '../../core/tasks/queue/features.js';
 import { SynktiCluster } from '../../lib/index.js';
 import { newApp, newStack, synth } from './synth.js';
 
@@ -34,6 +35,7 @@ it('publishes the attributes of a cluster', () => {
           { 'Fn::GetAtt': [Match.stringLikeRegexp('^WebNodeRole'), 'Arn'] },
           ',',
           { 'Fn::GetAtt': [Match.stringLikeRegexp('^WebSecurityGroup'), 'GroupId'] },
+          `,features=${Object.keys(FEATURES).join(' ')}`,
         ],
       ],
     },

@@ -188,7 +188,7 @@ describe('grantSubmit', () => {
   it.each(['Ci', 'Developer'])('allows %s the calls of synkti submit and synkti tasks', (who) => {
     const statements = statementsOf(template, who);
     expect(statements.map(short)).toEqual([
-      'ssm:GetParameter ',
+      'ssm:GetParameter  ',
       's3:ListBucket ',
       's3:GetObject tasks/*',
       's3:PutObject tasks/open/* tasks/submitted* tasks/lease/* tasks/ended/* tasks/workdirs/*',
@@ -196,6 +196,9 @@ describe('grantSubmit', () => {
       'ec2:DescribeInstanceTypes ec2:DescribeSpotPriceHistory ',
     ]);
     expect(statements[1]?.Condition).toEqual({ StringLike: { 's3:prefix': 'tasks/*' } });
+    expect(JSON.stringify(statements[0]?.Resource)).toContain(
+      `:parameter/synkti/${who === 'Ci' ? 'web' : 'other'}/attributes`,
+    );
   });
 
   it('allows the calls in docs/permissions.md', () => {

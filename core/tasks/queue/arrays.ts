@@ -27,21 +27,22 @@ const PART = {
 } satisfies Readers;
 
 export interface ArrayPart extends ReadBy<typeof PART> {
-  readonly format: typeof FORMAT.array;
+  readonly format: typeof FORMAT.array | typeof FORMAT.taskWithFeatures;
 }
 
 export const parseArrayPart = (text: string): Result<ArrayPart> =>
   readBounded('array', text, MAX_SPEC_TEXT + 10 * MAX_TASKS_PER_PART, (field) => ({
-    format: field.format(FORMAT.array),
+    format: field.format(FORMAT.array, FORMAT.taskWithFeatures),
     ...field.kept(PART),
   }));
 
 /** Splits an array into parts, and returns them by their keys in the bucket. */
 export function arrayParts(task: TaskSpec, indexes: readonly number[]): ReadonlyMap<string, ArrayPart> {
   const parts = new Map<string, ArrayPart>();
+  const format = task.requires === undefined ? FORMAT.array : FORMAT.taskWithFeatures;
   for (let start = 0; start < indexes.length; start += MAX_TASKS_PER_PART) {
     const open = indexes.slice(start, start + MAX_TASKS_PER_PART);
-    parts.set(arrayKey(task, open[0] ?? 0, open.at(-1) ?? 0), { format: FORMAT.array, task, open });
+    parts.set(arrayKey(task, open[0] ?? 0, open.at(-1) ?? 0), { format, task, open });
   }
   return parts;
 }

@@ -3,7 +3,16 @@
 import type { Result } from '../../result.js';
 import { Problem } from '../../spec/field.js';
 import { readBounded } from './fields.js';
-import { type Lease, lease, type Manifest, manifest, type TaskRecord, type TaskSpec, taskSpec } from './task.js';
+import {
+  type Lease,
+  lease,
+  type Manifest,
+  manifest,
+  recordedTaskSpec,
+  type TaskRecord,
+  type TaskSpec,
+  taskSpec,
+} from './task.js';
 
 // These are maximum lengths in characters. They allow for JSON escapes, which turn one byte of output into up to six.
 export const MAX_SPEC_TEXT = 131_072;
@@ -21,7 +30,7 @@ export const parseManifest = (text: string): Result<Manifest> =>
 /** Parses a line of a journal, or the object of a failed task. */
 export const parseRecordLine = (text: string): Result<TaskRecord> =>
   readBounded('record', text, MAX_RECORD_TEXT, (field) => {
-    const record = { spec: taskSpec(field.at('spec')), lease: lease(field.at('lease')) };
+    const record = { spec: recordedTaskSpec(field.at('spec')), lease: lease(field.at('lease')) };
     if (record.spec.id !== record.lease.id || record.spec.run !== record.lease.run) {
       throw new Problem(`${field.name}: the task and the lease do not belong together.`);
     }

@@ -19,7 +19,7 @@ import { BOUNDS } from './fields.js';
 import { MAX_SPEC_TEXT } from './parse.js';
 import { newTaskSpec, type TaskSpec, type TaskWork, type Workdir } from './task.js';
 import { type InputContext, rejectUnknownKeys } from './task-input.js';
-import { storedOptions, type TaskInput, taskInputReaders } from './task-options.js';
+import { requiredFeatures, storedOptions, type TaskInput, taskInputReaders } from './task-options.js';
 import { taskTexts } from './task-texts.js';
 
 const MAX_TASKS_PER_SUBMISSION = 100_000;
@@ -151,7 +151,7 @@ function toTaskSpec(input: TaskInput, ctx: SubmissionContext): TaskSpec {
   }
   const workdir = input.workdir === undefined ? undefined : packWorkdir(input.workdir, input, ctx);
   const fields = { id, run: 1, submittedMs: ctx.wallMs, work: toTaskWork(input), workdir, ...storedOptions(input) };
-  return newTaskSpec(new Field('', fields));
+  return newTaskSpec(new Field('', { ...fields, requires: requiredFeatures(input) }));
 }
 
 /** Returns the indexes for `"count": 3` or `"array": "0-2"`, or null if the task is not an array. */

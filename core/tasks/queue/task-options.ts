@@ -5,6 +5,7 @@
  */
 import { type Field, optional, orNull, type ReadBy } from '../../spec/field.js';
 import { showSpan, timeText } from '../../text/format.js';
+import type { Feature } from './features.js';
 import { BOUNDS, IMAGE, taskId } from './fields.js';
 import type { TaskSpec } from './task.js';
 import * as input from './task-input.js';
@@ -20,6 +21,8 @@ export interface TaskOption {
   readonly flag?: TaskFlag;
   /** The field of the spec that takes the value as it is. Without it, submission.ts combines the value with others. */
   readonly stored?: keyof TaskSpec;
+  /** The feature that a task with this option requires. Such an option has no default. */
+  readonly feature?: Feature;
   /** The label of a line in `synkti tasks show`, and its text. The line is left out if the text is null. */
   readonly shown?: readonly [label: string, text: (spec: TaskSpec, nowMs: number) => string | null];
   /** The flags for the other keys of an option that can be an object. `flag` then sets the key `folder`. */
@@ -175,6 +178,12 @@ export const storedOptions = (task: TaskInput): object =>
   Object.fromEntries(
     TASK_OPTIONS.flatMap(([name, { stored }]) => (stored === undefined ? [] : [[stored, task[name]]])),
   );
+
+/** Returns undefined if every release can run the task. */
+export function requiredFeatures(task: TaskInput): readonly Feature[] | undefined {
+  const features = TASK_OPTIONS.flatMap(([name, { feature }]) => (task[name] === undefined ? [] : (feature ?? [])));
+  return features.length === 0 ? undefined : [...new Set(features)];
+}
 
 /** Returns the labels and texts with which `synkti tasks show` describes the options of a task. */
 export const optionFacts = (spec: TaskSpec, nowMs: number): [label: string, text: string][] =>

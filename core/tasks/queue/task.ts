@@ -12,6 +12,7 @@ import type { Resources } from '../../resources.js';
 import { type Field, optional, orNull, Problem, type ReadBy, type Readers } from '../../spec/field.js';
 import { secretReferences } from '../../spec/secrets.js';
 import { after, type MonoMs } from '../../time.js';
+import { featureNames, rejectUnknownFeatures } from './features.js';
 import {
   ARRAY_KEY,
   argument,
@@ -149,6 +150,8 @@ export function checkpointRef(field: Field): CheckpointRef {
 }
 
 const TASK = {
+  /** The features that a node must know to run the task (see features.ts). */
+  requires: optional(featureNames),
   ...RUN,
   submittedMs: wallTime,
   work,
@@ -192,13 +195,27 @@ const TASK = {
 
 /** A submitted task, as its open object stores it. */
 export interface TaskSpec extends ReadBy<typeof TASK> {
-  readonly format: typeof FORMAT.task;
+  readonly format: typeof FORMAT.task | typeof FORMAT.taskWithFeatures;
 }
 
-export const taskSpec = (field: Field): TaskSpec => ({ format: field.format(FORMAT.task), ...field.kept(TASK) });
+/** Reads a task that has ended. Nothing runs it, so it may require any feature. */
+export const recordedTaskSpec = (field: Field): TaskSpec => ({
+  format: field.format(FORMAT.task, FORMAT.taskWithFeatures),
+  ...field.kept(TASK),
+});
+
+/** Reads an open task. Each way by which a task reaches a node leads through this check of its features. */
+export function taskSpec(field: Field): TaskSpec {
+  const spec = recordedTaskSpec(field);
+  rejectUnknownFeatures(field.name, spec.requires);
+  return spec;
+}
 
 /** Builds a spec with the nodes' own readers, so that nothing is submitted that they would reject. */
-export const newTaskSpec = (field: Field): TaskSpec => ({ format: FORMAT.task, ...field.fields(TASK) });
+export const newTaskSpec = (field: Field): TaskSpec => ({
+  format: field.at('requires').absent ? FORMAT.task : FORMAT.taskWithFeatures,
+  ...field.fields(TASK),
+});
 
 const USAGE = {
   /** The most memory that the program's processes held at one time. */

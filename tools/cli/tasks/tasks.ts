@@ -15,6 +15,7 @@ import { UserError } from '../../../core/text/user-error.js';
 import { readDuration, readWhole } from '../../../core/text/values.js';
 import { openCluster } from '../../client/open.js';
 import { remainsOf } from '../../client/tasks/clean.js';
+import { findUnsupported } from '../../client/tasks/cluster-features.js';
 import { costOf } from '../../client/tasks/cost.js';
 import { readNoticeWarning } from '../../client/tasks/notice-fit.js';
 import { putTasks } from '../../client/tasks/put.js';
@@ -307,6 +308,8 @@ async function retry(place: Place, ids: readonly string[], flags: Flags): Promis
       if (problem !== null) throw new UserError(`${run.id} ${problem}`);
     }
   }
+  const unsupported = await findUnsupported(session, cluster, runs);
+  if (unsupported !== null) throw new UserError(`${runs[unsupported.index]?.id} ${unsupported.problem}`);
   await renewFolders(store, await session.client('s3'), runs);
   const { signal } = new AbortController();
   const end = await putTasks(store, runs, { signal, checkIds: true, now: Date.now });

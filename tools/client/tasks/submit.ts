@@ -8,6 +8,7 @@ import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { type ClusterAccess, openCluster } from '../open.js';
 import type { Session } from '../session.js';
+import { findUnsupported } from './cluster-features.js';
 import { findTooNew } from './older-cluster.js';
 import { type PutEnd, putTasks } from './put.js';
 import type { QueueReader } from './reader.js';
@@ -55,7 +56,7 @@ export async function checkTasks(session: Session, access: ClusterAccess, submis
     tasks = freshRuns(tasks, known.leftovers);
   }
   const client = await session.client('s3');
-  const tooNew = await findTooNew(client, spec.bucket, tasks);
+  const tooNew = (await findUnsupported(session, name, tasks)) ?? (await findTooNew(client, spec.bucket, tasks));
   if (tooNew !== null) throw new UserError(`${submission.placeOf(tooNew.index)} ${tooNew.problem}`);
   const transfer = transferWith(client, spec.bucket);
   const existing = [...submission.arrays].reduce(

@@ -54,7 +54,7 @@ describe('objects in the bucket', () => {
   });
 
   const bad: readonly (readonly [what: string, parse: (text: string) => unknown, value: unknown, problem: RegExp])[] = [
-    ['a format to come', parseTaskSpec, { ...SPEC, format: 2 }, /task\.format must be 1/],
+    ['a format to come', parseTaskSpec, { ...SPEC, format: 3 }, /task\.format must be 1 or 2, not 3/],
     ['an id with a slash', parseTaskSpec, { ...SPEC, id: 'a/b' }, /task\.id must be at most 63 lowercase/],
     [
       'a folder that leads out',

@@ -1,0 +1,44 @@
+/** Finds tasks that require a feature which the cluster lacks. Its nodes would leave them in the queue forever. */
+import { GetParameterCommand, type SSMClient } from '@aws-sdk/client-ssm';
+import { classify } from '../../../aws/errors.js';
+import { deniedAction } from '../../../aws/failure.js';
+import { FEATURES, type Feature } from '../../../core/tasks/queue/features.js';
+import type { TaskSpec } from '../../../core/tasks/queue/task.js';
+
+/** The stack writes this parameter, so a rollback also takes the features back: see lib/imported-cluster.ts. */
+const attributesParameterName = (cluster: string): string => `/synkti/${cluster}/attributes`;
+
+/** Returns the first such task, with the end of a sentence about it. It makes no call unless a task requires a feature. */
+export async function findUnsupported(
+  session: { client(name: 'ssm'): Promise<SSMClient> },
+  cluster: string,
+  tasks: readonly TaskSpec[],
+): Promise<{ readonly index: number; readonly problem: string } | null> {
+  if (tasks.every(({ requires }) => requires === undefined)) return null;
+  const parameter = attributesParameterName(cluster);
+  const offered = await readFeatures(await session.client('ssm'), parameter);
+  for (const [index, { requires = [] }] of tasks.entries()) {
+    const missing = requires.find((name) => !offered?.includes(name));
+    if (missing === undefined) continue;
+    const release = Object.hasOwn(FEATURES, missing) ? `Synkti ${FEATURES[missing as Feature]}` : 'a newer Synkti';
+    // Older releases do not grant the permission, so a denial most likely means an older cluster.
+    const problem =
+      offered === null
+        ? `uses "${missing}", which needs ${release}, and you may not read whether cluster "${cluster}" has it. Deploy the cluster and the app that calls grantSubmit with ${release} or later, or allow ssm:GetParameter on ${parameter}.`
+        : `uses "${missing}", but cluster "${cluster}" has an older release. Deploy the cluster with ${release} or later, or leave out "${missing}".`;
+    return { index, problem };
+  }
+  return null;
+}
+
+/** Returns null if the permission is missing. */
+async function readFeatures(ssm: SSMClient, Name: string): Promise<readonly string[] | null> {
+  try {
+    const { Parameter } = await ssm.send(new GetParameterCommand({ Name }));
+    return /,features=([^,]*)/.exec(Parameter?.Value ?? '')?.[1]?.split(' ') ?? [];
+  } catch (error) {
+    if (deniedAction(error) !== null) return null;
+    if (classify(error).code === 'ParameterNotFound') return [];
+    throw error;
+  }
+}
