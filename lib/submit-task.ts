@@ -24,6 +24,8 @@ export interface BatchTask {
   readonly command?: string[];
   readonly image?: string;
   readonly args?: string[];
+  /** Number of vCPUs that the task reserves. It gets this number in SYNKTI_CPUS and OMP_NUM_THREADS. */
+  readonly cpus?: number;
   readonly gpus?: number;
   /** Local folder that the task gets as its working folder. It is uploaded at deployment, without the virtual environments that the task does not name. */
   readonly workdir?: string;

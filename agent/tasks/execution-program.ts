@@ -3,6 +3,7 @@ import { mkdir, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { deviceVariables } from '../../core/gpus.js';
 import { type TaskSpec, taskKey } from '../../core/tasks/queue/task.js';
+import { threadVariables } from '../../core/tasks/threads.js';
 import type { Access } from '../roles/access.js';
 import { type ContainerOptions, startContainer } from './container.js';
 import { type ExecutionFolders, makeWorldWritable, type TaskFolders } from './execution-folders.js';
@@ -74,9 +75,11 @@ function buildEnvironment(
 ): Record<string, string> {
   return {
     ...variables,
+    ...(spec.cpus === undefined ? {} : threadVariables(spec.cpus, variables)),
     // A task cannot override the variables that describe the node, except for the Region that its SDK uses.
     ...Object.fromEntries(Object.entries(nodeVariables).filter(([name]) => !name.startsWith('AWS_'))),
     ...access.environment,
+    ...(spec.cpus === undefined ? {} : { SYNKTI_CPUS: String(spec.cpus) }),
     ...(devices.length === 0 ? {} : { SYNKTI_GPUS: String(devices.length) }),
     SYNKTI_TASK_ID: spec.id,
     SYNKTI_RUN: String(spec.run),

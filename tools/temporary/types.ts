@@ -40,6 +40,8 @@ export interface TaskOptions {
   readonly command?: readonly string[];
   readonly image?: string;
   readonly args?: readonly string[];
+  /** Number of vCPUs that the task reserves. It gets this number in SYNKTI_CPUS and OMP_NUM_THREADS. */
+  readonly cpus?: number;
   readonly gpus?: number;
   /** Folder that the task gets as its working folder. */
   readonly workdir?: string;

@@ -56,6 +56,12 @@ const OPTIONS = {
     flag: ['--image <image>', 'Container image; the words after -- are its arguments.'],
   },
   args: { read: optional(input.readArguments) },
+  cpus: {
+    read: optional((field) => field.integer(1, BOUNDS.cpus)),
+    flag: ['--cpus <number>', 'Number of vCPUs to reserve, and of threads for libraries (default: none).', 'number'],
+    stored: 'cpus',
+    feature: 'cpus',
+  },
   gpus: {
     read: optional((field) => field.integer(0, BOUNDS.gpus)),
     flag: ['--gpus <number>', 'Number of GPUs (default: 0).', 'number'],

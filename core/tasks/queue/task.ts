@@ -161,7 +161,7 @@ const TASK = {
   /** A folder from the user. Each execution gets a copy as its working folder, which is otherwise empty. */
   workdir: optional((field): Workdir => field.kept(WORKDIR)),
   /** The vCPUs that the task reserves. If this is absent, it reserves none. */
-  cpus: optional((field) => field.integer(1, 4_096)),
+  cpus: optional((field) => field.integer(1, BOUNDS.cpus)),
   /** The memory that the task needs on a node. */
   memoryMiB: (field) => field.integer(1, BOUNDS.memoryMiB),
   gpuMemoryMiB: (field) => field.integer(0, BOUNDS.memoryMiB),

@@ -65,7 +65,7 @@ describe('the fields of a task file', () => {
     const times = { expected: '1h', deadline: '2h', stopTimeout: '1s', timeLimit: '3h' };
     const lines: Readonly<Record<string, unknown>>[] = [
       { command: ['a'], ...shared, ...times, checkpoint: 'ck', output: 'out', workdir: '.', setup: 'true' },
-      { image: 'a', args: ['b'], gpus: 1 },
+      { image: 'a', args: ['b'], gpus: 1, cpus: 2 },
     ];
     expect(lines.flatMap(Object.keys).sort()).toEqual(without('count', 'array'));
     const readers = readFileSync(join(import.meta.dirname, '../../../../core/tasks/queue/task.ts'), 'utf8');
