@@ -9,7 +9,7 @@ import {
   PutObjectCommand,
   S3Client,
 } from '@aws-sdk/client-s3';
-import type { CloudCalls, StoredText } from '../core/cloud.js';
+import type { CloudCalls, CloudErrorKind, StoredText } from '../core/cloud.js';
 import { FORMAT } from '../core/formats.js';
 import { RELEASE_KEY } from '../core/release/record.js';
 import { SIZE_KEY } from '../core/scaling/size.js';
@@ -56,11 +56,12 @@ export function s3Calls(client: () => S3Client) {
       return { slotLaunch: { slot, generation, attempt }, ...rest, etag };
     },
 
-    async writeSlotRecord({ bucket, slot, slotLaunch, etag, claim, launched, isTrial, plan }, options) {
+    async writeSlotRecord({ bucket, slot, slotLaunch, etag, claim, launched, isTrial, plan, refusal }, options) {
       const { generation, attempt } = slotLaunch;
       const before = known.get(slot);
       const kept = before?.etag === etag ? before.fields : {};
-      const fields = { ...kept, format: FORMAT.slotRecord, slot, generation, attempt, claim, launched, isTrial, plan };
+      const own = { slot, generation, attempt, claim, launched, isTrial, plan, refusal };
+      const fields = { ...kept, format: FORMAT.slotRecord, ...own };
       const written = await putText(client(), bucket, slotRecordKey(slot), JSON.stringify(fields), etag, options);
       known.set(slot, { ...written, fields });
       return written;
@@ -282,6 +283,9 @@ const SLOT_RECORD = {
   claim: optional((field) => field.fields({ by: text, atMs: time, searchingSinceMs: optional(time) })),
   launched: optional((field) => field.fields({ instanceId: text, atMs: time })),
   plan: optional((field) => field.fields(PLAN)),
+  refusal: optional((field) =>
+    field.fields({ generation: count, kind: (kind) => kind.word<CloudErrorKind>(), code: text }),
+  ),
 } satisfies Readers;
 
 /** S3 key of the slot record. New nodes read it to skip launch attempts that already failed. */

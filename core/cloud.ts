@@ -204,6 +204,13 @@ export interface SlotRecord<ETag = string> {
   readonly launched?: LaunchedNode;
   /** The pools that the owner of the claim asks for. Without a plan, it asks for all pools. */
   readonly plan?: LaunchPlan;
+  /** Why EC2 last refused a launch of this generation. It stays after a later attempt has launched a node. */
+  readonly refusal?: LaunchRefusal;
+}
+
+/** See slots/refusal.ts. */
+export interface LaunchRefusal extends Pick<CloudError, 'kind' | 'code'> {
+  readonly generation: number;
 }
 
 /** The pools of one request: those of some zones, with exceptions. */

@@ -103,6 +103,6 @@ export function grantSubmit(cluster: ISynktiCluster, grantee: iam.IGrantable): i
     allow(['s3:GetObject'], reads),
     allow(['s3:PutObject'], puts),
     allow(['s3:DeleteObject'], deletes),
-    allow(['ec2:DescribeInstanceTypes', 'ec2:DescribeSpotPriceHistory'], ['*']),
+    allow(['ec2:DescribeInstanceTypes', 'ec2:DescribeSpotPriceHistory', 'pricing:GetProducts'], ['*']),
   ].reduce((all, one) => all.combine(one));
 }

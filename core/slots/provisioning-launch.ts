@@ -22,6 +22,7 @@ import { after, type Context } from '../time.js';
 import { decisiveError, nextAttempt, nextAttemptOfSameType, regularCapacityType } from './launch.js';
 import { planFor, widen } from './plan.js';
 import { advanceGeneration, CLAIM_TIMEOUT_MS, type Provisioning, resetAttempt } from './provisioning-state.js';
+import { refusalOf } from './refusal.js';
 
 /** The first backoff after a configuration error. New roles and template versions take some seconds to propagate. */
 const CONFIGURATION_BACKOFF_MS = 5_000;
@@ -33,17 +34,19 @@ export const configurationBackoffMs = ({ retries }: Provisioning, { rng }: Conte
   backoffMs(retries, rng, CONFIGURATION_BACKOFF_MS);
 
 export function handleLaunchResult(
-  state: Provisioning,
+  before: Provisioning,
   outcome: Outcome<'launch'>,
   spec: Spec,
   ctx: Context,
 ): Provisioning {
-  invariant(state.capacityType !== null, 'A provisioning remembers the capacity type of the launch that it sent.');
+  invariant(before.capacityType !== null, 'A provisioning remembers the capacity type of the launch that it sent.');
   const instanceId = outcome.ok ? outcome.value.instanceIds[0] : undefined;
-  if (instanceId !== undefined) return recordNode(state, instanceId, ctx);
+  if (instanceId !== undefined) return recordNode(before, instanceId, ctx);
 
   // A launch fails in one of two ways: the call itself fails, or it succeeds and lists the errors of the pools.
   const error = outcome.ok ? decisiveError(outcome.value) : outcome.error;
+  const refusal = refusalOf(error, before.slotLaunch);
+  const state = refusal === null ? before : { ...before, refusal };
   if (isNarrow(state) && isAboutPools(error, outcome.ok)) return tryOtherPools(state, error, spec, ctx);
   const retry = outcome.ok ? withFreshToken(state, outcome.value, spec) : state;
   switch (error.kind) {

@@ -1,7 +1,7 @@
 /** The state of a provisioning, and the transitions that its stages share. provisioning.ts explains the protocol. */
 
 import { backoffMs } from '../backoff.js';
-import type { CloudError, LaunchPlan, NodeView, PoolChoice } from '../cloud.js';
+import type { CloudError, LaunchPlan, LaunchRefusal, NodeView, PoolChoice } from '../cloud.js';
 import { after, type Context, type MonoMs } from '../time.js';
 import type { CapacityType } from './launch.js';
 import type { SlotLaunch } from './slot-generation.js';
@@ -43,6 +43,8 @@ export interface Provisioning extends AttemptState {
   readonly etag: string | null;
   /** Why the last launch failed, or null if none has failed since the last success. */
   readonly lastError: CloudError | null;
+  /** The last refusal by EC2 that this caller has received or read. Its writes of the slot record repeat it. */
+  readonly refusal?: LaunchRefusal;
   /** A random ID by which this caller recognizes its own claims. */
   readonly claimant: string;
   /** The pools of the attempt that the plan names, or null if this caller has had no plan. */

@@ -77,6 +77,7 @@ import {
   withSlotNodes,
 } from './provisioning-state.js';
 import { handleSearchResult, handleWatchResult } from './provisioning-watch.js';
+import { refusalFor } from './refusal.js';
 import type { SlotLaunch } from './slot-generation.js';
 
 /** How long S3 may fail before a caller launches without a claim. A higher value delays launches during an outage. */
@@ -110,8 +111,10 @@ export function dueCall(state: Provisioning, spec: Spec, ctx: Context, onDemandR
   const { slot, slotLaunch, etag, launched } = state;
   const plan = planFor(state.plan, slotLaunch);
   const trial = spec.launch.trial === undefined ? {} : { isTrial: true };
+  const refusal = refusalFor(state.refusal, slotLaunch);
+  const notes = { ...trial, ...(refusal && { refusal }) };
   // A write replaces the whole record, so it removes any claim that it does not repeat.
-  const writeRecord = { op: 'writeSlotRecord', bucket: spec.bucket, slot, slotLaunch, etag, ...trial } as const;
+  const writeRecord = { op: 'writeSlotRecord', bucket: spec.bucket, slot, slotLaunch, etag, ...notes } as const;
   switch (state.stage) {
     case 'slot-record':
       return { op: 'readSlotRecord', bucket: spec.bucket, slot };
@@ -181,7 +184,8 @@ function handleSlotRecord(before: Provisioning, outcome: Outcome<'readSlotRecord
   // A missing or outdated record means that no other caller has reached this attempt.
   if (record === null || isEarlier(record.slotLaunch, before.slotLaunch)) return { ...afterRead, stage: 'claim' };
 
-  const state = isEarlier(before.slotLaunch, record.slotLaunch) ? catchUp(afterRead, record) : afterRead;
+  const informed = record.refusal === undefined ? afterRead : { ...afterRead, refusal: record.refusal };
+  const state = isEarlier(before.slotLaunch, record.slotLaunch) ? catchUp(informed, record) : informed;
   if (record.launched !== undefined) return watchRecordedNode(state, record.launched, ctx);
   if (record.claim === undefined || record.claim.by === state.claimant) return { ...state, stage: 'claim' };
   // If this caller takes over, it must repeat the other caller's request.

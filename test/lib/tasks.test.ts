@@ -193,7 +193,7 @@ describe('grantSubmit', () => {
       's3:GetObject tasks/*',
       's3:PutObject tasks/open/* tasks/submitted* tasks/lease/* tasks/ended/* tasks/workdirs/*',
       's3:DeleteObject tasks/open/* tasks/checkpoints/*',
-      'ec2:DescribeInstanceTypes ec2:DescribeSpotPriceHistory ',
+      'ec2:DescribeInstanceTypes ec2:DescribeSpotPriceHistory pricing:GetProducts ',
     ]);
     expect(statements[1]?.Condition).toEqual({ StringLike: { 's3:prefix': 'tasks/*' } });
     expect(JSON.stringify(statements[0]?.Resource)).toContain(

@@ -144,7 +144,7 @@ export async function findCluster(
 }
 
 /** Adds the current number of slots to the spec of a cluster that scales with its load. */
-async function withSize(session: Session, spec: Spec): Promise<Spec> {
+export async function withSize(session: Session, spec: Spec): Promise<Spec> {
   if (spec.scaling === undefined) return spec;
   const s3 = await session.client('s3');
   const options = { abortSignal: AbortSignal.timeout(READ_MS) };

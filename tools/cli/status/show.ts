@@ -4,6 +4,7 @@ import { pause } from '../../../aws/pause.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { openCluster } from '../../client/open.js';
 import { withFailedRequests } from '../../client/view/failed-requests.js';
+import { withWaitingTasks } from '../../client/view/waiting-tasks.js';
 import { liveScreen } from '../live-screen.js';
 import { type CommandSession, withSession } from '../session.js';
 import { stoppable } from '../signals.js';
@@ -19,7 +20,8 @@ export const showStatus = async (flags: StatusFlags): Promise<void> =>
 async function readStatus(session: CommandSession, flags: StatusFlags): Promise<string> {
   // The status shows no incidents.
   const cluster = await openCluster(flags, session);
-  const view = await withFailedRequests(session, await cluster.readView({ reports: [] }));
+  const read = await cluster.readView({ reports: [] });
+  const view = await withWaitingTasks(session, await withFailedRequests(session, read));
   const { json, endpoint, colors, suggest } = session;
   if (json) return `${JSON.stringify(statusJson(view, suggest), null, flags.watch === true ? undefined : 2)}\n`;
   return statusText(view, { width: terminalWidth(), colors, all: flags.all === true, endpoint, suggest });

@@ -7,6 +7,8 @@ import { isQuietState } from '../../../core/tasks/queue/checkpoint-states.js';
 import { keepsCheckpoints } from '../../../core/tasks/queue/leases.js';
 import type { Attempt, TaskSpec, TaskWork } from '../../../core/tasks/queue/task.js';
 import { optionFacts } from '../../../core/tasks/queue/task-options.js';
+import { totalUsage } from '../../../core/tasks/usage.js';
+import type { WaitReason } from '../../../core/tasks/waiting.js';
 import { countText, showBytes, showMiB, showPercent, showSpan, timeText, wrap } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
 import { wrapAroundCommands } from '../../client/suggestions.js';
@@ -15,6 +17,14 @@ import { failureCause } from '../../client/tasks/failure.js';
 import type { Colors } from '../flags.js';
 import { type Column, tableLines } from '../table.js';
 import { readableLog } from './readable-log.js';
+
+export type Fact = [name: string, text: string];
+
+export interface ShowOptions {
+  readonly width?: number;
+  /** Completes the commands in a text. */
+  readonly suggest?: (text: string) => string;
+}
 
 /** @param spec null: the task was deleted in the meantime */
 export function showText(
@@ -25,16 +35,21 @@ export function showText(
   c: Colors,
   bucket: string,
   warning: NoticeWarning | null = null,
-  { width = 80, suggest = (text: string): string => text } = {},
+  options: ShowOptions & { readonly waiting?: WaitReason | null } = {},
 ): string {
+  const { width = 80, waiting = null } = options;
   const { lease } = task;
+  const attempts = lease?.attempts ?? [];
   const until = endedMs(task);
-  const facts: [string, string][] = [
+  const facts: Fact[] = [
     ['State', `${task.overdue ? 'waiting: its node failed, and another node will run it' : task.state}${endOf(task)}`],
+    ...waitFacts(waiting),
     ['Submitted', `${timeText(task.submittedMs)} UTC, ${showSpan(nowMs - task.submittedMs)} ago`],
   ];
   if (until !== null) facts.push(['Ended', `${timeText(until)} UTC, ${showSpan(until - task.submittedMs)} after`]);
-  if (spec !== null) facts.push(...specFacts(spec, nowMs));
+  if (spec !== null) facts.push(['Runs', workText(spec.work)], ...needsFacts(spec));
+  facts.push(...usageFacts(attempts, spec, nowMs));
+  if (spec !== null) facts.push(...settingFacts(spec, nowMs));
   if (failureCause(lease) === 'out of memory') facts.push(['Fix', `synkti tasks retry ${task.id} --memory SIZE`]);
   facts.push(...outputFacts(task, spec, bucket));
   const progress = lease?.progress ?? lease?.checkpoint?.progress ?? null;
@@ -50,21 +65,11 @@ export function showText(
   }
   const unsaved = lease?.saveProblem ?? null;
   if (unsaved !== null && !isFinal(task.state)) facts.push(['Not saved', printable(unsaved.replace(/\s+/g, ' '))]);
-  const attempts = lease?.attempts ?? [];
   const redone = attempts.reduce((sum, { redoneMs }) => sum + redoneMs, 0);
   if (attempts.length > 0) {
     facts.push(['Redone', redone === 0 ? 'nothing' : `${showSpan(redone)} of computation`], ['Cost', costText(cost)]);
   }
-  const indent = Math.max(...facts.map(([name]) => name.length)) + 2;
-  const lines = [
-    c.bold(task.run === 1 ? task.id : `${task.id}, run ${task.run}`),
-    // The task's own command is no suggestion.
-    ...facts.flatMap(([name, text]) =>
-      name === 'Runs'
-        ? wrap(text, width, name.padEnd(indent))
-        : wrapAroundCommands(suggest(text), width, name.padEnd(indent)),
-    ),
-  ];
+  const lines = [c.bold(task.run === 1 ? task.id : `${task.id}, run ${task.run}`), ...factLines(facts, options)];
   if (warning !== null) {
     const text = wrap(`Warning: ${warning.text}`, width).join('\n').replace('Warning:', c.yellow('Warning:'));
     lines.push('', text, ...warning.limits.flatMap((limit) => wrap(limit.text, width, '  ')));
@@ -83,17 +88,47 @@ function endOf({ state, lease }: TaskView): string {
   return `${code} after ${countText(lease?.failures ?? 0, 'failure')}`;
 }
 
-function specFacts(spec: TaskSpec, nowMs: number): [string, string][] {
-  const gpu = spec.gpuMemoryMiB === 0 ? '' : `, ${showMiB(spec.gpuMemoryMiB)} of GPU memory`;
-  const facts: [string, string][] = [
-    ['Runs', workText(spec.work)],
-    ['Needs', `${showMiB(spec.memoryMiB)} of memory${gpu}`],
-    ['Priority', `${spec.priority}; ${spec.retries === 1 ? '1 retry' : `${spec.retries} retries`}`],
-  ];
-  return [...facts, ...optionFacts(spec, nowMs)];
+export function factLines(facts: readonly Fact[], { width = 80, suggest = (text) => text }: ShowOptions): string[] {
+  const indent = Math.max(...facts.map(([name]) => name.length)) + 2;
+  // The task's own command is no suggestion.
+  return facts.flatMap(([name, text]) =>
+    name === 'Runs'
+      ? wrap(text, width, name.padEnd(indent))
+      : wrapAroundCommands(suggest(text), width, name.padEnd(indent)),
+  );
 }
 
-function outputFacts({ id, run, state, lease }: TaskView, spec: TaskSpec | null, bucket: string): [string, string][] {
+export const waitFacts = (reason: WaitReason | null): Fact[] => (reason === null ? [] : [['Reason', reason.text]]);
+
+export function needsFacts({ cpus, memoryMiB, gpuMemoryMiB, work: { gpus = 0 } }: TaskSpec): Fact[] {
+  const needs = [
+    `${showMiB(memoryMiB)} of memory`,
+    cpus === undefined ? [] : countText(cpus, 'vCPU'),
+    gpus === 0 ? [] : countText(gpus, 'GPU'),
+    gpuMemoryMiB === 0 ? [] : `${showMiB(gpuMemoryMiB)} of GPU memory`,
+  ];
+  return [['Needs', needs.flat().join(', ')]];
+}
+
+export function usageFacts(attempts: readonly Attempt[], spec: TaskSpec | null, nowMs: number): Fact[] {
+  const usage = totalUsage(attempts, nowMs);
+  if (usage === null) return [];
+  const { peakMemoryMiB, cpuMs, meanCpus, unmeasured } = usage;
+  const share = spec === null ? '' : ` (${Math.round((100 * peakMemoryMiB) / spec.memoryMiB)}%)`;
+  const cpuTime = cpuMs < 60_000 ? `${(cpuMs / 1_000).toFixed(1)}s` : showSpan(cpuMs);
+  const facts: Fact[] = [
+    ['Used', `${showMiB(peakMemoryMiB)} of memory at the peak${share}`],
+    ['', `${cpuTime} of CPU time, ${countText(meanCpus, 'vCPU')} on average`],
+  ];
+  return unmeasured === 0 ? facts : [...facts, ['', `without ${countText(unmeasured, 'execution')} with no sample`]];
+}
+
+const settingFacts = (spec: TaskSpec, nowMs: number): Fact[] => [
+  ['Priority', `${spec.priority}; ${spec.retries === 1 ? '1 retry' : `${spec.retries} retries`}`],
+  ...optionFacts(spec, nowMs),
+];
+
+function outputFacts({ id, run, state, lease }: TaskView, spec: TaskSpec | null, bucket: string): Fact[] {
   const uri = outputUriOf(bucket, lease);
   if (lease?.output?.files === 0) return [['Output', 'none: the task wrote no file into the folder']];
   if (uri !== null && lease?.output !== undefined) {
@@ -128,7 +163,7 @@ const attemptColumns = (nowMs: number): Column<Attempt>[] => [
   },
 ];
 
-function costText({ usd, without }: Cost): string {
+export function costText({ usd, without }: Cost): string {
   const sum = usd > 0 && usd < 0.0001 ? 'less than $0.0001' : `$${usd.toFixed(usd > 0 && usd < 0.1 ? 4 : 2)}`;
   return without === null ? sum : `${sum}, without ${without}`;
 }

@@ -8,6 +8,7 @@ import { isFinal, type TaskView } from '../../../aws/tasks/view.js';
 import { Field, parsed } from '../../../core/spec/field.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import { readMiB } from '../../../core/tasks/queue/units.js';
+import { totalUsage } from '../../../core/tasks/usage.js';
 import { countText, several, showBytes } from '../../../core/text/format.js';
 import { suggestion } from '../../../core/text/nearest.js';
 import { visible } from '../../../core/text/printable.js';
@@ -21,8 +22,9 @@ import { readNoticeWarning } from '../../client/tasks/notice-fit.js';
 import { putTasks } from '../../client/tasks/put.js';
 import type { QueueReader, Snapshot } from '../../client/tasks/reader.js';
 import { nextRun } from '../../client/tasks/retry.js';
+import { readWaitReason } from '../../client/tasks/waiting.js';
 import { renewFolders } from '../../client/tasks/workdir.js';
-import { addClusterOptions, type ClusterFlags } from '../flags.js';
+import { addClusterOptions, addPriceOptions, type ClusterFlags, onDemandPricesIn, type PriceFlags } from '../flags.js';
 import { type CommandSession, withSession } from '../session.js';
 import { stoppable } from '../signals.js';
 import { terminalWidth } from '../table.js';
@@ -35,6 +37,7 @@ import { jsonLines } from './json-lines.js';
 import { inOrder, listJson, listText, readStates } from './list.js';
 import { writeLog } from './logs.js';
 import { showJson, showText } from './show.js';
+import { arrayJson, arrayText } from './show-array.js';
 
 interface Place {
   readonly session: CommandSession;
@@ -67,7 +70,12 @@ export function register(program: Command): void {
       .option('--all', 'List all tasks.'),
   ).action(act(list));
   addClusterOptions(
-    tasks.command('show').description('Show a task with its cost and its last log lines.').argument('<id>'),
+    addPriceOptions(
+      tasks
+        .command('show')
+        .description('Show why a task waits, what it used and cost, and its last log lines.')
+        .argument('<id>', 'ID of a task, or of an array for its sums.'),
+    ),
   ).action(act(show));
   addClusterOptions(
     tasks
@@ -119,7 +127,7 @@ export function register(program: Command): void {
   }
 }
 
-interface Flags extends ClusterFlags, GetFlags {
+interface Flags extends ClusterFlags, GetFlags, PriceFlags {
   readonly state?: string;
   readonly all?: boolean;
   readonly interval?: string;
@@ -212,21 +220,32 @@ function single([task, ...others]: readonly TaskView[]): TaskView {
   throw new UserError(`"${task?.array}" is an array. Name one of its tasks, such as ${task?.id}.`);
 }
 
-async function show(place: Place, ids: readonly string[]): Promise<number> {
+async function show(place: Place, ids: readonly string[], flags: Flags): Promise<number> {
   const { session, cluster, store, reader } = place;
-  const { tasks, nowMs } = await look(reader);
-  const task = single(pick(ids, tasks, cluster));
+  const prices = await onDemandPricesIn(flags);
+  const snapshot = await look(reader);
+  const { nowMs } = snapshot;
+  const picked = pick(ids, snapshot.tasks, cluster);
+  const task = picked.find(({ state }) => state === 'waiting') ?? single(picked.slice(0, 1));
+  const id = picked.length > 1 ? task.array : null;
+  const runs = id === null ? [task] : snapshot.tasks.filter(({ array }) => array === id);
+  const attempts = runs.flatMap(({ lease }) => lease?.attempts ?? []);
   const spec = await specOf(store, task);
-  const cost = await costOf(session, task.lease?.attempts ?? [], nowMs);
+  const [cost, waiting] = await Promise.all([
+    costOf(session, attempts, nowMs, prices),
+    readWaitReason(place, task, spec, snapshot),
+  ]);
+  const options = { width: terminalWidth(), suggest: session.suggest, waiting };
+  if (id !== null) {
+    const array = { id, tasks: picked, attempts, spec, cost, waiting, nowMs };
+    if (session.json) writeJson(arrayJson(array));
+    else write(arrayText(array, session.colors, options));
+    return 0;
+  }
   const noticeWarning = await readNoticeWarning(place, task, spec);
-  if (session.json) writeJson({ ...showJson(task, spec, cost, store.bucket), noticeWarning });
-  else
-    write(
-      showText(task, spec, cost, nowMs, session.colors, store.bucket, noticeWarning, {
-        width: terminalWidth(),
-        suggest: session.suggest,
-      }),
-    );
+  const usage = totalUsage(attempts, nowMs);
+  if (session.json) writeJson({ ...showJson(task, spec, cost, store.bucket), usage, waiting, noticeWarning });
+  else write(showText(task, spec, cost, nowMs, session.colors, store.bucket, noticeWarning, options));
   return 0;
 }
 

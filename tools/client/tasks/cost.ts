@@ -1,12 +1,13 @@
 /**
- * Computes the cost of a task's executions: its share of the node, multiplied by the node's price. EC2 provides 90
- * days of spot prices, but no on-demand prices.
+ * Computes the cost of executions: the share of the node, multiplied by the node's price. EC2 provides 90 days of spot
+ * prices, and the AWS Price List has today's on-demand prices.
  */
 import { deniedAction } from '../../../aws/failure.js';
 import type { Attempt } from '../../../core/tasks/queue/task.js';
+import { readOnDemand } from '../savings/read.js';
 import type { Session } from '../session.js';
-import { poolName } from '../view/answers.js';
-import { readSpotHistory, spentOn } from '../view/prices.js';
+import type { Unseen } from '../view/answers.js';
+import { costOf as costOfNode, NO_PRICES, type PriceBook, readSpotHistory } from '../view/prices.js';
 
 export interface Cost {
   /** Cost of the executions with a known price. */
@@ -15,28 +16,46 @@ export interface Cost {
   readonly without: string | null;
 }
 
-export async function costOf(session: Session, attempts: readonly Attempt[], nowMs: number): Promise<Cost> {
+/** @param givenPrices on-demand prices from the user, which take precedence over the price list */
+export async function costOf(
+  session: Session,
+  attempts: readonly Attempt[],
+  nowMs: number,
+  givenPrices = NO_PRICES.onDemand,
+): Promise<Cost> {
   const spot = attempts.filter(({ lifecycle }) => lifecycle === 'spot');
-  const onDemand = attempts.length - spot.length;
-  const missing = onDemand === 0 ? [] : [`${onDemand} on-demand (EC2 has no list of these prices)`];
+  const onDemand = attempts.filter(({ lifecycle }) => lifecycle !== 'spot');
   const endOf = ({ endedMs }: Attempt): number => endedMs ?? nowMs;
-  const fromMs = Math.min(...spot.map(({ startedMs }) => startedMs));
-  let history: Awaited<ReturnType<typeof readSpotHistory>>;
-  try {
-    history = await readSpotHistory(session, spot, fromMs, Math.max(...spot.map(endOf)));
-  } catch (error) {
-    const denied = deniedAction(error);
-    if (denied === null) throw error;
-    return { usd: 0, without: `all, because the permission ${denied.action} is missing` };
+  const fromMs = spot.reduce((first, { startedMs }) => Math.min(first, startedMs), Number.POSITIVE_INFINITY);
+  const toMs = spot.reduce((last, attempt) => Math.max(last, endOf(attempt)), 0);
+  const types = onDemand.map(({ instanceType }) => instanceType);
+  const unseen: Unseen[] = [];
+  let missingPermission: string | null = null;
+  const [history, listed] = await Promise.all([
+    readSpotHistory(session, spot, fromMs, toMs).catch((error: unknown) => {
+      const denied = deniedAction(error);
+      if (denied === null) throw error;
+      missingPermission = `the permission ${denied.action} is missing`;
+      return NO_PRICES.spot;
+    }),
+    readOnDemand(session, types, givenPrices, unseen),
+  ]);
+  if (missingPermission !== null && onDemand.length === 0) {
+    return { usd: 0, without: `all, because ${missingPermission}` };
   }
+  const book: PriceBook = { spot: history, onDemand: listed };
   let usd = 0;
-  let unpriced = 0;
-  for (const attempt of spot) {
-    const pool = poolName(attempt.instanceType, attempt.zone);
-    const cost = spentOn(history.get(pool), attempt.startedMs, endOf(attempt));
-    if (cost === null) unpriced += 1;
+  const unpriced = { spot: 0, onDemand: 0 };
+  for (const attempt of attempts) {
+    const cost = costOfNode(attempt, attempt.startedMs, endOf(attempt), book);
+    if (cost === null) unpriced[attempt.lifecycle === 'spot' ? 'spot' : 'onDemand'] += 1;
     else usd += cost * attempt.share;
   }
-  if (unpriced > 0) missing.push(`${unpriced} on spot (EC2 has no price for that time)`);
+  const missing: string[] = [];
+  const listProblem = unseen[0]?.why.replace(/\.$/, '') ?? 'set the price with --on-demand-price';
+  if (unpriced.onDemand > 0) missing.push(`${unpriced.onDemand} on-demand (${listProblem})`);
+  if (unpriced.spot > 0) {
+    missing.push(`${unpriced.spot} on spot (${missingPermission ?? 'EC2 has no price for that time'})`);
+  }
   return { usd, without: missing.length === 0 ? null : missing.join(', ') };
 }

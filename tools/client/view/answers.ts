@@ -1,6 +1,6 @@
 /** The responses of AWS about a cluster. */
 import type { SpotPrice, TargetAnswer } from '../../../aws/describe.js';
-import type { NodeView } from '../../../core/cloud.js';
+import type { LaunchRefusal, NodeView } from '../../../core/cloud.js';
 import type { ReleaseRecord } from '../../../core/release/record.js';
 import type { SlotLaunch } from '../../../core/slots/slot-generation.js';
 import type { Spec } from '../../../core/spec/spec.js';
@@ -81,6 +81,12 @@ export interface BootFailure {
   readonly reason: string | null;
 }
 
+export interface SlotRefusal {
+  readonly refusal: LaunchRefusal;
+  /** True if a later attempt has launched a node. */
+  readonly hasLaunched: boolean;
+}
+
 export interface Answers {
   readonly atMs: number;
   /** When the spec last changed. Absent or null: unknown. */
@@ -94,6 +100,8 @@ export interface Answers {
   readonly reports: readonly ReportHead[];
   /** Slot records of empty slots. */
   readonly slotRecords: ReadonlyMap<number, SlotLaunch>;
+  /** Why EC2 last refused a launch, for slots that are empty or have fallen back to on-demand. Absent: not read. */
+  readonly refusals?: ReadonlyMap<number, SlotRefusal>;
   /** Absent or null: there is none, or it was not read. */
   readonly release?: ReleaseRecord | null;
   /** Slots whose last nodes could not boot. Absent: not read. */

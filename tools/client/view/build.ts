@@ -42,6 +42,7 @@ export function viewOf(spec: Spec, region: string, answers: Answers): ClusterVie
     spotUsdPerHour: live.reduce((sum, { usdPerHour }) => sum + (usdPerHour ?? 0), 0),
     ended: answers.nodes.filter(gone).sort((a, b) => endOf(b) - endOf(a) || (a.instanceId < b.instanceId ? -1 : 1)),
     load: measuredLoad(answers.nodes),
+    refusals: answers.refusals,
     reports: answers.reports,
     prices: answers.prices,
     unseen: answers.unseen,

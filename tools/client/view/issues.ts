@@ -4,6 +4,7 @@ import { repairText } from '../../../core/release/repair-tag.js';
 import { neededAfterLoss, poolName, possibleLossesOf } from '../../../core/safety/check.js';
 import { attemptCapacityType } from '../../../core/slots/launch.js';
 import { isBootOverdue, partitionedNodes } from '../../../core/slots/nodes.js';
+import { isSpotQuota } from '../../../core/slots/refusal.js';
 import { slotLabel } from '../../../core/slots/slot-generation.js';
 import { FAILED_PULL, STOPPED_UPDATE } from '../../../core/slots/tags.js';
 import { isPaused, type Spec, slotsOf } from '../../../core/spec/spec.js';
@@ -190,9 +191,18 @@ function capacity(view: Observed): Issue[] {
     ({ node, condition }) =>
       node.lifecycle === 'on-demand' && condition !== 'ending' && (node.slotLaunch?.slot ?? 0) >= base,
   );
-  if (extra.length > 0 && slots.length > 0) {
-    const text = `${countText(extra.length, 'node')} on-demand because there was no spot capacity. The agents return to spot when capacity is available.`;
-    found.push(issueOf('on-demand', text, extra));
+  const overQuota = extra.filter(({ node }) => {
+    const refusal = view.refusals?.get(node.slotLaunch?.slot ?? -1)?.refusal;
+    return refusal !== undefined && isSpotQuota(refusal);
+  });
+  if (overQuota.length > 0) {
+    const text = `${countText(overQuota.length, 'node')} on-demand because the account has reached its spot quota. On-demand nodes cost more. Request an increase in Service Quotas. To see the quota, run: synkti doctor`;
+    found.push(issueOf('spot-quota', text, overQuota));
+  }
+  const withoutSpot = extra.filter((row) => !overQuota.includes(row));
+  if (withoutSpot.length > 0 && slots.length > 0) {
+    const text = `${countText(withoutSpot.length, 'node')} on-demand because there was no spot capacity. The agents return to spot when capacity is available.`;
+    found.push(issueOf('on-demand', text, withoutSpot));
   }
   return found;
 }

@@ -1,6 +1,6 @@
 /**
  * Reads a cluster: its nodes, one call for each target group, spot prices, the list of incident reports, and the slot
- * records of empty slots. Only the nodes are required. Other data that cannot be read is listed, so that status works
+ * records of slots that are empty or on-demand. Only the nodes are required. Other data that cannot be read is listed, so that status works
  * with few permissions.
  */
 
@@ -11,8 +11,10 @@ import { nodeView } from '../../../aws/ec2.js';
 import { describeTargetsWithChecks } from '../../../aws/failed-checks.js';
 import { inParallel } from '../../../aws/parallel.js';
 import { s3Calls } from '../../../aws/s3.js';
+import type { SlotRecord } from '../../../core/cloud.js';
 import { type ReleaseRecord, releaseIn } from '../../../core/release/record.js';
 import { failedBoots, inSlot, isHolder } from '../../../core/slots/nodes.js';
+import { refusalFor } from '../../../core/slots/refusal.js';
 import type { SlotLaunch } from '../../../core/slots/slot-generation.js';
 import { TAG } from '../../../core/slots/tags.js';
 import { type Spec, slotsOf } from '../../../core/spec/spec.js';
@@ -24,6 +26,7 @@ import {
   type OpsNode,
   REPORTS,
   type ReportHead,
+  type SlotRefusal,
   type TargetGroupAnswer,
   targetGroupsOf,
   type Unseen,
@@ -31,7 +34,7 @@ import {
 import { readSpotPrices } from './prices.js';
 
 const PAGE = 1_000;
-/** Maximum number of empty slots whose slot records are read. */
+/** Maximum number of slot records that are read. */
 const MAX_SLOT_RECORDS = 20;
 /** Maximum time to list the incident reports. S3 returns about 10,000 per second. */
 const REPORTS_MS = 10_000;
@@ -68,10 +71,10 @@ export async function readAnswers(session: Session, spec: Spec, known: Known = {
     known.reports ?? orElse(REPORTS, readReports(session, spec.bucket, unseen), []),
     orElse('the release record', readRelease(session, spec), null),
   ]);
-  const slotRecords = await orElse('slot records', readSlotRecords(session, spec, nodes), new Map());
+  const records = await orElse('slot records', readSlotRecords(session, spec, nodes), { slotRecords: new Map() });
   const bootFailures = await orElse('console output', readBootFailures(session, spec, nodes), []);
   const answered = groups.filter((group) => group !== null);
-  return { atMs: Date.now(), nodes, groups: answered, prices, reports, slotRecords, release, bootFailures, unseen };
+  return { atMs: Date.now(), nodes, groups: answered, prices, reports, ...records, release, bootFailures, unseen };
 }
 
 async function readRelease(session: Session, { bucket }: Spec): Promise<ReleaseRecord | null> {
@@ -149,24 +152,33 @@ export async function readReports(
   return reports.sort((a, b) => b.writtenMs - a.writtenMs || (a.key < b.key ? -1 : 1));
 }
 
-async function readSlotRecords(
+export async function readSlotRecords(
   session: Session,
   spec: Spec,
   nodes: readonly OpsNode[],
-): Promise<ReadonlyMap<number, SlotLaunch>> {
-  const held = new Set(nodes.filter(isHolder).map(({ slotLaunch }) => slotLaunch?.slot));
-  const empty: number[] = [];
-  for (const slot of slotsOf(spec)) if (!held.has(slot) && empty.length < MAX_SLOT_RECORDS) empty.push(slot);
-  if (empty.length === 0) return new Map();
+): Promise<Pick<Answers, 'slotRecords' | 'refusals'>> {
+  const holders = nodes.filter(isHolder);
+  const held = new Set(holders.map(({ slotLaunch }) => slotLaunch?.slot));
+  const empty = [...slotsOf(spec)].filter((slot) => !held.has(slot));
+  // Only a later attempt can have fallen back from spot.
+  const fallbacks = holders.flatMap(({ lifecycle, slotLaunch }) =>
+    lifecycle === 'on-demand' && slotLaunch !== null && slotLaunch.attempt > 0 ? slotLaunch.slot : [],
+  );
+  const slots = [...new Set([...empty, ...fallbacks])].slice(0, MAX_SLOT_RECORDS);
+  const slotRecords = new Map<number, SlotLaunch>();
+  const refusals = new Map<number, SlotRefusal>();
+  if (slots.length === 0) return { slotRecords, refusals };
   const client = await session.client('s3');
   const s3 = s3Calls(() => client);
   const options = { abortSignal: AbortSignal.timeout(10_000) };
-  const slotRecords = await inParallel(empty, (slot) => s3.readSlotRecord({ bucket: spec.bucket, slot }, options));
-  return new Map(
-    slotRecords.flatMap((slotRecord) =>
-      slotRecord === null ? [] : [[slotRecord.slotLaunch.slot, slotRecord.slotLaunch] as const],
-    ),
-  );
+  for (const record of await inParallel(slots, (slot) => s3.readSlotRecord({ bucket: spec.bucket, slot }, options))) {
+    if (record === null) continue;
+    const { slotLaunch, launched }: SlotRecord = record;
+    if (!held.has(slotLaunch.slot)) slotRecords.set(slotLaunch.slot, slotLaunch);
+    const refusal = refusalFor(record.refusal, slotLaunch);
+    if (refusal !== null) refusals.set(slotLaunch.slot, { refusal, hasLaunched: launched !== undefined });
+  }
+  return { slotRecords, refusals };
 }
 
 /** Limits the calls. Most slots fail for the same reason. */

@@ -4,7 +4,8 @@ import type { HealthState, SpotPrice } from '../../../aws/describe.js';
 import type { ReleaseState } from '../../../core/release/record.js';
 import type { SlotGeneration, SlotLaunch } from '../../../core/slots/slot-generation.js';
 import { type MeasuredLoad, type Spec, slotsOf } from '../../../core/spec/spec.js';
-import type { OpsNode, ReportHead, Unseen } from './answers.js';
+import type { WaitReason } from '../../../core/tasks/waiting.js';
+import type { Answers, OpsNode, ReportHead, Unseen } from './answers.js';
 
 /**
  * - booting: launched, but does not serve yet
@@ -133,6 +134,9 @@ const ISSUE_LEVELS = {
   'replicas-pool': 'risk',
   'few-pools': 'risk',
   leaving: 'risk',
+  'spot-quota': 'risk',
+  'tasks-blocked': 'risk',
+  'tasks-waiting': 'waiting',
   starting: 'waiting',
   standby: 'waiting',
   unbalanced: 'waiting',
@@ -162,6 +166,8 @@ export interface Issue {
   readonly cause?: string;
   /** The command that shows more about the cause. */
   readonly command?: string;
+  /** Only for tasks that wait. */
+  readonly reason?: WaitReason['kind'];
 }
 
 /** @param rows the affected nodes */
@@ -198,6 +204,7 @@ export interface ClusterView {
   readonly spotUsdPerHour: number;
   /** Terminated nodes that EC2 still shows (for about one hour), newest first. */
   readonly ended: readonly OpsNode[];
+  readonly refusals?: Answers['refusals'];
   readonly reports: readonly ReportHead[];
   readonly prices: readonly SpotPrice[];
   /** The measured load of a cluster that scales with it. Empty: unknown. */

@@ -52,9 +52,17 @@ describe('costOf', () => {
     const cost = await costOf(session, attempts, NOW_MS);
     expect(cost.usd).toBeCloseTo(0.04, 10);
     expect(cost.without).toBe(
-      '1 on-demand (EC2 has no list of these prices), 1 on spot (EC2 has no price for that time)',
+      '1 on-demand (set the price with --on-demand-price), 1 on spot (EC2 has no price for that time)',
     );
     expect(session.inputs).toMatchObject([{ Filters: [{ Values: ['us-east-1a', 'us-east-1b'] }] }]);
+  });
+
+  it('charges the same share of an on-demand node, even without the spot prices', async () => {
+    const attempts = [attemptOf(1, hour), attemptOf(2, { ...hour, lifecycle: 'on-demand', share: 0.25 })];
+    expect(await costOf(sessionWith(denied), attempts, NOW_MS, new Map([[InstanceType, 0.08]]))).toEqual({
+      usd: 0.02,
+      without: '1 on spot (the permission ec2:DescribeSpotPriceHistory is missing)',
+    });
   });
 
   it('returns no cost when the permission is missing', async () => {

@@ -1,0 +1,170 @@
+/**
+ * Explains why a task waits, from what a client can read. Nodes do not record why they pass over a task, so this
+ * follows the way that it has to go: a type must hold it, a limit must allow the node, EC2 must launch the node, and
+ * the node must have room.
+ */
+import type { LaunchRefusal } from '../cloud.js';
+import { fits, type Resources } from '../resources.js';
+import { type InstanceSize, instanceSize, taskCapacity } from '../scaling/instance-sizes.js';
+import { refusalText } from '../slots/refusal.js';
+import type { Spec } from '../spec/spec.js';
+import { countText, elapsedText, several } from '../text/format.js';
+import { SECOND_MS } from '../units.js';
+
+export interface WaitReason {
+  readonly kind:
+    | 'cannot-run'
+    | 'quota'
+    | 'no-capacity'
+    | 'launch-failed'
+    | 'launching'
+    | 'limit'
+    | 'no-room'
+    | 'next'
+    | 'unknown';
+  /** One or more sentences, with the way out if there is one. */
+  readonly text: string;
+  /** True if the task will probably not start until a person changes something. */
+  readonly needsAction: boolean;
+}
+
+export interface WaitingTask {
+  /** Null if the task's spec was not read. */
+  readonly need: Resources | null;
+  /** Why a submission would refuse the task today, as the end of a sentence, or null if it would not. */
+  readonly unfit: string | null;
+  readonly waitedMs: number;
+  /** The number of waiting tasks that come before it in the queue. */
+  readonly ahead: number;
+}
+
+export interface SlotFacts {
+  /** The state of the slot's node. A draining node takes no tasks, so its slot counts as empty. */
+  readonly state: 'serving' | 'starting' | 'empty';
+  /** The size of the node, or of the one that is to be launched. Null if it is unknown. */
+  readonly size: InstanceSize | null;
+  /** Why EC2 refused the last launch, or null if it did not. */
+  readonly refusal: LaunchRefusal | null;
+}
+
+export interface WaitFacts {
+  /** The spec with what the size record adds, if the reader may see that. */
+  readonly spec: Spec;
+  /** Null if the reader may not see the nodes. */
+  readonly slots: readonly SlotFacts[] | null;
+  /** The number of running tasks. */
+  readonly running: number;
+  /** The number of nodes that run them, or null if the leases were not read. */
+  readonly busyNodes: number | null;
+  readonly nowMs: number;
+}
+
+/** A node with room takes a new task within this time. */
+const PICKUP_MS = 10 * SECOND_MS;
+
+const reason = (kind: WaitReason['kind'], text: string, needsAction = false): WaitReason => ({
+  kind,
+  text,
+  needsAction,
+});
+
+export function whyWaiting(task: WaitingTask, facts: WaitFacts): WaitReason {
+  const { spec, slots } = facts;
+  if (task.unfit !== null) return reason('cannot-run', `It cannot start: it ${task.unfit}`, true);
+  const holds = (size: InstanceSize | null): boolean => canHold(spec, size, task.need);
+  const beyond = beyondVCpuLimit(spec, holds);
+  if (beyond !== null) return reason('limit', beyond, true);
+  if (slots === null) return withoutNodes(task, facts);
+
+  const suitable = slots.filter(({ size }) => holds(size));
+  const serving = suitable.filter(({ state }) => state === 'serving').length;
+  if (serving > 0 && task.ahead === 0 && task.waitedMs < PICKUP_MS) {
+    return reason('next', 'It is new. A node with room takes it within seconds.');
+  }
+  const limit = limitText(facts, slots.length);
+  const launch = launchReason(suitable);
+  if (launch !== null) return limit === null ? launch : { ...launch, text: `${launch.text} ${limit}` };
+  if (serving === 0) return withoutSuitableNode(spec, slots.length, limit);
+  if (facts.running === 0) {
+    const text = 'No task runs, so a node should take one within seconds. If none does, run: synkti logs';
+    return reason('next', text);
+  }
+  const nodes = serving < slots.length ? 'node of sufficient size' : 'node';
+  const full = `No ${nodes} has room: ${loadText(task, facts)}`;
+  return limit === null ? reason('no-room', full) : reason('limit', `${full} ${limit}`);
+}
+
+/** What is unknown counts as large enough. */
+function canHold({ workloads }: Spec, size: InstanceSize | null, need: Resources | null): boolean {
+  if (size === null || need === null) return true;
+  const { cpus, memoryMiB, gpus } = taskCapacity(size);
+  const givenMiB = workloads.find((workload) => workload.kind === 'tasks')?.memoryMiB;
+  return fits(need, { cpus, memoryMiB: givenMiB ?? memoryMiB, ...(gpus > 0 && { gpus }) });
+}
+
+function beyondVCpuLimit({ scaling, launch }: Spec, holds: (size: InstanceSize | null) => boolean): string | null {
+  const limit = scaling?.totalVCpuMax;
+  const sizes = launch.pools.map(({ instanceType }) => instanceSize(instanceType)).filter(holds);
+  const least = Math.min(...sizes.map((size) => size?.vCpus ?? 0));
+  if (limit === undefined || sizes.length === 0 || least <= limit) return null;
+  return `It cannot start: the smallest node that holds it has ${least} vCPUs, but capacity.totalVCpuMax is ${limit}. Raise the limit, or request less.`;
+}
+
+function launchReason(slots: readonly SlotFacts[]): WaitReason | null {
+  const pending = slots.filter(({ state }) => state !== 'serving');
+  if (pending.length === 0) return null;
+  const refusals = pending.flatMap(({ state, refusal }) => (state === 'empty' ? (refusal ?? []) : []));
+  const refusal = refusals.find(({ kind }) => kind !== 'capacity') ?? refusals[0];
+  const launching = pending.length - refusals.length;
+  const progress = `${launching === 1 ? 'A node is' : `${launching} nodes are`} being launched.`;
+  if (refusal === undefined) return reason('launching', progress);
+  const text = `${refusalText(refusal)}${launching === 0 ? '' : ` ${progress}`}`;
+  if (refusal.kind === 'capacity') return reason('no-capacity', text);
+  return reason(refusal.kind === 'quota' ? 'quota' : 'launch-failed', text, true);
+}
+
+const followsQueue = ({ scaling }: Spec): boolean => scaling?.targets.some(({ metric }) => metric === 'tasks') === true;
+
+/** Names the limit that keeps the cluster from growing. Returns null if it may grow, or if it never does. */
+function limitText({ spec: { scaling, sizeLimit }, nowMs }: WaitFacts, nodes: number): string | null {
+  if (scaling === undefined) return null;
+  const { pin, max, totalVCpuMax } = scaling;
+  if (pin !== undefined && pin.untilMs > nowMs) {
+    return `"synkti scale" holds the cluster at ${countText(pin.desired, 'node')} for another ${elapsedText(pin.untilMs - nowMs)}.`;
+  }
+  if (sizeLimit === 'totalVCpuMax' && totalVCpuMax !== undefined) {
+    return `Another node would exceed the limit of ${totalVCpuMax} vCPUs. To allow more, raise capacity.totalVCpuMax.`;
+  }
+  if (sizeLimit !== 'max' && nodes < max) return null;
+  return `The cluster is at its limit of ${countText(max, 'node')}. To allow more, raise capacity.max.`;
+}
+
+function withoutSuitableNode(spec: Spec, nodes: number, limit: string | null): WaitReason {
+  const lack = nodes === 0 ? 'The cluster has no nodes.' : 'No node of the cluster is large enough for it.';
+  if (limit !== null) return reason('limit', `${lack} ${limit}`, nodes === 0);
+  if (followsQueue(spec))
+    return reason('launching', `${lack} The cluster is about to add one. If it does not, run: synkti doctor`);
+  if (nodes === 0) return reason('limit', `${lack} To add one, run: synkti scale 1`, true);
+  const types = several([...new Set(spec.launch.pools.map(({ instanceType }) => instanceType))].sort(), 3);
+  const fix = `Request less, remove the small types from the cluster (${types}), or use Scaling.queue, which launches nodes that fit.`;
+  return reason('cannot-run', `${lack} ${fix}`, true);
+}
+
+function loadText({ ahead }: WaitingTask, { running }: WaitFacts): string {
+  const runs = running === 0 ? 'no task runs' : `${countText(running, 'task runs', 'tasks run')}`;
+  return ahead === 0 ? `${runs}.` : `${runs}, and ${countText(ahead, 'is', 'are')} ahead in the queue.`;
+}
+
+/** The leases still show how many nodes are busy. */
+function withoutNodes(task: WaitingTask, facts: WaitFacts): WaitReason {
+  const { spec, busyNodes } = facts;
+  const most = spec.scaling?.max ?? spec.desired;
+  if (most === 0) return withoutSuitableNode(spec, 0, limitText(facts, 0));
+  if ((busyNodes ?? 0) < most) {
+    const text = `In the cluster, ${loadText(task, facts)} You may not read its nodes and launches. For the reason, ask an operator to run: synkti status`;
+    return reason('unknown', text);
+  }
+  const full = `All nodes are busy: ${loadText(task, facts)}`;
+  const limit = limitText(facts, most);
+  return limit === null ? reason('no-room', full) : reason('limit', `${full} ${limit}`);
+}

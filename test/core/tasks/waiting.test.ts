@@ -1,0 +1,71 @@
+import { describe, expect, it } from 'vitest';
+import { NO_RESOURCES } from '../../../core/resources.js';
+import { instanceSize } from '../../../core/scaling/instance-sizes.js';
+import { DEFAULT_SCALING, type ScalingSpec, type Spec } from '../../../core/spec/spec.js';
+import { type SlotFacts, type WaitFacts, type WaitingTask, whyWaiting } from '../../../core/tasks/waiting.js';
+import { wallMs } from '../../../core/time.js';
+import { specOf } from '../fixtures.js';
+
+const BASE = specOf({ desired: 2 });
+const pools = ['m7g.large', 'm7g.8xlarge'].map((instanceType) => ({ instanceType, zone: 'a', subnetId: 's' }));
+const FIXED: Spec = { ...BASE, launch: { ...BASE.launch, pools } };
+
+function queue(change: Partial<ScalingSpec> = {}, more: Partial<Spec> = {}): Spec {
+  const targets = [{ metric: 'tasks', perNode: 4 }] as const;
+  const scaling = { ...DEFAULT_SCALING, min: 0, max: 10, targets, overprovision: 0, schedule: [], ...change };
+  return { ...FIXED, scaling, ...more };
+}
+
+const slot = (state: SlotFacts['state'], type = 'm7g.large'): SlotFacts => ({
+  state,
+  size: instanceSize(type),
+  refusal: null,
+});
+const refused = (kind: 'capacity' | 'quota' | 'configuration', code: string): SlotFacts => ({
+  ...slot('empty'),
+  refusal: { generation: 1, kind, code },
+});
+const SMALL = slot('serving');
+const LARGE_TASK = { need: { ...NO_RESOURCES, memoryMiB: 100 * 1024 } };
+
+const why = (facts: Partial<WaitFacts>, task: Partial<WaitingTask> = {}) =>
+  whyWaiting(
+    { need: { ...NO_RESOURCES, memoryMiB: 512 }, unfit: null, waitedMs: 60_000, ahead: 3, ...task },
+    { spec: queue(), slots: [SMALL, SMALL], running: 4, busyNodes: 2, nowMs: 0, ...facts },
+  );
+
+describe('why a task waits', () => {
+  it.each<[string, string, boolean, Partial<WaitFacts>, Partial<WaitingTask>?]>([
+    ['no-room', 'No node has room: 4 tasks run, and 3 are ahead in the queue.', false, {}],
+    ['next', 'It is new.', false, {}, { waitedMs: 1_000, ahead: 0 }],
+    ['next', 'synkti logs', false, { running: 0 }],
+    ['launching', '2 nodes are being launched.', false, { slots: [SMALL, slot('starting'), slot('empty')] }],
+    ['launching', 'has no nodes. The cluster is about to add one.', false, { slots: [] }],
+    ['no-capacity', 'EC2 has no capacity for a new node (None)', false, { slots: [refused('capacity', 'None')] }],
+    ['quota', 'The spot quota', true, { slots: [refused('capacity', 'None'), refused('quota', 'MaxSpotX')] }],
+    ['quota', 'A quota of the account', true, { slots: [refused('quota', 'VcpuLimitExceeded')] }],
+    ['launch-failed', '(Denied)', true, { slots: [refused('configuration', 'Denied')] }],
+    ['limit', 'limit of 2 nodes. To allow more, raise capacity.max.', false, { spec: queue({ max: 2 }) }],
+    ['limit', 'limit of 5 vCPUs', false, { spec: queue({ totalVCpuMax: 5 }, { sizeLimit: 'totalVCpuMax' }) }],
+    ['limit', 'at 2 nodes for another 1m', false, { spec: queue({ pin: { desired: 2, untilMs: wallMs(60_000) } }) }],
+    ['limit', 'synkti scale 1', true, { spec: FIXED, slots: [] }],
+    ['limit', 'has 32 vCPUs, but capacity.totalVCpuMax is 16', true, { spec: queue({ totalVCpuMax: 16 }) }, LARGE_TASK],
+    ['cannot-run', 'It cannot start: it needs more.', true, {}, { unfit: 'needs more.' }],
+    ['cannot-run', 'No node of the cluster is large enough for it. Request less', true, { spec: FIXED }, LARGE_TASK],
+  ])('%s: %s', (kind, text, needsAction, facts, task) => {
+    expect(why(facts, task)).toEqual({ kind, text: expect.stringContaining(text), needsAction });
+  });
+
+  it('counts only the nodes and launches that can hold the task', () => {
+    const slots = [slot('starting'), refused('capacity', 'None'), slot('serving', 'm7g.8xlarge')];
+    expect(why({ slots }, LARGE_TASK).text).toMatch(/^No node of sufficient size has room/);
+    expect(why({ slots: [SMALL, slot('empty', 'm7g.8xlarge')] }, LARGE_TASK).text).toBe('A node is being launched.');
+  });
+
+  it('says what the leases show to a reader who may not see the nodes', () => {
+    expect(why({ slots: null })).toMatchObject({ kind: 'unknown', text: expect.stringContaining('synkti status') });
+    expect(why({ slots: null, busyNodes: 10 }).kind).toBe('limit');
+    expect(why({ slots: null, spec: FIXED }).kind).toBe('no-room');
+    expect(why({ slots: null, spec: queue({ totalVCpuMax: 16 }) }, LARGE_TASK).needsAction).toBe(true);
+  });
+});

@@ -1,0 +1,61 @@
+import { describe, expect, it, vi } from 'vitest';
+import { arrayParts } from '../../../../core/tasks/queue/arrays.js';
+import { leaseKey } from '../../../../core/tasks/queue/keys.js';
+import { serializeLease } from '../../../../core/tasks/queue/leases.js';
+import { wallMs } from '../../../../core/time.js';
+import { readWaiting, waitingIssues } from '../../../../tools/client/view/waiting-tasks.js';
+import { opsNode, view } from '../scene.js';
+import { FakeQueue, leaseOf, NOW_MS, specOf } from '../tasks/fake-queue.js';
+
+const FULL = { kind: 'no-room', text: 'No room.', needsAction: false } as const;
+const NEVER = { kind: 'cannot-run', text: 'Too large.', needsAction: true } as const;
+
+async function issuesOf(queue: FakeQueue) {
+  return waitingIssues(await readWaiting(queue, 60_000), ({ spec }) => (spec?.memoryMiB === 99_999 ? NEVER : FULL));
+}
+
+describe('the waiting tasks in the status', () => {
+  it('are no issue while all tasks run', async () => {
+    const queue = new FakeQueue();
+    queue.submit(specOf('a'));
+    queue.hold(leaseOf(specOf('a'), 'held'));
+    expect(await issuesOf(queue)).toEqual([]);
+  });
+
+  it.each([30, 900])('need 20 reads for %i tasks, and include the old one that cannot start', async (count) => {
+    const queue = new FakeQueue();
+    for (let n = 0; n < count; n++) queue.submit(specOf(`t${n}`, { priority: 9 }));
+    queue.submit(specOf('big', { memoryMiB: 99_999, priority: 0, submittedMs: wallMs(NOW_MS - 3_600_000) }));
+    const get = vi.spyOn(queue, 'get');
+    expect(await issuesOf(queue)).toMatchObject([
+      { level: 'risk', reason: 'cannot-run', text: '1 task waits (big), submitted 1h ago. Too large.' },
+      { level: 'waiting', reason: 'no-room', text: expect.stringMatching(`^${count} tasks wait`) },
+    ]);
+    expect(get).toHaveBeenCalledTimes(20);
+  });
+
+  it('leave out the tasks of an array that run or have ended', async () => {
+    const queue = new FakeQueue();
+    for (const [key, part] of arrayParts(specOf('a'), [0, 1, 2, 3])) {
+      queue.put(key, JSON.stringify({ ...part, open: [1, 2, 3] }));
+    }
+    queue.hold(leaseOf(specOf('a-1'), 'held'));
+    queue.put(leaseKey(specOf('a-2')), serializeLease(leaseOf(specOf('a-2'), 'free')));
+    expect((await issuesOf(queue)).map(({ text }) => text)).toEqual([
+      '2 tasks wait (a-2, a-3), submitted up to 10m ago. No room.',
+    ]);
+  });
+});
+
+it('says when the spot quota is the cause of an on-demand node', () => {
+  const nodes = [
+    opsNode(0),
+    opsNode(1, 1, { lifecycle: 'on-demand' }),
+    opsNode(2, 1, { lifecycle: 'on-demand', zone: 'us-east-1b' }),
+  ];
+  const refusal = { generation: 1, kind: 'quota', code: 'MaxSpotInstanceCountExceeded' } as const;
+  expect(view(nodes, { refusals: new Map([[1, { refusal, hasLaunched: true }]]) }).issues).toMatchObject([
+    { kind: 'spot-quota', level: 'risk', slots: [1] },
+    { kind: 'on-demand', slots: [2] },
+  ]);
+});

@@ -1,0 +1,72 @@
+/**
+ * Reads what explains why tasks wait (see core/tasks/waiting.ts). The number of requests does not depend on the number
+ * of waiting tasks.
+ */
+import { deniedAction } from '../../../aws/failure.js';
+import { type Room, roomOf, whyUnfit } from '../../../aws/tasks/room.js';
+import type { TaskView } from '../../../aws/tasks/view.js';
+import { instanceSize } from '../../../core/scaling/instance-sizes.js';
+import { inSlot, isHolder } from '../../../core/slots/nodes.js';
+import { type Spec, slotsOf } from '../../../core/spec/spec.js';
+import { type TaskSpec, taskResources } from '../../../core/tasks/queue/task.js';
+import { type SlotFacts, type WaitFacts, type WaitReason, whyWaiting } from '../../../core/tasks/waiting.js';
+import { withSize } from '../open.js';
+import type { Session } from '../session.js';
+import type { Answers, OpsNode } from '../view/answers.js';
+import { readNodes, readSlotRecords } from '../view/read.js';
+import type { Snapshot } from './reader.js';
+
+/** @param spec the spec with the current number of slots */
+export function slotFacts(spec: Spec, nodes: readonly OpsNode[], refusals: Answers['refusals']): SlotFacts[] {
+  return [...slotsOf(spec)].map((slot): SlotFacts => {
+    const holders = inSlot(slot, nodes).filter(isHolder);
+    const node = holders.find(({ phase }) => phase === 'serving') ?? holders[0];
+    if (node !== undefined) {
+      const state = node.phase === 'serving' ? 'serving' : 'starting';
+      return { state, size: instanceSize(node.instanceType), refusal: null };
+    }
+    const refused = refusals?.get(slot);
+    // EC2 lists a new node some seconds after the slot record names it.
+    const refusal = refused === undefined || refused.hasLaunched ? null : refused.refusal;
+    return { state: 'empty', size: spec.slotSizes?.[slot] ?? null, refusal };
+  });
+}
+
+/** What a reason depends on, apart from the cluster's facts. */
+export interface QueuePlace {
+  /** Null if the spec was not read. */
+  readonly spec: TaskSpec | null;
+  readonly waitedMs: number;
+  readonly ahead: number;
+}
+
+export const explainWait = ({ spec, ...place }: QueuePlace, room: Room, facts: WaitFacts): WaitReason =>
+  whyWaiting({ ...place, need: spec && taskResources(spec), unfit: spec && whyUnfit(spec, facts.spec, room) }, facts);
+
+/** Returns null if the task does not wait. Users who may only submit tasks get what the queue alone shows. */
+export async function readWaitReason(
+  { session, spec }: { readonly session: Session; readonly spec: Spec },
+  task: TaskView,
+  taskSpec: TaskSpec | null,
+  { tasks, nowMs }: Pick<Snapshot, 'tasks' | 'nowMs'>,
+): Promise<WaitReason | null> {
+  if (task.state !== 'waiting') return null;
+  const [room, cluster] = await Promise.all([roomOf(session, spec), readSlots(session, spec)]);
+  const holders = tasks.flatMap(({ state, lease }) => (state === 'running' ? [lease?.holder] : []));
+  const facts = { ...cluster, running: holders.length, busyNodes: new Set(holders).size, nowMs };
+  const isAhead = ({ state, priority, submittedMs }: TaskView): boolean =>
+    state === 'waiting' && (priority === task.priority ? submittedMs < task.submittedMs : priority > task.priority);
+  const waitedMs = nowMs - (task.lease?.attempts.at(-1)?.endedMs ?? task.submittedMs);
+  return explainWait({ spec: taskSpec, waitedMs, ahead: tasks.filter(isAhead).length }, room, facts);
+}
+
+async function readSlots(session: Session, spec: Spec): Promise<Pick<WaitFacts, 'spec' | 'slots'>> {
+  try {
+    const [nodes, sized] = await Promise.all([readNodes(session, spec), withSize(session, spec)]);
+    const { refusals } = await readSlotRecords(session, sized, nodes);
+    return { spec: sized, slots: slotFacts(sized, nodes, refusals) };
+  } catch (error) {
+    if (deniedAction(error) === null) throw error;
+    return { spec, slots: null };
+  }
+}

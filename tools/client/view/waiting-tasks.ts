@@ -1,0 +1,117 @@
+/**
+ * Adds the tasks that wait to the issues of a cluster. It counts them from listings, and reads only the oldest ones,
+ * because a task that cannot start soon becomes one of those.
+ */
+import { inParallel } from '../../../aws/parallel.js';
+import { roomOf, tasksOf } from '../../../aws/tasks/room.js';
+import { type QueueStore, queueStore } from '../../../aws/tasks/store.js';
+import { arrayMemberSpec, expandOpenKey, parseArrayPart } from '../../../core/tasks/queue/arrays.js';
+import { LEASES, leaseKey, OPEN, type OpenEntry, parseArrayKey } from '../../../core/tasks/queue/keys.js';
+import { isApparentlyFree } from '../../../core/tasks/queue/leases.js';
+import { parseTaskSpec } from '../../../core/tasks/queue/parse.js';
+import type { TaskSpec } from '../../../core/tasks/queue/task.js';
+import type { WaitReason } from '../../../core/tasks/waiting.js';
+import { countText, elapsedText, several } from '../../../core/text/format.js';
+import type { Session } from '../session.js';
+import { explainWait, slotFacts } from '../tasks/waiting.js';
+import { optional } from './read.js';
+import { type ClusterView, type Issue, issueOf, LEVELS } from './view.js';
+
+/** The most open objects that are read. Each has one task, or up to 500 of an array. */
+const MAX_READS = 20;
+/** Each page of a listing has 1,000 keys. */
+const MAX_PAGES = 5;
+
+export async function withWaitingTasks(session: Session, view: ClusterView): Promise<ClusterView> {
+  if (!view.spec.workloads.some(({ kind }) => kind === 'tasks')) return view;
+  const unseen = [...view.unseen];
+  const found = await optional(session, unseen)('the task queue', readIssues(session, view), []);
+  const issues = [...view.issues, ...found].sort((a, b) => LEVELS.indexOf(a.level) - LEVELS.indexOf(b.level));
+  return { ...view, issues, unseen };
+}
+
+async function readIssues(session: Session, view: ClusterView): Promise<Issue[]> {
+  const { spec } = view;
+  const queue = await readWaiting(queueStore(await session.client('s3'), spec.bucket), tasksOf(spec).leaseMs);
+  if (queue.groups.length === 0) return [];
+  const room = await roomOf(session, spec);
+  const nodes = view.nodes.map(({ node }) => node);
+  const slots = slotFacts(spec, nodes, view.refusals);
+  const { running, nowMs } = queue;
+  const facts = { spec, slots, running, busyNodes: null, nowMs };
+  return waitingIssues(queue, (group) => explainWait({ ...group, ahead: 0 }, room, facts));
+}
+
+/** The waiting tasks of one open object. */
+interface WaitingGroup {
+  readonly ids: readonly string[];
+  /** Null if the object was not read, or is invalid. */
+  readonly spec: TaskSpec | null;
+  readonly waitedMs: number;
+}
+
+interface WaitingQueue {
+  /** The oldest come first. */
+  readonly groups: readonly WaitingGroup[];
+  /** True if more tasks may wait than the groups contain. */
+  readonly hasMore: boolean;
+  readonly running: number;
+  readonly nowMs: number;
+}
+
+/** Like tally.ts, this takes a task as running if its lease was renewed in time and is not free. */
+export async function readWaiting(store: QueueStore, leaseMs: number): Promise<WaitingQueue> {
+  const open = await store.listSome(OPEN, { pages: MAX_PAGES });
+  const { nowMs } = open;
+  if (open.entries.length === 0) return { groups: [], hasMore: false, running: 0, nowMs };
+  const leases = await store.listSome(LEASES, { pages: MAX_PAGES });
+  const held = new Set(
+    leases.entries
+      .filter(({ bytes, modifiedMs }) => !isApparentlyFree(bytes) && leases.nowMs - modifiedMs <= leaseMs)
+      .map(({ key }) => key),
+  );
+  const waits = (entry: OpenEntry): boolean => !held.has(leaseKey(entry));
+  const candidates = open.entries
+    .flatMap(({ key }) => expandOpenKey(key).find(waits) ?? [])
+    .sort((a, b) => a.submittedMs - b.submittedMs);
+  const groupOf = (entries: readonly OpenEntry[], spec: TaskSpec | null): WaitingGroup[] =>
+    entries[0] === undefined
+      ? []
+      : [{ ids: entries.map(({ id }) => id), spec, waitedMs: nowMs - entries[0].submittedMs }];
+  const read = await inParallel(candidates.slice(0, MAX_READS), async (entry) => {
+    const { key, id } = entry;
+    const stored = await store.get(key);
+    if (stored === null) return [];
+    if (parseArrayKey(key) === null) {
+      const task = parseTaskSpec(stored.body);
+      return groupOf([entry], task.ok ? task.value : null);
+    }
+    const part = parseArrayPart(stored.body);
+    if (!part.ok) return [];
+    return groupOf(expandOpenKey(key, part.value.open).filter(waits), arrayMemberSpec(part.value, id, key));
+  });
+  // The key of an array's part does not tell which of its tasks have ended.
+  const unread = candidates.slice(MAX_READS);
+  const singles = unread.filter(({ key }) => parseArrayKey(key) === null);
+  const groups = [...read.flat(), ...singles.flatMap((entry) => groupOf([entry], null))];
+  return { groups, hasMore: open.more || singles.length < unread.length, running: held.size, nowMs };
+}
+
+/** Returns one issue for each reason. */
+export function waitingIssues(
+  { groups, hasMore }: WaitingQueue,
+  explain: (group: WaitingGroup) => WaitReason,
+): Issue[] {
+  const byText = new Map<string, { reason: WaitReason; waitedMs: number; ids: string[] }>();
+  for (const group of groups) {
+    const reason = explain(group);
+    const same = byText.get(reason.text) ?? { reason, waitedMs: group.waitedMs, ids: [] };
+    same.ids.push(...group.ids);
+    byText.set(reason.text, same);
+  }
+  return [...byText.values()].map(({ reason, waitedMs, ids }) => {
+    const count = `${hasMore ? 'At least ' : ''}${countText(ids.length, 'task waits', 'tasks wait')}`;
+    const text = `${count} (${several(ids, 3)}), submitted ${ids.length > 1 ? 'up to ' : ''}${elapsedText(Math.max(0, waitedMs))} ago. ${reason.text}`;
+    return { ...issueOf(reason.needsAction ? 'tasks-blocked' : 'tasks-waiting', text), reason: reason.kind };
+  });
+}
