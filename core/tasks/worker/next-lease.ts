@@ -60,10 +60,22 @@ export function unrecoverableLease(state: WorkerState, previous: Lease, previous
  * @param end how this node's attempt ended, or null if it continues
  */
 export function changedLease(state: WorkerState, lease: Lease, change: LeaseChange, end: AttemptEnd | null): Lease {
-  const measured = withUsage(state, lease);
+  const measured = mayReturnToFirstRelease(state, lease, change) ? withoutUsage(lease) : withUsage(state, lease);
   const attempts = end === null ? measured : closeAttempt(measured, lease.fencingToken, end, state.wallMs);
   return { ...lease, ...change, attempts, nonce: newNonce(state) };
 }
+
+/**
+ * Nodes of 0.1.0 reject a lease with unknown fields, and an update can be a rollback to them. They never take a task
+ * that has ended, that belongs to an array, or that has an option of a later release, such as these common ones.
+ */
+function mayReturnToFirstRelease({ drain, tasks }: WorkerState, lease: Lease, change: LeaseChange): boolean {
+  if (drain?.isUpdate !== true || change.state === 'done' || change.state === 'failed') return false;
+  const { array, cpus, output } = tasks.get(taskKey(lease))?.spec ?? {};
+  return array === undefined && cpus === undefined && output === undefined;
+}
+
+const withoutUsage = ({ attempts }: Lease): readonly Attempt[] => attempts.map(({ usage: _, ...attempt }) => attempt);
 
 function withUsage(state: WorkerState, lease: Lease): readonly Attempt[] {
   const { usage, fencingToken } = state.tasks.get(taskKey(lease)) ?? {};

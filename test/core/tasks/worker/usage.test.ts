@@ -23,6 +23,24 @@ describe('the share of a node that a task pays for', () => {
 });
 
 describe('the usage of an execution', () => {
+  it.each([
+    ['interruption', {}, true],
+    ['update', { cpus: 1 }, true],
+    ['update', {}, false],
+  ])('stays in a freed lease unless a node of 0.1.0 may have to read that: %s %o', (cause, options, isKept) => {
+    const scene = new Scene({ checkpoint: null, ...options });
+    scene.send({ type: 'task-usage', ...scene.execution, usage: { peakMemoryMiB: 10, cpuMs: 500 } });
+    scene.pass(60_000);
+    scene.send({ type: 'leaving', deadlineMs: null, cause });
+    scene.send({ type: 'stop', timeoutMs: 10_000 });
+    scene.pass(5_000);
+    const exit = { exitCode: null, signal: 'SIGTERM', problem: null, tail: '', longLog: false };
+    scene.send({ type: 'task-ended', ...scene.execution, ...exit });
+    scene.pass(1_000);
+    expect(scene.lease.state).toBe('free');
+    expect(scene.lease.attempts[0]?.usage !== undefined).toBe(isKept);
+  });
+
   it('reaches the lease with each renewal, and with the end', () => {
     const scene = new Scene({ checkpoint: null });
     expect(scene.lease.attempts[0]).not.toHaveProperty('usage');
