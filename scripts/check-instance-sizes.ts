@@ -1,0 +1,40 @@
+/**
+ * Compares the sizes that core/ derives from names with EC2's own, and fails if one differs. The file is the output of
+ * `aws ec2 describe-instance-types`, or moto's `instance_types.json`, which has the same descriptions by name.
+ *
+ *     npx tsx scripts/check-instance-sizes.ts FILE
+ */
+import { readFileSync } from 'node:fs';
+import { isDeepStrictEqual } from 'node:util';
+import { gunzipSync } from 'node:zlib';
+import type { InstanceTypeInfo } from '@aws-sdk/client-ec2';
+import { type InstanceSize, instanceSize } from '../core/scaling/instance-sizes.js';
+
+const path = process.argv[2];
+if (path === undefined) {
+  process.stderr.write('Name a file with the output of aws ec2 describe-instance-types.\n');
+  process.exit(2);
+}
+const bytes = readFileSync(path);
+const json = JSON.parse((path.endsWith('.gz') ? gunzipSync(bytes) : bytes).toString());
+const described: readonly InstanceTypeInfo[] = json.InstanceTypes ?? Object.values(json);
+
+const sizeIn = ({ VCpuInfo, MemoryInfo, GpuInfo }: InstanceTypeInfo): InstanceSize => ({
+  vCpus: VCpuInfo?.DefaultVCpus ?? 0,
+  memoryMiB: MemoryInfo?.SizeInMiB ?? 0,
+  gpus: (GpuInfo?.Gpus ?? []).reduce((sum, { Count = 0 }) => sum + Count, 0),
+  gpuMemoryMiB: GpuInfo?.TotalGpuMemoryInMiB ?? 0,
+});
+
+const all = described.map((info) => {
+  const name = info.InstanceType ?? '';
+  return { name, ours: instanceSize(name), real: sizeIn(info) };
+});
+const known = all.filter(({ ours }) => ours !== null);
+const wrong = known.filter(({ ours, real }) => !isDeepStrictEqual(ours, real));
+const unknown = new Set(all.filter(({ ours }) => ours === null).map(({ name }) => name.split('.')[0]));
+for (const { name, ours, real } of wrong)
+  process.stdout.write(`${name}: ${JSON.stringify(ours)}, not ${JSON.stringify(real)}\n`);
+process.stdout.write(`${known.length} of ${all.length} types are known, and ${wrong.length} of them are wrong.\n`);
+process.stdout.write(`Families with unknown types: ${[...unknown].sort().join(' ')}\n`);
+if (wrong.length > 0 || known.length === 0) process.exitCode = 1;
