@@ -12,6 +12,7 @@ import { type Envelope, type GossipSocket, openGossipSocket } from './gossip-soc
 import { NodeHost, type NodeHostOptions } from './host.js';
 import { pollImds } from './imds-poller.js';
 import { createEnvelope, readKeyring } from './keyring.js';
+import { measureMachine } from './machine-size.js';
 import { addressForWorkloads, type EventTargets, setUpWorkloads } from './node-workloads.js';
 import { maintainNodesFile, nodesFilePath } from './nodes-file.js';
 import { retryStartupStep } from './retry.js';
@@ -55,7 +56,8 @@ export async function startNode(
   if (socket === null) return null;
 
   const gpus = await readGpus(runningSpec, log.write);
-  const initialState = createController(identity, spec, config.keepInstance, clock(), gpus.memoryMiB, release);
+  const size = measureMachine(identity.instanceType, config.rehearsal);
+  const initialState = createController(identity, spec, config.keepInstance, clock(), gpus.memoryMiB, release, size);
   const currentNodes = () =>
     listNodes(targets.host?.state ?? initialState, (privateIp) => addressForWorkloads(config, runningSpec, privateIp));
   const refreshNodes = maintainNodesFile(nodesFilePath(config.stateDir), currentNodes, log.write, shutdown);

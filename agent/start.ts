@@ -2,7 +2,6 @@
  * The building blocks with which node.ts starts a node. Each function that calls AWS makes a single attempt, and leaves
  * retries to its caller.
  */
-import { freemem } from 'node:os';
 import type { Cloud } from '../aws/cloud.js';
 import { createNode } from '../core/node/node.js';
 import type { NodeState } from '../core/node/state.js';
@@ -11,8 +10,8 @@ import { failure, type Result, success } from '../core/result.js';
 import { parseSpec } from '../core/spec/parse.js';
 import { type Spec, specParameterName } from '../core/spec/spec.js';
 import type { Context } from '../core/time.js';
-import { MIB } from '../core/units.js';
 import type { Identity } from './identity.js';
+import { measureMachine } from './machine-size.js';
 
 const CALL_TIMEOUT_MS = 5_000;
 /**
@@ -73,6 +72,7 @@ export function createController(
   context: Context,
   freeGpuMemoryMiB = 0,
   release: ReleaseRecord | null = null,
+  { freeMemoryMiB } = measureMachine(identity.instanceType),
 ): NodeState {
   const nodeIdentity = {
     id: identity.instanceId,
@@ -85,7 +85,7 @@ export function createController(
     subnetId: identity.subnetId ?? null,
     instanceType: identity.instanceType,
     lifecycle: identity.lifecycle,
-    freeMemoryMiB: Math.floor(freemem() / MIB),
+    freeMemoryMiB,
     freeGpuMemoryMiB,
   };
   return createNode({ identity: nodeIdentity, spec, keepInstance, release }, context);

@@ -2,7 +2,6 @@
  * Builds the task worker and its host when the tasks workload starts (see bridge.ts). Before that, it cleans up the
  * executions that a previous agent left behind.
  */
-import { freemem } from 'node:os';
 import type { ClientConfig } from '../../aws/client.js';
 import { createStore } from '../../aws/store.js';
 import { createTransfer } from '../../aws/transfer.js';
@@ -11,9 +10,9 @@ import { safetyView } from '../../core/node/safety.js';
 import type { NodeState } from '../../core/node/state.js';
 import type { Spec, TasksWorkload } from '../../core/spec/spec.js';
 import { admitIfSafe } from '../../core/tasks/worker/admission.js';
-import { MIB } from '../../core/units.js';
 import { splitImage } from '../drivers/docker-images.js';
 import type { Identity } from '../identity.js';
+import { measureMachine, memoryForTasks } from '../machine-size.js';
 import { createTransferProcesses } from '../transfer/processes.js';
 import { removeOrphanedContainers } from './container.js';
 import { createController } from './controller.js';
@@ -52,9 +51,6 @@ interface LoadOptions
   readonly taskUsers: readonly number[];
 }
 
-/** If the spec sets no memory limit for tasks, they get all free memory except this reserve for the node itself. */
-const RESERVED_MIB = 512;
-
 export async function loadTasks({ devices, ...options }: LoadOptions): Promise<TasksHost> {
   const { spec, workload, identity, clock, log, stateDir, engine } = options;
   const users = createTaskUsers(options.taskUsers);
@@ -64,8 +60,9 @@ export async function loadTasks({ devices, ...options }: LoadOptions): Promise<T
   const orphans = orphanedContainers + (await removeOrphanedExecutions(stateDir, users, engine, onProblem));
   if (orphans > 0) log('warn', 'orphaned-tasks-ended', { tasks: orphans });
 
-  const memoryMiB = workload.memoryMiB ?? Math.max(0, Math.floor(freemem() / MIB) - RESERVED_MIB);
-  const capacity = { memoryMiB, gpuMemoryMiB: workload.gpuMemoryMiB, devices };
+  const { cpus, freeMemoryMiB } = measureMachine(identity.instanceType, options.rehearsal);
+  const memoryMiB = memoryForTasks(spec, workload, identity.instanceType, freeMemoryMiB);
+  const capacity = { cpus, memoryMiB, gpuMemoryMiB: workload.gpuMemoryMiB, devices };
   const { instanceId: id, instanceType, zone, lifecycle } = identity;
   const worker = { id, instanceType, zone, lifecycle };
   const admit = admitIfSafe(worker, capacity, () => {

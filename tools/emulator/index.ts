@@ -18,7 +18,7 @@ export { generatedValue } from './cloudformation/parameters.js';
 export { stackScope } from './cloudformation/scope.js';
 export { stubReason } from './cloudformation/stub-resource.js';
 export { parseTemplate, type Template } from './cloudformation/template.js';
-export { CATALOGUE } from './ec2/model/catalogue.js';
+export { CATALOGUE, examplePrices } from './ec2/model/catalogue.js';
 export { rangesOverlap } from './ec2/model/cidr.js';
 export { startEmulator } from './emulator.js';
 export type { FaultInput, Shortage } from './faults/options.js';

@@ -9,8 +9,8 @@
  */
 
 import { randomUUID } from 'node:crypto';
-import { hash32 } from '../../../core/rng.js';
 import { messageOf } from '../../../core/text/error-message.js';
+import { examplePrices } from '../ec2/model/catalogue.js';
 import { sameJson } from '../json.js';
 import type { Run } from '../run.js';
 import type { AwsEmulator } from '../types.js';
@@ -216,9 +216,7 @@ export class Stacks {
     const needs = this.#hooks.needs?.(template, { region: cloud.region, parameters });
     for (const { instanceType, zone } of needs?.pools ?? []) {
       if (!zones.has(zone)) continue;
-      const onDemandPrice = 0.08 + (hash32(instanceType) % 40) / 1_000;
-      const spotPrice = onDemandPrice * (0.3 + (hash32(zone) % 10) / 100);
-      cloud.addPool({ instanceType, zone, onDemandPrice, spotPrice, capacity: null });
+      cloud.addPool({ instanceType, zone, ...examplePrices(instanceType, zone), capacity: null });
     }
   }
 

@@ -2,13 +2,14 @@
  * Adapts the spec of a cluster to one machine, and reports each change. Pure.
  */
 
+import { instanceSize } from '../../../core/scaling/instance-sizes.js';
 import { DEFAULT_POLICY, POLICY, type PolicySpec } from '../../../core/spec/policy.js';
 import { DEFAULT_SCALING } from '../../../core/spec/spec.js';
 import { CONTAINER, DEFAULT_HEALTH, DEFAULT_TASKS, PROCESS } from '../../../core/spec/workloads.js';
 import { PYTHON } from '../../../core/tasks/rules.js';
 import { DeployError, isObject, type Json, type JsonObject } from '../../emulator/index.js';
 import type { Timings } from '../timings.js';
-import { listOf, specIn } from './places.js';
+import { listOf, poolsOf, specIn } from './places.js';
 import { pythonDifference } from './python.js';
 
 export interface RehearsalOptions {
@@ -75,7 +76,12 @@ export function adaptSpec(
   const spec = specIn(text);
   if (spec === null) return { value: text, changes: [] };
   const changes: string[] = [];
-  const workloads = listOf(spec.workloads).map((one) => (isObject(one) ? workload(one, options, tools, changes) : one));
+  const types = isObject(spec.launch) ? poolsOf(spec.launch).map(({ instanceType }) => String(instanceType)) : [];
+  const knowsSizes = options.hasEarlierAgents !== true && mostTaskMemoryMiB(types) !== null;
+  const workloads = listOf(spec.workloads).map((one) => {
+    if (!isObject(one)) return one;
+    return one.kind === 'tasks' ? queue(one, options, knowsSizes, changes) : workload(one, options, tools, changes);
+  });
   const scale = options.timeScale ?? 1;
   if (!(scale > 0 && scale <= 1)) throw new RangeError('timeScale must be above 0 and at most 1');
   const given = isObject(spec.policy) ? spec.policy : {};
@@ -129,12 +135,6 @@ function workload(
   changes: string[],
 ): Json {
   const name = String(given.name);
-  if (given.kind === 'tasks') {
-    const selected = isObject(given.environment) ? given.environment[PYTHON] : undefined;
-    const difference = given.processes === false ? null : pythonDifference(selected?.toString());
-    if (difference !== null) changes.push(difference);
-    return queue(given, name, options.timeScale ?? 1, changes);
-  }
   const port = typeof given.port === 'number' ? portOf(given.port) : null;
   if (port !== null && port !== given.port) {
     changes.push(`The workload ${name} uses port ${port} instead of port ${given.port}.`);
@@ -243,15 +243,17 @@ function stubOf(given: JsonObject, name: string, options: RehearsalOptions): Stu
   return options.stubFor?.({ port, healthPath: typeof path === 'string' ? path : null }) ?? null;
 }
 
-/** All nodes share this machine, so no node may use all of its free memory. */
-function queue(given: JsonObject, name: string, scale: number, changes: string[]): Json {
+/** Agents that do not know the memory of their type need a limit, or each would use the free memory of this machine. */
+function queue(given: JsonObject, options: RehearsalOptions, knowsSizes: boolean, changes: string[]): Json {
+  const selected = isObject(given.environment) ? given.environment[PYTHON] : undefined;
+  const difference = given.processes === false ? null : pythonDifference(selected?.toString());
+  if (difference !== null) changes.push(difference);
   const leaseMs = Number(given.leaseMs ?? DEFAULT_TASKS.leaseMs);
-  const shorter = pacedLeaseMs(leaseMs, scale);
-  const memoryMiB = typeof given.memoryMiB === 'number' ? given.memoryMiB : NODE_MEMORY_MIB;
-  changes.push(
-    `The tasks ${name} use leases of ${shorter} ms instead of ${leaseMs} ms, and ${memoryMiB} MiB per node.`,
-  );
-  return { ...given, leaseMs: shorter, memoryMiB };
+  const shorter = pacedLeaseMs(leaseMs, options.timeScale ?? 1);
+  const memoryMiB = typeof given.memoryMiB === 'number' ? given.memoryMiB : knowsSizes ? null : NODE_MEMORY_MIB;
+  const memory = memoryMiB === null ? "the memory of each node's instance type" : `${memoryMiB} MiB per node`;
+  changes.push(`The tasks ${given.name} use leases of ${shorter} ms instead of ${leaseMs} ms, and ${memory}.`);
+  return { ...given, leaseMs: shorter, ...(memoryMiB === null ? {} : { memoryMiB }) };
 }
 
 const MIN_LEASE_MS = 5_000;
@@ -259,8 +261,17 @@ const MIN_LEASE_MS = 5_000;
 export const pacedLeaseMs = (leaseMs: number, pace: number): number =>
   Math.min(leaseMs, Math.max(MIN_LEASE_MS, Math.round(leaseMs * pace)));
 
-/** Memory for tasks on each node, unless the template sets it. */
-export const NODE_MEMORY_MIB = 7_680;
+/** What an agent keeps of its node's memory. */
+const RESERVED_MIB = 512;
+
+/** Memory for tasks on a node whose size is unknown, unless the template sets it. */
+export const NODE_MEMORY_MIB = 8_192 - RESERVED_MIB;
+
+/** Returns the memory for tasks on the largest of these types. Null: the size of one of them is unknown. */
+export function mostTaskMemoryMiB(types: readonly string[]): number | null {
+  const known = types.flatMap((type) => instanceSize(type)?.memoryMiB ?? []);
+  return known.length === 0 || known.length < types.length ? null : Math.max(...known) - RESERVED_MIB;
+}
 
 /** Shortens the interval of the agent's health checks, because a node serves only after several checks. */
 function hurried(health: JsonObject, scale: number): JsonObject {

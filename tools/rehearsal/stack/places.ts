@@ -147,7 +147,7 @@ function targetGroupsOf(workload: Members): Places['targetGroups'] {
 type Members = Readonly<Record<string, Json>>;
 
 /** For clusters that find instance types at deployment, use any type. */
-function poolsOf(launch: Members): Members[] {
+export function poolsOf(launch: Members): Members[] {
   const { instanceTypes } = launch;
   const types = isList(instanceTypes) ? instanceTypes : instanceTypes === undefined ? [] : [...CATALOGUE.keys()];
   const every = listOf(launch.subnets)

@@ -1,8 +1,8 @@
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { hash32 } from '../../../core/rng.js';
 import { elapsedText, wrap } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
+import { examplePrices } from '../../emulator/index.js';
 import { type Flags, firstGiven, optionOf } from '../flags.js';
 import type { Location } from '../pools.js';
 import { readProgram, type WorkloadFlags, type WorkloadSettings } from '../workload.js';
@@ -201,15 +201,11 @@ function complete(found: FoundStack, flags: Flags, service: ServiceInput) {
 const LOW_PORTS = 1024;
 const PORT_SHIFT = 8000;
 
-/** The prices are examples. Only the order of the pools matters. */
 function locationOfStack({ region, places }: FoundStack): Location {
   return {
     region,
     zones: places.zones,
-    pools: places.pools.map(({ instanceType, zone }) => {
-      const onDemandPrice = 0.08 + (hash32(instanceType) % 40) / 1_000;
-      return { instanceType, zone, onDemandPrice, spotPrice: onDemandPrice * (0.3 + (hash32(zone) % 10) / 100) };
-    }),
+    pools: places.pools.map(({ instanceType, zone }) => ({ instanceType, zone, ...examplePrices(instanceType, zone) })),
   };
 }
 

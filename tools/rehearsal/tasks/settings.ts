@@ -15,7 +15,7 @@ import { createPacker } from '../../client/tasks/workdir.js';
 import { imageOf } from '../docker.js';
 import { type Flags, firstGiven, MAX_TASKS, optionOf, readFlag } from '../flags.js';
 import { chainDigest } from '../programs/chain-rule.js';
-import { NODE_MEMORY_MIB } from '../stack/adapt-spec.js';
+import { mostTaskMemoryMiB, NODE_MEMORY_MIB } from '../stack/adapt-spec.js';
 import type { StackSettings } from '../stack/settings.js';
 import type { SubmittedTask } from './facts.js';
 import type { OwnTaskSpec } from './own/facts.js';
@@ -112,7 +112,8 @@ function queueOfStack(flags: Flags, { queue, cluster }: Pick<StackSettings, 'que
   if (flags.tasksPerNode !== undefined) {
     throw new UserError(`Cannot use --tasks-per-node with a stack, because its template sets this number.`);
   }
-  const memoryMiB = queue.memoryMiB ?? NODE_MEMORY_MIB;
+  const types = cluster.pools.map(({ instanceType }) => instanceType);
+  const memoryMiB = queue.memoryMiB ?? mostTaskMemoryMiB(types) ?? NODE_MEMORY_MIB;
   const room: Room = { memoryMiB, gpuMemoryMiB: queue.gpuMemoryMiB, gpus: null, source: 'Workload.tasks' };
   return { perNode: queue.maxTasks, memoryMiB, leaseMs: queue.leaseMs, room };
 }

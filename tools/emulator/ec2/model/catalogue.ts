@@ -5,6 +5,7 @@
  * @see https://docs.aws.amazon.com/ec2/latest/instancetypes/instance-types.html
  */
 import type { AcceleratorCountRequest, InstanceRequirementsRequest } from '@aws-sdk/client-ec2';
+import { hash32 } from '../../../../core/rng.js';
 import { wildcard } from '../../wildcard.js';
 
 export interface TypeInfo {
@@ -34,11 +35,18 @@ const SIZES: readonly (readonly [size: string, vCpus: number])[] = [
   ['8xlarge', 32],
 ];
 
+/** Larger sizes, for the families that clusters select by the size of their tasks. */
+const LARGER_SIZES: readonly (readonly [size: string, vCpus: number, families: RegExp])[] = [
+  ['12xlarge', 48, /^[cmr](5|[67]i|[678]g)$/],
+  ['16xlarge', 64, /^([cmr]([67]i|[678]g)|[mr]5|c6in)$/],
+  ['24xlarge', 96, /^[cmr](5|[67]i|8g)$/],
+];
+
 type Cpu = TypeInfo['cpu'];
 
 /** Families without accelerators: GiB per vCPU, processor, names. */
 const FAMILIES: readonly (readonly [gib: number, cpu: Cpu, names: string])[] = [
-  [2, 'intel', 'c5 c5d c6i c6id c7i c7i-flex'],
+  [2, 'intel', 'c5 c5d c6i c6id c6in c7i c7i-flex'],
   [2, 'amd', 'c5a c5ad c6a c7a'],
   [2, 'amazon-web-services', 'c6g c6gd c6gn c7g c7gd c8g'],
   [2.625, 'intel', 'c5n'],
@@ -108,7 +116,8 @@ export const CATALOGUE: ReadonlyMap<string, TypeInfo> = new Map([...plain(), ...
 function* plain(): Generator<[string, TypeInfo]> {
   for (const [gib, cpu, names] of FAMILIES) {
     for (const family of names.split(' ')) {
-      for (const [size, vCpus] of SIZES) {
+      const larger = LARGER_SIZES.filter(([, , families]) => families.test(family));
+      for (const [size, vCpus] of [...SIZES, ...larger]) {
         const instanceType = `${family}.${size}`;
         const burstable = family.startsWith('t');
         // Burstable families have no larger sizes, and their memory does not double from the smallest size.
@@ -128,6 +137,19 @@ function* accelerated(): Generator<[string, TypeInfo]> {
     const accelerator: Accelerator = { kind, manufacturer, name, count };
     yield [instanceType, { ...common, current: !instanceType.startsWith('p3.'), burstable: false, accelerator }];
   }
+}
+
+/**
+ * Returns example prices in dollars per hour. They grow with the size as list prices do, and differ between families and
+ * zones. A type that the catalogue lacks costs as much as one with two vCPUs and 8 GiB.
+ */
+export function examplePrices(instanceType: string, zone: string): { onDemandPrice: number; spotPrice: number } {
+  const { vCpus = 2, memoryMiB = 8_192, accelerator } = CATALOGUE.get(instanceType) ?? {};
+  const acceleratorMiB = (accelerator?.count ?? 0) * (MEMORY_MIB[accelerator?.name ?? ''] ?? 0);
+  // One vCPU costs about as much as 9 GiB of memory, or 1.5 GiB of an accelerator's memory.
+  const factor = (9 * vCpus + (memoryMiB + 6 * acceleratorMiB) / 1_024) / (9 * 2 + 8);
+  const onDemandPrice = factor * (0.08 + (hash32(`${instanceType.split('.')[0]}.large`) % 40) / 1_000);
+  return { onDemandPrice, spotPrice: onDemandPrice * (0.3 + (hash32(zone) % 10) / 100) };
 }
 
 /** Evaluates EC2's instance requirements, except for those that the catalogue lacks. An empty list accepts any value. */
