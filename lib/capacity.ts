@@ -1,5 +1,6 @@
 import { type Duration, aws_ec2 as ec2, Size } from 'aws-cdk-lib';
 import { type InstanceRequirements, requireGpu } from './instance-requirements.js';
+import { type TaskSize, taskLimit, typesUpTo, vCpusFor } from './instance-sizes.js';
 import type { Workload } from './workload.js';
 
 /** A minimum number of nodes for a known peak. */
@@ -47,6 +48,15 @@ export interface CapacityOptions {
    * @default - none; required with `scaling`
    */
   readonly max?: number;
+
+  /**
+   * Maximum number of vCPUs of all nodes together. It limits the cost if nodes have several sizes: tasks wait instead.
+   * A replacement can exceed it while the node that it replaces drains. It requires `Scaling.queue`, and does not work
+   * with `requirements`.
+   *
+   * @default - only `max` limits the cluster
+   */
+  readonly totalVCpuMax?: number;
 
   /**
    * Maximum number of additional nodes after a spot interruption. For one hour, Synkti keeps as many additional nodes as
@@ -98,7 +108,25 @@ export interface CapacityOptions {
   readonly requirements?: InstanceRequirements;
 
   /**
-   * Processor architecture. It applies to the default instance types, to `requirements`, and to the AMI.
+   * The largest task that the cluster must be able to run. Use it instead of `instanceTypes`. The cluster gets C, M, and
+   * R types of three generations, from two vCPUs up to the first size that holds this task, and each new node has a size
+   * that suits the waiting tasks. It requires `Scaling.queue`.
+   *
+   * @example
+   * declare const vpc: ec2.IVpc;
+   * new SynktiCluster(this, 'Lab', {
+   *   vpc,
+   *   capacity: { min: 0, max: 20, totalVCpuMax: 128, largestTask: { cpus: 32, memory: Size.gibibytes(128) } },
+   *   scaling: Scaling.queue(),
+   *   workload: Workload.tasks(),
+   * });
+   *
+   * @default - `instanceTypes`
+   */
+  readonly largestTask?: TaskSize;
+
+  /**
+   * Processor architecture. It applies to the default instance types, to `requirements`, to `largestTask`, and to the AMI.
    *
    * @default - the architecture of `instanceTypes`, or x86-64
    */
@@ -152,6 +180,9 @@ export interface Capacity {
   /** Same as `desired` if the number of nodes is fixed. */
   readonly min: number;
   readonly max: number;
+  readonly totalVCpuMax: number | undefined;
+  /** The vCPUs of the size that holds `largestTask`. Undefined without that option. */
+  readonly largestVCpus: number | undefined;
   readonly overprovision: number;
   readonly schedule: readonly ScheduledCapacity[];
   readonly onDemandBase: number;
@@ -188,14 +219,21 @@ function requirementsFor(options: CapacityOptions, workload: Workload): Instance
   return named.length > 0 ? undefined : forGpuMemory(gpuMemory, workload.gpus);
 }
 
-export function resolveCapacity(options: CapacityOptions, workload: Workload): Capacity {
-  const requirements = requirementsFor(options, workload);
-  const types = requirements === undefined ? instanceTypes(options.instanceTypes ?? [], options.architecture) : [];
+/** @param zones limits the number of types that `largestTask` selects */
+export function resolveCapacity(options: CapacityOptions, workload: Workload, zones = 1): Capacity {
+  const { largestTask, architecture = ec2.InstanceArchitecture.X86_64 } = options;
+  // The validation reports a task that no size holds.
+  const largestVCpus = largestTask && (vCpusFor(largestTask, architecture) ?? taskLimit(architecture).cpus);
+  const named = largestVCpus === undefined ? options.instanceTypes : typesUpTo(largestVCpus, architecture, zones);
+  const requirements = largestVCpus === undefined ? requirementsFor(options, workload) : undefined;
+  const types = requirements === undefined ? instanceTypes(named ?? [], architecture) : [];
   const desired = options.desired ?? options.min ?? 3;
   return {
     desired,
     min: options.min ?? desired,
     max: options.max ?? desired,
+    totalVCpuMax: options.totalVCpuMax,
+    largestVCpus,
     overprovision: options.overprovision ?? 0,
     schedule: options.schedule ?? [],
     onDemandBase: options.onDemandBase ?? 0,

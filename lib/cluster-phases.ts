@@ -58,9 +58,9 @@ export const bucketRemovalPolicy = (props: SynktiClusterProps): RemovalPolicy =>
   props.removalPolicy ?? (keepsTasks(props, props.workload) ? RemovalPolicy.RETAIN : RemovalPolicy.DESTROY);
 
 /** Adds the agent's bundle as an asset, and applies the defaults for the capacity and the machine. */
-export function resolveNodeSettings(cluster: Construct, props: SynktiClusterProps): NodeSettings {
+export function resolveNodeSettings(cluster: Construct, props: SynktiClusterProps, zones: number): NodeSettings {
   const agent = agentAsset(cluster);
-  const capacity = resolveCapacity(withImageArchitecture(props.capacity ?? {}, props.workload), props.workload);
+  const capacity = resolveCapacity(withImageArchitecture(props.capacity ?? {}, props.workload), props.workload, zones);
   return { agent, capacity, machine: resolveMachine(props.machine ?? {}, capacity, props.workload) };
 }
 

@@ -102,6 +102,7 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
   /** @internal */
   public readonly _workloads: Workload[] = [];
   readonly #subnets: ec2.SubnetSelection;
+  readonly #largestVCpus: number | undefined;
   readonly #bucket: s3.Bucket;
   readonly #policy: iam.Policy;
   readonly #metrics: ClusterMetrics | undefined;
@@ -133,9 +134,10 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
     this.connections = this.securityGroup.connections;
 
     // The launch template and the spec, which together describe the nodes.
-    const nodes = resolveNodeSettings(this, props);
-    this.launchTemplate = this.#createLaunchTemplate(nodes);
     const { subnets } = props.vpc.selectSubnets({ ...this.#subnets, onePerAz: true });
+    const nodes = resolveNodeSettings(this, props, subnets.length);
+    this.#largestVCpus = nodes.capacity.largestVCpus;
+    this.launchTemplate = this.#createLaunchTemplate(nodes);
     this.specParameter = createSpecParameter(this, () => this.#spec(nodes.capacity, subnets));
     publishAttributes(this, this);
     this.#policy = createNodePolicy(this);
@@ -186,7 +188,8 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
     const props = this._props;
     const watched = {
       desired: props.scaling === undefined ? capacity.desired : undefined,
-      scaling: props.scaling && Lazy.string({ produce: () => describeScaling(this.#scaling, capacity) }),
+      scaling:
+        props.scaling && Lazy.string({ produce: () => describeScaling(this.#scaling, capacity, this._workloads) }),
       least: capacity.min,
       onDemandBase: capacity.onDemandBase,
       functions,
@@ -288,7 +291,8 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
     );
   }
 
-  #add(workload: Workload, loadBalancing: LoadBalancing, scope: Construct): Bound {
+  #add(given: Workload, loadBalancing: LoadBalancing, scope: Construct): Bound {
+    const workload = this.#largestVCpus === undefined ? given : given._forVCpus(this.#largestVCpus);
     const bound = loadBalancing._bind({
       cluster: this,
       scope,
@@ -318,7 +322,7 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
     return specJson(Stack.of(this), {
       cluster: this.clusterName,
       capacity,
-      scaling: writtenScaling(this.#scaling, capacity),
+      scaling: writtenScaling(this.#scaling, capacity, this._workloads),
       chosenTypes: this.#chosenTypes?.json,
       launchTemplate: this.launchTemplate,
       templateDigest: templateDigest(this.launchTemplate, this.securityGroup),

@@ -5,6 +5,7 @@ export * from './cluster-props.js';
 export { type FailoverOptions, RebalancePolicy } from './failover.js';
 export { FileSource, type WorkloadFiles } from './files.js';
 export type { InstanceRequirements } from './instance-requirements.js';
+export type { TaskSize } from './instance-sizes.js';
 export { type ListenerOptions, LoadBalancing, type OwnBalancerOptions, type TargetOptions } from './load-balancing.js';
 export type { MachineOptions, ProxyOptions } from './machine.js';
 export { type QueueScalingOptions, Scaling, type ScalingOptions, type SqsScalingOptions } from './scaling.js';

@@ -28,7 +28,8 @@ export interface MachineOptions {
   /**
    * Size of the root volume, which stores images, models, and data. It must be at least the size of the AMI.
    *
-   * @default - 20 GiB; with GPUs 150 GiB, plus the size of the model for `Workload.vllm` and `Workload.openAi`
+   * @default - 20 GiB; with `capacity.largestTask`, 2 GiB more for each vCPU of the largest instance type; with GPUs
+   * 150 GiB, plus the size of the model for `Workload.vllm` and `Workload.openAi`
    */
   readonly rootVolumeSize?: Size;
   /**
@@ -111,6 +112,8 @@ const GPU_AMI_GIB = 75;
 /** An image with CUDA has about 30 GiB, and its compressed layers need room during the pull. */
 const GPU_IMAGES_GIB = 75;
 const PLAIN_GIB = 20;
+/** Each task on a shared node has its own folders and packages. All sizes have one launch template, and so one volume size. */
+const GIB_PER_VCPU = 2;
 /** Assumed if neither the model nor the GPUs have a known size. It is the memory of the largest common single GPU. */
 const UNKNOWN_MODEL_GIB = 96;
 
@@ -130,7 +133,8 @@ function volumeSizes(
   workload: Workload,
 ): Pick<Machine, 'rootVolumeSize' | 'imageVolumeSize'> {
   const system = capacity.gpu ? GPU_AMI_GIB : 0;
-  const needed = capacity.gpu ? GPU_IMAGES_GIB + modelGiB(capacity, workload) : PLAIN_GIB;
+  const plain = PLAIN_GIB + GIB_PER_VCPU * (capacity.largestVCpus ?? 0);
+  const needed = capacity.gpu ? GPU_IMAGES_GIB + modelGiB(capacity, workload) : plain;
   const rootVolumeSize = options.rootVolumeSize ?? Size.gibibytes(system + needed);
   return { rootVolumeSize, imageVolumeSize: Size.gibibytes(Math.max(needed, rootVolumeSize.toGibibytes() - system)) };
 }

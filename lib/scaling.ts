@@ -3,7 +3,8 @@ import type { ScalingMetric, ScalingSpec, ScheduledMinimum } from '../core/spec/
 import type { Capacity } from './capacity.js';
 import type { FailoverOptions } from './failover.js';
 import { addPermissions, allow } from './policy.js';
-import { checkTypes, number, objectOf, required } from './validation/types.js';
+import { checkTypes, number, objectOf } from './validation/types.js';
+import { DEFAULT_TASKS_PER_NODE, type Workload } from './workload.js';
 
 /** Times between a change of the load and a change of the size. If targets differ, the longest times apply. */
 export interface ScalingOptions {
@@ -24,8 +25,12 @@ export interface ScalingOptions {
 
 /** Options to scale with the task queue. */
 export interface QueueScalingOptions {
-  /** Number of waiting and running tasks for each node. */
-  readonly tasksPerNode: number;
+  /**
+   * Number of waiting and running tasks for each node.
+   *
+   * @default - `maxTasksPerNode` of `Workload.tasks`
+   */
+  readonly tasksPerNode?: number;
   /**
    * Time that a node must be unnecessary before it terminates.
    *
@@ -84,8 +89,8 @@ export class Scaling {
   }
 
   /** Number of waiting and running tasks. With `capacity.min: 0`, a cluster without tasks has no nodes. */
-  public static queue(options: QueueScalingOptions): Scaling {
-    checkTypes('Scaling.queue', options, objectOf({ tasksPerNode: required(number) }));
+  public static queue(options: QueueScalingOptions = {}): Scaling {
+    checkTypes('Scaling.queue', options, objectOf({ tasksPerNode: number }));
     return new Scaling('tasks', options.tasksPerNode, 'queue', { scaleInCooldown: options.idleTimeout });
   }
 
@@ -107,8 +112,9 @@ export class Scaling {
   public readonly _queue: sqs.IQueue | undefined;
   /** @internal */
   public readonly _metric: ScalingMetric;
-  /** @internal */
-  public readonly _perNode: number;
+  /** Undefined: as many tasks as a node can run.
+   * @internal */
+  public readonly _perNode: number | undefined;
   /** Name of the function that created it, for messages.
    * @internal */
   public readonly _name: string;
@@ -117,7 +123,7 @@ export class Scaling {
 
   private constructor(
     metric: ScalingMetric,
-    perNode: number,
+    perNode: number | undefined,
     name: string,
     options: ScalingOptions,
     queue?: sqs.IQueue,
@@ -154,12 +160,19 @@ export function minuteOf(time: string): number {
 /** Returns the number of a day, where 0 is Sunday, or -1. */
 export const dayOf = (day: string): number => DAYS.indexOf(day);
 
+const perNodeOf = ({ _perNode }: Scaling, workloads: readonly Workload[]): number =>
+  _perNode ?? workloads.find(({ _tasks }) => _tasks !== undefined)?._tasks?.maxTasksPerNode ?? DEFAULT_TASKS_PER_NODE;
+
 /** For the dashboard. */
-export const describeScaling = (targets: readonly Scaling[], { min, max }: Capacity): string =>
-  `From ${min} to ${max} nodes. Target per node: ${targets.map(({ _name, _perNode }) => `${_name} ${_perNode}`).join(', ')}.`;
+export const describeScaling = (
+  targets: readonly Scaling[],
+  { min, max }: Capacity,
+  workloads: readonly Workload[],
+): string =>
+  `From ${min} to ${max} nodes. Target per node: ${targets.map((one) => `${one._name} ${perNodeOf(one, workloads)}`).join(', ')}.`;
 
 /** A field without a value has the default of the spec's parser. */
-export type WrittenScaling = Pick<ScalingSpec, 'min' | 'max' | 'targets' | 'sqs'> & {
+export type WrittenScaling = Pick<ScalingSpec, 'min' | 'max' | 'targets' | 'sqs' | 'totalVCpuMax'> & {
   readonly [K in 'scaleOutCooldownMs' | 'scaleInCooldownMs' | 'overprovision']?: number | undefined;
 } & {
   readonly schedule?: readonly (Omit<ScheduledMinimum, 'days' | 'timeZone'> & {
@@ -176,7 +189,11 @@ export type WrittenScaling = Pick<ScalingSpec, 'min' | 'max' | 'targets' | 'sqs'
 const PLACEHOLDER = { metric: 'gpu', perNode: 100, placeholder: true } as const;
 
 /** Returns the field `scaling` of the spec, or undefined if the number of nodes is fixed. */
-export function writtenScaling(targets: readonly Scaling[], capacity: Capacity): WrittenScaling | undefined {
+export function writtenScaling(
+  targets: readonly Scaling[],
+  capacity: Capacity,
+  workloads: readonly Workload[],
+): WrittenScaling | undefined {
   if (targets.length === 0) return undefined;
   const longest = (name: keyof ScalingOptions): number | undefined => {
     const given = targets.flatMap(({ _options }) => _options[name]?.toMilliseconds() ?? []);
@@ -187,11 +204,14 @@ export function writtenScaling(targets: readonly Scaling[], capacity: Capacity):
   return {
     min: capacity.min,
     max: capacity.max,
+    ...(capacity.totalVCpuMax === undefined ? {} : { totalVCpuMax: capacity.totalVCpuMax }),
     targets:
       others.length === 0
         ? [PLACEHOLDER]
-        : others.map(({ _metric, _perNode }) => ({ metric: _metric, perNode: _perNode })),
-    ...(ofSqs?._queue === undefined ? {} : { sqs: { queueUrl: ofSqs._queue.queueUrl, perNode: ofSqs._perNode } }),
+        : others.map((one) => ({ metric: one._metric, perNode: perNodeOf(one, workloads) })),
+    ...(ofSqs?._queue === undefined
+      ? {}
+      : { sqs: { queueUrl: ofSqs._queue.queueUrl, perNode: perNodeOf(ofSqs, workloads) } }),
     scaleOutCooldownMs: longest('scaleOutCooldown'),
     scaleInCooldownMs: longest('scaleInCooldown'),
     overprovision: capacity.overprovision,

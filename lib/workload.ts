@@ -146,6 +146,18 @@ export class Workload {
     return this.#definition.kind === 'tasks' ? this.#definition.options : undefined;
   }
 
+  /**
+   * Returns this workload with the defaults for nodes of up to this size: tasks of one vCPU must be able to fill them.
+   *
+   * @internal
+   */
+  public _forVCpus(vCpus: number): Workload {
+    const tasks = this._tasks;
+    if (tasks === undefined || tasks.maxTasksPerNode !== undefined) return this;
+    const options = { ...tasks, maxTasksPerNode: Math.max(DEFAULT_TASKS_PER_NODE, vCpus) };
+    return new Workload(this._options, { kind: 'tasks', options }, this._findings);
+  }
+
   /** @internal */
   public get _taskUsers(): TaskUsers | undefined {
     if (this.#definition.kind === 'process' && this.#definition.hasOwnUser) {
@@ -320,7 +332,7 @@ export class Workload {
 const WHOLE = { rounding: SizeRoundingBehavior.FLOOR };
 
 /** Same default as in the parser of the spec. */
-const DEFAULT_TASKS_PER_NODE = 4;
+export const DEFAULT_TASKS_PER_NODE = 4;
 
 function gpusOf(definition: WorkloadDefinition): number {
   if (definition.kind === 'container') return Math.abs(definition.options.gpus ?? 0);

@@ -3,6 +3,7 @@ import type { CapacityOptions, ScheduledCapacity } from '../capacity.js';
 import type { MonitoringOptions, SynktiClusterProps } from '../cluster-props.js';
 import type { FailoverOptions } from '../failover.js';
 import type { InstanceRequirements } from '../instance-requirements.js';
+import type { TaskSize } from '../instance-sizes.js';
 import type { MachineOptions, ProxyOptions } from '../machine.js';
 import type { Scaling, ScalingOptions } from '../scaling.js';
 import { duration, instanceTypes, size, texts } from './cdk-types.js';
@@ -57,6 +58,8 @@ const capacity = objectOf<CapacityOptions>(
     ),
     instanceTypes,
     requirements,
+    largestTask: objectOf<TaskSize>({ cpus: required(number), memory: required(size) }),
+    totalVCpuMax: number,
     architecture: { what: 'an ec2.InstanceArchitecture', accepts: (value) => value === 'x86_64' || value === 'arm64' },
     onDemandBase: number,
     onDemandFallback: looseBoolean,
@@ -152,9 +155,9 @@ const COOLDOWNS: Properties<ScalingOptions> = { scaleOutCooldown: duration, scal
 export function checkScaling(target: Scaling): readonly Finding[] {
   checkTypes('addScaling', target, scaling);
   const { _name: name, _options: options, _perNode: perNode } = target;
-  checkTypes(`Scaling.${name}`, perNode, number, 'The target for each node');
   if (name === 'queue')
     return checkTypes('Scaling.queue', { idleTimeout: options.scaleInCooldown }, objectOf({ idleTimeout: duration }));
+  checkTypes(`Scaling.${name}`, perNode, number, 'The target for each node');
   return [
     ...within(
       `Scaling.${name}`,

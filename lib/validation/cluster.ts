@@ -8,6 +8,7 @@ import { hasGpu } from '../capacity.js';
 import type { SynktiClusterProps } from '../cluster-props.js';
 import { isReconcileInterval, reconcileInterval } from '../failover.js';
 import { DEFAULT_MAX_TYPES } from '../instance-requirements.js';
+import { MAX_POOLS } from '../instance-sizes.js';
 import { IOPS_PER_MIB, maxIops } from '../machine.js';
 import { CLUSTER_NAME } from '../names.js';
 import type { OwnCluster } from '../own-cluster.js';
@@ -22,6 +23,7 @@ import { instanceTypeProblems } from './instance-types.js';
 import { nodeProblems } from './machine.js';
 import { requirementProblems } from './requirements.js';
 import { scalingProblems } from './scaling.js';
+import { sizeProblems } from './sizes.js';
 import { subnetProblems } from './subnets.js';
 import { targetGroupProblems, targetTypeProblems } from './targets.js';
 import { taskProblems, workloadProblems } from './workloads.js';
@@ -32,8 +34,6 @@ const MAX_TAGS = 34;
 const ROOMY_TAGS = 30;
 /** AWS recommends at least ten types over all zones. */
 const BROAD_POOLS = 10;
-/** The limit of the parser of the spec. */
-const MAX_POOLS = 300;
 /** The limit of EC2, before the encoding. */
 const USER_DATA_LIMIT = 16_384;
 /** Approximate length of an ID or ARN that replaces a token. */
@@ -53,6 +53,7 @@ function* problems(cluster: OwnCluster, facts: Facts): Generator<Finding> {
   const { props, capacity, registered, workloads } = facts;
   yield* nameProblems(cluster);
   yield* capacityProblems(cluster, facts);
+  yield* sizeProblems(facts);
   yield* subnetProblems(cluster, facts);
   yield* endpointProblems(cluster, facts);
   yield* machineProblems(cluster, facts);
@@ -102,7 +103,7 @@ function* capacityProblems(cluster: OwnCluster, { props, capacity, subnets, work
     }
   }
   const without = types.filter((type) => !hasGpu(type)).map((type) => type.toString());
-  if (gpus > 0 && without.length > 0) {
+  if (gpus > 0 && without.length > 0 && capacity.largestVCpus === undefined) {
     yield `A workload requires GPUs, but ${without.join(', ')} ${without.length > 1 ? 'have' : 'has'} none. Set the workload's gpuMemory, or use only capacity.instanceTypes of the p and g families.`;
   }
   yield* instanceTypeProblems(types);
@@ -216,7 +217,7 @@ function lengthOf(value: unknown): number {
 
 /** Other autoscalers take a fraction of 1. */
 function* fractionProblems(targets: readonly Scaling[]): Generator<Finding> {
-  for (const { _metric: metric, _perNode: percent } of targets) {
+  for (const { _metric: metric, _perNode: percent = 0 } of targets) {
     if ((metric !== 'cpu' && metric !== 'gpu') || !(percent > 0 && percent <= 1)) continue;
     yield [
       'synkti:scalingPercent',

@@ -64,7 +64,8 @@ function* targetProblems(
   workloads: readonly Workload[],
 ): Generator<string> {
   const isPercent = metric === 'cpu' || metric === 'gpu';
-  if (!(perNode > 0) || (isPercent && perNode > 100)) {
+  const isValid = perNode === undefined ? metric === 'tasks' : perNode > 0 && !(isPercent && perNode > 100);
+  if (!isValid) {
     yield `The target of Scaling.${name} is ${perNode}. Use ${isPercent ? 'a percentage above 0 and up to 100' : 'a number above 0'}.`;
   }
   const serving = workloads.filter(({ port }) => port !== undefined);

@@ -1,0 +1,89 @@
+/** Finds mistakes in `capacity.largestTask` and `capacity.totalVCpuMax`, and instance types that do not go together. */
+import { Token } from 'aws-cdk-lib';
+import { hasGpu } from '../capacity.js';
+import { taskLimit, vCpusFor, vCpusOf } from '../instance-sizes.js';
+import type { Facts } from './facts.js';
+import { counted, type Finding } from './finding.js';
+
+/** The limit of the parser of the spec. */
+const MAX_TOTAL_VCPUS = 1_000_000;
+
+export function* sizeProblems(facts: Facts): Generator<Finding> {
+  yield* largestTaskProblems(facts);
+  yield* totalProblems(facts);
+  yield* mixProblems(facts);
+}
+
+const scalesWithQueue = ({ scaling }: Facts): boolean => scaling.some(({ _metric }) => _metric === 'tasks');
+
+function* largestTaskProblems(facts: Facts): Generator<Finding> {
+  const { largestTask, instanceTypes = [], requirements } = facts.props.capacity ?? {};
+  if (largestTask === undefined) return;
+  const { architecture } = facts.capacity;
+  if (instanceTypes.length > 0 || requirements !== undefined) {
+    yield `capacity has both largestTask and ${requirements === undefined ? 'instanceTypes' : 'requirements'}, and each selects the instance types. Remove one of them.`;
+  }
+  if (!scalesWithQueue(facts)) {
+    yield 'capacity.largestTask needs Scaling.queue, which selects the size of each node. Set scaling: Scaling.queue().';
+  }
+  if (!Number.isInteger(largestTask.cpus) || largestTask.cpus < 1) {
+    yield `capacity.largestTask.cpus is ${largestTask.cpus}. Use a whole number of at least 1.`;
+  } else if (vCpusFor(largestTask, architecture) === undefined) {
+    const { cpus, gib } = taskLimit(architecture);
+    yield `capacity.largestTask can have at most ${cpus} vCPUs and ${gib} GiB on ${architecture}. For larger tasks, list the types in capacity.instanceTypes instead.`;
+  }
+  if (facts.workloads.some(({ gpus }) => gpus > 0)) {
+    yield 'capacity.largestTask selects types without GPUs, but a workload requires GPUs. List GPU types of several sizes in capacity.instanceTypes instead, or use a second cluster for the tasks with GPUs.';
+  }
+  if (facts.workloads.some(({ _tasks }) => _tasks?.memory !== undefined)) {
+    yield 'Workload.tasks has memory, which is the same on every node, but capacity.largestTask selects nodes of several sizes. Remove memory.';
+  }
+}
+
+function* totalProblems(facts: Facts): Generator<Finding> {
+  const { totalVCpuMax: total, types, requirements, largestVCpus, min, desired, schedule } = facts.capacity;
+  if (total === undefined) return;
+  if (!scalesWithQueue(facts)) {
+    yield 'capacity.totalVCpuMax needs Scaling.queue. Set scaling: Scaling.queue(), or limit the cluster with its number of nodes.';
+  }
+  if (!Number.isInteger(total) || total < 1 || total > MAX_TOTAL_VCPUS) {
+    yield `capacity.totalVCpuMax is ${total}. Use a whole number from 1 to ${MAX_TOTAL_VCPUS}.`;
+    return;
+  }
+  if (requirements !== undefined) {
+    yield 'capacity.totalVCpuMax needs the sizes of the instance types, but EC2 selects the types only at deployment. Use capacity.largestTask or capacity.instanceTypes.';
+    return;
+  }
+  const names = types.map(String);
+  const unknown = names.filter((name) => vCpusOf(name) === undefined);
+  if (unknown.length > 0) {
+    yield `capacity.totalVCpuMax needs the sizes of the instance types, but Synkti does not know that of ${unknown.join(', ')}. Use other types, or limit the cluster with capacity.max alone.`;
+    return;
+  }
+  const sizes = names.map((name) => vCpusOf(name) ?? 0);
+  const smallest = Math.min(...sizes);
+  const nodes = Math.max(min, desired, ...schedule.map((one) => one.min));
+  const tooLarge = names.filter((_, index) => (sizes[index] ?? 0) > total);
+  const is = `capacity.totalVCpuMax is ${total}, but`;
+  if (largestVCpus !== undefined && total < largestVCpus) {
+    yield `${is} capacity.largestTask needs a node with ${largestVCpus} vCPUs. Use at least ${largestVCpus}, or a smaller task.`;
+  } else if (total < smallest) {
+    yield `${is} the smallest instance type has ${smallest} vCPUs, so no node can start. Use at least ${smallest}.`;
+  } else if (total < nodes * smallest) {
+    const option = nodes === min ? 'min' : nodes === desired ? 'desired' : 'schedule';
+    yield `${is} the ${counted(nodes, 'node')} of capacity.${option} have at least ${nodes * smallest} vCPUs. Use at least ${nodes * smallest}, or fewer nodes.`;
+  } else if (tooLarge.length > 0) {
+    yield `${is} one node of ${tooLarge.join(', ')} has more vCPUs, so it can never start. Use at least ${Math.max(...sizes)}, or remove these types.`;
+  }
+}
+
+/** If a workload requires GPUs, the types without any are an error already. */
+function* mixProblems({ capacity, workloads }: Facts): Generator<Finding> {
+  const types = capacity.types.filter((type) => !Token.isUnresolved(type.toString()));
+  const withGpus = types.filter(hasGpu);
+  if (withGpus.length === 0 || withGpus.length === types.length || workloads.some(({ gpus }) => gpus > 0)) return;
+  yield [
+    'synkti:mixedGpus',
+    `capacity.instanceTypes mixes types with GPUs (${withGpus.join(', ')}) and without. All nodes have the same AMI and settings, so a cluster has either GPU nodes or others. Remove one kind, or use two clusters.`,
+  ];
+}
