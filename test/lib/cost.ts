@@ -197,6 +197,31 @@ export function monthlyCost(resources: Readonly<Record<string, Resource>>): read
   ];
 }
 
+/** The parts of a VPC that have no price. A NAT gateway and its address are not among them. */
+const FREE_NETWORK =
+  /^AWS::EC2::(VPC|Subnet|RouteTable|Route|SubnetRouteTableAssociation|InternetGateway|VPCGatewayAttachment)$/;
+/** A generous estimate for one run of the reconciler. Each request counts as a list, which costs as much as a write. */
+const LISTS_A_SWEEP = 10;
+
+/**
+ * Returns the cost of a whole stack whose cluster scales with its tasks and has none. The lines that it shares with a busy
+ * cluster are upper bounds.
+ */
+export function idleCost(resources: Readonly<Record<string, Resource>>): readonly Line[] {
+  const priced = Object.entries(resources).filter(([, { Type }]) => !FREE_NETWORK.test(Type));
+  const sweeps = priced.reduce((sum, [, { Properties }]) => sum + runs(Properties?.ScheduleExpression), 0);
+  const metrics = [...QUIET, 'DesiredSlots', 'LoadPercent'].length;
+  const lists = sweeps * LISTS_A_SWEEP;
+  const idle: Readonly<Record<string, Omit<Line, 'what'>>> = {
+    'CloudWatch metrics': { how: `up to ${metrics} x $0.30`, usd: metrics * PRICE.metric },
+    'S3 requests': { how: `up to ${thousands(lists)} by the schedule`, usd: lists * PRICE.s3Write },
+    Secret: { how: '1 x $0.40', usd: PRICE.secret },
+  };
+  return monthlyCost(Object.fromEntries(priced))
+    .map((line) => ({ ...line, ...idle[line.what] }))
+    .filter(({ usd }) => usd > 0);
+}
+
 export const sumOf = (lines: readonly Line[]): number => lines.reduce((sum, { usd }) => sum + usd, 0);
 
 export const usdText = (usd: number): string => `$${usd.toFixed(2)}`;
