@@ -30,7 +30,7 @@ describe('quotas', () => {
   });
 
   it('compares the quota and the subnets with the maximum size of the cluster', () => {
-    const scaling = { min: 3, max: 200 } as NonNullable<Spec['scaling']>;
+    const scaling = { min: 3, max: 200, targets: [] } as unknown as NonNullable<Spec['scaling']>;
     expect(checkQuotas(facts({}, { scaling }))[0]).toMatchObject({
       level: 'warning',
       text: 'The quota allows 64 spot vCPUs of Standard types. 200 nodes and one replacement need up to 402.',
@@ -40,6 +40,49 @@ describe('quotas', () => {
     expect(checkSubnets(facts({}, { scaling })).map(({ text }) => text)).toEqual([
       'Subnet subnet-b (us-east-1b) has 200 free addresses, but needs 201 if all nodes launch there.',
     ]);
+  });
+
+  describe('for nodes of 2 to 32 vCPUs', () => {
+    const types = ok([2, 32].map((vCpus) => ({ instanceType: `m7i.${vCpus}`, vCpus, architectures: ['x86_64'] })));
+    const check = (value: number, more: object = {}) => {
+      const scaling = { min: 0, max: 20, targets: [{ metric: 'tasks', perNode: 32 }], ...more };
+      const quotas = ok([
+        { code: 'L-34B43A08', name: 'All Standard (A) Spot Instance Requests', value },
+        { code: 'L-1216C47A', name: 'Running On-Demand Standard (A) instances', value },
+      ]);
+      return checkQuotas(
+        facts({ types, quotas }, { desired: 0, scaling: scaling as unknown as NonNullable<Spec['scaling']> }),
+      );
+    };
+
+    it('compares both quotas with totalVCpuMax and one replacement', () => {
+      expect(levels(check(160, { totalVCpuMax: 128 }))).toEqual(['fine', 'fine']);
+      const short = check(159, { totalVCpuMax: 128 });
+      expect(levels(short)).toEqual(['warning', 'warning']);
+      expect(short[0]?.text).toContain('The totalVCpuMax of 128 and one replacement need up to 160.');
+      expect(short[1]?.fix).toContain('L-1216C47A --desired-value 160');
+      expect(check(672, { totalVCpuMax: 5_000 })[0]).toMatchObject({
+        level: 'fine',
+        text: expect.stringContaining('20 nodes'),
+      });
+    });
+
+    it('says which nodes the quota of a new account excludes', () => {
+      const [spot] = check(5, { totalVCpuMax: 128 });
+      expect(spot?.level).toBe('problem');
+      expect(spot?.text).toContain('so no spot node with more than 5 vCPUs can launch');
+    });
+
+    it('gives a range without the limit, and advises a limit that passes the check', () => {
+      expect(check(256)[0]).toMatchObject({
+        level: 'warning',
+        text: expect.stringContaining('need 42 to 672, depending on the tasks'),
+        fix: expect.stringContaining('totalVCpuMax to at most 224'),
+      });
+      expect(levels(check(256, { totalVCpuMax: 224 }))).toEqual(['fine', 'fine']);
+      expect(check(40)[0]?.fix).toContain('--desired-value 64');
+      expect(levels(check(672))).toEqual(['fine', 'fine']);
+    });
   });
 
   it('expects neither a spot quota nor spot capacity when the cluster never uses spot', () => {

@@ -45,7 +45,6 @@ export const everUsesSpot = (spec: Spec): boolean => usesSpot({ ...spec, desired
 
 export const checkQuotas = checkOf({ name: 'quotas', needs: ['quotas', 'types'] }, (facts, add) => {
   const { quotas, types, spec, region } = facts;
-  const size = largestSize(spec);
   const capacityTypes = [
     ...(everUsesSpot(spec) ? (['spot'] as const) : []),
     ...(spec.launch.onDemandAfter !== null || (spec.launch.onDemandBase ?? 0) > 0 ? (['on-demand'] as const) : []),
@@ -53,25 +52,59 @@ export const checkQuotas = checkOf({ name: 'quotas', needs: ['quotas', 'types'] 
   for (const capacityType of capacityTypes) {
     for (const [group, members] of groupsOf(types, capacityType)) {
       const quota = quotaOf(group, capacityType, quotas);
-      const largest = Math.max(...members.map(({ vCpus }) => vCpus));
-      const need = (size + HEADROOM_NODES) * largest;
       const what = `${capacityType} vCPUs of ${group} types`;
       if (quota === null) {
         add.warning(`Service Quotas lists no quota for ${what}.`);
         continue;
       }
-      const fix = `aws service-quotas request-service-quota-increase --service-code ec2 --quota-code ${quota.code} --desired-value ${need} --region ${region}`;
-      const sum = `The quota allows ${quota.value} ${what}. ${countText(size, 'node')} and one replacement need up to ${need}`;
-      if (quota.value >= need) add.fine(`${sum}.`);
-      else if (quota.value < largest) add.problem(`${sum}, so no ${capacityType} node of these types can launch.`, fix);
-      else {
-        const isShort = quota.value < (spec.desired + HEADROOM_NODES) * largest;
-        add[capacityType === capacityTypes[0] && isShort ? 'problem' : 'warning'](`${sum}.`, fix);
+      const sizes = members.map(({ vCpus }) => vCpus);
+      const [smallest, largest] = [Math.min(...sizes), Math.max(...sizes)];
+      const need = vCpusNeeded(spec, smallest, largest);
+      const request = (value: number): string =>
+        `aws service-quotas request-service-quota-increase --service-code ec2 --quota-code ${quota.code} --desired-value ${value} --region ${region}`;
+      const sum = `The quota allows ${quota.value} ${what}. ${need.text}`;
+      if (quota.value >= need.most) add.fine(`${sum}.`);
+      else if (quota.value < largest) {
+        const which = quota.value < smallest ? 'of these types' : `with more than ${quota.value} vCPUs`;
+        const enough = need.dependsOnTasks ? (1 + HEADROOM_NODES) * largest : need.most;
+        add.problem(`${sum}, so no ${capacityType} node ${which} can launch.`, request(enough));
+      } else {
+        const level = capacityType === capacityTypes[0] && quota.value < need.now ? 'problem' : 'warning';
+        const limit = quota.value - HEADROOM_NODES * largest;
+        if (!need.dependsOnTasks) add[level](`${sum}.`, request(need.most));
+        else if (limit < largest || quota.value < need.now) {
+          add[level](`${sum}.`, request(Math.max(need.now, (1 + HEADROOM_NODES) * largest)));
+        } else add[level](`${sum}.`, `Set capacity.totalVCpuMax to at most ${limit} and deploy, or raise the quota.`);
       }
     }
   }
   return undefined;
 });
+
+interface VCpuNeed {
+  readonly most: number;
+  /** What the present nodes and one replacement need. */
+  readonly now: number;
+  /** True if only the tasks decide how much of a wide range the cluster uses. Then `most` is no advice for a quota. */
+  readonly dependsOnTasks: boolean;
+  readonly text: string;
+}
+
+/** With `Scaling.queue`, the tasks select the size of a node. Otherwise, EC2 can select the largest type for each. */
+function vCpusNeeded(spec: Spec, smallest: number, largest: number): VCpuNeed {
+  const nodes = largestSize(spec);
+  const isSized = spec.scaling?.targets.some(({ metric }) => metric === 'tasks') === true && smallest < largest;
+  const total = spec.scaling?.totalVCpuMax;
+  const isLimited = total !== undefined && total < nodes * largest;
+  const most = (isLimited ? total : nodes * largest) + HEADROOM_NODES * largest;
+  const now = Math.min(most, (spec.desired + HEADROOM_NODES) * (isSized ? smallest : largest));
+  const dependsOnTasks = isSized && total === undefined;
+  const who = isLimited ? `The totalVCpuMax of ${total}` : countText(nodes, 'node');
+  const amount = dependsOnTasks
+    ? `${(nodes + HEADROOM_NODES) * smallest} to ${most}, depending on the tasks`
+    : `up to ${most}`;
+  return { most, now, dependsOnTasks, text: `${who} and one replacement need ${amount}` };
+}
 
 function groupsOf(types: readonly TypeFacts[], capacityType: CapacityType): Map<string, TypeFacts[]> {
   const groups = new Map<string, TypeFacts[]>();
