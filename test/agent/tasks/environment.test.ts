@@ -92,17 +92,19 @@ it('has as much shared memory in a container as it has memory', async () => {
 it.each([
   [{}, '- - - - -'],
   [{ cpus: 1 }, '1 1 1 1 1'],
-  [{ cpus: 1, env: { MKL_NUM_THREADS: '3' } }, '1 1 3 1 1'],
+  [{ cpus: 1, environment: { MKL_NUM_THREADS: '3' } }, '1 1 3 1 1'],
   // MKL and OpenBLAS follow OMP_NUM_THREADS only while their own variables are unset.
-  [{ cpus: 1, env: { OMP_NUM_THREADS: '3' } }, '1 3 - - 1'],
+  [{ cpus: 1, environment: { OMP_NUM_THREADS: '3' } }, '1 3 - - 1'],
 ])('tells a command with %j its vCPUs and threads', async (options, tail) => {
   const names = ['SYNKTI_CPUS', ...['OMP', 'MKL', 'OPENBLAS', 'NUMBA'].map((library) => `${library}_NUM_THREADS`)];
   for (const name of names) vi.stubEnv(name, undefined);
   onTestFinished(() => void vi.unstubAllEnvs());
-  await cluster.submit({
-    command: ['sh', '-c', `echo ${names.map((name) => `\${${name}:--}`).join(' ')}`],
-    ...options,
-  });
+  await cluster.submit(
+    {
+      command: ['sh', '-c', `echo ${names.map((name) => `\${${name}:--}`).join(' ')}`],
+    },
+    options,
+  );
   cluster.start();
   await expect.poll(cluster.lease).toMatchObject({ state: 'done', tail: `${tail}\n` });
 });
@@ -110,7 +112,7 @@ it.each([
 it('tells a container its vCPUs and threads', async () => {
   const engine = await startScriptedEngine();
   engine.images.add('trainer:1');
-  await cluster.submit({ image: 'trainer:1', cpus: 1, env: { MKL_NUM_THREADS: '3' } });
+  await cluster.submit({ image: 'trainer:1', cpus: 1 }, { environment: { MKL_NUM_THREADS: '3' } });
   const { host } = cluster.start(undefined, { engine: () => createEngine(engine.socketPath) });
   await expect
     .poll(() => [...engine.containers.values()][0]?.config.Env)
