@@ -2,11 +2,13 @@
  * The last phase of the agent's startup. It loads the cluster's configuration, creates the controller, and connects
  * everything that sends events to it: the gossip socket, the workloads, the metadata service, and the usage reports.
  */
+
 import { listNodes } from '../core/node/node-list.js';
 import type { ReleaseRecord } from '../core/release/record.js';
 import { specToRun } from '../core/release/versions.js';
 import { failure, type Result, success } from '../core/result.js';
 import type { Spec } from '../core/spec/spec.js';
+import { openTasksIn } from '../core/tasks/worker/summary.js';
 import { messageOf } from '../core/text/error-message.js';
 import { type Envelope, type GossipSocket, openGossipSocket } from './gossip-socket.js';
 import { NodeHost, type NodeHostOptions } from './host.js';
@@ -143,8 +145,8 @@ function startPolling({ log, clock, imds, cloud, shutdown }: Agent, host: NodeHo
   startUsageReports({
     metrics: () => host.state.spec.scaling?.targets.map(({ metric }) => metric) ?? [],
     openTasks() {
-      const { queued = 0, queueSeenMs = null } = targets.tasks?.host?.view ?? {};
-      return queueSeenMs === null ? null : { count: queued, seenMs: queueSeenMs };
+      const view = targets.tasks?.host?.view;
+      return view === undefined ? null : openTasksIn(view);
     },
     messages: watchBacklog({ cloud, queueUrl: () => queueToWatch(host.state), log: log.write, shutdown }),
     report: (event) => host.push(event),

@@ -272,6 +272,7 @@ const PLAN = {
   attempt: count,
   zones: names,
   without: names,
+  types: optional(names),
   isNarrow: (field) => field.boolean(false),
 } satisfies Readers;
 

@@ -218,6 +218,8 @@ export interface PoolChoice {
   readonly zones: readonly string[];
   /** The pools that are left out, with names such as `m7g.large in us-east-1a`. */
   readonly without: readonly string[];
+  /** The instance types of the slot's size. If this is absent, the request has all types. */
+  readonly types?: readonly string[];
 }
 
 /** The pools of one launch attempt: see slots/plan.ts. */

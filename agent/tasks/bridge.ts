@@ -11,9 +11,10 @@
  */
 import { liveMembers } from '../../core/gossip/gossip.js';
 import type { Member, WorkloadHealth } from '../../core/gossip/member.js';
+import { workerRole } from '../../core/node/sizing.js';
 import type { NodeState } from '../../core/node/state.js';
 import { isCordoned, taskDeadlineMs } from '../../core/node/tasks.js';
-import type { PeerView, WorkerEvent } from '../../core/tasks/worker/port.js';
+import type { PeerView, WorkerEvent, WorkerRole } from '../../core/tasks/worker/port.js';
 import type { WallMs } from '../../core/time.js';
 import type { Driver } from '../drivers/driver.js';
 import type { TasksHost } from './host.js';
@@ -37,6 +38,7 @@ export function createTaskBridge(loadHost: () => Promise<TasksHost>, onHealth: (
   let reportedMembers: readonly Member[] = [];
   let reportedNewestTaskAt = 0;
   let reportedCordon = false;
+  let reportedRole: WorkerRole = { surveysDemand: false, hasMixedSizes: false };
   let reportedDrain: { readonly deadlineMs: WallMs | null; readonly cause: string } | null = null;
 
   function push(event: WorkerEvent): void {
@@ -64,6 +66,13 @@ export function createTaskBridge(loadHost: () => Promise<TasksHost>, onHealth: (
     if (isCordoned(state) === reportedCordon) return;
     reportedCordon = !reportedCordon;
     push({ type: 'cordon', isCordoned: reportedCordon });
+  }
+
+  function reportRole(state: NodeState): void {
+    const role = workerRole(state);
+    if (role.surveysDemand === reportedRole.surveysDemand && role.hasMixedSizes === reportedRole.hasMixedSizes) return;
+    reportedRole = role;
+    push({ type: 'role', role });
   }
 
   function reportPeers(state: NodeState): void {
@@ -110,6 +119,7 @@ export function createTaskBridge(loadHost: () => Promise<TasksHost>, onHealth: (
       if (loading === null) return;
       reportDrain(state);
       reportCordon(state);
+      reportRole(state);
       const nowMs = performance.now();
       if (nowMs - lastMemberCheckMs < MEMBER_CHECK_INTERVAL_MS) return;
       lastMemberCheckMs = nowMs;
@@ -127,7 +137,7 @@ export function createTaskBridge(loadHost: () => Promise<TasksHost>, onHealth: (
   };
 }
 
-const toPeerView = ({ id, address, meta }: Member): PeerView => ({
+export const toPeerView = ({ id, address, meta }: Member): PeerView => ({
   id,
   address,
   leaving: meta.leaving !== null,

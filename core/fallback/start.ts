@@ -12,9 +12,11 @@ import { invariant } from '../invariant.js';
 import { success } from '../result.js';
 import { type Resize, sizeFromZero } from '../scaling/scaler.js';
 import { resized, sizedSpec, sizeText } from '../scaling/size.js';
+import { withoutPlan } from '../scaling/slot-plan.js';
 import type { Spec } from '../spec/spec.js';
 import type { WallMs } from '../time.js';
 import { readSize } from './cluster-snapshot.js';
+import { planFirstSlots } from './first-slots.js';
 import { call, now, type Script } from './script.js';
 
 /** Concurrent writers are rare, so if the write keeps conflicting, something else is wrong. */
@@ -46,12 +48,12 @@ export function* startFromZero(spec: Spec, isSubmission: boolean): Script<StartR
       const needed = yield* sizeForBacklog(scaling, bucket, wallMs);
       if (!needed.ok) return { ...unchanged, queueError: needed.error };
       if (needed.value === null) return unchanged;
-      resize = needed.value;
-      const { desired, ...reason } = resize;
+      const { desired, ...reason } = needed.value;
       invariant(desired > 0, 'A cluster that starts from zero gets at least one slot.');
+      const plan = (yield* planFirstSlots(current, desired)) ?? resized(current, desired, []);
+      resize = { ...reason, desired: plan.desired };
       const change = { ...reason, from: 0, atMs: wallMs, by: 'reconciler' };
-      const size = resized(current, desired, []);
-      next = { ...record, revision: record?.revision ?? 0, ...size, specVersion: spec.version, change };
+      next = { ...withoutPlan(record), revision: record?.revision ?? 0, ...plan, specVersion: spec.version, change };
     }
     // The cluster is running at its initial size and has no record to rewrite.
     if (next === null) return unchanged;

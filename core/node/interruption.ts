@@ -7,11 +7,13 @@
  *     another node in the same slot                -> drain if this node is surplus, or once it is superseded
  *     a scale-in that removed this node's slot     -> drain as soon as that is safe
  */
+
 import type { Member } from '../gossip/member.js';
 import { readImds, type Signal } from '../interruption/signals.js';
 import { expire, type InterruptionChange, type InterruptionStep, learn } from '../interruption/tracker.js';
+import { catalogOf } from '../scaling/node-sizes.js';
 import { decideAmongMembers } from '../slots/surplus.js';
-import { slotsOf } from '../spec/spec.js';
+import { isPaused, slotsOf } from '../spec/spec.js';
 import { after, type MonoMs, NEVER } from '../time.js';
 import type { ReadonlyState, Writable } from './access.js';
 import { type LeaveFields, leave } from './draining.js';
@@ -22,6 +24,7 @@ import { blockDisruption, isDisruptionAllowed } from './safety.js';
 import { isSizeOutdated } from './size-record.js';
 import type { Step } from './step.js';
 import { areTasksMovable } from './tasks.js';
+import { countRunningTasks } from './workload-health.js';
 import { isNextToLeaveZone } from './zones.js';
 
 /** The number of unclear responses in a row from the metadata service at which the node logs a warning. */
@@ -187,6 +190,10 @@ const isSlotRemoved = (state: ReadonlyState): boolean =>
   !isSizeOutdated(state) && !slotsOf(state.spec).has(state.identity.slotLaunch.slot);
 
 function isScaleInAllowed(state: Writable<'blockedDisruption'>, step: Step): boolean {
+  // An idle node helps nobody by staying while another slot waits for capacity, and it may be an expensive one.
+  const runsOnlyTasks = state.spec.workloads.every(({ kind }) => kind === 'tasks');
+  const isIdle = runsOnlyTasks && catalogOf(state.spec)?.isMixed === true && countRunningTasks(state) === 0;
+  if (isIdle && !isPaused(state.spec.policy, step.wallMs)) return true;
   if (!everySlotServes(state)) {
     return blockDisruption(state, 'scale-in', 'service', 'Not every requested slot has a healthy node.', step);
   }

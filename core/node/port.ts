@@ -6,6 +6,7 @@ import type { NodeCall, Outcome } from '../cloud.js';
 import type { GossipEffect, GossipEvent } from '../gossip/gossip.js';
 import type { WorkloadHealth } from '../gossip/member.js';
 import type { Signal } from '../interruption/signals.js';
+import type { TaskDemand } from '../scaling/demand.js';
 import type { MonoMs } from '../time.js';
 
 export type NodeEvent =
@@ -54,6 +55,8 @@ export interface MeasuredUsage {
 export interface OpenTasks {
   /** The number of waiting and running tasks. */
   readonly count: number;
+  /** What the tasks need. Only the node that decides on the size knows it. */
+  readonly demand?: TaskDemand;
   /** When the read started. */
   readonly seenMs: MonoMs;
 }

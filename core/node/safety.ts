@@ -16,6 +16,7 @@ import {
   type SafetyView,
   type VoluntaryDisruption,
 } from '../safety/check.js';
+import { catalogOf } from '../scaling/node-sizes.js';
 import { isPaused, slotsOf } from '../spec/spec.js';
 import { type MonoMs, NEVER } from '../time.js';
 import { MINUTE_MS } from '../units.js';
@@ -49,7 +50,10 @@ export function isDisruptionAllowed(
   if (hasFailedCheck && step.scheduleIfFuture(blocked.recheckMs)) {
     return blockDisruption(state, type, blocked.cause, blocked.reason, step, blocked.recheckMs);
   }
-  const result = checkSafety({ type, node: state.identity.id }, safetyView(state));
+  const view = safetyView(state);
+  // The sizer knows the sizes of all nodes, which gossip only lets this one guess, and has planned for its tasks.
+  const isPlanned = type === 'scale-in' && catalogOf(state.spec)?.isMixed === true;
+  const result = checkSafety({ type, node: state.identity.id }, isPlanned ? { ...view, tasks: [] } : view);
   return result.safe || blockDisruption(state, type, result.cause, result.reason, step, step.wakeIn(RECHECK_MS));
 }
 

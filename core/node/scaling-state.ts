@@ -1,5 +1,6 @@
 import { createScaler, type NodeLoad } from '../scaling/scaler.js';
 import type { SizeRecord } from '../scaling/size.js';
+import { createSizer } from '../scaling/sizer.js';
 import type { MeasuredLoad } from '../spec/spec.js';
 import type { MonoMs } from '../time.js';
 import type { MeasuredUsage } from './port.js';
@@ -34,7 +35,9 @@ export class ScalingState {
 
   // Only the deciding node uses the remaining fields.
 
+  isDecider = false;
   scaler = createScaler();
+  sizer = createSizer();
   /** The mean load of all nodes, for each scaling target. */
   meanLoads: readonly MeasuredLoad[] = [];
   /** The latest report of each node, by instance ID. */

@@ -7,10 +7,13 @@ import { liveMembers } from '../gossip/gossip.js';
 import type { Member, Message } from '../gossip/member.js';
 import { poolName } from '../safety/check.js';
 import { isLargeChange, loadTag, meanLoad } from '../scaling/measured.js';
+import { scaledTasks } from '../scaling/node-sizes.js';
 import { createScaler, type Resize, stepScaler } from '../scaling/scaler.js';
 import { resized, type SizeRecord } from '../scaling/size.js';
+import { createSizer } from '../scaling/sizer.js';
+import { isSamePlan, type SlotPlan, withoutPlan } from '../scaling/slot-plan.js';
 import { balancesZones } from '../slots/pools.js';
-import { isPaused, type ScalingMetric, type Spec, slotsOf } from '../spec/spec.js';
+import { isPaused, type ScalingMetric, type SizeReason, type Spec, slotsOf } from '../spec/spec.js';
 import { NEVER } from '../time.js';
 import { HOUR_MS } from '../units.js';
 import type { ReadonlyState, Writable } from './access.js';
@@ -19,6 +22,7 @@ import { writeMeasurement, writeOwnTag } from './own-tags.js';
 import type { WorkloadStatus } from './port.js';
 import { shouldRunHere } from './replicas.js';
 import { hasPeerWithNewerSize, nextSizeRevision, readSizeIfDue, writeSize } from './size-record.js';
+import { planForTasks } from './sizing.js';
 import type { Step } from './step.js';
 import { countRunningTasks, workloadHealth } from './workload-health.js';
 
@@ -60,7 +64,8 @@ export function reconcileScaling(state: Writable<'scaling' | 'calls'>, step: Ste
   const decider = deciderAmong(live);
   const values = spec.scaling.targets.map(({ metric }) => measureLoad(state, metric, step));
   const load = { running: countRunningTasks(state), values };
-  if (decider?.id === identity.id) {
+  scaling.isDecider = decider?.id === identity.id;
+  if (scaling.isDecider) {
     scaling.reports.set(identity.id, { ...load, atMs: step.nowMs });
     for (const [id, { atMs }] of scaling.reports) {
       if (step.nowMs - atMs > REPORT_LIFETIME_INTERVALS * intervalMs) scaling.reports.delete(id);
@@ -80,6 +85,7 @@ function resignAsDecider(state: Writable<'scaling' | 'calls'>, step: Step): void
   const { scaling } = state;
   scaling.reports.clear();
   scaling.scaler = createScaler();
+  scaling.sizer = createSizer();
   scaling.meanLoads = [];
   writeOwnTag(state, 'load', '', step);
 }
@@ -103,13 +109,51 @@ function decideSize(
   };
   scaling.meanLoads = meanLoad(scaling.meanLoads, view);
   writeLoadTag(state, scalingSpec, step);
+  const resize = stepScaler(scaling.scaler, view, step);
+  const decision = decideSlots(state, resize, live, step);
+  if (decision === null || isCallPending(state, 'size') || scaling.readDueMs !== NEVER) return;
+  const { plan, reason } = decision;
   // Even an unchanged size is recorded, so that it survives a deployment that changes `desired` or the limits.
-  const unchanged: Resize = { desired: spec.desired, cause: 'limits', load: null, headroom: 0 };
-  const resize =
-    stepScaler(scaling.scaler, view, step) ?? (scaling.record?.desired === spec.desired ? null : unchanged);
-  if (resize === null || isCallPending(state, 'size') || scaling.readDueMs !== NEVER) return;
-  if (resize.desired < spec.desired && !mayScaleIn(state, resize.desired, step)) return;
-  writeSize(state, buildSizeRecord(state, resize, live, step), step);
+  if (scaling.record !== null && isSamePlan(plan, scaling.record)) return;
+  if (!mayRemoveSlots(state, plan, step)) return;
+  const from = scaling.record?.desired ?? spec.desired;
+  const change = { ...reason, from, atMs: step.wallMs, by: state.identity.id };
+  const isResized = scaling.record === null || plan.desired !== from;
+  const record: SizeRecord = {
+    ...withoutPlan(scaling.record),
+    revision: nextSizeRevision(state),
+    ...plan,
+    specVersion: spec.version,
+    change: isResized ? change : (scaling.record?.change ?? change),
+  };
+  writeSize(state, record, step);
+}
+
+/** Returns the slots that the cluster should have, or null if they stay as they are. */
+function decideSlots(
+  state: Writable<'scaling'>,
+  resize: Resize | null,
+  live: readonly Member[],
+  step: Step,
+): { readonly plan: SlotPlan; readonly reason: SizeReason } | null {
+  const { spec, scaling } = state;
+  const { desired, ...reason }: Resize = resize ?? { desired: spec.desired, cause: 'limits', load: null, headroom: 0 };
+  const isSettled = resize === null && scaling.record?.desired === spec.desired;
+  if (isSettled && scaledTasks(spec) === null) return null;
+  const busyNodes = [...scaling.reports].flatMap(([id, { running }]) => (running > 0 ? id : []));
+  const removable = removableSlots(spec, live, new Set(busyNodes));
+  const plan = planForTasks(state, desired, { live, removable }, step);
+  if (plan !== null) {
+    const load = scaling.usage.openTasks?.count ?? null;
+    return {
+      plan,
+      reason: plan.desired === desired && resize !== null ? reason : { cause: 'tasks', load, headroom: 0 },
+    };
+  }
+  // The number of tasks says too little if this node is about to learn their needs, or if the slots differ in size.
+  const awaitsDemand = reason.cause === 'tasks' && workloadHealth(state) === 'healthy';
+  const dependsOnSizes = spec.slotSizes !== undefined || spec.scaling?.totalVCpuMax !== undefined;
+  return isSettled || awaitsDemand || dependsOnSizes ? null : { plan: resized(spec, desired, removable), reason };
 }
 
 function countUnreportedSlots({ spec, scaling }: ReadonlyState, live: readonly Member[]): number {
@@ -133,23 +177,14 @@ function writeLoadTag(state: Writable<'calls'>, { targets }: ScalingSpec, step: 
  * leave, and a fallback function then writes the size record. This node must therefore have read the queue after the
  * record: either it finds the task, or its conditional write fails.
  */
-function mayScaleIn({ spec, scaling }: ReadonlyState, desired: number, step: Step): boolean {
+function mayRemoveSlots({ spec, scaling }: ReadonlyState, plan: SlotPlan, step: Step): boolean {
+  const { desired } = plan;
+  const planned = slotsOf(plan);
+  const removesSlot = [...slotsOf(spec)].some((slot) => !planned.has(slot));
+  if (!removesSlot) return true;
   if (isPaused(spec.policy, step.wallMs)) return false;
   const hasQueue = spec.scaling?.targets.some(({ metric }) => metric === 'tasks') ?? false;
   return desired > 0 || !hasQueue || (scaling.usage.openTasks?.seenMs ?? 0) > (scaling.syncedMs ?? NEVER);
-}
-
-function buildSizeRecord(state: ReadonlyState, resize: Resize, live: readonly Member[], step: Step): SizeRecord {
-  const { spec, scaling } = state;
-  const busyNodes = [...scaling.reports].flatMap(([id, { running }]) => (running > 0 ? id : []));
-  const { desired, ...reason } = resize;
-  return {
-    ...scaling.record,
-    revision: nextSizeRevision(state),
-    ...resized(spec, desired, removableSlots(spec, live, new Set(busyNodes))),
-    specVersion: spec.version,
-    change: { ...reason, from: scaling.record?.desired ?? spec.desired, atMs: step.wallMs, by: state.identity.id },
-  };
 }
 
 /** This node's value of a metric, or null if the host has not reported it. */

@@ -1,10 +1,12 @@
 /** Decides how long a node that is draining, or wants to drain, waits for its batch tasks. */
-import { isPaused } from '../spec/spec.js';
+import { catalogOf } from '../scaling/node-sizes.js';
+import { isPaused, slotsOf } from '../spec/spec.js';
 import { MAX_STOP_MS } from '../tasks/worker/stop-times.js';
 import { countText } from '../text/format.js';
 import { after, NEVER, type WallMs } from '../time.js';
 import type { ReadonlyState, Writable } from './access.js';
 import { blockDisruption } from './safety.js';
+import { isSizeOutdated } from './size-record.js';
 import type { Step } from './step.js';
 
 /**
@@ -50,10 +52,20 @@ export function areTasksMovable(
   return blockDisruption(state, type, 'tasks', reason, step);
 }
 
-/** True while the node must not claim new tasks, because it waits for its current ones before it drains. */
-export const isCordoned = ({ taskWait, stepNumber }: ReadonlyState): boolean => taskWait?.stepNumber === stepNumber;
+/**
+ * True while the node must not claim new tasks, because it waits for its current ones before it drains, or because the
+ * sizer has given up its slot.
+ */
+export function isCordoned(state: ReadonlyState): boolean {
+  const { spec, identity } = state;
+  const { slot } = identity.slotLaunch;
+  const isRemoved = catalogOf(spec)?.isMixed === true && !isSizeOutdated(state) && !slotsOf(spec).has(slot);
+  return isWaitingForTasks(state) || isRemoved || spec.closedSlots?.includes(slot) === true;
+}
+
+const isWaitingForTasks = ({ taskWait, stepNumber }: ReadonlyState): boolean => taskWait?.stepNumber === stepNumber;
 
 /** Ends the wait if the node no longer wants to drain, for example because the cluster has grown again. */
 export function reconcileTaskWait(state: Writable<'taskWait'>): void {
-  if (!isCordoned(state)) state.taskWait = null;
+  if (!isWaitingForTasks(state)) state.taskWait = null;
 }

@@ -187,6 +187,12 @@ export function limitsAt(
 const pinnedAt = ({ min, max, pin }: ScalingSpec, wallMs: WallMs): number | null =>
   pin === undefined || pin.untilMs <= wallMs ? null : Math.min(max, Math.max(min, pin.desired));
 
+/** The fewest and the most slots that the cluster may have now. */
+export function slotRange(scaling: ScalingSpec, wallMs: WallMs): { readonly min: number; readonly max: number } {
+  const pin = pinnedAt(scaling, wallMs);
+  return pin === null ? limitsAt(scaling, wallMs) : { min: pin, max: pin };
+}
+
 /** The first size of a cluster without nodes; null if it needs none. The fallback functions use it. */
 export function sizeFromZero(scaling: ScalingSpec, openTasks: number, wallMs: WallMs, messages = 0): Resize | null {
   const pin = pinnedAt(scaling, wallMs);

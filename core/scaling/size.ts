@@ -30,6 +30,8 @@ export interface SizeRecord {
   readonly removedSlots: readonly number[];
   /** The size of each slot's next node, unless it is the cheapest size: see node-sizes.ts. */
   readonly sizes?: SlotSizes;
+  /** The slots whose nodes take no new tasks, because they are removed when their tasks without checkpoints end. */
+  readonly closedSlots?: readonly number[];
   /** The limit that keeps the cluster from adding a node for a waiting task, if there is one. */
   readonly limitedBy?: SizeLimit;
   /** The version of the spec that the writer knew. */
@@ -41,7 +43,20 @@ export interface SizeRecord {
 export const isMetric = (cause: SizeCause): cause is ScalingMetric =>
   (SCALING_METRICS as readonly SizeCause[]).includes(cause);
 
-export const sizeText = (record: SizeRecord): string => JSON.stringify({ format: FORMAT.sizeRecord, ...record });
+export const sizeText = ({ sizes, ...record }: SizeRecord): string =>
+  JSON.stringify({ format: FORMAT.sizeRecord, ...record, sizes: sizes === undefined ? undefined : groupBySize(sizes) });
+
+/** The stored record names each size once, so that it stays small enough for earlier releases with many slots too. */
+function groupBySize(sizes: SlotSizes): (InstanceSize & { slots: number[] })[] {
+  const groups = new Map<string, InstanceSize & { slots: number[] }>();
+  for (const [slot, size] of Object.entries(sizes)) {
+    const key = JSON.stringify(size);
+    const group = groups.get(key) ?? { ...size, slots: [] };
+    group.slots.push(Number(slot));
+    groups.set(key, group);
+  }
+  return [...groups.values()];
+}
 
 const MAX_REVISION = 2 ** 40;
 const MAX_SLOTS = 10_000;
@@ -53,17 +68,16 @@ function sizeOf(field: Field): SizeRecord {
   const change = field.at('change');
   const load = change.at('load');
   const sizes = field.at('sizes');
+  const closedSlots = field.at('closedSlots');
   const limitedBy = field.at('limitedBy');
   return {
     ...field.rest('format'),
     revision: field.at('revision').integer(1, MAX_REVISION),
     desired: field.at('desired').integer(0, MAX_SLOTS),
-    removedSlots: field
-      .at('removedSlots')
-      .list(0, MAX_SLOTS)
-      .map((slot) => slot.integer(0, 2 * MAX_SLOTS)),
+    removedSlots: slotNumbers(field.at('removedSlots')),
     ...(!sizes.absent && { sizes: slotSizes(sizes) }),
-    ...(!limitedBy.absent && { limitedBy: limitedBy.word<SizeLimit>() }),
+    ...(!closedSlots.absent && { closedSlots: slotNumbers(closedSlots) }),
+    ...(!limitedBy.absent && { limitedBy: limitedBy.text(/^\w{1,64}$/, 'the name of a limit') as SizeLimit }),
     specVersion: field.at('specVersion').integer(0, Number.MAX_SAFE_INTEGER),
     change: {
       ...change.rest(),
@@ -77,11 +91,17 @@ function sizeOf(field: Field): SizeRecord {
   };
 }
 
+const slotNumbers = (field: Field): number[] => field.list(0, MAX_SLOTS).map((slot) => slot.integer(0, 2 * MAX_SLOTS));
+
 const amount = (field: Field): number => field.integer(0, Number.MAX_SAFE_INTEGER);
 const INSTANCE_SIZE = { vCpus: amount, memoryMiB: amount, gpus: amount, gpuMemoryMiB: amount };
 
-const slotSizes = (field: Field): SlotSizes =>
-  Object.fromEntries(Object.keys(field.rest()).map((slot) => [slot, field.at(slot).fields(INSTANCE_SIZE)]));
+function slotSizes(field: Field): SlotSizes {
+  const groups = field
+    .list(0, MAX_SLOTS)
+    .map((group) => ({ size: group.fields(INSTANCE_SIZE), slots: slotNumbers(group.at('slots')) }));
+  return Object.fromEntries(groups.flatMap(({ size, slots }) => slots.map((slot) => [slot, size])));
+}
 
 /** The spec with the current number of slots, within the limits of the spec. Null: there is no valid record. */
 export function sizedSpec(
@@ -92,13 +112,14 @@ export function sizedSpec(
   if (scaling === undefined) return spec;
   const desired = Math.min(scaling.max, Math.max(scaling.min, record?.desired ?? spec.desired));
   const removedSlots = record?.removedSlots ?? spec.removedSlots ?? [];
-  const { slotSizes: _, sizeLimit: __, ...deployed } = spec;
+  const { slotSizes: _, sizeLimit: __, closedSlots: ___, ...deployed } = spec;
   return {
     ...deployed,
     desired,
     removedSlots,
     ...(record?.change !== undefined && { sizeChange: record.change }),
     ...(record?.sizes !== undefined && { slotSizes: record.sizes }),
+    ...(record?.closedSlots !== undefined && { closedSlots: record.closedSlots }),
     ...(record?.limitedBy !== undefined && { sizeLimit: record.limitedBy }),
   };
 }

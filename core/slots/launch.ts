@@ -12,10 +12,11 @@ import {
   type PoolChoice,
 } from '../cloud.js';
 import { hash32 } from '../rng.js';
+import { typesOfSlot } from '../scaling/node-sizes.js';
 import type { PoolSpec, Spec } from '../spec/spec.js';
 import { compareText } from '../text/format.js';
 import type { WallMs } from '../time.js';
-import { poolsIn } from './pools.js';
+import { ofTypes, poolsIn } from './pools.js';
 import { type SlotGeneration, type SlotLaunch, slotLabel } from './slot-generation.js';
 import { POOLS_TAG, TAG } from './tags.js';
 
@@ -37,7 +38,7 @@ export const ALLOCATION_STRATEGY = {
  *
  * @param capacityType differs from the default only for an on-demand request. It is not part of the token, so if two
  *   callers disagree, the second one gets a mismatch error instead of a second node.
- * @param choice the pools to ask for, or null for all of them
+ * @param choice the pools to ask for, or null for all that suit the slot's size
  */
 export function launchRequest(
   spec: Spec,
@@ -48,7 +49,7 @@ export function launchRequest(
   const { pools } = spec.launch;
   const chosen = choice === null ? [] : poolsIn(choice, pools);
   // The choice can come from a caller with another version of the spec, and match no pool of this one.
-  const overrides = (chosen.length > 0 ? chosen : pools)
+  const overrides = (chosen.length > 0 ? chosen : ofTypes(pools, typesOfSlot(spec, slotLaunch.slot)?.at(-1)))
     .map(({ instanceType, subnetId, zone }) => ({ instanceType, subnetId, zone }))
     .sort(comparePools);
   const token = launchToken(spec.cluster, spec.clusterUid, slotLaunch);

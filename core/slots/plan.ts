@@ -6,10 +6,11 @@
  * A caller without a plan asks for all pools. That is one that cannot reach S3, or one of an earlier release. If it
  * meets a planned request under the same token, EC2 reports a mismatch, and the caller searches for the node.
  */
-import type { LaunchPlan } from '../cloud.js';
+import type { LaunchPlan, PoolChoice } from '../cloud.js';
+import { typesOfSlot } from '../scaling/node-sizes.js';
 import type { Spec } from '../spec/spec.js';
 import { type CapacityType, regularCapacityType } from './launch.js';
-import { choosePools, type PoolFacts } from './pools.js';
+import { choosePools, ofTypes, type PoolFacts, type WantedNode } from './pools.js';
 import type { Provisioning } from './provisioning-state.js';
 import type { SlotLaunch } from './slot-generation.js';
 
@@ -45,7 +46,7 @@ export function planAttempt(
   const startRound = (): NonNullable<Provisioning['round']> => {
     const isLastResort = capacityType === 'on-demand' || spec.launch.onDemandAfter === null || previous !== null;
     const facts = readFacts();
-    const choices = choosePools(spec, { slot, capacityType, isLastResort }, facts);
+    const choices = chooseSizedPools(spec, { slot, capacityType, isLastResort }, facts);
     return { generation, capacityType, choices, isMove: facts.purpose === 'move' };
   };
   const round = previous?.capacityType === capacityType ? previous : startRound();
@@ -53,6 +54,17 @@ export function planAttempt(
   if (choice === undefined) return { ...state, stage: 'over' };
   const isNarrow = round.choices.length > 1 || round.isMove;
   return { ...state, round, plan: { generation, attempt, ...choice, isNarrow } };
+}
+
+/** A slot with a size asks for its cheapest types first, and then for the others that hold its tasks. */
+function chooseSizedPools(spec: Spec, wanted: WantedNode, facts: PoolFacts): PoolChoice[] {
+  const tiers = typesOfSlot(spec, wanted.slot);
+  if (tiers === null) return choosePools(spec, wanted, facts);
+  return tiers.flatMap((types, tier) => {
+    const launch = { ...spec.launch, pools: ofTypes(spec.launch.pools, types) };
+    const isLastResort = wanted.isLastResort && tier === tiers.length - 1;
+    return choosePools({ ...spec, launch }, { ...wanted, isLastResort }, facts).map((choice) => ({ ...choice, types }));
+  });
 }
 
 /**

@@ -70,8 +70,11 @@ export const zonesOf = (pools: readonly PoolSpec[]): string[] => [...new Set(poo
 export const balancesZones = ({ launch, workloads, desired }: PoolsSpec): boolean =>
   launch.balanceZones !== false && desired > 1 && workloads.some(({ kind }) => kind !== 'tasks');
 
-export const poolsIn = ({ zones, without }: PoolChoice, pools: readonly PoolSpec[]): PoolSpec[] =>
-  pools.filter((pool) => zones.includes(pool.zone) && !without.includes(poolName(pool)));
+export const poolsIn = ({ zones, without, types }: PoolChoice, pools: readonly PoolSpec[]): PoolSpec[] =>
+  ofTypes(pools, types).filter((pool) => zones.includes(pool.zone) && !without.includes(poolName(pool)));
+
+export const ofTypes = (pools: readonly PoolSpec[], types: readonly string[] | undefined): readonly PoolSpec[] =>
+  types === undefined ? pools : pools.filter(({ instanceType }) => types.includes(instanceType));
 
 /** Returns the requests of a launch, in the order in which to try them. Only a move can have none. */
 export function choosePools(spec: PoolsSpec, wanted: WantedNode, facts: PoolFacts): PoolChoice[] {

@@ -195,6 +195,8 @@ export interface Spec extends ReadBy<typeof SPEC> {
   readonly sizeChange?: SizeChange;
   /** The sizes of the slots' next nodes, from the size record. Only core/scaling/size.ts sets them. */
   readonly slotSizes?: Readonly<Record<number, InstanceSize>>;
+  /** The slots whose nodes take no new tasks. Only core/scaling/size.ts sets them. */
+  readonly closedSlots?: readonly number[];
   /** The limit that keeps the cluster from adding a node for a waiting task. Only core/scaling/size.ts sets it. */
   readonly sizeLimit?: 'max' | 'totalVCpuMax';
 }

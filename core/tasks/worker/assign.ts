@@ -7,6 +7,7 @@ import { after, type MonoMs, NEVER } from '../../time.js';
 import { SECOND_MS } from '../../units.js';
 import type { OpenEntry } from '../queue/keys.js';
 import { taskKey } from '../queue/task.js';
+import { MAX_FOREIGN_TASKS } from './by-size.js';
 import { claimStatus } from './observed.js';
 import type { ClaimCandidate } from './queue-state.js';
 import { assignedNode, rankingNodes, rankOf } from './ranking.js';
@@ -50,7 +51,10 @@ export function assignTasks(state: WorkerState, pollMs: MonoMs): number {
       isStarving: isStarvingAtRank(0, firstInLineMs, timings.starvationMs),
     }),
   );
-  const stolen = selectTasksToSteal(state, foreign, own[0]?.entry.priority ?? null, pollMs);
+  const expiresMs = after(state.nowMs, timings.maxQueueAgeMs);
+  const stolen = state.role.hasMixedSizes
+    ? foreign.slice(0, MAX_FOREIGN_TASKS).map(({ entry }) => ({ entry, expiresMs, isStarving: false }))
+    : selectTasksToSteal(state, foreign, own[0]?.entry.priority ?? null, pollMs);
   queue.candidates = [...stolen, ...ownCandidates].sort((a, b) => (a.entry.key < b.entry.key ? -1 : 1));
   return newestUnclaimedAt(state, assigned);
 }

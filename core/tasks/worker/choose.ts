@@ -13,6 +13,7 @@ import { countConsecutiveLosses, MAX_LOST } from '../queue/leases.js';
 import { parseLease, parseTaskSpec } from '../queue/parse.js';
 import { type Run, type TaskSpec, taskKey } from '../queue/task.js';
 import { archiveTask } from './archive.js';
+import { orderBySize } from './by-size.js';
 import { cacheableFolders, cachedDataShare } from './cached-data.js';
 import { claimTask, failUnrecoverableTask } from './claim.js';
 import { claimStatus, findSpec, forgetQueuedTask, recordObservedLease } from './observed.js';
@@ -72,12 +73,18 @@ export function reconcileSelection(state: WorkerState): void {
  */
 function buildShortlist(state: WorkerState, free: FreeResources): Shortlist {
   const { queue } = state;
-  const limit = free.slots + (anyTaskNeedsData(queue) ? LOOKAHEAD : 0);
+  // Among mixed sizes, the list must reach the small tasks that fill the gaps beside the large ones.
+  const limit = state.role.hasMixedSizes
+    ? queue.candidates.length
+    : free.slots + (anyTaskNeedsData(queue) ? LOOKAHEAD : 0);
   const tasks: ShortlistedTask[] = [];
   let unread = 0;
   let starving: TaskSpec | null = null;
   queue.candidates = queue.candidates.filter(({ expiresMs }) => expiresMs > state.nowMs);
-  for (const { entry, isStarving } of [...queue.candidates]) {
+  const bySize = state.role.hasMixedSizes ? orderBySize(state) : { ordered: [...queue.candidates], unread: [] };
+  for (const { entry } of bySize.unread.slice(0, MAX_CONCURRENT_READS)) readSpec(state, entry);
+  if (bySize.unread.length > 0) return { tasks, isWaitingForReads: true };
+  for (const { entry, isStarving } of bySize.ordered) {
     if (tasks.length + unread >= limit) break;
     const key = taskKey(entry);
     const status = claimStatus(state, key);
@@ -122,8 +129,8 @@ function anyTaskNeedsData({ specs, parts }: QueueView): boolean {
 /** Claims as many of the tasks as fit together, starting with those that have the most data in the cache. */
 function claimShortlisted(state: WorkerState, tasks: ShortlistedTask[], initiallyFree: FreeResources): void {
   const cachedShare = ({ spec }: ShortlistedTask): number => cachedDataShare(cacheableFolders(spec), state.cachedData);
-  // The sort is stable, so tasks with equal shares stay in queue order.
-  tasks.sort((a, b) => cachedShare(b) - cachedShare(a));
+  // The sort is stable, so tasks with equal shares stay in queue order. Among mixed sizes, the size matters more.
+  if (!state.role.hasMixedSizes) tasks.sort((a, b) => cachedShare(b) - cachedShare(a));
   let free = initiallyFree;
   for (const { spec, starving } of tasks) {
     const stillFits = starving === null ? fits(spec, free) : fitsBeside(spec, free, starving);
@@ -154,7 +161,7 @@ export function readSpec(state: WorkerState, entry: OpenEntry): void {
   });
 }
 
-function readLease(state: WorkerState, entry: OpenEntry): void {
+export function readLease(state: WorkerState, entry: OpenEntry): void {
   const key = taskKey(entry);
   readObject(state, 'read-lease', key, leaseKey(entry), ({ body, etag }) => {
     const lease = checkBelongsTo(key, parseLease(body));

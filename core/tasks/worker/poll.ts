@@ -60,9 +60,9 @@ export function pollSoon(state: WorkerState, delayMs: number): void {
   queue.emptyPolls = 0;
 }
 
-/** A full node has no reason to poll, except for the watcher, which must notice tasks that will miss their deadline. */
+/** A full node has no reason to poll, unless it watches the deadlines of waiting tasks or surveys their needs. */
 const shouldPoll = (state: WorkerState): boolean =>
-  acceptsTasks(state) && (hasSpareCapacity(freeResources(state)) || isWatcher(state));
+  acceptsTasks(state) && (hasSpareCapacity(freeResources(state)) || isWatcher(state) || state.role.surveysDemand);
 
 function startPoll(state: WorkerState): void {
   const { queue } = state;

@@ -25,6 +25,8 @@ export type WorkerEvent =
   | { readonly type: 'leaving'; readonly deadlineMs: WallMs | null; readonly cause: string }
   /** A cordoned node is waiting to drain and must not take new tasks. The cordon is lifted if it stays after all. */
   | { readonly type: 'cordon'; readonly isCordoned: boolean }
+  /** The host sends this after each change of the role. */
+  | { readonly type: 'role'; readonly role: WorkerRole }
   /** Lists the other live nodes, including draining ones. The host sends this after each change. */
   | { readonly type: 'peers'; readonly peers: readonly PeerView[] }
   /** A peer announced new tasks: `newestTaskAt` in its gossip record increased. */
@@ -111,6 +113,14 @@ export interface ExecutionId {
 
 /** A checkpoint as the host reports it. The worker adds the computing time, and the progress if that is missing. */
 export type SavedCheckpoint = Omit<CheckpointRef, 'doneMs'>;
+
+/** The worker's part in the sizing of the cluster. */
+export interface WorkerRole {
+  /** True if this node decides on the size, and therefore needs to know what all tasks need: see survey.ts. */
+  readonly surveysDemand: boolean;
+  /** True if the nodes differ in size: see by-size.ts. */
+  readonly hasMixedSizes: boolean;
+}
 
 /** What gossip says about another node. */
 export interface PeerView {

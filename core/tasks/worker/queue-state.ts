@@ -1,4 +1,6 @@
 /** What a node knows about the task queue in S3. poll.ts refreshes this view, and choose.ts claims tasks from it. */
+
+import type { TaskDemand } from '../../scaling/demand.js';
 import type { MonoMs } from '../../time.js';
 import type { ArrayPart } from '../queue/arrays.js';
 import type { ArrayEntry, OpenEntry } from '../queue/keys.js';
@@ -24,6 +26,8 @@ export interface QueueView {
   candidates: ClaimCandidate[];
   /** How long each claimable task has been waiting, by task key. */
   waiting: Map<string, WaitingTask>;
+  /** Among nodes of different sizes, the first task that this node could hold, or null before there was one. */
+  head: { readonly key: string; readonly sinceMs: MonoMs } | null;
   /** When polls began to assign no tasks to this node, or null if the last poll assigned it some. */
   idleSinceMs: MonoMs | null;
   /** True if something has changed that may allow a claim, so that choose.ts must look at the candidates again. */
@@ -111,4 +115,14 @@ interface ObservedPart {
   readonly seenMs: MonoMs;
   /** The content, or null if the object is not a valid array part. */
   readonly part: ArrayPart | null;
+}
+
+/** What this node has found out about the needs of all tasks: see survey.ts. */
+export interface Survey {
+  /** The result for the poll that started at `seenMs`, or null before the first one. */
+  result: { readonly demand: TaskDemand; readonly seenMs: MonoMs } | null;
+  /** The node that held each task's lease when it was last read, by task key. */
+  holders: Map<string, { readonly node: string; readonly readMs: MonoMs }>;
+  /** When an incomplete survey continues. */
+  dueMs: MonoMs;
 }

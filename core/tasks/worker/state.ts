@@ -8,8 +8,8 @@ import type { Resources } from '../../resources.js';
 import type { TasksWorkload } from '../../spec/spec.js';
 import type { MonoMs, Rng, WallMs } from '../../time.js';
 import type { Lease, TaskRecord, TaskSpec } from '../queue/task.js';
-import type { PeerMessage, PeerView, StoreOutcome, WorkerEffect } from './port.js';
-import type { QueueView } from './queue-state.js';
+import type { PeerMessage, PeerView, StoreOutcome, WorkerEffect, WorkerRole } from './port.js';
+import type { QueueView, Survey } from './queue-state.js';
 import type { OwnedTask } from './task-state.js';
 import type { WorkerTimings } from './timings.js';
 
@@ -71,6 +71,7 @@ export interface WorkerState {
   /** True while the node postpones a drain until its tasks without checkpoints have ended. It claims nothing then. */
   isCordoned: boolean;
   peers: readonly PeerView[];
+  role: WorkerRole;
 
   /** The tasks that this node is claiming, receiving, running, or releasing, by task key. */
   readonly tasks: Map<string, OwnedTask>;
@@ -79,6 +80,7 @@ export interface WorkerState {
   /** The leases that this node most recently transferred to peers, by task key, in case a receiver asks again. */
   readonly transferredLeases: Map<string, TransferredLease>;
   readonly queue: QueueView;
+  readonly survey: Survey;
   readonly archive: Archive;
   readonly onDemand: OnDemandState;
   /** The problem that has recently kept tasks from starting on this node, or null if there is none. */

@@ -1,5 +1,8 @@
 /** Summarizes the worker for the agent's status pages, so that the agent does not depend on the layout of its state. */
+
+import type { OpenTasks } from '../../node/port.js';
 import type { MonoMs } from '../../time.js';
+import type { Survey } from './queue-state.js';
 import type { WorkerPhase, WorkerState } from './state.js';
 import type { OwnedTask, ProgramStatus } from './task-state.js';
 
@@ -10,6 +13,8 @@ export interface WorkerSummary {
   readonly queued: number;
   /** When the last finished poll of the queue started, or null before the first one. */
   readonly queueSeenMs: MonoMs | null;
+  /** What the open tasks need, if this node surveys that and has done so. */
+  readonly survey?: NonNullable<Survey['result']>;
   readonly tasks: readonly TaskSummary[];
 }
 
@@ -30,8 +35,14 @@ export function summarizeWorker(state: WorkerState): WorkerSummary {
     counters: { ...state.counters },
     queued: state.queue.entries.length + state.queue.unreadTasks,
     queueSeenMs: state.queue.lastPollStartMs,
+    ...(state.role.surveysDemand && state.survey.result !== null && { survey: state.survey.result }),
     tasks: [...state.tasks.values()].map(summarizeTask),
   };
+}
+
+/** Returns what the node's scaling needs to know about the queue, or null before the first poll. */
+export function openTasksIn({ queued, queueSeenMs, survey }: WorkerSummary): OpenTasks | null {
+  return queueSeenMs === null ? null : { count: queued, seenMs: queueSeenMs, ...survey };
 }
 
 const summarizeTask = (task: OwnedTask): TaskSummary => ({

@@ -8,12 +8,12 @@
  *
  * This file dispatches the events. The work is done in these files:
  *
- *     finding tasks          poll.ts, assign.ts, choose.ts, claim.ts
+ *     finding tasks          poll.ts, assign.ts, by-size.ts, choose.ts, claim.ts
  *     keeping a lease        holding.ts, lease-writes.ts, next-lease.ts
  *     running a program      program.ts, saves.ts
  *     finishing a task       ending.ts, archive.ts
  *     draining the node      drain.ts, handoff.ts, receive.ts
- *     informing peers        publish.ts, on-demand-request.ts
+ *     informing peers        publish.ts, on-demand-request.ts, survey.ts
  */
 import { mustExist } from '../../invariant.js';
 import { success } from '../../result.js';
@@ -38,6 +38,7 @@ import { handleMarker, handleSaved, handleSaveFailed } from './saves.js';
 import type { WorkerOptions, WorkerState } from './state.js';
 import { emit, log, scheduleIfFuture } from './step.js';
 import { MAX_STOP_MS } from './stop-times.js';
+import { reconcileSurvey } from './survey.js';
 import { WORKER_TIMINGS } from './timings.js';
 
 export type { WorkerOptions, WorkerState } from './state.js';
@@ -61,10 +62,12 @@ export function createWorker(options: WorkerOptions, { nowMs, wallMs, rng }: Con
     drain: null,
     isCordoned: false,
     peers: [],
+    role: { surveysDemand: false, hasMixedSizes: false },
     tasks: new Map(),
     reservations: new Map(),
     transferredLeases: new Map(),
     queue: emptyQueueView(nowMs),
+    survey: { result: null, holders: new Map(), dueMs: nowMs },
     archive: { items: [], nextJournal: 1 },
     onDemand: { policies: new Map(), nextCheckMs: nowMs, requestedUntilMs: monoMs(0), isRequested: false },
     nodeProblem: null,
@@ -101,6 +104,7 @@ const emptyQueueView = (nowMs: MonoMs): QueueView => ({
   orphans: new Map(),
   candidates: [],
   waiting: new Map(),
+  head: null,
   idleSinceMs: null,
   needsSelection: false,
   nextSelectionMs: NEVER,
@@ -131,7 +135,8 @@ export function stepWorker(state: WorkerState, event: WorkerEvent, ctx: Context)
   // Claims depend on the resources that the tasks above have freed, and on whether a node problem pauses them.
   reconcileNodeProblem(state);
   reconcileSelection(state);
-  // The selection can ask for an earlier poll.
+  // The selection and the survey can ask for an earlier poll.
+  reconcileSurvey(state);
   reconcilePoll(state);
   reconcileOnDemandRequest(state);
   reconcileOrphans(state);
@@ -176,6 +181,10 @@ function handleEvent(state: WorkerState, event: WorkerEvent): void {
       state.isCordoned = event.isCordoned;
       if (event.isCordoned) state.reservations.clear();
       else pollSoon(state, 0);
+      return;
+    case 'role':
+      state.role = event.role;
+      if (event.role.surveysDemand) pollSoon(state, 0);
       return;
     case 'peers':
       updatePeers(state, event.peers);

@@ -1,0 +1,132 @@
+/** Collects the slots that one step of the sizer removes, closes, and adds, and keeps them within the limits. */
+import { fits } from '../resources.js';
+import { hasImmovableTasks, type SlotBin, vCpusOfSlot } from './layout.js';
+import { cheapestSize } from './node-sizes.js';
+import { type Allowance, Bin, type Item, largestFirst, type Packer } from './packing.js';
+import type { SizeLimit } from './size.js';
+
+/** Checks whether none of these slots could hold the task, even without its other tasks. */
+export const isHomeless = ({ need }: Item, slots: readonly SlotBin[]): boolean =>
+  !slots.some(({ bin }) => fits(need, bin.size.capacity));
+
+export class Change {
+  readonly kept: Set<SlotBin>;
+  /** The kept slots whose nodes take no new tasks. */
+  readonly closed = new Set<SlotBin>();
+  readonly added: Bin[] = [];
+  /** The tasks without a place, from large to small. */
+  unplaced: readonly Item[];
+  /** True while a task waits for closed slots to empty. Nothing else may use up the limits then. */
+  isMakingWay = false;
+  readonly #limits: Allowance;
+  readonly #packer: Packer;
+
+  constructor(slots: readonly SlotBin[], unplaced: readonly Item[], limits: Allowance, packer: Packer) {
+    this.kept = new Set(slots);
+    this.unplaced = unplaced;
+    this.#limits = limits;
+    this.#packer = packer;
+  }
+
+  /** What the limits still allow. It is negative if the cluster exceeds them. */
+  get allowance(): Allowance {
+    let { nodes, vCpus } = this.#limits;
+    for (const slot of this.kept) vCpus -= vCpusOfSlot(slot);
+    for (const { size } of this.added) vCpus -= size.instance.vCpus;
+    nodes -= this.kept.size + this.added.length;
+    return { nodes, vCpus };
+  }
+
+  get #open(): SlotBin[] {
+    return [...this.kept].filter((slot) => !this.closed.has(slot));
+  }
+
+  /** If all nodes are alike, a removed node waits for its tasks by itself, for up to `policy.taskWaitMs`. */
+  giveUp(slot: SlotBin): void {
+    if (!this.#packer.catalog.isMixed || !hasImmovableTasks(slot)) {
+      this.remove(slot);
+      return;
+    }
+    this.closed.add(slot);
+    this.#replan(slot.bin.items.slice(slot.running));
+  }
+
+  remove(slot: SlotBin): void {
+    if (!this.kept.delete(slot)) return;
+    const wasClosed = this.closed.delete(slot);
+    this.#replan(slot.bin.items.slice(0, wasClosed ? slot.running : undefined).filter(({ isMovable }) => isMovable));
+  }
+
+  #replan(items: readonly Item[]): void {
+    if (items.length === 0) return;
+    let rest: readonly Item[] = largestFirst(items);
+    for (const { bin } of this.#open) rest = bin.fill(rest);
+    this.unplaced = largestFirst([...this.unplaced, ...rest]);
+  }
+
+  /** Adds nodes for the tasks without a place. Returns the limit that leaves some of them waiting, if one does. */
+  grow(inQueueOrder: readonly Item[], order: readonly SlotBin[]): SizeLimit | null {
+    if (this.unplaced.length === 0) return null;
+    if (this.#packer.pack(this.unplaced, this.allowance).rest.length > 0) {
+      const unplaced = new Set(this.unplaced);
+      const index = inQueueOrder.findIndex((item) => unplaced.has(item));
+      const first = inQueueOrder[index];
+      if (first !== undefined && isHomeless(first, [...this.kept])) {
+        const older = new Set(inQueueOrder.slice(0, index));
+        const yielding = order.filter((slot) => this.kept.has(slot) && !slot.bin.items.some((item) => older.has(item)));
+        this.#makeWayFor(first, yielding);
+        if (this.isMakingWay) return this.#bindingLimit();
+      }
+      // At the limit, every node is needed.
+      this.closed.clear();
+    }
+    for (const { bin } of this.#open) this.unplaced = bin.fill(this.unplaced);
+    const { bins, rest } = this.#packer.pack(this.unplaced, this.allowance);
+    this.added.push(...bins);
+    this.unplaced = rest;
+    return rest.length === 0 ? null : this.#bindingLimit();
+  }
+
+  /** Adds a node for a task that no slot could hold, and first gives up as many of these slots as the limits require. */
+  #makeWayFor(item: Item, candidates: readonly SlotBin[]): void {
+    const fitting = this.#packer.catalog.sizes.filter(({ capacity }) => fits(item.need, capacity));
+    const size = fitting.reduce((least, other) => (other.instance.vCpus < least.instance.vCpus ? other : least));
+    const { nodes, vCpus } = this.allowance;
+    const isEnough = (freed: readonly SlotBin[]): boolean =>
+      nodes + freed.length >= 1 && freed.reduce((sum, slot) => sum + vCpusOfSlot(slot), vCpus) >= size.instance.vCpus;
+    const victims: SlotBin[] = [];
+    for (const slot of candidates) if (!isEnough(victims)) victims.push(slot);
+    if (!isEnough(victims)) return;
+    const others = [...this.kept].filter((slot) => !victims.includes(slot));
+    // A task that would then have no node must finish first, or the two tasks would displace each other forever.
+    const mustFinish = (task: Item): boolean =>
+      !task.isMovable || (!fits(task.need, size.capacity) && isHomeless(task, others));
+    this.isMakingWay = victims.some(({ bin, running }) => bin.items.slice(0, running).some(mustFinish));
+    if (this.isMakingWay) {
+      for (const slot of victims) this.closed.add(slot);
+      return;
+    }
+    for (const slot of victims) this.remove(slot);
+    const bin = new Bin(size, this.#packer.maxTasks);
+    bin.add(item);
+    this.unplaced = bin.fill(this.unplaced.filter((other) => other !== item));
+    this.added.push(bin);
+  }
+
+  #bindingLimit(): SizeLimit {
+    return this.allowance.nodes < 1 ? 'max' : 'totalVCpuMax';
+  }
+
+  /** Adds nodes of the cheapest size until the cluster has this many slots, as far as the limits allow. */
+  pad(slots: number): void {
+    if (this.isMakingWay) return;
+    const size = cheapestSize(this.#packer.catalog);
+    const { nodes, vCpus } = this.allowance;
+    const missing = Math.min(
+      slots - this.kept.size - this.added.length,
+      nodes,
+      vCpus / Math.max(1, size.instance.vCpus),
+    );
+    for (let count = 1; count <= missing; count++) this.added.push(new Bin(size, this.#packer.maxTasks));
+  }
+}

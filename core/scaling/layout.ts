@@ -1,0 +1,74 @@
+/** Describes each slot of a cluster as a bin with the tasks that run in it, for the sizer. */
+import { add, fits, NO_RESOURCES, type Resources } from '../resources.js';
+import { type Spec, slotsOf } from '../spec/spec.js';
+import type { TaskDemand } from './demand.js';
+import { type NodeSize, sizeOfSlot } from './node-sizes.js';
+import { Bin, type Item, type Packer } from './packing.js';
+
+export interface LiveNode {
+  readonly id: string;
+  readonly slot: number;
+  readonly instanceType: string;
+  readonly isLeaving: boolean;
+}
+
+export interface SlotBin {
+  readonly slot: number;
+  /** It has the size of the slot's node, or of its next node if it has none that stays. */
+  readonly bin: Bin;
+  /** The size of the slot's next node. */
+  readonly nextSize: NodeSize;
+  readonly hasNode: boolean;
+  /** The number of tasks that run in the slot. The other items of its bin are only planned. */
+  readonly running: number;
+}
+
+export interface Layout {
+  readonly slots: readonly SlotBin[];
+  /** The tasks that need a place: those that must leave a removed slot, and then the waiting ones in queue order. */
+  readonly unplaced: readonly Item[];
+  /** The nodes in removed slots that wait for tasks without checkpoints, with their vCPUs. */
+  readonly lingeringVCpus: number;
+}
+
+export function layOut(spec: Spec, nodes: readonly LiveNode[], demand: TaskDemand, packer: Packer): Layout {
+  const { catalog, maxTasks } = packer;
+  const wanted = slotsOf(spec);
+  const nodeById = new Map(nodes.map((node) => [node.id, node]));
+  const tasksBySlot = new Map([...wanted].map((slot): [number, Item[]] => [slot, []]));
+  const displaced: Item[] = [];
+  const lingering = new Set<LiveNode>();
+  for (const { need, node: id, isMovable } of demand.running) {
+    const node = nodeById.get(id);
+    const item = packer.item(need, isMovable);
+    if (item === null) continue;
+    const tasks = node === undefined ? undefined : tasksBySlot.get(node.slot);
+    if (tasks !== undefined) tasks.push(item);
+    else if (node === undefined || node.isLeaving || isMovable) displaced.push(item);
+    else lingering.add(node);
+  }
+  const holders = new Map(nodes.filter(({ isLeaving }) => !isLeaving).map((node) => [node.slot, node]));
+  const slots = [...tasksBySlot].map(([slot, tasks]): SlotBin => {
+    const holder = holders.get(slot);
+    const recorded = sizeOfSlot(catalog, spec, slot);
+    const bin = new Bin(catalog.byType.get(holder?.instanceType ?? '') ?? recorded, maxTasks);
+    for (const task of tasks) bin.add(task);
+    // EC2 may have launched a larger type than the slot asked for, and tasks may have come to depend on that.
+    const isOutgrown = holder !== undefined && !holdsAll(recorded.capacity, tasks);
+    const nextSize = isOutgrown ? (packer.sizeFor(tasks, bin.size.instance.vCpus) ?? bin.size) : recorded;
+    return { slot, bin, nextSize, hasNode: holder !== undefined, running: tasks.length };
+  });
+  const waiting = demand.waiting.flatMap((need) => packer.item(need) ?? []);
+  const vCpusOf = ({ instanceType }: LiveNode): number => catalog.byType.get(instanceType)?.instance.vCpus ?? 0;
+  const lingeringVCpus = [...lingering].reduce((sum, node) => sum + vCpusOf(node), 0);
+  return { slots, unplaced: [...displaced, ...waiting], lingeringVCpus };
+}
+
+const holdsAll = (capacity: Resources, tasks: readonly Item[]): boolean =>
+  fits(tasks.map(({ need }) => need).reduce(add, NO_RESOURCES), capacity);
+
+/** A slot counts toward `totalVCpuMax` with its node or its next node, whichever is larger. */
+export const vCpusOfSlot = ({ bin, nextSize }: SlotBin): number =>
+  Math.max(bin.size.instance.vCpus, nextSize.instance.vCpus);
+
+export const hasImmovableTasks = ({ bin }: SlotBin): boolean => bin.items.some(({ isMovable }) => !isMovable);

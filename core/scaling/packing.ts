@@ -1,0 +1,160 @@
+/**
+ * Packs tasks into nodes, largest task first. Workers claim tasks in the same order (tasks/worker/by-size.ts), so the
+ * nodes fill as planned without being told to.
+ */
+import { dominantShare, fits, type Resources, subtract } from '../resources.js';
+import type { Catalog, NodeSize } from './node-sizes.js';
+
+export interface Item {
+  readonly need: Resources;
+  /** What the task costs at least: its share of the size on which that share is cheapest. */
+  readonly value: number;
+  readonly isMovable: boolean;
+}
+
+/** A node, and the tasks that run on it or are planned for it. */
+export class Bin {
+  readonly size: NodeSize;
+  readonly items: Item[] = [];
+  free: Resources;
+  freeSlots: number;
+  /** The sum of the values of its tasks. */
+  value = 0;
+
+  constructor(size: NodeSize, maxTasks: number) {
+    this.size = size;
+    this.free = size.capacity;
+    this.freeSlots = maxTasks;
+  }
+
+  hasRoomFor({ need }: Item): boolean {
+    return this.freeSlots > 0 && fits(need, this.free);
+  }
+
+  add(item: Item): void {
+    this.items.push(item);
+    this.free = subtract(this.free, item.need);
+    this.freeSlots--;
+    this.value += item.value;
+  }
+
+  /** Adds each task that still fits, and returns the others. */
+  fill(items: readonly Item[]): readonly Item[] {
+    if (this.freeSlots <= 0) return items;
+    const rest: Item[] = [];
+    for (const item of items) {
+      if (this.hasRoomFor(item)) this.add(item);
+      else rest.push(item);
+    }
+    return rest;
+  }
+
+  copy(): Bin {
+    const bin = new Bin(this.size, this.freeSlots + this.items.length);
+    for (const item of this.items) bin.add(item);
+    return bin;
+  }
+}
+
+/** What new nodes may add to the cluster. */
+export interface Allowance {
+  readonly nodes: number;
+  readonly vCpus: number;
+}
+
+export interface Packing {
+  readonly bins: readonly Bin[];
+  /** The tasks for which the allowance was too small. */
+  readonly rest: readonly Item[];
+}
+
+export const UNLIMITED: Allowance = { nodes: Number.POSITIVE_INFINITY, vCpus: Number.POSITIVE_INFINITY };
+
+/**
+ * A larger node is preferred only if it is used better by more than this factor. Its tasks end at different times, and
+ * it costs its full price until the last one does.
+ */
+const LARGER_GAIN = 1.1;
+/** If the number of nodes is the limit, a node may be used only this well if it takes more of the waiting work. */
+const SCARCE_GAIN = 0.75;
+
+export const largestFirst = (items: readonly Item[]): Item[] => items.toSorted((a, b) => b.value - a.value);
+
+export class Packer {
+  readonly catalog: Catalog;
+  readonly maxTasks: number;
+  readonly #values = new Map<string, number | null>();
+
+  constructor(catalog: Catalog, maxTasks: number) {
+    this.catalog = catalog;
+    this.maxTasks = maxTasks;
+  }
+
+  /** Returns null if no size holds the task. */
+  item(need: Resources, isMovable = true): Item | null {
+    const value = this.#valueOf(need);
+    if (value !== null) return { need, value, isMovable };
+    // Real nodes have a little more memory than their size promises, so such a task gets a node of its own.
+    const roomiest = this.catalog.sizes.findLast(({ instance }) => need.memoryMiB < instance.memoryMiB);
+    const whole = { ...need, memoryMiB: roomiest?.capacity.memoryMiB ?? need.memoryMiB };
+    const wholeValue = this.#valueOf(whole);
+    return wholeValue === null ? null : { need: whole, value: wholeValue, isMovable };
+  }
+
+  #valueOf(need: Resources): number | null {
+    const key = `${need.cpus} ${need.memoryMiB} ${need.gpus} ${need.gpuMemoryMiB}`;
+    const known = this.#values.get(key);
+    if (known !== undefined) return known;
+    const costs = this.catalog.sizes
+      .filter(({ capacity }) => fits(need, capacity))
+      .map(({ capacity, price }) => price * Math.max(1 / this.maxTasks, dominantShare(need, capacity)));
+    const value = costs.length === 0 ? null : Math.min(...costs);
+    this.#values.set(key, value);
+    return value;
+  }
+
+  /** Returns the cheapest size that holds all of the tasks at once, or null if there is none. */
+  sizeFor(items: readonly Item[], maxVCpus = Number.POSITIVE_INFINITY): NodeSize | null {
+    const holdsAll = (size: NodeSize): boolean =>
+      size.instance.vCpus <= maxVCpus && new Bin(size, items.length).fill(items).length === 0;
+    return this.catalog.sizes.find(holdsAll) ?? null;
+  }
+
+  /** Plans new nodes for tasks that are sorted from large to small. */
+  pack(items: readonly Item[], allowance: Allowance = UNLIMITED): Packing {
+    const small = this.#pack(items, allowance, false);
+    const needsLarger = this.catalog.isMixed && small.rest.length > 0 && small.bins.length >= allowance.nodes;
+    return needsLarger ? this.#pack(items, allowance, true) : small;
+  }
+
+  #pack(items: readonly Item[], allowance: Allowance, areNodesScarce: boolean): Packing {
+    const bins: Bin[] = [];
+    const skipped: Item[] = [];
+    let { vCpus } = allowance;
+    let rest = items;
+    for (let first = rest[0]; first !== undefined && bins.length < allowance.nodes; first = rest[0]) {
+      const { need } = first;
+      const options = this.catalog.sizes
+        .filter(({ instance, capacity }) => instance.vCpus <= vCpus && fits(need, capacity))
+        .map((size) => {
+          const bin = new Bin(size, this.maxTasks);
+          return { bin, rest: bin.fill(rest), use: bin.value / size.price };
+        });
+      const bestUse = Math.max(...options.map(({ use }) => use));
+      const [chosen] = areNodesScarce
+        ? options.filter(({ use }) => use >= SCARCE_GAIN * bestUse).sort((a, b) => b.bin.value - a.bin.value)
+        : options.filter(({ use }) => use * LARGER_GAIN >= bestUse);
+      if (chosen === undefined) {
+        skipped.push(first);
+        rest = rest.slice(1);
+        continue;
+      }
+      bins.push(chosen.bin);
+      vCpus -= chosen.bin.size.instance.vCpus;
+      rest = chosen.rest;
+    }
+    return { bins, rest: [...skipped, ...rest] };
+  }
+}
+
+export const priceOf = (bins: readonly Bin[]): number => bins.reduce((sum, { size }) => sum + size.price, 0);

@@ -1,0 +1,197 @@
+/**
+ * Decides which slots a cluster has, and their sizes, from what its tasks need. Each step plans anew:
+ *
+ *     1. The waiting tasks fill the nodes that run or are being launched.
+ *     2. A slot is given up if, for the whole scale-in cooldown, its tasks would have fitted into the other slots and
+ *        into new nodes that cost much less.
+ *     3. If the limits leave no room for a task that no present node can hold, other slots are given up for it.
+ *     4. The tasks without a place get new slots (packing.ts).
+ *
+ * A slot that is given up while tasks without checkpoints run in it is closed instead: its node takes no new tasks, and
+ * the slot is removed when these have ended. The deciding node, the reconciler, and the benchmark use this function.
+ */
+import type { Spec } from '../spec/spec.js';
+import type { MonoMs } from '../time.js';
+import { Change, isHomeless } from './change.js';
+import type { TaskDemand } from './demand.js';
+import { hasImmovableTasks, type LiveNode, layOut, type SlotBin } from './layout.js';
+import { type Catalog, cheapestSize, scaledTasks } from './node-sizes.js';
+import { type Bin, type Item, largestFirst, Packer, priceOf } from './packing.js';
+import { numberSlots, type SlotPlan } from './slot-plan.js';
+
+export interface SizerView {
+  /** The spec with the current slots. */
+  readonly spec: Spec;
+  readonly catalog: Catalog;
+  readonly nodes: readonly LiveNode[];
+  readonly demand: TaskDemand;
+  /** The number of slots that the limits and the other scaling targets require. */
+  readonly minSlots: number;
+  readonly maxSlots: number;
+  /** The slots in the order in which to give them up, if their tasks and prices do not decide. */
+  readonly removable: readonly number[];
+}
+
+/** The memory of the deciding node. A new one gives up slots only after the cooldown. */
+export interface Sizer {
+  /** Since when each slot has been unneeded. */
+  unneededSince: ReadonlyMap<number, MonoMs>;
+  /** Since when each slot has been without a node. */
+  emptySince: ReadonlyMap<number, MonoMs>;
+  /** Since when some task has had no place, or null if all have one. */
+  shortSinceMs: MonoMs | null;
+}
+
+export const createSizer = (): Sizer => ({ unneededSince: new Map(), emptySince: new Map(), shortSinceMs: null });
+
+/** A node is given up if its tasks need at most this share of its price elsewhere. A move costs a boot and a restore. */
+const WORTH_MOVING = 0.75;
+/** A closed slot opens again if waiting tasks would use it at least this well. It exceeds the share above. */
+const WORTH_OPENING = 0.85;
+
+export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPlan {
+  const { spec, catalog, demand } = view;
+  const { scaleOutCooldownMs = 0, scaleInCooldownMs = 0, targets = [], totalVCpuMax } = spec.scaling ?? {};
+  const maxTasks = scaledTasks(spec)?.maxTasks ?? 1;
+  const perNode = targets.find(({ metric }) => metric === 'tasks')?.perNode ?? maxTasks;
+  const packer = new Packer(catalog, Math.min(maxTasks, Math.ceil(perNode)));
+  const { slots, unplaced, lingeringVCpus } = layOut(spec, view.nodes, demand, packer);
+  const limits = { nodes: view.maxSlots, vCpus: (totalVCpuMax ?? Number.POSITIVE_INFINITY) - lingeringVCpus };
+  const affordable = unplaced.filter((item) => packer.sizeFor([item], totalVCpuMax) !== null);
+  const wanted = withoutBacklog(affordable, demand.running.length, maxTasks / perNode, slots);
+
+  sizer.emptySince = since(
+    sizer.emptySince,
+    slots.filter(({ hasNode }) => !hasNode),
+    nowMs,
+  );
+  const isStuck = ({ slot }: SlotBin): boolean =>
+    nowMs - (sizer.emptySince.get(slot) ?? nowMs) > spec.policy.bootTimeoutMs;
+  const closed = new Set(slots.filter(({ slot }) => spec.closedSlots?.includes(slot)));
+  let rest = fillSlots(
+    slots.filter((slot) => !closed.has(slot)),
+    largestFirst(wanted),
+    isStuck,
+    packer,
+  );
+  rest = reopen(closed, rest, packer);
+
+  const unneeded = findUnneeded(inOrderOfRemoval(slots, sizer, view), closed, packer);
+  sizer.unneededSince = since(sizer.unneededSince, unneeded, nowMs);
+  sizer.shortSinceMs = rest.length === 0 ? null : (sizer.shortSinceMs ?? nowMs);
+  const isDue = (slot: SlotBin): boolean =>
+    closed.has(slot) || nowMs - (sizer.unneededSince.get(slot.slot) ?? nowMs) >= scaleInCooldownMs;
+
+  const change = new Change(slots, rest, limits, packer);
+  const order = inOrderOfRemoval(slots, sizer, view);
+  for (const slot of unneeded.filter(isDue)) {
+    // A slot that the minimum requires is only exchanged for a much cheaper one.
+    const isOversized = catalog.isMixed && cheapestSize(catalog).price <= WORTH_MOVING * slot.nextSize.price;
+    const isBase = slot.slot < (spec.launch.onDemandBase ?? 0);
+    if (change.kept.size - change.closed.size > view.minSlots || (isOversized && !isBase)) change.giveUp(slot);
+  }
+  // A deployment or a user has lowered the limits.
+  const isOver = ({ nodes, vCpus }: Change['allowance']): boolean => nodes < 0 || vCpus + lingeringVCpus < 0;
+  for (const slot of order) {
+    if (!isOver(change.allowance)) break;
+    change.remove(slot);
+  }
+
+  const isChanging = view.minSlots > slots.length || change.kept.size < slots.length || spec.sizeLimit !== undefined;
+  const mayGrow = isChanging || nowMs - (sizer.shortSinceMs ?? nowMs) >= scaleOutCooldownMs;
+  const limitedBy = mayGrow ? change.grow(wanted, order) : null;
+  change.pad(view.minSlots);
+  return numberSlots(change, limitedBy, view);
+}
+
+/** Keeps the times of the slots that were listed before, and starts those of the others. */
+const since = (before: ReadonlyMap<number, MonoMs>, slots: readonly SlotBin[], nowMs: MonoMs): Map<number, MonoMs> =>
+  new Map(slots.map(({ slot }) => [slot, before.get(slot) ?? nowMs]));
+
+/**
+ * A target above the number of tasks that a node runs at once asks for a backlog. The tasks in it get no nodes of their
+ * own, unless no present node could ever hold them.
+ */
+function withoutBacklog(items: readonly Item[], running: number, share: number, slots: readonly SlotBin[]): Item[] {
+  const count = Math.ceil(share * (items.length + running)) - running;
+  const homeless = items.slice(Math.max(0, count)).find((item) => isHomeless(item, slots));
+  return items.filter((item, index) => index < count || item === homeless);
+}
+
+/** Plans tasks for the slots, and returns those that found no room. */
+function fillSlots(
+  slots: readonly SlotBin[],
+  items: readonly Item[],
+  isStuck: (slot: SlotBin) => boolean,
+  packer: Packer,
+): readonly Item[] {
+  let rest = items;
+  for (const slot of slots.toSorted((a, b) => Number(b.hasNode) - Number(a.hasNode))) {
+    const { bin } = slot;
+    // EC2 may have no capacity for this size, so tasks that can use a cheaper one do not wait for it.
+    const canAvoid = (item: Item): boolean => (packer.sizeFor([item])?.price ?? 0) < bin.size.price;
+    const avoiding = isStuck(slot) ? rest.filter(canAvoid) : [];
+    if (avoiding.length === 0) rest = bin.fill(rest);
+    else rest = largestFirst([...avoiding, ...bin.fill(rest.filter((item) => !canAvoid(item)))]);
+  }
+  return rest;
+}
+
+/** Opens the closed slots that waiting tasks would use well enough, and returns the tasks that still have no place. */
+function reopen(closed: Set<SlotBin>, items: readonly Item[], packer: Packer): readonly Item[] {
+  let rest = items;
+  for (const slot of [...closed]) {
+    const trial = slot.bin.copy();
+    const isUsed = trial.fill(rest).length < rest.length;
+    if (!isUsed || priceOf(packer.pack(largestFirst(trial.items)).bins) < WORTH_OPENING * trial.size.price) continue;
+    closed.delete(slot);
+    rest = slot.bin.fill(rest);
+  }
+  return rest;
+}
+
+/** Idle slots come first, and then those that have been unneeded before, so that the choice stays the same. */
+function inOrderOfRemoval(slots: readonly SlotBin[], sizer: Sizer, { spec, removable }: SizerView): SlotBin[] {
+  const places = new Map(removable.map((slot, index) => [slot, index]));
+  const rank = (entry: SlotBin): number[] => {
+    const { slot, bin } = entry;
+    const isBase = slot < (spec.launch.onDemandBase ?? 0);
+    const isUnneeded = sizer.unneededSince.has(slot) || spec.closedSlots?.includes(slot) === true;
+    const flags = [isBase, bin.items.length > 0, !isUnneeded, hasImmovableTasks(entry)].map(Number);
+    return [...flags, bin.value / bin.size.price, -entry.nextSize.price, places.get(slot) ?? 0];
+  };
+  const ranked = slots.map((slot) => ({ slot, rank: rank(slot) }));
+  ranked.sort((a, b) => a.rank.map((value, i) => value - (b.rank[i] ?? 0)).find((step) => step !== 0) ?? 0);
+  return ranked.map(({ slot }) => slot);
+}
+
+/** Finds slots that could all be given up together. */
+function findUnneeded(order: readonly SlotBin[], closed: ReadonlySet<SlotBin>, packer: Packer): SlotBin[] {
+  const staying = new Map(
+    order
+      .toReversed()
+      .filter((slot) => !closed.has(slot))
+      .map((slot) => [slot, slot.bin.copy()]),
+  );
+  const unneeded: SlotBin[] = [];
+  for (const slot of order) {
+    const own = staying.get(slot) ?? slot.bin;
+    // A slot that takes the tasks of another must stay.
+    if (own.items.length > slot.bin.items.length) continue;
+    const receivers = new Map<SlotBin, Bin>();
+    let rest: readonly Item[] = largestFirst(own.items);
+    for (const [other, bin] of staying) {
+      if (rest.length === 0) break;
+      if (other === slot || bin.freeSlots <= 0 || !rest.some((item) => bin.hasRoomFor(item))) continue;
+      const fuller = bin.copy();
+      rest = fuller.fill(rest);
+      receivers.set(other, fuller);
+    }
+    if (rest.length > 0 && !packer.catalog.isMixed) continue;
+    if (priceOf(packer.pack(rest).bins) > WORTH_MOVING * own.size.price) continue;
+    unneeded.push(slot);
+    staying.delete(slot);
+    for (const [other, bin] of receivers) staying.set(other, bin);
+  }
+  return unneeded;
+}
