@@ -22,7 +22,11 @@ export function* planFirstSlots(spec: Spec, minSlots: number): Script<SlotPlan |
   const demand = { waiting: yield* readNeeds(spec.bucket), running: [] };
   const { nowMs, wallMs } = yield* now();
   const maxSlots = slotRange(spec.scaling, wallMs).max;
-  return stepSizer(createSizer(), { spec, catalog, nodes: [], demand, minSlots, maxSlots, removable: [] }, nowMs);
+  return stepSizer(
+    createSizer(),
+    { spec, catalog, nodes: [], demand, demandSeenMs: nowMs, minSlots, maxSlots, removable: [] },
+    nowMs,
+  );
 }
 
 function* readNeeds(bucket: string): Script<Resources[]> {

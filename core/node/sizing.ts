@@ -7,7 +7,7 @@ import type { SlotPlan } from '../scaling/slot-plan.js';
 import { isPaused } from '../spec/spec.js';
 import type { WorkerRole } from '../tasks/worker/port.js';
 import type { ReadonlyState, Writable } from './access.js';
-import type { Step } from './step.js';
+import { LONG_AGO, type Step } from './step.js';
 
 /** Returns what this node's task worker must know about the sizing of the cluster. */
 export const workerRole = ({ spec, scaling }: ReadonlyState): WorkerRole => ({
@@ -26,7 +26,7 @@ export function planForTasks(
   step: Step,
 ): SlotPlan | null {
   const { spec, scaling, timings } = state;
-  const { demand, seenMs = 0 } = scaling.usage.openTasks ?? {};
+  const { demand, seenMs = LONG_AGO } = scaling.usage.openTasks ?? {};
   if (spec.scaling === undefined || demand === undefined || step.nowMs - seenMs > timings.queueKnownMs) return null;
   const catalog = catalogOf(spec) ?? (demand.nodeCapacity === undefined ? null : uniformCatalog(demand.nodeCapacity));
   if (catalog === null) return null;
@@ -39,5 +39,9 @@ export function planForTasks(
   const maxSlots = slotRange(spec.scaling, step.wallMs).max;
   // A paused cluster grows, but no slot gets old enough to be given up.
   if (isPaused(spec.policy, step.wallMs)) scaling.sizer.unneededSince = new Map();
-  return stepSizer(scaling.sizer, { spec, catalog, nodes, demand, minSlots, maxSlots, removable }, step.nowMs);
+  return stepSizer(
+    scaling.sizer,
+    { spec, catalog, nodes, demand, demandSeenMs: seenMs, minSlots, maxSlots, removable },
+    step.nowMs,
+  );
 }

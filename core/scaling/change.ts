@@ -1,6 +1,6 @@
 /** Collects the slots that one step of the sizer removes, closes, and adds, and keeps them within the limits. */
 import { fits } from '../resources.js';
-import { hasImmovableTasks, type SlotBin, vCpusOfSlot } from './layout.js';
+import { type SlotBin, vCpusOfSlot } from './layout.js';
 import { cheapestSize } from './node-sizes.js';
 import { type Allowance, Bin, type Item, largestFirst, type Packer } from './packing.js';
 import type { SizeLimit } from './size.js';
@@ -20,8 +20,17 @@ export class Change {
   isMakingWay = false;
   readonly #limits: Allowance;
   readonly #packer: Packer;
+  readonly #isRemovable: (slot: SlotBin) => boolean;
 
-  constructor(slots: readonly SlotBin[], unplaced: readonly Item[], limits: Allowance, packer: Packer) {
+  /** @param isRemovable returns false for a slot that must be closed instead of removed */
+  constructor(
+    slots: readonly SlotBin[],
+    unplaced: readonly Item[],
+    limits: Allowance,
+    packer: Packer,
+    isRemovable: (slot: SlotBin) => boolean,
+  ) {
+    this.#isRemovable = isRemovable;
     this.kept = new Set(slots);
     this.unplaced = unplaced;
     this.#limits = limits;
@@ -41,9 +50,8 @@ export class Change {
     return [...this.kept].filter((slot) => !this.closed.has(slot));
   }
 
-  /** If all nodes are alike, a removed node waits for its tasks by itself, for up to `policy.taskWaitMs`. */
   giveUp(slot: SlotBin): void {
-    if (!this.#packer.catalog.isMixed || !hasImmovableTasks(slot)) {
+    if (this.#isRemovable(slot)) {
       this.remove(slot);
       return;
     }
@@ -97,18 +105,18 @@ export class Change {
     const victims: SlotBin[] = [];
     for (const slot of candidates) if (!isEnough(victims)) victims.push(slot);
     if (!isEnough(victims)) return;
-    const others = [...this.kept].filter((slot) => !victims.includes(slot));
-    // A task that would then have no node must finish first, or the two tasks would displace each other forever.
-    const mustFinish = (task: Item): boolean =>
-      !task.isMovable || (!fits(task.need, size.capacity) && isHomeless(task, others));
-    this.isMakingWay = victims.some(({ bin, running }) => bin.items.slice(0, running).some(mustFinish));
+    const bin = new Bin(size, this.#packer.maxTasks);
+    bin.add(item);
+    // No task is stopped for another. It finishes where it is, unless it can continue elsewhere at once.
+    const receivers = [...this.#open.filter((slot) => !victims.includes(slot)).map((slot) => slot.bin), bin];
+    const running = largestFirst(victims.flatMap((slot) => slot.bin.items.slice(0, slot.running)));
+    const stranded = receivers.reduce((rest: readonly Item[], receiver) => receiver.copy().fill(rest), running);
+    this.isMakingWay = stranded.length > 0 || !victims.every(this.#isRemovable);
     if (this.isMakingWay) {
       for (const slot of victims) this.closed.add(slot);
       return;
     }
     for (const slot of victims) this.remove(slot);
-    const bin = new Bin(size, this.#packer.maxTasks);
-    bin.add(item);
     this.unplaced = bin.fill(this.unplaced.filter((other) => other !== item));
     this.added.push(bin);
   }

@@ -76,7 +76,7 @@ export function uniformCatalog(capacity: Resources): Catalog {
 const isSameSize = (a: InstanceSize, b: InstanceSize): boolean => isAtLeast(a, b) && isAtLeast(b, a);
 
 const isAtLeast = (size: InstanceSize, least: InstanceSize): boolean =>
-  fits({ ...least, cpus: least.vCpus }, { ...size, cpus: size.vCpus });
+  least.vCpus <= size.vCpus && fits(least, size);
 
 export const cheapestSize = ({ sizes }: Catalog): NodeSize => sizes[0] as NodeSize;
 

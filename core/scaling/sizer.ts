@@ -7,8 +7,8 @@
  *     3. If the limits leave no room for a task that no present node can hold, other slots are given up for it.
  *     4. The tasks without a place get new slots (packing.ts).
  *
- * A slot that is given up while tasks without checkpoints run in it is closed instead: its node takes no new tasks, and
- * the slot is removed when these have ended. The deciding node, the reconciler, and the benchmark use this function.
+ * A slot that is given up is closed first: its node takes no new tasks, and the slot is removed once its tasks without
+ * checkpoints have ended. The deciding node, the reconciler, and the benchmark use this function.
  */
 import type { Spec } from '../spec/spec.js';
 import type { MonoMs } from '../time.js';
@@ -25,6 +25,8 @@ export interface SizerView {
   readonly catalog: Catalog;
   readonly nodes: readonly LiveNode[];
   readonly demand: TaskDemand;
+  /** When the survey of the demand started. */
+  readonly demandSeenMs: MonoMs;
   /** The number of slots that the limits and the other scaling targets require. */
   readonly minSlots: number;
   readonly maxSlots: number;
@@ -38,16 +40,25 @@ export interface Sizer {
   unneededSince: ReadonlyMap<number, MonoMs>;
   /** Since when each slot has been without a node. */
   emptySince: ReadonlyMap<number, MonoMs>;
+  /** Since when each slot has been closed. */
+  closedSince: ReadonlyMap<number, MonoMs>;
   /** Since when some task has had no place, or null if all have one. */
   shortSinceMs: MonoMs | null;
 }
 
-export const createSizer = (): Sizer => ({ unneededSince: new Map(), emptySince: new Map(), shortSinceMs: null });
+export const createSizer = (): Sizer => ({
+  unneededSince: new Map(),
+  emptySince: new Map(),
+  closedSince: new Map(),
+  shortSinceMs: null,
+});
 
 /** A node is given up if its tasks need at most this share of its price elsewhere. A move costs a boot and a restore. */
 const WORTH_MOVING = 0.75;
 /** A closed slot opens again if waiting tasks would use it at least this well. It exceeds the share above. */
 const WORTH_OPENING = 0.85;
+/** A node learns within this time that its slot is closed. */
+const CLOSING_MS = 3_000;
 
 export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPlan {
   const { spec, catalog, demand } = view;
@@ -82,7 +93,15 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
   const isDue = (slot: SlotBin): boolean =>
     closed.has(slot) || nowMs - (sizer.unneededSince.get(slot.slot) ?? nowMs) >= scaleInCooldownMs;
 
-  const change = new Change(slots, rest, limits, packer);
+  sizer.closedSince = since(sizer.closedSince, [...closed], nowMs);
+  // A node can claim a task at any time, so only a survey from after it was closed shows all of them.
+  const isSurveyed = ({ slot, hasNode }: SlotBin): boolean =>
+    !hasNode || view.demandSeenMs - (sizer.closedSince.get(slot) ?? nowMs) >= CLOSING_MS;
+  // If all nodes are alike and only their number is limited, a removed node waits for its tasks by itself.
+  const isRemovable = (slot: SlotBin): boolean =>
+    (!catalog.isMixed && totalVCpuMax === undefined) || (isSurveyed(slot) && !hasImmovableTasks(slot));
+
+  const change = new Change(slots, rest, limits, packer, isRemovable);
   const order = inOrderOfRemoval(slots, sizer, view);
   for (const slot of unneeded.filter(isDue)) {
     // A slot that the minimum requires is only exchanged for a much cheaper one.
