@@ -19,7 +19,7 @@ import {
 import { RELEASE_KEY, type ReleaseRecord, releaseIn } from '../../core/release/record.js';
 import { failure } from '../../core/result.js';
 import { chance } from '../../core/rng.js';
-import { SIZE_KEY, type SizeRecord } from '../../core/scaling/size.js';
+import { parseSize, SIZE_KEY, type SizeRecord } from '../../core/scaling/size.js';
 import type { SlotLaunch } from '../../core/slots/slot-generation.js';
 import { launchFromTags, TAG } from '../../core/slots/tags.js';
 import type { Spec } from '../../core/spec/spec.js';
@@ -49,6 +49,8 @@ interface CloudOptions {
   readonly describeLagMs: number;
   readonly launchDelayMs: number;
   readonly visibleMs?: number;
+  /** The instance types, if they are not the two usual ones. Launches then skip the check of the nodes' permissions. */
+  readonly types?: readonly string[];
 }
 
 const ZONES = ['us-east-1a', 'us-east-1b', 'us-east-1c'];
@@ -89,9 +91,11 @@ export class ModelCloud {
   isDefective: (record: InstanceRecord) => boolean = () => false;
   readonly #denials = new Map<string, ReturnType<typeof findMissingPermission>>();
   readonly #objects = new Map<string, { readonly body: string; readonly etag: string; changedMs: WallMs }>();
+  readonly #types: readonly string[];
   #addresses = 10;
 
   constructor(options: CloudOptions, ctx: Context) {
+    this.#types = options.types ?? TYPES;
     this.ec2 = createModel(
       {
         ...DEFAULT_EC2,
@@ -99,7 +103,7 @@ export class ModelCloud {
         region: 'us-east-1',
         zones: ZONES.map((name, i) => ({ name, subnetId: `subnet-${i}` })),
         pools: ZONES.flatMap((zone) =>
-          TYPES.map((instanceType, i) => ({
+          this.#types.map((instanceType, i) => ({
             instanceType,
             zone,
             spotPrice: 0.03 + i * 0.01,
@@ -121,7 +125,9 @@ export class ModelCloud {
   }
 
   pools(): Spec['launch']['pools'] {
-    return ZONES.flatMap((zone, i) => TYPES.map((instanceType) => ({ instanceType, zone, subnetId: `subnet-${i}` })));
+    return ZONES.flatMap((zone, i) =>
+      this.#types.map((instanceType) => ({ instanceType, zone, subnetId: `subnet-${i}` })),
+    );
   }
 
   newTemplateVersion(ctx: Context): number {
@@ -226,7 +232,7 @@ export class ModelCloud {
         if ((this.#objects.get(SIZE_KEY)?.etag ?? null) !== call.etag) {
           return cloudFailure('conflict', 'PreconditionFailed', 'At least one of the conditions did not hold');
         }
-        this.sizes.push(JSON.parse(call.body) as SizeRecord);
+        this.sizes.push(sizeIn(call.body));
         return { ok: true, value: { etag: this.#put(SIZE_KEY, call.body, ctx) } };
       case 'putObject':
         this.#put(call.key, call.body, ctx);
@@ -247,7 +253,7 @@ export class ModelCloud {
 
   /** Evaluates the nodes' real IAM policy. @throws AwsError if EC2 would reject the call */
   #launchDenial(request: LaunchRequest): AwsError | null {
-    if (this.onNodeRequested === null) return null;
+    if (this.onNodeRequested === null || this.#types !== TYPES) return null;
     const { behavior } = this.ec2.options;
     const { capacityType } = request;
     const missing = this.#denials.get(capacityType) ?? findMissingPermission(request, RIGHTS, behavior);
@@ -300,4 +306,10 @@ export const slotLaunchOf = (record: InstanceRecord): SlotLaunch | null => launc
 
 function cloudFailure(kind: CloudError['kind'], code: string, message: string): Outcome {
   return failure({ kind, code, message });
+}
+
+function sizeIn(text: string): SizeRecord {
+  const parsed = parseSize(text);
+  if (!parsed.ok) throw new Error(parsed.error);
+  return parsed.value;
 }

@@ -10,6 +10,7 @@ const USAGE = `Usage: npm run dst -- [options]
   --seeds <number>  number of schedules (default: 200)
   --from <number>   first seed (default: 1)
   --tasks           test tasks, their leases, and their checkpoints
+  --sizes           size the nodes for tasks of mixed sizes, within limits
   --scaling         scale the cluster with a changing load
   --replicas        use workloads with a number of replicas
   --stops           stop agents in every phase
@@ -34,6 +35,7 @@ function parseFlags(args: readonly string[]) {
         from: { type: 'string', default: '1' },
         trace: { type: 'boolean', default: false },
         tasks: { type: 'boolean', default: false },
+        sizes: { type: 'boolean', default: false },
         scaling: { type: 'boolean', default: false },
         replicas: { type: 'boolean', default: false },
         stops: { type: 'boolean', default: false },
@@ -72,13 +74,25 @@ if (!Number.isSafeInteger(seeds) || seeds < 1 || !Number.isSafeInteger(from)) {
 }
 
 function replayCommand(seed: number): string {
-  const kinds = ['tasks', 'scaling', 'replicas', 'stops', 'health', 'workers', 'zones', 'combined', 'drift'] as const;
+  const kinds = [
+    'tasks',
+    'sizes',
+    'scaling',
+    'replicas',
+    'stops',
+    'health',
+    'workers',
+    'zones',
+    'combined',
+    'drift',
+  ] as const;
   const flags = kinds.filter((kind) => values[kind]).map((kind) => `--${kind}`);
   if (gossip !== undefined) flags.push(`--gossip ${gossip}`);
   return ['npm run dst --', ...flags, `--from ${seed} --seeds 1 --trace`].join(' ');
 }
 
 const { TaskWorld } = await import('./tasks/world.js');
+const { SizedWorld } = await import('./sizes/world.js');
 const { World } = await import('./world.js');
 const { Fallback, REQUESTS_ONLY } = await import('../lambda/race.js');
 const { healthSchedule } = await import('./health.js');
@@ -88,6 +102,7 @@ const { stageStory } = await import('./stage.js');
 const { COMBINED } = await import('./combined.js');
 const { DRIFT } = await import('./drift.js');
 const STORIES = [
+  [values.sizes, (seed: number, trace: boolean) => new SizedWorld(seed, { trace })],
   [values.health, healthSchedule],
   [values.workers, workerSchedule],
   [values.zones, zoneSchedule],

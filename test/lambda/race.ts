@@ -18,6 +18,7 @@ import {
 import type { AnyCall, AnyOutcome, ClusterEvent } from '../../core/fallback/port.js';
 import { publishEvents } from '../../core/fallback/publish.js';
 import type { Script, ScriptRequest } from '../../core/fallback/script.js';
+import { startFromZero } from '../../core/fallback/start.js';
 import { chance, forkRng, randomBetween, seededRng } from '../../core/rng.js';
 import { TAG } from '../../core/slots/tags.js';
 import { type Spec, specParameterName } from '../../core/spec/spec.js';
@@ -34,7 +35,11 @@ interface RaceOptions {
   readonly lost: number;
   readonly doubled: number;
   readonly reconcileEveryMs: number;
+  /** Responds to calls that read the task queue, and returns null for others. With it, the cluster can start from zero. */
+  readonly readTasks?: (call: AnyCall) => AnyOutcome | null;
 }
+
+type FallbackWorld = Pick<World, 'seed' | 'queue' | 'cloud' | 'epochMs' | 'machines'>;
 
 export const RACE: RaceOptions = { delayMs: [0, 20_000], lost: 0.1, doubled: 0.2, reconcileEveryMs: 30_000 };
 
@@ -57,14 +62,14 @@ export class Fallback {
   /** The IDs of the published events, in order. */
   readonly published: string[] = [];
   readonly #markers = new Map<string, WallMs>();
-  readonly #world: World;
+  readonly #world: FallbackWorld;
   readonly #options: RaceOptions;
   readonly #rng: Rng;
   readonly #warned = new Set<string>();
   readonly #states = new Map<string, string>();
   #wanted = { text: '', changedMs: wallMs(0), version: 0 };
 
-  constructor(world: World, options: RaceOptions = RACE) {
+  constructor(world: FallbackWorld, options: RaceOptions = RACE) {
     this.#world = world;
     this.#options = options;
     this.#rng = forkRng(seededRng(world.seed), 'fallback');
@@ -122,9 +127,24 @@ export class Fallback {
     });
   }
 
+  onSubmission(): void {
+    this.#emit(() => this.#runReconciler(true));
+  }
+
   #reconcile(): void {
+    this.#runReconciler(false);
+    this.#world.queue.after(this.#options.reconcileEveryMs, () => this.#reconcile());
+  }
+
+  *#startAndReconcile(snapshot: ClusterSnapshot, options: ActionOptions, isSubmission: boolean) {
+    const hasQueue = this.#options.readTasks !== undefined;
+    const { spec } = hasQueue ? yield* startFromZero(snapshot.spec, isSubmission) : snapshot;
+    return yield* reconcile({ ...snapshot, spec }, options);
+  }
+
+  #runReconciler(isSubmission: boolean): void {
     this.#withSnapshot((snapshot, options) => {
-      this.#play(reconcile(snapshot, options), ({ actions, results, events }) => {
+      this.#play(this.#startAndReconcile(snapshot, options, isSubmission), ({ actions, results, events }) => {
         this.#publish(events, snapshot.spec);
         for (const action of actions) {
           const label =
@@ -138,7 +158,6 @@ export class Fallback {
         this.launched += results.filled.filter(({ instanceId }) => instanceId !== null).length;
       });
     });
-    this.#world.queue.after(this.#options.reconcileEveryMs, () => this.#reconcile());
   }
 
   /** Repeats failed calls, as SQS does. */
@@ -180,7 +199,7 @@ export class Fallback {
     calls.forEach((call, i) => {
       const { arrives, answers } = this.#world.cloud.drawDelivery(this.#ctx);
       this.#world.queue.after(randomBetween(this.#rng, 5, 60), () => {
-        const outcome = arrives ? this.#carryOut(call) : NO_ANSWER;
+        const outcome = arrives ? (this.#options.readTasks?.(call) ?? this.#carryOut(call)) : NO_ANSWER;
         if (arrives && answers) outcomes[i] = outcome;
         const launchMs = call.op === 'launch' ? randomBetween(this.#rng, 500, 2_500) : randomBetween(this.#rng, 5, 100);
         this.#world.queue.after(arrives && answers ? launchMs : 5_000, () => {

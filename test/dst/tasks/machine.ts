@@ -8,6 +8,7 @@ import type {
   WorkerEffect,
   WorkerEvent,
 } from '../../../core/tasks/worker/port.js';
+import type { Capacity } from '../../../core/tasks/worker/state.js';
 import { createWorker, stepWorker, type WorkerState } from '../../../core/tasks/worker/worker.js';
 import { type Context, monoMs, type Rng, wallMs } from '../../../core/time.js';
 import type { EventQueue } from '../queue.js';
@@ -65,8 +66,10 @@ export class Machine {
   #connections = new Map<number, (note: PeerMessage) => void>();
   #nextConnection = 1;
   readonly #world: Environment;
+  readonly #capacity: Capacity;
 
-  constructor(world: Environment, id: string) {
+  constructor(world: Environment, id: string, capacity?: Capacity) {
+    this.#capacity = capacity ?? { memoryMiB: world.plan.memoryMiB, gpuMemoryMiB: 0 };
     this.#world = world;
     this.id = id;
     this.bornMs = world.queue.nowMs;
@@ -174,8 +177,7 @@ export class Machine {
       maxTasks: plan.maxTasks,
       leaseMs: plan.leaseMs,
     };
-    const capacity = { memoryMiB: plan.memoryMiB, gpuMemoryMiB: 0 };
-    return createWorker({ identity, workload, capacity, preset: plan.preset }, this.context());
+    return createWorker({ identity, workload, capacity: this.#capacity, preset: plan.preset }, this.context());
   }
 
   /** Runs the function now or after the pause, but never after this agent process ended. */
