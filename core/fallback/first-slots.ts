@@ -16,15 +16,17 @@ const MAX_READS = 50;
 const MAX_OBJECT_BYTES = 1024 * 1024;
 
 /** Returns null if the sizes of the cluster's types are unknown. Tasks that cannot be read count only by their number. */
-export function* planFirstSlots(spec: Spec, minSlots: number): Script<SlotPlan | null> {
+export function* planFirstSlots(spec: Spec, scalerSlots: number): Script<SlotPlan | null> {
   const catalog = catalogOf(spec);
   if (catalog === null || spec.scaling === undefined) return null;
   const demand = { waiting: yield* readNeeds(spec.bucket), running: [] };
   const { nowMs, wallMs } = yield* now();
-  const maxSlots = slotRange(spec.scaling, wallMs).max;
+  const range = slotRange(spec.scaling, wallMs);
+  // A task that cannot be read here still needs a node, whose agent then reads it.
+  const limits = { scalerSlots, slotRange: { ...range, min: Math.max(1, range.min) } };
   return stepSizer(
     createSizer(),
-    { spec, catalog, nodes: [], demand, demandSeenMs: nowMs, minSlots, maxSlots, removable: [] },
+    { spec, catalog, nodes: [], demand, demandSeenMs: nowMs, ...limits, removable: [] },
     nowMs,
   );
 }

@@ -150,10 +150,18 @@ function decideSlots(
       reason: plan.desired === desired && resize !== null ? reason : { cause: 'tasks', load, headroom: 0 },
     };
   }
-  // The number of tasks says too little if this node is about to learn their needs, or if the slots differ in size.
-  const awaitsDemand = reason.cause === 'tasks' && workloadHealth(state) === 'healthy';
-  const dependsOnSizes = spec.slotSizes !== undefined || spec.scaling?.totalVCpuMax !== undefined;
-  return isSettled || awaitsDemand || dependsOnSizes ? null : { plan: resized(spec, desired, removable), reason };
+  return isSettled || dependsOnDemand(state, desired, step)
+    ? null
+    : { plan: resized(spec, desired, removable), reason };
+}
+
+/** True if the number of tasks alone, without their needs, must not decide on this number of slots. */
+function dependsOnDemand({ spec, scaling, timings }: ReadonlyState, desired: number, { nowMs }: Step): boolean {
+  if (scaledTasks(spec) === null) return false;
+  if (spec.slotSizes !== undefined || spec.scaling?.totalVCpuMax !== undefined) return true;
+  if (desired < spec.desired) return scaling.usage.openTasks?.count !== 0;
+  // The first survey is about to end. If it does not, nodes of any size are better than none.
+  return desired > spec.desired && nowMs - (scaling.scaler.sinceMs ?? nowMs) < timings.queueKnownMs;
 }
 
 function countUnreportedSlots({ spec, scaling }: ReadonlyState, live: readonly Member[]): number {

@@ -17,11 +17,11 @@ export const workerRole = ({ spec, scaling }: ReadonlyState): WorkerRole => ({
 
 /**
  * Returns the slots that the tasks need, or null if this node does not know their needs.
- * @param minSlots the number of slots that the scaler asks for
+ * @param scalerSlots the number of slots that the scaler asks for
  */
 export function planForTasks(
   state: Writable<'scaling'>,
-  minSlots: number,
+  scalerSlots: number,
   { live, removable }: { readonly live: readonly Member[]; readonly removable: readonly number[] },
   step: Step,
 ): SlotPlan | null {
@@ -36,12 +36,12 @@ export function planForTasks(
     instanceType: meta.instanceType,
     isLeaving: meta.leaving !== null,
   }));
-  const maxSlots = slotRange(spec.scaling, step.wallMs).max;
+  const limits = { scalerSlots, slotRange: slotRange(spec.scaling, step.wallMs) };
   // A paused cluster grows, but no slot gets old enough to be given up.
   if (isPaused(spec.policy, step.wallMs)) scaling.sizer.unneededSince = new Map();
   return stepSizer(
     scaling.sizer,
-    { spec, catalog, nodes, demand, demandSeenMs: seenMs, minSlots, maxSlots, removable },
+    { spec, catalog, nodes, demand, demandSeenMs: seenMs, ...limits, removable },
     step.nowMs,
   );
 }

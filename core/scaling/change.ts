@@ -85,8 +85,9 @@ export class Change {
         this.#makeWayFor(first, yielding);
         if (this.isMakingWay) return this.#bindingLimit();
       }
-      // At the limit, every node is needed.
-      this.closed.clear();
+      // At the limit, every node that can take a task is needed.
+      for (const slot of this.closed)
+        if (this.unplaced.some((item) => slot.bin.hasRoomFor(item))) this.closed.delete(slot);
     }
     for (const { bin } of this.#open) this.unplaced = bin.fill(this.unplaced);
     const { bins, rest } = this.#packer.pack(this.unplaced, this.allowance);

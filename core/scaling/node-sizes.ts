@@ -75,8 +75,7 @@ export function uniformCatalog(capacity: Resources): Catalog {
 
 const isSameSize = (a: InstanceSize, b: InstanceSize): boolean => isAtLeast(a, b) && isAtLeast(b, a);
 
-const isAtLeast = (size: InstanceSize, least: InstanceSize): boolean =>
-  least.vCpus <= size.vCpus && fits(least, size);
+const isAtLeast = (size: InstanceSize, least: InstanceSize): boolean => least.vCpus <= size.vCpus && fits(least, size);
 
 export const cheapestSize = ({ sizes }: Catalog): NodeSize => sizes[0] as NodeSize;
 

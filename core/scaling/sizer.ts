@@ -10,6 +10,7 @@
  * A slot that is given up is closed first: its node takes no new tasks, and the slot is removed once its tasks without
  * checkpoints have ended. The deciding node, the reconciler, and the benchmark use this function.
  */
+import { fits } from '../resources.js';
 import type { Spec } from '../spec/spec.js';
 import type { MonoMs } from '../time.js';
 import { Change, isHomeless } from './change.js';
@@ -27,9 +28,9 @@ export interface SizerView {
   readonly demand: TaskDemand;
   /** When the survey of the demand started. */
   readonly demandSeenMs: MonoMs;
-  /** The number of slots that the limits and the other scaling targets require. */
-  readonly minSlots: number;
-  readonly maxSlots: number;
+  /** The number of slots that the scaler asks for, by the number of tasks and by the other targets. */
+  readonly scalerSlots: number;
+  readonly slotRange: { readonly min: number; readonly max: number };
   /** The slots in the order in which to give them up, if their tasks and prices do not decide. */
   readonly removable: readonly number[];
 }
@@ -67,7 +68,7 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
   const perNode = targets.find(({ metric }) => metric === 'tasks')?.perNode ?? maxTasks;
   const packer = new Packer(catalog, Math.min(maxTasks, Math.ceil(perNode)));
   const { slots, unplaced, lingeringVCpus } = layOut(spec, view.nodes, demand, packer);
-  const limits = { nodes: view.maxSlots, vCpus: (totalVCpuMax ?? Number.POSITIVE_INFINITY) - lingeringVCpus };
+  const limits = { nodes: view.slotRange.max, vCpus: (totalVCpuMax ?? Number.POSITIVE_INFINITY) - lingeringVCpus };
   const affordable = unplaced.filter((item) => packer.sizeFor([item], totalVCpuMax) !== null);
   const wanted = withoutBacklog(affordable, demand.running.length, maxTasks / perNode, slots);
 
@@ -79,6 +80,7 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
   const isStuck = ({ slot }: SlotBin): boolean =>
     nowMs - (sizer.emptySince.get(slot) ?? nowMs) > spec.policy.bootTimeoutMs;
   const closed = new Set(slots.filter(({ slot }) => spec.closedSlots?.includes(slot)));
+  sizer.closedSince = since(sizer.closedSince, [...closed], nowMs);
   let rest = fillSlots(
     slots.filter((slot) => !closed.has(slot)),
     largestFirst(wanted),
@@ -93,7 +95,6 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
   const isDue = (slot: SlotBin): boolean =>
     closed.has(slot) || nowMs - (sizer.unneededSince.get(slot.slot) ?? nowMs) >= scaleInCooldownMs;
 
-  sizer.closedSince = since(sizer.closedSince, [...closed], nowMs);
   // A node can claim a task at any time, so only a survey from after it was closed shows all of them.
   const isSurveyed = ({ slot, hasNode }: SlotBin): boolean =>
     !hasNode || view.demandSeenMs - (sizer.closedSince.get(slot) ?? nowMs) >= CLOSING_MS;
@@ -101,13 +102,16 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
   const isRemovable = (slot: SlotBin): boolean =>
     (!catalog.isMixed && totalVCpuMax === undefined) || (isSurveyed(slot) && !hasImmovableTasks(slot));
 
+  // The scaler's count lags behind the tasks, and would keep launching small nodes that nothing needs.
+  const followsOnlyTasks = catalog.isMixed && targets.length === 1 && spec.scaling?.overprovision === 0;
+  const minSlots = followsOnlyTasks ? view.slotRange.min : view.scalerSlots;
   const change = new Change(slots, rest, limits, packer, isRemovable);
   const order = inOrderOfRemoval(slots, sizer, view);
   for (const slot of unneeded.filter(isDue)) {
     // A slot that the minimum requires is only exchanged for a much cheaper one.
     const isOversized = catalog.isMixed && cheapestSize(catalog).price <= WORTH_MOVING * slot.nextSize.price;
     const isBase = slot.slot < (spec.launch.onDemandBase ?? 0);
-    if (change.kept.size - change.closed.size > view.minSlots || (isOversized && !isBase)) change.giveUp(slot);
+    if (change.kept.size - change.closed.size > minSlots || (isOversized && !isBase)) change.giveUp(slot);
   }
   // A deployment or a user has lowered the limits.
   const isOver = ({ nodes, vCpus }: Change['allowance']): boolean => nodes < 0 || vCpus + lingeringVCpus < 0;
@@ -116,12 +120,18 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
     change.remove(slot);
   }
 
-  const isChanging = view.minSlots > slots.length || change.kept.size < slots.length || spec.sizeLimit !== undefined;
+  const isChanging = minSlots > slots.length || change.kept.size < slots.length || spec.sizeLimit !== undefined;
   const mayGrow = isChanging || nowMs - (sizer.shortSinceMs ?? nowMs) >= scaleOutCooldownMs;
   const limitedBy = mayGrow ? change.grow(wanted, order) : null;
-  change.pad(view.minSlots);
+  change.pad(minSlots);
   return numberSlots(change, limitedBy, view);
 }
+
+/**
+ * EC2 launches a larger type if the requested size has no capacity. Such a node counts with the requested price, because
+ * asking for that size again would only exchange it for another large one.
+ */
+const priceToKeep = ({ bin, nextSize }: SlotBin): number => Math.min(bin.size.price, nextSize.price);
 
 /** Keeps the times of the slots that were listed before, and starts those of the others. */
 const since = (before: ReadonlyMap<number, MonoMs>, slots: readonly SlotBin[], nowMs: MonoMs): Map<number, MonoMs> =>
@@ -132,9 +142,12 @@ const since = (before: ReadonlyMap<number, MonoMs>, slots: readonly SlotBin[], n
  * own, unless no present node could ever hold them.
  */
 function withoutBacklog(items: readonly Item[], running: number, share: number, slots: readonly SlotBin[]): Item[] {
-  const count = Math.ceil(share * (items.length + running)) - running;
-  const homeless = items.slice(Math.max(0, count)).find((item) => isHomeless(item, slots));
-  return items.filter((item, index) => index < count || item === homeless);
+  const count = Math.max(0, Math.ceil(share * (items.length + running)) - running);
+  const wanted = items.slice(0, count);
+  const needsOwnNode = (item: Item): boolean =>
+    isHomeless(item, slots) && !wanted.some(({ need }) => fits(item.need, need));
+  const homeless = items.slice(count).find(needsOwnNode);
+  return homeless === undefined ? wanted : [...wanted, homeless];
 }
 
 /** Plans tasks for the slots, and returns those that found no room. */
@@ -152,6 +165,7 @@ function fillSlots(
     const avoiding = isStuck(slot) ? rest.filter(canAvoid) : [];
     if (avoiding.length === 0) rest = bin.fill(rest);
     else rest = largestFirst([...avoiding, ...bin.fill(rest.filter((item) => !canAvoid(item)))]);
+    if (isStuck(slot)) bin.freeSlots = 0;
   }
   return rest;
 }
@@ -162,7 +176,7 @@ function reopen(closed: Set<SlotBin>, items: readonly Item[], packer: Packer): r
   for (const slot of [...closed]) {
     const trial = slot.bin.copy();
     const isUsed = trial.fill(rest).length < rest.length;
-    if (!isUsed || priceOf(packer.pack(largestFirst(trial.items)).bins) < WORTH_OPENING * trial.size.price) continue;
+    if (!isUsed || priceOf(packer.pack(largestFirst(trial.items)).bins) < WORTH_OPENING * priceToKeep(slot)) continue;
     closed.delete(slot);
     rest = slot.bin.fill(rest);
   }
@@ -207,7 +221,7 @@ function findUnneeded(order: readonly SlotBin[], closed: ReadonlySet<SlotBin>, p
       receivers.set(other, fuller);
     }
     if (rest.length > 0 && !packer.catalog.isMixed) continue;
-    if (priceOf(packer.pack(rest).bins) > WORTH_MOVING * own.size.price) continue;
+    if (priceOf(packer.pack(rest).bins) > WORTH_MOVING * priceToKeep(slot)) continue;
     unneeded.push(slot);
     staying.delete(slot);
     for (const [other, bin] of receivers) staying.set(other, bin);
