@@ -96,7 +96,7 @@ export function playBatch(deployed: Spec, tasks: readonly BatchTask[], rng: Rng)
       const resize = ready.length === 0 ? sizeFromZero(scaling, open, ctx.wallMs) : stepScaler(scaler, view, ctx);
       const demand = { waiting: waiting.map(({ task }) => task.need), running };
       const demandSeenMs = monoMs(nowMs - (nowMs % POLL_MS));
-      const limits = { minSlots: resize?.desired ?? spec.desired, maxSlots: scaling.max, removable: [] };
+      const limits = { scalerSlots: resize?.desired ?? spec.desired, slotRange: scaling, removable: [] };
       const live = ready.map((node) => ({ ...node, isLeaving: false }));
       spec = sizedSpec(
         deployed,

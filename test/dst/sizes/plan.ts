@@ -1,14 +1,18 @@
 /** Draws a fault schedule for a cluster with several sizes: its limits, its tasks, and what goes wrong. */
 import { chance, pick, randomBetween, randomInt } from '../../../core/rng.js';
+import { estimatedPrice, type InstanceSize, instanceSize } from '../../../core/scaling/instance-sizes.js';
 import { parseTaskSpec } from '../../../core/tasks/queue/parse.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import type { Rng } from '../../../core/time.js';
 import { MINUTE_MS } from '../../../core/units.js';
 import { commandOf } from '../tasks/program.js';
 
+const priceOf = (type: string): number => estimatedPrice(instanceSize(type) as InstanceSize);
+
 export const TYPES = ['c7g', 'm7g', 'r7g'].flatMap((family) =>
   ['large', 'xlarge', '2xlarge', '4xlarge', '8xlarge'].map((size) => `${family}.${size}`),
 );
+export const TYPES_BY_SIZE = TYPES.toSorted((a, b) => priceOf(a) - priceOf(b));
 export const IDLE_TIMEOUT_MS = MINUTE_MS;
 /** Tasks arrive and faults happen until this time. */
 export const STORM_MS = 8 * MINUTE_MS;
@@ -27,6 +31,8 @@ export interface SizedPlan {
   readonly max: number;
   readonly totalVCpuMax?: number;
   readonly maxTasks: number;
+  /** If false, EC2 often chooses a larger type of a request than the cheapest one. */
+  readonly hasPricesBySize: boolean;
   readonly tasks: readonly SizedTask[];
   /** The probability of each kind of fault in a call to AWS. */
   readonly faultRate: number;
@@ -53,6 +59,7 @@ export function drawSizedPlan(rng: Rng): SizedPlan {
       atMs: Math.round(randomBetween(rng, 30_000, STORM_MS)),
       type: pick(rng, ['interrupt', 'interrupt', 'fail', 'no-capacity'] as const) ?? 'fail',
     })),
+    hasPricesBySize: chance(rng, 0.5),
   };
 }
 

@@ -29,7 +29,16 @@ import type { Environment } from '../tasks/machine.js';
 import { taskPlanOf } from '../tasks/plan.js';
 import { ModelS3 } from '../tasks/s3.js';
 import { Agent, WORKLOAD } from './agent.js';
-import { drawSizedPlan, IDLE_TIMEOUT_MS, type SizedPlan, type SizedTask, STORM_MS, specOfTask, TYPES } from './plan.js';
+import {
+  drawSizedPlan,
+  IDLE_TIMEOUT_MS,
+  type SizedPlan,
+  type SizedTask,
+  STORM_MS,
+  specOfTask,
+  TYPES,
+  TYPES_BY_SIZE,
+} from './plan.js';
 
 const LEASE_MS = MINUTE_MS;
 /** Even if all tasks run one after another, each needs only its work and this time for a node of its size. */
@@ -66,7 +75,9 @@ export class SizedWorld implements Surroundings {
     this.plan = options.plan ?? drawSizedPlan(forkRng(rng, 'plan'));
     this.rng = forkRng(rng, 'run');
     this.network = new Network(forkRng(rng, 'network'));
-    const ec2 = { behavior: DEFAULT_BEHAVIOR, describeLagMs: 2_000, launchDelayMs: 30_000, types: TYPES };
+    // The model's prices rise with the position of a type.
+    const types = this.plan.hasPricesBySize ? TYPES_BY_SIZE : TYPES;
+    const ec2 = { behavior: DEFAULT_BEHAVIOR, describeLagMs: 2_000, launchDelayMs: 30_000, types };
     this.cloud = new ModelCloud(ec2, this.context());
     this.cloud.spec = this.#specText();
     this.#tasks = this.#taskEnvironment();
