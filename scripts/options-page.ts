@@ -34,6 +34,7 @@ export const HEADINGS: Readonly<Record<string, string>> = {
   CapacityOptions: '`capacity`',
   InstanceRequirements: '`capacity.requirements`',
   ScheduledCapacity: '`capacity.schedule`',
+  TaskSize: '`capacity.largestTask`',
   FailoverOptions: '`failover`',
   MachineOptions: '`machine`',
   ProxyOptions: '`machine.proxy`',
