@@ -11,6 +11,7 @@ import { countText, showMiB } from '../../core/text/format.js';
 import { UserError } from '../../core/text/user-error.js';
 import { deniedAction } from '../failure.js';
 import { allOf } from '../pages.js';
+import { type AllowedTypes, LEFT_FREE_MIB, type NodeType, namedTypes, whyNoType } from './node-types.js';
 
 export interface Room {
   /** Capacity of the largest node in MiB. Null: unknown. */
@@ -19,14 +20,14 @@ export interface Room {
   readonly gpus: number | null;
   /** The memory of each GPU in MiB, for each instance type whose GPUs are known. */
   readonly devices?: readonly (readonly number[])[];
+  /** The numbers above can come from different types, but one type must hold the whole task. Absent: unknown. */
+  readonly allowed?: AllowedTypes | undefined;
   /** False: only containers are allowed. */
   readonly processes?: boolean;
   /** Origin of the numbers, for messages. */
   readonly source: string;
 }
 
-/** Memory in MiB that an agent reserves for the system if the spec sets no limit for tasks. */
-const LEFT_FREE_MIB = 512;
 /** Maximum number of values in an EC2 filter. */
 const NAMES = 200;
 
@@ -37,32 +38,44 @@ export function tasksOf(spec: Spec): TasksWorkload {
   throw new UserError(`Cluster "${spec.cluster}" does not run tasks. Add Workload.tasks() to it and deploy it.`);
 }
 
-/** Reads the sizes of the instance types from EC2 only if the spec does not define them. */
+/** Reads the sizes of the instance types from EC2 only if the spec and their names do not tell them. */
 export async function roomOf(session: { client(name: 'ec2'): Promise<EC2Client> }, spec: Spec): Promise<Room> {
   const { memoryMiB, gpuMemoryMiB, processes = true } = tasksOf(spec);
-  const given = { memoryMiB, gpuMemoryMiB, processes, gpus: null, source: 'Workload.tasks' };
-  if (memoryMiB !== null && gpuMemoryMiB === 0) return given;
   const types = [...new Set(spec.launch.pools.map((pool) => pool.instanceType))].sort();
+  const allow = (known: readonly NodeType[] | null): AllowedTypes | undefined =>
+    known === null ? undefined : { types: known, memoryMiB, totalVCpuMax: spec.scaling?.totalVCpuMax };
+  const allowed = allow(namedTypes(types));
+  const given = { memoryMiB, gpuMemoryMiB, processes, gpus: null, allowed, source: 'Workload.tasks' };
+  if (memoryMiB !== null && gpuMemoryMiB === 0 && allowed !== undefined) return given;
   try {
     const ec2 = await session.client('ec2');
     let most = 0;
     let gpus = 0;
     const devices: number[][] = [];
+    const described: NodeType[] = [];
     for (let at = 0; at < types.length; at += NAMES) {
       // Use a filter, because EC2 rejects a list with an unknown instance type.
       const Filters = [{ Name: 'instance-type', Values: types.slice(at, at + NAMES) }];
       const pages = (NextToken?: string) => ec2.send(new DescribeInstanceTypesCommand({ Filters, NextToken }));
-      for (const { MemoryInfo, GpuInfo } of await allOf(pages, ({ InstanceTypes = [] }) => InstanceTypes)) {
+      for (const { VCpuInfo, MemoryInfo, GpuInfo } of await allOf(pages, ({ InstanceTypes = [] }) => InstanceTypes)) {
         most = Math.max(most, (MemoryInfo?.SizeInMiB ?? 0) - LEFT_FREE_MIB);
         gpus = Math.max(gpus, GpuInfo?.Gpus?.reduce((sum, { Count }) => sum + (Count ?? 0), 0) ?? 0);
         const sizes = (GpuInfo?.Gpus ?? []).flatMap((gpu) =>
           Array<number>(gpu.Count ?? 0).fill(gpu.MemoryInfo?.SizeInMiB ?? 0),
         );
         if (sizes.length > 0 && !sizes.includes(0)) devices.push(sizes);
+        const [vCpus, totalMiB] = [VCpuInfo?.DefaultVCpus, MemoryInfo?.SizeInMiB];
+        if (vCpus === undefined || totalMiB === undefined) continue;
+        described.push({ vCpus, memoryMiB: totalMiB, gpus: sizes.length, devices: sizes.includes(0) ? [] : sizes });
       }
     }
     if (most <= 0) return given;
-    const found = { ...given, gpus, ...(devices.length === 0 ? {} : { devices }) };
+    const found = {
+      ...given,
+      gpus,
+      allowed: described.length === types.length ? allow(described) : allowed,
+      ...(devices.length === 0 ? {} : { devices }),
+    };
     if (memoryMiB !== null) return found;
     const source = types.length === 1 ? 'its instance type' : `the largest of its ${types.length} instance types`;
     return { ...found, memoryMiB: most, source };
@@ -87,7 +100,7 @@ export function misfit(task: TaskSpec, room: Room, cluster: string): string | nu
   }
   if (room.memoryMiB !== null && memoryMiB > room.memoryMiB) {
     const [needs, has] = distinctMiB(memoryMiB, room.memoryMiB);
-    return `needs ${needs} of memory, but a node of "${cluster}" has ${has} for tasks (${room.source}). Request less memory, or use larger instance types.`;
+    return `needs ${needs} of memory, but a node of "${cluster}" has ${has} for tasks (${room.source}). Request less memory, or use larger instance types${room.source === 'Workload.tasks' ? '' : ' (capacity.largestTask)'}.`;
   }
   const request = taskGpuRequest(task);
   const { gpus } = request;
@@ -104,7 +117,7 @@ export function misfit(task: TaskSpec, room: Room, cluster: string): string | nu
     const on = gpus === 0 ? '' : ` on ${countText(gpus, 'GPU')}`;
     return `needs ${showMiB(gpuMemoryMiB)} of GPU memory${on}, but no node of "${cluster}" has such GPUs. The largest one has ${largest}.`;
   }
-  return null;
+  return room.allowed === undefined ? null : whyNoType(task, room.allowed, cluster);
 }
 
 /** Formats two different amounts so that they also look different. */

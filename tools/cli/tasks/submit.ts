@@ -3,7 +3,7 @@ import { isAbsolute } from 'node:path';
 import type { Command } from 'commander';
 import { AwsFailure } from '../../../aws/explain.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
-import { countText, several, showBytes } from '../../../core/text/format.js';
+import { countText, several, showBytes, wrap } from '../../../core/text/format.js';
 import { shellWord } from '../../../core/text/split-command.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { completeCommands } from '../../client/suggestions.js';
@@ -116,7 +116,7 @@ async function send(
     writeError(
       `${countText(existing, 'task')} of the array already existed, and ${existing === 1 ? 'is' : 'are'} not submitted again.\n`,
     );
-  writeError(deletionNote(tasks, isFile));
+  writeError(deletionNote(tasks, isFile) + memoryNote(accepted.tight));
   if (flags.wait === true) {
     if (!session.json) writeError(`${queuedText(name, tasks, total)}\n`);
     return await waitForTasks(session, accepted, flags);
@@ -139,6 +139,12 @@ function deletionNote(tasks: readonly TaskSpec[], isFile: boolean): string {
         )} ${affected.length === 1 ? 'is' : 'are'}`;
   const fix = isFile ? `"output": ${JSON.stringify(folder)}` : `--output ${shellWord(folder)}`;
   return `Note: the files in ${folder} are deleted when ${which} done.\nTo keep them, add ${fix}\n`;
+}
+
+function memoryNote(ids: readonly string[]): string {
+  if (ids.length === 0) return '';
+  const text = `Note: ${several(ids, 3)} may not fit, because the system needs a part of the largest node's memory. If a task keeps waiting, request less memory, or use larger instance types (capacity.largestTask).`;
+  return `${wrap(text, 80).join('\n')}\n`;
 }
 
 function uploadedText(packed: PackedFolder, isNew: boolean): string {

@@ -1,6 +1,7 @@
 /** Submits tasks: checks all of them against the cluster, uploads their working folders, and adds them to the queue. */
 
 import { freshRuns, missingMembers, refuseUsed } from '../../../aws/tasks/ids.js';
+import { mayNotFit } from '../../../aws/tasks/node-types.js';
 import { roomOf, whyUnfit } from '../../../aws/tasks/room.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { type Transfer, transferWith } from '../../../aws/transfer.js';
@@ -25,6 +26,8 @@ export interface Accepted extends Pick<Submission, 'folders' | 'givenIds' | 'arr
   /** The number of tasks of arrays that an earlier submission has created. */
   readonly existing: number;
   readonly transfer: Transfer;
+  /** The IDs of the tasks that need so much memory that even the largest node may not have it free. */
+  readonly tight: readonly string[];
 }
 
 export interface SubmitOptions {
@@ -63,12 +66,13 @@ export async function checkTasks(session: Session, access: ClusterAccess, submis
     (sum, [id, all]) => sum + all.length - (arrays.get(id)?.length ?? 0),
     0,
   );
-  return { cluster: name, tasks, store, reader, existing, transfer, folders, givenIds, arrays };
+  const tight = tasks.filter((task) => room.allowed !== undefined && mayNotFit(task, room.allowed)).map(({ id }) => id);
+  return { cluster: name, tasks, store, reader, existing, transfer, tight, folders, givenIds, arrays };
 }
 
 /** @throws errors of the SDK while it uploads the folders */
 export async function submitTasks(
-  accepted: Omit<Accepted, 'reader' | 'existing'>,
+  accepted: Omit<Accepted, 'reader' | 'existing' | 'tight'>,
   options: SubmitOptions,
 ): Promise<PutEnd> {
   const { tasks, store, transfer, folders, givenIds, arrays } = accepted;

@@ -1,4 +1,5 @@
 import { basename } from 'node:path';
+import { namedTypes } from '../../../aws/tasks/node-types.js';
 import { misfit, type Room } from '../../../aws/tasks/room.js';
 import { DEFAULT_TASKS } from '../../../core/spec/workloads.js';
 import { memberId } from '../../../core/tasks/queue/arrays.js';
@@ -101,7 +102,8 @@ interface Queue extends Pick<TaskSettings, 'perNode' | 'memoryMiB' | 'leaseMs'> 
 function queueOf(flags: Flags): Queue {
   const perNode = readFlag(flags, 'tasksPerNode');
   const memoryMiB = flags.taskFile === undefined ? perNode * OWN_TASK_MIB : NODE_MEMORY_MIB;
-  const room: Room = { memoryMiB, gpuMemoryMiB: 0, gpus: null, source: 'an m7g.large' };
+  const allowed = { types: namedTypes(['m7g.large']) ?? [], memoryMiB };
+  const room: Room = { memoryMiB, gpuMemoryMiB: 0, gpus: null, allowed, source: 'an m7g.large' };
   return { perNode, memoryMiB, leaseMs: DEFAULT_TASKS.leaseMs, room };
 }
 
@@ -114,7 +116,9 @@ function queueOfStack(flags: Flags, { queue, cluster }: Pick<StackSettings, 'que
   }
   const types = cluster.pools.map(({ instanceType }) => instanceType);
   const memoryMiB = queue.memoryMiB ?? mostTaskMemoryMiB(types) ?? NODE_MEMORY_MIB;
-  const room: Room = { memoryMiB, gpuMemoryMiB: queue.gpuMemoryMiB, gpus: null, source: 'Workload.tasks' };
+  const known = namedTypes(types);
+  const allowed = known === null ? undefined : { types: known, memoryMiB: queue.memoryMiB };
+  const room: Room = { memoryMiB, gpuMemoryMiB: queue.gpuMemoryMiB, gpus: null, allowed, source: 'Workload.tasks' };
   return { perNode: queue.maxTasks, memoryMiB, leaseMs: queue.leaseMs, room };
 }
 

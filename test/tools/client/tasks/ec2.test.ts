@@ -97,6 +97,7 @@ describe('roomOf', () => {
       memoryMiB: 15_872,
       gpuMemoryMiB: 22_528,
       gpus: 3,
+      allowed: { memoryMiB: null, types: Array(2).fill(expect.objectContaining({ vCpus: 2, memoryMiB: 8_192 })) },
       processes: true,
       source: 'the largest of its 2 instance types',
     });

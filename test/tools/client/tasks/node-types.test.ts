@@ -1,0 +1,63 @@
+/** A task is accepted only if one instance type holds all of it. */
+import type { EC2Client } from '@aws-sdk/client-ec2';
+import { expect, it } from 'vitest';
+import { mayNotFit } from '../../../../aws/tasks/node-types.js';
+import { misfit, roomOf } from '../../../../aws/tasks/room.js';
+import type { Spec } from '../../../../core/spec/spec.js';
+import { submissionOf } from '../../../../tools/client/tasks/submission.js';
+import { sdkError } from './fake-queue.js';
+
+interface Cluster {
+  readonly types: readonly string[];
+  readonly tasks?: object;
+  readonly totalVCpuMax?: number;
+  /** What EC2 describes. Without it, the call is denied. */
+  readonly described?: readonly object[];
+}
+
+async function verdict(line: object, { types, tasks, totalVCpuMax, described }: Cluster): Promise<string> {
+  const spec = {
+    workloads: [{ kind: 'tasks', memoryMiB: null, gpuMemoryMiB: 0, ...tasks }],
+    launch: { pools: types.map((instanceType) => ({ instanceType })) },
+    scaling: { totalVCpuMax },
+  } as unknown as Spec;
+  const send = async () => {
+    if (described !== undefined) return { InstanceTypes: described };
+    const message = 'User: x is not authorized to perform: ec2:DescribeInstanceTypes because no policy allows it';
+    throw Object.assign(sdkError('UnauthorizedOperation', 403), { message });
+  };
+  const room = await roomOf({ client: async () => ({ send }) as unknown as EC2Client }, spec);
+  const [task] = submissionOf([{ command: ['true'], ...line }]).tasks;
+  if (task === undefined) throw new Error('There is no task.');
+  return misfit(task, room, 'lab') ?? (room.allowed && mayNotFit(task, room.allowed) ? 'may not fit' : 'it fits');
+}
+
+const MIXED = { types: ['c7g.4xlarge', 'r7g.2xlarge'] };
+const SMALL = { types: ['m7g.large'] };
+const GPUS = { types: ['g5.12xlarge', 'g5.16xlarge'], tasks: { gpuMemoryMiB: 90_000 } };
+const UNKNOWN = { types: ['m7g.large', 'future.huge'] };
+const size = (DefaultVCpus: number) => ({ VCpuInfo: { DefaultVCpus }, MemoryInfo: { SizeInMiB: 8_192 } });
+
+it.each<[object, Cluster, string]>([
+  [{ cpus: 16 }, MIXED, 'it fits'],
+  [{ cpus: 8, memory: '50GiB' }, MIXED, 'it fits'],
+  [{ cpus: 17 }, MIXED, 'needs 17 vCPUs, but a node of "lab" has at most 16. Request fewer, or deploy'],
+  [{ cpus: 16, memory: '50GiB' }, MIXED, 'needs 16 vCPUs and 50 GiB of memory, but no instance type of "lab"'],
+  [{ cpus: 9 }, { ...MIXED, totalVCpuMax: 8 }, 'needs a node with 16 vCPUs, but capacity.totalVCpuMax of "lab" is 8'],
+  [{ cpus: 8 }, { ...MIXED, totalVCpuMax: 8 }, 'it fits'],
+  [{ memory: 6_758 }, SMALL, 'it fits'],
+  [{ memory: 6_759 }, SMALL, 'may not fit'],
+  [{ memory: 7_680 }, SMALL, 'may not fit'],
+  [{ memory: 7_681 }, SMALL, 'at most 7680 MiB'],
+  [{ cpus: 1, memory: 6_759 }, SMALL, 'at most 6758 MiB'],
+  [{ cpus: 2, memory: 9_000 }, { ...SMALL, tasks: { memoryMiB: 9_000 } }, 'it fits'],
+  [{ cpus: 3 }, { ...SMALL, tasks: { memoryMiB: 9_000 } }, 'has at most 2'],
+  [{ cpus: 48, gpus: 4 }, GPUS, 'it fits'],
+  [{ cpus: 64, gpus: 1 }, GPUS, 'it fits'],
+  [{ cpus: 64, gpus: 4 }, GPUS, 'and 4 GPUs, but no instance type'],
+  [{ cpus: 64, gpuMemory: '60GiB' }, GPUS, '60 GiB of GPU memory, but no instance type'],
+  [{ cpus: 500 }, UNKNOWN, 'it fits'],
+  [{ cpus: 500 }, { ...UNKNOWN, described: [size(2), size(96)] }, 'has at most 96'],
+])('judges the task %j on %j', async (line, cluster, expected) => {
+  expect(await verdict(line, cluster)).toContain(expected);
+});
