@@ -90,7 +90,8 @@ export function whyWaiting(task: WaitingTask, facts: WaitFacts): WaitReason {
     return reason('next', text);
   }
   const nodes = serving < slots.length ? 'node of sufficient size' : 'node';
-  const full = `No ${nodes} has room: ${loadText(task, facts)}`;
+  // Without reading the leases, a task that has just ended looks like a running one, so the count would be too high.
+  const full = `No ${nodes} has room${facts.busyNodes === null ? '.' : `: ${loadText(task, facts)}`}`;
   return limit === null ? reason('no-room', full) : reason('limit', `${full} ${limit}`);
 }
 

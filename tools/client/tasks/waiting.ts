@@ -6,6 +6,7 @@ import { deniedAction } from '../../../aws/failure.js';
 import { type Room, roomOf, whyUnfit } from '../../../aws/tasks/room.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
 import { instanceSize } from '../../../core/scaling/instance-sizes.js';
+import { catalogOf, cheapestSize } from '../../../core/scaling/node-sizes.js';
 import { inSlot, isHolder } from '../../../core/slots/nodes.js';
 import { type Spec, slotsOf } from '../../../core/spec/spec.js';
 import { type TaskSpec, taskResources } from '../../../core/tasks/queue/task.js';
@@ -18,6 +19,7 @@ import type { Snapshot } from './reader.js';
 
 /** @param spec the spec with the current number of slots */
 export function slotFacts(spec: Spec, nodes: readonly OpsNode[], refusals: Answers['refusals']): SlotFacts[] {
+  const catalog = catalogOf(spec);
   return [...slotsOf(spec)].map((slot): SlotFacts => {
     const holders = inSlot(slot, nodes).filter(isHolder);
     const node = holders.find(({ phase }) => phase === 'serving') ?? holders[0];
@@ -28,7 +30,11 @@ export function slotFacts(spec: Spec, nodes: readonly OpsNode[], refusals: Answe
     const refused = refusals?.get(slot);
     // EC2 lists a new node some seconds after the slot record names it.
     const refusal = refused === undefined || refused.hasLaunched ? null : refused.refusal;
-    return { state: 'empty', size: spec.slotSizes?.[slot] ?? null, refusal };
+    return {
+      state: 'empty',
+      size: spec.slotSizes?.[slot] ?? (catalog === null ? null : cheapestSize(catalog).instance),
+      refusal,
+    };
   });
 }
 

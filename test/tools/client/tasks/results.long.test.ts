@@ -119,6 +119,17 @@ it('tasks retry --memory gives the next run more memory, as far as a node has it
   });
 });
 
+it('tasks show explains a waiting array to a user who may not read the nodes', { timeout }, async () => {
+  await synkti('submit', '--id', 'queued', '--array', '0-2', '--', 'true');
+  const shown = await synkti('tasks', 'show', 'queued', '--json');
+  expect(shown.code).toBe(0);
+  expect(JSON.parse(shown.out)).toMatchObject({
+    array: 'queued',
+    states: { waiting: 3 },
+    waiting: { kind: 'unknown' },
+  });
+});
+
 it('submit continues only the same array, and says how many tasks existed', { timeout }, async () => {
   const submit = (range: string, program: string) => synkti('submit', '--id', 'sweep', '--array', range, '--', program);
   expect(await submit('0-2', 'true')).toMatchObject({ code: 0, err: '' });
