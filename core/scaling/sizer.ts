@@ -121,7 +121,8 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
   }
 
   const isChanging = minSlots > slots.length || change.kept.size < slots.length || spec.sizeLimit !== undefined;
-  const mayGrow = isChanging || nowMs - (sizer.shortSinceMs ?? nowMs) >= scaleOutCooldownMs;
+  // Without a slot, no running task can end and make room, so there is nothing to wait for.
+  const mayGrow = isChanging || slots.length === 0 || nowMs - (sizer.shortSinceMs ?? nowMs) >= scaleOutCooldownMs;
   const limitedBy = mayGrow ? change.grow(wanted, order) : null;
   change.pad(minSlots);
   return numberSlots(change, limitedBy, view);

@@ -105,6 +105,14 @@ function planFor(waiting: ReturnType<typeof need>[], cluster = new Cluster()) {
 }
 
 describe('new nodes', () => {
+  it('wait for the cooldown only if the cluster has a slot', () => {
+    const slow = { scaleOutCooldownMs: 60_000 };
+    expect(planFor([need(1, 1)], new Cluster(MIXED, slow))).toEqual(['c6i.large']);
+    const busy = new Cluster(MIXED, slow).with('c6i.large').run(0, need(2, 1));
+    expect(planFor([need(1, 1)], busy)).toEqual(['c6i.large']);
+    expect(busy.after(60_000)).toEqual(['c6i.large', 'c6i.large']);
+  });
+
   it('have the cheapest size that holds their tasks', () => {
     expect(planFor([need(1, 1)])).toEqual(['c6i.large']);
     expect(planFor([need(32, 8)])).toEqual(['c6i.8xlarge']);
