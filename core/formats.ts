@@ -39,6 +39,8 @@ export const FORMAT = {
   checkpointDetails: 1,
   /** S3 `unsaved/`: tasks/queue/unsaved.ts. */
   unsavedReport: 1,
+  /** S3 `index/`: tasks/queue/journal-index.ts. */
+  journalIndex: 1,
   /** Envelope of all messages between nodes: gossip/keyring.ts. Nodes with different versions cannot communicate. */
   gossip: 2,
 } as const;

@@ -67,33 +67,55 @@ export function freshRuns(tasks: readonly TaskSpec[], leftovers: ReadonlyMap<str
   return tasks.map((task) => ({ ...task, run: Math.max(task.run, (runs.get(task.id) ?? 0) + 1) }));
 }
 
-/** The latest runs of the tasks of each array. */
-function lastRunsByArray(known: readonly TaskView[]): ReadonlyMap<string, readonly TaskView[]> {
+type Named = Pick<TaskView, 'id' | 'key' | 'array'>;
+
+/**
+ * Returns a function that finds the latest run of an ID, the run that `id.run` names, or the latest runs of all tasks of
+ * an array. @param known sorted by ID and run
+ */
+export function byName<T extends Named>(known: readonly T[]): (name: string) => readonly T[] {
+  const tasks = new Map(known.flatMap((view) => [[view.id, view] as const, [view.key, view] as const]));
   // A task that was retried alone has left the open objects of its array.
   const arrays = new Map(known.flatMap(({ id, array }) => (array === null ? [] : [[id, array] as const])));
-  const members = new Map([...arrays.values()].map((array) => [array, [] as TaskView[]]));
+  const members = new Map([...arrays.values()].map((array) => [array, [] as T[]]));
   for (const view of new Map(known.map((one) => [one.id, one])).values()) {
     members.get(arrays.get(view.id) ?? '')?.push(view);
   }
-  return members;
+  return (name) => {
+    const task = tasks.get(name);
+    return task === undefined ? (members.get(name) ?? []) : [task];
+  };
 }
 
-/** Finds the latest run of each ID, the run that `id.run` names, or all tasks of an array. @throws UserError if a task does not exist */
-export function pick(words: readonly string[], known: readonly TaskView[], cluster: string): TaskView[] {
-  const picked = new Map<string, TaskView>();
-  const missing: string[] = [];
-  const byName = new Map(known.flatMap((view) => [[view.id, view] as const, [view.key, view] as const]));
-  const byArray = lastRunsByArray(known);
-  for (const word of words) {
-    const found = byName.get(word);
-    const members = found === undefined ? (byArray.get(word) ?? []) : [found];
-    if (members.length === 0) missing.push(word);
-    for (const view of members) picked.set(view.key, view);
-  }
-  const [first] = missing;
-  if (first === undefined) return [...picked.values()];
-  const ids = [...new Set(known.map(({ id }) => id))];
+export interface Picked {
+  /** The runs in the order of their names, each once. */
+  readonly tasks: readonly TaskView[];
+  /** The names that stand for no task. */
+  readonly unknown: readonly string[];
+}
+
+export function pickKnown(names: readonly string[], known: readonly TaskView[]): Picked {
+  const find = byName(known);
+  const tasks = new Map(names.flatMap((name) => find(name).map((view) => [view.key, view] as const)));
+  return { tasks: [...tasks.values()], unknown: names.filter((name) => find(name).length === 0) };
+}
+
+/**
+ * Finds the runs that the names stand for: see {@link byName}.
+ * @param otherIds the IDs of further tasks, for a suggestion
+ * @throws UserError if a task does not exist
+ */
+export function pick(
+  names: readonly string[],
+  known: readonly TaskView[],
+  cluster: string,
+  otherIds: readonly string[] = [],
+): TaskView[] {
+  const { tasks, unknown } = pickKnown(names, known);
+  const [first] = unknown;
+  if (first === undefined) return [...tasks];
+  const ids = [...new Set([...known.map(({ id }) => id), ...otherIds])];
   const hint = ids.length === 0 ? ' The cluster has no tasks.' : suggestion(first, ids);
-  const names = missing.length === 1 ? `no task "${first.slice(0, 80)}"` : `no tasks ${several(missing)}`;
-  throw new UserError(`Cluster "${cluster}" has ${names}.${hint}`);
+  const what = unknown.length === 1 ? `no task "${first.slice(0, 80)}"` : `no tasks ${several(unknown)}`;
+  throw new UserError(`Cluster "${cluster}" has ${what}.${hint}`);
 }

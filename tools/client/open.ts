@@ -8,6 +8,7 @@ import { AwsFailure } from '../../aws/explain.js';
 import { deniedAction } from '../../aws/failure.js';
 import { allOf } from '../../aws/pages.js';
 import { s3Calls } from '../../aws/s3.js';
+import type { QueueReader } from '../../aws/tasks/reader.js';
 import type { QueueStore } from '../../aws/tasks/store.js';
 import { parseSize, sizedSpec } from '../../core/scaling/size.js';
 import { parseSpec } from '../../core/spec/parse.js';
@@ -17,7 +18,6 @@ import { UserError } from '../../core/text/user-error.js';
 import type { SpecChange, SpecEdit } from './change/spec.js';
 import type { Incidents, Wanted } from './incidents/read.js';
 import { type Access, openSession, type Session } from './session.js';
-import type { QueueReader } from './tasks/reader.js';
 import type { Known } from './view/read.js';
 import type { ClusterView } from './view/view.js';
 
@@ -88,7 +88,7 @@ export async function openCluster(access: ClusterAccess, opened?: Session, optio
       },
       tasks: async () => {
         const [{ queueReader }, { tasksOf }, { queueStore }] = await Promise.all([
-          import('./tasks/reader.js'),
+          import('../../aws/tasks/reader.js'),
           import('../../aws/tasks/room.js'),
           import('../../aws/tasks/store.js'),
         ]);

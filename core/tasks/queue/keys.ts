@@ -7,6 +7,7 @@
  *     tasks/submitted                                          written after each submission, to trigger an S3 event
  *     tasks/lease/<task>                                       the Lease, until the task is archived
  *     tasks/ended/<time>-<instance or "cli">-<n>.jsonl         a journal with several TaskRecords
+ *     tasks/index/<name>.json                                  which journals have a task (journal-index.ts)
  *     tasks/failed/<task>.json                                 a failed task's TaskRecord, with its log
  *     tasks/unsaved/<time>-<task>.json                         a report of a missed checkpoint (unsaved.ts)
  *     tasks/logs/<task>/<token>.log                            the full output, if it exceeds the lease's tail
@@ -35,6 +36,7 @@ export const OPEN = 'tasks/open/';
 export const SUBMITTED = 'tasks/submitted';
 export const LEASES = 'tasks/lease/';
 export const ENDED = 'tasks/ended/';
+export const INDEX = 'tasks/index/';
 export const FAILED = 'tasks/failed/';
 export const UNSAVED = 'tasks/unsaved/';
 export const LOGS = 'tasks/logs/';

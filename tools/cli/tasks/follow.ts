@@ -2,11 +2,11 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import { AwsFailure } from '../../../aws/explain.js';
 import { pick } from '../../../aws/tasks/ids.js';
+import type { QueueReader } from '../../../aws/tasks/reader.js';
 import { isFinal, nodeOf, stateText, type TaskView } from '../../../aws/tasks/view.js';
 import { countText, several, showPercent, showSpan } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { failureCause } from '../../client/tasks/failure.js';
-import type { QueueReader } from '../../client/tasks/reader.js';
 import { countsOf, countsText } from './list.js';
 
 interface FollowOptions {

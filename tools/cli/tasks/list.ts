@@ -1,11 +1,11 @@
 /** Lists the tasks of a cluster. */
 
 import { outputUriOf } from '../../../aws/tasks/output.js';
+import type { Snapshot } from '../../../aws/tasks/reader.js';
 import { endedMs, nodeOf, STATES, type State, type TaskView } from '../../../aws/tasks/view.js';
 import { columns, countText, showPercent, showSpan } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { failureCause } from '../../client/tasks/failure.js';
-import type { Snapshot } from '../../client/tasks/reader.js';
 import type { Colors } from '../flags.js';
 
 /** Maximum number of lines without `--all`. */

@@ -2,6 +2,7 @@
 import { GetObjectCommand } from '@aws-sdk/client-s3';
 import { classify } from '../../../aws/errors.js';
 import { inParallel } from '../../../aws/parallel.js';
+import { queueReader } from '../../../aws/tasks/reader.js';
 import { queueStore } from '../../../aws/tasks/store.js';
 import type { Repair } from '../../../core/release/repair-tag.js';
 import { measuredLoad } from '../../../core/scaling/measured.js';
@@ -11,7 +12,6 @@ import { nextGeneration, type SlotGeneration, slotLabel } from '../../../core/sl
 import type { MeasuredLoad, Spec } from '../../../core/spec/spec.js';
 import type { Attempt } from '../../../core/tasks/queue/task.js';
 import type { Session } from '../session.js';
-import { queueReader } from '../tasks/reader.js';
 import type { OpsNode, ReportHead, Unseen } from '../view/answers.js';
 import { NO_PRICES, type PricePoint, readSpotHistory } from '../view/prices.js';
 import { optional, readNodes, readReports } from '../view/read.js';

@@ -5,12 +5,12 @@ import { inParallel } from '../../../aws/parallel.js';
 import { specOf } from '../../../aws/tasks/end.js';
 import { pick } from '../../../aws/tasks/ids.js';
 import { isOutputLost, OUTPUT_LOST } from '../../../aws/tasks/output.js';
+import type { QueueReader } from '../../../aws/tasks/reader.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { isFinal, stateText, type TaskView } from '../../../aws/tasks/view.js';
 import { keepsCheckpoints } from '../../../core/tasks/queue/leases.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { type Downloaded, type DownloadOptions, FolderDownload } from './download.js';
-import type { QueueReader } from './reader.js';
 import { asSubfolders, listCheckpoint, listOutput, ObjectGone, type RemoteFolder } from './remote-files.js';
 
 export interface GetOptions extends Omit<DownloadOptions, 'bucket' | 'isAtomic'> {

@@ -2,6 +2,7 @@
 
 import { freshRuns, missingMembers, refuseUsed } from '../../../aws/tasks/ids.js';
 import { mayNotFit } from '../../../aws/tasks/node-types.js';
+import type { QueueReader } from '../../../aws/tasks/reader.js';
 import { roomOf, whyUnfit } from '../../../aws/tasks/room.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { type Transfer, transferWith } from '../../../aws/transfer.js';
@@ -12,7 +13,6 @@ import type { Session } from '../session.js';
 import { findUnsupported } from './cluster-features.js';
 import { findTooNew } from './older-cluster.js';
 import { type PutEnd, putTasks } from './put.js';
-import type { QueueReader } from './reader.js';
 import { refuseOtherWork } from './same-work.js';
 import type { Submission } from './submission.js';
 import { type PackedFolder, uploadFolder } from './workdir.js';

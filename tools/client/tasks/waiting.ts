@@ -3,6 +3,7 @@
  * of waiting tasks.
  */
 import { deniedAction } from '../../../aws/failure.js';
+import type { Snapshot } from '../../../aws/tasks/reader.js';
 import { type Room, roomOf, whyUnfit } from '../../../aws/tasks/room.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
 import { instanceSize } from '../../../core/scaling/instance-sizes.js';
@@ -15,7 +16,6 @@ import { withSize } from '../open.js';
 import type { Session } from '../session.js';
 import type { Answers, OpsNode } from '../view/answers.js';
 import { readNodes, readSlotRecords } from '../view/read.js';
-import type { Snapshot } from './reader.js';
 
 /** @param spec the spec with the current number of slots */
 export function slotFacts(spec: Spec, nodes: readonly OpsNode[], refusals: Answers['refusals']): SlotFacts[] {

@@ -1,6 +1,7 @@
 import { createColors } from 'picocolors';
 import { describe, expect, it } from 'vitest';
 import { AwsFailure } from '../../../../aws/explain.js';
+import { queueReader } from '../../../../aws/tasks/reader.js';
 import type { TaskView } from '../../../../aws/tasks/view.js';
 import { logKey } from '../../../../core/tasks/queue/keys.js';
 import { showBytes, showMiB, showSpan } from '../../../../core/text/format.js';
@@ -11,7 +12,6 @@ import { change, follow } from '../../../../tools/cli/tasks/follow.js';
 import { inOrder, listText, readStates } from '../../../../tools/cli/tasks/list.js';
 import { writeLog } from '../../../../tools/cli/tasks/logs.js';
 import { showText } from '../../../../tools/cli/tasks/show.js';
-import { queueReader } from '../../../../tools/client/tasks/reader.js';
 import { attemptOf, checkpointOf, FakeQueue, leaseOf, NOW_MS, specOf } from '../../client/tasks/fake-queue.js';
 
 const plain = createColors(false);

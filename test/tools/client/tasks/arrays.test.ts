@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { cancelTasks } from '../../../../aws/tasks/end.js';
 import { missingMembers, pick } from '../../../../aws/tasks/ids.js';
+import { queueReader } from '../../../../aws/tasks/reader.js';
 import { ENDED, OPEN } from '../../../../core/tasks/queue/keys.js';
 import { listText } from '../../../../tools/cli/tasks/list.js';
 import { putTasks } from '../../../../tools/client/tasks/put.js';
-import { queueReader } from '../../../../tools/client/tasks/reader.js';
 import { nextRun } from '../../../../tools/client/tasks/retry.js';
 import { submissionOf } from '../../../../tools/client/tasks/submission.js';
 import { FakeQueue, NOW_MS, specOf } from './fake-queue.js';

@@ -1,12 +1,12 @@
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { cancelTasks } from '../../../../aws/tasks/end.js';
+import { queueReader } from '../../../../aws/tasks/reader.js';
 import type { TaskView } from '../../../../aws/tasks/view.js';
 import { ENDED, leaseKey, OPEN } from '../../../../core/tasks/queue/keys.js';
 import { parseLease, parseRecordLine } from '../../../../core/tasks/queue/parse.js';
 import { wallMs } from '../../../../core/time.js';
 import { remainsOf } from '../../../../tools/client/tasks/clean.js';
-import { queueReader } from '../../../../tools/client/tasks/reader.js';
 import { nextRun } from '../../../../tools/client/tasks/retry.js';
 import { attemptOf, checkpointOf, FakeQueue, leaseOf, NOW_MS, specOf } from './fake-queue.js';
 

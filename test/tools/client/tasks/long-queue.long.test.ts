@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import { cancelTasks } from '../../../../aws/tasks/end.js';
+import { queueReader } from '../../../../aws/tasks/reader.js';
 import { LEASES, OPEN } from '../../../../core/tasks/queue/keys.js';
 import type { StoreCall } from '../../../../core/tasks/worker/port.js';
 import { wallMs } from '../../../../core/time.js';
-import { queueReader } from '../../../../tools/client/tasks/reader.js';
 import { Bench } from '../../../core/tasks/worker/bench.js';
 import { FakeQueue, NOW_MS, specOf } from './fake-queue.js';
 

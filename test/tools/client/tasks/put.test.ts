@@ -1,11 +1,11 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { freshRuns, pick, refuseUsed } from '../../../../aws/tasks/ids.js';
+import { queueReader } from '../../../../aws/tasks/reader.js';
 import { OPEN, openKey } from '../../../../core/tasks/queue/keys.js';
 import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
 import { wallMs } from '../../../../core/time.js';
 import { putTasks } from '../../../../tools/client/tasks/put.js';
-import { queueReader } from '../../../../tools/client/tasks/reader.js';
 import { FakeQueue, leaseOf, NOW_MS, sdkError, specOf } from './fake-queue.js';
 
 const tasksOf = (count: number): TaskSpec[] => Array.from({ length: count }, (_, i) => specOf(`t-${i}`));

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { queueReader } from '../../../../aws/tasks/reader.js';
 import { leaseKey } from '../../../../core/tasks/queue/keys.js';
-import { queueReader } from '../../../../tools/client/tasks/reader.js';
 import { FakeQueue, leaseOf, NOW_MS, specOf } from './fake-queue.js';
 
 const LEASE_MS = 60_000;
@@ -89,9 +89,9 @@ describe('queueReader', () => {
     const { tasks, problems } = await queueReader(queue, LEASE_MS).read();
     expect(tasks.map(({ key }) => key)).toEqual(['a.1']);
     expect(problems.map((problem) => /s3:[^ :]+/.exec(problem)?.[0])).toEqual([
+      's3://synkti-training/tasks/open/what',
       's3://synkti-training/tasks/lease/a.1',
       's3://synkti-training/tasks/ended/1-a-1.jsonl',
-      's3://synkti-training/tasks/open/what',
     ]);
   });
 });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
+import { queueReader } from '../../../../aws/tasks/reader.js';
 import { ARRAY_INDEX_VARIABLE, arrayParts } from '../../../../core/tasks/queue/arrays.js';
 import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
-import { queueReader } from '../../../../tools/client/tasks/reader.js';
 import { refuseOtherWork } from '../../../../tools/client/tasks/same-work.js';
 import { FakeQueue, leaseOf, specOf } from './fake-queue.js';
 

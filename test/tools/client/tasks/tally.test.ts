@@ -1,11 +1,11 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { queueReader } from '../../../../aws/tasks/reader.js';
 import { ENDED, journalKey, LEASES, leaseKey, OPEN } from '../../../../core/tasks/queue/keys.js';
 import { serializeLease } from '../../../../core/tasks/queue/leases.js';
 import { wallMs } from '../../../../core/time.js';
 import { countsOf } from '../../../../tools/cli/tasks/list.js';
 import { ENDED_BOUNDS, EndedTasks } from '../../../../tools/client/tasks/ended.js';
-import { queueReader } from '../../../../tools/client/tasks/reader.js';
 import { type Listed, tallyOf } from '../../../../tools/client/tasks/tally.js';
 import { FakeQueue, leaseOf, NOW_MS, specOf } from './fake-queue.js';
 

@@ -1,0 +1,211 @@
+/**
+ * Reads the queue while agents change it. When a task ends, an agent writes its record to a journal, deletes its open
+ * object, and then its lease. This code reads in the same order (open objects, leases, journals), so it cannot miss a
+ * task that moves. Duplicates count once, and a final lease takes precedence.
+ */
+import type { Result } from '../../core/result.js';
+import { expandOpenKey, parseArrayPart } from '../../core/tasks/queue/arrays.js';
+import { withoutIndex } from '../../core/tasks/queue/journal-index.js';
+import {
+  ENDED,
+  FAILED,
+  failedKey,
+  LEASES,
+  leaseKey,
+  OPEN,
+  type OpenEntry,
+  parseArrayKey,
+  parseLeaseKey,
+} from '../../core/tasks/queue/keys.js';
+import { parseLease } from '../../core/tasks/queue/parse.js';
+import { type Run, taskKey } from '../../core/tasks/queue/task.js';
+import type { StoreEntry } from '../../core/tasks/worker/port.js';
+import { inParallel } from '../parallel.js';
+import { type HistoryOptions, TaskHistory } from './history.js';
+import { byName } from './ids.js';
+import type { QueueStore } from './store.js';
+import { isFinal, moreRecent, openView, readJournal, type TaskView } from './view.js';
+
+export interface Snapshot {
+  /** One entry for each run, sorted by ID and run. */
+  readonly tasks: readonly TaskView[];
+  /** Errors about unreadable objects, at most {@link MAX_PROBLEMS}. */
+  readonly problems: readonly string[];
+  /** The highest run of each ID that has a lease but no task, because the task was withdrawn or has expired. */
+  readonly leftovers: ReadonlyMap<string, number>;
+  /** The IDs of some tasks that were not asked for. They are the suggestions for a mistyped ID. */
+  readonly otherIds?: readonly string[];
+  /** Current time of S3. */
+  readonly nowMs: number;
+}
+
+export type Outcome = Pick<TaskView, 'id' | 'run' | 'array' | 'state'>;
+
+/** A name is the ID of a task or an array, or `id.run`. Later calls only read the listings and the changed objects. */
+export interface QueueReader {
+  /** With names, it returns at least their runs, and the number of requests does not depend on the history. */
+  read(names?: readonly string[]): Promise<Snapshot>;
+  /** Reads the tasks that are not archived yet. */
+  readOpen(): Promise<Pick<Snapshot, 'tasks' | 'problems' | 'nowMs'>>;
+  /**
+   * Returns the last run of each task that a name stands for, which is none if the name is unknown. It needs the same
+   * few requests for an archived array of any size.
+   */
+  outcomes(names: readonly string[]): Promise<ReadonlyMap<string, readonly Outcome[]>>;
+}
+
+const MAX_PROBLEMS = 20;
+
+export function queueReader(store: QueueStore, leaseMs: number, options: HistoryOptions = {}): QueueReader {
+  const readQueue = openReader(store, leaseMs);
+  const journals = cacheOf(store, readJournal);
+  const history = new TaskHistory(store, options);
+
+  async function readAll(): Promise<Snapshot> {
+    const { views, leased, problems, nowMs } = await readQueue(null);
+    const records = [...(await store.list(ENDED)).entries, ...(await store.list(FAILED)).entries];
+    await journals.read(records, problems);
+    const tasks = merged([...views, ...records.flatMap(({ key }) => journals.get(key) ?? [])]);
+    return { tasks, leftovers: leftoversOf(leased, tasks), problems, nowMs };
+  }
+
+  async function readNamed(names: readonly string[]): Promise<Snapshot> {
+    const { views, leased, openIds, problems, nowMs } = await readQueue(idsIn(names));
+    // The record of a failed task precedes its journal, and lets the user retry the task at once.
+    const failed = await inParallel(
+      views.filter(({ state }) => state === 'failed'),
+      async (view) => readJournal((await store.get(failedKey(view)))?.body ?? ''),
+    );
+    // Whoever waits for runs has no need for the history until one of them ends.
+    const unfinished = new Set(views.flatMap(({ key, state }) => (isFinal(state) ? [] : key)));
+    const ids = idsIn(names.filter((name) => !unfinished.has(name)));
+    const ended = ids.size === 0 ? { runs: [], problems: [], otherIds: [] } : await history.records(ids);
+    for (const problem of ended.problems) note(problems, problem);
+    const tasks = merged([...views, ...ended.runs, ...failed.flat()]);
+    const leftovers = leftoversOf(
+      leased.filter(({ id }) => ids.has(id)),
+      tasks,
+    );
+    return { tasks, leftovers, problems, nowMs, otherIds: [...openIds, ...ended.otherIds] };
+  }
+
+  return {
+    read: (names) => (names === undefined ? readAll() : readNamed(names)),
+
+    async readOpen() {
+      const { views, problems, nowMs } = await readQueue(null);
+      return { tasks: merged(views), problems, nowMs };
+    },
+
+    async outcomes(names) {
+      const ids = idsIn(names);
+      const { views } = await readQueue(ids);
+      const ended = (await history.outcomes(ids)).map((run) => ({ ...run, key: taskKey(run), lease: run }));
+      const find = byName(merged<Mergeable>([...views, ...ended]));
+      return new Map(
+        names.map((name) => [name, find(name).map(({ id, run, array, state }) => ({ id, run, array, state }))]),
+      );
+    },
+  };
+}
+
+/** Returns a function that reads the open objects and leases of the tasks and arrays with some IDs, or of all. */
+function openReader(store: QueueStore, leaseMs: number) {
+  const parts = cacheOf(store, valid(parseArrayPart));
+  const leases = cacheOf(store, valid(parseLease));
+  return async (ids: ReadonlySet<string> | null) => {
+    const problems: string[] = [];
+    // A task of an array that was retried alone has an open object of its own, and only its ID shows the array.
+    const isWanted = ({ id }: Run): boolean => ids === null || ids.has(id) || ids.has(withoutIndex(id));
+    const arrayIds = new Set([...(ids ?? [])].flatMap((id) => [id, withoutIndex(id)]));
+    const open = await store.list(OPEN);
+    const arrays = open.entries.filter(({ key }) => {
+      const array = parseArrayKey(key);
+      return array !== null && (ids === null || arrayIds.has(array.id));
+    });
+    await parts.read(arrays, problems);
+    const held = await store.list(LEASES);
+    const waiting = new Map<string, OpenEntry>();
+    const openIds: string[] = [];
+    for (const { key } of open.entries) {
+      const entries = expandOpenKey(key, parts.get(key)?.open ?? []);
+      const id = parseArrayKey(key)?.id ?? entries[0]?.id;
+      if (id === undefined) note(problems, `s3://${store.bucket}/${key} is not a valid task key.`);
+      else openIds.push(id);
+      for (const entry of entries.filter(isWanted)) waiting.set(leaseKey(entry), entry);
+    }
+    // The other leases belong to archived or withdrawn tasks. Nodes delete them soon.
+    const current = new Map(held.entries.filter(({ key }) => waiting.has(key)).map((entry) => [entry.key, entry]));
+    await leases.read([...current.values()], problems);
+    const views = [...waiting].map(([key, entry]) => {
+      const ageMs = held.nowMs - (current.get(key)?.modifiedMs ?? held.nowMs);
+      return openView(entry, leases.get(key) ?? null, ageMs, leaseMs);
+    });
+    const leased = held.entries.flatMap(({ key }) => parseLeaseKey(key) ?? []);
+    return { views, leased, openIds, problems, nowMs: open.nowMs };
+  };
+}
+
+const idsIn = (names: readonly string[]): ReadonlySet<string> => new Set(names.map((name) => name.split('.')[0] ?? ''));
+
+interface Mergeable extends Outcome {
+  readonly key: string;
+  readonly lease: { readonly fencingToken: number } | null;
+}
+
+/** Returns the most recent view of each run, sorted by ID and run. */
+function merged<T extends Mergeable>(views: readonly T[]): T[] {
+  const tasks = new Map<string, T>();
+  for (const view of views) {
+    const other = tasks.get(view.key);
+    tasks.set(view.key, other === undefined ? view : moreRecent(other, view));
+  }
+  return [...tasks.values()].sort(byKey);
+}
+
+function leftoversOf(leased: readonly Run[], tasks: readonly TaskView[]): ReadonlyMap<string, number> {
+  const known = new Set(tasks.map(({ key }) => key));
+  const leftovers = new Map<string, number>();
+  for (const run of leased) {
+    if (!known.has(taskKey(run))) leftovers.set(run.id, Math.max(run.run, leftovers.get(run.id) ?? 0));
+  }
+  return leftovers;
+}
+
+/** Keeps the parsed objects of a folder, and reads an object again only if it has changed. */
+function cacheOf<T>(store: QueueStore, parse: (body: string, problems: string[]) => T) {
+  const known = new Map<string, { readonly etag: string; readonly value: T }>();
+  return {
+    get: (key: string): T | undefined => known.get(key)?.value,
+
+    /** Forgets the objects that are not in `entries`. */
+    async read(entries: readonly StoreEntry[], problems: string[]): Promise<void> {
+      const there = new Set(entries.map(({ key }) => key));
+      for (const key of known.keys()) if (!there.has(key)) known.delete(key);
+      const changed = entries.filter(({ key, etag }) => known.get(key)?.etag !== etag);
+      await inParallel(changed, async ({ key }) => {
+        const stored = await store.get(key);
+        known.delete(key);
+        if (stored === null) return;
+        const found: string[] = [];
+        known.set(key, { etag: stored.etag, value: parse(stored.body, found) });
+        for (const problem of found) note(problems, `Cannot read s3://${store.bucket}/${key}: ${problem}`);
+      });
+    },
+  };
+}
+
+const valid =
+  <T>(parse: (text: string) => Result<T>) =>
+  (body: string, problems: string[]): T | null => {
+    const parsed = parse(body);
+    if (parsed.ok) return parsed.value;
+    problems.push(parsed.error);
+    return null;
+  };
+
+function note(problems: string[], sentence: string): void {
+  if (problems.length < MAX_PROBLEMS) problems.push(sentence);
+}
+
+const byKey = (a: Run, b: Run): number => (a.id < b.id ? -1 : a.id > b.id ? 1 : a.run - b.run);
