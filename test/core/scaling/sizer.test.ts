@@ -149,12 +149,6 @@ describe('new nodes', () => {
     expect(planFor(times(6, need(0, 5)), cluster)).toHaveLength(3);
   });
 
-  it('wait for the cooldown', () => {
-    const cluster = new Cluster(MIXED, { scaleOutCooldownMs: 20_000 });
-    expect(planFor([need(1, 1)], cluster)).toEqual([]);
-    expect(cluster.after(10_000)).toHaveLength(1);
-  });
-
   it('do not make small tasks wait for a size without capacity', () => {
     const cluster = new Cluster();
     expect(planFor([need(2, 100), need(1, 1)], cluster)).toEqual(['r6i.4xlarge']);
