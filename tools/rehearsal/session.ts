@@ -84,7 +84,7 @@ export async function openSession(options: RunOptions, atEnd: Session['atEnd']):
       if (!sizes.observe(event) || sizes.last === null) return;
       display.stack?.resize(sizes.last);
       const { change, desired: now } = sizes.last;
-      if (now !== change.from)
+      if (sizes.changes.at(-1) === sizes.last)
         display.note(`the cluster scales from ${change.from} to ${countText(now, 'node')}, ${reasonText(change)}`);
     },
   ];

@@ -28,6 +28,11 @@ export class SizeWatch {
     return this.#records.at(-1) ?? null;
   }
 
+  /** The records that changed the number of nodes. Others only change the sizes of slots, and repeat the last change. */
+  get changes(): readonly SizeRecord[] {
+    return this.#records.filter(({ desired, change }, i) => desired !== (this.#records[i - 1]?.desired ?? change.from));
+  }
+
   /** Returns true if the event is a new size record. */
   observe(event: EmulatorEvent): boolean {
     if (event.type !== 'object' || event.change.type !== 'put' || event.change.key !== SIZE_KEY) return false;
@@ -42,11 +47,10 @@ export class SizeWatch {
       const untilMs = firstOf(story, 'ended')?.atMs ?? endedMs;
       return sum + Math.max(0, untilMs - Math.max(startedMs, story.launchedMs));
     }, 0);
-    const changes = this.#records.filter(({ desired, change }) => desired !== change.from);
     return {
       sizes: [
         { atMs: 0, desired: this.#first },
-        ...changes.map(({ desired, change }) => ({ atMs: change.atMs - startedMs, desired })),
+        ...this.changes.map(({ desired, change }) => ({ atMs: change.atMs - startedMs, desired })),
       ],
       nodeHours: nodeMs / 3_600_000,
     };
