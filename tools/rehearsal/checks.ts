@@ -9,7 +9,7 @@ import { SPREAD_CHECK_TEXT, spreadFinding } from './spread.js';
 import { STACK_CHECK_TEXT, stackFindings } from './stack/checks.js';
 import { WORKLOAD_CHECK_TEXT, workloadFindings } from './stops.js';
 import { TASK_CHECK_TEXT, taskFindings } from './tasks/checks.js';
-import { OWN_TASK_CHECK_TEXT, ownTaskFindings } from './tasks/own/checks.js';
+import { userTaskChecks } from './tasks/own/lost-work.js';
 import type { RehearsalEvidence, RehearsalTimeline } from './timeline.js';
 
 export type { RehearsalTimeline };
@@ -19,7 +19,7 @@ function rehearsalChecks(evidence: RehearsalEvidence): Check[] {
   return [
     ...invariantChecks(brokenInvariants),
     ...(job === undefined ? [] : checksOf(JOB_CHECK_TEXT, { 'job-succeeds': jobFinding(evidence, job) })),
-    ...(tasks?.own === undefined ? [] : checksOf(OWN_TASK_CHECK_TEXT, ownTaskFindings(tasks.own))),
+    ...userTaskChecks(evidence),
     ...(tasks === undefined ? [] : checksOf(TASK_CHECK_TEXT, taskFindings(tasks))),
     ...(answers === undefined ? [] : checksOf(ANSWER_CHECK_TEXT, answerFindings(answers, startedMs))),
     ...clusterChecks(evidence),

@@ -7,9 +7,9 @@ import { type Evidence, firstOf, type Loss } from '../client/checks/incidents.js
 import type { FailedRequest } from '../client/checks/timeline.js';
 import type { WorkloadStop } from './stops.js';
 import { executionsOf, MIN_WORK_MS, type OwnExecution, wasCutShort } from './tasks/own/executions.js';
-import type { OwnTask } from './tasks/own/facts.js';
+import type { JobTaskFacts, OwnTask, OwnTaskFacts } from './tasks/own/facts.js';
 import { timingOf } from './tasks/own/real-node.js';
-import type { RehearsalEvidence, RehearsalTimeline } from './timeline.js';
+import type { RehearsalEvidence } from './timeline.js';
 import { agentOf, type LagFacts, REHEARSAL, taskOf, type Wait, waitedMs, workloadsOf } from './waits.js';
 
 /** Returns the longest total wait between two times that one of these had. */
@@ -122,27 +122,33 @@ const withoutStarvedStops: Correction = (evidence, lagMs) => {
 
 const withoutStarvedTasks: Correction = (evidence, lagMs) => {
   const { timeline } = evidence;
-  const own = timeline.tasks?.own;
-  if (timeline.tasks === undefined || own === undefined) return evidence;
-  const tasks = own.tasks.filter(
-    (task) => !executionsOf(task, own.notices).some((execution) => lostTimeToLag(task, execution, timeline, lagMs)),
-  );
-  return { ...evidence, timeline: { ...timeline, tasks: { ...timeline.tasks, own: { ...own, tasks } } } };
+  const { tasks, jobTasks, lag } = timeline;
+  const without = <Facts extends OwnTaskFacts>(facts: Facts, leaseMs: number): Facts => {
+    const { notices } = facts;
+    const wasStarvedTask = (task: OwnTask): boolean =>
+      executionsOf(task, notices).some((one) => lostTimeToLag(task, one, { notices, leaseMs, lag }, lagMs));
+    return { ...facts, tasks: facts.tasks.filter((task) => !wasStarvedTask(task)) };
+  };
+  const corrected = {
+    ...(tasks?.own === undefined ? {} : { tasks: { ...tasks, own: without(tasks.own, tasks.leaseMs) } }),
+    ...(jobTasks === undefined ? {} : { jobTasks: without(jobTasks, jobTasks.leaseMs) }),
+  };
+  return { ...evidence, timeline: { ...timeline, ...corrected } };
 };
 
 /** True if an execution ran out of time for its start, its lease, its save, or its upload, and lag took much of that time. */
 function lostTimeToLag(
   task: OwnTask,
   execution: OwnExecution,
-  { tasks, lag }: RehearsalTimeline,
+  { notices, leaseMs, lag }: Pick<JobTaskFacts, 'notices' | 'leaseMs'> & { readonly lag: LagFacts | undefined },
   lagMs: Measure,
 ): boolean {
   const { stop, upload, number, workedMs } = execution;
   const { id = '', attempts = [] } = task.lease ?? {};
   const instanceId = attempts[number - 1]?.instanceId ?? '';
   const nodeLagMs = (fromMs: number, toMs: number): number => lagMs(fromMs, toMs, REHEARSAL, agentOf(instanceId));
-  if (execution.lostLease) {
-    const [takenMs, leaseMs] = [attempts[number]?.startedMs ?? 0, tasks?.leaseMs ?? 0];
+  const takenMs = execution.lostLease ? (attempts[number]?.startedMs ?? 0) : execution.leaseExpiredMs;
+  if (takenMs !== null) {
     // A holder renews its lease after a third of it, so it must be late by more than half of it.
     return nodeLagMs(takenMs - 2 * leaseMs, takenMs) >= leaseMs / 2;
   }
@@ -150,7 +156,7 @@ function lostTimeToLag(
   const { signaledMs, endedAfterMs } = stop;
   const endedMs = signaledMs + endedAfterMs;
   const program = taskOf(id, instanceId);
-  const notice = tasks?.own?.notices.find((one) => one.instanceId === instanceId);
+  const notice = notices.find((one) => one.instanceId === instanceId);
   if (!stop.notified && !stop.marked && workedMs >= MIN_WORK_MS) {
     // The program may still have been starting, and had no handler for that reason.
     if (workedMs - lagMs(signaledMs - workedMs, signaledMs, program, agentOf(instanceId)) < MIN_WORK_MS) return true;
@@ -162,7 +168,8 @@ function lostTimeToLag(
     const lateMs = nodeLagMs(notice?.atMs ?? signaledMs, signaledMs);
     return isStarved(lateMs + programLagMs(program, signaledMs, endedMs, lag, lagMs), endedAfterMs);
   }
-  if (!stop.marked || upload !== null || notice === undefined) return false;
+  const hadState = stop.marked || execution.uploadProblem !== null;
+  if (!hadState || upload !== null || notice === undefined) return false;
   return isStarved(nodeLagMs(endedMs, notice.deadlineMs), notice.deadlineMs - endedMs);
 }
 
@@ -179,6 +186,7 @@ const CORRECTIONS: Readonly<Record<string, Correction>> = {
   'stops-in-time': withoutStarvedStops,
   'saves-complete': withoutStarvedTasks,
   'tasks-resume': withoutStarvedTasks,
+  'leases-kept': withoutStarvedTasks,
   'fits-real-notice': withoutStarvedTasks,
 };
 

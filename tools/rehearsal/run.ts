@@ -34,6 +34,7 @@ import { denialsOf, deployStack, extraMs, followRollout, isStopped, settled, upT
 import { trafficTarget } from './stack/entry-point.js';
 import type { StackRun } from './stack/stack-run.js';
 import { workloadFacts } from './stops.js';
+import { watchJobTasks } from './tasks/own/job-tasks.js';
 import { TaskRun } from './tasks/task-run.js';
 import { isHurried, isShortened, limitsOf, REQUEST_TIMEOUT_MS, SLOW_MS } from './timings.js';
 import { startTraffic } from './traffic.js';
@@ -107,8 +108,9 @@ async function rehearse(session: Session): Promise<RunEnd> {
   const answers = await startRequests(session, target);
   const usage = new UsageWatch(cloud);
   atEnd(() => usage.stop());
-  const lag = new LagWatch(basename(cloud.runDir), settings.tasks?.isOwn === true);
+  const lag = new LagWatch(basename(cloud.runDir), settings.tasks?.isOwn === true || settings.job !== null);
   atEnd(() => lag.stop());
+  const jobTaskFacts = watchJobTasks(session, deployed.spec);
   const job = startJob(session, deployed, target?.url ?? null);
   await playScenario(session, deployed, tasks, job);
   if (signal.aborted) return { type: 'stopped' };
@@ -139,6 +141,7 @@ async function rehearse(session: Session): Promise<RunEnd> {
     brokenInvariants: readBrokenInvariants(cloud.runDir),
     lag: lag.stop(),
     ...(job === null ? {} : { job: await job.stop() }),
+    ...jobTaskFacts(events),
     ...(tasks === null ? {} : { tasks: tasks.facts(events, settings.location.pools) }),
     ...(answers === null ? {} : { answers: answers.facts() }),
   };

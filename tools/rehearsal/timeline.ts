@@ -7,6 +7,7 @@ import type { SpreadFacts } from './spread.js';
 import type { StackFacts } from './stack/facts.js';
 import type { WorkloadFacts } from './stops.js';
 import type { TaskFacts } from './tasks/facts.js';
+import type { JobTaskFacts } from './tasks/own/facts.js';
 import type { LagFacts } from './waits.js';
 
 /** A timeline with the data that only a rehearsal has. */
@@ -23,6 +24,8 @@ export interface RehearsalTimeline extends Timeline {
   readonly spread?: SpreadFacts;
   /** Absent without `--run`. */
   readonly job?: JobFacts;
+  /** Absent unless that job has submitted tasks. */
+  readonly jobTasks?: JobTaskFacts;
   /** Absent if the logs were not read. */
   readonly brokenInvariants?: readonly BrokenInvariant[];
   /** Absent if the lag was not measured. */

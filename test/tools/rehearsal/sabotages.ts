@@ -9,7 +9,7 @@ import type { TaskFacts } from '../../../tools/rehearsal/tasks/facts.js';
 import { change, stackTimeline } from './stack/facts.js';
 import { CALM, goodEvents, ledgerOf, node, silentEvents, timelineOf } from './story.js';
 import { attempt, execution, goodFacts, goodWrites, write } from './tasks/facts.js';
-import { type Changes, factsWith } from './tasks/own-facts.js';
+import { type Changes, event, factsWith } from './tasks/own-facts.js';
 
 /** Returns the run with the sabotage, or without it. */
 export type Run = (isSabotaged: boolean) => RehearsalTimeline;
@@ -39,6 +39,14 @@ export const ownTask =
   (sabotage: Changes, good: Changes = {}): Run =>
   (bad) =>
     timelineOf(goodEvents(), { tasks: goodFacts({ own: factsWith(bad ? { ...good, ...sabotage } : good) }) });
+
+/** The task comes from the job of `--run`. */
+export const jobTask =
+  (sabotage: Changes): Run =>
+  (bad) =>
+    timelineOf(goodEvents(), {
+      jobTasks: { ...factsWith(bad ? sabotage : {}), leaseMs: 6_000, disturbsLeases: false },
+    });
 
 const answers =
   (sabotage: Partial<AnswerFact>): Run =>
@@ -265,6 +273,14 @@ export const SABOTAGES: Readonly<Record<string, readonly [sabotage: string, run:
     'a task leaves its folder empty',
     ownTask({ checkpoint: { contents: { files: 0, digest: '' } } }),
     'started from nothing',
+  ],
+  'leases-kept': [
+    'a healthy node renews a lease too late',
+    jobTask({
+      lease: { attempts: [attempt(1, 'i-a', 'interrupted'), attempt(2, 'i-b', 'lost'), attempt(3, 'i-c', 'done')] },
+      events: [event(20_000, 2, 'lease-expired')],
+    }),
+    'i-b could not renew the lease for 6.0 s',
   ],
   'fits-real-notice': [
     'an upload outlasts a real notice',

@@ -19,7 +19,7 @@ import { chainDigest } from '../programs/chain-rule.js';
 import { mostTaskMemoryMiB, NODE_MEMORY_MIB } from '../stack/adapt-spec.js';
 import type { StackSettings } from '../stack/settings.js';
 import type { SubmittedTask } from './facts.js';
-import type { OwnTaskSpec } from './own/facts.js';
+import { type OwnTaskSpec, ownSpecOf } from './own/facts.js';
 
 /** Validated settings for a rehearsal of tasks. */
 export interface TaskSettings {
@@ -206,13 +206,6 @@ const factsOf = (spec: TaskSpec): SubmittedTask => ({
   steps: null,
   result: null,
   intervalMs: spec.checkpoint?.intervalMs ?? null,
-});
-
-const ownSpecOf = (spec: TaskSpec): OwnTaskSpec => ({
-  key: taskKey(spec),
-  checkpoint: spec.checkpoint,
-  output: spec.output ?? null,
-  stopTimeoutMs: spec.stopTimeoutMs,
 });
 
 function readState(text: string): number {

@@ -20,7 +20,7 @@ import { executionLogFolder, readExecutionLogs } from './execution-log.js';
 import type { SubmittedTask, TaskFacts } from './facts.js';
 import { readAgentEvents } from './own/agent-events.js';
 import { BucketWatch } from './own/bucket-watch.js';
-import type { OwnTaskFacts, OwnTaskSpec } from './own/facts.js';
+import { type OwnTaskFacts, type OwnTaskSpec, usableNotices } from './own/facts.js';
 import { Pauses } from './pause.js';
 import { progressText, Register, type TaskCounts } from './register.js';
 import type { MadeTasks, TaskSettings } from './settings.js';
@@ -183,14 +183,12 @@ export class TaskRun {
   #ownFacts(events: readonly TimelineEvent[]): OwnTaskFacts | null {
     if (this.#own === null) return null;
     const { specs, bucket } = this.#own;
-    // A node that failed, or whose agent hung, could not act on its notice.
-    const failed = new Set(events.flatMap((e) => (e.type === 'died' || e.type === 'agent-dead' ? [e.instanceId] : [])));
     const logged = readAgentEvents(this.#options.cloud);
     return {
       tasks: specs.map((spec) => ({ ...spec, ...bucket.stored(spec.key), events: logged.get(spec.key) ?? [] })),
       noticeMs: this.#options.noticeMs,
       limitsUploads: this.#options.limitsUploads,
-      notices: events.filter((event) => event.type === 'notice').filter(({ instanceId }) => !failed.has(instanceId)),
+      notices: usableNotices(events),
     };
   }
 

@@ -149,7 +149,7 @@ function whyEmpty({ checkpoint }: OwnTask, before: OwnExecution): string {
   if (!wasDrained(before)) {
     const intervalMs = checkpoint?.intervalMs ?? null;
     const interval = intervalMs === null ? 'none' : showDuration(intervalMs);
-    return `${start} Its node failed without notice before a checkpoint with files was uploaded. Let the program save regularly to ${folder}, and shorten the interval (${interval}), for example: "checkpoint": {"folder": ${folder}, "interval": "5s"}`;
+    return `${start} Its node ${before.leaseExpiredMs === null ? 'failed without notice' : 'lost the lease'} before a checkpoint with files was uploaded. Let the program save regularly to ${folder}, and shorten the interval (${interval}), for example: "checkpoint": {"folder": ${folder}, "interval": "5s"}`;
   }
   const { stop } = before;
   if (before.lostLease) return `${start} Its node had lost the lease.`;

@@ -23,6 +23,8 @@ export interface OwnExecution {
   readonly hadNotice: boolean;
   /** True if its lease expired before the end of the notice, while the node was still there. */
   readonly lostLease: boolean;
+  /** When its node noticed that it had not renewed the lease in time, and ended it. Null: that did not happen. */
+  readonly leaseExpiredMs: number | null;
   /** Null: the node did not stop the program. */
   readonly stop: Stop | null;
   /** What the leaving node planned for the task: see core/placement/evacuate.ts. */
@@ -131,6 +133,9 @@ export function executionsOf(task: OwnTask, notices: readonly Notice[]): OwnExec
         lostLease:
           end === 'lost' &&
           notices.some((one) => one.instanceId === instanceId && one.atMs <= nextMs && nextMs < one.deadlineMs),
+        // A node also loses the lease of a task that is canceled, but no work is repeated then.
+        leaseExpiredMs:
+          end === 'lost' || end === 'interrupted' ? (last('lease-expired', 'lease-lost')?.atMs ?? null) : null,
         stop,
         plan: textOf(last('task-evacuated'), 'kind'),
         upload: uploadOf(last('checkpoint-saved'), stop),

@@ -1,4 +1,5 @@
-import type { CheckpointSpec, Lease } from '../../../../core/tasks/queue/task.js';
+import { type CheckpointSpec, type Lease, type TaskSpec, taskKey } from '../../../../core/tasks/queue/task.js';
+import type { TimelineEvent } from '../../../client/checks/timeline.js';
 
 /**
  * What a rehearsal records about the user's own tasks, which do not report their steps as the example tasks do. The
@@ -12,6 +13,19 @@ export interface OwnTaskFacts {
   readonly limitsUploads: boolean;
   /** The interruption notices that EC2 sent. */
   readonly notices: readonly Notice[];
+}
+
+/** The tasks that the job of `--run` has submitted. */
+export interface JobTaskFacts extends OwnTaskFacts {
+  readonly leaseMs: number;
+  /** True if the scenario suspends nodes, cuts them off, or makes their calls fail, so that leases may expire. */
+  readonly disturbsLeases: boolean;
+}
+
+/** A node that failed, or whose agent hung, could not act on its notice. */
+export function usableNotices(events: readonly TimelineEvent[]): Notice[] {
+  const failed = new Set(events.flatMap((e) => (e.type === 'died' || e.type === 'agent-dead' ? [e.instanceId] : [])));
+  return events.filter((event) => event.type === 'notice').filter(({ instanceId }) => !failed.has(instanceId));
 }
 
 export interface Notice {
@@ -29,6 +43,13 @@ export interface OwnTaskSpec {
   readonly output: string | null;
   readonly stopTimeoutMs: number;
 }
+
+export const ownSpecOf = (spec: TaskSpec): OwnTaskSpec => ({
+  key: taskKey(spec),
+  checkpoint: spec.checkpoint,
+  output: spec.output ?? null,
+  stopTimeoutMs: spec.stopTimeoutMs,
+});
 
 /** What reached the bucket. */
 export interface StoredTask {
