@@ -30,6 +30,12 @@ export interface BatchTask {
   /** Local folder that the task gets as its working folder. It is uploaded at deployment, without the virtual environments that the task does not name. */
   readonly workdir?: string;
   readonly setup?: string;
+  /**
+   * The only files and folders of `workdir` that the setup sees. A change of other files then does not repeat it.
+   *
+   * @default - the setup sees all files, and runs again after any change
+   */
+  readonly setupFiles?: string[];
   readonly env?: { [name: string]: string };
   /** ARNs of secrets in Secrets Manager by environment variable. Call `secret.grantRead(cluster)`. */
   readonly secrets?: { [name: string]: string };

@@ -13,7 +13,6 @@ import { join } from 'node:path';
 import { success } from '../../core/result.js';
 import { type CheckpointRef, type TaskSpec, taskKey, type Workdir } from '../../core/tasks/queue/task.js';
 import { violatedRule } from '../../core/tasks/rules.js';
-import { workdirName } from '../../core/tasks/worker/cached-data.js';
 import { messageOf } from '../../core/text/error-message.js';
 import type { WallMs } from '../../core/time.js';
 import { MINUTE_MS } from '../../core/units.js';
@@ -47,7 +46,7 @@ import { withDeadline } from './requests.js';
 import { describeRestored, type RestoredFile, restoreFiles } from './restore.js';
 import { type CommandWrapper, createMountWrapper, occupy, runningDir, vacate } from './stable-paths.js';
 import { changeOwner } from './task-users.js';
-import { appendSetupOutput, copyWorkdir, fillWithWorkdir } from './workdir.js';
+import { appendSetupOutput, prepareWorkdir } from './workdir.js';
 
 type Environment = Readonly<Record<string, string>>;
 
@@ -298,9 +297,8 @@ export class Execution {
     const { downloader, users, processPath } = this.#options;
     const access = await this.#requestAccess('host', sharedVariables);
     const environment = { ...sharedVariables, ...access.environment };
-    const fill = fillWithWorkdir({ workdir, downloader, users, environment });
-    const cachedFolder = await this.#acquireCachedFolder(workdirName(workdir), fill);
-    return copyWorkdir(cachedFolder, this.#folders.workFolder, processPath);
+    const acquire = this.#acquireCachedFolder.bind(this);
+    return prepareWorkdir({ workdir, downloader, users, environment }, acquire, this.#folders.workFolder, processPath);
   }
 
   /** Creates the checkpoint folder, and restores the task's checkpoint into it if there is one. */

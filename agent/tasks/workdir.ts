@@ -7,13 +7,20 @@
  * The cached folder contains `work` and, after a setup, `python`. The latter is a virtual environment that is active
  * during the setup and in the tasks, so `pip install` needs no privileges and changes nothing outside. Tasks share the
  * virtual environment and cannot modify it.
+ *
+ * With `setupFiles`, the setup runs in a second cached folder that has only these files. Its name has their digest, so
+ * all working folders with the same such files share it. The node computes the digest, because a task that could claim
+ * one would decide what the tasks of others run.
  */
+import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { appendFile, chmod, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { unzip } from '../../aws/zip.js';
+import { unzip, zip } from '../../aws/zip.js';
+import { isAtOrBelow } from '../../core/tasks/queue/file-names.js';
 import { workdirKey } from '../../core/tasks/queue/keys.js';
 import type { Workdir } from '../../core/tasks/queue/task.js';
+import { workdirName } from '../../core/tasks/worker/cached-data.js';
 import { MIB, SECOND_MS } from '../../core/units.js';
 import { workloadPidFile } from '../drivers/process-group.js';
 import { Damaged, type Downloader } from './download.js';
@@ -40,9 +47,38 @@ class SetupFailed extends Error {
   }
 }
 
+type Files = ReturnType<typeof unzip>;
+
+/** The files of `setupFiles`. Equal files give an equal archive, because it has no times. */
+const SETUP_ARCHIVE = 'setup.zip';
 const MAX_OUTPUT_BYTES = MIB;
 /** The time between SIGTERM and SIGKILL when a setup is canceled because no task needs the folder any longer. */
 const STOP_TIMEOUT_MS = 5 * SECOND_MS;
+
+/** Returns the path of a folder in the node's cache, and fills it first if the cache lacks it. */
+type Acquire = (name: string, fill: Fill) => Promise<string>;
+
+/** Gives an execution its copy of the working folder. Returns the variables that activate the virtual environment. */
+export async function prepareWorkdir(
+  options: WorkdirOptions,
+  acquire: Acquire,
+  target: string,
+  searchPath?: string,
+): Promise<Readonly<Record<string, string>>> {
+  const { setup, setupFiles } = options.workdir;
+  const unpacked = await acquire(workdirName(options.workdir), fillWithWorkdir(options));
+  const variables = await copyWorkdir(unpacked, target, searchPath);
+  if (setup === undefined || setupFiles === undefined) return variables;
+  const archive = await readFile(join(unpacked, SETUP_ARCHIVE));
+  const digest = createHash('sha256').update(archive).digest('hex');
+  const prepared = await acquire(`setup ${digest} ${setup}`, async (fillTarget) => {
+    workloadPidFile(fillTarget.scratch, 'task').killOrphans();
+    await writeFiles(unzip(archive), join(fillTarget.folder, 'work'));
+    await runSetup(setup, options, fillTarget);
+  });
+  // This copy comes second, because only a setup can create links, and a later copy would follow them.
+  return copyWorkdir(prepared, target, searchPath);
+}
 
 export const fillWithWorkdir =
   (options: WorkdirOptions): Fill =>
@@ -57,19 +93,26 @@ export const fillWithWorkdir =
     await freeUpSpace(2 * workdir.bytes);
     const from = { bucket: null, key: workdirKey(workdir.sha256) };
     await downloader.downloadFile(from, workdir.bytes, workdir.sha256, archive, signal);
-    await unpack(archive, join(folder, 'work'));
-    if (workdir.setup !== undefined) await runSetup(workdir.setup, options, target);
+    const files = await unpack(archive);
+    await writeFiles(files, join(folder, 'work'));
+    const { setup, setupFiles } = workdir;
+    if (setupFiles !== undefined) {
+      const needed = files.filter(({ path }) => setupFiles.some((top) => isAtOrBelow(path, top)));
+      await writeFile(join(folder, SETUP_ARCHIVE), zip(needed), { mode: 0o600 });
+    } else if (setup !== undefined) await runSetup(setup, options, target);
   };
 
-/** The paths in the archive need no check here, because `unzip` rejects any that would leave the folder. */
-async function unpack(archive: string, folder: string): Promise<void> {
-  await mkdir(folder, { mode: 0o700 });
-  let files: ReturnType<typeof unzip>;
+async function unpack(archive: string): Promise<Files> {
   try {
-    files = unzip(await readFile(archive));
+    return unzip(await readFile(archive));
   } catch (error) {
     throw new Damaged(`the working folder cannot be unpacked: ${error instanceof Error ? error.message : error}`);
   }
+}
+
+/** The paths need no check here, because `unzip` rejects any that would leave the folder. */
+async function writeFiles(files: Files, folder: string): Promise<void> {
+  await mkdir(folder, { mode: 0o700 });
   const createdFolders = new Set<string>();
   for (const { path, bytes } of files) {
     const parent = join(folder, dirname(path));
@@ -154,7 +197,7 @@ function venvVariables(cachedFolder: string, searchPath = process.env.PATH): Rea
 }
 
 /** Copies the cached files to an execution. Returns the variables that activate the virtual environment, if any. */
-export async function copyWorkdir(
+async function copyWorkdir(
   cachedFolder: string,
   target: string,
   searchPath?: string,

@@ -47,6 +47,10 @@ export interface TaskOptions {
   readonly workdir?: string;
   /** Shell command that each node runs once in the folder. */
   readonly setup?: string;
+  /**
+   * The only files and folders of `workdir` that the setup sees. A change of other files then does not repeat it.
+   */
+  readonly setupFiles?: readonly string[];
   /** With null, a variable has the same value as in this process. */
   readonly env?: Readonly<Record<string, string | null>>;
   /** ARNs of secrets in Secrets Manager by environment variable. */

@@ -30,6 +30,7 @@ export const BOUNDS = {
   argumentLength: 32_768,
   variables: 200,
   data: 20,
+  setupFiles: 100,
   cpus: 4_096,
   gpus: 64,
   arrayIndex: 99_999,

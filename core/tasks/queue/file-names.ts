@@ -59,3 +59,6 @@ export function storedNames(rawNames: readonly string[]): ReadonlyMap<string, st
   };
   return new Map(rawNames.map((rawName) => [rawName, plainName(rawName) ?? unique(storedName(rawName))]));
 }
+
+/** Returns true if a relative path is `top` itself, or lies in that folder. */
+export const isAtOrBelow = (path: string, top: string): boolean => path === top || path.startsWith(`${top}/`);

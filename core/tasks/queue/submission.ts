@@ -28,8 +28,11 @@ const MAX_TASKS_PER_SUBMISSION = 100_000;
 export interface SubmissionContext extends InputContext {
   /** Returns a new unique ID for a task without one. */
   newId(): string;
-  /** Packs one of the user's folders as a working folder. `texts` are the values in which the task can name its files. */
-  pack(folder: string, texts: readonly string[]): Result<Workdir>;
+  /**
+   * Packs one of the user's folders as a working folder. `texts` are the values in which the task can name its files,
+   * and `needed` are paths that the archive must contain.
+   */
+  pack(folder: string, texts: readonly string[], needed?: readonly string[]): Result<Workdir>;
   /** The parser adds each task array to this map, with its ID and its indexes. */
   readonly arrays?: Map<string, readonly number[]>;
 }
@@ -131,6 +134,7 @@ function checkKeyCombinations(has: (key: keyof TaskInput) => boolean): void {
   if (has('setup') && !has('workdir')) {
     throw new Problem('"setup" requires a "workdir", the folder in which it runs.');
   }
+  if (has('setupFiles') && !has('setup')) throw new Problem('"setupFiles" requires a "setup", which reads them.');
   if (has('deadline') && !has('expected')) {
     throw new Problem('has a "deadline" but no "expected" duration. Add "expected", so that Synkti can detect delays.');
   }
@@ -179,8 +183,9 @@ const toTaskWork = ({ command = [], image, args = [], gpus = 0 }: TaskInput): Ta
     : { kind: 'container', image, args, gpus };
 
 function packWorkdir(folder: string, input: TaskInput, ctx: SubmissionContext): Workdir {
-  const { command = [], args = [], env, setup } = input;
-  const packed = ctx.pack(folder, [command.join(' '), args.join(' '), setup ?? '', ...Object.values(env)]);
+  const { command = [], args = [], env, setup, setupFiles } = input;
+  const texts = [command.join(' '), args.join(' '), setup ?? '', ...Object.values(env)];
+  const packed = ctx.pack(folder, texts, setupFiles);
   if (!packed.ok) throw new Problem(`"workdir": ${packed.error}.`);
-  return { ...packed.value, ...(setup === undefined ? {} : { setup }) };
+  return { ...packed.value, ...(setup === undefined ? {} : { setup }), ...(setupFiles && { setupFiles }) };
 }

@@ -122,6 +122,13 @@ export function readSubfolder(field: Field): string {
   return trimmed;
 }
 
+/** A flag cannot give an empty list, so the word "none" stands for it. */
+export function readSetupFiles(field: Field): readonly string[] {
+  const paths = readList(field, BOUNDS.setupFiles, `at most ${BOUNDS.setupFiles} paths in the working folder`);
+  if (paths.length === 1 && paths[0]?.json === 'none') return [];
+  return [...new Set(paths.map(readSubfolder))].sort();
+}
+
 /** Accepts one S3 URL, or a list of them. */
 export function readDataUrls(field: Field): readonly string[] {
   const urls =

@@ -136,6 +136,14 @@ const OPTIONS = {
     read: optional(input.readText),
     flag: ['--setup <command>', 'Shell command to run in the folder once per node, before the first task.'],
   },
+  setupFiles: {
+    read: optional(input.readSetupFiles),
+    flag: [
+      '--setup-file <path>',
+      'File that the setup needs, or none; other changes then do not repeat the setup (repeatable).',
+      'list',
+    ],
+  },
   env: {
     read: input.readEnvironment,
     flag: [

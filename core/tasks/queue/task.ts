@@ -86,6 +86,11 @@ const WORKDIR = {
   bytes: (field) => field.integer(1, 2 * BOUNDS.workdirBytes),
   /** A shell command that each node runs once in the unpacked folder, before the first task that uses the folder. */
   setup: optional(argument),
+  /**
+   * The only files and folders that the setup sees, so that a node keeps its result while other files change. This needs
+   * no entry in `requires`: an older node runs the setup in the whole folder, which only takes longer.
+   */
+  setupFiles: optional((field) => field.list(0, BOUNDS.setupFiles).map(innerPath)),
 } satisfies Readers;
 
 export interface Workdir extends ReadBy<typeof WORKDIR> {}

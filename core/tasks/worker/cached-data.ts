@@ -12,9 +12,12 @@ export const MAX_CACHED_DATA = 8;
 export const cacheableFolders = ({ data, workdir }: Pick<TaskSpec, 'data' | 'workdir'>): readonly string[] =>
   workdir === undefined ? data : [...data, workdirName(workdir)];
 
-/** Names a working folder in the cache. The name includes the setup command, because that changes the contents. */
-export const workdirName = ({ sha256, setup = '' }: NonNullable<TaskSpec['workdir']>): string =>
-  `workdir ${sha256} ${setup}`;
+/**
+ * Names a working folder in the cache. The name includes the setup command, because that changes the contents. A setup
+ * with `setupFiles` has a folder of its own.
+ */
+export const workdirName = ({ sha256, setup = '', setupFiles }: NonNullable<TaskSpec['workdir']>): string =>
+  setupFiles === undefined ? `workdir ${sha256} ${setup}` : `files ${sha256} ${JSON.stringify(setupFiles)}`;
 
 /** Returns a short digest of a folder's name. A collision costs no more than a download. */
 export const cachedDataDigest = (folder: string): string => hash32(folder).toString(36);

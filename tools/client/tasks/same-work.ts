@@ -20,7 +20,7 @@ const WORK: Readonly<Record<string, (task: TaskSpec) => unknown>> = {
     secrets,
   ],
   'files in the working folder': ({ workdir }) => workdir?.sha256,
-  setup: ({ workdir }) => workdir?.setup,
+  setup: ({ workdir }) => [workdir?.setup, workdir?.setupFiles],
   data: ({ data }) => data,
   'output folder': ({ output }) => output,
 };

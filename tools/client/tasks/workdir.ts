@@ -13,6 +13,7 @@ import type { Transfer, UploadedPart } from '../../../aws/transfer.js';
 import { zip } from '../../../aws/zip.js';
 import { failure, type Result } from '../../../core/result.js';
 import { BOUNDS } from '../../../core/tasks/queue/fields.js';
+import { isAtOrBelow } from '../../../core/tasks/queue/file-names.js';
 import { WORKDIR_RENEWAL_MS, workdirKey } from '../../../core/tasks/queue/keys.js';
 import type { TaskSpec, Workdir } from '../../../core/tasks/queue/task.js';
 import { messageOf } from '../../../core/text/error-message.js';
@@ -26,6 +27,7 @@ export interface PackedFolder extends Workdir {
   /** As the user named it. */
   readonly folder: string;
   readonly files: number;
+  readonly paths: readonly string[];
   readonly body: Buffer;
   /** Links to files outside the folder, which are not in the archive. */
   readonly skipped: readonly string[];
@@ -52,8 +54,8 @@ export function createPacker() {
   const plain = new Map<string, Result<Selection>>();
   const packed = new Map<string, Result<PackedFolder>>();
   return {
-    /** @param texts the values in which the task can name its files */
-    pack(folder: string, texts: readonly string[] = []): Result<Workdir> {
+    /** The task can name its files in `texts`, and its setup reads the paths in `needed`. */
+    pack(folder: string, texts: readonly string[] = [], needed: readonly string[] = []): Result<Workdir> {
       const selection = plain.get(folder) ?? reading(folder, (root) => ({ ok: true, value: selectFiles(root) }));
       plain.set(folder, selection);
       if (!selection.ok) return selection;
@@ -64,7 +66,11 @@ export function createPacker() {
         reading(folder, (root) => pack(folder, used.length === 0 ? selection.value : selectFiles(root, used), used));
       packed.set(key, result);
       if (!result.ok) return result;
-      const { sha256, bytes } = result.value;
+      const { sha256, bytes, paths } = result.value;
+      const missing = needed.find((one) => !paths.some((path) => isAtOrBelow(path, one)));
+      if (missing !== undefined) {
+        return failure(`the setup needs ${missing}, which is not in ${folder}, or is ignored. Correct "setupFiles"`);
+      }
       return { ok: true, value: { sha256, bytes } };
     },
     get folders(): readonly PackedFolder[] {
@@ -112,7 +118,10 @@ function pack(folder: string, selection: Selection, used: readonly string[]): Re
     withoutRoom: [...new Set(omitted.map((path) => used.find((one) => path.startsWith(`${one}/`)) ?? path))],
     sensitive: pathsOf(found).filter((path) => SECRETS_FILE.test(path)),
   };
-  return { ok: true, value: { folder, files: found.length, sha256, bytes: body.length, body, ...notes } };
+  return {
+    ok: true,
+    value: { folder, files: found.length, paths: pathsOf(found), sha256, bytes: body.length, body, ...notes },
+  };
 }
 
 /** Names the largest entries, because a forgotten data set or environment is the usual reason. */

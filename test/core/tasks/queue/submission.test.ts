@@ -181,6 +181,7 @@ describe('a submission', () => {
     [{ ...C, secrets: { 'a-b': 'x' } }, '"secrets": "a-b" is not a valid variable name.'],
     [{ ...C, env: { A: '1' }, secrets: { A: SECRET } }, '"secrets" and "env" both set A. Remove one of them.'],
     [{ ...C, setup: 'make' }, '"setup" requires a "workdir", the folder in which it runs.'],
+    [{ ...C, workdir: '.', setupFiles: [] }, '"setupFiles" requires a "setup", which reads them.'],
     [{ ...C, workdir: 'no' }, '"workdir": no does not exist.'],
     [
       { image: 'a', workdir: '.', setup: 'make' },

@@ -43,8 +43,10 @@ describe('the fields of a task file', () => {
     register(program);
     const options = program.commands[0]?.options.filter((one) => one.helpGroupHeading?.includes('after --')) ?? [];
     const flags = options.map((one) => one.attributeName());
-    const parts = ['checkpointInterval', 'notify', 'secret'];
-    expect([...flags].sort()).toEqual([...without('command', 'args', 'count', 'secrets'), ...parts].sort());
+    const parts = ['checkpointInterval', 'notify', 'secret', 'setupFile'];
+    expect([...flags].sort()).toEqual(
+      [...without('command', 'args', 'count', 'secrets', 'setupFiles'), ...parts].sort(),
+    );
     for (const flag of flags) {
       expect(() => readSubmission(['tasks.jsonl'], null, { [flag]: '1' }), flag).toThrow('applies only to a command');
     }
@@ -63,8 +65,9 @@ describe('the fields of a task file', () => {
       data: 's3://abc',
     };
     const times = { expected: '1h', deadline: '2h', stopTimeout: '1s', timeLimit: '3h' };
+    const folder = { workdir: '.', setup: 'true', setupFiles: [] };
     const lines: Readonly<Record<string, unknown>>[] = [
-      { command: ['a'], ...shared, ...times, checkpoint: 'ck', output: 'out', workdir: '.', setup: 'true' },
+      { command: ['a'], ...shared, ...times, checkpoint: 'ck', output: 'out', ...folder },
       { image: 'a', args: ['b'], gpus: 1, cpus: 2 },
     ];
     expect(lines.flatMap(Object.keys).sort()).toEqual(without('count', 'array'));
