@@ -3,6 +3,7 @@
  * cancellation succeeds. Then the task is archived as described in core/tasks/queue/keys.ts. Each step can be
  * repeated.
  */
+
 import { randomBytes, randomInt } from 'node:crypto';
 import {
   arrayMemberSpec,
@@ -11,6 +12,7 @@ import {
   recordLine,
   withoutMembers,
 } from '../../core/tasks/queue/arrays.js';
+import { leaseJson } from '../../core/tasks/queue/attempt-extras.js';
 import { journalKey, leaseKey, openKey, parseArrayKey } from '../../core/tasks/queue/keys.js';
 import { closeAttempt, unclaimedLease } from '../../core/tasks/queue/leases.js';
 import { parseLease, parseTaskSpec } from '../../core/tasks/queue/parse.js';
@@ -100,14 +102,14 @@ export async function endTask(
     const stored = await store.get(key);
     if (stored === null) {
       const lease = canceledLease(spec, null, nowMs);
-      if (await store.create(key, JSON.stringify(lease))) return { lease, wasRunning: false };
+      if (await store.create(key, leaseJson(lease))) return { lease, wasRunning: false };
       continue;
     }
     const parsed = parseLease(stored.body);
     if (!parsed.ok) throw new AwsFailure(`Cannot read s3://${store.bucket}/${key}: ${parsed.error}`);
     if (finalLease(parsed.value)) return { lease: parsed.value, wasRunning: false };
     const lease = canceledLease(spec, parsed.value, nowMs);
-    if (await store.replace(key, JSON.stringify(lease), stored.etag)) {
+    if (await store.replace(key, leaseJson(lease), stored.etag)) {
       return { lease, wasRunning: parsed.value.state === 'held' };
     }
   }

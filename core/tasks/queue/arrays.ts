@@ -6,9 +6,11 @@
  * Each member still has its own lease, checkpoints, and record, as if it had been submitted alone. To archive a member,
  * a node removes its index from the part.
  */
+
 import { FORMAT } from '../../formats.js';
 import type { Result } from '../../result.js';
 import type { ReadBy, Readers } from '../../spec/field.js';
+import { leaseJson } from './attempt-extras.js';
 import { BOUNDS, readBounded } from './fields.js';
 import { type ArrayEntry, arrayKey, type OpenEntry, parseArrayKey, parseOpenKey } from './keys.js';
 import { MAX_SPEC_TEXT } from './parse.js';
@@ -79,7 +81,7 @@ export function parentArrayId({ id, environment }: Pick<TaskSpec, 'id' | 'enviro
 
 /** Serializes a record without the field `array`. Readers do not need it, and those of 0.1.0 reject unknown fields. */
 export const recordLine = ({ spec, lease }: TaskRecord): string =>
-  JSON.stringify({ spec: { ...spec, array: undefined }, lease });
+  leaseJson(lease, { spec: { ...spec, array: undefined } });
 
 /** True if the task is a member of this array, with an index in the range that the part's key names. */
 export function coversTask({ id, run, from, to }: ArrayEntry, task: Run): boolean {

@@ -4,6 +4,7 @@
  */
 import { FORMAT } from '../../formats.js';
 import type { WallMs } from '../../time.js';
+import { leaseJson } from './attempt-extras.js';
 import { type Attempt, type Lease, MAX_TAIL, type OutputRef, type Run, type TaskSpec } from './task.js';
 
 /**
@@ -20,7 +21,7 @@ const FREE_SIZE_MULTIPLE = 16;
 
 /** Serializes a lease, padded with spaces so that its size shows whether it is free. */
 export function serializeLease(lease: Lease): string {
-  const json = JSON.stringify(lease);
+  const json = leaseJson(lease);
   const remainder = new TextEncoder().encode(json).length % FREE_SIZE_MULTIPLE;
   if (lease.state === 'free') return json + ' '.repeat((FREE_SIZE_MULTIPLE - remainder) % FREE_SIZE_MULTIPLE);
   return remainder === 0 ? `${json} ` : json;

@@ -2,6 +2,7 @@
 
 import type { Result } from '../../result.js';
 import { Problem } from '../../spec/field.js';
+import { withExtras } from './attempt-extras.js';
 import { readBounded } from './fields.js';
 import {
   type Lease,
@@ -22,7 +23,8 @@ export const MAX_MANIFEST_TEXT = 67_108_864;
 
 export const parseTaskSpec = (text: string): Result<TaskSpec> => readBounded('task', text, MAX_SPEC_TEXT, taskSpec);
 
-export const parseLease = (text: string): Result<Lease> => readBounded('lease', text, MAX_LEASE_TEXT, lease);
+export const parseLease = (text: string): Result<Lease> =>
+  readBounded('lease', text, MAX_LEASE_TEXT, (field) => withExtras(lease(field), text));
 
 export const parseManifest = (text: string): Result<Manifest> =>
   readBounded('manifest', text, MAX_MANIFEST_TEXT, manifest);
@@ -30,7 +32,7 @@ export const parseManifest = (text: string): Result<Manifest> =>
 /** Parses a line of a journal, or the object of a failed task. */
 export const parseRecordLine = (text: string): Result<TaskRecord> =>
   readBounded('record', text, MAX_RECORD_TEXT, (field) => {
-    const record = { spec: recordedTaskSpec(field.at('spec')), lease: lease(field.at('lease')) };
+    const record = { spec: recordedTaskSpec(field.at('spec')), lease: withExtras(lease(field.at('lease')), text) };
     if (record.spec.id !== record.lease.id || record.spec.run !== record.lease.run) {
       throw new Problem(`${field.name}: the task and the lease do not belong together.`);
     }

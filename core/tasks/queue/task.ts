@@ -12,6 +12,7 @@ import type { Resources } from '../../resources.js';
 import { type Field, optional, orNull, Problem, type ReadBy, type Readers } from '../../spec/field.js';
 import { secretReferences } from '../../spec/secrets.js';
 import { after, type MonoMs } from '../../time.js';
+import { ATTEMPT_EXTRAS, saveProblem } from './attempt-extras.js';
 import { featureNames, rejectUnknownFeatures } from './features.js';
 import {
   ARRAY_KEY,
@@ -30,11 +31,11 @@ import {
   wallTime,
 } from './fields.js';
 
+export { MAX_SAVE_PROBLEM, type Usage } from './attempt-extras.js';
+
 /** The maximum number of executions that a lease lists. */
 export const MAX_ATTEMPTS = 50;
 export const DEFAULT_STOP_TIMEOUT_MS = 30_000;
-/** The maximum length of a lease's `saveProblem`. */
-export const MAX_SAVE_PROBLEM = 200;
 /** How many characters from the end of a task's output its lease keeps. */
 export const MAX_TAIL = 4_096;
 /** The maximum number of files in a checkpoint. */
@@ -222,16 +223,6 @@ export const newTaskSpec = (field: Field): TaskSpec => ({
   ...field.fields(TASK),
 });
 
-const USAGE = {
-  /** The most memory that the program's processes held at one time. */
-  peakMemoryMiB: (field) => field.integer(0, Number.MAX_SAFE_INTEGER),
-  /** The CPU time of all its processes and threads together. */
-  cpuMs: (field) => field.integer(0, Number.MAX_SAFE_INTEGER),
-} satisfies Readers;
-
-/** What an execution has used, as far as the node's samples show. */
-export interface Usage extends ReadBy<typeof USAGE> {}
-
 const ATTEMPT = {
   fencingToken,
   instanceId,
@@ -248,8 +239,7 @@ const ATTEMPT = {
   share: (field) => field.number(0, 1),
   /** The computing time that a later execution had to repeat. */
   redoneMs: duration,
-  /** This is absent if the node took no sample, or if it is older than 0.4. */
-  usage: optional((field): Usage => field.kept(USAGE)),
+  ...ATTEMPT_EXTRAS,
 } satisfies Readers;
 
 /** One execution of a run. With the instance's price, `share` gives its cost. */
@@ -288,7 +278,7 @@ const LEASE = {
   /** The number of failed executions. */
   failures: (field) => field.integer(0, BOUNDS.fencingToken),
   /** Why the latest checkpoint could not be saved, or null if there was no problem. */
-  saveProblem: orNull((field) => field.text(/^[\s\S]{0,200}$/, `text of at most ${MAX_SAVE_PROBLEM} characters`)),
+  saveProblem: orNull(saveProblem),
   /** The end of the task's output. It is filled in when the run ends, and after a failed execution. */
   tail: (field) => field.text(/^[\s\S]{0,4096}$/, `text of at most ${MAX_TAIL} characters`),
   /** This is written with the state `done`, unless the task has no output folder or its node is older than 0.3. */

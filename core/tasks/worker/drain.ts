@@ -41,7 +41,6 @@ export function beginDrain(state: WorkerState, deadlineMs: MonoMs, cause: string
     startedMs: state.nowMs,
     deadlineMs,
     settleMs: settleMsOf(remainingMs),
-    isUpdate: cause === 'update' || current?.isUpdate === true,
     nextPlanMs: state.nowMs,
   };
   state.drain = drain;

@@ -60,27 +60,17 @@ export function unrecoverableLease(state: WorkerState, previous: Lease, previous
  * @param end how this node's attempt ended, or null if it continues
  */
 export function changedLease(state: WorkerState, lease: Lease, change: LeaseChange, end: AttemptEnd | null): Lease {
-  const measured = mayReturnToFirstRelease(state, lease, change) ? withoutUsage(lease) : withUsage(state, lease);
+  const measured = withOwnExtras(state, lease, end);
   const attempts = end === null ? measured : closeAttempt(measured, lease.fencingToken, end, state.wallMs);
   return { ...lease, ...change, attempts, nonce: newNonce(state) };
 }
 
-/**
- * Nodes of 0.1.0 reject a lease with unknown fields, and an update can be a rollback to them. They never take a task
- * that has ended, that belongs to an array, or that has an option of a later release, such as these common ones.
- */
-function mayReturnToFirstRelease({ drain, tasks }: WorkerState, lease: Lease, change: LeaseChange): boolean {
-  if (drain?.isUpdate !== true || change.state === 'done' || change.state === 'failed') return false;
-  const { array, cpus, output } = tasks.get(taskKey(lease))?.spec ?? {};
-  return array === undefined && cpus === undefined && output === undefined;
-}
-
-const withoutUsage = ({ attempts }: Lease): readonly Attempt[] => attempts.map(({ usage: _, ...attempt }) => attempt);
-
-function withUsage(state: WorkerState, lease: Lease): readonly Attempt[] {
-  const { usage, fencingToken } = state.tasks.get(taskKey(lease)) ?? {};
-  if (usage === undefined) return lease.attempts;
-  return lease.attempts.map((attempt) => (attempt.fencingToken === fencingToken ? { ...attempt, usage } : attempt));
+/** The next holder clears the lease's `saveProblem`, so an attempt that loses work keeps its own. */
+function withOwnExtras(state: WorkerState, lease: Lease, end: AttemptEnd | null): readonly Attempt[] {
+  const { usage, fencingToken, saves } = state.tasks.get(taskKey(lease)) ?? {};
+  const saveProblem = end !== null && end.redoneMs > 0 ? saves?.problem : null;
+  const extras = { ...(usage && { usage }), ...(saveProblem && { saveProblem }) };
+  return lease.attempts.map((attempt) => (attempt.fencingToken === fencingToken ? { ...attempt, ...extras } : attempt));
 }
 
 /** Adds this node's attempt if the lease lacks it, which is the case when a peer has just transferred the lease. */

@@ -5,6 +5,7 @@
 import type { Result } from '../../result.js';
 import { type Field, orNull, Problem } from '../../spec/field.js';
 import { HOUR_MS } from '../../units.js';
+import { leaseJson, withExtras } from '../queue/attempt-extras.js';
 import { BOUNDS, readBounded, TASK_KEY } from '../queue/fields.js';
 import { MAX_RECORD_TEXT } from '../queue/parse.js';
 import { checkpointRef, lease, taskKey, taskSpec } from '../queue/task.js';
@@ -14,11 +15,12 @@ import type { PeerMessage } from './port.js';
 const MAX_MESSAGE_CHARS = MAX_RECORD_TEXT + 10_000;
 
 export const parseNote = (text: string): Result<PeerMessage> =>
-  readBounded('note', text, MAX_MESSAGE_CHARS, readMessage);
+  readBounded('note', text, MAX_MESSAGE_CHARS, (field) => readMessage(field, text));
 
-export const writeNote = (message: PeerMessage): string => JSON.stringify(message);
+export const writeNote = (message: PeerMessage): string =>
+  message.type === 'yours' ? leaseJson(message.lease, message) : JSON.stringify(message);
 
-function readMessage(field: Field): PeerMessage {
+function readMessage(field: Field, text: string): PeerMessage {
   const type = field
     .at('type')
     .oneOf('offer', 'accept', 'refuse', 'take', 'taking', 'running', 'yours', 'keep', 'release', 'ok');
@@ -50,7 +52,12 @@ function readMessage(field: Field): PeerMessage {
         checkpoint: orNull(checkpointRef)(field.at('checkpoint')),
       };
     case 'yours': {
-      const message = { type, task: readTaskKey(field), lease: lease(field.at('lease')), etag: readEtag(field) };
+      const message = {
+        type,
+        task: readTaskKey(field),
+        lease: withExtras(lease(field.at('lease')), text),
+        etag: readEtag(field),
+      };
       if (taskKey(message.lease) !== message.task) throw new Problem(`${field.name}.lease belongs to another task.`);
       return message;
     }

@@ -127,8 +127,6 @@ export interface Drain {
   readonly deadlineMs: MonoMs;
   /** How much time before the deadline is set aside for the final writes of leases and journals. */
   readonly settleMs: number;
-  /** True if a rolling update replaces this node, so that another release may take over its tasks. */
-  readonly isUpdate: boolean;
   /** When the evacuation plan must be recomputed. */
   nextPlanMs: MonoMs;
 }

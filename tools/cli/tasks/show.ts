@@ -67,7 +67,8 @@ export function showText(
   if (unsaved !== null && !isFinal(task.state)) facts.push(['Not saved', printable(unsaved.replace(/\s+/g, ' '))]);
   const redone = attempts.reduce((sum, { redoneMs }) => sum + redoneMs, 0);
   if (attempts.length > 0) {
-    facts.push(['Redone', redone === 0 ? 'nothing' : `${showSpan(redone)} of computation`], ['Cost', costText(cost)]);
+    facts.push(['Redone', redone === 0 ? 'nothing' : `${showSpan(redone)} of computation`]);
+    facts.push(...lossFacts(attempts), ['Cost', costText(cost)]);
   }
   const lines = [c.bold(task.run === 1 ? task.id : `${task.id}, run ${task.run}`), ...factLines(facts, options)];
   if (warning !== null) {
@@ -79,6 +80,21 @@ export function showText(
     lines.push('', c.bold('Last lines of the log'), readableLog(lease.tail).trimEnd());
   return `${lines.join('\n')}\n`;
 }
+
+/** Says why work was repeated, for the latest executions whose node has recorded that. */
+const lossFacts = (attempts: readonly Attempt[]): Fact[] =>
+  attempts
+    .flatMap(({ fencingToken, saveProblem }): Fact[] =>
+      saveProblem === undefined
+        ? []
+        : [
+            [
+              '',
+              `Execution ${fencingToken} could not save its checkpoint: ${printable(saveProblem.replace(/\s+/g, ' '))}`,
+            ],
+          ],
+    )
+    .slice(-3);
 
 function endOf({ state, lease }: TaskView): string {
   const last = lease?.attempts.at(-1);

@@ -1,4 +1,5 @@
 /** One worker with the times of a real node, and a bucket that responds immediately. The test plays the host. */
+import { withExtras } from '../../../../core/tasks/queue/attempt-extras.js';
 import { leaseKey, manifestKey, openKey } from '../../../../core/tasks/queue/keys.js';
 import type { Lease, TaskSpec } from '../../../../core/tasks/queue/task.js';
 import type { CheckpointOrigin, WorkerEffect, WorkerEvent } from '../../../../core/tasks/worker/port.js';
@@ -35,7 +36,8 @@ export class Scene {
   }
 
   get lease(): Lease {
-    return JSON.parse(this.s3.objects.get(leaseKey(this.spec))?.body ?? 'null');
+    const body = this.s3.objects.get(leaseKey(this.spec))?.body;
+    return body === undefined ? (null as never) : withExtras(JSON.parse(body), body);
   }
 
   /** The task and the fencing token of the latest execution. */

@@ -23,22 +23,18 @@ describe('the share of a node that a task pays for', () => {
 });
 
 describe('the usage of an execution', () => {
-  it.each([
-    ['interruption', {}, true],
-    ['update', { cpus: 1 }, true],
-    ['update', {}, false],
-  ])('stays in a freed lease unless a node of 0.1.0 may have to read that: %s %o', (cause, options, isKept) => {
-    const scene = new Scene({ checkpoint: null, ...options });
+  it('stays in a lease that an update frees', () => {
+    const scene = new Scene({ checkpoint: null });
     scene.send({ type: 'task-usage', ...scene.execution, usage: { peakMemoryMiB: 10, cpuMs: 500 } });
     scene.pass(60_000);
-    scene.send({ type: 'leaving', deadlineMs: null, cause });
+    scene.send({ type: 'leaving', deadlineMs: null, cause: 'update' });
     scene.send({ type: 'stop', timeoutMs: 10_000 });
     scene.pass(5_000);
     const exit = { exitCode: null, signal: 'SIGTERM', problem: null, tail: '', longLog: false };
     scene.send({ type: 'task-ended', ...scene.execution, ...exit });
     scene.pass(1_000);
     expect(scene.lease.state).toBe('free');
-    expect(scene.lease.attempts[0]?.usage !== undefined).toBe(isKept);
+    expect(scene.lease.attempts[0]?.usage).toEqual({ peakMemoryMiB: 10, cpuMs: 500 });
   });
 
   it('reaches the lease with each renewal, and with the end', () => {
@@ -53,4 +49,17 @@ describe('the usage of an execution', () => {
     scene.send({ type: 'task-ended', ...scene.execution, ...exit, usage });
     expect(parseLease(JSON.stringify(scene.lease))).toMatchObject({ value: { attempts: [{ end: 'done', usage }] } });
   });
+});
+
+it('keeps the reason in the attempt if a failed save costs work', () => {
+  const scene = new Scene({ checkpoint: { folder: 'ck', intervalMs: null, notify: { by: 'none' } } });
+  scene.pass(60_000);
+  scene.send({ type: 'leaving', deadlineMs: null, cause: 'interruption' });
+  scene.send({ type: 'stop', timeoutMs: 30_000 });
+  scene.pass(5_000);
+  const exit = { exitCode: null, signal: 'SIGTERM', problem: null, tail: '', longLog: false };
+  scene.send({ type: 'task-ended', ...scene.execution, ...exit });
+  scene.send({ type: 'save-failed', ...scene.execution, why: 'S3 did not respond', isBlocked: true });
+  scene.pass(1_000);
+  expect(scene.lease).toMatchObject({ state: 'free', attempts: [{ saveProblem: 'S3 did not respond' }] });
 });

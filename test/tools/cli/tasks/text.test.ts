@@ -13,6 +13,7 @@ import { inOrder, listText, readStates } from '../../../../tools/cli/tasks/list.
 import { writeLog } from '../../../../tools/cli/tasks/logs.js';
 import { showText } from '../../../../tools/cli/tasks/show.js';
 import { attemptOf, checkpointOf, FakeQueue, leaseOf, NOW_MS, specOf } from '../../client/tasks/fake-queue.js';
+import { attempt } from '../../rehearsal/tasks/facts.js';
 
 const plain = createColors(false);
 const reader = (queue: FakeQueue) => queueReader(queue, 60_000);
@@ -272,4 +273,13 @@ it('shows why checkpoints fail while a task runs', async () => {
     const text = showText(await viewOf(queue, 'a'), spec, { usd: 0, without: null }, NOW_MS, plain, queue.bucket);
     expect(/^Not saved +ck\/a b can't be a file's name$/m.test(text), state).toBe(says);
   }
+});
+
+it('shows why a task that is done had to repeat work', async () => {
+  const queue = new FakeQueue();
+  const spec = specOf('a');
+  const attempts = [{ ...attempt(1, 'i-a', 'interrupted'), redoneMs: 22_000, saveProblem: 'no response' }];
+  for (const _ of queue.archive(spec, leaseOf(spec, 'done', { attempts })));
+  const text = showText(await viewOf(queue, 'a'), spec, { usd: 0, without: null }, NOW_MS, plain, queue.bucket);
+  expect(text).toMatch(/Redone +22s of computation\n +Execution 1 could not save its checkpoint: no response\n/);
 });
