@@ -5,13 +5,21 @@
 import { DescribeInstanceTypesCommand, type EC2Client } from '@aws-sdk/client-ec2';
 import { assignDevices, idleDevices } from '../../core/gpus.js';
 import type { Spec, TasksWorkload } from '../../core/spec/spec.js';
+import {
+  type AllowedTypes,
+  allowedTypes,
+  LEFT_FREE_MIB,
+  mostMemoryMiB,
+  type NodeType,
+  namedTypes,
+  whyNoType,
+} from '../../core/tasks/node-types.js';
 import { type TaskSpec, taskGpuRequest } from '../../core/tasks/queue/task.js';
 import { violatedRule } from '../../core/tasks/rules.js';
 import { countText, showMiB } from '../../core/text/format.js';
 import { UserError } from '../../core/text/user-error.js';
 import { deniedAction } from '../failure.js';
 import { allOf } from '../pages.js';
-import { type AllowedTypes, LEFT_FREE_MIB, type NodeType, namedTypes, whyNoType } from './node-types.js';
 
 export interface Room {
   /** Capacity of the largest node in MiB. Null: unknown. */
@@ -43,7 +51,7 @@ export async function roomOf(session: { client(name: 'ec2'): Promise<EC2Client> 
   const { memoryMiB, gpuMemoryMiB, processes = true } = tasksOf(spec);
   const types = [...new Set(spec.launch.pools.map((pool) => pool.instanceType))].sort();
   const allow = (known: readonly NodeType[] | null): AllowedTypes | undefined =>
-    known === null ? undefined : { types: known, memoryMiB, totalVCpuMax: spec.scaling?.totalVCpuMax };
+    known === null ? undefined : allowedTypes(known, memoryMiB, spec.scaling);
   const allowed = allow(namedTypes(types));
   const given = { memoryMiB, gpuMemoryMiB, processes, gpus: null, allowed, source: 'Workload.tasks' };
   if (memoryMiB !== null && gpuMemoryMiB === 0 && allowed !== undefined) return given;
@@ -99,7 +107,8 @@ export function misfit(task: TaskSpec, room: Room, cluster: string): string | nu
     return `runs a command, but "${cluster}" runs only containers. Set an image, or allow processes in Workload.tasks.`;
   }
   if (room.memoryMiB !== null && memoryMiB > room.memoryMiB) {
-    const [needs, has] = distinctMiB(memoryMiB, room.memoryMiB);
+    const certainMiB = Math.min(room.memoryMiB, room.allowed === undefined ? memoryMiB : mostMemoryMiB(room.allowed));
+    const [needs, has] = distinctMiB(memoryMiB, certainMiB);
     return `needs ${needs} of memory, but a node of "${cluster}" has ${has} for tasks (${room.source}). Request less memory, or use larger instance types${room.source === 'Workload.tasks' ? '' : ' (capacity.largestTask)'}.`;
   }
   const request = taskGpuRequest(task);
@@ -107,10 +116,14 @@ export function misfit(task: TaskSpec, room: Room, cluster: string): string | nu
   if (gpuMemoryMiB > room.gpuMemoryMiB || (gpus > 0 && room.gpuMemoryMiB === 0)) {
     const needs = gpuMemoryMiB > 0 ? `${showMiB(gpuMemoryMiB)} of GPU memory` : `${gpus} GPU${gpus > 1 ? 's' : ''}`;
     const has = room.gpuMemoryMiB === 0 ? 'no GPU for tasks' : `${showMiB(room.gpuMemoryMiB)} of it`;
-    return `needs ${needs}, but a node of "${cluster}" has ${has} (gpuMemory of Workload.tasks).`;
+    const wayOut =
+      room.gpuMemoryMiB === 0
+        ? 'Submit it to a cluster with GPUs, or deploy this one with GPU types in capacity.instanceTypes, and with gpuMemory in Workload.tasks.'
+        : 'Request less, or deploy the cluster with larger GPUs, and raise gpuMemory of Workload.tasks.';
+    return `needs ${needs}, but a node of "${cluster}" has ${has}. ${wayOut}`;
   }
   if (room.gpus !== null && gpus > room.gpus) {
-    return `needs ${gpus} GPUs, but a node of "${cluster}" has at most ${room.gpus}.`;
+    return `needs ${gpus} GPUs, but a node of "${cluster}" has at most ${room.gpus}. Request fewer, or add larger types to capacity.instanceTypes.`;
   }
   if (room.devices?.every((sizes) => assignDevices(request, idleDevices(sizes)) === null)) {
     const largest = showMiB(Math.max(...room.devices.flat()));

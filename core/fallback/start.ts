@@ -10,13 +10,14 @@
 import type { CloudError, CloudResult } from '../cloud.js';
 import { invariant } from '../invariant.js';
 import { success } from '../result.js';
+import { catalogOf } from '../scaling/node-sizes.js';
 import { type Resize, sizeFromZero } from '../scaling/scaler.js';
 import { resized, sizedSpec, sizeText } from '../scaling/size.js';
 import { withoutPlan } from '../scaling/slot-plan.js';
 import type { Spec } from '../spec/spec.js';
 import type { WallMs } from '../time.js';
 import { readSize } from './cluster-snapshot.js';
-import { planFirstSlots } from './first-slots.js';
+import { isHopeless, planFirstSlots, readQueueHead, UNREAD_QUEUE } from './first-slots.js';
 import { call, now, type Script } from './script.js';
 
 /** Concurrent writers are rare, so if the write keeps conflicting, something else is wrong. */
@@ -45,12 +46,15 @@ export function* startFromZero(spec: Spec, isSubmission: boolean): Script<StartR
     let next = record;
     let resize: Resize | null = null;
     if (current.desired === 0) {
-      const needed = yield* sizeForBacklog(scaling, bucket, wallMs);
+      const count = yield* countTasks(scaling, bucket);
+      const head = count > 0 && catalogOf(current) !== null ? yield* readQueueHead(bucket) : UNREAD_QUEUE;
+      const needed = yield* sizeForBacklog(scaling, isHopeless(current, head) ? 0 : count, wallMs);
       if (!needed.ok) return { ...unchanged, queueError: needed.error };
       if (needed.value === null) return unchanged;
       const { desired, ...reason } = needed.value;
       invariant(desired > 0, 'A cluster that starts from zero gets at least one slot.');
-      const plan = (yield* planFirstSlots(current, desired)) ?? resized(current, desired, []);
+      const plan = (yield* planFirstSlots(current, desired, head)) ?? resized(current, desired, []);
+      if (plan.desired === 0) return unchanged;
       resize = { ...reason, desired: plan.desired };
       const change = { ...reason, from: 0, atMs: wallMs, by: 'reconciler' };
       next = { ...withoutPlan(record), revision: record?.revision ?? 0, ...plan, specVersion: spec.version, change };
@@ -73,13 +77,16 @@ export function* startFromZero(spec: Spec, isSubmission: boolean): Script<StartR
  */
 function* sizeForBacklog(
   scaling: NonNullable<Spec['scaling']>,
-  bucket: string,
+  tasks: number,
   wallMs: WallMs,
 ): Script<CloudResult<Resize | null>> {
-  const scalesOnTasks = scaling.targets.some(({ metric }) => metric === 'tasks');
-  const tasks = scalesOnTasks ? yield* call({ op: 'countOpenTasks', bucket }) : null;
   const queueUrl = scaling.sqs?.queueUrl;
   const messages = queueUrl === undefined ? null : yield* call({ op: 'countMessages', queueUrl });
-  const resize = sizeFromZero(scaling, tasks?.ok ? tasks.value : 0, wallMs, messages?.ok ? messages.value : 0);
+  const resize = sizeFromZero(scaling, tasks, wallMs, messages?.ok ? messages.value : 0);
   return resize === null && messages?.ok === false ? messages : success(resize);
+}
+
+function* countTasks({ targets }: NonNullable<Spec['scaling']>, bucket: string): Script<number> {
+  const tasks = targets.some(({ metric }) => metric === 'tasks') ? yield* call({ op: 'countOpenTasks', bucket }) : null;
+  return tasks?.ok ? tasks.value : 0;
 }

@@ -84,7 +84,7 @@ export function whyWaiting(task: WaitingTask, facts: WaitFacts): WaitReason {
   const limit = limitText(facts, slots.length);
   const launch = launchReason(suitable);
   if (launch !== null) return limit === null ? launch : { ...launch, text: `${launch.text} ${limit}` };
-  if (serving === 0) return withoutSuitableNode(spec, slots.length, limit);
+  if (serving === 0) return withoutSuitableType(spec, holds) ?? withoutSuitableNode(spec, slots.length, limit);
   if (facts.running === 0) {
     const text = 'No task runs, so a node should take one within seconds. If none does, run: synkti logs';
     return reason('next', text);
@@ -138,6 +138,14 @@ function limitText({ spec: { scaling, sizeLimit }, nowMs }: WaitFacts, nodes: nu
   }
   if (sizeLimit !== 'max' && nodes < max) return null;
   return `The cluster is at its limit of ${countText(max, 'node')}. To allow more, raise capacity.max.`;
+}
+
+/** A submission accepts a task that needs almost all the memory of a node, but no launch is planned for it. */
+function withoutSuitableType({ launch }: Spec, holds: (size: InstanceSize | null) => boolean): WaitReason | null {
+  if (launch.pools.some(({ instanceType }) => holds(instanceSize(instanceType)))) return null;
+  const text =
+    'No instance type of the cluster is certain to have room for it. Request less, or deploy the cluster with larger types.';
+  return reason('cannot-run', text, true);
 }
 
 function withoutSuitableNode(spec: Spec, nodes: number, limit: string | null): WaitReason {

@@ -2,8 +2,12 @@ import { describe, expect, it } from 'vitest';
 import type { AnyCall, AnyOutcome } from '../../../core/fallback/port.js';
 import { startFromZero } from '../../../core/fallback/start.js';
 import { parseSize, type SizeRecord, sizedSpec, sizeText } from '../../../core/scaling/size.js';
-import type { ScalingSpec } from '../../../core/spec/spec.js';
+import type { ScalingSpec, Spec } from '../../../core/spec/spec.js';
+import { DEFAULT_TASKS } from '../../../core/spec/workloads.js';
+import { openKey } from '../../../core/tasks/queue/keys.js';
+import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { wallMs } from '../../../core/time.js';
+import { specOf as taskOf } from '../../tools/client/tasks/fake-queue.js';
 import { failure, specOf } from '../fixtures.js';
 import { ok, play } from './play.js';
 
@@ -95,5 +99,43 @@ describe('startFromZero with an SQS queue', () => {
 
   it('reports a queue that it cannot read', () => {
     expect(startWith(failure('configuration'))).toMatchObject({ resize: null, queueError: { kind: 'configuration' } });
+  });
+});
+
+describe('startFromZero with tasks that no type holds', () => {
+  const MIXED = ['m7g.large', 'm7g.8xlarge'];
+
+  /** @param tasks null stands for an object that cannot be read */
+  function nodesFor(types: readonly string[], tasks: readonly (Partial<TaskSpec> | null)[], more = false): number {
+    const base = specOf({ scaling });
+    const pools = types.map((instanceType) => ({ instanceType, zone: 'a', subnetId: 's' }));
+    const workloads = [
+      { ...DEFAULT_TASKS, kind: 'tasks', name: 'tasks', memoryMiB: null },
+    ] as unknown as Spec['workloads'];
+    const spec = sizedSpec({ ...base, workloads, launch: { ...base.launch, pools } }, sizeOf(0));
+    const bodies = new Map(
+      tasks.map((task, n) => [openKey(taskOf(`t${n}`)), task === null ? '{' : JSON.stringify(taskOf(`t${n}`, task))]),
+    );
+    const answer = (call: AnyCall): AnyOutcome => {
+      if (call.op === 'readSize') return ok({ text: sizeText(sizeOf(0)), etag: '"3"', changedMs: wallMs(0) });
+      if (call.op === 'countOpenTasks') return ok(tasks.length);
+      if (call.op === 'findObjects') return ok({ objects: [...bodies.keys()].map((key) => ({ key })), more } as never);
+      return call.op === 'readObject' ? ok(bodies.get(call.key) ?? null) : ok({ etag: 'new' });
+    };
+    return play(startFromZero(spec, true), answer).result.spec.desired;
+  }
+
+  it.each([[MIXED], [['m7g.large']]])('launches nothing for them on %j', (types) => {
+    expect(nodesFor(types, [{ cpus: 1_000 }, { memoryMiB: 300 * 1024 }])).toBe(0);
+    expect(nodesFor(types, [{ cpus: 1_000 }, { cpus: 1 }])).toBe(1);
+  });
+
+  it('launches a node if the queue may have another task', () => {
+    expect(nodesFor(MIXED, [{ cpus: 1_000 }, null])).toBe(1);
+    expect(nodesFor(MIXED, [{ cpus: 1_000 }], true)).toBe(1);
+  });
+
+  it('launches a node for a task that may fit the only type, as earlier releases do', () => {
+    expect(nodesFor(['m7g.large'], [{ memoryMiB: 7_000 }])).toBe(1);
   });
 });

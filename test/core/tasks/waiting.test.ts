@@ -37,6 +37,13 @@ const why = (facts: Partial<WaitFacts>, task: Partial<WaitingTask> = {}) =>
 describe('why a task waits', () => {
   it.each<[string, string, boolean, Partial<WaitFacts>, Partial<WaitingTask>?]>([
     ['no-room', 'No node has room: 4 tasks run, and 3 are ahead in the queue.', false, {}],
+    [
+      'cannot-run',
+      'is certain to have room',
+      true,
+      { slots: [] },
+      { need: { ...NO_RESOURCES, memoryMiB: 126 * 1024 } },
+    ],
     ['next', 'It is new.', false, {}, { waitedMs: 1_000, ahead: 0 }],
     ['next', 'synkti logs', false, { running: 0 }],
     ['launching', '2 nodes are being launched.', false, { slots: [SMALL, slot('starting'), slot('empty')] }],

@@ -23,8 +23,16 @@ export interface Submission {
   placeOf(index: number): string;
   /** True if the user set task IDs. Generated IDs cannot be in use. */
   readonly givenIds: boolean;
+  /** The generated IDs, which mean nothing to the user before the submission. */
+  readonly madeUpIds: ReadonlySet<string>;
   /** Working folders of the tasks, which must be uploaded first. */
   readonly folders: readonly PackedFolder[];
+}
+
+/** Names a task as the subject of an error message. */
+export function nameOfTask({ tasks, madeUpIds, placeOf }: Submission, index: number): string {
+  const id = tasks[index]?.id;
+  return id === undefined || madeUpIds.has(id) ? placeOf(index) : `${placeOf(index)}: ${id}`;
 }
 
 /** Creates tasks from objects with the keys of a file line. @throws UserError */
@@ -41,14 +49,15 @@ function collect(
 ): Omit<Submission, 'placeOf'> {
   const packer = createPacker();
   const arrays = new Map<string, readonly number[]>();
-  let madeUp = 0;
+  const madeUpIds = new Set<string>();
   const newId = (): string => {
-    madeUp += 1;
-    return madeUpId(word);
+    const id = madeUpId(word);
+    madeUpIds.add(id);
+    return id;
   };
   const variable = (name: string): string | undefined => process.env[name];
   const tasks = parse({ wallMs: wallMs(nowMs), newId, variable, pack: packer.pack, arrays });
-  return { tasks, givenIds: madeUp < tasks.length, folders: packer.folders, arrays };
+  return { tasks, givenIds: madeUpIds.size < tasks.length, madeUpIds, folders: packer.folders, arrays };
 }
 
 /**

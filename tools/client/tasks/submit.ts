@@ -1,11 +1,11 @@
 /** Submits tasks: checks all of them against the cluster, uploads their working folders, and adds them to the queue. */
 
 import { freshRuns, missingMembers, refuseUsed } from '../../../aws/tasks/ids.js';
-import { mayNotFit } from '../../../aws/tasks/node-types.js';
 import type { QueueReader } from '../../../aws/tasks/reader.js';
 import { roomOf, whyUnfit } from '../../../aws/tasks/room.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { type Transfer, transferWith } from '../../../aws/transfer.js';
+import { mayNotFit } from '../../../core/tasks/node-types.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { type ClusterAccess, openCluster } from '../open.js';
@@ -14,7 +14,7 @@ import { findUnsupported } from './cluster-features.js';
 import { findTooNew } from './older-cluster.js';
 import { type PutEnd, putTasks } from './put.js';
 import { refuseOtherWork } from './same-work.js';
-import type { Submission } from './submission.js';
+import { nameOfTask, type Submission } from './submission.js';
 import { type PackedFolder, uploadFolder } from './workdir.js';
 
 /** Tasks that the cluster accepts. */
@@ -48,7 +48,7 @@ export async function checkTasks(session: Session, access: ClusterAccess, submis
   const room = await roomOf(session, spec);
   tasks.forEach((task, index) => {
     const problem = whyUnfit(task, spec, room);
-    if (problem !== null) throw new UserError(`${submission.placeOf(index)}: ${task.id} ${problem}`);
+    if (problem !== null) throw new UserError(`${nameOfTask(submission, index)} ${problem}`);
   });
   let { arrays } = submission;
   if (givenIds) {

@@ -40,6 +40,8 @@ export interface ClusterSketch {
   readonly desired: number;
   /** The number of nodes up to which the cluster can scale. Absent: its size is fixed. */
   readonly max?: number;
+  /** What limits the tasks that the cluster accepts. Absent: its size is fixed. */
+  readonly scaling?: z.infer<typeof scalingSketch>;
   readonly onDemandBase: number;
   /** Empty if the deployment selects the instance types. */
   readonly pools: readonly PoolSketch[];
@@ -48,6 +50,10 @@ export interface ClusterSketch {
 
 // The sketch accepts every value, because the deployment reports invalid specs. Null: the template does not set it.
 const numberOrNull = z.number().nullable().catch(null);
+const scalingSketch = z.object({
+  totalVCpuMax: z.number().optional().catch(undefined),
+  targets: z.array(z.object({ metric: z.string() })).catch([]),
+});
 const textOrNull = z.string().nullable().catch(null);
 
 const queueSketch = z.object({
@@ -114,7 +120,7 @@ export function placesOf(
     clusters: specs.map(({ cluster, desired, scaling, launch, workloads }) => ({
       cluster: String(cluster),
       desired: Number(desired),
-      ...(isObject(scaling) ? { max: Number(scaling.max) } : {}),
+      ...(isObject(scaling) ? { max: Number(scaling.max), scaling: scalingSketch.parse(scaling) } : {}),
       ...(isObject(launch) ? sketchLaunch(launch) : { onDemandBase: 0, pools: [] }),
       workloads: listOf(workloads)
         .filter(isObject)

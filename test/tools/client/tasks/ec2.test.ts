@@ -121,5 +121,7 @@ it('rejects a task whose share of GPU memory exceeds each device', async () => {
   expect(on(1)).toBe(
     'needs 32 GiB of GPU memory on 1 GPU, but no node of "web" has such GPUs. The largest one has 16 GiB.',
   );
-  expect(on(5)).toBe('needs 5 GPUs, but a node of "web" has at most 4.');
+  expect(on(5)).toBe(
+    'needs 5 GPUs, but a node of "web" has at most 4. Request fewer, or add larger types to capacity.instanceTypes.',
+  );
 });

@@ -1,25 +1,29 @@
 /** A task is accepted only if one instance type holds all of it. */
 import type { EC2Client } from '@aws-sdk/client-ec2';
 import { expect, it } from 'vitest';
-import { mayNotFit } from '../../../../aws/tasks/node-types.js';
 import { misfit, roomOf } from '../../../../aws/tasks/room.js';
 import type { Spec } from '../../../../core/spec/spec.js';
-import { submissionOf } from '../../../../tools/client/tasks/submission.js';
+import { mayNotFit } from '../../../../core/tasks/node-types.js';
+import { nameOfTask, submissionOf } from '../../../../tools/client/tasks/submission.js';
 import { sdkError } from './fake-queue.js';
 
 interface Cluster {
   readonly types: readonly string[];
   readonly tasks?: object;
+  readonly metric?: string;
   readonly totalVCpuMax?: number;
   /** What EC2 describes. Without it, the call is denied. */
   readonly described?: readonly object[];
 }
 
-async function verdict(line: object, { types, tasks, totalVCpuMax, described }: Cluster): Promise<string> {
+async function verdict(
+  line: object,
+  { types, tasks, totalVCpuMax, described, metric = 'cpu' }: Cluster,
+): Promise<string> {
   const spec = {
     workloads: [{ kind: 'tasks', memoryMiB: null, gpuMemoryMiB: 0, ...tasks }],
     launch: { pools: types.map((instanceType) => ({ instanceType })) },
-    scaling: { totalVCpuMax },
+    scaling: { totalVCpuMax, targets: [{ metric }] },
   } as unknown as Spec;
   const send = async () => {
     if (described !== undefined) return { InstanceTypes: described };
@@ -34,9 +38,10 @@ async function verdict(line: object, { types, tasks, totalVCpuMax, described }: 
 
 const MIXED = { types: ['c7g.4xlarge', 'r7g.2xlarge'] };
 const SMALL = { types: ['m7g.large'] };
+const LAB = { types: ['m7g.large', 'r7g.8xlarge'], metric: 'tasks' };
 const GPUS = { types: ['g5.12xlarge', 'g5.16xlarge'], tasks: { gpuMemoryMiB: 90_000 } };
 const UNKNOWN = { types: ['m7g.large', 'future.huge'] };
-const size = (DefaultVCpus: number) => ({ VCpuInfo: { DefaultVCpus }, MemoryInfo: { SizeInMiB: 8_192 } });
+const size = (DefaultVCpus: number, SizeInMiB = 8_192) => ({ VCpuInfo: { DefaultVCpus }, MemoryInfo: { SizeInMiB } });
 
 it.each<[object, Cluster, string]>([
   [{ cpus: 16 }, MIXED, 'it fits'],
@@ -48,7 +53,11 @@ it.each<[object, Cluster, string]>([
   [{ memory: 6_758 }, SMALL, 'it fits'],
   [{ memory: 6_759 }, SMALL, 'may not fit'],
   [{ memory: 7_680 }, SMALL, 'may not fit'],
-  [{ memory: 7_681 }, SMALL, 'at most 7680 MiB'],
+  [{ memory: 7_681 }, SMALL, 'at most 6758 MiB'],
+  [{ memory: '243GiB' }, LAB, 'at most 248012 MiB (242 GiB)'],
+  [{ memory: '242GiB' }, LAB, 'it fits'],
+  [{ memory: '300GiB' }, { ...LAB, described: [size(2), size(32, 262_144)] }, 'has 242 GiB for tasks'],
+  [{ gpus: 1 }, LAB, 'has no GPU for tasks. Submit it to a cluster with GPUs, or deploy'],
   [{ cpus: 1, memory: 6_759 }, SMALL, 'at most 6758 MiB'],
   [{ cpus: 2, memory: 9_000 }, { ...SMALL, tasks: { memoryMiB: 9_000 } }, 'it fits'],
   [{ cpus: 3 }, { ...SMALL, tasks: { memoryMiB: 9_000 } }, 'has at most 2'],
@@ -60,4 +69,9 @@ it.each<[object, Cluster, string]>([
   [{ cpus: 500 }, { ...UNKNOWN, described: [size(2), size(96)] }, 'has at most 96'],
 ])('judges the task %j on %j', async (line, cluster, expected) => {
   expect(await verdict(line, cluster)).toContain(expected);
+});
+
+it('names a refused task by its ID only if the user has set one', () => {
+  const submission = submissionOf([{ command: ['true'] }, { id: 'mine', command: ['true'] }]);
+  expect([0, 1].map((index) => nameOfTask(submission, index))).toEqual(['Task 1', 'Task 2: mine']);
 });

@@ -1,4 +1,7 @@
-import { describe, expect, it } from 'vitest';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import type { Flags } from '../../../../tools/rehearsal/flags.js';
 import { adaptSpec } from '../../../../tools/rehearsal/stack/adapt-spec.js';
 import { placesOf, type QueueSketch } from '../../../../tools/rehearsal/stack/places.js';
@@ -67,4 +70,26 @@ describe('tasks of a stack', () => {
   it('are optional if there is a service', () => {
     expect(read({}, QUEUE, true)).toBeNull();
   });
+});
+
+it.each([
+  [{ cpus: 33 }, 'needs 33 vCPUs, but a node of "the rehearsal" has at most 32'],
+  [{ cpus: 9 }, 'but capacity.totalVCpuMax of "the rehearsal" is 8'],
+  [{ memory: '250GiB' }, 'at most 248012 MiB'],
+  [{ memory: '300GiB' }, 'has 242 GiB for tasks (its largest instance type)'],
+])('refuses the line %j of a task file before the cluster starts, as a submission would', (line, message) => {
+  const folder = mkdtempSync(join(tmpdir(), 'synkti-task-file-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const taskFile = join(folder, 'tasks.jsonl');
+  writeFileSync(taskFile, JSON.stringify({ command: ['true'], ...line }));
+  const Value = JSON.stringify({
+    ...JSON.parse(spec({})),
+    launch: { pools: ['m7g.large', 'r7g.8xlarge'].map((instanceType) => ({ instanceType, zone: 'us-east-1a' })) },
+    scaling: { max: 4, totalVCpuMax: 8, targets: [{ metric: 'tasks', perNode: 4 }] },
+  });
+  const template = { Resources: { Spec: { Type: 'AWS::SSM::Parameter', Properties: { Value } } } };
+  const [cluster] = placesOf(template, { region: 'us-east-1' }).clusters;
+  if (cluster === undefined) throw new Error('The template has no cluster.');
+  const stack = { cluster, queue: { ...QUEUE, memoryMiB: null, gpuMemoryMiB: 0 } };
+  expect(() => readTasks({ taskFile }, 'seed', '/chain.mjs', stack)).toThrow(message);
 });

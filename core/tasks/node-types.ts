@@ -1,9 +1,9 @@
 /** Decides whether one of a cluster's instance types holds a whole task: its vCPUs, its memory, and its GPUs. */
-import { assignDevices, idleDevices } from '../../core/gpus.js';
-import { fits } from '../../core/resources.js';
-import { type InstanceSize, instanceSize, taskCapacity } from '../../core/scaling/instance-sizes.js';
-import { type TaskSpec, taskGpuRequest, taskResources } from '../../core/tasks/queue/task.js';
-import { countText, showMiB } from '../../core/text/format.js';
+import { assignDevices, idleDevices } from '../gpus.js';
+import { fits } from '../resources.js';
+import { type InstanceSize, instanceSize, taskCapacity } from '../scaling/instance-sizes.js';
+import { countText, showMiB } from '../text/format.js';
+import { type TaskSpec, taskGpuRequest, taskResources } from './queue/task.js';
 
 export interface NodeType extends Omit<InstanceSize, 'gpuMemoryMiB'> {
   /** The memory of each GPU in MiB. It is empty if that is unknown. */
@@ -15,7 +15,21 @@ export interface AllowedTypes {
   /** The memory that `Workload.tasks` gives to tasks on every node. Null: it depends on the type. */
   readonly memoryMiB: number | null;
   readonly totalVCpuMax?: number | undefined;
+  /** True if the cluster scales with its tasks, so that it selects the size of each node for them. */
+  readonly followsQueue?: boolean | undefined;
 }
+
+/** @param scaling absent if the cluster has a fixed number of nodes */
+export const allowedTypes = (
+  types: readonly NodeType[],
+  memoryMiB: number | null,
+  scaling?: { readonly totalVCpuMax?: number | undefined; readonly targets: readonly { readonly metric: string }[] },
+): AllowedTypes => ({
+  types,
+  memoryMiB,
+  totalVCpuMax: scaling?.totalVCpuMax,
+  followsQueue: scaling?.targets.some(({ metric }) => metric === 'tasks'),
+});
 
 /** Memory in MiB that an agent reserves for the system if the spec sets no limit for tasks. */
 export const LEFT_FREE_MIB = 512;
@@ -29,9 +43,18 @@ export function namedTypes(names: readonly string[]): readonly NodeType[] | null
 
 const certainMiB = (type: NodeType): number => taskCapacity({ ...type, gpuMemoryMiB: 0 }).memoryMiB;
 
-/** Earlier releases accept a task up to the memory that a node could have free at best, so that limit stays without `cpus`. */
-const memoryLimitMiB = (task: TaskSpec, type: NodeType, { memoryMiB }: AllowedTypes): number =>
-  memoryMiB ?? (task.cpus === undefined ? type.memoryMiB - LEFT_FREE_MIB : certainMiB(type));
+/** Returns the most memory that a task can count on. */
+export const mostMemoryMiB = ({ types, memoryMiB }: AllowedTypes): number =>
+  memoryMiB ?? Math.max(...types.map(certainMiB));
+
+/**
+ * Earlier releases accept a task up to the memory that a node could have free at best, so that limit stays without
+ * `cpus`. But a cluster that selects among several sizes would never launch a large node for such a task.
+ */
+function memoryLimitMiB(task: TaskSpec, type: NodeType, { memoryMiB, types, followsQueue }: AllowedTypes): number {
+  const isSized = followsQueue === true && types.some(({ vCpus, gpus }) => vCpus !== type.vCpus || gpus !== type.gpus);
+  return memoryMiB ?? (task.cpus === undefined && !isSized ? type.memoryMiB - LEFT_FREE_MIB : certainMiB(type));
+}
 
 function typesHolding(task: TaskSpec, allowed: AllowedTypes): readonly NodeType[] {
   // Without any GPU type, `gpuMemory` of the workload alone decides: see misfit.
@@ -69,8 +92,8 @@ export function whyNoType(task: TaskSpec, allowed: AllowedTypes, cluster: string
     ...(work.gpus ? [countText(work.gpus, 'GPU')] : []),
     ...(gpuMemoryMiB > 0 ? [`${showMiB(gpuMemoryMiB)} of GPU memory`] : []),
   ];
-  const mostMiB = Math.max(...withCpus.map((type) => memoryLimitMiB(task, type, allowed)));
-  const limit = memoryMiB > mostMiB ? ` Such a task can have at most ${mostMiB} MiB.` : '';
+  const mostMiB = mostMemoryMiB({ ...allowed, types: withCpus });
+  const limit = memoryMiB > mostMiB ? ` Such a task can have at most ${mostMiB} MiB (${showMiB(mostMiB)}).` : '';
   return `needs ${needs.join(' and ')}, but no instance type of "${cluster}" has that much for tasks.${limit} Request less, ${wayOut}`;
 }
 
