@@ -1,5 +1,6 @@
 import type { MeasuredLoad, ScalingMetric, SizeChange, SizeReason, Spec } from '../spec/spec.js';
 import { countText, elapsedText, timeText } from '../text/format.js';
+import { catalogOf } from './node-sizes.js';
 import { isMetric } from './size.js';
 
 export const LOAD_UNITS: Readonly<Record<ScalingMetric, string>> = {
@@ -30,7 +31,12 @@ export function scalingText(spec: Spec, load: readonly MeasuredLoad[], nowMs: nu
     last === null || sizeChange === undefined
       ? ''
       : ` Last change: from ${last.from} to ${countText(desired, 'slot')} ${elapsedText(nowMs - sizeChange.atMs)} ago, ${last.reason}.`;
-  return `Scales from ${min} to ${countText(max, 'slot')}: ${desired} desired. Target per node: ${texts(targets)}. Measured: ${texts(load)}.${pinned}${change}`;
+  // The sizer then follows what the tasks need, and neither a target nor a mean per node says anything about that.
+  const isSized = catalogOf(spec)?.isMixed === true && targets.length === 1;
+  const rule = isSized
+    ? 'Nodes are sized for what the tasks need.'
+    : `Target per node: ${texts(targets)}. Measured: ${texts(load)}.`;
+  return `Scales from ${min} to ${countText(max, 'slot')}: ${desired} desired. ${rule}${pinned}${change}`;
 }
 
 /** The last change of the number of slots, for logs; null: there was none. */

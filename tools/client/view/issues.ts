@@ -2,6 +2,7 @@
 
 import { repairText } from '../../../core/release/repair-tag.js';
 import { neededAfterLoss, poolName, possibleLossesOf } from '../../../core/safety/check.js';
+import { scaledTasks } from '../../../core/scaling/node-sizes.js';
 import { attemptCapacityType } from '../../../core/slots/launch.js';
 import { isBootOverdue, partitionedNodes } from '../../../core/slots/nodes.js';
 import { isSpotQuota } from '../../../core/slots/refusal.js';
@@ -56,25 +57,38 @@ const bootFailures = ({ bootFailures: failures = [] }: Pick<Answers, 'bootFailur
     return { ...issueOf('boot-failure', text), slots: [slot], nodes: [instanceId], cause, command };
   });
 
-function slotIssues({ slots, atMs, spec }: Observed): Issue[] {
-  const nothing = spec.desired > 0 && !slots.some(({ state }) => state === 'serving');
+/** Such a cluster has only the nodes that its tasks need now, and nobody waits for a response from them. */
+const isBatch = (spec: Spec): boolean =>
+  scaledTasks(spec) !== null && spec.workloads.every(({ kind }) => kind === 'tasks');
+
+/** True if a slot of a batch cluster is on its usual way to a node, which is no outage. */
+function isFilling({ state, hint, emptySinceMs }: SlotRow, { spec, atMs }: Observed): boolean {
+  if (!isBatch(spec) || (hint?.attempt ?? 0) > 0) return false;
+  if (state !== 'empty') return state === 'starting' || state === 'leaving';
+  return atMs - Math.max(emptySinceMs ?? 0, spec.sizeChange?.atMs ?? 0) < spec.policy.bootTimeoutMs;
+}
+
+function slotIssues(view: Observed): Issue[] {
+  const { slots, atMs, spec } = view;
+  const nothing = spec.desired > 0 && !slots.some((row) => row.state === 'serving' || isFilling(row, view));
   const text = `None of the ${countText(spec.desired, 'slot')} serves.`;
   const record = (row: SlotRow): string => slotRecordText(row, spec.launch.onDemandAfter);
   return [
     ...(nothing ? [issueOf('nothing-serves', text)] : []),
     ...slots.flatMap((row) => {
       const found = duplicates(row);
+      const level = isFilling(row, view) ? ({ level: 'waiting' } as const) : {};
       if (row.state === 'empty') {
         const since = row.emptySinceMs === null ? '' : ` for ${elapsedText(atMs - row.emptySinceMs)}`;
         const text = `Slot ${row.slot} is empty${since}${record(row)}.`;
         // Most empty slots are filled within seconds.
         const isStuck = (row.hint?.attempt ?? 0) > 0;
         const why = isStuck ? { cause: `No node${record(row)}.`, command: 'synkti doctor' } : {};
-        found.push({ ...issueOf('empty-slot', text), slots: [row.slot], ...why });
+        found.push({ ...issueOf('empty-slot', text), slots: [row.slot], ...why, ...level });
       }
       if (row.state === 'leaving') {
         const text = `Slot ${row.slot} will be empty soon: ${row.nodes.map(idOf).join(', ')} drains and has no replacement yet${record(row)}.`;
-        found.push(issueOf('leaving', text, row.nodes));
+        found.push({ ...issueOf('leaving', text, row.nodes), ...level });
       }
       return found;
     }),
@@ -171,7 +185,7 @@ function capacity(view: Observed): Issue[] {
   const [worst, ...others] = possibleLossesOf(safetyView(view))
     .filter(({ missing }) => missing > 0)
     .sort((a, b) => b.missing - a.missing || (a.pool < b.pool ? -1 : 1));
-  if (worst !== undefined && serving.length > 1) {
+  if (worst !== undefined && serving.length > 1 && !isBatch(spec)) {
     const rows = serving.filter(({ node }) => node.lifecycle === 'spot' && poolName(node) === worst.pool);
     const more = others.length === 0 ? '' : ` The same applies to ${countText(others.length, 'other pool')}.`;
     const what = `If EC2 interrupts the ${countText(rows.length, 'spot node')} in ${worst.pool}`;
