@@ -36,7 +36,7 @@ const alarms = (nodes: readonly OpsNode[], spec: Partial<Spec>, answers: Partial
 describe('the status of a cluster that only runs tasks and scales with them', () => {
   it('has no alarm during a start from zero, or while the only node drains', () => {
     expect(alarms([], batch(1))).toEqual([]);
-    expect(alarms([opsNode(0, 1, { phase: 'booting', launchTimeMs: wallMs(NOW_MS - 5_000) })], batch(1))).toEqual([]);
+    expect(alarms([opsNode(0, 1, { phase: null, launchTimeMs: wallMs(NOW_MS - 5_000) })], batch(1))).toEqual([]);
     expect(alarms([opsNode(0, 1, { phase: 'draining' })], batch(1))).toEqual([]);
   });
 
