@@ -5,7 +5,16 @@
 import type { TemporaryClusterOptions } from './tools/temporary/options.js';
 import type { AwsOptions } from './tools/temporary/options-aws.js';
 import type { SubmitOptions } from './tools/temporary/submit.js';
-import type { TaskOptions, TaskResult, TemporaryCluster, TemporaryClusterSummary } from './tools/temporary/types.js';
+import type { TaskQueryOptions } from './tools/temporary/tasks.js';
+import type {
+  TaskCancellation,
+  TaskLog,
+  TaskOptions,
+  TaskResult,
+  TaskStatus,
+  TemporaryCluster,
+  TemporaryClusterSummary,
+} from './tools/temporary/types.js';
 import type { WaitOptions } from './tools/temporary/wait.js';
 
 export * from './lib/index.js';
@@ -13,10 +22,14 @@ export { TemporaryClusterError, type TemporaryClusterErrorCode } from './tools/t
 export type { OnSignal, TemporaryClusterOptions } from './tools/temporary/options.js';
 export type { AwsOptions } from './tools/temporary/options-aws.js';
 export type { SubmitOptions } from './tools/temporary/submit.js';
+export type { TaskQueryOptions } from './tools/temporary/tasks.js';
 export type {
   Owner,
+  TaskCancellation,
+  TaskLog,
   TaskOptions,
   TaskResult,
+  TaskStatus,
   TemporaryCluster,
   TemporaryClusterSummary,
   TemporaryNode,
@@ -24,7 +37,7 @@ export type {
 export type { WaitOptions } from './tools/temporary/wait.js';
 
 /**
- * Creates and lists temporary clusters, and submits batch tasks, from a program.
+ * Creates and lists temporary clusters, and submits and manages batch tasks, from a program.
  *
  * await using cluster = await Synkti.createTemporaryCluster({
  *       nodes: 4,
@@ -68,5 +81,36 @@ export const Synkti = {
   async waitForTasks(ids: readonly string[], options: WaitOptions = {}): Promise<TaskResult[]> {
     const { waitForTasks } = await import('./tools/temporary/index.js');
     return waitForTasks(ids, options);
+  },
+
+  /**
+   * Returns the states of the tasks or arrays with these IDs, in their order. One call for many IDs is much faster than
+   * a call for each.
+   *
+   * @throws TemporaryClusterError
+   */
+  async describeTasks(ids: readonly string[], options: TaskQueryOptions = {}): Promise<TaskStatus[]> {
+    const { describeTasks } = await import('./tools/temporary/index.js');
+    return describeTasks(ids, options);
+  },
+
+  /**
+   * Cancels the tasks with these IDs, and of an array those that have not ended.
+   *
+   * @throws TemporaryClusterError
+   */
+  async cancelTasks(ids: readonly string[], options: TaskQueryOptions = {}): Promise<TaskCancellation[]> {
+    const { cancelTasks } = await import('./tools/temporary/index.js');
+    return cancelTasks(ids, options);
+  },
+
+  /**
+   * Returns the logs of the tasks or arrays with these IDs, also of those that still run.
+   *
+   * @throws TemporaryClusterError
+   */
+  async getTaskLogs(ids: readonly string[], options: TaskQueryOptions = {}): Promise<TaskLog[]> {
+    const { getTaskLogs } = await import('./tools/temporary/index.js');
+    return getTaskLogs(ids, options);
   },
 } as const;

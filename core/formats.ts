@@ -41,6 +41,8 @@ export const FORMAT = {
   unsavedReport: 1,
   /** S3 `index/`: tasks/queue/journal-index.ts. */
   journalIndex: 1,
+  /** S3 `logs/`: tasks/queue/live-log.ts. */
+  liveLog: 1,
   /** Envelope of all messages between nodes: gossip/keyring.ts. Nodes with different versions cannot communicate. */
   gossip: 2,
 } as const;

@@ -7,9 +7,16 @@
  *     3. repairs the cluster's slots (core/fallback/reconcile.ts)
  *     4. looks for missing container images (core/fallback/images.ts), and writes the cluster's metrics
  *     5. publishes events, and renews the working folders of open tasks
+ *     6. adds the tasks that have ended to their index (aws/tasks/index-update.ts)
  */
 
 import { endingAt, runScript } from '../aws/fallback/run.js';
+import { pause } from '../aws/pause.js';
+import { PersistentS3Client } from '../aws/persistent-s3.js';
+import { NODE_RETRIES } from '../aws/retry.js';
+import { s3Options } from '../aws/s3.js';
+import { updateIndex } from '../aws/tasks/index-update.js';
+import { type QueueStore, queueStore } from '../aws/tasks/store.js';
 import type { ClusterSnapshot } from '../core/fallback/action.js';
 import { imagesMissing } from '../core/fallback/cluster-events.js';
 import { type ReconciliationResult, readCost, reconcile } from '../core/fallback/functions.js';
@@ -23,9 +30,11 @@ import { renewWorkdirs } from '../core/fallback/workdirs.js';
 import { loadPercent, measuredLoad } from '../core/scaling/measured.js';
 import { lastChange } from '../core/scaling/text.js';
 import type { Spec } from '../core/spec/spec.js';
+import { messageOf } from '../core/text/error-message.js';
 import { after, type MonoMs } from '../core/time.js';
 import { SECOND_MS } from '../core/units.js';
 import { callDeadline, type HandlerParts, type LambdaContext, lambdaHandler, readCluster } from './host.js';
+import { environmentCredentials } from './settings.js';
 import { countActionResults, type Telemetry } from './telemetry.js';
 
 /** How long to retry reading the cluster. */
@@ -33,8 +42,13 @@ const READ_RETRY_MS = 45 * SECOND_MS;
 /** The time reserved for writing the log and the metrics. */
 const LOG_RESERVE_MS = 5 * SECOND_MS;
 
+interface ReconcilerParts extends HandlerParts {
+  /** Opens the task queue in a bucket. Without it, the index of ended tasks stays as it is. */
+  readonly openQueue?: (bucket: string) => QueueStore;
+}
+
 export const createReconcilerHandler =
-  (parts: HandlerParts) =>
+  (parts: ReconcilerParts) =>
   async (event: unknown, context: LambdaContext): Promise<void> => {
     const { telemetry, clock, settings } = parts;
     const start = clock();
@@ -67,6 +81,7 @@ export const createReconcilerHandler =
     }
     const events = [...reconciliation.events, ...imagesMissing(missing, clock().wallMs)];
     await runHousekeeping(partsWithCutoff, spec, events, cutoffMs);
+    await indexTasks(parts, spec, cutoffMs);
 
     // Throwing makes a configuration error show up in the function's error metric. The next run tries again.
     const { retryError } = assess(reconciliation.results);
@@ -170,4 +185,32 @@ async function runHousekeeping(
   if (renewalError !== null) telemetry.log('warn', 'workdirs-not-renewed', { error: renewalError });
 }
 
-export const handler = lambdaHandler('reconciler', createReconcilerHandler);
+/** The time reserved for writing the index, after the journals have been read. */
+const INDEX_RESERVE_MS = 20 * SECOND_MS;
+
+/** An error is only logged. Readers still find every task, and the next run continues. */
+async function indexTasks(
+  { openQueue, clock, telemetry }: ReconcilerParts,
+  spec: Spec,
+  untilMs: MonoMs,
+): Promise<void> {
+  const leftMs = (): number => untilMs - clock().nowMs;
+  const hasTime = (): boolean => leftMs() > INDEX_RESERVE_MS;
+  if (openQueue === undefined || !spec.workloads.some(({ kind }) => kind === 'tasks') || !hasTime()) return;
+  const timeout = new AbortController();
+  const error = await Promise.race([
+    updateIndex(openQueue(spec.bucket), { hasTime }).then(() => null, messageOf),
+    pause(leftMs(), timeout.signal).then(() => 'The time of the function is over.'),
+  ]);
+  timeout.abort();
+  if (error !== null) telemetry.log('warn', 'tasks-not-indexed', { error });
+}
+
+/** A request gives up within this time, so that one slow answer leaves time for the others. */
+const S3_RETRIES = { ...NODE_RETRIES, giveUpMs: { read: 10 * SECOND_MS, write: 10 * SECOND_MS } };
+
+export const handler = lambdaHandler('reconciler', (parts) => {
+  const config = { region: parts.settings.region, credentials: async () => environmentCredentials(process.env) };
+  const s3 = new PersistentS3Client(s3Options(config, 1), S3_RETRIES);
+  return createReconcilerHandler({ ...parts, openQueue: (bucket) => queueStore(s3, bucket) });
+});

@@ -14,6 +14,7 @@ import type { TasksOptions } from './tasks-options.js';
 /** Prefix of all objects in the queue. */
 const TASKS = 'tasks/';
 const ENDED = 'tasks/ended/';
+const INDEX = 'tasks/index/';
 const UNSAVED = 'tasks/unsaved/';
 /** Prefixes of records, reports, logs, and output folders of tasks. */
 const KEPT: readonly string[] = [ENDED, 'tasks/failed/', 'tasks/logs/', 'tasks/outputs/', UNSAVED];
@@ -34,7 +35,7 @@ export const taskPermissions = (bucket: s3.IBucket, options: TasksOptions): read
   ...(options.images ?? []).flatMap(({ repository }) => pullPermissions(repository)),
 ];
 
-/** Lets the reconciler publish the events of tasks, and keep the working folders of open tasks. */
+/** Lets the reconciler publish the events of tasks, index those that have ended, and keep the working folders of open tasks. */
 export const reconcilerTaskPermissions = (bucket: s3.IBucket): readonly Permission[] => [
   allow(
     'TaskRecords',
@@ -44,6 +45,9 @@ export const reconcilerTaskPermissions = (bucket: s3.IBucket): readonly Permissi
       wildcards: 'Each object has the records of one or several tasks.',
     },
   ),
+  allow('IndexTasks', ['s3:GetObject', 's3:PutObject'], [bucket.arnForObjects(`${INDEX}*`)], {
+    wildcards: 'The index of ended tasks has 65 objects.',
+  }),
   allow('RenewWorkdirs', ['s3:GetObject', 's3:PutObject'], [bucket.arnForObjects(`${WORKDIRS}*`)], {
     wildcards: 'The key of a working folder is its digest, which nodes verify.',
   }),
@@ -89,7 +93,7 @@ export function grantSubmit(cluster: ISynktiCluster, grantee: iam.IGrantable): i
     resourceName: attributesParameterName(cluster.clusterName).slice(1),
   });
   const reads = objects(TASKS);
-  const puts = objects('tasks/open/', 'tasks/submitted', 'tasks/lease/', 'tasks/ended/', WORKDIRS);
+  const puts = objects('tasks/open/', 'tasks/submitted', 'tasks/lease/', 'tasks/ended/', INDEX, WORKDIRS);
   const deletes = objects('tasks/open/', 'tasks/checkpoints/');
   const allow = (actions: string[], resourceArns: string[], more: Partial<iam.CommonGrantOptions> = {}): iam.Grant =>
     iam.Grant.addToPrincipal({ grantee, actions, resourceArns, ...more });

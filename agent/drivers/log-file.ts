@@ -8,6 +8,7 @@
 import { closeSync, existsSync, fstatSync, ftruncateSync, mkdirSync, openSync, readSync, writeFileSync } from 'node:fs';
 import { open, readdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import type { LogPlace } from '../../core/tasks/queue/live-log.js';
 import { MAX_TAIL } from '../../core/tasks/queue/task.js';
 import { MIB } from '../../core/units.js';
 
@@ -105,8 +106,21 @@ export async function readTail(path: string): Promise<{ tail: string; longLog: b
   return { tail: text.slice(-MAX_TAIL), longLog: !current.isWholeFile || rotated.length > 0 };
 }
 
+/** Returns the last bytes of a log, also from before its rotation, with the place at which they end. */
+export async function readRecent(path: string, maxBytes: number): Promise<LogPlace & { readonly bytes: Buffer }> {
+  const rotatedAt = async () => Math.round((await stat(rotatedPath(path)).catch(() => null))?.mtimeMs ?? 0);
+  const part = await rotatedAt();
+  const current = await readEnd(path, maxBytes);
+  const rotated = await readEnd(rotatedPath(path), maxBytes - current.bytes.length);
+  if (part !== (await rotatedAt())) return readRecent(path, maxBytes);
+  return { part, endByte: current.endByte, bytes: Buffer.concat([rotated.bytes, current.bytes]) };
+}
+
 /** Reads up to `maxBytes` from the end of a file. A file that is missing or unreadable counts as empty. */
-async function readEnd(path: string, maxBytes: number): Promise<{ bytes: Buffer; isWholeFile: boolean }> {
+async function readEnd(
+  path: string,
+  maxBytes: number,
+): Promise<{ bytes: Buffer; isWholeFile: boolean; endByte: number }> {
   try {
     const { size } = await stat(path);
     const length = Math.min(size, maxBytes);
@@ -114,11 +128,15 @@ async function readEnd(path: string, maxBytes: number): Promise<{ bytes: Buffer;
     try {
       const buffer = Buffer.alloc(length);
       const { bytesRead } = await handle.read(buffer, 0, length, size - length);
-      return { bytes: buffer.subarray(0, bytesRead), isWholeFile: size <= maxBytes };
+      return {
+        bytes: buffer.subarray(0, bytesRead),
+        isWholeFile: size <= maxBytes,
+        endByte: size - length + bytesRead,
+      };
     } finally {
       await handle.close();
     }
   } catch {
-    return { bytes: Buffer.alloc(0), isWholeFile: true };
+    return { bytes: Buffer.alloc(0), isWholeFile: true, endByte: 0 };
   }
 }

@@ -1,6 +1,7 @@
 /**
  * Watches a running task. It tells the worker when the task replaces its checkpoint marker, how large the checkpoint
  * folder is, and what the program has used. It logs a warning when a process uses more memory than its task declared.
+ * It also keeps the copy of the task's log in the bucket up to date.
  */
 import { type FSWatcher, watch } from 'node:fs';
 import type { Usage } from '../../core/tasks/queue/task.js';
@@ -8,13 +9,14 @@ import { SECOND_MS } from '../../core/units.js';
 import type { Checkpoints } from './checkpoint.js';
 import type { ExecutionFolders } from './execution-folders.js';
 import type { ExecutionOptions } from './execution-options.js';
+import { LiveLog } from './live-log.js';
 import { readMarker } from './marker.js';
 import type { Program } from './program.js';
 import { sampleIntervalMs } from './usage.js';
 
 interface MonitorOptions
-  extends Pick<ExecutionFolders, 'markerFolder' | 'markerPath'>,
-    Pick<ExecutionOptions, 'spec' | 'fencingToken' | 'log' | 'onEvent'> {
+  extends Pick<ExecutionFolders, 'markerFolder' | 'markerPath' | 'logPath'>,
+    Pick<ExecutionOptions, 'spec' | 'fencingToken' | 'log' | 'onEvent' | 'transfer'> {
   readonly task: string;
   readonly program: Program;
   /** The execution's checkpoints, or null if the task has no checkpoint folder. */
@@ -30,6 +32,7 @@ const MIN_PAUSE_FACTOR = 20;
 export class Monitor {
   readonly #options: MonitorOptions;
   readonly #markerWatcher: FSWatcher | null;
+  readonly #liveLog: LiveLog;
   #pollTimer: NodeJS.Timeout | undefined;
   #pollIntervalMs = POLL_MS;
   #lastMarkerId: string | null = null;
@@ -46,6 +49,7 @@ export class Monitor {
   constructor(options: MonitorOptions) {
     this.#options = options;
     this.#markerWatcher = options.checkpoints === null ? null : this.#watchMarker();
+    this.#liveLog = new LiveLog(options);
     this.#schedulePoll(0);
     this.#scheduleSample(0);
   }
@@ -65,6 +69,7 @@ export class Monitor {
   /** Stops watching, after the program has ended. */
   async close(): Promise<void> {
     clearTimeout(this.#sampleTimer);
+    this.#liveLog.close();
     this.#options.checkpoints?.onProgramEnded();
     // The task may have replaced its marker just before it exited.
     await this.#checkMarker();

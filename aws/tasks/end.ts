@@ -23,7 +23,7 @@ import { inParallel } from '../parallel.js';
 import type { QueueStore } from './store.js';
 import { finalLease, type State, type TaskView } from './view.js';
 
-type CancelEnd =
+export type CancelEnd =
   | { readonly type: 'canceled'; readonly wasRunning: boolean }
   /** The task ended by itself, before or during the call. */
   | { readonly type: 'ended'; readonly state: State }
@@ -36,8 +36,8 @@ const TRIES = 10;
 const JOURNAL_TASKS = 500;
 
 /**
- * Cancels open tasks, and returns the results in the same order. The records of many tasks share a journal, because each
- * later command reads all journals.
+ * Cancels open tasks, and returns the results in the same order. The records of many tasks share a journal, because a
+ * list of all tasks reads all journals.
  */
 export async function cancelTasks(
   store: QueueStore,

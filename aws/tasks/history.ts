@@ -43,6 +43,9 @@ interface Journal {
  */
 const FAR_BEHIND_JOURNALS = 200;
 
+/** The time of a submission is not that of S3. */
+const SKEW_MS = 60_000;
+
 export class TaskHistory {
   readonly #store: QueueStore;
   #mayRepair: boolean;
@@ -85,9 +88,9 @@ export class TaskHistory {
       const named = runs.filter((run) => isNamed(run, ids));
       if (named.length > 0) indexed.set(key, [...(indexed.get(key) ?? []), ...named]);
     }
-    const fromMs = Math.max(head.untilMs, sinceMs);
+    const fromMs = Math.max(head.untilMs, sinceMs - SKEW_MS);
     const listing = await listJournals(this.#store, fromMs === 0 ? ENDED : journalsAfter(fromMs));
-    const newer = listing.entries.filter(({ modifiedMs }) => modifiedMs >= head.untilMs);
+    const newer = listing.entries.filter(({ modifiedMs }) => modifiedMs >= fromMs);
     const recent = new Map(await inParallel(newer, async ({ key }) => [key, await this.#read(key)] as const));
     await this.#repair(newer, listing.nowMs, recent);
     const recentIds = [...recent.values()].flatMap(({ views }) => views.map(({ id }) => id));

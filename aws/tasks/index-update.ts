@@ -81,8 +81,7 @@ export async function updateIndex(store: QueueStore, options: IndexOptions = {})
   const expired = new Set([...indexed].filter((key) => !listed.has(key)));
   const isNew = ({ key, modifiedMs }: StoreEntry): boolean =>
     modifiedMs >= head.untilMs || (checks && !indexed.has(key));
-  const due = entries.filter((entry) => isNew(entry) && isSettled(entry, nowMs));
-  due.sort((a, b) => a.modifiedMs - b.modifiedMs);
+  const due = entries.filter(isNew).sort((a, b) => a.modifiedMs - b.modifiedMs);
 
   const journals = await readRuns(store, due, options);
   const added = byShard(journals);
@@ -99,7 +98,7 @@ export async function updateIndex(store: QueueStore, options: IndexOptions = {})
   const next = due[journals.size];
   const names = [...journals.values()].flat().map(({ id, array }) => array ?? id);
   const body = writeHead({
-    untilMs: Math.max(head.untilMs, next?.modifiedMs ?? nowMs - SETTLED_MS),
+    untilMs: Math.max(head.untilMs, Math.min(next?.modifiedMs ?? nowMs, nowMs - SETTLED_MS)),
     checkedMs: checks && next === undefined ? nowMs : head.checkedMs,
     shards: [...new Set([...head.shards, ...changed])].sort((a, b) => a - b),
     latest: [...new Set([...names.reverse(), ...head.latest])].slice(0, MAX_LATEST),

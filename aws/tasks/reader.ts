@@ -24,7 +24,7 @@ import { inParallel } from '../parallel.js';
 import { type HistoryOptions, TaskHistory } from './history.js';
 import { byName } from './ids.js';
 import type { QueueStore } from './store.js';
-import { isFinal, moreRecent, openView, readJournal, type TaskView } from './view.js';
+import { moreRecent, openView, readJournal, type TaskView } from './view.js';
 
 export interface Snapshot {
   /** One entry for each run, sorted by ID and run. */
@@ -46,7 +46,7 @@ export interface QueueReader {
   /** With names, it returns at least their runs, and the number of requests does not depend on the history. */
   read(names?: readonly string[]): Promise<Snapshot>;
   /** Reads the tasks that are not archived yet. */
-  readOpen(): Promise<Pick<Snapshot, 'tasks' | 'problems' | 'nowMs'>>;
+  readOpen(): Promise<Omit<Snapshot, 'leftovers'>>;
   /**
    * Returns the last run of each task that a name stands for, which is none if the name is unknown. It needs the same
    * few requests for an archived array of any size.
@@ -70,20 +70,20 @@ export function queueReader(store: QueueStore, leaseMs: number, options: History
   }
 
   async function readNamed(names: readonly string[]): Promise<Snapshot> {
-    const { views, leased, openIds, problems, nowMs } = await readQueue(idsIn(names));
+    const ids = idsIn(names);
+    const { views, leased, openIds, problems, nowMs } = await readQueue(ids);
     // The record of a failed task precedes its journal, and lets the user retry the task at once.
     const failed = await inParallel(
       views.filter(({ state }) => state === 'failed'),
       async (view) => readJournal((await store.get(failedKey(view)))?.body ?? ''),
     );
-    // Whoever waits for runs has no need for the history until one of them ends.
-    const unfinished = new Set(views.flatMap(({ key, state }) => (isFinal(state) ? [] : key)));
-    const ids = idsIn(names.filter((name) => !unfinished.has(name)));
-    const ended = ids.size === 0 ? { runs: [], problems: [], otherIds: [] } : await history.records(ids);
+    const ended = await history.records(ids);
     for (const problem of ended.problems) note(problems, problem);
     const tasks = merged([...views, ...ended.runs, ...failed.flat()]);
+    // Only for these IDs does a missing record mean that there is none.
+    const searched = new Set([...ids, ...tasks.flatMap(({ id, array }) => (ids.has(array ?? '') ? id : []))]);
     const leftovers = leftoversOf(
-      leased.filter(({ id }) => ids.has(id)),
+      leased.filter(({ id }) => searched.has(id)),
       tasks,
     );
     return { tasks, leftovers, problems, nowMs, otherIds: [...openIds, ...ended.otherIds] };

@@ -11,7 +11,7 @@
  */
 import { createHash } from 'node:crypto';
 import { BOUNDS } from '../../core/tasks/queue/fields.js';
-import { leaseKey, OPEN, openKey, parseOpenKey } from '../../core/tasks/queue/keys.js';
+import { leaseKey, OPEN, type OpenEntry, openKey, parseOpenKey } from '../../core/tasks/queue/keys.js';
 import { taskFrom } from '../../core/tasks/queue/submission.js';
 import {
   EXECUTION_VARIABLE,
@@ -25,13 +25,14 @@ import {
 import { UserError } from '../../core/text/user-error.js';
 import { wallMs } from '../../core/time.js';
 import { inParallel } from '../parallel.js';
-import { endEarlierRuns, journalsSince } from './earlier-runs.js';
+import { endEarlierRuns } from './earlier-runs.js';
 import { endTask } from './end.js';
+import { TaskHistory } from './history.js';
 import { wordIn } from './ids.js';
 import { isOutputLost } from './output.js';
 import { answerFor } from './state-result.js';
 import type { QueueStore } from './store.js';
-import { readJournal } from './view.js';
+import { readJournal, type TaskView } from './view.js';
 
 const TOKENS = 'states/';
 
@@ -132,8 +133,12 @@ async function hasOtherState(
 /** Answers the states of the tasks in a journal. */
 export async function answerStates(parts: StatesParts, journal: string): Promise<void> {
   const stored = await parts.store.get(journal);
+  await answerAll(parts, readJournal(stored?.body ?? ''));
+}
+
+async function answerAll(parts: StatesParts, records: readonly TaskView[]): Promise<void> {
   const errors: unknown[] = [];
-  await inParallel(readJournal(stored?.body ?? ''), async ({ spec, lease }) => {
+  await inParallel(records, async ({ spec, lease }) => {
     if (lease === null || spec?.environment[EXECUTION_VARIABLE] === undefined) return;
     // One state must not delay the others.
     await answer(parts, lease, spec).catch((error: unknown) => errors.push(error));
@@ -148,7 +153,7 @@ export async function answerStates(parts: StatesParts, journal: string): Promise
 export async function checkStates(parts: StatesParts, execution: string | null, stoppedMs = 0): Promise<void> {
   const { store, tell, nowMs } = parts;
   const { entries } = await store.list(TOKENS);
-  const lost: number[] = [];
+  const lost: OpenEntry[] = [];
   await inParallel(entries, async ({ key, modifiedMs }) => {
     if (execution !== null && !key.includes(`-${digest(execution)}-`)) return;
     const found = await waiting(store, key);
@@ -158,11 +163,13 @@ export async function checkStates(parts: StatesParts, execution: string | null, 
       // Nodes archive the task.
       await endTask(store, task, nowMs());
       await store.remove([key]);
-    } else if ((await store.get(found.open)) === null) lost.push(task.submittedMs);
+    } else if ((await store.get(found.open)) === null) lost.push(task);
   });
   if (lost.length === 0) return;
   // These tasks are in a journal, but its event was lost.
-  for (const key of await journalsSince(store, Math.min(...lost))) await answerStates(parts, key);
+  const sinceMs = Math.min(...lost.map(({ submittedMs }) => submittedMs));
+  const { runs } = await new TaskHistory(store).records(new Set(lost.map(({ id }) => id)), sinceMs);
+  await answerAll(parts, runs);
 }
 
 /**

@@ -5,6 +5,7 @@
 import {
   DeleteObjectsCommand,
   GetObjectCommand,
+  type GetObjectCommandOutput,
   type ListObjectsV2CommandInput,
   PutObjectCommand,
   type S3Client,
@@ -84,11 +85,13 @@ export function queueStore(client: S3Client, bucket: string, pageKeys = PAGE_KEY
     return { entries, nowMs };
   }
 
-  async function open(key: string) {
+  async function open(key: string, isRetry = false): Promise<GetObjectCommandOutput | null> {
     try {
       return await client.send(new GetObjectCommand({ Bucket: bucket, Key: key }));
     } catch (error) {
       if (await isAbsent(client, bucket, key, error)) return null;
+      // The object may have been created just after the 403 that stood for its absence.
+      if (isForbidden(error) && !isRetry) return open(key, true);
       throw error;
     }
   }
@@ -146,11 +149,14 @@ export function queueStore(client: S3Client, bucket: string, pageKeys = PAGE_KEY
  */
 export async function isAbsent(client: S3Client, bucket: string, key: string, error: unknown): Promise<boolean> {
   if (isNotFound(classify(error))) return true;
-  // The response to a HEAD request has no body with a code.
-  if ((error as Partial<S3ServiceException> | null)?.$metadata?.httpStatusCode !== 403) return false;
+  if (!isForbidden(error)) return false;
   const { objects } = await listPage(client, { Bucket: bucket, Prefix: key, MaxKeys: 1 });
   return objects[0]?.key !== key;
 }
+
+/** The response to a HEAD request has no body with a code. */
+const isForbidden = (error: unknown): boolean =>
+  (error as Partial<S3ServiceException> | null)?.$metadata?.httpStatusCode === 403;
 
 async function remove(client: S3Client, bucket: string, keys: readonly string[]): Promise<void> {
   for (let at = 0; at < keys.length; at += DELETES) {

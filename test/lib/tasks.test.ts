@@ -191,7 +191,7 @@ describe('grantSubmit', () => {
       'ssm:GetParameter  ',
       's3:ListBucket ',
       's3:GetObject tasks/*',
-      's3:PutObject tasks/open/* tasks/submitted* tasks/lease/* tasks/ended/* tasks/workdirs/*',
+      's3:PutObject tasks/open/* tasks/submitted* tasks/lease/* tasks/ended/* tasks/index/* tasks/workdirs/*',
       's3:DeleteObject tasks/open/* tasks/checkpoints/*',
       'ec2:DescribeInstanceTypes ec2:DescribeSpotPriceHistory pricing:GetProducts ',
     ]);

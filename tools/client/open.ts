@@ -94,7 +94,7 @@ export async function openCluster(access: ClusterAccess, opened?: Session, optio
         ]);
         const { leaseMs } = tasksOf(spec);
         const store = queueStore(await session.client('s3'), spec.bucket);
-        return { store, reader: queueReader(store, leaseMs) };
+        return { store, reader: queueReader(store, leaseMs, { repairsIndex: true }) };
       },
       close: () => session.close(),
     };

@@ -92,6 +92,23 @@ export interface TaskResult {
   readonly outputUri: string | null;
 }
 
+/** A task at one moment. It has the fields of a result, which are empty until an execution has ended. */
+export interface TaskStatus extends Omit<TaskResult, 'state'> {
+  readonly state: 'waiting' | 'running' | TaskResult['state'];
+}
+
+export interface TaskCancellation {
+  readonly id: string;
+  readonly run: number;
+  /** This is false if the task had already ended. */
+  readonly canceled: boolean;
+}
+
+export interface TaskLog extends Pick<TaskStatus, 'id' | 'run' | 'state'> {
+  /** The output of the last execution. While it runs, this is its last 256 KiB, and up to 30 s behind. */
+  readonly text: string;
+}
+
 export interface TemporaryNode {
   /** Instance ID. */
   readonly id: string;

@@ -2,14 +2,13 @@
 
 import { AwsFailure } from '../../aws/explain.js';
 import { pause } from '../../aws/pause.js';
-import { pick } from '../../aws/tasks/ids.js';
-import { outputUriOf } from '../../aws/tasks/output.js';
+import { findTasks, type TaskQueue } from '../../aws/tasks/client.js';
 import { isFinal, type TaskView } from '../../aws/tasks/view.js';
-import { type Cluster, openCluster } from '../client/open.js';
+import type { Session } from '../client/session.js';
 import { TemporaryClusterError } from './error.js';
-import { type AwsOptions, checkAws } from './options-aws.js';
+import type { AwsOptions } from './options-aws.js';
+import { statusOf, withQueue } from './tasks.js';
 import type { TaskResult } from './types.js';
-import { withSession } from './with-session.js';
 
 export interface WaitOptions extends AwsOptions {
   /** Default: SYNKTI_CLUSTER, or the only cluster of the Region. */
@@ -24,34 +23,29 @@ const MAX_FAILURES = 30;
 
 /** Returns the results in the order of the IDs. An array has one for each of its tasks. @throws TemporaryClusterError */
 export async function waitForTasks(ids: readonly string[], options: WaitOptions = {}): Promise<TaskResult[]> {
-  checkAws(options);
-  return withSession(options, async (session) => {
-    const cluster = await openCluster(options, session, { needsSize: false });
-    const tasks = await endedTasks(cluster, ids, options.signal ?? new AbortController().signal);
-    return tasks.map(({ id, run, state, lease }) => ({
-      id,
-      run,
-      state: state as TaskResult['state'],
-      exitCode: lease?.attempts.at(-1)?.exitCode ?? null,
-      output: lease?.tail ?? '',
-      outputUri: outputUriOf(cluster.spec.bucket, lease),
-    }));
+  return withQueue(ids, options, async (queue, session) => {
+    const tasks = await endedTasks(queue, session, ids, options.signal ?? new AbortController().signal);
+    return tasks.map((task) => statusOf(task, queue.store.bucket) as TaskResult);
   });
 }
 
-async function endedTasks(cluster: Cluster, ids: readonly string[], signal: AbortSignal): Promise<readonly TaskView[]> {
-  const { reader } = await cluster.tasks();
-  let tasks = pick(ids, (await reader.read()).tasks, cluster.name);
-  const keys = tasks.map(({ key }) => key);
-  for (let failures = 0; !tasks.every(({ state }) => isFinal(state)); ) {
+async function endedTasks(
+  queue: TaskQueue,
+  session: Session,
+  ids: readonly string[],
+  signal: AbortSignal,
+): Promise<readonly TaskView[]> {
+  const tasks = new Map((await findTasks(queue, ids)).tasks.map((task) => [task.key, task]));
+  for (let failures = 0; ; ) {
+    const unfinished = [...tasks.values()].flatMap(({ key, state }) => (isFinal(state) ? [] : key));
+    if (unfinished.length === 0) return [...tasks.values()];
     await pause(INTERVAL_MS, signal);
     if (signal.aborted) throw new TemporaryClusterError('ABORTED', 'The wait was canceled. The tasks continue.');
     try {
-      tasks = pick(keys, (await reader.read()).tasks, cluster.name);
+      for (const task of (await findTasks(queue, unfinished)).tasks) tasks.set(task.key, task);
       failures = 0;
     } catch (error) {
-      if (++failures >= MAX_FAILURES || !(cluster.session.explain(error) instanceof AwsFailure)) throw error;
+      if (++failures >= MAX_FAILURES || !(session.explain(error) instanceof AwsFailure)) throw error;
     }
   }
-  return tasks;
 }

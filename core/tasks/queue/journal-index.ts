@@ -10,7 +10,7 @@
  */
 import { FORMAT } from '../../formats.js';
 import type { Result } from '../../result.js';
-import type { Field, ReadBy, Readers } from '../../spec/field.js';
+import { type Field, Problem, type ReadBy, type Readers } from '../../spec/field.js';
 import { MIB, MINUTE_MS } from '../../units.js';
 import { BOUNDS, readBounded, taskId } from './fields.js';
 import { ENDED, INDEX, timeDigits } from './keys.js';
@@ -31,13 +31,19 @@ export const journalsAfter = (storedMs: number): string => `${ENDED}${timeDigits
 
 const time = (field: Field): number => field.integer(0, Number.MAX_SAFE_INTEGER);
 
+/** Other formats take a missing list for an empty one. Here, that would hide tasks. */
+function requiredList(field: Field, maxLength: number): readonly Field[] {
+  if (field.absent) throw new Problem(`${field.name} is missing.`);
+  return field.list(0, maxLength);
+}
+
 const HEAD = {
   /** The shards have all journals that were stored before this time, on S3's clock. */
   untilMs: time,
   /** When a writer last compared the shards with all journals. */
   checkedMs: time,
   /** The shards that exist. */
-  shards: (field) => field.list(0, SHARDS).map((shard) => shard.integer(0, SHARDS - 1)),
+  shards: (field) => requiredList(field, SHARDS).map((shard) => shard.integer(0, SHARDS - 1)),
   /** The IDs of the tasks and arrays that ended last. They are the suggestions for a mistyped ID. */
   latest: (field) => field.list(0, MAX_LATEST).map(taskId),
 } satisfies Readers;
@@ -94,7 +100,7 @@ export function writeShard(shard: Shard): string {
 export const parseShard = (text: string): Result<Shard> =>
   readBounded('index', text, 64 * MIB, (field) => {
     field.format(FORMAT.journalIndex);
-    const journals = field.at('journals').list(0, Number.MAX_SAFE_INTEGER);
+    const journals = requiredList(field.at('journals'), Number.MAX_SAFE_INTEGER);
     return new Map(
       journals.map((journal) => [
         `${ENDED}${journal.at('key').text(/^[\s\S]{1,1024}$/, 'the name of a journal')}`,

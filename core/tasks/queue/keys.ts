@@ -11,6 +11,7 @@
  *     tasks/failed/<task>.json                                 a failed task's TaskRecord, with its log
  *     tasks/unsaved/<time>-<task>.json                         a report of a missed checkpoint (unsaved.ts)
  *     tasks/logs/<task>/<token>.log                            the full output, if it exceeds the lease's tail
+ *     tasks/logs/<task>/<token>.live                           the end of the output so far (live-log.ts)
  *     tasks/outputs/<task>/<token>/<path>                      the output folder's files, under their own names
  *     tasks/workdirs/<sha256>.zip                              a working folder, which tasks can share
  *     tasks/checkpoints/<task>/<token>/<seq>.json              a checkpoint's Manifest
@@ -73,6 +74,8 @@ export const journalKey = (wallMs: WallMs, writer: string, sequence: number): st
 export const failedKey = (task: Run): string => `${FAILED}${taskKey(task)}.json`;
 
 export const logKey = (task: Run, fencingToken: number): string => `${LOGS}${taskKey(task)}/${fencingToken}.log`;
+
+export const liveLogKey = (task: Run, fencingToken: number): string => `${LOGS}${taskKey(task)}/${fencingToken}.live`;
 
 /** Each lease holder has its own prefix, so a stale execution cannot overwrite its successor's files. */
 export const outputPrefix = (task: Run, fencingToken: number): string => `${OUTPUTS}${taskKey(task)}/${fencingToken}/`;

@@ -257,7 +257,11 @@ describe.each(Object.keys(OPS) as Name[])('permissions of the function %s', (nam
 it('the reconciler can read the records of tasks only if the cluster has tasks', async () => {
   const before = policyOf('FallbackReconcilerPolicy').map(({ Sid }) => Sid);
   const policy = policyOf('FallbackReconcilerPolicy', synth({ workload: Workload.tasks() }).template);
-  expect(policy.map(({ Sid }) => Sid).filter((sid) => !before.includes(sid))).toEqual(['TaskRecords', 'RenewWorkdirs']);
+  expect(policy.map(({ Sid }) => Sid).filter((sid) => !before.includes(sid))).toEqual([
+    'TaskRecords',
+    'IndexTasks',
+    'RenewWorkdirs',
+  ]);
   const open = `${BUCKET}/tasks/open/4-000000000-a.1`;
   const calls: readonly Call[] = [...ASKED.readObject, ...ASKED.renewObject, ['read a task', 's3:GetObject', open]];
   for (const call of calls) expect(await isAllowed(call, policy)).toBe(true);

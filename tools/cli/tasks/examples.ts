@@ -18,8 +18,9 @@ export const EXAMPLES = {
     [
       'synkti tasks list --cluster training --state failed,canceled',
       `synkti tasks list --cluster training --json | jq -r '.tasks[] | select(.state == "failed") | .id'`,
+      'synkti tasks list train-7 train-8 sweep --cluster training --json',
     ],
-    '0 success; 1 AWS failed; 2 invalid arguments.',
+    '0 success; 1 AWS failed; 2 no such task, or invalid arguments.',
   ),
   show: examples(
     [
@@ -54,13 +55,15 @@ export const EXAMPLES = {
     [
       '# The last execution.',
       'synkti tasks logs train-7 --cluster training',
+      '# All tasks of an array.',
+      'synkti tasks logs sweep --cluster training | grep loss',
       '# New output, until the task ends.',
       'synkti tasks logs -f train-7 --cluster training',
       '# An earlier execution (see tasks show).',
       'synkti tasks logs train-7 --cluster training --execution 3',
       'synkti tasks logs train-7 --cluster training --json | jq -r .text',
     ],
-    '0 success, even without a log; 1 with --follow: the task failed or was canceled; 2 no such task or execution; 130 canceled (Ctrl-C). For --follow, you need the permissions of synkti exec.',
+    '0 success, even without a log; 1 with --follow: the task failed or was canceled; 2 no such task or execution; 130 canceled (Ctrl-C). The output of a running task is up to 30 s behind, except with --follow and the permissions of synkti exec.',
   ),
   get: examples(
     [

@@ -4,10 +4,11 @@ import { AwsFailure } from '../../../aws/explain.js';
 import { deniedAction } from '../../../aws/failure.js';
 import { pause } from '../../../aws/pause.js';
 import { specOf } from '../../../aws/tasks/end.js';
+import { bytesAfter, readLiveLog, readLog } from '../../../aws/tasks/logs.js';
 import type { QueueReader } from '../../../aws/tasks/reader.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { isFinal, type TaskView } from '../../../aws/tasks/view.js';
-import { LOGS } from '../../../core/tasks/queue/keys.js';
+import type { LogPlace } from '../../../core/tasks/queue/live-log.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { readChunk, taskLog } from '../../client/change/live-log.js';
 import type { CommandSession } from '../session.js';
@@ -44,6 +45,8 @@ export async function followLog(first: TaskView, options: FollowLogOptions): Pro
   let seen = '';
   let problem = '';
   let mayReadNodes = true;
+  /** The part of the log file to which `position` refers, if the output comes from the bucket. */
+  let part: LogPlace['part'] = 0;
 
   /** The task continues in any case, so a temporary problem of AWS only delays the next lines. */
   function tolerate(error: unknown): null {
@@ -59,7 +62,7 @@ export async function followLog(first: TaskView, options: FollowLogOptions): Pro
     const denied = deniedAction(error instanceof UserError ? error.cause : error);
     if (denied === null) return void tolerate(error);
     mayReadNodes = false;
-    say(`Without the permission ${denied.action}, the log appears only when the task ends.\n`);
+    say(`Without the permission ${denied.action}, the log is up to 30 s behind.\n`);
   }
 
   async function print(text: string): Promise<void> {
@@ -68,13 +71,29 @@ export async function followLog(first: TaskView, options: FollowLogOptions): Pro
     await write(options.terminal ? readable(text) : text);
   }
 
-  /** Prints new output of the current execution. */
+  function startExecution(): void {
+    seen = '';
+    decoder = new TextDecoder();
+  }
+
+  /** Prints new output of the current execution from the copy that its node keeps in the bucket. */
+  async function pollBucket(fencingToken: number): Promise<void> {
+    const copy = await readLiveLog(store, task, fencingToken);
+    if (copy === null) return;
+    const read = position?.fencingToken === fencingToken ? { part, endByte: position.byte } : null;
+    if (read === null) startExecution();
+    const start = { bytes: copy.bytes, hasGap: copy.part > 0 || copy.endByte > copy.bytes.length };
+    const { bytes, hasGap } = read === null ? start : bytesAfter(copy, read);
+    if (hasGap) say(`Some output is left out here. When the task has ended, see: synkti tasks logs ${task.id}\n`);
+    position = { fencingToken, byte: copy.endByte };
+    part = copy.part;
+    await print(decoder.decode(bytes, { stream: true }));
+  }
+
+  /** Prints new output of the current execution from its node. */
   async function poll(instanceId: string, fencingToken: number): Promise<void> {
     const source = taskLog(task.key, fencingToken, spec?.work.kind ?? 'process');
-    if (position !== null && position.fencingToken !== fencingToken) {
-      seen = '';
-      decoder = new TextDecoder();
-    }
+    if (position !== null && position.fencingToken !== fencingToken) startExecution();
     for (let more = true; more && !signal.aborted; ) {
       const from =
         position?.fencingToken === fencingToken
@@ -93,19 +112,27 @@ export async function followLog(first: TaskView, options: FollowLogOptions): Pro
     }
   }
 
+  /** Prints what the stored log of the last execution has beyond the printed output. */
+  async function printRest(): Promise<void> {
+    const log = await readLog(store, task);
+    const isSameExecution = position?.fencingToken === task.lease?.attempts.at(-1)?.fencingToken;
+    await print(isSameExecution ? rest(log, seen, position?.byte ?? 0) : log);
+  }
+
   if (!isFinal(task.state)) say(`${change(undefined, task, Date.now()) ?? `${task.id} is waiting for a node`}\n`);
   for (;;) {
     if (isFinal(task.state)) {
-      await print(rest(await finalLog(store, task), seen));
+      await printRest();
       return task;
     }
     const attempt = task.lease?.attempts.at(-1);
-    if (mayReadNodes && task.state === 'running' && attempt !== undefined && attempt.end === null) {
-      await poll(attempt.instanceId, attempt.fencingToken).catch(handlePollError);
+    if (task.state === 'running' && attempt !== undefined && attempt.end === null) {
+      if (mayReadNodes) await poll(attempt.instanceId, attempt.fencingToken).catch(handlePollError);
+      if (!mayReadNodes) await pollBucket(attempt.fencingToken).catch(tolerate);
     }
     await pause(POLL_MS, signal);
     if (signal.aborted) return null;
-    const snapshot = await reader.read().catch(tolerate);
+    const snapshot = await reader.read([task.key]).catch(tolerate);
     if (snapshot === null) continue;
     const next = snapshot.tasks.find(({ key }) => key === task.key);
     if (next === undefined) return null;
@@ -115,17 +142,11 @@ export async function followLog(first: TaskView, options: FollowLogOptions): Pro
   }
 }
 
-/** The lease has the end of the output. The bucket has a longer log. */
-async function finalLog(store: QueueStore, { key, lease }: TaskView): Promise<string> {
-  const chunks: Uint8Array[] = [];
-  const found = await store.copy(`${LOGS}${key}/${lease?.attempts.at(-1)?.fencingToken ?? 0}.log`, async (chunk) => {
-    chunks.push(chunk);
-  });
-  return found ? Buffer.concat(chunks).toString('utf8') : (lease?.tail ?? '');
-}
-
-/** Returns the part of a log after the text that was already printed. */
-function rest(log: string, seen: string): string {
-  const at = seen === '' ? -1 : log.lastIndexOf(seen);
+/** Returns the part of a log after the text that was already printed, which ends at `byte` unless the log was cut. */
+function rest(log: string, seen: string, byte: number): string {
+  // A search alone would skip lines that repeat.
+  const before = new TextDecoder().decode(Buffer.from(log).subarray(0, byte), { stream: true });
+  if (before.endsWith(seen)) return log.slice(before.length);
+  const at = log.lastIndexOf(seen);
   return at < 0 ? log : log.slice(at + seen.length);
 }

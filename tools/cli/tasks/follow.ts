@@ -30,9 +30,11 @@ export interface Followed {
 /** @returns null if the user canceled. @throws UserError */
 export async function follow(reader: QueueReader, options: FollowOptions): Promise<Followed | null> {
   const { cluster, ids, intervalMs, signal, write, explain } = options;
-  const first = await reader.read();
+  const first = await (ids.length === 0 ? reader.readOpen() : reader.read(ids));
   const wanted =
-    ids.length === 0 ? first.tasks.filter(({ state }) => !isFinal(state)) : pick(ids, first.tasks, cluster);
+    ids.length === 0
+      ? first.tasks.filter(({ state }) => !isFinal(state))
+      : pick(ids, first.tasks, cluster, first.otherIds);
   if (wanted.length === 0) throw new UserError(`Cluster "${cluster}" has no unfinished tasks.`);
   const keys = new Set(wanted.map(({ key }) => key));
   const seen = new Map<string, TaskView>();
@@ -63,7 +65,7 @@ export async function follow(reader: QueueReader, options: FollowOptions): Promi
       return null;
     }
     try {
-      snapshot = await reader.read();
+      snapshot = await reader.read([...seen.values()].flatMap(({ key, state }) => (isFinal(state) ? [] : key)));
     } catch (error) {
       const failure = explain(error);
       if (!(failure instanceof AwsFailure)) throw failure;

@@ -3,7 +3,8 @@
 import { outputUriOf } from '../../../aws/tasks/output.js';
 import type { Snapshot } from '../../../aws/tasks/reader.js';
 import { endedMs, nodeOf, STATES, type State, type TaskView } from '../../../aws/tasks/view.js';
-import { columns, countText, showPercent, showSpan } from '../../../core/text/format.js';
+import { columns, countText, several, showPercent, showSpan } from '../../../core/text/format.js';
+import { printable } from '../../../core/text/printable.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { failureCause } from '../../client/tasks/failure.js';
 import type { Colors } from '../flags.js';
@@ -47,7 +48,7 @@ export const countsText = (counts: Record<State, number>): string =>
 
 export function listText(
   cluster: string,
-  snapshot: Snapshot,
+  snapshot: Pick<Snapshot, 'tasks' | 'nowMs'>,
   shown: readonly TaskView[],
   all: boolean,
   c: Colors,
@@ -67,6 +68,10 @@ export function listText(
   if (some.length < listed.length) lines.push(`... and ${listed.length - some.length} more (show with --all)`);
   return `${lines.join('\n')}\n`;
 }
+
+/** Names the IDs that `--ignore-unknown` has left out. */
+export const unknownText = (unknown: readonly string[]): string =>
+  unknown.length === 0 ? '' : `Not found: ${several(unknown.map((id) => printable(id.slice(0, 70))))}\n`;
 
 /** Puts the tasks of each array together, at the place of the first one. */
 function withArrays(tasks: readonly TaskView[]): readonly (readonly TaskView[])[] {
@@ -121,6 +126,7 @@ export const listJson = (task: TaskView, bucket: string): object => ({
   submittedMs: task.submittedMs,
   progress: task.state === 'done' ? 1 : (task.lease?.progress ?? null),
   attempts: task.lease?.attempts.length ?? 0,
+  exitCode: task.lease?.attempts.at(-1)?.exitCode ?? null,
   failures: task.lease?.failures ?? 0,
   node: nodeOf(task),
   endedMs: endedMs(task),

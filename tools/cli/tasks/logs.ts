@@ -1,14 +1,14 @@
-/** Shows the output of a task. A lease contains only its last part, and the bucket has the complete log. */
-
+/** Shows the output of tasks. */
+import { inParallel } from '../../../aws/parallel.js';
+import { copyLog, readLog } from '../../../aws/tasks/logs.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { isFinal, type TaskView } from '../../../aws/tasks/view.js';
-import { LOGS } from '../../../core/tasks/queue/keys.js';
+import { visible } from '../../../core/text/printable.js';
 import { UserError } from '../../../core/text/user-error.js';
+import { jsonLines } from './json-lines.js';
 import { readableChunks, readableLog } from './readable-log.js';
 
-interface LogOptions {
-  /** Fencing token of an execution. Null: the last one. */
-  readonly fencingToken: number | null;
+interface LogOutput {
   /** True for a terminal: control characters are replaced with `?`. */
   readonly terminal: boolean;
   readonly write: (chunk: string | Uint8Array) => Promise<void>;
@@ -16,41 +16,56 @@ interface LogOptions {
   readonly say: (text: string) => void;
 }
 
+interface LogOptions extends LogOutput {
+  /** Fencing token of an execution. Null: the last one. */
+  readonly fencingToken: number | null;
+}
+
+/** The number of logs that are in memory at the same time. */
+const LOGS_AT_ONCE = 16;
+
 /** @throws UserError when there is no log */
 export async function writeLog(store: QueueStore, task: TaskView, options: LogOptions): Promise<void> {
-  const { fencingToken, write, say } = options;
-  const { entries } = await store.list(`${LOGS}${task.key}/`);
-  const fences = entries.flatMap(({ key }) => /\/(\d+)\.log$/.exec(key)?.[1] ?? []).map(Number);
-  const attempts = task.lease?.attempts ?? [];
-  if (
-    fencingToken !== null &&
-    !fences.includes(fencingToken) &&
-    !attempts.some((one) => one.fencingToken === fencingToken)
-  ) {
-    const known = attempts.map((one) => one.fencingToken).join(', ');
-    throw new UserError(
-      `Task "${task.id}" has no execution ${fencingToken}${known === '' ? ' because it has not run yet' : `. Use one of ${known}`}.`,
-    );
+  const { fencingToken, terminal, write, say } = options;
+  // A character can be in two chunks.
+  const decoder = new TextDecoder();
+  const readable = readableChunks();
+  const hasOutput = await copyLog(store, task, fencingToken, (chunk) => {
+    if (typeof chunk === 'string') return write(`${(terminal ? readableLog(chunk) : chunk).trimEnd()}\n`);
+    return write(terminal ? readable(decoder.decode(chunk, { stream: true })) : chunk);
+  });
+  if (hasOutput) return;
+  if (!hasRun(task)) throw new UserError(whyEmpty(task));
+  say(`${whyEmpty(task)}\n`);
+}
+
+/** Writes the logs of several tasks one after the other. Each line names its task. */
+export async function writeLogs(
+  store: QueueStore,
+  tasks: readonly TaskView[],
+  { terminal, write, say, json }: LogOutput & { readonly json: boolean },
+): Promise<void> {
+  for (let at = 0; at < tasks.length; at += LOGS_AT_ONCE) {
+    const some = tasks.slice(at, at + LOGS_AT_ONCE);
+    const logs = await inParallel(some, async (task) => ({ task, log: await readLog(store, task) }));
+    for (const { task, log } of logs) {
+      if (log === '') say(`${whyEmpty(task)}\n`);
+      else if (json) {
+        const lines = jsonLines({ id: task.id, run: task.run }, (text) => write(visible(text)));
+        await lines.feed(log);
+        await lines.end();
+      } else {
+        const lines = (terminal ? readableLog(log) : log).replace(/\n$/, '').split('\n');
+        await write(lines.map((line) => `${task.id}: ${line}\n`).join(''));
+      }
+    }
   }
-  const last = attempts.at(-1)?.fencingToken ?? 0;
-  const wanted = fencingToken ?? last;
-  if (fences.includes(wanted)) {
-    // A character can be in two chunks.
-    const decoder = new TextDecoder();
-    const readable = readableChunks();
-    const safe = async (chunk: Uint8Array): Promise<void> =>
-      await write(options.terminal ? readable(decoder.decode(chunk, { stream: true })) : chunk);
-    if (await store.copy(`${LOGS}${task.key}/${wanted}.log`, safe)) return;
-  }
-  const tail = task.lease?.tail ?? '';
-  if (tail !== '' && (fencingToken === null || fencingToken === last)) {
-    await write(`${(options.terminal ? readableLog(tail) : tail).trimEnd()}\n`);
-    return;
-  }
-  if (attempts.length === 0) throw new UserError(`Task "${task.id}" has no log because it has not run yet.`);
-  say(
-    isFinal(task.state)
-      ? `Task "${task.id}" wrote nothing.\n`
-      : `Task "${task.id}" runs on ${attempts.at(-1)?.instanceId}. Its log is available when this execution ends.\n`,
-  );
+}
+
+const hasRun = ({ lease }: TaskView): boolean => (lease?.attempts.length ?? 0) > 0;
+
+function whyEmpty(task: TaskView): string {
+  if (!hasRun(task)) return `Task "${task.id}" has no log because it has not run yet.`;
+  if (isFinal(task.state)) return `Task "${task.id}" wrote nothing.`;
+  return `Task "${task.id}" runs on ${task.lease?.attempts.at(-1)?.instanceId}, which has sent no output yet.`;
 }

@@ -1,11 +1,12 @@
 import { type Command, Option } from 'commander';
 import { inParallel } from '../../../aws/parallel.js';
-import { cancelTasks, specOf } from '../../../aws/tasks/end.js';
-import { freshRuns, pick } from '../../../aws/tasks/ids.js';
+import { type FindOptions, findTasks } from '../../../aws/tasks/client.js';
+import { specOf } from '../../../aws/tasks/end.js';
+import { freshRuns } from '../../../aws/tasks/ids.js';
 import type { QueueReader, Snapshot } from '../../../aws/tasks/reader.js';
 import { misfit, roomOf } from '../../../aws/tasks/room.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
-import { isFinal, type TaskView } from '../../../aws/tasks/view.js';
+import type { TaskView } from '../../../aws/tasks/view.js';
 import { Field, parsed } from '../../../core/spec/field.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import { readMiB } from '../../../core/tasks/queue/units.js';
@@ -28,14 +29,15 @@ import { addClusterOptions, addPriceOptions, type ClusterFlags, onDemandPricesIn
 import { type CommandSession, withSession } from '../session.js';
 import { stoppable } from '../signals.js';
 import { terminalWidth } from '../table.js';
-import { writeError, writeOut, writeOver, writeWhole } from '../terminal.js';
+import { writeError, writeOut, writeWhole } from '../terminal.js';
+import { cancel } from './cancel.js';
 import { EXAMPLES } from './examples.js';
 import { change, follow, notDoneText } from './follow.js';
 import { followLog } from './follow-log.js';
 import { type GetFlags, get } from './get.js';
 import { jsonLines } from './json-lines.js';
-import { inOrder, listJson, listText, readStates } from './list.js';
-import { writeLog } from './logs.js';
+import { inOrder, listJson, listText, readStates, unknownText } from './list.js';
+import { writeLog, writeLogs } from './logs.js';
 import { showJson, showText } from './show.js';
 import { arrayJson, arrayText } from './show-array.js';
 
@@ -46,6 +48,8 @@ interface Place {
   readonly store: QueueStore;
   readonly reader: QueueReader;
 }
+
+const IGNORE_UNKNOWN = ['--ignore-unknown', 'Report IDs that do not exist, and continue with the others.'] as const;
 
 /** `synkti tasks`: lists and manages the tasks of a cluster. */
 export function register(program: Command): void {
@@ -65,7 +69,9 @@ export function register(program: Command): void {
   addClusterOptions(
     tasks
       .command('list')
-      .description('List tasks, like synkti tasks without a subcommand.')
+      .description('List all tasks, or the tasks with these IDs.')
+      .argument('[id...]', 'IDs of tasks or arrays (default: all tasks).')
+      .option(...IGNORE_UNKNOWN)
       .option('--state <states>', 'Only these states.')
       .option('--all', 'List all tasks.'),
   ).action(act(list));
@@ -85,8 +91,12 @@ export function register(program: Command): void {
       .option('--interval <time>', 'Time between updates.', '5s'),
   ).action(act(followTasks));
   addClusterOptions(
-    tasks.command('cancel').description('Cancel tasks, including running ones.').argument('<id...>'),
-  ).action(act(cancel));
+    tasks
+      .command('cancel')
+      .description('Cancel tasks, including running ones.')
+      .argument('<id...>')
+      .option(...IGNORE_UNKNOWN),
+  ).action(act((place, ids, flags) => cancel(place, ids, finding(flags))));
   addClusterOptions(
     tasks
       .command('retry')
@@ -98,8 +108,8 @@ export function register(program: Command): void {
   addClusterOptions(
     tasks
       .command('logs')
-      .description('Show the output of a task.')
-      .argument('<id>')
+      .description('Show the output of tasks, also while they run.')
+      .argument('<id...>', 'IDs of tasks or arrays. With several tasks, each line starts with its ID.')
       .option('-f, --follow', 'Print new output until the task ends.')
       .option('--execution <number>', 'Number of an execution, from tasks show (default: the last).')
       // This is the name of --execution in earlier releases.
@@ -130,6 +140,7 @@ export function register(program: Command): void {
 interface Flags extends ClusterFlags, GetFlags, PriceFlags {
   readonly state?: string;
   readonly all?: boolean;
+  readonly ignoreUnknown?: boolean;
   readonly interval?: string;
   readonly fromStart?: boolean;
   readonly memory?: string;
@@ -198,42 +209,46 @@ const YEAR_MS = 365 * 86_400_000;
 const write = writeOut;
 const writeJson = (value: object): void => write(`${JSON.stringify({ format: 1, ...value }, null, 2)}\n`);
 
+const onProblem = (problem: string): void => writeError(`synkti: ${problem}\n`);
+const finding = ({ ignoreUnknown }: Flags): FindOptions => ({ ignoreUnknown, onProblem });
+
 async function look(reader: QueueReader): Promise<Snapshot> {
   const snapshot = await reader.read();
-  for (const problem of snapshot.problems) writeError(`synkti: ${problem}\n`);
+  snapshot.problems.forEach(onProblem);
   return snapshot;
 }
 
-async function list({ session, cluster, store, reader }: Place, _: readonly string[], flags: Flags): Promise<number> {
-  const snapshot = await look(reader);
+async function list(place: Place, ids: readonly string[], flags: Flags): Promise<number> {
+  const { session, cluster, store, reader } = place;
+  const named = ids.length === 0 ? null : await findTasks(place, ids, finding(flags));
+  const { nowMs, tasks: all } = named?.snapshot ?? (await look(reader));
+  const tasks = named?.tasks ?? inOrder(all);
   const states = readStates(flags.state);
-  const shown = inOrder(snapshot.tasks).filter(({ state }) => states === null || states.has(state));
-  if (session.json)
-    writeJson({ cluster, nowMs: snapshot.nowMs, tasks: shown.map((task) => listJson(task, store.bucket)) });
-  else write(session.suggest(listText(cluster, snapshot, shown, flags.all === true, session.colors)));
+  const shown = tasks.filter(({ state }) => states === null || states.has(state));
+  if (session.json) {
+    writeJson({ cluster, nowMs, tasks: shown.map((task) => listJson(task, store.bucket)), unknown: named?.unknown });
+    return 0;
+  }
+  if (named === null || tasks.length > 0) {
+    write(session.suggest(listText(cluster, { tasks, nowMs }, shown, flags.all === true, session.colors)));
+  }
+  write(unknownText(named?.unknown ?? []));
   return 0;
 }
 
-/** @throws UserError for an array */
-function single([task, ...others]: readonly TaskView[]): TaskView {
-  if (task !== undefined && others.length === 0) return task;
-  throw new UserError(`"${task?.array}" is an array. Name one of its tasks, such as ${task?.id}.`);
-}
-
 async function show(place: Place, ids: readonly string[], flags: Flags): Promise<number> {
-  const { session, cluster, store, reader } = place;
+  const { session, store } = place;
   const prices = await onDemandPricesIn(flags);
-  const snapshot = await look(reader);
+  const { tasks: picked, snapshot } = await findTasks(place, ids, finding(flags));
   const { nowMs } = snapshot;
-  const picked = pick(ids, snapshot.tasks, cluster);
-  const task = picked.find(({ state }) => state === 'waiting') ?? single(picked.slice(0, 1));
+  const task = picked.find(({ state }) => state === 'waiting') ?? (picked[0] as TaskView);
   const id = picked.length > 1 ? task.array : null;
   const runs = id === null ? [task] : snapshot.tasks.filter(({ array }) => array === id);
   const attempts = runs.flatMap(({ lease }) => lease?.attempts ?? []);
   const spec = await specOf(store, task);
   const [cost, waiting] = await Promise.all([
     costOf(session, attempts, nowMs, prices),
-    readWaitReason(place, task, spec, snapshot),
+    readWaitReason(place, task, spec),
   ]);
   const options = { width: terminalWidth(), suggest: session.suggest, waiting };
   if (id !== null) {
@@ -264,47 +279,14 @@ async function followTasks(place: Place, ids: readonly string[], flags: Flags): 
   return notDone === '' ? 0 : 1;
 }
 
-async function cancel({ session, cluster, store, reader }: Place, ids: readonly string[]): Promise<number> {
-  const { tasks, nowMs } = await look(reader);
-  // Of an array, only the tasks that have not ended.
-  const named = new Set(ids);
-  const picked = pick(ids, tasks, cluster).filter((task) => named.has(task.id) || !isFinal(task.state));
-  const live = process.stderr.isTTY === true && picked.length > 100;
-  const ends = await cancelTasks(store, picked, nowMs, (done) => {
-    if (live) writeOver(done < picked.length ? `${done} of ${countText(picked.length, 'task')}` : '');
-  });
-  let code = 0;
-  const results: object[] = [];
-  for (const [index, end] of ends.entries()) {
-    const task = picked[index] as TaskView;
-    results.push({ id: task.id, run: task.run, ...end });
-    if (end.type !== 'canceled') code = 1;
-    if (session.json) continue;
-    switch (end.type) {
-      case 'canceled':
-        write(`${task.id} is canceled${end.wasRunning ? '. Its node stops it within a few seconds' : ''}.\n`);
-        break;
-      case 'ended':
-        write(`${task.id} has already ended: ${end.state}.\n`);
-        break;
-      case 'gone':
-        write(
-          session.suggest(`${task.id} has just ended or was withdrawn. To check, run: synkti tasks show ${task.id}\n`),
-        );
-        break;
-    }
-  }
-  if (session.json) writeJson({ cluster, tasks: results });
-  return code;
-}
-
 async function retry(place: Place, ids: readonly string[], flags: Flags): Promise<number> {
-  const { session, cluster, store, reader } = place;
-  const { tasks, leftovers } = await look(reader);
+  const { session, cluster, store } = place;
+  const found = await findTasks(place, ids, finding(flags));
+  const { tasks, leftovers } = found.snapshot;
   // Of an array, only the tasks that failed or were canceled.
   const isWanted = ({ id, key, state }: TaskView): boolean =>
     ids.includes(id) || ids.includes(key) || state === 'failed' || state === 'canceled';
-  const picked = pick(ids, tasks, cluster).filter(isWanted);
+  const picked = found.tasks.filter(isWanted);
   for (const task of picked) {
     const newest = tasks.findLast(({ id }) => id === task.id);
     if (newest !== undefined && newest.run > task.run) {
@@ -347,11 +329,20 @@ async function retry(place: Place, ids: readonly string[], flags: Flags): Promis
   return 0;
 }
 
-async function logs({ session, cluster, store, reader }: Place, ids: readonly string[], flags: Flags): Promise<number> {
-  const { tasks } = await look(reader);
-  const task = single(pick(ids, tasks, cluster));
-  const lines = session.json ? jsonLines({ id: task.id, run: task.run }, (text) => writeWhole(visible(text))) : null;
+async function logs(place: Place, ids: readonly string[], flags: Flags): Promise<number> {
+  const { session, store, reader } = place;
+  const { tasks } = await findTasks(place, ids, finding(flags));
+  const [task] = tasks;
   const terminal = process.stdout.isTTY === true && !session.json;
+  if (task === undefined || tasks.length > 1) {
+    if (flags.follow === true || readExecution(flags) !== null) {
+      const option = flags.follow === true ? '--follow' : '--execution';
+      throw new UserError(`${option} is for one task, but these are ${tasks.length}. Name one, such as ${task?.id}.`);
+    }
+    await writeLogs(store, tasks, { terminal, json: session.json, write: writeWhole, say: writeError });
+    return 0;
+  }
+  const lines = session.json ? jsonLines({ id: task.id, run: task.run }, (text) => writeWhole(visible(text))) : null;
   const output = { terminal, write: lines?.feed ?? writeWhole, say: writeError };
   if (flags.follow !== true) {
     await writeLog(store, task, { ...output, fencingToken: readExecution(flags) });

@@ -1,5 +1,5 @@
 /** `synkti submit --wait`: follows the submitted tasks until they end. */
-import { pick } from '../../../aws/tasks/ids.js';
+import { findTasks } from '../../../aws/tasks/client.js';
 import { isOutputLost, OUTPUT_LOST } from '../../../aws/tasks/output.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
 import { countText, several } from '../../../core/text/format.js';
@@ -48,7 +48,7 @@ async function followAll(session: CommandSession, accepted: Accepted, signal: Ab
     const write = session.json ? () => {} : writeOut;
     return follow(reader, { cluster, ids, intervalMs: INTERVAL_MS, signal, write, explain: session.explain });
   }
-  const [first] = pick(ids, (await reader.read()).tasks, cluster);
+  const [first] = (await findTasks(accepted, ids)).tasks;
   const output = { terminal: process.stdout.isTTY === true, write: writeWhole, say: writeError };
   const options = { ...output, session, store, reader, signal, fromStart: true };
   const last = first === undefined ? null : await followLog(first, options);

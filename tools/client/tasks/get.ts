@@ -2,8 +2,8 @@
 
 import { AwsFailure } from '../../../aws/explain.js';
 import { inParallel } from '../../../aws/parallel.js';
+import { findTasks } from '../../../aws/tasks/client.js';
 import { specOf } from '../../../aws/tasks/end.js';
-import { pick } from '../../../aws/tasks/ids.js';
 import { isOutputLost, OUTPUT_LOST } from '../../../aws/tasks/output.js';
 import type { QueueReader } from '../../../aws/tasks/reader.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
@@ -56,8 +56,8 @@ export async function getFiles(options: GetOptions): Promise<Got> {
 }
 
 async function findFiles(options: GetOptions): Promise<Pick<Got, 'tasks' | 'missing'> & { remote: RemoteFolder }> {
-  const { cluster, reader, name, what } = options;
-  const picked = pick([name], (await reader.read()).tasks, cluster);
+  const { name, what } = options;
+  const { tasks: picked } = await findTasks(options, [name]);
   const isArray = !picked.some(({ id, key }) => name === id || name === key);
   const results = await inParallel(picked, async (task) => ({
     task,
@@ -109,7 +109,9 @@ async function checkpointOf(task: TaskView, options: GetOptions): Promise<Remote
     return await listCheckpoint(store, checkpoint);
   } catch (error) {
     if (!(error instanceof ObjectGone)) throw error;
-    const now = isFinal(state) ? task : ((await reader.read()).tasks.find(({ key }) => key === task.key) ?? task);
+    const now = isFinal(state)
+      ? task
+      : ((await reader.read([task.key])).tasks.find(({ key }) => key === task.key) ?? task);
     const hasChanged = now.state !== state || now.lease?.checkpoint?.manifest !== lease?.checkpoint?.manifest;
     return hasChanged ? checkpointOf(now, options) : `The last checkpoint of task "${id}" was deleted.`;
   }

@@ -6,6 +6,7 @@ import { roomOf, whyUnfit } from '../../../aws/tasks/room.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { type Transfer, transferWith } from '../../../aws/transfer.js';
 import { mayNotFit } from '../../../core/tasks/node-types.js';
+import { memberId } from '../../../core/tasks/queue/arrays.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { type ClusterAccess, openCluster } from '../open.js';
@@ -52,7 +53,8 @@ export async function checkTasks(session: Session, access: ClusterAccess, submis
   });
   let { arrays } = submission;
   if (givenIds) {
-    const known = await reader.read();
+    const members = [...arrays].flatMap(([id, indexes]) => indexes.map((index) => memberId(id, index)));
+    const known = await reader.read([...tasks.map(({ id }) => id), ...members]);
     refuseUsed(tasks, known.tasks, name);
     await refuseOtherWork(store, tasks, arrays, known.tasks);
     arrays = missingMembers(arrays, known.tasks, name);

@@ -3,7 +3,7 @@
  * of waiting tasks.
  */
 import { deniedAction } from '../../../aws/failure.js';
-import type { Snapshot } from '../../../aws/tasks/reader.js';
+import type { QueueReader } from '../../../aws/tasks/reader.js';
 import { type Room, roomOf, whyUnfit } from '../../../aws/tasks/room.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
 import { instanceSize } from '../../../core/scaling/instance-sizes.js';
@@ -51,13 +51,16 @@ export const explainWait = ({ spec, ...place }: QueuePlace, room: Room, facts: W
 
 /** Returns null if the task does not wait. Users who may only submit tasks get what the queue alone shows. */
 export async function readWaitReason(
-  { session, spec }: { readonly session: Session; readonly spec: Spec },
+  { session, spec, reader }: { readonly session: Session; readonly spec: Spec; readonly reader: QueueReader },
   task: TaskView,
   taskSpec: TaskSpec | null,
-  { tasks, nowMs }: Pick<Snapshot, 'tasks' | 'nowMs'>,
 ): Promise<WaitReason | null> {
   if (task.state !== 'waiting') return null;
-  const [room, cluster] = await Promise.all([roomOf(session, spec), readSlots(session, spec)]);
+  const [room, cluster, { tasks, nowMs }] = await Promise.all([
+    roomOf(session, spec),
+    readSlots(session, spec),
+    reader.readOpen(),
+  ]);
   const holders = tasks.flatMap(({ state, lease }) => (state === 'running' ? [lease?.holder] : []));
   const facts = { ...cluster, running: holders.length, busyNodes: new Set(holders).size, nowMs };
   const isAhead = ({ state, priority, submittedMs }: TaskView): boolean =>

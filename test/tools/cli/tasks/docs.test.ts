@@ -81,6 +81,7 @@ it('has every folder of the queue', () => {
     keys.ENDED,
     keys.FAILED,
     keys.LOGS,
+    keys.INDEX,
   ];
   expect(table('Folder in `tasks/`').flatMap(([name = '']) => names(name))).toEqual(
     places.map((place) => place.slice(keys.TASKS.length)),

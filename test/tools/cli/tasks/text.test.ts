@@ -188,6 +188,7 @@ describe('tasks follow', () => {
     const run = (failure: Error) => {
       let reads = 0;
       const flaky = {
+        ...reader(queue),
         async read() {
           reads += 1;
           if (reads === 2) throw failure;
@@ -195,7 +196,7 @@ describe('tasks follow', () => {
           return await read();
         },
       };
-      return follow(flaky, { ...OPTIONS, write: (text) => lines.push(text) });
+      return follow(flaky, { ...OPTIONS, ids: ['a'], write: (text) => lines.push(text) });
     };
     await expect(run(new UserError('Expired.'))).rejects.toThrow('Expired.');
     expect((await run(new AwsFailure('AWS throttled the call.')))?.tasks).toMatchObject([{ id: 'a', state: 'done' }]);
@@ -237,7 +238,7 @@ describe('task log', () => {
   it('shows the complete log of an execution, or its last lines', async () => {
     expect(await logOf(queueWith('end', true), 1)).toEqual({ out: 'all of ?it\n', said: '' });
     expect(await logOf(queueWith('end', true))).toEqual({ out: 'end\n', said: '' });
-    expect((await logOf(queueWith('', false))).said).toContain('Its log is available when this execution ends');
+    expect((await logOf(queueWith('', false))).said).toContain('runs on i-2, which has sent no output yet');
   });
 
   it('reports a missing log', async () => {

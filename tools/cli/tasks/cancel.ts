@@ -1,0 +1,40 @@
+/** `synkti tasks cancel`: cancels tasks and arrays. */
+import { cancelNamed, type FindOptions, type TaskQueue } from '../../../aws/tasks/client.js';
+import type { CancelEnd } from '../../../aws/tasks/end.js';
+import { countText } from '../../../core/text/format.js';
+import { type CommandSession, printResult } from '../session.js';
+import { writeOver } from '../terminal.js';
+import { unknownText } from './list.js';
+
+/** Fewer tasks than this need no progress line. */
+const MANY_TASKS = 100;
+
+/** @returns the exit code. @throws UserError */
+export async function cancel(
+  place: TaskQueue & { readonly session: CommandSession },
+  ids: readonly string[],
+  options: FindOptions,
+): Promise<number> {
+  const { session, cluster } = place;
+  const onProgress = (done: number, total: number): void => {
+    if (process.stderr.isTTY !== true || total <= MANY_TASKS) return;
+    writeOver(done < total ? `${done} of ${countText(total, 'task')}` : '');
+  };
+  const { ends, unknown } = await cancelNamed(place, ids, { ...options, onProgress });
+  const tasks = ends.map(({ task, end }) => ({ id: task.id, run: task.run, ...end }));
+  const text = (): string =>
+    ends.map(({ task, end }) => endText(task.id, end, session)).join('') + unknownText(unknown);
+  printResult(session, { cluster, tasks, unknown }, text);
+  return ends.every(({ end }) => end.type === 'canceled') ? 0 : 1;
+}
+
+function endText(id: string, end: CancelEnd, { suggest }: CommandSession): string {
+  switch (end.type) {
+    case 'canceled':
+      return `${id} is canceled${end.wasRunning ? '. Its node stops it within a few seconds' : ''}.\n`;
+    case 'ended':
+      return `${id} has already ended: ${end.state}.\n`;
+    case 'gone':
+      return suggest(`${id} has just ended or was withdrawn. To check, run: synkti tasks show ${id}\n`);
+  }
+}
