@@ -7,7 +7,6 @@ import { assignDevices, idleDevices } from '../../core/gpus.js';
 import type { Spec, TasksWorkload } from '../../core/spec/spec.js';
 import {
   type AllowedTypes,
-  allowedTypes,
   LEFT_FREE_MIB,
   mostMemoryMiB,
   type NodeType,
@@ -51,7 +50,7 @@ export async function roomOf(session: { client(name: 'ec2'): Promise<EC2Client> 
   const { memoryMiB, gpuMemoryMiB, processes = true } = tasksOf(spec);
   const types = [...new Set(spec.launch.pools.map((pool) => pool.instanceType))].sort();
   const allow = (known: readonly NodeType[] | null): AllowedTypes | undefined =>
-    known === null ? undefined : allowedTypes(known, memoryMiB, spec.scaling);
+    known === null ? undefined : { types: known, memoryMiB, totalVCpuMax: spec.scaling?.totalVCpuMax };
   const allowed = allow(namedTypes(types));
   const given = { memoryMiB, gpuMemoryMiB, processes, gpus: null, allowed, source: 'Workload.tasks' };
   if (memoryMiB !== null && gpuMemoryMiB === 0 && allowed !== undefined) return given;

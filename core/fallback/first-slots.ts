@@ -5,7 +5,7 @@ import { slotRange } from '../scaling/scaler.js';
 import { createSizer, stepSizer } from '../scaling/sizer.js';
 import type { SlotPlan } from '../scaling/slot-plan.js';
 import type { Spec } from '../spec/spec.js';
-import { allowedTypes, namedTypes, whyNoType } from '../tasks/node-types.js';
+import { namedTypes, whyNoType } from '../tasks/node-types.js';
 import { parseArrayPart } from '../tasks/queue/arrays.js';
 import { OPEN, parseArrayKey } from '../tasks/queue/keys.js';
 import { parseTaskSpec } from '../tasks/queue/parse.js';
@@ -29,7 +29,7 @@ export const UNREAD_QUEUE: QueueHead = { tasks: [], isComplete: false };
 export function isHopeless(spec: Spec, { tasks, isComplete }: QueueHead): boolean {
   const types = namedTypes([...new Set(spec.launch.pools.map(({ instanceType }) => instanceType))]);
   if (!isComplete || types === null) return false;
-  const allowed = allowedTypes(types, scaledTasks(spec)?.memoryMiB ?? null, spec.scaling);
+  const allowed = { types, memoryMiB: scaledTasks(spec)?.memoryMiB ?? null, totalVCpuMax: spec.scaling?.totalVCpuMax };
   return [...new Set(tasks)].every((task) => whyNoType(task, allowed, spec.cluster) !== null);
 }
 

@@ -15,21 +15,7 @@ export interface AllowedTypes {
   /** The memory that `Workload.tasks` gives to tasks on every node. Null: it depends on the type. */
   readonly memoryMiB: number | null;
   readonly totalVCpuMax?: number | undefined;
-  /** True if the cluster scales with its tasks, so that it selects the size of each node for them. */
-  readonly followsQueue?: boolean | undefined;
 }
-
-/** @param scaling absent if the cluster has a fixed number of nodes */
-export const allowedTypes = (
-  types: readonly NodeType[],
-  memoryMiB: number | null,
-  scaling?: { readonly totalVCpuMax?: number | undefined; readonly targets: readonly { readonly metric: string }[] },
-): AllowedTypes => ({
-  types,
-  memoryMiB,
-  totalVCpuMax: scaling?.totalVCpuMax,
-  followsQueue: scaling?.targets.some(({ metric }) => metric === 'tasks'),
-});
 
 /** Memory in MiB that an agent reserves for the system if the spec sets no limit for tasks. */
 export const LEFT_FREE_MIB = 512;
@@ -47,14 +33,9 @@ const certainMiB = (type: NodeType): number => taskCapacity({ ...type, gpuMemory
 export const mostMemoryMiB = ({ types, memoryMiB }: AllowedTypes): number =>
   memoryMiB ?? Math.max(...types.map(certainMiB));
 
-/**
- * Earlier releases accept a task up to the memory that a node could have free at best, so that limit stays without
- * `cpus`. But a cluster that selects among several sizes would never launch a large node for such a task.
- */
-function memoryLimitMiB(task: TaskSpec, type: NodeType, { memoryMiB, types, followsQueue }: AllowedTypes): number {
-  const isSized = followsQueue === true && types.some(({ vCpus, gpus }) => vCpus !== type.vCpus || gpus !== type.gpus);
-  return memoryMiB ?? (task.cpus === undefined && !isSized ? type.memoryMiB - LEFT_FREE_MIB : certainMiB(type));
-}
+/** Earlier releases accept a task up to the memory that a node could have free at best, so that limit stays without `cpus`. */
+const memoryLimitMiB = (task: TaskSpec, type: NodeType, { memoryMiB }: AllowedTypes): number =>
+  memoryMiB ?? (task.cpus === undefined ? type.memoryMiB - LEFT_FREE_MIB : certainMiB(type));
 
 function typesHolding(task: TaskSpec, allowed: AllowedTypes): readonly NodeType[] {
   // Without any GPU type, `gpuMemory` of the workload alone decides: see misfit.

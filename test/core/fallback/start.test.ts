@@ -135,7 +135,8 @@ describe('startFromZero with tasks that no type holds', () => {
     expect(nodesFor(MIXED, [{ cpus: 1_000 }], true)).toBe(1);
   });
 
-  it('launches a node for a task that may fit the only type, as earlier releases do', () => {
+  it('launches a node for a task that may fit the largest type, as earlier releases do', () => {
     expect(nodesFor(['m7g.large'], [{ memoryMiB: 7_000 }])).toBe(1);
+    expect(nodesFor(MIXED, [{ memoryMiB: 126 * 1024 }])).toBe(1);
   });
 });

@@ -1,7 +1,7 @@
 import { basename } from 'node:path';
 import { misfit, type Room } from '../../../aws/tasks/room.js';
 import { DEFAULT_TASKS } from '../../../core/spec/workloads.js';
-import { allowedTypes, namedTypes } from '../../../core/tasks/node-types.js';
+import { namedTypes } from '../../../core/tasks/node-types.js';
 import { memberId } from '../../../core/tasks/queue/arrays.js';
 import { parseSubmissions, type SubmissionContext, taskFrom } from '../../../core/tasks/queue/submission.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
@@ -117,7 +117,8 @@ function queueOfStack(flags: Flags, { queue, cluster }: Pick<StackSettings, 'que
   const types = cluster.pools.map(({ instanceType }) => instanceType);
   const memoryMiB = queue.memoryMiB ?? mostTaskMemoryMiB(types) ?? NODE_MEMORY_MIB;
   const known = namedTypes(types);
-  const allowed = known === null ? undefined : allowedTypes(known, queue.memoryMiB, cluster.scaling);
+  const limits = { memoryMiB: queue.memoryMiB, totalVCpuMax: cluster.scaling?.totalVCpuMax };
+  const allowed = known === null ? undefined : { types: known, ...limits };
   const source = queue.memoryMiB === null ? 'its largest instance type' : 'Workload.tasks';
   const room: Room = { memoryMiB, gpuMemoryMiB: queue.gpuMemoryMiB, gpus: null, allowed, source };
   return { perNode: queue.maxTasks, memoryMiB, leaseMs: queue.leaseMs, room };

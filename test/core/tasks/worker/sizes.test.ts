@@ -69,8 +69,21 @@ describe('a worker', () => {
       ],
       nodeCapacity: { cpus: 8, memoryMiB: 8_000 },
     });
+    expect(survey()?.nodeCapacity?.gpus).toBe(Number.POSITIVE_INFINITY);
     // The peer never renews the lease.
     scene.pass(120_000);
     expect(survey()?.waiting).toMatchObject([{ cpus: 16 }, { cpus: 32 }]);
+  });
+
+  it('leaves a task out of its survey that has ended but is not archived yet', () => {
+    const scene = sceneWith({ b: { cpus: 16 } });
+    const lease = { ...scene.lease, id: 'b', state: 'done', holder: null };
+    scene.s3.put('i-2', leaseKey(lease), JSON.stringify(lease));
+    scene.send({ type: 'role', role: { surveysDemand: true, hasMixedSizes: false } });
+    scene.pass(40_000);
+    expect(summarizeWorker(scene.bench.state).survey?.demand).toMatchObject({
+      waiting: [],
+      running: [{ node: 'i-1' }],
+    });
   });
 });

@@ -10,20 +10,16 @@ import { sdkError } from './fake-queue.js';
 interface Cluster {
   readonly types: readonly string[];
   readonly tasks?: object;
-  readonly metric?: string;
   readonly totalVCpuMax?: number;
   /** What EC2 describes. Without it, the call is denied. */
   readonly described?: readonly object[];
 }
 
-async function verdict(
-  line: object,
-  { types, tasks, totalVCpuMax, described, metric = 'cpu' }: Cluster,
-): Promise<string> {
+async function verdict(line: object, { types, tasks, totalVCpuMax, described }: Cluster): Promise<string> {
   const spec = {
     workloads: [{ kind: 'tasks', memoryMiB: null, gpuMemoryMiB: 0, ...tasks }],
     launch: { pools: types.map((instanceType) => ({ instanceType })) },
-    scaling: { totalVCpuMax, targets: [{ metric }] },
+    scaling: { totalVCpuMax },
   } as unknown as Spec;
   const send = async () => {
     if (described !== undefined) return { InstanceTypes: described };
@@ -38,7 +34,7 @@ async function verdict(
 
 const MIXED = { types: ['c7g.4xlarge', 'r7g.2xlarge'] };
 const SMALL = { types: ['m7g.large'] };
-const LAB = { types: ['m7g.large', 'r7g.8xlarge'], metric: 'tasks' };
+const LAB = { types: ['m7g.large', 'r7g.8xlarge'] };
 const GPUS = { types: ['g5.12xlarge', 'g5.16xlarge'], tasks: { gpuMemoryMiB: 90_000 } };
 const UNKNOWN = { types: ['m7g.large', 'future.huge'] };
 const size = (DefaultVCpus: number, SizeInMiB = 8_192) => ({ VCpuInfo: { DefaultVCpus }, MemoryInfo: { SizeInMiB } });
@@ -54,7 +50,8 @@ it.each<[object, Cluster, string]>([
   [{ memory: 6_759 }, SMALL, 'may not fit'],
   [{ memory: 7_680 }, SMALL, 'may not fit'],
   [{ memory: 7_681 }, SMALL, 'at most 6758 MiB'],
-  [{ memory: '243GiB' }, LAB, 'at most 248012 MiB (242 GiB)'],
+  [{ memory: '243GiB', cpus: 1 }, LAB, 'at most 248012 MiB (242 GiB)'],
+  [{ memory: '243GiB' }, LAB, 'may not fit'],
   [{ memory: '242GiB' }, LAB, 'it fits'],
   [{ memory: '300GiB' }, { ...LAB, described: [size(2), size(32, 262_144)] }, 'has 242 GiB for tasks'],
   [{ gpus: 1 }, LAB, 'has no GPU for tasks. Submit it to a cluster with GPUs, or deploy'],

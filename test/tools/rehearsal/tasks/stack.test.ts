@@ -75,7 +75,7 @@ describe('tasks of a stack', () => {
 it.each([
   [{ cpus: 33 }, 'needs 33 vCPUs, but a node of "the rehearsal" has at most 32'],
   [{ cpus: 9 }, 'but capacity.totalVCpuMax of "the rehearsal" is 8'],
-  [{ memory: '250GiB' }, 'at most 248012 MiB'],
+  [{ memory: '250GiB', cpus: 1 }, 'at most 248012 MiB'],
   [{ memory: '300GiB' }, 'has 242 GiB for tasks (its largest instance type)'],
 ])('refuses the line %j of a task file before the cluster starts, as a submission would', (line, message) => {
   const folder = mkdtempSync(join(tmpdir(), 'synkti-task-file-'));
