@@ -46,6 +46,8 @@ export interface BatchTask {
   readonly expected?: string;
   /** Longest computing time over all executions, such as `10h`. Then the task fails. */
   readonly timeLimit?: string;
+  /** With `kept-work`, the time limit does not count work that an interruption or a failure has lost. */
+  readonly timeLimitFor?: string;
   /** Time from the start of the state, such as `12h`. */
   readonly deadline?: string;
   readonly checkpoint?: string;

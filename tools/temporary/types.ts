@@ -60,6 +60,8 @@ export interface TaskOptions {
   readonly expected?: string;
   /** Longest computing time over all executions, such as `10h`. Then the task fails. */
   readonly timeLimit?: string;
+  /** With `kept-work`, the time limit does not count work that an interruption or a failure has lost. */
+  readonly timeLimitFor?: 'all-work' | 'kept-work';
   readonly deadline?: string | { readonly at: string; readonly policy?: 'uniform-progress' | 'adaptive' };
   readonly checkpoint?: string | { readonly folder: string; readonly interval?: string; readonly notify?: string };
   /** Folder with the results, relative to the working folder. It is uploaded before the task is done. */

@@ -135,6 +135,7 @@ function checkKeyCombinations(has: (key: keyof TaskInput) => boolean): void {
     throw new Problem('"setup" requires a "workdir", the folder in which it runs.');
   }
   if (has('setupFiles') && !has('setup')) throw new Problem('"setupFiles" requires a "setup", which reads them.');
+  if (has('timeLimitFor') && !has('timeLimit')) throw new Problem('"timeLimitFor" requires a "timeLimit".');
   if (has('deadline') && !has('expected')) {
     throw new Problem('has a "deadline" but no "expected" duration. Add "expected", so that Synkti can detect delays.');
   }

@@ -32,6 +32,11 @@ export interface TaskOption {
 const computation = (ms: number | null = null): string | null =>
   ms === null ? null : `${showSpan(ms)} of computation`;
 
+function timeLimitText({ timeLimitMs, timeLimitFor }: TaskSpec): string | null {
+  const text = computation(timeLimitMs);
+  return text !== null && timeLimitFor === 'kept-work' ? `${text}, without lost work` : text;
+}
+
 function deadlineText({ deadline }: TaskSpec, nowMs: number): string | null {
   if (deadline === null) return null;
   const leftMs = deadline.atMs - nowMs;
@@ -86,7 +91,13 @@ const OPTIONS = {
     read: optional(input.readPositiveDuration),
     flag: ['--time-limit <time>', 'Longest computing time over all executions, such as 10h; then the task fails.'],
     stored: 'timeLimitMs',
-    shown: ['Time limit', ({ timeLimitMs }) => computation(timeLimitMs)],
+    shown: ['Time limit', timeLimitText],
+  },
+  timeLimitFor: {
+    read: optional((field) => field.oneOf('all-work', 'kept-work')),
+    flag: ['--time-limit-for <work>', 'all-work, or kept-work, which omits work that was lost (default: all-work).'],
+    stored: 'timeLimitFor',
+    feature: 'timeLimitFor',
   },
   deadline: {
     read: (field, ctx) => (field.absent ? null : input.readDeadline(field, ctx.wallMs)),

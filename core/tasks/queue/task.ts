@@ -193,6 +193,8 @@ const TASK = {
   stopTimeoutMs: (field) => field.integer(0, BOUNDS.timeoutMs),
   /** The run fails when the computing time of all its executions reaches this limit, if there is one. */
   timeLimitMs: optional((field) => field.integer(1, BOUNDS.durationMs)),
+  /** With `kept-work`, the limit does not count work that was lost. If this is absent, it counts all work. */
+  timeLimitFor: optional((field) => field.word<'all-work' | 'kept-work'>()),
   /** The checkpoint from which this run starts, or null if it starts from the beginning. */
   resume: orNull(checkpointRef),
   /** For a member of an array, the key of the part that lists it (see arrays.ts). */

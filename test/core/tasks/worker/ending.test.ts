@@ -93,6 +93,16 @@ describe('a time limit', () => {
     expect(scene.lease).toMatchObject({ state: 'failed', tail: 'The task reached its time limit of 1h.\n' });
   });
 
+  it('for kept work gives an execution that starts over the whole time', () => {
+    const scene = new Scene({ checkpoint: null, timeLimitMs: 3_600_000, timeLimitFor: 'kept-work' });
+    scene.pass(2_400_000);
+    scene.exit(1);
+    scene.pass(3_550_000);
+    expect(scene.effects('stop-task')).toEqual([]);
+    scene.pass(150_000);
+    expect(scene.effects('stop-task')).toMatchObject([{ fencingToken: 2 }]);
+  });
+
   it('starts again for a retry, and keeps the state that the task saves at its stop', () => {
     const scene = new Scene({ ...RETRY, timeLimitMs: 100_000 });
     scene.pass(80_000);

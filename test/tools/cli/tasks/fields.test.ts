@@ -64,7 +64,7 @@ describe('the fields of a task file', () => {
       priority: 0,
       data: 's3://abc',
     };
-    const times = { expected: '1h', deadline: '2h', stopTimeout: '1s', timeLimit: '3h' };
+    const times = { expected: '1h', deadline: '2h', stopTimeout: '1s', timeLimit: '3h', timeLimitFor: 'kept-work' };
     const folder = { workdir: '.', setup: 'true', setupFiles: [] };
     const lines: Readonly<Record<string, unknown>>[] = [
       { command: ['a'], ...shared, ...times, checkpoint: 'ck', output: 'out', ...folder },
