@@ -10,6 +10,8 @@ export interface TreeProcess {
   readonly parent: number;
   readonly isShell: boolean;
   readonly isLauncher: boolean;
+  /** True for a process of MPI itself, which is also a launcher. */
+  readonly isMpi?: boolean;
   /** The signals for which the process has a handler. SIGTERM stands for the STOPSIGNAL of an image. */
   readonly handles: readonly StopSignal[];
   /** True for a shell that certainly has a trap for SIGTERM. */
@@ -29,11 +31,21 @@ const LAUNCHER =
 /** These programs run their scripts in a shell. npm replaces its arguments with one text, such as `npm start`. */
 const SCRIPT_RUNNER = /^(npm|npx|pnpm|yarn)(-cli)?(\.c?js)?$/;
 
+const MPI = /^((mpirun|mpiexec)(\.\w+)?|orterun|orted|prterun|prted?|hydra_pmi_proxy)$/;
+
+/**
+ * Returns true for the processes of Open MPI and MPICH. They pass SIGUSR1 on even to programs that it ends, and kill
+ * their programs right after SIGTERM. Without `mpirun`, Open MPI 4 starts `orted` below the program, where its handlers
+ * would attract the signals.
+ */
+export const isMpi = ([program = '']: readonly string[]): boolean => MPI.test(baseName(program));
+
 /**
  * Returns true for programs that have handlers only to pass signals on, but do it badly for a save. `torchrun` and
  * `timeout` also end the data loaders, and others send the signal to a shell, or to a program without a handler.
  */
 export function isLauncher([program = '', first = '', second = '']: readonly string[]): boolean {
+  if (isMpi([program])) return true;
   const script = first === '-m' ? second : first;
   if (SCRIPT_RUNNER.test(baseName(baseName(program) === 'node' ? first : (program.split(' ')[0] ?? '')))) return true;
   return LAUNCHER.test(baseName(baseName(program).startsWith('python') ? script : program));
@@ -71,7 +83,8 @@ export const MAX_DEPTH = 100;
 /** Selects the processes at and below `member`. `below` returns the selection among its descendants. */
 type Select<P> = (member: P, below: () => readonly P[]) => readonly P[];
 
-function select<P extends TreeProcess>(tree: readonly P[], rule: Select<P>): readonly P[] {
+/** @param top the process at which to start, instead of all topmost ones */
+function select<P extends TreeProcess>(tree: readonly P[], rule: Select<P>, top?: P): readonly P[] {
   const pids = new Set(tree.map(({ pid }) => pid));
   const visit = (level: readonly P[], depth: number): readonly P[] =>
     level.flatMap((member) =>
@@ -84,10 +97,7 @@ function select<P extends TreeProcess>(tree: readonly P[], rule: Select<P>): rea
           : [],
       ),
     );
-  return visit(
-    tree.filter(({ parent }) => !pids.has(parent)),
-    1,
-  );
+  return visit(top === undefined ? tree.filter(({ parent }) => !pids.has(parent)) : [top], 1);
 }
 
 /**
@@ -121,7 +131,10 @@ export const handlersOfTermination = <P extends TreeProcess>(
     const hasHandler = member.handles.includes('SIGTERM');
     if (!member.isShell && !member.isLauncher && (hasHandler || notified.has(member.pid))) return [member];
     const programs = below();
-    return programs.length === 0 && hasHandler ? [member] : programs;
+    if (programs.length > 0 || !hasHandler) return programs;
+    if (member.isMpi !== true) return [member];
+    // Programs without a handler take the turn of `mpirun`, which a shell with a trap may be waiting for.
+    return select(tree, (one, lower) => (one.isShell || one.isMpi === true ? lower() : [one]), member);
   });
 
 /** Returns the topmost processes that are neither shells nor paused. */

@@ -8,6 +8,7 @@ import {
   baseName,
   forwardedSignal,
   isLauncher,
+  isMpi,
   isPassive,
   isShell,
   MAX_DEPTH,
@@ -203,8 +204,13 @@ function describeFromPs({ pid, parent, group, startedTicks, command = [] }: Proc
   return { pid, parent, group, startedTicks, ...kind, handles };
 }
 
-function classify(command: readonly string[]): Pick<LiveProcess, 'name' | 'isShell' | 'isLauncher'> {
-  return { name: programName(command), isShell: isShell(command), isLauncher: isLauncher(command) };
+function classify(command: readonly string[]): Pick<LiveProcess, 'name' | 'isShell' | 'isLauncher' | 'isMpi'> {
+  return {
+    name: programName(command),
+    isShell: isShell(command),
+    isLauncher: isLauncher(command),
+    isMpi: isMpi(command),
+  };
 }
 
 function programName([program = '', applet = '']: readonly string[]): string {

@@ -244,8 +244,10 @@ export class ProgramSignals {
   async #runRound(tree: Processes, receivers: Processes): Promise<void> {
     // A launcher keeps running while its workers save, because they may need the rendezvous store that it hosts.
     // Above a service in Node.js, it is paused, because it would hide whether the program died from the signal.
-    const isLauncherOfReceiver = ({ pid, isLauncher }: LiveProcess): boolean =>
-      isLauncher && receivers.some(({ parent, name }) => parent === pid && !(this.#isService && isNodeJs(name)));
+    // MPI has several processes above a program, which all carry its output.
+    const isLauncherOfReceiver = ({ pid, isLauncher, isMpi }: LiveProcess): boolean =>
+      isMpi === true ||
+      (isLauncher && receivers.some(({ parent, name }) => parent === pid && !(this.#isService && isNodeJs(name))));
     await this.#pause(ancestorsOf(tree, receivers).filter((ancestor) => !isLauncherOfReceiver(ancestor)));
     if (this.#isService) await this.#waitUntilPaused();
     this.#receivers = receivers;

@@ -3,7 +3,9 @@ import {
   forwardedSignal,
   handlersOfTermination,
   isLauncher,
+  isMpi,
   isShell,
+  programsOf,
   receiversOfNotification,
   type TreeProcess,
 } from '../../core/process-tree.js';
@@ -11,14 +13,15 @@ import {
 const member = (
   pid: number,
   parent: number,
-  kind: 'shell' | 'launcher' | 'program',
+  kind: 'shell' | 'launcher' | 'mpi' | 'program',
   ...handles: TreeProcess['handles']
 ) => ({
   pid,
   parent,
   handles,
   isShell: kind === 'shell',
-  isLauncher: kind === 'launcher',
+  isLauncher: kind === 'launcher' || kind === 'mpi',
+  isMpi: kind === 'mpi',
 });
 const pids = (members: readonly TreeProcess[]): number[] => members.map(({ pid }) => pid);
 
@@ -41,6 +44,35 @@ it('stops a notified program without a handler for SIGTERM, and not its data loa
     member(3, 2, 'program', 'SIGTERM'),
   ];
   expect(pids(handlersOfTermination(tree, new Set([2]), new Set()))).toEqual([2]);
+});
+
+it('spares the helper that Open MPI starts below a program without handlers', () => {
+  const tree = [member(1, 0, 'shell'), member(2, 1, 'program'), member(3, 2, 'mpi', 'SIGUSR1', 'SIGTERM')];
+  expect(receiversOfNotification(tree)).toEqual([]);
+  expect(handlersOfTermination(tree, new Set(), new Set())).toEqual([]);
+  expect(pids(programsOf(tree, new Set()))).toEqual([2]);
+});
+
+it.each([[[]], [['SIGUSR1', 'SIGTERM']]] as const)(
+  'selects the ranks below mpirun, with the handlers %j',
+  (handles) => {
+    const tree = [
+      member(1, 0, 'shell', 'SIGTERM'),
+      member(2, 1, 'mpi', 'SIGUSR1', 'SIGTERM'),
+      member(3, 2, 'mpi', 'SIGUSR1', 'SIGTERM'),
+      member(4, 3, 'program', ...handles),
+      member(5, 3, 'shell'),
+      member(6, 5, 'program', ...handles),
+    ];
+    expect(pids(receiversOfNotification(tree))).toEqual(handles.length === 0 ? [] : [4, 6]);
+    expect(pids(handlersOfTermination(tree, new Set(), new Set()))).toEqual([4, 6]);
+  },
+);
+
+it('recognizes the processes of Open MPI and MPICH', () => {
+  const own = ['/usr/bin/mpirun.openmpi', 'mpiexec.hydra', 'orted', 'prterun', '/bin/hydra_pmi_proxy'];
+  const commands = [...own, 'lmp_mpi', 'gmx_mpi', 'sorted'].map((program) => [program, 'mpirun']);
+  for (const test of [isMpi, isLauncher]) expect(commands.filter(test).map(([program]) => program)).toEqual(own);
 });
 
 it('survives a chain of 20,000 processes', () => {
