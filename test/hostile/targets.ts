@@ -8,7 +8,9 @@ import { parseRelease, releaseText } from '../../core/release/record.js';
 import { provenSpec, specToRun } from '../../core/release/versions.js';
 import { launchRequest } from '../../core/slots/launch.js';
 import { parseSpec } from '../../core/spec/parse.js';
-import { contentKey } from '../../core/tasks/queue/keys.js';
+import { parseHead, parseShard, writeHead, writeShard } from '../../core/tasks/queue/journal-index.js';
+import { contentKey, journalKey } from '../../core/tasks/queue/keys.js';
+import { liveLogHeader, parseLiveLogHeader } from '../../core/tasks/queue/live-log.js';
 import { parseLease, parseManifest, parseRecordLine, parseTaskSpec } from '../../core/tasks/queue/parse.js';
 import { parseSubmissions } from '../../core/tasks/queue/submission.js';
 import type { Manifest } from '../../core/tasks/queue/task.js';
@@ -95,10 +97,25 @@ const MANIFEST: Manifest = {
   emptyFolders: ['a/none'],
 };
 const NOTE: PeerMessage = { type: 'take', task: 'train-7.1', fencingToken: 3, checkpoint: CHECKPOINT };
-const PARSERS = [parseManifest, parseLease, parseTaskSpec, parseRecordLine, parseNote];
+const PARSERS = [
+  parseManifest,
+  parseLease,
+  parseTaskSpec,
+  parseRecordLine,
+  parseNote,
+  parseHead,
+  parseShard,
+  parseLiveLogHeader,
+];
+const INDEXED = { id: 'a-1', run: 1, state: 'done', fencingToken: 1, array: 'a' } as const;
+const INDEX_AND_LOG = [
+  writeHead({ untilMs: NOW, checkedMs: NOW, shards: [3], latest: ['a'] }),
+  writeShard(new Map([[journalKey(NOW, 'cli', 1), [INDEXED]]])),
+  liveLogHeader({ part: 0, endByte: 5 }),
+].map((text) => Buffer.from(text));
 const manifests: Target = {
   name: 'manifests, leases and tasks in S3',
-  samples: json(MANIFEST, LEASE, SPEC, NOTE, { spec: SPEC, lease: LEASE }),
+  samples: [...json(MANIFEST, LEASE, SPEC, NOTE, { spec: SPEC, lease: LEASE }), ...INDEX_AND_LOG],
   share: 1,
   take(input) {
     const results = PARSERS.map((parse) => parse(input.toString('utf8')));

@@ -32,9 +32,10 @@ export type TestBucket = Awaited<ReturnType<typeof startBucket>>;
 
 export async function startBucket(name: string, others: readonly Service[] = []) {
   const directory = mkdtempSync(join(tmpdir(), 'task-bucket-'));
-  const s3 = createS3({ directory: join(directory, 's3') });
+  /** An object gets a time that is `ageMs` in the past. */
+  const hooks: { intercept: Intercept | null; ageMs: number } = { intercept: null, ageMs: 0 };
+  const s3 = createS3({ directory: join(directory, 's3'), wallClock: () => Date.now() - hooks.ageMs });
   s3.createBucket(name);
-  const hooks: { intercept: Intercept | null } = { intercept: null };
   const handle = async (request: WireRequest): Promise<WireResponse> => {
     const answer = async (): Promise<WireResponse> => s3.service.handle(request);
     return hooks.intercept === null ? answer() : hooks.intercept(request, answer);
