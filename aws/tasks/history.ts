@@ -15,7 +15,7 @@ import { ENDED } from '../../core/tasks/queue/keys.js';
 import type { StoreEntry } from '../../core/tasks/worker/port.js';
 import { inParallel } from '../parallel.js';
 import { indexedRuns, isSettled, listJournals, updateIndex } from './index-update.js';
-import type { QueueStore } from './store.js';
+import { etagOf, type QueueStore } from './store.js';
 import { readJournal, type TaskView } from './view.js';
 
 export interface HistoryOptions {
@@ -49,8 +49,8 @@ const SKEW_MS = 60_000;
 export class TaskHistory {
   readonly #store: QueueStore;
   #mayRepair: boolean;
-  /** The shards that were read after the head with this ETag. They have all that this head promises. */
-  #index = { etag: '', shards: new Map<number, Shard>() };
+  /** A head, and the shards that were read after it. They have all that this head promises. */
+  #index = { etag: '', head: EMPTY_HEAD, shards: new Map<number, Shard>() };
   /** The journals that the last call has used. A journal never changes. */
   #journals = new Map<string, Journal>();
 
@@ -100,20 +100,23 @@ export class TaskHistory {
   /** If a part of the index is missing or unreadable, it returns an empty one. That is slow, but finds every task. */
   async #readIndex(ids: ReadonlySet<string>): Promise<{ readonly head: IndexHead; readonly shards: readonly Shard[] }> {
     const none = { head: EMPTY_HEAD, shards: [] };
-    const stored = await this.#store.get(HEAD_KEY);
-    const head = stored === null ? null : parseHead(stored.body);
-    if (stored === null || !head?.ok) return none;
-    if (this.#index.etag !== stored.etag) this.#index = { etag: stored.etag, shards: new Map() };
-    const cached = this.#index.shards;
+    const etag = await etagOf(this.#store, HEAD_KEY);
+    if (etag === null) return none;
+    if (etag !== this.#index.etag) {
+      const parsed = parseHead((await this.#store.get(HEAD_KEY))?.body ?? '');
+      if (!parsed.ok) return none;
+      this.#index = { etag, head: parsed.value, shards: new Map() };
+    }
+    const { head, shards: cached } = this.#index;
     const wanted = new Set([...ids].flatMap(shardsFor));
-    const numbers = head.value.shards.filter((number) => wanted.has(number));
+    const numbers = head.shards.filter((number) => wanted.has(number));
     await inParallel(numbers, async (number) => {
       if (cached.has(number)) return;
       const shard = parseShard((await this.#store.get(shardKey(number)))?.body ?? '');
       if (shard.ok) cached.set(number, shard.value);
     });
     const shards = numbers.flatMap((number) => cached.get(number) ?? []);
-    return shards.length === numbers.length ? { head: head.value, shards } : none;
+    return shards.length === numbers.length ? { head, shards } : none;
   }
 
   async #read(key: string): Promise<Journal> {

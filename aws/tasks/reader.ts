@@ -23,7 +23,7 @@ import type { StoreEntry } from '../../core/tasks/worker/port.js';
 import { inParallel } from '../parallel.js';
 import { type HistoryOptions, TaskHistory } from './history.js';
 import { byName } from './ids.js';
-import type { QueueStore } from './store.js';
+import { etagOf, type QueueStore } from './store.js';
 import { moreRecent, openView, readJournal, type TaskView } from './view.js';
 
 export interface Snapshot {
@@ -73,9 +73,8 @@ export function queueReader(store: QueueStore, leaseMs: number, options: History
     const ids = idsIn(names);
     const { views, leased, openIds, problems, nowMs } = await readQueue(ids);
     // The record of a failed task precedes its journal, and lets the user retry the task at once.
-    const failed = await inParallel(
-      views.filter(({ state }) => state === 'failed'),
-      async (view) => readJournal((await store.get(failedKey(view)))?.body ?? ''),
+    const failed = await inParallel(views.filter(({ state }) => state === 'failed').map(failedKey), async (key) =>
+      (await etagOf(store, key)) === null ? [] : readJournal((await store.get(key))?.body ?? ''),
     );
     const ended = await history.records(ids);
     for (const problem of ended.problems) note(problems, problem);

@@ -172,3 +172,11 @@ async function remove(client: S3Client, bucket: string, keys: readonly string[])
     }
   }
 }
+
+/**
+ * Returns the ETag of an object, or null if it does not exist. For a role that may list only `tasks/`, a read of a missing
+ * object is a denied request, so code that expects one asks this first.
+ */
+export async function etagOf(store: QueueStore, key: string): Promise<string | null> {
+  return (await store.list(key)).entries.find((entry) => entry.key === key)?.etag ?? null;
+}

@@ -6,8 +6,9 @@ import { pause } from '../../../aws/pause.js';
 import { specOf } from '../../../aws/tasks/end.js';
 import { bytesAfter, readLiveLog, readLog } from '../../../aws/tasks/logs.js';
 import type { QueueReader } from '../../../aws/tasks/reader.js';
-import type { QueueStore } from '../../../aws/tasks/store.js';
+import { etagOf, type QueueStore } from '../../../aws/tasks/store.js';
 import { isFinal, type TaskView } from '../../../aws/tasks/view.js';
+import { liveLogKey } from '../../../core/tasks/queue/keys.js';
 import type { LogPlace } from '../../../core/tasks/queue/live-log.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { readChunk, taskLog } from '../../client/change/live-log.js';
@@ -47,6 +48,8 @@ export async function followLog(first: TaskView, options: FollowLogOptions): Pro
   let mayReadNodes = true;
   /** The part of the log file to which `position` refers, if the output comes from the bucket. */
   let part: LogPlace['part'] = 0;
+  /** Identifies the last copy that was read from the bucket. */
+  let copied = '';
 
   /** The task continues in any case, so a temporary problem of AWS only delays the next lines. */
   function tolerate(error: unknown): null {
@@ -78,7 +81,9 @@ export async function followLog(first: TaskView, options: FollowLogOptions): Pro
 
   /** Prints new output of the current execution from the copy that its node keeps in the bucket. */
   async function pollBucket(fencingToken: number): Promise<void> {
-    const copy = await readLiveLog(store, task, fencingToken);
+    const etag = await etagOf(store, liveLogKey(task, fencingToken));
+    const copy =
+      etag === null || `${fencingToken}${etag}` === copied ? null : await readLiveLog(store, task, fencingToken);
     if (copy === null) return;
     const read = position?.fencingToken === fencingToken ? { part, endByte: position.byte } : null;
     if (read === null) startExecution();
@@ -87,6 +92,7 @@ export async function followLog(first: TaskView, options: FollowLogOptions): Pro
     if (hasGap) say(`Some output is left out here. When the task has ended, see: synkti tasks logs ${task.id}\n`);
     position = { fencingToken, byte: copy.endByte };
     part = copy.part;
+    copied = `${fencingToken}${etag}`;
     await print(decoder.decode(bytes, { stream: true }));
   }
 

@@ -34,7 +34,7 @@ it('commands need as many requests after 10,000 tasks as after 1,000', { timeout
     counts.push(requests);
   }
   expect(counts[1]).toEqual(counts[0]);
-  expect(Math.max(...counts.flat())).toBeLessThanOrEqual(12);
+  expect(Math.max(...counts.flat())).toBeLessThanOrEqual(15);
 });
 
 it('the first command builds the index that an older cluster lacks', { timeout }, async () => {

@@ -107,17 +107,25 @@ describe('a task is found by its ID', () => {
   });
 });
 
-it('the outcome of an array of 1,000 tasks needs five requests', async () => {
+it('the outcome of an array of 1,000 tasks needs six requests', async () => {
   const queue = new FakeQueue();
   for (let index = 0; index < 1_000; index++) end(queue, member('sweep', index), index === 7 ? 'failed' : 'done');
   await reconcile(queue);
   queue.calls.length = 0;
   const outcomes = (await readerOf(queue).outcomes(['sweep'])).get('sweep') ?? [];
-  expect(queue.calls).toHaveLength(5);
+  expect(queue.calls).toHaveLength(6);
   expect(outcomes).toHaveLength(1_000);
   expect(outcomes.filter(({ state }) => state !== 'done')).toEqual([
     { id: 'sweep-7', run: 1, array: 'sweep', state: 'failed' },
   ]);
+});
+
+it('reads no object that may be missing, because S3 denies that to a role with only grantSubmit', async () => {
+  const queue = new FakeQueue();
+  queue.submit(task('a'));
+  queue.hold(leaseOf(task('a'), 'failed'));
+  const reads = (await requestsOf(queue, () => find(queue, 'a', 'b'))).filter((call) => call.startsWith('get '));
+  expect(reads).toEqual(['get tasks/lease/a.1']);
 });
 
 describe('the index', () => {
