@@ -35,6 +35,8 @@ export const FORMAT = {
   manifest: 1,
   /** A task or an array that has the field `requires`. */
   taskWithFeatures: 2,
+  /** S3 `blocked/`: tasks/gates/gate.ts. */
+  gate: 1,
   /** S3 `checkpoints/`: tasks/queue/checkpoint-details.ts. */
   checkpointDetails: 1,
   /** S3 `unsaved/`: tasks/queue/unsaved.ts. */

@@ -3,7 +3,8 @@
  * from zero. In this order, a run:
  *
  *     1. deletes a temporary cluster whose lease has expired (core/fallback/lease.ts)
- *     2. starts a cluster that has scaled to zero, if work is waiting (core/fallback/start.ts)
+ *     2. releases the blocked tasks that no node has released (aws/tasks/gates.ts), and starts a cluster that has scaled
+ *        to zero, if work is waiting (core/fallback/start.ts)
  *     3. repairs the cluster's slots (core/fallback/reconcile.ts)
  *     4. looks for missing container images (core/fallback/images.ts), and writes the cluster's metrics
  *     5. publishes events, and renews the working folders of open tasks
@@ -15,7 +16,9 @@ import { pause } from '../aws/pause.js';
 import { PersistentS3Client } from '../aws/persistent-s3.js';
 import { NODE_RETRIES } from '../aws/retry.js';
 import { s3Options } from '../aws/s3.js';
+import { sweepGates } from '../aws/tasks/gates.js';
 import { updateIndex } from '../aws/tasks/index-update.js';
+import { queueReader } from '../aws/tasks/reader.js';
 import { type QueueStore, queueStore } from '../aws/tasks/store.js';
 import type { ClusterSnapshot } from '../core/fallback/action.js';
 import { imagesMissing } from '../core/fallback/cluster-events.js';
@@ -27,6 +30,7 @@ import type { ClusterEvent } from '../core/fallback/port.js';
 import { publishEvents, publishTaskEvents } from '../core/fallback/publish.js';
 import { startFromZero } from '../core/fallback/start.js';
 import { renewWorkdirs } from '../core/fallback/workdirs.js';
+import { failure, type Result, success } from '../core/result.js';
 import { loadPercent, measuredLoad } from '../core/scaling/measured.js';
 import { lastChange } from '../core/scaling/text.js';
 import type { Spec } from '../core/spec/spec.js';
@@ -60,7 +64,9 @@ export const createReconcilerHandler =
       throw new Error(`Cannot read the cluster: ${cluster.error.code}: ${cluster.error.message}`);
     }
 
-    const { spec, resize, queueError } = await runScript(startFromZero(cluster.value.spec, isSubmission(event)), parts);
+    // A submission looks after its own tasks, and its first node should not wait for this.
+    const hasNewTasks = isSubmission(event) || (await releaseTasks(parts, cluster.value.spec));
+    const { spec, resize, queueError } = await runScript(startFromZero(cluster.value.spec, hasNewTasks), parts);
     if (resize !== null) telemetry.log('info', 'resized', { from: 0, ...resize });
     if (queueError !== undefined) telemetry.log('error', 'sqs-queue-not-read', { ...queueError });
 
@@ -185,6 +191,32 @@ async function runHousekeeping(
   if (renewalError !== null) telemetry.log('warn', 'workdirs-not-renewed', { error: renewalError });
 }
 
+/** The repair of the slots comes afterwards, and needs most of the function's time. */
+const RELEASE_MS = 25 * SECOND_MS;
+
+/** Returns true if it may have added tasks to the queue. An error is only logged, because the next run continues. */
+async function releaseTasks({ openQueue, clock, telemetry }: ReconcilerParts, spec: Spec): Promise<boolean> {
+  const workload = spec.workloads.find((one) => one.kind === 'tasks');
+  if (openQueue === undefined || workload === undefined) return false;
+  const store = openQueue(spec.bucket);
+  const { nowMs, rng } = clock();
+  const options = { hasTime: () => clock().nowMs - nowMs < RELEASE_MS / 2, startAt: rng.next() };
+  const result = await within(RELEASE_MS, sweepGates(store, queueReader(store, workload.leaseMs), options));
+  if (!result.ok) telemetry.log('warn', 'tasks-not-released', { error: result.error });
+  else if (result.value > 0) telemetry.log('warn', 'tasks-released', { objects: result.value });
+  return !result.ok || result.value > 0;
+}
+
+async function within<T>(limitMs: number, work: Promise<T>): Promise<Result<T>> {
+  const timeout = new AbortController();
+  const result = await Promise.race([
+    work.then(success, (error) => failure(messageOf(error))),
+    pause(limitMs, timeout.signal).then(() => failure('The time of the function is over.')),
+  ]);
+  timeout.abort();
+  return result;
+}
+
 /** The time reserved for writing the index, after the journals have been read. */
 const INDEX_RESERVE_MS = 20 * SECOND_MS;
 
@@ -197,13 +229,8 @@ async function indexTasks(
   const leftMs = (): number => untilMs - clock().nowMs;
   const hasTime = (): boolean => leftMs() > INDEX_RESERVE_MS;
   if (openQueue === undefined || !spec.workloads.some(({ kind }) => kind === 'tasks') || !hasTime()) return;
-  const timeout = new AbortController();
-  const error = await Promise.race([
-    updateIndex(openQueue(spec.bucket), { hasTime }).then(() => null, messageOf),
-    pause(leftMs(), timeout.signal).then(() => 'The time of the function is over.'),
-  ]);
-  timeout.abort();
-  if (error !== null) telemetry.log('warn', 'tasks-not-indexed', { error });
+  const result = await within(leftMs(), updateIndex(openQueue(spec.bucket), { hasTime }));
+  if (!result.ok) telemetry.log('warn', 'tasks-not-indexed', { error: result.error });
 }
 
 /** A request gives up within this time, so that one slow answer leaves time for the others. */

@@ -15,6 +15,7 @@ import type { TasksOptions } from './tasks-options.js';
 const TASKS = 'tasks/';
 const ENDED = 'tasks/ended/';
 const INDEX = 'tasks/index/';
+const BLOCKED = 'tasks/blocked/';
 const UNSAVED = 'tasks/unsaved/';
 /** Prefixes of records, reports, logs, and output folders of tasks. */
 const KEPT: readonly string[] = [ENDED, 'tasks/failed/', 'tasks/logs/', 'tasks/outputs/', UNSAVED];
@@ -47,6 +48,21 @@ export const reconcilerTaskPermissions = (bucket: s3.IBucket): readonly Permissi
   ),
   allow('IndexTasks', ['s3:GetObject', 's3:PutObject'], [bucket.arnForObjects(`${INDEX}*`)], {
     wildcards: 'The index of ended tasks has 65 objects.',
+  }),
+  allow(
+    'ReadGates',
+    ['s3:GetObject'],
+    [BLOCKED, 'tasks/lease/'].map((prefix) => bucket.arnForObjects(`${prefix}*`)),
+    { wildcards: 'Each task has its own objects.' },
+  ),
+  allow(
+    'ReleaseTasks',
+    ['s3:PutObject'],
+    [BLOCKED, 'tasks/open/'].map((prefix) => bucket.arnForObjects(`${prefix}*`)),
+    { wildcards: 'Each task has its own objects.' },
+  ),
+  allow('DeleteGates', ['s3:DeleteObject'], [bucket.arnForObjects(`${BLOCKED}*`)], {
+    wildcards: 'Each task has its own objects.',
   }),
   allow('RenewWorkdirs', ['s3:GetObject', 's3:PutObject'], [bucket.arnForObjects(`${WORKDIRS}*`)], {
     wildcards: 'The key of a working folder is its digest, which nodes verify.',
@@ -93,8 +109,8 @@ export function grantSubmit(cluster: ISynktiCluster, grantee: iam.IGrantable): i
     resourceName: attributesParameterName(cluster.clusterName).slice(1),
   });
   const reads = objects(TASKS);
-  const puts = objects('tasks/open/', 'tasks/submitted', 'tasks/lease/', 'tasks/ended/', INDEX, WORKDIRS);
-  const deletes = objects('tasks/open/', 'tasks/checkpoints/');
+  const puts = objects('tasks/open/', BLOCKED, 'tasks/submitted', 'tasks/lease/', 'tasks/ended/', INDEX, WORKDIRS);
+  const deletes = objects('tasks/open/', BLOCKED, 'tasks/checkpoints/');
   const allow = (actions: string[], resourceArns: string[], more: Partial<iam.CommonGrantOptions> = {}): iam.Grant =>
     iam.Grant.addToPrincipal({ grantee, actions, resourceArns, ...more });
   const { grantPrincipal } = grantee;

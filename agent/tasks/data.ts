@@ -5,10 +5,11 @@ import { createHash } from 'node:crypto';
 import { mkdir, rm, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { RegionalPage, Transfer } from '../../aws/transfer.js';
-import { pathProblem } from '../../core/tasks/queue/fields.js';
+import { pathProblem, producerOf } from '../../core/tasks/queue/fields.js';
 import { Damaged, type Downloader, ObjectChanged } from './download.js';
 import { totalBytes } from './file-info.js';
 import type { Fill } from './folder-cache.js';
+import type { FindOutputs, OutputFolder } from './producers.js';
 import { mapConcurrently } from './requests.js';
 import { quote } from './scan.js';
 
@@ -43,15 +44,42 @@ export async function listData(
   url: string,
   transfer: Pick<Transfer, 'list'>,
   signal: AbortSignal,
+  findOutputs?: FindOutputs,
 ): Promise<DataListing> {
+  const producer = producerOf(url);
+  if (producer !== null && findOutputs !== undefined) return listOutputs(await findOutputs(producer), transfer, signal);
   const { bucket, prefix } = parseS3Url(url);
   const { objects, region } = await listObjects(transfer, bucket, prefix, signal);
   if (objects.length === 0) throw new Damaged(`there are no objects under ${url}`);
+  return { bucket, region, objects, version: versionOf(objects), listAgain: (next) => listData(url, transfer, next) };
+}
+
+/** Lists the output folders of a task or an array as one folder, which may be empty. @throws Damaged */
+async function listOutputs(
+  folders: readonly OutputFolder[],
+  transfer: Pick<Transfer, 'list'>,
+  signal: AbortSignal,
+): Promise<DataListing> {
+  if (folders.reduce((sum, { files }) => sum + files, 0) > MAX_OBJECTS) {
+    throw new Damaged(`the outputs have more than ${MAX_OBJECTS} files. Pack them into archives`);
+  }
+  const objects: DataObject[] = [];
+  await mapConcurrently(folders, async ({ bucket, prefix, path, files }) => {
+    const listed = (await listObjects(transfer, bucket, prefix, signal)).objects;
+    if (listed.length < files) throw new Damaged(`files under s3://${bucket}/${prefix} have expired or were deleted`);
+    for (const object of listed) objects.push({ ...object, path: `${path}${object.path}` });
+  });
+  objects.sort((a, b) => (a.key < b.key ? -1 : 1));
+  const listAgain = (next: AbortSignal): Promise<DataListing> => listOutputs(folders, transfer, next);
+  return { bucket: folders[0]?.bucket ?? '', region: undefined, objects, version: versionOf(objects), listAgain };
+}
+
+function versionOf(objects: readonly DataObject[]): string {
   const hash = createHash('sha256');
   // A folder can hold later data than its version says: see `fillWithData`. Because of the times, that version does not
   // come back when an object gets its earlier content again.
   for (const { key, etag, bytes, modifiedMs } of objects) hash.update(`${key}\0${etag}\0${bytes}\0${modifiedMs}\0`);
-  return { bucket, region, objects, version: hash.digest('hex'), listAgain: (next) => listData(url, transfer, next) };
+  return hash.digest('hex');
 }
 
 /**

@@ -12,6 +12,7 @@ import type { ReadSecret } from '../secrets.js';
 import type { Downloader } from './download.js';
 import type { FolderCache } from './folder-cache.js';
 import type { TaskImages } from './images.js';
+import type { FindOutputs } from './producers.js';
 import type { TaskUsers } from './task-users.js';
 import type { Uploader } from './upload.js';
 
@@ -35,6 +36,7 @@ export interface TaskNode {
   readonly users: TaskUsers;
   readonly engine: () => DockerEngine;
   readonly transfer: Transfer;
+  readonly findOutputs?: FindOutputs;
   readonly log: Log['write'];
 }
 

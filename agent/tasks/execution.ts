@@ -286,7 +286,7 @@ export class Execution {
     const { spec, transfer, downloader } = this.#options;
     const folders: string[] = [];
     for (const url of spec.data) {
-      const listing = await listData(url, transfer, this.#abortController.signal);
+      const listing = await listData(url, transfer, this.#abortController.signal, this.#options.findOutputs);
       folders.push(await this.#acquireCachedFolder(url, fillWithData(listing, downloader), listing.version));
     }
     return folders;

@@ -3,7 +3,12 @@
  * executions that a previous agent left behind.
  */
 import type { ClientConfig } from '../../aws/client.js';
+import { PersistentS3Client } from '../../aws/persistent-s3.js';
+import { NODE_RETRIES } from '../../aws/retry.js';
+import { s3Options } from '../../aws/s3.js';
 import { createStore } from '../../aws/store.js';
+import { queueReader } from '../../aws/tasks/reader.js';
+import { queueStore } from '../../aws/tasks/store.js';
 import { createTransfer } from '../../aws/transfer.js';
 import type { Device } from '../../core/gpus.js';
 import { safetyView } from '../../core/node/safety.js';
@@ -20,6 +25,7 @@ import { dataDir } from './data.js';
 import { removeOrphanedExecutions } from './execution-folders.js';
 import { listCachedDigests } from './folder-cache.js';
 import { TasksHost, type TasksHostOptions } from './host.js';
+import { outputFinder } from './producers.js';
 import { pathWithPython } from './python.js';
 import { createTaskUsers } from './task-users.js';
 
@@ -76,6 +82,7 @@ export async function loadTasks({ devices, ...options }: LoadOptions): Promise<T
   );
 
   const clientConfig = { ...options.client, bucket: spec.bucket };
+  const queue = queueStore(new PersistentS3Client(s3Options(clientConfig, 1), NODE_RETRIES), spec.bucket);
   return new TasksHost({
     ...options,
     controller,
@@ -84,6 +91,7 @@ export async function loadTasks({ devices, ...options }: LoadOptions): Promise<T
     nodeId: identity.instanceId,
     store: createStore(clientConfig),
     transfer: createTransfer(clientConfig),
+    findOutputs: outputFinder(queueReader(queue, workload.leaseMs), spec.bucket),
     jobs: createTransferProcesses(clientConfig, log),
     users,
     needsImage: (image) => isServiceImage(options.node()?.spec ?? spec, image),

@@ -5,6 +5,9 @@
  */
 
 import { randomBytes, randomInt } from 'node:crypto';
+import type { Result } from '../../core/result.js';
+import { stateInGate } from '../../core/tasks/gates/decide.js';
+import { type Gate, parseGate } from '../../core/tasks/gates/gate.js';
 import {
   arrayMemberSpec,
   isOpenIn,
@@ -20,6 +23,7 @@ import type { Lease, Run, TaskRecord, TaskSpec } from '../../core/tasks/queue/ta
 import { wallMs } from '../../core/time.js';
 import { AwsFailure } from '../explain.js';
 import { inParallel } from '../parallel.js';
+import { tellGates } from './gates.js';
 import type { QueueStore } from './store.js';
 import { finalLease, type State, type TaskView } from './view.js';
 
@@ -49,8 +53,9 @@ export async function cancelTasks(
   const ends: CancelEnd[] = [];
   for (let at = 0; at < views.length; at += JOURNAL_TASKS) {
     const canceled: TaskRecord[] = [];
+    const findSpec = currentSpecs(store);
     const decided = await inParallel(views.slice(at, at + JOURNAL_TASKS), async (view): Promise<CancelEnd> => {
-      const end = await cancelTask(store, view, nowMs, canceled);
+      const end = await cancelTask(store, view, nowMs, canceled, findSpec);
       onProgress(++done);
       return end;
     });
@@ -65,14 +70,28 @@ async function cancelTask(
   view: TaskView,
   nowMs: number,
   canceled: TaskRecord[],
+  findSpec: ReturnType<typeof currentSpecs>,
 ): Promise<CancelEnd> {
   if (view.openKey === null) return { type: 'ended', state: view.state };
-  const spec = await readSpec(store, view.openKey, view.id);
+  const spec = await findSpec(view, view.openKey);
   if (spec === null) return { type: 'gone' };
   const { lease, wasRunning } = await endTask(store, spec, nowMs);
   if (lease.state !== 'canceled') return { type: 'ended', state: lease.state as State };
-  canceled.push({ spec, lease });
+  // The node archives such a task once it has stopped the program. Only then may the next one take its turn.
+  if (!wasRunning || spec.maxRunning === undefined) canceled.push({ spec, lease });
   return { type: 'canceled', wasRunning };
+}
+
+/** Returns a function that reads the spec of a task, or null if it has been archived since its view was read. */
+function currentSpecs(store: QueueStore): (view: TaskView, openKey: string) => Promise<TaskSpec | null> {
+  const gates = new Map<string, Promise<Result<Gate>>>();
+  return async ({ id, spec }, key) => {
+    if (spec?.gate === undefined) return readSpec(store, key, id);
+    const reading = gates.get(spec.gate) ?? store.get(spec.gate).then((stored) => parseGate(stored?.body ?? ''));
+    gates.set(spec.gate, reading);
+    const gate = await reading;
+    return gate.ok && stateInGate(gate.value, spec) !== null ? spec : null;
+  };
 }
 
 /** Returns null if the task is no longer open. @param id the task, because a part of an array has several */
@@ -130,13 +149,19 @@ function canceledLease(run: Run, before: Lease | null, nowMs: number): Lease {
 }
 
 /**
- * Writes the records, then deletes the open objects. The leases must outlive the open objects for a while
+ * Writes the records, removes the tasks from their gates, then deletes the open objects. The leases must outlive the open objects for a while
  * (core/tasks/worker/claim.ts). Nodes use them to find the remaining objects and delete them.
  */
 async function archive(store: QueueStore, records: readonly TaskRecord[], nowMs: number): Promise<void> {
   if (records.length === 0) return;
   const journal = records.map((record) => `${recordLine(record)}\n`).join('');
   await store.create(journalKey(wallMs(nowMs), 'cli', randomInt(1, 1_000_000_000)), journal);
+  const gates = new Set(records.flatMap(({ spec }) => spec.gate ?? []));
+  await tellGates(
+    store,
+    [...gates],
+    records.map(({ spec: { id, run } }) => ({ id, run, isDone: false })),
+  );
   await store.remove(records.flatMap(({ spec }) => (spec.array === undefined ? [openKey(spec)] : [])));
   for (const key of new Set(records.flatMap(({ spec }) => spec.array ?? []))) {
     await removeMembers(store, key, new Set(records.map(({ spec }) => spec.id)));

@@ -1,12 +1,14 @@
 /**
  * Reads the queue while agents change it. When a task ends, an agent writes its record to a journal, deletes its open
- * object, and then its lease. This code reads in the same order (open objects, leases, journals), so it cannot miss a
- * task that moves. Duplicates count once, and a final lease takes precedence.
+ * object, and then its lease. This code reads in the order in which tasks move (gates, open objects, leases,
+ * journals), so it cannot miss one. Duplicates count once, and a final lease takes precedence.
  */
 import type { Result } from '../../core/result.js';
+import { type Batch, parseGate, parseGateKey } from '../../core/tasks/gates/gate.js';
 import { expandOpenKey, parseArrayPart } from '../../core/tasks/queue/arrays.js';
 import { withoutIndex } from '../../core/tasks/queue/journal-index.js';
 import {
+  BLOCKED,
   ENDED,
   FAILED,
   failedKey,
@@ -21,6 +23,7 @@ import { parseLease } from '../../core/tasks/queue/parse.js';
 import { type Run, taskKey } from '../../core/tasks/queue/task.js';
 import type { StoreEntry } from '../../core/tasks/worker/port.js';
 import { inParallel } from '../parallel.js';
+import { explainBatches, gatesBehind, gateViews } from './blocked.js';
 import { type HistoryOptions, TaskHistory } from './history.js';
 import { byName } from './ids.js';
 import { etagOf, type QueueStore } from './store.js';
@@ -52,12 +55,20 @@ export interface QueueReader {
    * few requests for an archived array of any size.
    */
   outcomes(names: readonly string[]): Promise<ReadonlyMap<string, readonly Outcome[]>>;
+  /** Returns the blocked tasks with these names, and at least all that they wait for, directly or through others. */
+  batchesBehind(names: readonly string[]): Promise<readonly Batch[]>;
 }
 
 const MAX_PROBLEMS = 20;
 
 export function queueReader(store: QueueStore, leaseMs: number, options: HistoryOptions = {}): QueueReader {
-  const readQueue = openReader(store, leaseMs);
+  // A reader keeps only what its last call has read, so the tasks that blocked ones wait for get one of their own.
+  let awaitedReader: QueueReader | undefined;
+  const readGates = gateReader(store);
+  const readQueue = openReader(store, leaseMs, readGates, (names) => {
+    awaitedReader ??= queueReader(store, leaseMs);
+    return awaitedReader.outcomes(names);
+  });
   const journals = cacheOf(store, readJournal);
   const history = new TaskHistory(store, options);
 
@@ -96,9 +107,14 @@ export function queueReader(store: QueueStore, leaseMs: number, options: History
       return { tasks: merged(views), problems, nowMs };
     },
 
+    async batchesBehind(names) {
+      const { gates } = await readGates(idsIn(names), true, []);
+      return gates.flatMap(({ gate }) => gate.batches);
+    },
+
     async outcomes(names) {
       const ids = idsIn(names);
-      const { views } = await readQueue(ids);
+      const { views } = await readQueue(ids, false);
       const ended = (await history.outcomes(ids)).map((run) => ({ ...run, key: taskKey(run), lease: run }));
       const find = byName(merged<Mergeable>([...views, ...ended]));
       return new Map(
@@ -108,15 +124,50 @@ export function queueReader(store: QueueStore, leaseMs: number, options: History
   };
 }
 
-/** Returns a function that reads the open objects and leases of the tasks and arrays with some IDs, or of all. */
-function openReader(store: QueueStore, leaseMs: number) {
+/** Returns a function that reads the gates of some IDs, or all. `isDeep` adds the gates of what they wait for. */
+function gateReader(store: QueueStore) {
+  const cache = cacheOf(store, valid(parseGate));
+  return async (ids: ReadonlySet<string> | null, isDeep: boolean, problems: string[]) => {
+    const { entries, nowMs } = await store.list(BLOCKED);
+    const all = entries.flatMap(({ key }) => parseGateKey(key) ?? []);
+    const related = new Set([...(ids ?? [])].flatMap((id) => [id, withoutIndex(id)]));
+    const own = all.filter(({ id }) => ids === null || related.has(id) || ids.has(withoutIndex(id)));
+    const keys = new Set(
+      (isDeep
+        ? gatesBehind(
+            all,
+            own.map(({ id }) => id),
+          )
+        : own
+      ).map(({ key }) => key),
+    );
+    await cache.read(
+      entries.filter(({ key }) => keys.has(key)),
+      problems,
+    );
+    const gates = [...keys].flatMap((key) => {
+      const gate = cache.get(key);
+      return gate == null ? [] : { key, gate };
+    });
+    return { gates, gatedIds: all.map(({ id }) => id), nowMs };
+  };
+}
+
+/** Returns a function that reads the gates, open objects and leases of the tasks and arrays with some IDs, or of all. */
+function openReader(
+  store: QueueStore,
+  leaseMs: number,
+  readGates: ReturnType<typeof gateReader>,
+  outcomesOf: QueueReader['outcomes'],
+) {
   const parts = cacheOf(store, valid(parseArrayPart));
   const leases = cacheOf(store, valid(parseLease));
-  return async (ids: ReadonlySet<string> | null) => {
+  return async (ids: ReadonlySet<string> | null, findsObstacles = true) => {
     const problems: string[] = [];
     // A task of an array that was retried alone has an open object of its own, and only its ID shows the array.
     const isWanted = ({ id }: Run): boolean => ids === null || ids.has(id) || ids.has(withoutIndex(id));
     const arrayIds = new Set([...(ids ?? [])].flatMap((id) => [id, withoutIndex(id)]));
+    const { gates, gatedIds, nowMs } = await readGates(ids, findsObstacles, problems);
     const open = await store.list(OPEN);
     const arrays = open.entries.filter(({ key }) => {
       const array = parseArrayKey(key);
@@ -125,7 +176,7 @@ function openReader(store: QueueStore, leaseMs: number) {
     await parts.read(arrays, problems);
     const held = await store.list(LEASES);
     const waiting = new Map<string, OpenEntry>();
-    const openIds: string[] = [];
+    const openIds = [...gatedIds];
     for (const { key } of open.entries) {
       const entries = expandOpenKey(key, parts.get(key)?.open ?? []);
       const id = parseArrayKey(key)?.id ?? entries[0]?.id;
@@ -140,6 +191,11 @@ function openReader(store: QueueStore, leaseMs: number) {
       const ageMs = held.nowMs - (current.get(key)?.modifiedMs ?? held.nowMs);
       return openView(entry, leases.get(key) ?? null, ageMs, leaseMs);
     });
+    const batches = gates.flatMap(({ gate }) => gate.batches);
+    const blockages = await explainBatches(batches, findsObstacles ? outcomesOf : null, nowMs);
+    for (const { key, gate } of gates) {
+      for (const view of gateViews(key, gate, blockages, isWanted)) if (!waiting.has(leaseKey(view))) views.push(view);
+    }
     const leased = held.entries.flatMap(({ key }) => parseLeaseKey(key) ?? []);
     return { views, leased, openIds, problems, nowMs: open.nowMs };
   };

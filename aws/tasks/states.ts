@@ -77,6 +77,9 @@ async function taskOf(parts: StatesParts, { task, execution, state, enteredTime 
   });
   if (!parsed.ok) throw new UserError(parsed.error);
   if (arrays.size > 0) throw new UserError('The task is an array, but a state runs one task. Use a Map state.');
+  if (parsed.value.after !== undefined) {
+    throw new UserError('The task waits for another one. Put its state after the other, and pass on the outputUri.');
+  }
   const environment = { ...parsed.value.environment, [EXECUTION_VARIABLE]: execution };
   if (Object.keys(environment).length > BOUNDS.variables) {
     throw new UserError(

@@ -1,4 +1,5 @@
 /** A task as users see it, from its objects in the bucket. */
+import type { Blockage } from '../../core/tasks/gates/blockage.js';
 import { parentArrayId } from '../../core/tasks/queue/arrays.js';
 import { type OpenEntry, parseArrayKey } from '../../core/tasks/queue/keys.js';
 import { parseRecordLine } from '../../core/tasks/queue/parse.js';
@@ -24,12 +25,17 @@ export interface TaskView {
   readonly array: string | null;
   /** The holder has not renewed its lease in time, so another node can claim the task. */
   readonly overdue: boolean;
+  /** This is present while the task waits for others, or for its turn in its array. */
+  readonly blocked?: Blockage;
 }
 
 /** Says the state after a task's name: `is running`, or `has failed`. */
 export const stateText = (state: TaskView['state']): string => (state === 'failed' ? 'has failed' : `is ${state}`);
 
 export const isFinal = (state: State): boolean => state === 'done' || state === 'failed' || state === 'canceled';
+
+/** True if the task will not start until somebody retries another one. */
+export const isStuck = ({ blocked }: TaskView): boolean => blocked?.obstacle != null;
 
 export const finalLease = (lease: Lease): boolean => lease.state !== 'held' && lease.state !== 'free';
 

@@ -9,10 +9,20 @@
  */
 import type { CloudError } from '../cloud.js';
 import { optional, type ReadBy, type Readers, read } from '../spec/field.js';
+import { MAX_GATE_BYTES, parseGate } from '../tasks/gates/gate.js';
 import { parseArrayPart } from '../tasks/queue/arrays.js';
 import { wallTime } from '../tasks/queue/fields.js';
-import { OPEN, parseArrayKey, parseOpenKey, WORKDIR_RENEWAL_MS, WORKDIRS, workdirKey } from '../tasks/queue/keys.js';
+import {
+  BLOCKED,
+  OPEN,
+  parseArrayKey,
+  parseOpenKey,
+  WORKDIR_RENEWAL_MS,
+  WORKDIRS,
+  workdirKey,
+} from '../tasks/queue/keys.js';
 import { MAX_RECORD_TEXT, parseTaskSpec } from '../tasks/queue/parse.js';
+import type { TaskSpec } from '../tasks/queue/task.js';
 import type { MonoMs, WallMs } from '../time.js';
 import { HOUR_MS } from '../units.js';
 import type { ListedObject } from './port.js';
@@ -35,7 +45,7 @@ const CURSOR_FIELDS = {
   /** When the latest scan started. */
   startedMs: wallTime,
   /** The last key in the queue that the scan has handled. It is absent once the scan is complete. */
-  after: optional((field) => field.text(/^tasks\/open\//, 'a key of the queue')),
+  after: optional((field) => field.text(/^tasks\/(blocked|open)\//, 'a key of the queue')),
 } satisfies Readers;
 
 type Cursor = ReadBy<typeof CURSOR_FIELDS>;
@@ -60,7 +70,7 @@ export function* renewWorkdirs(bucket: string, untilMs: MonoMs): Script<CloudErr
   const isResuming = cursor?.after !== undefined;
   if (cursor !== null && !isResuming && Math.abs(wallMs - cursor.startedMs) < SCAN_INTERVAL_MS) return null;
 
-  const scan: Scan = { bucket, untilMs, agingArchives: new Set(), after: cursor?.after ?? OPEN };
+  const scan: Scan = { bucket, untilMs, agingArchives: new Set(), after: cursor?.after ?? BLOCKED };
   const error = (yield* findAgingArchives(scan, wallMs)) ?? (yield* scanQueue(scan, wallMs));
   const nextCursor = { startedMs: isResuming ? cursor.startedMs : wallMs, after: scan.after };
   const written = yield* call({ op: 'putObject', bucket, key: CURSOR_KEY, body: JSON.stringify(nextCursor) });
@@ -82,17 +92,20 @@ function* findAgingArchives({ bucket, agingArchives }: Scan, wallMs: WallMs): Sc
 }
 
 /**
- * Reads the open tasks and renews their archives. It advances `scan.after` only past tasks whose archives are safe. The
+ * Reads the gates and then the open tasks, in the order in which tasks move, and renews their archives. It advances `scan.after` only past tasks whose archives are safe. The
  * scan is complete at the end of the queue, or as soon as no aging archive is left.
  */
 function* scanQueue(scan: Scan, wallMs: WallMs): Script<CloudError | null> {
   const { bucket, agingArchives } = scan;
   const isWorthReading = ({ key, bytes }: ListedObject): boolean => {
     const entry = parseOpenKey(key) ?? parseArrayKey(key);
-    return entry !== null && wallMs - entry.submittedMs >= MIN_TASK_AGE_MS && bytes <= MAX_RECORD_BYTES;
+    return key.startsWith(BLOCKED)
+      ? bytes <= MAX_GATE_BYTES
+      : entry !== null && wallMs - entry.submittedMs >= MIN_TASK_AGE_MS && bytes <= MAX_RECORD_BYTES;
   };
   while (scan.after !== undefined && agingArchives.size > 0) {
-    const page = yield* call({ op: 'findObjects', bucket, prefix: OPEN, after: scan.after, limit: PAGE_SIZE });
+    const prefix: string = scan.after.startsWith(BLOCKED) ? BLOCKED : OPEN;
+    const page = yield* call({ op: 'findObjects', bucket, prefix, after: scan.after, limit: PAGE_SIZE });
     if (!page.ok) return page.error;
     const taskKeys = page.value.objects.filter(isWorthReading).map(({ key }) => key);
     for (let offset = 0; offset < taskKeys.length && agingArchives.size > 0; offset += CONCURRENT_READS) {
@@ -102,7 +115,8 @@ function* scanQueue(scan: Scan, wallMs: WallMs): Script<CloudError | null> {
       if (error !== null) return error;
       scan.after = batch.at(-1);
     }
-    scan.after = page.value.more ? (page.value.objects.at(-1)?.key ?? scan.after) : undefined;
+    if (page.value.more) scan.after = page.value.objects.at(-1)?.key ?? scan.after;
+    else scan.after = prefix === BLOCKED ? OPEN : undefined;
   }
   scan.after = undefined;
   return null;
@@ -110,26 +124,26 @@ function* scanQueue(scan: Scan, wallMs: WallMs): Script<CloudError | null> {
 
 /** Renews the aging archives that these tasks refer to. */
 function* renewArchives(taskKeys: readonly string[], { bucket, agingArchives }: Scan): Script<CloudError | null> {
-  const reads = taskKeys.map((key) => ({ op: 'readObject', bucket, key, maxBytes: MAX_RECORD_BYTES }) as const);
+  const reads = taskKeys.map((key) => ({ op: 'readObject', bucket, key, maxBytes: MAX_GATE_BYTES }) as const);
   for (const { call: request, outcome } of yield* callAll(reads)) {
     if (!outcome.ok) return outcome.error;
     // The object is gone if its task has ended since the listing.
-    const key = outcome.value === null ? null : archiveKey(request.key, outcome.value);
-    if (key === null || !agingArchives.has(key)) continue;
-    agingArchives.delete(key);
-    const renewed = yield* call({ op: 'renewObject', bucket, key });
-    if (!renewed.ok && renewed.error.kind !== 'not-found') return renewed.error;
+    for (const { workdir } of outcome.value === null ? [] : tasksIn(request.key, outcome.value)) {
+      if (workdir === undefined || !agingArchives.delete(workdirKey(workdir.sha256))) continue;
+      const renewed = yield* call({ op: 'renewObject', bucket, key: workdirKey(workdir.sha256) });
+      if (!renewed.ok && renewed.error.kind !== 'not-found') return renewed.error;
+    }
   }
   return null;
 }
 
-/**
- * Returns the key of the archive that a task or a task array refers to. Returns null if it has no working folder, or if
- * it is invalid, which `synkti tasks` reports.
- */
-function archiveKey(taskKey: string, body: string): string | null {
-  const parsed = parseArrayKey(taskKey) === null ? parseTaskSpec(body) : parseArrayPart(body);
-  if (!parsed.ok) return null;
-  const { workdir } = 'open' in parsed.value ? parsed.value.task : parsed.value;
-  return workdir === undefined ? null : workdirKey(workdir.sha256);
+/** Returns the specs in an object of the queue. An invalid one has none, which `synkti tasks` reports. */
+function tasksIn(key: string, body: string): readonly TaskSpec[] {
+  if (key.startsWith(BLOCKED)) {
+    const gate = parseGate(body);
+    return gate.ok ? gate.value.batches.map(({ task }) => task) : [];
+  }
+  const parsed = parseArrayKey(key) === null ? parseTaskSpec(body) : parseArrayPart(body);
+  if (!parsed.ok) return [];
+  return ['open' in parsed.value ? parsed.value.task : parsed.value];
 }

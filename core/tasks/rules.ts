@@ -4,6 +4,7 @@
  * report mistakes early.
  */
 import type { TasksWorkload } from '../spec/spec.js';
+import { producerOf } from './queue/fields.js';
 import type { TaskSpec } from './queue/task.js';
 
 export type TaskRules = Pick<TasksWorkload, 'environment' | 'processes'> & Partial<Pick<TasksWorkload, 'gpuMemoryMiB'>>;
@@ -38,7 +39,9 @@ export function violatedRule({ work, workdir, data }: TaskSpec, rules: TaskRules
   const buckets = rules.environment[DATA_BUCKETS]?.split(' ');
   if (buckets === undefined) return null;
   const allowedPrefixes = [...buckets, ...(bucket === undefined ? [] : [`${bucket}/tasks`])];
-  const forbiddenUrl = data.find((url) => !allowedPrefixes.some((prefix) => isUnder(url, prefix)));
+  const forbiddenUrl = data.find(
+    (url) => producerOf(url) === null && !allowedPrefixes.some((prefix) => isUnder(url, prefix)),
+  );
   if (forbiddenUrl === undefined) return null;
   return `needs the data ${forbiddenUrl}, which the cluster does not offer to tasks. Add its bucket to dataBuckets in Workload.tasks`;
 }

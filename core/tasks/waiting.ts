@@ -10,9 +10,12 @@ import { refusalText } from '../slots/refusal.js';
 import type { Spec } from '../spec/spec.js';
 import { countText, elapsedText, several } from '../text/format.js';
 import { SECOND_MS } from '../units.js';
+import { type Blockage, blockageText } from './gates/blockage.js';
 
 export interface WaitReason {
   readonly kind:
+    | 'after'
+    | 'array-limit'
     | 'cannot-run'
     | 'quota'
     | 'no-capacity'
@@ -67,6 +70,9 @@ const reason = (kind: WaitReason['kind'], text: string, needsAction = false): Wa
   text,
   needsAction,
 });
+
+export const whyBlocked = (blockage: Blockage): WaitReason =>
+  reason(blockage.after.length > 0 ? 'after' : 'array-limit', blockageText(blockage), blockage.obstacle !== null);
 
 export function whyWaiting(task: WaitingTask, facts: WaitFacts): WaitReason {
   const { spec, slots } = facts;

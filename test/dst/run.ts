@@ -10,6 +10,7 @@ const USAGE = `Usage: npm run dst -- [options]
   --seeds <number>  number of schedules (default: 200)
   --from <number>   first seed (default: 1)
   --tasks           test tasks, their leases, and their checkpoints
+  --graphs          test tasks that wait for each other, and throttled arrays
   --sizes           size the nodes for tasks of mixed sizes, within limits
   --scaling         scale the cluster with a changing load
   --replicas        use workloads with a number of replicas
@@ -35,6 +36,7 @@ function parseFlags(args: readonly string[]) {
         from: { type: 'string', default: '1' },
         trace: { type: 'boolean', default: false },
         tasks: { type: 'boolean', default: false },
+        graphs: { type: 'boolean', default: false },
         sizes: { type: 'boolean', default: false },
         scaling: { type: 'boolean', default: false },
         replicas: { type: 'boolean', default: false },
@@ -76,6 +78,7 @@ if (!Number.isSafeInteger(seeds) || seeds < 1 || !Number.isSafeInteger(from)) {
 function replayCommand(seed: number): string {
   const kinds = [
     'tasks',
+    'graphs',
     'sizes',
     'scaling',
     'replicas',
@@ -92,6 +95,7 @@ function replayCommand(seed: number): string {
 }
 
 const { TaskWorld } = await import('./tasks/world.js');
+const { GraphWorld } = await import('./tasks/graphs.js');
 const { SizedWorld } = await import('./sizes/world.js');
 const { World } = await import('./world.js');
 const { Fallback, REQUESTS_ONLY } = await import('../lambda/race.js');
@@ -102,6 +106,7 @@ const { stageStory } = await import('./stage.js');
 const { COMBINED } = await import('./combined.js');
 const { DRIFT } = await import('./drift.js');
 const STORIES = [
+  [values.graphs, (seed: number, trace: boolean) => new GraphWorld(seed, { trace })],
   [values.sizes, (seed: number, trace: boolean) => new SizedWorld(seed, { trace })],
   [values.health, healthSchedule],
   [values.workers, workerSchedule],

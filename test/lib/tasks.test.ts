@@ -191,8 +191,8 @@ describe('grantSubmit', () => {
       'ssm:GetParameter  ',
       's3:ListBucket ',
       's3:GetObject tasks/*',
-      's3:PutObject tasks/open/* tasks/submitted* tasks/lease/* tasks/ended/* tasks/index/* tasks/workdirs/*',
-      's3:DeleteObject tasks/open/* tasks/checkpoints/*',
+      's3:PutObject tasks/open/* tasks/blocked/* tasks/submitted* tasks/lease/* tasks/ended/* tasks/index/* tasks/workdirs/*',
+      's3:DeleteObject tasks/open/* tasks/blocked/* tasks/checkpoints/*',
       'ec2:DescribeInstanceTypes ec2:DescribeSpotPriceHistory pricing:GetProducts ',
     ]);
     expect(statements[1]?.Condition).toEqual({ StringLike: { 's3:prefix': 'tasks/*' } });

@@ -91,8 +91,8 @@ export function tasksPlan(
 const BETWEEN_MS = 1_500;
 
 /** Expected run time of all tasks without interruptions. */
-export const estimateMs = (tasks: number, places: number, lengthMs: number): number =>
-  Math.ceil(tasks / Math.max(1, places)) * (lengthMs + BETWEEN_MS);
+export const estimateMs = (tasks: number, places: number, lengthMs: number, chainMs = 0): number =>
+  Math.max(chainMs, Math.ceil(tasks / Math.max(1, places)) * (lengthMs + BETWEEN_MS));
 
 /** For a language model: half of the nodes are interrupted, and another one fails without notice. */
 export function llmPlan(nodes: number, announced: boolean): readonly PlannedAction[] {

@@ -82,7 +82,7 @@ function durationText({ scenario, timings, tasks, nodes, stack, ui, job, compare
     lengthMs,
     updateMs,
     acts.length === 0 ? 0 : (acts.at(-1)?.atMs ?? 0) + timings.noticeMs,
-    tasks === null ? 0 : estimateMs(tasks.count, tasks.perNode * nodes, tasks.lengthMs),
+    tasks === null ? 0 : estimateMs(tasks.count, tasks.perNode * nodes, tasks.lengthMs, tasks.chainMs),
   );
   const deleteMs = timings.waitScale < 1 ? DELETE_MS : REAL_DELETE_MS;
   const totalMs = (DEPLOY_MS + bootMs + playMs + RECOVER_MS) * (compares ? 2 : 1) + (stack === null ? 0 : deleteMs);

@@ -295,7 +295,7 @@ function readScenario(flags: Flags, traces: readonly Trace[], settings: Pick<Set
     return { title: 'answers of a language model', acts: llmPlan(nodes, announced), atStart: [], lengthMs: QUIET_MS };
   }
   if (tasks !== null) {
-    const forMs = estimateMs(tasks.count, tasks.perNode * nodes, tasks.lengthMs);
+    const forMs = estimateMs(tasks.count, tasks.perNode * nodes, tasks.lengthMs, tasks.chainMs);
     const rng = seededRng(`${seed}:tasks`);
     const acts = tasksPlan(nodes, timings.noticeMs, announced, pacedLeaseMs(tasks.leaseMs, timings.pace), forMs, rng);
     return { title: `${countText(tasks.count, 'task')} with interruptions`, acts, atStart: [], lengthMs: 0 };

@@ -24,6 +24,8 @@ export type TemporaryClusterErrorCode =
   | 'LEFT_BEHIND'
   /** The cluster is already deleted. */
   | 'DELETED'
+  /** A task waits for one that has failed or was canceled. It starts after a retry has completed that one. */
+  | 'BLOCKED'
   /** Another failed call. */
   | 'AWS';
 

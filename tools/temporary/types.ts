@@ -68,6 +68,9 @@ export interface TaskOptions {
   readonly output?: string;
   readonly retries?: number;
   readonly priority?: number;
+  /** The IDs of tasks or whole arrays that must be done before this task starts. */
+  readonly after?: string | readonly string[];
+  /** S3 prefixes, or `task:ID` for the output of a task or an array, for which this task then waits. */
   readonly data?: string | readonly string[];
   /**
    * Time between SIGTERM and SIGKILL. With the default of 30 s, a task with checkpoints on a draining node gets as long as
@@ -76,7 +79,7 @@ export interface TaskOptions {
   readonly stopTimeout?: string;
   /** Submits an array of this many equal tasks. Each gets its index in SYNKTI_ARRAY_INDEX. */
   readonly count?: number;
-  /** Range of indexes instead of `count`, such as `100-199`. */
+  /** Range of indexes instead of `count`, such as `100-199`. With `0-99%5`, at most five tasks run at once. */
   readonly array?: string;
 }
 
@@ -97,6 +100,11 @@ export interface TaskResult {
 /** A task at one moment. It has the fields of a result, which are empty until an execution has ended. */
 export interface TaskStatus extends Omit<TaskResult, 'state'> {
   readonly state: 'waiting' | 'running' | TaskResult['state'];
+  /**
+   * This is present while the task waits for others (`after`), or for its turn in its array. `by` is a task that has
+   * failed or was canceled, and must be retried first.
+   */
+  readonly blocked?: { readonly after: readonly string[]; readonly by: string | null };
 }
 
 export interface TaskCancellation {

@@ -4,6 +4,9 @@ import { AwsFailure } from '../../aws/explain.js';
 import { pause } from '../../aws/pause.js';
 import { findTasks, type TaskQueue } from '../../aws/tasks/client.js';
 import { isFinal, type TaskView } from '../../aws/tasks/view.js';
+import { obstacleAdvice } from '../../core/tasks/gates/blockage.js';
+import { parseTaskKey } from '../../core/tasks/queue/task.js';
+import { several } from '../../core/text/format.js';
 import type { Session } from '../client/session.js';
 import { TemporaryClusterError } from './error.js';
 import type { AwsOptions } from './options-aws.js';
@@ -39,6 +42,14 @@ async function endedTasks(
   for (let failures = 0; ; ) {
     const unfinished = [...tasks.values()].flatMap(({ key, state }) => (isFinal(state) ? [] : key));
     if (unfinished.length === 0) return [...tasks.values()];
+    const obstacles = unfinished.map((key) => tasks.get(key)?.blocked?.obstacle ?? null);
+    if (obstacles[0] != null && !obstacles.includes(null)) {
+      const ids = several(
+        unfinished.map((key) => parseTaskKey(key).id),
+        3,
+      );
+      throw new TemporaryClusterError('BLOCKED', `Cannot start ${ids}. ${obstacleAdvice(obstacles[0])}`);
+    }
     await pause(INTERVAL_MS, signal);
     if (signal.aborted) throw new TemporaryClusterError('ABORTED', 'The wait was canceled. The tasks continue.');
     try {

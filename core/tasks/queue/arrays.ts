@@ -52,7 +52,7 @@ export function arrayParts(task: TaskSpec, indexes: readonly number[]): Readonly
 export const memberId = (arrayId: string, index: number): string => `${arrayId}-${index}`;
 
 /** Builds the spec of the member with this ID from the part's template. */
-export function arrayMemberSpec({ task }: ArrayPart, id: string, partKey: string): TaskSpec {
+export function arrayMemberSpec({ task }: Pick<ArrayPart, 'task'>, id: string, partKey: string): TaskSpec {
   const environment = { ...task.environment, [ARRAY_INDEX_VARIABLE]: id.slice(task.id.length + 1) };
   return { ...task, id, environment, array: partKey };
 }
@@ -79,9 +79,9 @@ export function parentArrayId({ id, environment }: Pick<TaskSpec, 'id' | 'enviro
   return environment[ARRAY_INDEX_VARIABLE] !== undefined && id.endsWith(suffix) ? id.slice(0, -suffix.length) : null;
 }
 
-/** Serializes a record without the field `array`. Readers do not need it, and those of 0.1.0 reject unknown fields. */
+/** Serializes a record without the keys of its objects. Readers do not need them, and those of 0.1.0 reject unknown fields. */
 export const recordLine = ({ spec, lease }: TaskRecord): string =>
-  leaseJson(lease, { spec: { ...spec, array: undefined } });
+  leaseJson(lease, { spec: { ...spec, array: undefined, gate: undefined } });
 
 /** True if the task is a member of this array, with an index in the range that the part's key names. */
 export function coversTask({ id, run, from, to }: ArrayEntry, task: Run): boolean {

@@ -9,12 +9,15 @@ import { DAY_MS, HOUR_MS, MIB } from '../../units.js';
 export const TASK_ID = /^[a-z0-9][a-z0-9-]{0,62}$/;
 /** Matches `<id>.<run>`. */
 export const TASK_KEY = /^[a-z0-9][a-z0-9-]{0,62}\.[1-9][0-9]{0,5}$/;
-export const DATA_URL = /^s3:\/\/[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](\/[\x21-\x7e]{0,1000})?$/;
+/** Matches an S3 URL, or `task:<id>` for the output of a task or an array. */
+export const DATA_URL =
+  /^(s3:\/\/[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](\/[\x21-\x7e]{0,1000})?|task:[a-z0-9][a-z0-9-]{0,62})$/;
 export const HOOK_URL = /^http:\/\/(127\.0\.0\.1|localhost):[1-9][0-9]{0,4}(\/[\x21-\x7e]{0,1000})?$/;
 export const IMAGE = /^[\x21-\x7e]{1,500}$/;
 
 // These patterns match keys in the bucket. keys.ts describes the layout.
 export const ARRAY_KEY = /^(tasks\/open\/[0-9]-[0-9a-z]{9}-[a-z0-9-]{1,63}\.[0-9]{1,6})\+([0-9]{1,5})-([0-9]{1,5})$/;
+export const GATE_KEY = /^tasks\/blocked\/([a-z0-9-]{1,63})\.([0-9]{1,6})\.[0-9a-z]{9}((?:\.[a-z0-9-]{1,63}){0,400})$/;
 export const MANIFEST_KEY =
   /^tasks\/checkpoints\/[a-z0-9][a-z0-9-]{0,62}\.[1-9][0-9]{0,5}\/([1-9][0-9]{0,9})\/([1-9][0-9]{0,9})\.json$/;
 export const CONTENT_KEY =
@@ -30,6 +33,9 @@ export const BOUNDS = {
   argumentLength: 32_768,
   variables: 200,
   data: 20,
+  after: 1_000,
+  /** Each running member of a throttled array has an open object of its own, which all nodes read. */
+  maxRunning: 1_000,
   setupFiles: 100,
   cpus: 4_096,
   gpus: 64,
@@ -94,6 +100,9 @@ export function innerPath(field: Field): string {
 
 export const taskId = (field: Field): string =>
   field.text(TASK_ID, 'at most 63 lowercase letters, digits, and hyphens, with a letter or digit first');
+
+/** Returns the ID in a `data` entry that names the output of a task or an array, or null for an S3 URL. */
+export const producerOf = (url: string): string | null => (url.startsWith('task:') ? url.slice('task:'.length) : null);
 
 export const wallTime = (field: Field): WallMs => wallMs(field.integer(0, LATEST_MS));
 

@@ -4,6 +4,7 @@
  *
  *     tasks/open/<9 - priority>-<time>-<task>                  a TaskSpec; a listing returns the queue in order
  *     tasks/open/<9 - priority>-<time>-<task>+<from>-<to>      an array part (arrays.ts), which 0.1.0 ignores
+ *     tasks/blocked/<task>.<time>[.<ID it waits for>...]       a Gate, which holds tasks back (gates/gate.ts)
  *     tasks/submitted                                          written after each submission, to trigger an S3 event
  *     tasks/lease/<task>                                       the Lease, until the task is archived
  *     tasks/ended/<time>-<instance or "cli">-<n>.jsonl         a journal with several TaskRecords
@@ -33,6 +34,7 @@ import { type Run, taskKey } from './task.js';
 
 export const TASKS = 'tasks/';
 export const OPEN = 'tasks/open/';
+export const BLOCKED = 'tasks/blocked/';
 /** The S3 event for this object starts a cluster that has no nodes. */
 export const SUBMITTED = 'tasks/submitted';
 export const LEASES = 'tasks/lease/';

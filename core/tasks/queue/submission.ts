@@ -15,7 +15,7 @@ import type { Result } from '../../result.js';
 import { Field, jsonOf, Problem, parsed } from '../../spec/field.js';
 import { show } from '../../text/format.js';
 import { ARRAY_INDEX_VARIABLE, MAX_ARRAY_ID_LENGTH, memberId } from './arrays.js';
-import { BOUNDS } from './fields.js';
+import { BOUNDS, producerOf } from './fields.js';
 import { MAX_SPEC_TEXT } from './parse.js';
 import { newTaskSpec, type TaskSpec, type TaskWork, type Workdir } from './task.js';
 import { type InputContext, rejectUnknownKeys } from './task-input.js';
@@ -103,7 +103,7 @@ function readTask(value: unknown, location: string, ctx: SubmissionContext): Tas
     const readers = taskInputReaders(ctx);
     rejectUnknownKeys(input, readers);
     checkKeyCombinations((key) => !input.at(key).absent);
-    const task = toTaskSpec(input.fields(readers), ctx);
+    const task = toTaskSpec(withProducers(input.fields(readers)), ctx);
     if (JSON.stringify(task).length > MAX_SPEC_TEXT) throw new Problem('the task is too long.');
     return task;
   } catch (error) {
@@ -141,6 +141,12 @@ function checkKeyCombinations(has: (key: keyof TaskInput) => boolean): void {
   }
 }
 
+/** A task also waits for those whose output it reads. */
+function withProducers(input: TaskInput): TaskInput {
+  const after = [...new Set([...(input.after ?? []), ...input.data.flatMap((url) => producerOf(url) ?? [])])];
+  return after.length === 0 ? input : { ...input, after };
+}
+
 /** Checks the rules that involve several values. */
 function toTaskSpec(input: TaskInput, ctx: SubmissionContext): TaskSpec {
   const { id = ctx.newId(), env, secrets, expected: expectedMs, deadline } = input;
@@ -156,7 +162,9 @@ function toTaskSpec(input: TaskInput, ctx: SubmissionContext): TaskSpec {
   }
   const workdir = input.workdir === undefined ? undefined : packWorkdir(input.workdir, input, ctx);
   const fields = { id, run: 1, submittedMs: ctx.wallMs, work: toTaskWork(input), workdir, ...storedOptions(input) };
-  return newTaskSpec(new Field('', { ...fields, requires: requiredFeatures(input) }));
+  return newTaskSpec(
+    new Field('', { ...fields, maxRunning: input.array?.maxRunning, requires: requiredFeatures(input) }),
+  );
 }
 
 /** Returns the indexes for `"count": 3` or `"array": "0-2"`, or null if the task is not an array. */

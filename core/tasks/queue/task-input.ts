@@ -6,7 +6,7 @@ import { show } from '../../text/format.js';
 import { nearest } from '../../text/nearest.js';
 import type { WallMs } from '../../time.js';
 import { MINUTE_MS, SECOND_MS } from '../../units.js';
-import { BOUNDS, DATA_URL, HOOK_URL, pathProblem } from './fields.js';
+import { BOUNDS, DATA_URL, HOOK_URL, pathProblem, taskId } from './fields.js';
 import { type CheckpointSpec, DEFAULT_STOP_TIMEOUT_MS, type TaskDeadline } from './task.js';
 import { readDuration, readMiB, readPointInTime } from './units.js';
 
@@ -133,7 +133,13 @@ export function readSetupFiles(field: Field): readonly string[] {
 export function readDataUrls(field: Field): readonly string[] {
   const urls =
     typeof field.json === 'string' ? [field] : readList(field, BOUNDS.data, `at most ${BOUNDS.data} S3 URLs`);
-  return urls.map((url) => url.text(DATA_URL, 'an S3 URL such as "s3://bucket/prefix"'));
+  return urls.map((url) => url.text(DATA_URL, 'an S3 URL such as "s3://bucket/prefix", or "task:ID"'));
+}
+
+/** Accepts one ID, or a list of them. An empty list is the same as none. */
+export function readAfter(field: Field): readonly string[] | undefined {
+  const ids = typeof field.json === 'string' ? [field] : readList(field, BOUNDS.after, `at most ${BOUNDS.after} IDs`);
+  return ids.length === 0 ? undefined : ids.map(taskId);
 }
 
 export function readStopTimeout(field: Field): number {
@@ -142,11 +148,22 @@ export function readStopTimeout(field: Field): number {
   return ms;
 }
 
-export function readIndexRange(field: Field): { readonly from: number; readonly to: number } {
+interface IndexRange {
+  readonly from: number;
+  readonly to: number;
+  readonly maxRunning?: number;
+}
+
+export function readIndexRange(field: Field): IndexRange {
   const text = typeof field.json === 'string' ? field.json : '';
-  const [, from, to] = /^([0-9]{1,5})-([0-9]{1,5})$/.exec(text) ?? [];
-  if (from !== undefined && Number(from) <= Number(to)) return { from: Number(from), to: Number(to) };
-  throw field.wrong(`a range of indexes up to ${BOUNDS.arrayIndex}, such as "0-99"`);
+  const [, from, to, limit] = /^([0-9]{1,5})-([0-9]{1,5})(?:%(.*))?$/.exec(text) ?? [];
+  if (from === undefined || Number(from) > Number(to)) {
+    throw field.wrong(`a range of indexes up to ${BOUNDS.arrayIndex}, such as "0-99"`);
+  }
+  const range = { from: Number(from), to: Number(to) };
+  if (limit === undefined) return range;
+  if (/^[1-9][0-9]*$/.test(limit) && Number(limit) <= BOUNDS.maxRunning) return { ...range, maxRunning: Number(limit) };
+  throw field.wrong(`a range with a limit from 1 to ${BOUNDS.maxRunning} after the %, such as "0-99%5"`);
 }
 
 /** An unknown key in user input is probably a typo, so the error suggests the most similar valid key. */

@@ -4,7 +4,7 @@
  * public interfaces, `TaskOptions` and `BatchTask`. submission.ts checks the rules that involve several options.
  */
 import { type Field, optional, orNull, type ReadBy } from '../../spec/field.js';
-import { showSpan, timeText } from '../../text/format.js';
+import { several, showSpan, timeText } from '../../text/format.js';
 import type { Feature } from './features.js';
 import { BOUNDS, IMAGE, taskId } from './fields.js';
 import type { TaskSpec } from './task.js';
@@ -133,9 +133,20 @@ const OPTIONS = {
     flag: ['--priority <number>', 'Priority from 0 to 9, where 9 runs first (default: 5).', 'number'],
     stored: 'priority',
   },
+  after: {
+    read: optional(input.readAfter),
+    flag: ['--after <id>', 'Start when this task or whole array is done (repeatable).', 'list'],
+    stored: 'after',
+    feature: 'after',
+    shown: ['After', ({ after }) => (after === undefined ? null : several(after))],
+  },
   data: {
     read: (field) => (field.absent ? [] : input.readDataUrls(field)),
-    flag: ['--data <place>', 'Download s3://bucket/prefix to the node and cache it (repeatable).', 'list'],
+    flag: [
+      '--data <place>',
+      'Download s3://bucket/prefix, or task:ID for the output of a task that this one then waits for (repeatable).',
+      'list',
+    ],
     stored: 'data',
     shown: ['Data', ({ data }) => (data.length === 0 ? null : data.join(' '))],
   },
@@ -172,7 +183,11 @@ const OPTIONS = {
   count: { read: optional((field) => field.integer(1, BOUNDS.arrayIndex + 1)) },
   array: {
     read: optional(input.readIndexRange),
-    flag: ['--array <range>', 'Submit equal tasks with these indexes in SYNKTI_ARRAY_INDEX, such as 0-9999.'],
+    flag: [
+      '--array <range>',
+      'Submit equal tasks with these indexes in SYNKTI_ARRAY_INDEX, such as 0-9999. With 0-99%5, at most 5 run at once.',
+    ],
+    shown: ['Array', ({ maxRunning }) => (maxRunning === undefined ? null : `runs at most ${maxRunning} at once`)],
   },
   stopTimeout: {
     read: (field) => (field.absent ? TASK_DEFAULTS.stopTimeoutMs : input.readStopTimeout(field)),
@@ -207,6 +222,7 @@ export const storedOptions = (task: TaskInput): object =>
 /** Returns undefined if every release can run the task. */
 export function requiredFeatures(task: TaskInput): readonly Feature[] | undefined {
   const features = TASK_OPTIONS.flatMap(([name, { feature }]) => (task[name] === undefined ? [] : (feature ?? [])));
+  if (task.array?.maxRunning !== undefined) features.push('throttle');
   return features.length === 0 ? undefined : [...new Set(features)];
 }
 

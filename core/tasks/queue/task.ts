@@ -21,6 +21,7 @@ import {
   CONTENT_KEY,
   DATA_URL,
   duration,
+  GATE_KEY,
   HOOK_URL,
   IMAGE,
   innerPath,
@@ -199,6 +200,12 @@ const TASK = {
   resume: orNull(checkpointRef),
   /** For a member of an array, the key of the part that lists it (see arrays.ts). */
   array: optional((field) => field.text(ARRAY_KEY, 'the key of a task array')),
+  /** The IDs of the tasks and arrays that must be done before this task starts. */
+  after: optional((field) => field.list(1, BOUNDS.after + BOUNDS.data).map(taskId)),
+  /** How many tasks of this task's array may run at once. */
+  maxRunning: optional((field) => field.integer(1, BOUNDS.maxRunning)),
+  /** The key of the gate that has released this run (see gates/gate.ts). */
+  gate: optional((field) => field.text(GATE_KEY, 'the key of a gate')),
 } satisfies Readers;
 
 /** A submitted task, as its open object stores it. */

@@ -3,7 +3,8 @@
  *
  *     failed         Write the task's own record, if it has failed.
  *     journal        Write its record to a journal.
- *     open           Delete its open object, or remove it from its array part. From here on, it can never run again.
+ *     open           Wait until its gate, if any, has forgotten it (release.ts).
+ *                    Delete its open object, or remove it from its array part. From here on, it can never run again.
  *     checkpoints    Wait for `lingerMs` (claim.ts explains why), and delete the checkpoints that nobody needs.
  *     lease          Delete its lease.
  *
@@ -20,6 +21,7 @@ import { parseLease } from '../queue/parse.js';
 import { EXECUTION_VARIABLE, parseTaskKey, type TaskRecord, taskKey } from '../queue/task.js';
 import type { StoreCall, StoredObject, StoreListing, StoreOutcome } from './port.js';
 import { isWatcher } from './ranking.js';
+import { isInGate, noteCanceledOrphan, noteEnding } from './release.js';
 import { callStore } from './requests.js';
 import type { ArchiveItem, ArchiveStage, WorkerState } from './state.js';
 import { log, scheduleIfFuture } from './step.js';
@@ -46,6 +48,7 @@ interface Batch {
 export function archiveTask(state: WorkerState, record: TaskRecord): void {
   const key = taskKey(record.spec);
   if (state.archive.items.length >= MAX_WAITING_TASKS || isQueued(state, key)) return;
+  noteEnding(state, record);
   const stage = record.lease.state === 'failed' ? 'failed' : 'journal';
   state.archive.items.push({
     taskKey: key,
@@ -58,11 +61,21 @@ export function archiveTask(state: WorkerState, record: TaskRecord): void {
   });
 }
 
+/** Queues the removal of an open object that was created again after its task had been archived, and of the new lease. */
+export function removeRevivedTask(state: WorkerState, record: TaskRecord): void {
+  const key = taskKey(record.spec);
+  const progress = { stage: 'open', dueMs: state.nowMs, inFlight: null, failures: 0 } as const;
+  state.archive.items.push({ taskKey: key, record, checkpointPrefixes: [], ...progress });
+}
+
 const isQueued = (state: WorkerState, key: string): boolean => state.archive.items.some((item) => item.taskKey === key);
 
-/** A task normally waits for others to share its journal, but not if a Step Functions execution is waiting for it. */
+/**
+ * A task normally waits for others to share its journal, but not if a Step Functions execution is waiting for it.
+ * Neither does one of a throttled array, or the scaler would count more of its tasks than can run.
+ */
 const journalDueMs = ({ nowMs, timings, options }: WorkerState, record: TaskRecord | null): MonoMs =>
-  record !== null && EXECUTION_VARIABLE in record.spec.environment
+  record !== null && (EXECUTION_VARIABLE in record.spec.environment || record.spec.maxRunning !== undefined)
     ? nowMs
     : after(nowMs, Math.min(timings.flushMs, Math.floor(options.workload.leaseMs / 2)));
 
@@ -103,6 +116,7 @@ function archiveOrphan(state: WorkerState, key: string, found: StoredObject): vo
   const parsed = parseLease(found.body);
   const lease = parsed.ok ? parsed.value : null;
   log(state, 'info', 'lease-orphaned', { task: key, state: lease?.state ?? null });
+  if (lease?.state === 'canceled') noteCanceledOrphan(state, parseTaskKey(key));
   const areCheckpointsObsolete = lease?.state === 'done' && !keepsCheckpoints(lease.output);
   state.archive.items.push({
     taskKey: key,
@@ -115,9 +129,10 @@ function archiveOrphan(state: WorkerState, key: string, found: StoredObject): vo
   });
 }
 
-/** Counts the finished tasks that are still in the queue. A drain waits for them, but not for the later stages. */
+/** Counts the finished tasks that are still in the queue or unknown to the gates. A drain waits for them, but not for the later stages. */
 export const countUnarchived = (state: WorkerState): number =>
-  state.archive.items.filter(({ stage }) => stage !== 'checkpoints' && stage !== 'lease').length;
+  state.archive.items.filter(({ stage }) => stage !== 'checkpoints' && stage !== 'lease').length +
+  state.release.endings.size;
 
 /** Sends the requests that are due. Each stage has at most one request in flight. */
 export function reconcileArchive(state: WorkerState): void {
@@ -137,7 +152,12 @@ const sendByMs = (state: WorkerState, item: ArchiveItem): MonoMs =>
   item.stage === 'lease' && item.record !== null ? after(item.dueMs, 2 * state.timings.flushMs) : item.dueMs;
 
 const waitingItems = (state: WorkerState, stage: ArchiveStage): ArchiveItem[] =>
-  state.archive.items.filter((item) => item.stage === stage && item.inFlight === null);
+  state.archive.items.filter(
+    (item) =>
+      item.stage === stage &&
+      item.inFlight === null &&
+      !((stage === 'open' || stage === 'lease') && isInGate(state, item.taskKey)),
+  );
 
 const hasRequestInFlight = (state: WorkerState, stage: ArchiveStage): boolean =>
   state.archive.items.some((item) => item.inFlight === stage);

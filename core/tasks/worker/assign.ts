@@ -56,6 +56,8 @@ export function assignTasks(state: WorkerState, pollMs: MonoMs): number {
     ? foreign.slice(0, MAX_FOREIGN_TASKS).map(({ entry }) => ({ entry, expiresMs, isStarving: false }))
     : selectTasksToSteal(state, foreign, own[0]?.entry.priority ?? null, pollMs);
   queue.candidates = [...stolen, ...ownCandidates].sort((a, b) => (a.entry.key < b.entry.key ? -1 : 1));
+  const spareSlots = state.role.hasMixedSizes ? 0 : Math.max(0, freeResources(state).slots - own.length);
+  queue.possiblyReleased = foreign.slice(0, spareSlots).map(({ entry }) => entry);
   return newestUnclaimedAt(state, assigned);
 }
 

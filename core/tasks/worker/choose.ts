@@ -55,6 +55,7 @@ export function reconcileSelection(state: WorkerState): void {
     queue.nextPollMs = earliest(queue.nextPollMs, state.nowMs);
     return;
   }
+  addReleasedTasks(state);
   if (queue.candidates.length === 0) {
     // A node that has used up its candidates polls again soon. After an empty poll, the backoff applies instead.
     if (queue.emptyPolls === 0) {
@@ -65,6 +66,24 @@ export function reconcileSelection(state: WorkerState): void {
   const shortlist = buildShortlist(state, free);
   // A task that is still being read may be more urgent than those on the list.
   if (!shortlist.isWaitingForReads) claimShortlisted(state, shortlist.tasks, free);
+}
+
+/**
+ * The next step of a pipeline should not wait in the line of a full node. So a node with spare room takes it at once,
+ * at the price of some lost claims.
+ */
+function addReleasedTasks(state: WorkerState): void {
+  const { queue, timings } = state;
+  const expiresMs = after(queue.lastPollEndMs, timings.stealWindowMs);
+  queue.possiblyReleased = queue.possiblyReleased.filter((entry) => {
+    if (expiresMs <= state.nowMs || !queue.waiting.has(taskKey(entry))) return false;
+    const observed = findSpec(queue, entry);
+    if (observed === undefined) readSpec(state, entry);
+    else if (observed.spec?.gate !== undefined && !queue.candidates.some((other) => other.entry === entry)) {
+      queue.candidates.push({ entry, expiresMs, isStarving: false });
+    }
+    return observed === undefined;
+  });
 }
 
 /**

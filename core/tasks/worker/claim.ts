@@ -14,12 +14,18 @@
  * gone, the node deletes its new lease. That is always safe, because a task without an open object never runs.
  *
  * Later claims replace a lease with a known ETag, so they cannot recreate the lease of an archived task.
+ *
+ * The open object of a task that a gate has released proves nothing, because a late request can create it again. After
+ * each claim of such a task, the open check reads the gate instead, which forgets the task before its lease is deleted.
  */
 import { invariant } from '../../invariant.js';
 import { after, type MonoMs, NEVER } from '../../time.js';
+import { stateInGate } from '../gates/decide.js';
+import { parseGate } from '../gates/gate.js';
 import { isOpenIn } from '../queue/arrays.js';
 import { leaseKey, openKey } from '../queue/keys.js';
 import { type Lease, type TaskSpec, taskKey } from '../queue/task.js';
+import { removeRevivedTask } from './archive.js';
 import { beginLeaseWrite, emptyLeaseState, UNKNOWN_ETAG } from './lease-writes.js';
 import { claimedLease, unrecoverableLease } from './next-lease.js';
 import { forgetQueuedTask, lastSeenOpenMs, leaseAgeMs, recordObservedLease } from './observed.js';
@@ -91,7 +97,7 @@ export function claimTask(state: WorkerState, spec: TaskSpec): void {
   const previous = observed?.lease === 'invalid' ? null : (observed?.lease ?? null);
   const task = addTaskFromQueue(state, spec, observed, previous);
   // Only a claim that creates the lease can revive an archived task.
-  if (observed !== undefined) task.openCheck = null;
+  if (observed !== undefined && spec.gate === undefined) task.openCheck = null;
   state.counters.claims++;
   beginLeaseWrite(state, task, claimedLease(state, spec, previous, previousRunMs(state, observed, previous)), 'claim');
 }
@@ -128,7 +134,7 @@ function previousRunMs(state: WorkerState, observed: ObservedLease | undefined, 
 /** Handles a successful claim. If it came too late to prove that the task is still open, the open check is due now. */
 export function handleClaimWon(state: WorkerState, task: OwnedTask, lease: Lease): void {
   task.saves.lastCommitted = lease.checkpoint;
-  if (state.nowMs - task.openSeenMs < state.timings.lingerMs) task.openCheck = null;
+  if (task.spec.gate === undefined && state.nowMs - task.openSeenMs < state.timings.lingerMs) task.openCheck = null;
   else if (task.openCheck !== null) task.openCheck.dueMs = state.nowMs;
 }
 
@@ -144,7 +150,8 @@ export function reconcileOpenCheck(state: WorkerState, task: OwnedTask, check: O
   invariant(task.program === 'none', 'A program does not start before the open check has passed.');
   if (scheduleIfFuture(state, check.dueMs)) return;
   check.dueMs = NEVER;
-  callStore(state, { kind: 'other', owner: task }, { op: 'get', key: openKey(task.spec) }, (outcome, sentMs) =>
+  const key = task.spec.gate ?? openKey(task.spec);
+  callStore(state, { kind: 'other', owner: task }, { op: 'get', key }, (outcome, sentMs) =>
     handleOpenCheckResponse(state, task, check, sentMs, outcome),
   );
 }
@@ -162,13 +169,21 @@ function handleOpenCheckResponse(
     return;
   }
   task.openSeenMs = sentMs;
-  if (outcome.value !== null && isOpenIn(outcome.value.body, task.spec)) {
+  if (outcome.value !== null && mayRun(outcome.value.body, task.spec)) {
     task.openCheck = null;
     return;
   }
   // The task was archived before the claim. If this deletion fails, the lease is later removed as an orphan.
   log(state, 'info', 'claim-unconfirmed', { task: task.key });
-  callStore(state, { kind: 'other' }, { op: 'delete', keys: [leaseKey(task.spec)] }, () => {});
+  const { lease } = task.leaseState;
+  if (task.spec.gate !== undefined && lease !== null) removeRevivedTask(state, { spec: task.spec, lease });
+  else callStore(state, { kind: 'other' }, { op: 'delete', keys: [leaseKey(task.spec)] }, () => {});
   state.tasks.delete(task.key);
   forgetQueuedTask(state.queue, task.key);
+}
+
+function mayRun(body: string, spec: TaskSpec): boolean {
+  if (spec.gate === undefined) return isOpenIn(body, spec);
+  const gate = parseGate(body);
+  return gate.ok && stateInGate(gate.value, spec) === 'released';
 }

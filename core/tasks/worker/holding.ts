@@ -21,7 +21,6 @@
  */
 import { invariant, mustExist } from '../../invariant.js';
 import { after, type MonoMs } from '../../time.js';
-import { SECOND_MS } from '../../units.js';
 import { logKey } from '../queue/keys.js';
 import type { Lease } from '../queue/task.js';
 import { archiveTask } from './archive.js';
@@ -33,6 +32,7 @@ import { changedLease, type LeaseChange, withOwnAttempt } from './next-lease.js'
 import { recordObservedLease } from './observed.js';
 import type { StoreOutcome } from './port.js';
 import { executionOutcome, isProgramActive, removeTask, startProgram, stopProgram } from './program.js';
+import { announceTask } from './publish.js';
 import { reconcileIncomingHandoff } from './receive.js';
 import { pruneIfCommitted, reconcileSaves } from './saves.js';
 import type { WorkerState } from './state.js';
@@ -228,7 +228,7 @@ export function handleLeaseResponse(state: WorkerState, task: OwnedTask, respons
       return;
     case 'free':
       if (executionOutcome(task) === 'interrupted') state.counters.interrupted++;
-      announceFreedTask(state);
+      announceTask(state);
       removeReleasedTask(state, task, lease);
       recordObservedLease(state, task.key, etag, lease);
       return;
@@ -237,14 +237,6 @@ export function handleLeaseResponse(state: WorkerState, task: OwnedTask, respons
       removeReleasedTask(state, task, lease);
       return;
   }
-}
-
-/**
- * Makes the peers poll the queue, by announcing the task in gossip as if it had just been submitted. The announced time
- * is in seconds, and must grow with each task, because peers react only to a higher value.
- */
-function announceFreedTask(state: WorkerState): void {
-  state.newestTaskAt = Math.max(state.newestTaskAt + 1, Math.floor(state.wallMs / SECOND_MS));
 }
 
 /** Removes a task whose lease this node has released, and saves the program's log if it would otherwise be lost. */

@@ -49,7 +49,7 @@ export function reconcilePoll(state: WorkerState): void {
     // If that finished the poll, the code below must still schedule the wake-up for the next one.
     if (queue.poll !== null) return;
   }
-  if (shouldPoll(state) && !scheduleIfFuture(state, queue.nextPollMs)) startPoll(state);
+  if (shouldPoll(state) && (queue.isOutdated || !scheduleIfFuture(state, queue.nextPollMs))) startPoll(state);
 }
 
 /** Brings the next poll forward to about `delayMs` from now. The jitter spreads out nodes that got the same event. */
@@ -67,6 +67,7 @@ const shouldPoll = (state: WorkerState): boolean =>
 function startPoll(state: WorkerState): void {
   const { queue } = state;
   const isOrphanScan = queue.nextOrphanScanMs <= state.nowMs && isWatcher(state);
+  queue.isOutdated = false;
   queue.poll = {
     stage: 'open',
     startedMs: state.nowMs,

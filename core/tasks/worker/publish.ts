@@ -1,5 +1,6 @@
 /** Publishes the worker's part of this node's gossip record. Peers use it to steal tasks and to plan handoffs. */
 import { after } from '../../time.js';
+import { SECOND_MS } from '../../units.js';
 import { acceptsTasks, freeResources } from './resources.js';
 import type { Capacity, WorkerState } from './state.js';
 import { emit, scheduleIfFuture } from './step.js';
@@ -23,6 +24,14 @@ export function reconcilePublish(state: WorkerState): void {
   if (lastPublished?.json === json) return;
   state.lastPublished = { json, atMs: state.nowMs };
   emit(state, { type: 'publish', ...record });
+}
+
+/**
+ * Makes the peers poll the queue, by announcing a task in gossip as if it had just been submitted. The announced time
+ * is in seconds, and must grow with each task, because peers react only to a higher value.
+ */
+export function announceTask(state: WorkerState): void {
+  state.newestTaskAt = Math.max(state.newestTaskAt + 1, Math.floor(state.wallMs / SECOND_MS));
 }
 
 /** A task that takes whole GPUs declares no GPU memory, so the devices may have less free than the total suggests. */

@@ -24,6 +24,8 @@ export interface QueueView {
 
   /** The tasks that this node may claim, in queue order: see assign.ts. */
   candidates: ClaimCandidate[];
+  /** Tasks of other nodes' lines that become candidates if their specs show that a gate has released them. */
+  possiblyReleased: OpenEntry[];
   /** How long each claimable task has been waiting, by task key. */
   waiting: Map<string, WaitingTask>;
   /** Among nodes of different sizes, the first task that this node could hold, or null before there was one. */
@@ -35,6 +37,8 @@ export interface QueueView {
   /** When choose.ts must look again even without a change, for example because a backoff ends. */
   nextSelectionMs: MonoMs;
 
+  /** True if this node has added tasks to the queue since the last poll started. */
+  isOutdated: boolean;
   /** The poll in progress, or null if there is none. */
   poll: QueuePoll | null;
   nextPollMs: MonoMs;

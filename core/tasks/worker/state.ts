@@ -10,6 +10,7 @@ import type { MonoMs, Rng, WallMs } from '../../time.js';
 import type { Lease, TaskRecord, TaskSpec } from '../queue/task.js';
 import type { PeerMessage, PeerView, StoreOutcome, WorkerEffect, WorkerRole } from './port.js';
 import type { QueueView, Survey } from './queue-state.js';
+import type { ReleaseState } from './release.js';
 import type { OwnedTask } from './task-state.js';
 import type { WorkerTimings } from './timings.js';
 
@@ -82,6 +83,7 @@ export interface WorkerState {
   readonly queue: QueueView;
   readonly survey: Survey;
   readonly archive: Archive;
+  readonly release: ReleaseState;
   readonly onDemand: OnDemandState;
   /** The problem that has recently kept tasks from starting on this node, or null if there is none. */
   nodeProblem: NodeProblem | null;

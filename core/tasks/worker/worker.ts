@@ -11,7 +11,7 @@
  *     finding tasks          poll.ts, assign.ts, by-size.ts, choose.ts, claim.ts
  *     keeping a lease        holding.ts, lease-writes.ts, next-lease.ts
  *     running a program      program.ts, saves.ts
- *     finishing a task       ending.ts, archive.ts
+ *     finishing a task       ending.ts, release.ts, archive.ts
  *     draining the node      drain.ts, handoff.ts, receive.ts
  *     informing peers        publish.ts, on-demand-request.ts, survey.ts
  */
@@ -33,6 +33,7 @@ import { handleProgramEnded, handleProgramStarted } from './program.js';
 import { reconcilePublish } from './publish.js';
 import type { QueueView } from './queue-state.js';
 import { expireReservations, handleKeep, handleOffer, handleRelease, handleTake, handleYours } from './receive.js';
+import { emptyReleaseState, reconcileRelease } from './release.js';
 import { respondToPeer } from './requests.js';
 import { handleMarker, handleSaved, handleSaveFailed } from './saves.js';
 import type { WorkerOptions, WorkerState } from './state.js';
@@ -69,6 +70,7 @@ export function createWorker(options: WorkerOptions, { nowMs, wallMs, rng }: Con
     queue: emptyQueueView(nowMs),
     survey: { result: null, holders: new Map(), dueMs: nowMs },
     archive: { items: [], nextJournal: 1 },
+    release: emptyReleaseState(nowMs),
     onDemand: { policies: new Map(), nextCheckMs: nowMs, requestedUntilMs: monoMs(0), isRequested: false },
     nodeProblem: null,
     cachedData: options.cachedData ?? [],
@@ -103,11 +105,13 @@ const emptyQueueView = (nowMs: MonoMs): QueueView => ({
   parts: new Map(),
   orphans: new Map(),
   candidates: [],
+  possiblyReleased: [],
   waiting: new Map(),
   head: null,
   idleSinceMs: null,
   needsSelection: false,
   nextSelectionMs: NEVER,
+  isOutdated: false,
   poll: null,
   nextPollMs: NEVER,
   lastPollStartMs: null,
@@ -140,6 +144,7 @@ export function stepWorker(state: WorkerState, event: WorkerEvent, ctx: Context)
   reconcilePoll(state);
   reconcileOnDemandRequest(state);
   reconcileOrphans(state);
+  reconcileRelease(state);
   reconcileArchive(state);
   // These two come last because they report the result of everything above.
   reconcilePublish(state);

@@ -2,6 +2,8 @@
  * Invariants of tasks. The checkers read the history of leases in S3 itself, so they do not depend on what nodes
  * believe. A `Violation` contains the time and the facts.
  */
+import { stateInGate } from '../../../core/tasks/gates/decide.js';
+import { parseGate } from '../../../core/tasks/gates/gate.js';
 import { expandOpenKey, parseArrayPart } from '../../../core/tasks/queue/arrays.js';
 import {
   type ArrayEntry,
@@ -12,7 +14,7 @@ import {
   parseOpenKey,
 } from '../../../core/tasks/queue/keys.js';
 import { parseLease, parseRecordLine } from '../../../core/tasks/queue/parse.js';
-import { type Lease, taskKey } from '../../../core/tasks/queue/task.js';
+import { type Lease, parseTaskKey, taskKey } from '../../../core/tasks/queue/task.js';
 import type { WorkerEffect } from '../../../core/tasks/worker/port.js';
 import { Violation } from '../checkers.js';
 import type { Machine } from './machine.js';
@@ -66,10 +68,19 @@ export class TaskCheckers {
     if (archived && !received) throw this.#violation(`${machine.id} runs ${task}, which was archived`);
   }
 
-  #isOpen(task: string): boolean {
+  /** A late request can create the open object of a task again that has ended and left its gate. See graph-checkers.ts. */
+  #isRevived(task: string, openKey: string): boolean {
+    const gateKey = /"gate":"([^"]+)"/.exec(this.s3?.objects.get(openKey)?.body ?? '')?.[1];
+    if (gateKey === undefined || !this.completed.has(task)) return false;
+    const gate = parseGate(this.s3?.objects.get(gateKey)?.body ?? '');
+    return !gate.ok || stateInGate(gate.value, parseTaskKey(task)) === null;
+  }
+
+  #isOpen(task: string, countsRevived = true): boolean {
     const { s3 } = this;
     return (
       s3?.under('tasks/open/').some((key) => {
+        if (!countsRevived && this.#isRevived(task, key)) return false;
         const part = parseArrayKey(key);
         return part === null
           ? key.endsWith(`-${task}`)
@@ -81,7 +92,7 @@ export class TaskCheckers {
   #lease(by: string, task: string, before: StoredObject | null, after: StoredObject | null): void {
     const was = before === null ? null : this.#read(before.body);
     if (after === null) {
-      if (this.#isOpen(task)) throw this.#violation(`${by} deletes the lease of ${task}, which is open`);
+      if (this.#isOpen(task, false)) throw this.#violation(`${by} deletes the lease of ${task}, which is open`);
       return;
     }
     const is = this.#read(after.body);

@@ -11,7 +11,7 @@ import { TaskCheckers } from './checkers.js';
 import { type Environment, Machine, type Weather } from './machine.js';
 import { type PlannedTask, realPlanOf, type TaskPlan, type TaskTrouble, taskPlanOf } from './plan.js';
 import { commandOf } from './program.js';
-import { ModelS3 } from './s3.js';
+import { ModelS3, type StoredObject } from './s3.js';
 
 const EPOCH_MS = Date.UTC(2026, 0, 1);
 /** The clock of S3 differs from the clocks of the machines. */
@@ -35,6 +35,8 @@ export interface TaskWorldOptions {
   readonly plan?: TaskPlan;
   /** Changes effects of workers, to test the checkers. */
   readonly tamper?: (machine: Machine, effect: WorkerEffect) => readonly WorkerEffect[];
+  /** Sees each change of the bucket. */
+  readonly onChange?: (key: string, after: StoredObject | null) => void;
 }
 
 /** One fault schedule of tasks: nodes, a bucket, and faults. */
@@ -75,6 +77,7 @@ export class TaskWorld implements Environment {
           this.#say(`s3 ${by} ${after === null ? 'deletes' : 'puts'} ${key} ${brief(after?.body)}`);
         const at = before === null ? null : { ...before, atMs: before.atMs - EPOCH_MS - S3_SKEW_MS };
         this.checkers.changed(by, key, at, after);
+        options.onChange?.(key, after);
       },
     };
     this.s3 = new ModelS3(watcher, () => EPOCH_MS + S3_SKEW_MS + this.queue.nowMs);

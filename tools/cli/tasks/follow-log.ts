@@ -7,7 +7,7 @@ import { specOf } from '../../../aws/tasks/end.js';
 import { bytesAfter, readLiveLog, readLog } from '../../../aws/tasks/logs.js';
 import type { QueueReader } from '../../../aws/tasks/reader.js';
 import { etagOf, type QueueStore } from '../../../aws/tasks/store.js';
-import { isFinal, type TaskView } from '../../../aws/tasks/view.js';
+import { isFinal, isStuck, type TaskView } from '../../../aws/tasks/view.js';
 import { liveLogKey } from '../../../core/tasks/queue/keys.js';
 import type { LogPlace } from '../../../core/tasks/queue/live-log.js';
 import { UserError } from '../../../core/text/user-error.js';
@@ -131,6 +131,7 @@ export async function followLog(first: TaskView, options: FollowLogOptions): Pro
       await printRest();
       return task;
     }
+    if (isStuck(task)) return task;
     const attempt = task.lease?.attempts.at(-1);
     if (task.state === 'running' && attempt !== undefined && attempt.end === null) {
       if (mayReadNodes) await poll(attempt.instanceId, attempt.fencingToken).catch(handlePollError);

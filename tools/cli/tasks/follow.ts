@@ -1,9 +1,10 @@
-/** Watches tasks until all have ended, and prints changes. */
+/** Watches tasks until all have ended or wait for one that has failed, and prints changes. */
 import { setTimeout as wait } from 'node:timers/promises';
 import { AwsFailure } from '../../../aws/explain.js';
 import { pick } from '../../../aws/tasks/ids.js';
 import type { QueueReader } from '../../../aws/tasks/reader.js';
-import { isFinal, nodeOf, stateText, type TaskView } from '../../../aws/tasks/view.js';
+import { isFinal, isStuck, nodeOf, stateText, type TaskView } from '../../../aws/tasks/view.js';
+import { blockageNote, obstacleAdvice } from '../../../core/tasks/gates/blockage.js';
 import { countText, several, showPercent, showSpan } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { failureCause } from '../../client/tasks/failure.js';
@@ -58,7 +59,8 @@ export async function follow(reader: QueueReader, options: FollowOptions): Promi
       keys.delete(key);
       seen.delete(key);
     }
-    if ([...seen.values()].every(({ state }) => isFinal(state))) return { tasks: [...seen.values()], deleted };
+    if ([...seen.values()].every((view) => isFinal(view.state) || isStuck(view)))
+      return { tasks: [...seen.values()], deleted };
     try {
       await wait(intervalMs, undefined, { signal });
     } catch {
@@ -81,7 +83,22 @@ export function notDoneText({ tasks, deleted }: Followed): string {
   bad.push(...deleted.map((id) => `${id} (deleted)`));
   if (bad.length === 0) return '';
   const all = countText(tasks.length + deleted.length, 'task is', 'tasks are');
-  return `synkti: ${bad.length} of ${all} not done: ${several(bad)}\n`;
+  return `synkti: ${bad.length} of ${all} not done: ${several(bad)}\n${stuckText(tasks)}`;
+}
+
+/** The last lines about a single task that was followed. */
+export const endText = (task: TaskView): string =>
+  isStuck(task) ? stuckText([task]) : `${change(undefined, task, Date.now())}\n`;
+
+/** Says how to continue the tasks that wait in vain. Empty: none does. */
+function stuckText(tasks: readonly TaskView[]): string {
+  const advice = new Set(
+    tasks.flatMap(({ blocked }) => (blocked?.obstacle == null ? [] : obstacleAdvice(blocked.obstacle))),
+  );
+  return [...advice]
+    .slice(0, 3)
+    .map((line) => `${line}\n`)
+    .join('');
 }
 
 const clock = (ms: number): string => new Date(ms).toISOString().slice(11, 19);
@@ -98,6 +115,11 @@ export function change(before: TaskView | undefined, now: TaskView, nowMs: numbe
       last?.exitCode === null || last === undefined || now.state !== 'failed' ? '' : ` with exit code ${last.exitCode}`;
     const cause = failureCause(now.lease);
     return `${name} ${stateText(now.state)}${cause === null ? code : ` (${cause})`}${runs}, ${showSpan(nowMs - now.submittedMs)} after it was submitted`;
+  }
+  if (now.blocked !== undefined) {
+    const note = blockageNote(now.blocked);
+    const isNew = before === undefined || (isStuck(now) && !isStuck(before));
+    return isNew ? `${name} is waiting (${note})` : null;
   }
   const was = before?.lease?.fencingToken ?? 0;
   if (now.state === 'running' && ((now.lease?.fencingToken ?? 0) !== was || before?.state !== 'running')) {

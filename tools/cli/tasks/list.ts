@@ -2,7 +2,8 @@
 
 import { outputUriOf } from '../../../aws/tasks/output.js';
 import type { Snapshot } from '../../../aws/tasks/reader.js';
-import { endedMs, nodeOf, STATES, type State, type TaskView } from '../../../aws/tasks/view.js';
+import { endedMs, isStuck, nodeOf, STATES, type State, type TaskView } from '../../../aws/tasks/view.js';
+import { blockageNote } from '../../../core/tasks/gates/blockage.js';
 import { columns, countText, several, showPercent, showSpan } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
 import { UserError } from '../../../core/text/user-error.js';
@@ -93,6 +94,8 @@ function row(tasks: readonly TaskView[], nowMs: number): string[] {
   if (tasks.length > 1) {
     const { done, failed, running } = countsOf(tasks);
     const notes = [running > 0 ? `${running} running` : '', failed > 0 ? `${failed} failed` : ''];
+    const blocked = (tasks.find(isStuck) ?? tasks.find((one) => one.blocked !== undefined))?.blocked;
+    if (blocked !== undefined) notes.push(blockageNote(blocked));
     return [
       `${task.array} (${countText(tasks.length, 'task')})`,
       stateOf(tasks) ?? '',
@@ -105,7 +108,7 @@ function row(tasks: readonly TaskView[], nowMs: number): string[] {
   const { lease } = task;
   const name = task.run === 1 ? task.id : task.key;
   const attempts = lease?.attempts.length ?? 0;
-  const cause = failureCause(lease);
+  const cause = task.blocked === undefined ? failureCause(lease) : blockageNote(task.blocked);
   return [
     name,
     task.overdue ? 'waiting (its node failed)' : `${task.state}${cause === null ? '' : ` (${cause})`}`,
@@ -122,6 +125,7 @@ export const listJson = (task: TaskView, bucket: string): object => ({
   run: task.run,
   state: task.state,
   overdue: task.overdue,
+  ...(task.blocked === undefined ? {} : { blocked: task.blocked }),
   priority: task.priority,
   submittedMs: task.submittedMs,
   progress: task.state === 'done' ? 1 : (task.lease?.progress ?? null),

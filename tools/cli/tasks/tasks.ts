@@ -17,6 +17,7 @@ import { visible } from '../../../core/text/printable.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { readDuration, readWhole } from '../../../core/text/values.js';
 import { openCluster } from '../../client/open.js';
+import { planTasks } from '../../client/tasks/after.js';
 import { remainsOf } from '../../client/tasks/clean.js';
 import { findUnsupported } from '../../client/tasks/cluster-features.js';
 import { costOf } from '../../client/tasks/cost.js';
@@ -32,7 +33,7 @@ import { terminalWidth } from '../table.js';
 import { writeError, writeOut, writeWhole } from '../terminal.js';
 import { cancel } from './cancel.js';
 import { EXAMPLES } from './examples.js';
-import { change, follow, notDoneText } from './follow.js';
+import { endText, follow, notDoneText } from './follow.js';
 import { followLog } from './follow-log.js';
 import { type GetFlags, get } from './get.js';
 import { jsonLines } from './json-lines.js';
@@ -275,7 +276,7 @@ async function followTasks(place: Place, ids: readonly string[], flags: Flags): 
   const { tasks, deleted } = end;
   if (session.json) writeJson({ cluster, tasks: tasks.map((task) => listJson(task, store.bucket)), deleted });
   const notDone = notDoneText(end);
-  writeError(notDone);
+  writeError(session.suggest(notDone));
   return notDone === '' ? 0 : 1;
 }
 
@@ -311,9 +312,11 @@ async function retry(place: Place, ids: readonly string[], flags: Flags): Promis
   }
   const unsupported = await findUnsupported(session, cluster, runs);
   if (unsupported !== null) throw new UserError(`${runs[unsupported.index]?.id} ${unsupported.problem}`);
+  const started = new Set(picked.flatMap(({ id, lease }) => ((lease?.attempts.length ?? 0) > 0 ? id : [])));
+  const plan = await planTasks(place, runs, { arrays: new Map(), started, subjectOf: (i) => `${runs[i]?.id}` });
   await renewFolders(store, await session.client('s3'), runs);
   const { signal } = new AbortController();
-  const end = await putTasks(store, runs, { signal, checkIds: true, now: Date.now });
+  const end = await putTasks(store, runs, { signal, checkIds: true, now: Date.now, plan });
   if (end.type === 'not-put') {
     if (end.why === 'failed') throw end.error;
     throw new UserError(`Another user is retrying ${several(end.duplicates)} now. To check, run: synkti tasks`);
@@ -355,7 +358,7 @@ async function logs(place: Place, ids: readonly string[], flags: Flags): Promise
     return last;
   });
   if (end === null) return 130;
-  writeError(`${change(undefined, end, Date.now())}\n`);
+  writeError(session.suggest(endText(end)));
   return end.state === 'done' ? 0 : 1;
 }
 

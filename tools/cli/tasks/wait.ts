@@ -9,7 +9,7 @@ import type { ClusterFlags } from '../flags.js';
 import { type CommandSession, printResult } from '../session.js';
 import { stoppable } from '../signals.js';
 import { writeError, writeOut, writeWhole } from '../terminal.js';
-import { change, type Followed, follow, notDoneText } from './follow.js';
+import { endText, type Followed, follow, notDoneText } from './follow.js';
 import { followLog } from './follow-log.js';
 import { listJson } from './list.js';
 
@@ -27,7 +27,7 @@ export async function waitForTasks(session: CommandSession, accepted: Accepted, 
   }
   const { tasks, deleted } = end;
   printResult(session, { cluster, tasks: tasks.map((task) => listJson(task, store.bucket)), deleted }, () => '');
-  if (tasks.length > 1 || deleted.length > 0) writeError(notDoneText(end));
+  if (tasks.length > 1 || deleted.length > 0) suggest(notDoneText(end));
   const folders = new Map(specs.map(({ id, output }) => [id, output]));
   const lost = tasks.filter(({ id, array, lease }) => isOutputLost(folders.get(array ?? id), lease));
   if (lost.length > 0) {
@@ -53,7 +53,7 @@ async function followAll(session: CommandSession, accepted: Accepted, signal: Ab
   const options = { ...output, session, store, reader, signal, fromStart: true };
   const last = first === undefined ? null : await followLog(first, options);
   if (last === null) return signal.aborted ? null : { tasks: [], deleted: ids };
-  writeError(`${change(undefined, last, Date.now())}\n`);
+  writeError(session.suggest(endText(last)));
   return { tasks: [last], deleted: [] };
 }
 

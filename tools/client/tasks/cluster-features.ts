@@ -21,11 +21,12 @@ export async function findUnsupported(
     const missing = requires.find((name) => !offered?.includes(name));
     if (missing === undefined) continue;
     const release = Object.hasOwn(FEATURES, missing) ? `Synkti ${FEATURES[missing as Feature]}` : 'a newer Synkti';
+    const option = missing === 'throttle' ? 'a limit after % in "array"' : `"${missing}"`;
     // Older releases do not grant the permission, so a denial most likely means an older cluster.
     const problem =
       offered === null
-        ? `uses "${missing}", which needs ${release}, and you may not read whether cluster "${cluster}" has it. Deploy the cluster and the app that calls grantSubmit with ${release} or later, or allow ssm:GetParameter on ${parameter}.`
-        : `uses "${missing}", but cluster "${cluster}" has an older release. Deploy the cluster with ${release} or later, or leave out "${missing}".`;
+        ? `uses ${option}, which needs ${release}, and you may not read whether cluster "${cluster}" has it. Deploy the cluster and the app that calls grantSubmit with ${release} or later, or allow ssm:GetParameter on ${parameter}.`
+        : `uses ${option}, but cluster "${cluster}" has an older release. Deploy the cluster with ${release} or later, or leave out ${option}.`;
     return { index, problem };
   }
   return null;

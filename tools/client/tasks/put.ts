@@ -5,7 +5,11 @@
 import { classify, isUnknown } from '../../../aws/errors.js';
 import { inParallel } from '../../../aws/parallel.js';
 import { withdraw } from '../../../aws/tasks/end.js';
+import { catchUp } from '../../../aws/tasks/gates.js';
+import { queueReader } from '../../../aws/tasks/reader.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
+import { countBlocked, type Gate } from '../../../core/tasks/gates/gate.js';
+import type { GatePlan } from '../../../core/tasks/gates/plan.js';
 import { arrayParts, coversTask } from '../../../core/tasks/queue/arrays.js';
 import {
   LEASES,
@@ -17,6 +21,7 @@ import {
   parseOpenKey,
 } from '../../../core/tasks/queue/keys.js';
 import { type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
+import { doublesInGates, type PutGate, putGate, withdrawGate } from './after.js';
 
 export type PutEnd =
   | { readonly type: 'put' }
@@ -41,6 +46,8 @@ export interface PutOptions {
   readonly onPut?: (done: number) => void;
   /** The indexes of the tasks that are arrays, by ID. */
   readonly arrays?: ReadonlyMap<string, readonly number[]>;
+  /** Which tasks have to wait in gates. Without it, none does. */
+  readonly plan?: GatePlan | undefined;
 }
 
 /** An open object: a task, or a part of an array. */
@@ -61,21 +68,38 @@ function objectsOf(task: TaskSpec, indexes: readonly number[] | undefined): read
 export async function putTasks(
   store: QueueStore,
   tasks: readonly TaskSpec[],
-  { signal, checkIds, now, onPut, arrays }: PutOptions,
+  { signal, checkIds, now, onPut, arrays, plan = { open: tasks, gates: [] } }: PutOptions,
 ): Promise<PutEnd> {
   /** Includes tasks whose write got no response, because they may exist. */
   const there: OpenObject[] = [];
+  const gates: PutGate[] = [];
   let done = 0;
   const undo = async (why: 'failed' | 'stopped' | 'duplicate', error: unknown, duplicates: readonly string[]) => {
     const remove = why === 'duplicate' ? withdrawDuplicate : withdraw;
-    const { back, standing, unsure } = await withdrawAll(there, ({ key, task }) =>
-      arrays?.has(task.id) ? withdrawPart(store, key) : remove(store, task, now()),
-    );
+    const { back, standing, unsure } = await withdrawAll([
+      ...gates.map((gate) => ({
+        id: gate.batches[0].task.id,
+        count: countBlocked(gate),
+        remove: () => withdrawGate(store, gate),
+      })),
+      ...there.map(({ key, task, count }) => ({
+        id: task.id,
+        count,
+        remove: () => (arrays?.has(task.id) ? withdrawPart(store, key) : remove(store, task, now())),
+      })),
+    ]);
     return { type: 'not-put', why, error, duplicates, withdrawn: back, standing, unsure } as const;
   };
   try {
+    // The gates come first, so that no task of the submission can end before those that wait for it exist.
+    const putOne = async (gate: Gate): Promise<void> => {
+      await putGate(store, gate, gates);
+      done += countBlocked(gate);
+      onPut?.(done);
+    };
+    await inParallel(plan.gates, putOne, { signal });
     await inParallel(
-      tasks.flatMap((task) => objectsOf(task, arrays?.get(task.id))),
+      plan.open.flatMap((task) => objectsOf(task, arrays?.get(task.id))),
       async (object) => {
         try {
           await store.create(object.key, object.body);
@@ -94,8 +118,13 @@ export async function putTasks(
   }
   if (signal.aborted) return await undo('stopped', null, []);
   try {
-    const doubles = checkIds ? await doublesOf(store, tasks) : [];
+    const doubles = checkIds
+      ? [...(await doublesInGates(store, tasks, gates, arrays)), ...(await doublesOf(store, tasks))]
+      : [];
     if (doubles.length > 0) return await undo('duplicate', null, doubles);
+    // A task that ended since the plan was made has found no gate to tell. If this fails, the reconciler catches up.
+    const keys = gates.map(({ key }) => key);
+    await catchUp(store, queueReader(store, 0), keys).catch(() => 0);
     await store.announce();
     return { type: 'put' };
   } catch (error) {
@@ -134,16 +163,23 @@ async function withdrawPart(store: QueueStore, key: string): Promise<boolean> {
   });
 }
 
-async function withdrawAll(objects: readonly OpenObject[], remove: (object: OpenObject) => Promise<boolean>) {
+interface Withdrawal {
+  readonly id: string;
+  readonly count: number;
+  /** Returns false if the tasks remain. */
+  remove(): Promise<boolean>;
+}
+
+async function withdrawAll(objects: readonly Withdrawal[]) {
   let back = 0;
   const standing = new Set<string>();
   const unsure = new Set<string>();
   await inParallel(objects, async (object) => {
     try {
-      if (await remove(object)) back += object.count;
-      else standing.add(object.task.id);
+      if (await object.remove()) back += object.count;
+      else standing.add(object.id);
     } catch {
-      unsure.add(object.task.id);
+      unsure.add(object.id);
     }
   });
   return { back, standing: [...standing].sort(), unsure: [...unsure].sort() };

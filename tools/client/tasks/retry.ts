@@ -32,7 +32,7 @@ export async function nextRun(
     }
   }
   const { deadline } = spec;
-  const { array: _, ...alone } = spec;
+  const { array: _, gate: __, ...alone } = spec;
   return {
     ...alone,
     run: spec.run + 1,

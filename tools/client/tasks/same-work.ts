@@ -22,6 +22,7 @@ const WORK: Readonly<Record<string, (task: TaskSpec) => unknown>> = {
   'files in the working folder': ({ workdir }) => workdir?.sha256,
   setup: ({ workdir }) => [workdir?.setup, workdir?.setupFiles],
   data: ({ data }) => data,
+  'tasks that they wait for': ({ after }) => after,
   'output folder': ({ output }) => output,
 };
 

@@ -5,12 +5,14 @@ import type { QueueReader } from '../../../aws/tasks/reader.js';
 import { roomOf, whyUnfit } from '../../../aws/tasks/room.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { type Transfer, transferWith } from '../../../aws/transfer.js';
+import type { GatePlan } from '../../../core/tasks/gates/plan.js';
 import { mayNotFit } from '../../../core/tasks/node-types.js';
 import { memberId } from '../../../core/tasks/queue/arrays.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { type ClusterAccess, openCluster } from '../open.js';
 import type { Session } from '../session.js';
+import { planTasks } from './after.js';
 import { findUnsupported } from './cluster-features.js';
 import { findTooNew } from './older-cluster.js';
 import { type PutEnd, putTasks } from './put.js';
@@ -22,6 +24,7 @@ import { type PackedFolder, uploadFolder } from './workdir.js';
 export interface Accepted extends Pick<Submission, 'folders' | 'givenIds' | 'arrays'> {
   readonly cluster: string;
   readonly tasks: readonly TaskSpec[];
+  readonly plan?: GatePlan | undefined;
   readonly store: QueueStore;
   readonly reader: QueueReader;
   /** The number of tasks of arrays that an earlier submission has created. */
@@ -63,13 +66,15 @@ export async function checkTasks(session: Session, access: ClusterAccess, submis
   const client = await session.client('s3');
   const tooNew = (await findUnsupported(session, name, tasks)) ?? (await findTooNew(client, spec.bucket, tasks));
   if (tooNew !== null) throw new UserError(`${submission.placeOf(tooNew.index)} ${tooNew.problem}`);
+  const subjectOf = (index: number): string => `${submission.placeOf(index)}: ${tasks[index]?.id}`;
+  const plan = await planTasks({ store, reader }, tasks, { arrays, subjectOf });
   const transfer = transferWith(client, spec.bucket);
   const existing = [...submission.arrays].reduce(
     (sum, [id, all]) => sum + all.length - (arrays.get(id)?.length ?? 0),
     0,
   );
   const tight = tasks.filter((task) => room.allowed !== undefined && mayNotFit(task, room.allowed)).map(({ id }) => id);
-  return { cluster: name, tasks, store, reader, existing, transfer, tight, folders, givenIds, arrays };
+  return { cluster: name, tasks, plan, store, reader, existing, transfer, tight, folders, givenIds, arrays };
 }
 
 /** @throws errors of the SDK while it uploads the folders */
@@ -77,7 +82,7 @@ export async function submitTasks(
   accepted: Omit<Accepted, 'reader' | 'existing' | 'tight'>,
   options: SubmitOptions,
 ): Promise<PutEnd> {
-  const { tasks, store, transfer, folders, givenIds, arrays } = accepted;
+  const { tasks, store, transfer, folders, givenIds, arrays, plan } = accepted;
   const { signal, onSent, onUploaded } = options;
   for (const folder of folders) {
     if (signal.aborted) break;
@@ -93,6 +98,7 @@ export async function submitTasks(
     checkIds: givenIds,
     now: Date.now,
     arrays,
+    plan,
     ...(options.onPut === undefined ? {} : { onPut: options.onPut }),
   });
 }

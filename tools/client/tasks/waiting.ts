@@ -11,7 +11,13 @@ import { catalogOf, cheapestSize } from '../../../core/scaling/node-sizes.js';
 import { inSlot, isHolder } from '../../../core/slots/nodes.js';
 import { type Spec, slotsOf } from '../../../core/spec/spec.js';
 import { type TaskSpec, taskResources } from '../../../core/tasks/queue/task.js';
-import { type SlotFacts, type WaitFacts, type WaitReason, whyWaiting } from '../../../core/tasks/waiting.js';
+import {
+  type SlotFacts,
+  type WaitFacts,
+  type WaitReason,
+  whyBlocked,
+  whyWaiting,
+} from '../../../core/tasks/waiting.js';
 import { withSize } from '../open.js';
 import type { Session } from '../session.js';
 import type { Answers, OpsNode } from '../view/answers.js';
@@ -56,6 +62,7 @@ export async function readWaitReason(
   taskSpec: TaskSpec | null,
 ): Promise<WaitReason | null> {
   if (task.state !== 'waiting') return null;
+  if (task.blocked !== undefined) return whyBlocked(task.blocked);
   const [room, cluster, { tasks, nowMs }] = await Promise.all([
     roomOf(session, spec),
     readSlots(session, spec),
@@ -63,8 +70,10 @@ export async function readWaitReason(
   ]);
   const holders = tasks.flatMap(({ state, lease }) => (state === 'running' ? [lease?.holder] : []));
   const facts = { ...cluster, running: holders.length, busyNodes: new Set(holders).size, nowMs };
-  const isAhead = ({ state, priority, submittedMs }: TaskView): boolean =>
-    state === 'waiting' && (priority === task.priority ? submittedMs < task.submittedMs : priority > task.priority);
+  const isAhead = ({ state, priority, submittedMs, blocked }: TaskView): boolean =>
+    state === 'waiting' &&
+    blocked === undefined &&
+    (priority === task.priority ? submittedMs < task.submittedMs : priority > task.priority);
   const waitedMs = nowMs - (task.lease?.attempts.at(-1)?.endedMs ?? task.submittedMs);
   return explainWait({ spec: taskSpec, waitedMs, ahead: tasks.filter(isAhead).length }, room, facts);
 }

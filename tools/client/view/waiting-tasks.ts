@@ -3,14 +3,18 @@
  * because a task that cannot start soon becomes one of those.
  */
 import { inParallel } from '../../../aws/parallel.js';
+import { explainBatches, sampleBatches } from '../../../aws/tasks/blocked.js';
+import { queueReader } from '../../../aws/tasks/reader.js';
 import { roomOf, tasksOf } from '../../../aws/tasks/room.js';
 import { type QueueStore, queueStore } from '../../../aws/tasks/store.js';
+import { obstacleAdvice } from '../../../core/tasks/gates/blockage.js';
+import { blockedRuns } from '../../../core/tasks/gates/gate.js';
 import { arrayMemberSpec, expandOpenKey, parseArrayPart } from '../../../core/tasks/queue/arrays.js';
 import { LEASES, leaseKey, OPEN, type OpenEntry, parseArrayKey } from '../../../core/tasks/queue/keys.js';
 import { isApparentlyFree } from '../../../core/tasks/queue/leases.js';
 import { parseTaskSpec } from '../../../core/tasks/queue/parse.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
-import type { WaitReason } from '../../../core/tasks/waiting.js';
+import { type WaitReason, whyBlocked } from '../../../core/tasks/waiting.js';
 import { countText, elapsedText, several } from '../../../core/text/format.js';
 import type { Session } from '../session.js';
 import { explainWait, slotFacts } from '../tasks/waiting.js';
@@ -32,14 +36,34 @@ export async function withWaitingTasks(session: Session, view: ClusterView): Pro
 
 async function readIssues(session: Session, view: ClusterView): Promise<Issue[]> {
   const { spec } = view;
-  const queue = await readWaiting(queueStore(await session.client('s3'), spec.bucket), tasksOf(spec).leaseMs);
-  if (queue.groups.length === 0) return [];
+  const store = queueStore(await session.client('s3'), spec.bucket);
+  const { leaseMs } = tasksOf(spec);
+  const blocked = await blockedIssues(store, leaseMs);
+  const queue = await readWaiting(store, leaseMs);
+  if (queue.groups.length === 0) return blocked;
   const room = await roomOf(session, spec);
   const nodes = view.nodes.map(({ node }) => node);
   const slots = slotFacts(spec, nodes, view.refusals);
   const { running, nowMs } = queue;
   const facts = { spec, slots, running, busyNodes: null, nowMs };
-  return waitingIssues(queue, (group) => explainWait({ ...group, ahead: 0 }, room, facts));
+  return [...waitingIssues(queue, (group) => explainWait({ ...group, ahead: 0 }, room, facts)), ...blocked];
+}
+
+/** A long pipeline has a different reason for each task, so the tasks with the same way out share an issue. */
+export async function blockedIssues(store: QueueStore, leaseMs: number): Promise<Issue[]> {
+  const { batches, hasMore, nowMs } = await sampleBatches(store);
+  const blockages = await explainBatches(batches, queueReader(store, leaseMs).outcomes, nowMs);
+  const groups = [...blockages]
+    .map(([batch, blockage]) => {
+      const ids = blockedRuns(batch).map(({ id }) => id);
+      return { ids, spec: null, waitedMs: nowMs - batch.task.submittedMs, blockage };
+    })
+    .sort((a, b) => b.waitedMs - a.waitedMs);
+  return waitingIssues({ groups, hasMore }, ({ blockage }) => {
+    const reason = whyBlocked(blockage);
+    if (blockage.obstacle !== null) return { ...reason, text: obstacleAdvice(blockage.obstacle) };
+    return reason.kind === 'after' ? { ...reason, text: 'Other tasks must be done first.' } : reason;
+  });
 }
 
 /** The waiting tasks of one open object. */
@@ -98,15 +122,15 @@ export async function readWaiting(store: QueueStore, leaseMs: number): Promise<W
 }
 
 /** Returns one issue for each reason. */
-export function waitingIssues(
-  { groups, hasMore }: WaitingQueue,
-  explain: (group: WaitingGroup) => WaitReason,
+export function waitingIssues<G extends WaitingGroup>(
+  { groups, hasMore }: { readonly groups: readonly G[]; readonly hasMore: boolean },
+  explain: (group: G) => WaitReason,
 ): Issue[] {
   const byText = new Map<string, { reason: WaitReason; waitedMs: number; ids: string[] }>();
   for (const group of groups) {
     const reason = explain(group);
     const same = byText.get(reason.text) ?? { reason, waitedMs: group.waitedMs, ids: [] };
-    same.ids.push(...group.ids);
+    for (const id of group.ids) same.ids.push(id);
     byText.set(reason.text, same);
   }
   return [...byText.values()].map(({ reason, waitedMs, ids }) => {

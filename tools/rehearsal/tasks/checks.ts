@@ -1,5 +1,6 @@
 /** Checks for tasks. Pure. */
 
+import { obstacleText } from '../../../core/tasks/gates/blockage.js';
 import { countText } from '../../../core/text/format.js';
 import { type Finding, seconds } from '../../client/checks/checks.js';
 import type { TaskFacts } from './facts.js';
@@ -42,7 +43,9 @@ function doneOnce(facts: TaskFacts, stories: readonly TaskStory[]): Finding {
   const longer = facts.own === undefined ? '' : '. To wait longer, set "expected" in its line, or add --task-limit.';
   for (const { key, outcome, completions, result, exitCode } of stories) {
     if (completions > 1) because.push(`${key} completed ${completions} times`);
-    if (outcome === 'lost') {
+    const obstacle = facts.stuck?.get(key);
+    if (obstacle !== undefined) because.push(`${key} did not start, because ${obstacleText(obstacle)}`);
+    else if (outcome === 'lost') {
       const there = facts.openLeft.includes(key) || facts.leasesLeft.includes(key);
       if (completions === 1) because.push(`${key} completed, but its record is missing`);
       else because.push(there ? `${key} did not complete within ${waited}${longer}` : `${key} is missing from S3`);

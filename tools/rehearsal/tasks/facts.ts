@@ -1,3 +1,4 @@
+import type { Obstacle } from '../../../core/tasks/gates/blockage.js';
 import type { Lease } from '../../../core/tasks/queue/task.js';
 import type { OwnTaskFacts } from './own/facts.js';
 
@@ -15,6 +16,8 @@ export interface TaskFacts {
   /** Remaining queue objects and unfinished leases at the end, by `id.run`. */
   readonly openLeft: readonly string[];
   readonly leasesLeft: readonly string[];
+  /** The tasks that cannot start, each with the task that it waits for in vain. */
+  readonly stuck?: ReadonlyMap<string, Obstacle>;
   /** Empty for the user's own tasks, which record no progress. */
   readonly executions: readonly Execution[];
   /** Absent for the example tasks. */

@@ -1,5 +1,8 @@
+import { blockagesOf, type Obstacle } from '../../../core/tasks/gates/blockage.js';
+import { type Batch, blockedRuns, parseGate } from '../../../core/tasks/gates/gate.js';
 import { expandOpenKey, parseArrayPart } from '../../../core/tasks/queue/arrays.js';
 import {
+  BLOCKED,
   CHECKPOINTS,
   ENDED,
   FAILED,
@@ -44,6 +47,10 @@ export class Register {
   readonly #open = new Set<string>();
   /** The open tasks of each part of an array, by the key of the part. */
   readonly #parts = new Map<string, ReadonlySet<string>>();
+  /** By the key of the gate. */
+  readonly #gates = new Map<string, readonly Batch[]>();
+  /** The tasks whose latest run has failed or was canceled, by ID. */
+  readonly #obstacles = new Map<string, Obstacle['state']>();
   readonly #leases = new Set<string>();
   /** By task. */
   readonly #holders = new Map<string, string>();
@@ -81,7 +88,17 @@ export class Register {
   }
 
   get openLeft(): readonly string[] {
-    return [...this.#open];
+    return [...new Set([...this.#open, ...[...this.#gates.values()].flat().flatMap(blockedRuns).map(taskKey)])];
+  }
+
+  /** Returns the tasks that wait for one that has failed or was canceled. */
+  stuck(): ReadonlyMap<string, Obstacle> {
+    const blockages = blockagesOf([...this.#gates.values()].flat(), (id) => this.#obstacles.get(id) ?? null);
+    return new Map(
+      [...blockages].flatMap(([batch, { obstacle }]) =>
+        obstacle === null ? [] : blockedRuns(batch).map((run) => [taskKey(run), obstacle] as const),
+      ),
+    );
   }
 
   get leasesLeft(): readonly string[] {
@@ -111,6 +128,7 @@ export class Register {
       this.#enqueue(taskKey(entry));
       return null;
     }
+    if (key.startsWith(BLOCKED)) return this.#gate(key, put ? (text() ?? '') : null);
     if (key.startsWith(LEASES)) return this.#lease(key, put ? (text() ?? '') : null, atMs, by);
     if (key.startsWith(ENDED) || key.startsWith(FAILED)) {
       if (put) this.#journals.set(key, text() ?? '');
@@ -141,6 +159,16 @@ export class Register {
     return removed.map((task) => this.#dequeue(task, atMs, by));
   }
 
+  #gate(key: string, body: string | null): null {
+    const gate = body === null ? null : parseGate(body);
+    if (gate?.ok === false) this.#problem(`${key}: ${gate.error}`);
+    const batches = gate?.ok === true ? gate.value.batches : [];
+    this.#gates.set(key, batches);
+    for (const task of batches.flatMap(blockedRuns).map(taskKey))
+      if (!this.#states.has(task)) this.#move(task, 'waiting');
+    return null;
+  }
+
   #enqueue(task: string): void {
     this.#open.add(task);
     if (!this.#states.has(task)) this.#move(task, 'waiting');
@@ -169,6 +197,8 @@ export class Register {
     if (state !== 'held' && state !== 'free') this.#leases.delete(task);
     if (holder === null) this.#holders.delete(task);
     else this.#holders.set(task, holder);
+    if (state === 'failed' || state === 'canceled') this.#obstacles.set(named.id, state);
+    else this.#obstacles.delete(named.id);
     this.#move(task, STANDS[state]);
     return {
       atMs,

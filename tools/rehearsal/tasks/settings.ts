@@ -1,6 +1,8 @@
 import { basename } from 'node:path';
 import { misfit, type Room } from '../../../aws/tasks/room.js';
 import { DEFAULT_TASKS } from '../../../core/spec/workloads.js';
+import { splitMemberId } from '../../../core/tasks/gates/gate.js';
+import { type GatePlan, planGates } from '../../../core/tasks/gates/plan.js';
 import { namedTypes } from '../../../core/tasks/node-types.js';
 import { memberId } from '../../../core/tasks/queue/arrays.js';
 import { parseSubmissions, type SubmissionContext, taskFrom } from '../../../core/tasks/queue/submission.js';
@@ -29,6 +31,8 @@ export interface TaskSettings {
   readonly isOwn: boolean;
   /** Run time of each example task. For the user's tasks without an expected time, an assumption. */
   readonly lengthMs: number;
+  /** The least time in which tasks that wait for each other can end, however many nodes there are. */
+  readonly chainMs?: number;
   readonly perNode: number;
   readonly memoryMiB: number;
   /** The length of a lease on AWS. */
@@ -44,6 +48,7 @@ export interface TaskSettings {
 export interface MadeTasks extends Pick<Submission, 'folders' | 'arrays'> {
   /** An array has one spec for all of its tasks. */
   readonly specs: readonly TaskSpec[];
+  readonly plan?: GatePlan;
   readonly facts: readonly SubmittedTask[];
   /** The user's tasks. Null: these are example tasks. */
   readonly own: readonly OwnTaskSpec[] | null;
@@ -124,7 +129,7 @@ function queueOfStack(flags: Flags, { queue, cluster }: Pick<StackSettings, 'que
   return { perNode: queue.maxTasks, memoryMiB, leaseMs: queue.leaseMs, room };
 }
 
-type TaskSource = Pick<TaskSettings, 'count' | 'lengthMs' | 'images' | 'make'>;
+type TaskSource = Pick<TaskSettings, 'count' | 'lengthMs' | 'chainMs' | 'images' | 'make'>;
 
 function exampleTasks(flags: Flags, seed: string, program: string, docker: boolean): TaskSource {
   const count = readFlag(flags, 'tasks') ?? 0;
@@ -172,11 +177,13 @@ function tasksOfFile(path: string, flags: Flags, room: Room): TaskSource {
   }
   const text = readText(path, '--task-file', WHOLE_LINE);
   const packer = createPacker();
-  const read = (): Pick<MadeTasks, 'specs' | 'arrays'> => {
+  const read = (): Pick<MadeTasks, 'specs' | 'arrays' | 'plan'> => {
     const arrays = new Map<string, readonly number[]>();
     const parsed = parseSubmissions(text, basename(path), { ...contextAt(Date.now(), packer), arrays });
     if (!parsed.ok) throw new UserError(parsed.error);
-    return { specs: parsed.value, arrays };
+    const plan = planGates(parsed.value, { arrays, known: new Map() });
+    if (plan.ok) return { specs: parsed.value, arrays, plan: plan.value };
+    throw new UserError(`${basename(path)}: the task ${parsed.value[plan.error.index]?.id} ${plan.error.problem}`);
   };
   const { specs, arrays } = read();
   const count = specs.reduce((sum, { id }) => sum + (arrays.get(id)?.length ?? 1), 0);
@@ -195,7 +202,22 @@ function tasksOfFile(path: string, flags: Flags, room: Room): TaskSource {
     return { ...submission, facts: tasks.map(factsOf), own: tasks.map(ownSpecOf), folders: packer.folders };
   };
   const images = specs.flatMap(({ work }) => (work.kind === 'container' ? [work.image] : []));
-  return { count, lengthMs: Math.round(totalMs / count), images, make };
+  return { count, lengthMs: Math.round(totalMs / count), chainMs: chainMs({ specs, arrays }), images, make };
+}
+
+function chainMs({ specs, arrays }: Pick<MadeTasks, 'specs' | 'arrays'>): number {
+  const byId = new Map(specs.map((spec) => [spec.id, spec]));
+  const ends = new Map<TaskSpec, number>();
+  const endMs = (spec: TaskSpec | undefined): number => {
+    if (spec === undefined) return 0;
+    const { id, after = [], maxRunning, expectedMs } = spec;
+    const turns = maxRunning === undefined ? 1 : Math.ceil((arrays.get(id)?.length ?? 1) / maxRunning);
+    const find = (name: string): TaskSpec | undefined => byId.get(name) ?? byId.get(splitMemberId(name)?.array ?? '');
+    const ms = ends.get(spec) ?? Math.max(0, ...after.map(find).map(endMs)) + turns * (expectedMs ?? GUESSED_MS);
+    ends.set(spec, ms);
+    return ms;
+  };
+  return Math.max(0, ...specs.filter(({ after, maxRunning }) => (after ?? maxRunning) !== undefined).map(endMs));
 }
 
 /** Replaces each array with its tasks. */

@@ -86,7 +86,7 @@ export class TaskRun {
   }
 
   /** Submits tasks with the functions of `synkti submit`: all or none. */
-  async #put({ specs, folders, arrays }: MadeTasks, signal: AbortSignal): Promise<void> {
+  async #put({ specs, folders, arrays, plan }: MadeTasks, signal: AbortSignal): Promise<void> {
     const { bucket, cluster } = this.#spec;
     for (const task of specs) {
       const violation = violatedRule(task, tasksOf(this.#spec), bucket);
@@ -98,7 +98,7 @@ export class TaskRun {
       const store = queueStore(client, bucket);
       const transfer = transferWith(client, bucket);
       // The queue is empty, so no ID is in use.
-      const accepted = { cluster, tasks: specs, store, transfer, folders, arrays, givenIds: false };
+      const accepted = { cluster, tasks: specs, store, transfer, folders, arrays, plan, givenIds: false };
       const end = await submitTasks(accepted, { signal });
       if (end.type === 'not-put' && end.why !== 'stopped') {
         throw new Error(`Cannot submit the tasks: ${messageOf(end.error)}`);
@@ -138,8 +138,8 @@ export class TaskRun {
   }
 
   get #estimateMs(): number {
-    const { count, perNode, lengthMs } = this.#options.settings;
-    return estimateMs(count, perNode * this.#spec.desired, lengthMs);
+    const { count, perNode, lengthMs, chainMs } = this.#options.settings;
+    return estimateMs(count, perNode * this.#spec.desired, lengthMs, chainMs);
   }
 
   /** True after the time limit. */
@@ -168,6 +168,7 @@ export class TaskRun {
       writes: this.#register.writes,
       records: this.#register.records(),
       openLeft: this.#register.openLeft,
+      stuck: this.#register.stuck(),
       leasesLeft: this.#register.leasesLeft,
       executions: readExecutionLogs(this.#logFolder, (id) => ids.get(id) ?? id),
       pauses: this.#pauses.pauses,
@@ -202,7 +203,9 @@ export class TaskRun {
   }
 
   #ended(): boolean {
-    const { done, ended } = this.counts;
-    return done + ended >= this.#tasks.length;
+    const { done, ended, running } = this.counts;
+    // Nobody retries a failed task in a rehearsal, so those that wait for it never start.
+    const stuck = ended > 0 && running === 0 ? this.#register.stuck().size : 0;
+    return done + ended + stuck >= this.#tasks.length;
   }
 }

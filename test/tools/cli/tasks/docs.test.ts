@@ -74,6 +74,7 @@ it('has every folder of the queue', () => {
   const places = [
     keys.OPEN,
     keys.LEASES,
+    keys.BLOCKED,
     keys.WORKDIRS,
     keys.CHECKPOINTS,
     keys.OUTPUTS,

@@ -34,8 +34,8 @@ describe('the fields of a task file', () => {
     expect(propertiesOf('tools/temporary/types.ts', 'TaskOptions')).toEqual(KEYS);
   });
 
-  it('are those of a state, which runs one task and chooses its ID', () => {
-    expect(propertiesOf('lib/submit-task.ts', 'BatchTask')).toEqual(without('id', 'count', 'array'));
+  it('are those of a state, which runs one task, chooses its ID, and follows other states', () => {
+    expect(propertiesOf('lib/submit-task.ts', 'BatchTask')).toEqual(without('id', 'count', 'array', 'after'));
   });
 
   it('are the flags of synkti submit, which all reach the task', () => {
@@ -68,7 +68,7 @@ describe('the fields of a task file', () => {
     const folder = { workdir: '.', setup: 'true', setupFiles: [] };
     const lines: Readonly<Record<string, unknown>>[] = [
       { command: ['a'], ...shared, ...times, checkpoint: 'ck', output: 'out', ...folder },
-      { image: 'a', args: ['b'], gpus: 1, cpus: 2 },
+      { image: 'a', args: ['b'], gpus: 1, cpus: 2, after: 'c' },
     ];
     expect(lines.flatMap(Object.keys).sort()).toEqual(without('count', 'array'));
     const readers = readFileSync(join(import.meta.dirname, '../../../../core/tasks/queue/task.ts'), 'utf8');

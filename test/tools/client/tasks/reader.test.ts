@@ -110,6 +110,7 @@ it('reads only changed objects on the next call', async () => {
   queue.hold(leaseOf(b, 'held', { fencingToken: 2 }));
   await reader.read();
   expect(queue.calls).toEqual([
+    'list tasks/blocked/',
     'list tasks/open/',
     'list tasks/lease/',
     'get tasks/lease/b.1',

@@ -5,8 +5,10 @@
 
 import { callOf } from '../../../../aws/failed-call.js';
 import { deniedAction } from '../../../../aws/failure.js';
+import { sampleBatches } from '../../../../aws/tasks/blocked.js';
 import { type QueueStore, queueStore } from '../../../../aws/tasks/store.js';
 import type { Spec } from '../../../../core/spec/spec.js';
+import { countBlocked } from '../../../../core/tasks/gates/gate.js';
 import { LEASES, OPEN } from '../../../../core/tasks/queue/keys.js';
 import type { Session } from '../../session.js';
 import { EndedTasks } from '../../tasks/ended.js';
@@ -64,10 +66,13 @@ export class TaskCounts {
 
 /** Reads in the order in which tasks move, so that no task is missed. */
 async function readTally(store: QueueStore, ended: EndedTasks, leaseMs: number): Promise<Tally> {
+  const gates = await sampleBatches(store);
   const open = await store.listSome(OPEN, { pages: PAGES });
   const leases = await store.listSome(LEASES, { pages: PAGES });
   await ended.poll(store);
-  return tallyOf({ open, leases, ended: ended.tasks, endedMore: ended.more }, leaseMs);
+  const tally = tallyOf({ open, leases, ended: ended.tasks, endedMore: ended.more }, leaseMs);
+  const least = { ...tally.least, open: tally.least.open || gates.hasMore };
+  return { ...tally, waiting: tally.waiting + countBlocked(gates), least };
 }
 
 export function tasksCard({ waiting, running, done, failed, canceled, least }: Tally): TasksCard {

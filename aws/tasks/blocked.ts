@@ -1,0 +1,92 @@
+/** Shows the tasks in gates (core/tasks/gates/gate.ts) as users see them. */
+import { type Blockage, blockagesOf, type ObstacleState } from '../../core/tasks/gates/blockage.js';
+import {
+  type Batch,
+  type Gate,
+  type GateEntry,
+  idAt,
+  parseGate,
+  specAt,
+  splitMemberId,
+} from '../../core/tasks/gates/gate.js';
+import { indexesIn } from '../../core/tasks/gates/ranges.js';
+import { BLOCKED, openKey } from '../../core/tasks/queue/keys.js';
+import type { Run } from '../../core/tasks/queue/task.js';
+import { MINUTE_MS } from '../../core/units.js';
+import { inParallel } from '../parallel.js';
+import type { QueueReader } from './reader.js';
+import type { QueueStore } from './store.js';
+import { openView, type TaskView } from './view.js';
+
+/** A submission writes its gates before the tasks that they wait for, so these may be missing for a while. */
+const SUBMISSION_MS = 15 * MINUTE_MS;
+
+/** The most gates that a summary of the queue reads. */
+const SAMPLE_GATES = 100;
+
+/** Returns the batches of the first gates, and whether there are more gates. */
+export async function sampleBatches(store: QueueStore): Promise<{ batches: Batch[]; hasMore: boolean; nowMs: number }> {
+  const { entries, nowMs } = await store.listSome(BLOCKED, { pages: 1 });
+  const batches = await inParallel(entries.slice(0, SAMPLE_GATES), async ({ key }) => {
+    const gate = parseGate((await store.get(key))?.body ?? '');
+    return gate.ok ? gate.value.batches : [];
+  });
+  return { batches: batches.flat(), hasMore: entries.length > SAMPLE_GATES, nowMs };
+}
+
+/** Returns the gates of these tasks and arrays, and those of all that they may wait for, directly or through others. */
+export function gatesBehind(gates: readonly GateEntry[], ids: Iterable<string>): readonly GateEntry[] {
+  const byId = new Map<string, GateEntry[]>();
+  for (const gate of gates) byId.set(gate.id, [...(byId.get(gate.id) ?? []), gate]);
+  const found = new Set<GateEntry>();
+  const names = new Set(ids);
+  // The iteration also visits the names that it adds.
+  for (const name of names) {
+    for (const gate of [...(byId.get(name) ?? []), ...(byId.get(splitMemberId(name)?.array ?? '') ?? [])]) {
+      if (gate.awaited === null) return gates;
+      found.add(gate);
+      for (const id of gate.awaited) names.add(id);
+    }
+  }
+  return [...found];
+}
+
+export async function explainBatches(
+  batches: readonly Batch[],
+  outcomesOf: QueueReader['outcomes'] | null,
+  nowMs: number,
+): Promise<ReadonlyMap<Batch, Blockage>> {
+  const names = [...new Set(batches.flatMap(({ awaited }) => awaited.map(({ id }) => id)))];
+  if (outcomesOf === null || names.length === 0) return blockagesOf(batches, () => null);
+  const states = new Map([...(await outcomesOf(names)).values()].flat().map(({ id, state }) => [id, state]));
+  const recent = batches.filter(({ task }) => nowMs - task.submittedMs < SUBMISSION_MS);
+  const expected = new Set(recent.flatMap(({ awaited }) => awaited.map(({ id }) => id)));
+  const stateOf: ObstacleState = (id) => {
+    const state = states.get(id);
+    if (state !== undefined) return state === 'failed' || state === 'canceled' ? state : null;
+    return expected.has(id) || expected.has(splitMemberId(id)?.array ?? id) ? null : 'unknown';
+  };
+  return blockagesOf(batches, stateOf);
+}
+
+/** A task that is released may have no open object yet, so it needs a view too. */
+export function gateViews(
+  key: string,
+  { batches }: Gate,
+  blockages: ReadonlyMap<Batch, Blockage>,
+  isWanted: (task: Run) => boolean,
+): TaskView[] {
+  return batches.flatMap((batch) => {
+    const viewsOf = (indexes: readonly number[], blocked: Blockage | undefined): TaskView[] =>
+      indexes.flatMap((index) => {
+        if (!isWanted({ id: idAt(batch, index), run: batch.task.run })) return [];
+        const spec = specAt(key, batch, index);
+        const view = { ...openView({ ...spec, key: openKey(spec) }, null, 0, 0), spec };
+        return blocked === undefined ? view : { ...view, blocked };
+      });
+    return [
+      ...viewsOf(indexesIn(batch.blocked), blockages.get(batch)),
+      ...viewsOf(indexesIn(batch.released), undefined),
+    ];
+  });
+}

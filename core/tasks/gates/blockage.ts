@@ -1,0 +1,88 @@
+/** Explains what blocked tasks wait for, and finds those that cannot start until somebody acts. */
+import { countText, several } from '../../text/format.js';
+import { memberId } from '../queue/arrays.js';
+import type { Batch } from './gate.js';
+import { blockersAmong } from './plan.js';
+import { countIndexes, indexesIn } from './ranges.js';
+
+/** A task that has ended without success. `unknown` means that the cluster has no record of it. */
+export interface Obstacle {
+  readonly id: string;
+  readonly state: 'failed' | 'canceled' | 'unknown';
+  /** The array as a part of which it is awaited. */
+  readonly array?: string;
+}
+
+export interface Blockage {
+  /** The IDs of the tasks and arrays that are not done yet. Without any, the task waits for its turn in its array. */
+  readonly after: readonly string[];
+  /** How many tasks these are. */
+  readonly count: number;
+  readonly maxRunning: number | null;
+  /** A task that it waits for, directly or through others, and that will not be done without a retry. */
+  readonly obstacle: Obstacle | null;
+}
+
+/** Returns the state of a task's latest run if that is an obstacle, and otherwise null. */
+export type ObstacleState = (id: string) => Obstacle['state'] | null;
+
+/** Returns the blockage of each batch that has blocked tasks. */
+export function blockagesOf(all: readonly Batch[], stateOf: ObstacleState): ReadonlyMap<Batch, Blockage> {
+  const batches = all.filter(({ blocked }) => blocked.length > 0);
+  const blockersOf = blockersAmong(batches);
+  const followers = new Map(batches.map((batch) => [batch, [] as Batch[]]));
+  const obstacles = new Map<Batch, Obstacle>();
+  for (const batch of batches) {
+    for (const blocker of blockersOf(batch)) followers.get(blocker)?.push(batch);
+    const obstacle = firstObstacle(batch, stateOf);
+    if (obstacle !== null) obstacles.set(batch, obstacle);
+  }
+  // The iteration also visits the entries that it adds.
+  for (const [batch, obstacle] of obstacles) {
+    for (const follower of followers.get(batch) ?? []) if (!obstacles.has(follower)) obstacles.set(follower, obstacle);
+  }
+  return new Map(
+    batches.map((batch) => {
+      const { awaited, task } = batch;
+      const after = [...new Set(awaited.map(({ id }) => id))];
+      const count = awaited.reduce((sum, { indexes }) => sum + (indexes === undefined ? 1 : countIndexes(indexes)), 0);
+      return [batch, { after, count, maxRunning: task.maxRunning ?? null, obstacle: obstacles.get(batch) ?? null }];
+    }),
+  );
+}
+
+function firstObstacle({ awaited }: Batch, stateOf: ObstacleState): Obstacle | null {
+  for (const { id: name, indexes } of awaited) {
+    for (const id of indexes === undefined ? [name] : indexesIn(indexes).map((index) => memberId(name, index))) {
+      const state = stateOf(id);
+      if (state !== null) return { id, state, ...(indexes === undefined ? {} : { array: name }) };
+    }
+  }
+  return null;
+}
+
+const ENDINGS = { failed: 'has failed', canceled: 'was canceled', unknown: 'no longer exists' } as const;
+
+export const obstacleText = ({ id, state }: Obstacle): string => `${id} ${ENDINGS[state]}`;
+
+/** A few words for a table. */
+export function blockageNote({ after, obstacle, maxRunning }: Blockage): string {
+  if (obstacle !== null) return obstacleText(obstacle);
+  return after.length === 0 ? `${maxRunning} at once` : `after ${after[0]}${after.length > 1 ? ', ...' : ''}`;
+}
+
+/** One or two sentences, with the way out if the task needs one. */
+export function blockageText({ after, count, obstacle, maxRunning }: Blockage): string {
+  if (after.length === 0) return `Its array runs at most ${countText(maxRunning ?? 0, 'task')} at once.`;
+  const left = count > after.length ? ` (${countText(count, 'task')} left)` : '';
+  const waits = `It starts after ${several(after, 3)}${left}`;
+  return obstacle === null ? `${waits}.` : `${waits}. ${obstacleAdvice(obstacle)}`;
+}
+
+export function obstacleAdvice(obstacle: Obstacle): string {
+  const fix =
+    obstacle.state === 'unknown'
+      ? 'Submit a task with this ID, or cancel those that wait for it.'
+      : `To continue, run: synkti tasks retry ${obstacle.array ?? obstacle.id}`;
+  return `Task ${obstacleText(obstacle)}. ${fix}`;
+}

@@ -1,0 +1,109 @@
+/** Decides which tasks a gate releases. Every fact that it uses stays true forever, so an outdated caller only waits. */
+import type { Run } from '../queue/task.js';
+import { type Awaited, type Batch, type Gate, type GateEntry, splitMemberId } from './gate.js';
+import { countIndexes, hasIndex, indexesIn, rangesOf, withoutIndexes } from './ranges.js';
+
+/** A run that has ended. */
+export interface Ending extends Run {
+  readonly isDone: boolean;
+}
+
+/** Returns the endings that follow from the latest runs of tasks. */
+export const endingsIn = (runs: readonly (Run & { readonly state: string })[]): Ending[] =>
+  runs.flatMap(({ id, run, state }) => {
+    if (state === 'done' || state === 'failed' || state === 'canceled') return { id, run, isDone: state === 'done' };
+    return run === 1 ? [] : { id, run: run - 1, isDone: false };
+  });
+
+/** Endings by the ID of the task, and those of possible members also by the ID of their array. */
+export interface Endings {
+  readonly ofTask: ReadonlyMap<string, readonly Ending[]>;
+  readonly ofArray: ReadonlyMap<string, readonly (Ending & { readonly index: number })[]>;
+}
+
+export function indexEndings(endings: Iterable<Ending>): Endings {
+  const ofTask = new Map<string, Ending[]>();
+  const ofArray = new Map<string, (Ending & { index: number })[]>();
+  const add = <T>(map: Map<string, T[]>, key: string, value: T): unknown =>
+    map.get(key)?.push(value) ?? map.set(key, [value]);
+  for (const ending of endings) {
+    add(ofTask, ending.id, ending);
+    const member = splitMemberId(ending.id);
+    if (member !== null) add(ofArray, member.array, { ...ending, index: member.index });
+  }
+  return { ofTask, ofArray };
+}
+
+export function mayAffect({ ofTask, ofArray }: Endings, { id, awaited }: GateEntry): boolean {
+  return awaited === null || [id, ...awaited].some((name) => ofTask.has(name) || ofArray.has(name));
+}
+
+export interface GateDecision {
+  readonly gate: Gate;
+  /** The indexes that this decision releases, for each batch of `gate`. */
+  readonly released: readonly (readonly number[])[];
+}
+
+/**
+ * Forgets the tasks that have ended, and releases those that wait for nothing more. In a throttled array, each task
+ * that ends gives its turn to the next one, however it ended, and whichever tasks still run.
+ */
+export function decideGate(gate: Gate, endings: Endings): GateDecision {
+  const batches = gate.batches
+    .map((batch) => withoutEnded(batch, endings))
+    .filter(({ blocked, released }) => blocked.length + released.length > 0);
+  let taken = batches.reduce((sum, { released }) => sum + countIndexes(released), 0);
+  const turns = batches.map(({ task, awaited, blocked }) => {
+    const indexes = awaited.length > 0 ? [] : indexesIn(blocked, (task.maxRunning ?? Number.POSITIVE_INFINITY) - taken);
+    taken += indexes.length;
+    return indexes;
+  });
+  return { gate: { ...gate, batches: batches.map((batch, i) => release(batch, turns[i] ?? [])) }, released: turns };
+}
+
+const release = (batch: Batch, indexes: readonly number[]): Batch =>
+  indexes.length === 0
+    ? batch
+    : {
+        ...batch,
+        blocked: withoutIndexes(batch.blocked, indexes),
+        released: rangesOf([...indexesIn(batch.released), ...indexes]),
+      };
+
+function withoutEnded(batch: Batch, endings: Endings): Batch {
+  const { task, range } = batch;
+  // A later run exists only if the earlier one has ended.
+  const ended = matches(endings, task.id, range !== undefined, ({ run }) => run >= task.run);
+  return {
+    ...batch,
+    awaited: batch.awaited.flatMap((awaited) => stillAwaited(awaited, endings)),
+    blocked: withoutIndexes(batch.blocked, ended),
+    released: withoutIndexes(batch.released, ended),
+  };
+}
+
+function stillAwaited(awaited: Awaited, endings: Endings): Awaited[] {
+  const { id, indexes } = awaited;
+  const done = matches(endings, id, indexes !== undefined, ({ run, isDone }) => isDone && run >= awaited.run);
+  if (indexes === undefined) return done.length === 0 ? [awaited] : [];
+  const left = withoutIndexes(indexes, done);
+  return left.length === 0 ? [] : [{ ...awaited, indexes: left }];
+}
+
+/** Returns the indexes with a matching ending. A single task has the index 0. */
+function matches(endings: Endings, id: string, isArray: boolean, test: (ending: Ending) => boolean): number[] {
+  if (!isArray) return endings.ofTask.get(id)?.some(test) === true ? [0] : [];
+  return (endings.ofArray.get(id) ?? []).filter(test).map(({ index }) => index);
+}
+
+/** Returns null if the gate does not list the run, which means that it has ended. */
+export function stateInGate({ batches }: Gate, { id, run }: Run): 'blocked' | 'released' | null {
+  const member = splitMemberId(id);
+  for (const { task, range, blocked, released } of batches) {
+    const [name, index] = range === undefined ? [id, 0] : [member?.array, member?.index ?? 0];
+    if (task.run !== run || task.id !== name) continue;
+    if (hasIndex(blocked, index)) return 'blocked';
+    if (hasIndex(released, index)) return 'released';
+  }
+  return null;
+}

@@ -1,0 +1,145 @@
+/**
+ * A gate holds back tasks that wait for others (`after`), or for a turn in their array (`%`). It is an object outside
+ * `tasks/open/`, so a blocked task keeps no node alive, and older nodes never see it. A task passes these states:
+ *
+ *     blocked      The gate lists it in `blocked`. It has no open object.
+ *     released     The gate lists it in `released`. Anybody may now create its open object, which names the gate.
+ *     ended        The gate no longer lists it. Only then may its open object and its lease be deleted.
+ *
+ * A gate changes only by conditional writes, so no task ever returns to an earlier state, and no two writers can give
+ * away the same turn. The creation of an open object can be late, however, and bring back the object of an archived
+ * task. So a node starts a task only if, after its claim, the gate still lists the task (worker/claim.ts).
+ *
+ * A gate without tasks is closed: nobody adds to it, and its key is never used again. That makes a late deletion safe.
+ * This file has the format, decide.ts the decisions, and advance.ts the requests.
+ */
+import { FORMAT } from '../../formats.js';
+import type { Result } from '../../result.js';
+import { type Field, optional, type ReadBy, type Readers } from '../../spec/field.js';
+import { arrayMemberSpec, MAX_TASKS_PER_PART, memberId } from '../queue/arrays.js';
+import { BOUNDS, GATE_KEY, readBounded, taskId } from '../queue/fields.js';
+import { arrayKey, BLOCKED, openKey, timeDigits } from '../queue/keys.js';
+import { checkpointRef, type Run, type TaskSpec, taskKey, taskSpec } from '../queue/task.js';
+import { countIndexes, indexesIn, type Range, readRange, readRanges } from './ranges.js';
+
+/** Nodes read objects of at most 1 MiB. */
+export const MAX_GATE_BYTES = 1024 * 1024;
+const MAX_ENTRIES = 100_000;
+
+const AWAITED = {
+  /** The ID of a task or an array. */
+  id: taskId,
+  /** The run that was the latest at the submission. An earlier one does not count, even if it is done. */
+  run: (field) => field.integer(1, BOUNDS.run),
+  /** The members of an array that are not done yet. */
+  indexes: optional(readRanges),
+} satisfies Readers;
+
+export interface Awaited extends ReadBy<typeof AWAITED> {}
+
+const RESUME = { index: (field) => field.integer(0, BOUNDS.arrayIndex), from: checkpointRef } satisfies Readers;
+
+const BATCH = {
+  /** A task, or the template of an array's members. */
+  task: taskSpec,
+  /** The first and last index of an array. It is absent for a single task, which counts as index 0 below. */
+  range: optional(readRange),
+  /** What the tasks still wait for. The gate forgets a task once it is done, so its record may expire afterwards. */
+  awaited: (field) => field.list(0, MAX_ENTRIES).map((entry): Awaited => entry.kept(AWAITED)),
+  blocked: readRanges,
+  released: readRanges,
+  /** The checkpoints from which retried members start. */
+  resumes: optional((field) => field.list(0, MAX_ENTRIES).map((entry) => entry.kept(RESUME))),
+} satisfies Readers;
+
+/** Equal tasks that were submitted or retried together. */
+export interface Batch extends ReadBy<typeof BATCH> {}
+
+export interface Gate {
+  readonly format: typeof FORMAT.gate;
+  /** Only a throttled array has several. They share its turns, so that retries count toward the limit. */
+  readonly batches: readonly Batch[];
+}
+
+export const parseGate = (text: string): Result<Gate> =>
+  readBounded('gate', text, MAX_GATE_BYTES, (field: Field) => ({
+    format: field.format(FORMAT.gate),
+    ...field.kept({ batches: (list) => list.list(0, MAX_ENTRIES).map((batch): Batch => batch.kept(BATCH)) }),
+  }));
+
+/** What the key of a gate says. With it, a listing is enough to find the gates that the end of a task affects. */
+export interface GateEntry extends Run {
+  readonly key: string;
+  /** The IDs of the tasks and arrays that it waits for, or null if only the gate itself can tell. */
+  readonly awaited: readonly string[] | null;
+}
+
+/** S3 allows keys of 1,024 bytes. */
+const MAX_NAMES_LENGTH = 800;
+
+/** The key of a throttled array names nothing, because later batches can wait for other tasks. */
+export function gateKey({ task, awaited }: Batch): string {
+  const names = [...new Set(awaited.map(({ id }) => id))].join('.');
+  const isListed = task.maxRunning === undefined && names !== '' && names.length <= MAX_NAMES_LENGTH;
+  return `${BLOCKED}${taskKey(task)}.${timeDigits(task.submittedMs)}${isListed ? `.${names}` : ''}`;
+}
+
+export function parseGateKey(key: string): GateEntry | null {
+  const [, id, run, names = ''] = GATE_KEY.exec(key) ?? [];
+  if (id === undefined) return null;
+  return { key, id, run: Number(run), awaited: names === '' ? null : names.slice(1).split('.') };
+}
+
+/** Splits an ID that a member of an array could have. Returns null for all other IDs. */
+export function splitMemberId(id: string): { readonly array: string; readonly index: number } | null {
+  const [, array, index] = /^(.+)-(0|[1-9][0-9]{0,4})$/.exec(id) ?? [];
+  return array === undefined ? null : { array, index: Number(index) };
+}
+
+export const idAt = ({ task, range }: Batch, index: number): string =>
+  range === undefined ? task.id : memberId(task.id, index);
+
+export const blockedRuns = (batch: Batch): Run[] =>
+  indexesIn(batch.blocked).map((index) => ({ id: idAt(batch, index), run: batch.task.run }));
+
+export const countBlocked = ({ batches }: Pick<Gate, 'batches'>): number =>
+  batches.reduce((sum, { blocked }) => sum + countIndexes(blocked), 0);
+
+/** The range of a member's open object. It depends only on what never changes, so all writers create the same key. */
+function partRange({ task, resumes }: Batch, [first, last]: Range, index: number): Range {
+  if (task.maxRunning !== undefined || resumes !== undefined) return [index, index];
+  const from = index - (index % MAX_TASKS_PER_PART);
+  return [Math.max(first, from), Math.min(last, from + MAX_TASKS_PER_PART - 1)];
+}
+
+const templateAt = (key: string, { task, resumes }: Batch, index: number): TaskSpec => ({
+  ...task,
+  gate: key,
+  resume: resumes?.find((resume) => resume.index === index)?.from ?? task.resume,
+});
+
+/** Returns the spec that a task of the gate with this key has once it is released. */
+export function specAt(key: string, batch: Batch, index: number): TaskSpec {
+  const task = templateAt(key, batch, index);
+  if (batch.range === undefined) return task;
+  const partKey = arrayKey(task, ...partRange(batch, batch.range, index));
+  return arrayMemberSpec({ task }, idAt(batch, index), partKey);
+}
+
+/** Returns the bodies of the open objects for these tasks of a batch, by key. */
+export function openObjects(key: string, batch: Batch, indexes: readonly number[]): Map<string, string> {
+  const { task, range } = batch;
+  if (range === undefined) return new Map(indexes.map(() => [openKey(task), JSON.stringify(specAt(key, batch, 0))]));
+  const parts = new Map<string, { format: number; task: TaskSpec; open: number[] }>();
+  for (const index of indexes) {
+    const partKey = arrayKey(task, ...partRange(batch, range, index));
+    const part = parts.get(partKey) ?? {
+      format: FORMAT.taskWithFeatures,
+      task: templateAt(key, batch, index),
+      open: [],
+    };
+    part.open.push(index);
+    parts.set(partKey, part);
+  }
+  return new Map([...parts].map(([partKey, part]) => [partKey, JSON.stringify(part)]));
+}

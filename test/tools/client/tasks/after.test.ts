@@ -1,0 +1,313 @@
+import { describe, expect, it } from 'vitest';
+import { outputFinder } from '../../../../agent/tasks/producers.js';
+import { cancelNamed, findTasks } from '../../../../aws/tasks/client.js';
+import { readSpec } from '../../../../aws/tasks/end.js';
+import { sweepGates } from '../../../../aws/tasks/gates.js';
+import { queueReader } from '../../../../aws/tasks/reader.js';
+import type { TaskView } from '../../../../aws/tasks/view.js';
+import { withoutMembers } from '../../../../core/tasks/queue/arrays.js';
+import { BLOCKED, ENDED, journalKey, leaseKey, OPEN } from '../../../../core/tasks/queue/keys.js';
+import type { Lease } from '../../../../core/tasks/queue/task.js';
+import { whyBlocked } from '../../../../core/tasks/waiting.js';
+import { wallMs } from '../../../../core/time.js';
+import { HOUR_MS } from '../../../../core/units.js';
+import { follow, notDoneText } from '../../../../tools/cli/tasks/follow.js';
+import { planTasks } from '../../../../tools/client/tasks/after.js';
+import { findUnsupported } from '../../../../tools/client/tasks/cluster-features.js';
+import { putTasks } from '../../../../tools/client/tasks/put.js';
+import { nextRun } from '../../../../tools/client/tasks/retry.js';
+import { submissionOf } from '../../../../tools/client/tasks/submission.js';
+import { blockedIssues } from '../../../../tools/client/view/waiting-tasks.js';
+import { checkpointOf, FakeQueue, leaseOf } from './fake-queue.js';
+
+const { signal } = new AbortController();
+
+/** A cluster whose nodes know no gates, so the client and the reconciler must release all tasks. */
+class Cluster {
+  readonly cluster = 'training';
+  readonly store = new FakeQueue();
+  readonly reader = queueReader(this.store, 60_000);
+  #journals = 0;
+
+  constructor() {
+    this.store.nowMs = Date.now();
+  }
+
+  async submit(...lines: readonly object[]) {
+    const { tasks, arrays } = submissionOf(lines.map((line) => ({ command: ['true'], ...line })));
+    const plan = await planTasks(this, tasks, { arrays, subjectOf: (index) => `${tasks[index]?.id}` });
+    return putTasks(this.store, tasks, { signal, checkIds: true, now: Date.now, arrays, plan });
+  }
+
+  async retry(...ids: readonly string[]): Promise<void> {
+    const { tasks } = await findTasks(this, ids);
+    const runs = await Promise.all(
+      tasks.map((task) => nextRun(this.store, task, { fromStart: task.state === 'done', nowMs: Date.now() })),
+    );
+    const plan = await planTasks(this, runs, { arrays: new Map(), subjectOf: String });
+    expect(await putTasks(this.store, runs, { signal, checkIds: true, now: Date.now, plan })).toEqual({ type: 'put' });
+  }
+
+  view = async (id: string): Promise<TaskView> => (await findTasks(this, [id])).tasks[0] as TaskView;
+
+  /** Ends and archives a task. */
+  async end(id: string, state: 'done' | 'failed', more: Partial<Lease> = {}): Promise<void> {
+    const { store } = this;
+    const key = (await this.view(id)).openKey ?? '';
+    const spec = await readSpec(store, key, id);
+    if (spec === null) throw new Error(`${id} is not open.`);
+    const record = { spec: { ...spec, array: undefined, gate: undefined }, lease: leaseOf(spec, state, more) };
+    store.put(journalKey(wallMs(store.nowMs), 'i-1', ++this.#journals), JSON.stringify(record));
+    const rest = spec.array === undefined ? null : withoutMembers(store.objects.get(key)?.body ?? '', new Set([id]));
+    if (rest === null) store.objects.delete(key);
+    else store.put(key, rest);
+  }
+
+  /** Runs the reconciler, and returns the tasks that nodes can see. */
+  async sweep(): Promise<string[]> {
+    await sweepGates(this.store, this.reader, { hasTime: () => true, startAt: 0.5 });
+    return this.open;
+  }
+
+  get open(): string[] {
+    return this.store
+      .keys(OPEN)
+      .map((key) => key.split('-').slice(2).join('-'))
+      .sort();
+  }
+}
+
+describe('a submission with "after"', () => {
+  it.each([
+    [[{ id: 'b', after: 'x' }], 'b waits for "x", but no task or array has this ID'],
+    [
+      [
+        { id: 'a', count: 2 },
+        { id: 'b', after: 'a-2' },
+      ],
+      'b waits for "a-2", but no task',
+    ],
+    [[{ id: 'a', after: 'a' }], 'a would never start, because of a cycle: a after a.'],
+    [[{ id: 'a', count: 3, after: 'a-1' }], 'cycle: a after a.'],
+    [
+      [
+        { id: 'a', after: 'c' },
+        { id: 'b', count: 2, after: 'a' },
+        { id: 'c', after: 'b' },
+      ],
+      'a after c after b after a.',
+    ],
+    [[{ id: 'a' }, { id: 'b', data: 'task:a' }], 'b reads task:a, but that has no output folder'],
+    [[{ after: ['A'] }], '"after[0]" must be at most 63 lowercase'],
+    [[{ array: '0-9%0' }], 'a limit from 1 to 1000 after the %'],
+    [[{ array: '0-9%' }], 'a limit from 1 to 1000 after the %'],
+  ])('refuses %j', async (lines, message) => {
+    const cluster = new Cluster();
+    await expect(cluster.submit(...lines)).rejects.toThrow(message);
+    expect(cluster.store.keys()).toEqual([]);
+  });
+
+  it('refuses the output of an earlier task that has none', async () => {
+    const cluster = new Cluster();
+    await cluster.submit({ id: 'a' });
+    await expect(cluster.submit({ id: 'b', data: 'task:a' })).rejects.toThrow('has no output folder');
+  });
+
+  it('refuses a cycle through the ID of a task that has expired', async () => {
+    const cluster = new Cluster();
+    await cluster.submit({ id: 'a' }, { id: 'b', after: 'a' });
+    await cluster.store.remove(cluster.store.keys(OPEN));
+    cluster.store.nowMs += HOUR_MS;
+    expect((await cluster.view('b')).blocked?.obstacle).toEqual({ id: 'a', state: 'unknown' });
+    await expect(cluster.submit({ id: 'a', after: 'b' })).rejects.toThrow('cycle: a after b after a.');
+  });
+
+  it('is refused by a cluster of an earlier release', async () => {
+    const client = async () => ({ send: async () => ({ Parameter: { Value: 'a=b' } }) }) as never;
+    const problemOf = async (line: object) =>
+      (await findUnsupported({ client }, 'old', submissionOf([{ command: ['true'], ...line }]).tasks))?.problem;
+    expect(await problemOf({ data: 'task:a' })).toContain('uses "after", but cluster "old" has an older release');
+    expect(await problemOf({ array: '0-9%2' })).toContain('uses a limit after % in "array", but');
+    expect(await problemOf({ after: [], array: '0-9' })).toBeUndefined();
+  });
+
+  it('accepts a chain of 20,000 tasks in reverse order', async () => {
+    const lines = Array.from({ length: 20_000 }, (_, i) => ({
+      id: `t${i}`,
+      command: ['true'],
+      after: i === 19_999 ? [] : `t${i + 1}`,
+    }));
+    const { tasks, arrays } = submissionOf(lines);
+    const plan = await planTasks(new Cluster(), tasks, { arrays, subjectOf: String });
+    expect([plan.open.length, plan.gates.length]).toEqual([1, 19_999]);
+  });
+
+  it('needs no gate if all that it waits for is done', async () => {
+    const cluster = new Cluster();
+    await cluster.submit({ id: 'a' });
+    await cluster.end('a', 'done');
+    await cluster.submit({ id: 'b', after: 'a' });
+    expect([cluster.open, cluster.store.calls.filter((call) => call.startsWith(`create ${BLOCKED}`))]).toEqual([
+      ['b.1'],
+      [],
+    ]);
+  });
+
+  it('releases the task if its predecessor ends just before the gate is written', async () => {
+    const cluster = new Cluster();
+    await cluster.submit({ id: 'a' });
+    cluster.store.before = (op, key) => {
+      if (op === 'create' && key.startsWith(BLOCKED)) cluster.store.hold(leaseOf({ id: 'a', run: 1 } as never, 'done'));
+    };
+    await cluster.submit({ id: 'b', after: 'a' });
+    expect(cluster.open).toEqual(['a.1', 'b.1']);
+  });
+
+  it('withdraws its gates if a write fails', async () => {
+    const cluster = new Cluster();
+    cluster.store.before = (op, key) => {
+      if (op === 'create' && key.startsWith(OPEN)) throw Object.assign(new Error('no'), { name: 'AccessDenied' });
+    };
+    const end = await cluster.submit({ id: 'a' }, { id: 'b', after: 'a', count: 3 }, { id: 'c', array: '0-4%2' });
+    expect(end).toMatchObject({ type: 'not-put', standing: [] });
+    expect(cluster.store.keys(BLOCKED)).toEqual([]);
+  });
+
+  it('notices another submission of the same ID', async () => {
+    const cluster = new Cluster();
+    await cluster.submit({ id: 'a' }, { id: 'b', after: 'a' });
+    expect(await cluster.submit({ id: 'b' })).toMatchObject({ why: 'duplicate', duplicates: ['b'] });
+  });
+});
+
+describe('a blocked task', () => {
+  it('names the failed task behind it, and starts after the retry', async () => {
+    const cluster = new Cluster();
+    await cluster.submit({ id: 'a', count: 2 }, { id: 'b', after: 'a' }, { id: 'c', after: 'b' });
+    await cluster.end('a-0', 'done');
+    await cluster.end('a-1', 'failed');
+    expect(await cluster.sweep()).toEqual([]);
+    const { state, blocked } = await cluster.view('c');
+    expect([state, blocked && whyBlocked(blocked)]).toEqual([
+      'waiting',
+      {
+        kind: 'after',
+        needsAction: true,
+        text: 'It starts after b. Task a-1 has failed. To continue, run: synkti tasks retry a',
+      },
+    ]);
+    expect(await blockedIssues(cluster.store, 60_000)).toMatchObject([
+      { text: expect.stringMatching(/^2 tasks wait .* Task a-1 has failed/) },
+    ]);
+    const options = {
+      cluster: 'training',
+      ids: ['c'],
+      intervalMs: 1,
+      signal,
+      write: () => {},
+      explain: (error: unknown) => error as Error,
+    };
+    const followed = await follow(cluster.reader, options);
+    expect(followed && notDoneText(followed)).toContain('c (waiting)\nTask a-1 has failed.');
+
+    await cluster.retry('a-1');
+    expect((await cluster.view('c')).blocked?.obstacle).toBeNull();
+    await cluster.end('a-1', 'done');
+    expect(await cluster.sweep()).toEqual(['b.1']);
+  });
+
+  it('remembers a task that is done after its record has expired', async () => {
+    const cluster = new Cluster();
+    await cluster.submit({ id: 'a' }, { id: 'b' }, { id: 'c', after: ['a', 'b'] });
+    await cluster.end('a', 'done');
+    await cluster.sweep();
+    await cluster.store.remove(cluster.store.keys(ENDED));
+    await cluster.end('b', 'done');
+    expect(await cluster.sweep()).toEqual(['c.1']);
+  });
+
+  it('waits for the latest run, although an earlier one is done', async () => {
+    const cluster = new Cluster();
+    await cluster.submit({ id: 'a' });
+    await cluster.end('a', 'done');
+    await cluster.retry('a');
+    await cluster.submit({ id: 'b', after: 'a' });
+    expect(await cluster.sweep()).toEqual(['a.2']);
+  });
+
+  it('can be canceled, and waits again after a retry', async () => {
+    const cluster = new Cluster();
+    await cluster.submit({ id: 'a' }, { id: 'b', after: 'a', count: 3 }, { id: 'c', after: 'b' });
+    const { ends } = await cancelNamed(cluster, ['b']);
+    expect(ends.map(({ end }) => end.type)).toEqual(['canceled', 'canceled', 'canceled']);
+    expect(cluster.store.keys(BLOCKED)).toHaveLength(1);
+    expect((await cluster.view('c')).blocked?.obstacle).toEqual({ id: 'b-0', state: 'canceled', array: 'b' });
+    await cluster.retry('b');
+    expect(await cluster.sweep()).toEqual(['a.1']);
+    await cluster.end('a', 'done');
+    expect(await cluster.sweep()).toEqual(['b.2+0-2']);
+  });
+});
+
+describe('a throttled array', () => {
+  it('counts retried and added tasks toward its limit, and resumes them', async () => {
+    const cluster = new Cluster();
+    await cluster.submit({ id: 'a', array: '0-3%2' });
+    expect(cluster.open).toEqual(['a.1+0-0', 'a.1+1-1']);
+    const checkpoint = checkpointOf({ id: 'a-1', run: 1 } as never);
+    cluster.store.put(checkpoint.manifest, '{}');
+    await cluster.end('a-1', 'failed', { checkpoint });
+    await cluster.retry('a-1');
+    await cluster.submit({ id: 'a', array: '7-8%2' });
+    expect(await cluster.sweep()).toEqual(['a.1+0-0', 'a.1+2-2']);
+    await cluster.end('a-2', 'done');
+    await cluster.sweep();
+    await cluster.end('a-3', 'done');
+    expect(await cluster.sweep()).toEqual(['a.1+0-0', 'a.2+1-1']);
+    expect(await readSpec(cluster.store, (await cluster.view('a-1')).openKey ?? '', 'a-1')).toMatchObject({
+      resume: checkpoint,
+    });
+    expect((await cluster.view('a-7')).blocked).toEqual({ after: [], count: 0, maxRunning: 2, obstacle: null });
+  });
+
+  it('passes on the turn of a canceled task at once, unless its program still runs', async () => {
+    const cluster = new Cluster();
+    await cluster.submit({ id: 'a', array: '0-3%2' });
+    cluster.store.hold(leaseOf({ id: 'a-0', run: 1 } as never, 'held'));
+    await cancelNamed(cluster, ['a-0', 'a-1']);
+    expect(cluster.open).toEqual(['a.1+0-0', 'a.1+2-2']);
+    expect(cluster.store.objects.get(leaseKey({ id: 'a-0', run: 1 }))?.body).toContain('"canceled"');
+  });
+
+  it('of 100,000 tasks needs one small gate', async () => {
+    const cluster = new Cluster();
+    await cluster.submit({ id: 'a', array: '0-99999%3' });
+    expect(
+      cluster.store.keys(BLOCKED).map((key) => (cluster.store.objects.get(key)?.body.length ?? 0) < 1_000),
+    ).toEqual([true]);
+    expect(cluster.open).toHaveLength(3);
+  });
+});
+
+describe('the data "task:ID"', () => {
+  it('is the output of the run that is done, with a folder for each index of an array', async () => {
+    const cluster = new Cluster();
+    await cluster.submit({ id: 'a', count: 2, output: 'out' }, { id: 'plain' });
+    const output = (fencingToken: number) => ({ fencingToken, output: { fencingToken, files: 1, bytes: 1 } });
+    await cluster.end('a-0', 'done', output(3));
+    await cluster.end('a-1', 'failed');
+    await cluster.retry('a-1');
+    await cluster.end('a-1', 'done', output(1));
+    await cluster.end('plain', 'done');
+    const find = outputFinder(cluster.reader, 'b');
+    expect(await Promise.all([find('a'), find('a-1')])).toMatchObject([
+      [
+        { prefix: 'tasks/outputs/a-0.1/3/', path: '0/' },
+        { prefix: 'tasks/outputs/a-1.2/1/', path: '1/' },
+      ],
+      [{ prefix: 'tasks/outputs/a-1.2/1/', path: '' }],
+    ]);
+    await expect(find('plain')).rejects.toThrow('has kept no output folder');
+    await expect(find('gone')).rejects.toThrow('have expired');
+  });
+});
