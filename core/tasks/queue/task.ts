@@ -185,10 +185,7 @@ const TASK = {
   retries: (field) => field.integer(0, BOUNDS.retries),
   /** The priority ranges from 0 to 9, and higher priorities run first. */
   priority: (field) => field.integer(0, BOUNDS.priority),
-  /**
-   * S3 prefixes that the node downloads before the task starts, and then caches. Nodes that already have the data are
-   * preferred.
-   */
+  /** S3 prefixes or outputs of tasks, which the node downloads and caches. Nodes that have them are preferred. */
   data: (field) => field.list(0, BOUNDS.data).map((url) => url.text(DATA_URL, 's3://bucket/prefix')),
   /** The maximum time between SIGTERM and SIGKILL. */
   stopTimeoutMs: (field) => field.integer(0, BOUNDS.timeoutMs),
