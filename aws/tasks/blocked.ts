@@ -14,7 +14,6 @@ import { BLOCKED, openKey } from '../../core/tasks/queue/keys.js';
 import type { Run } from '../../core/tasks/queue/task.js';
 import { MINUTE_MS } from '../../core/units.js';
 import { inParallel } from '../parallel.js';
-import type { QueueReader } from './reader.js';
 import type { QueueStore } from './store.js';
 import { openView, type TaskView } from './view.js';
 
@@ -51,9 +50,11 @@ export function gatesBehind(gates: readonly GateEntry[], ids: Iterable<string>):
   return [...found];
 }
 
+type OutcomesOf = (names: readonly string[]) => Promise<ReadonlyMap<string, readonly Pick<TaskView, 'id' | 'state'>[]>>;
+
 export async function explainBatches(
   batches: readonly Batch[],
-  outcomesOf: QueueReader['outcomes'] | null,
+  outcomesOf: OutcomesOf | null,
   nowMs: number,
 ): Promise<ReadonlyMap<Batch, Blockage>> {
   const names = [...new Set(batches.flatMap(({ awaited }) => awaited.map(({ id }) => id)))];

@@ -12,23 +12,9 @@ import type { StoreOutcome } from './port.js';
 import { announceTask } from './publish.js';
 import { callStore, hasPendingRequest } from './requests.js';
 import { acceptsTasks, freeResources, hasSpareCapacity } from './resources.js';
-import type { WorkerState } from './state.js';
+import type { ReleaseState, WorkerState } from './state.js';
 import { log, scheduleIfFuture } from './step.js';
 import { retryDelayMs } from './timings.js';
-
-export interface ReleaseState {
-  /** The endings that the gates have yet to learn, by task key. */
-  readonly endings: Map<string, Ending & { readonly mayBeInGate: boolean }>;
-  isRunning: boolean;
-  /** When the last pass started, or null before the first one. */
-  startedMs: MonoMs | null;
-  /** The earliest start of the next pass. */
-  nextMs: MonoMs;
-  /** True if the last pass found that the cluster has no gates. */
-  foundNoGates: boolean;
-  /** How many passes in a row have failed. */
-  failures: number;
-}
 
 export const emptyReleaseState = (nowMs: MonoMs): ReleaseState => ({
   endings: new Map(),

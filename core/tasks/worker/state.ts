@@ -7,10 +7,10 @@ import type { Device } from '../../gpus.js';
 import type { Resources } from '../../resources.js';
 import type { TasksWorkload } from '../../spec/spec.js';
 import type { MonoMs, Rng, WallMs } from '../../time.js';
+import type { Ending } from '../gates/decide.js';
 import type { Lease, TaskRecord, TaskSpec } from '../queue/task.js';
 import type { PeerMessage, PeerView, StoreOutcome, WorkerEffect, WorkerRole } from './port.js';
 import type { QueueView, Survey } from './queue-state.js';
-import type { ReleaseState } from './release.js';
 import type { OwnedTask } from './task-state.js';
 import type { WorkerTimings } from './timings.js';
 
@@ -185,6 +185,21 @@ interface TransferredLease {
   readonly lease: Lease;
   readonly etag: string;
   readonly receiverId: string;
+}
+
+/** What this node still has to tell the gates: see release.ts. */
+export interface ReleaseState {
+  /** The endings that the gates have yet to learn, by task key. */
+  readonly endings: Map<string, Ending & { readonly mayBeInGate: boolean }>;
+  isRunning: boolean;
+  /** When the last pass started, or null before the first one. */
+  startedMs: MonoMs | null;
+  /** The earliest start of the next pass. */
+  nextMs: MonoMs;
+  /** True if the last pass found that the cluster has no gates. */
+  foundNoGates: boolean;
+  /** How many passes in a row have failed. */
+  failures: number;
 }
 
 /** The finished tasks that this node still has to archive: see archive.ts. */

@@ -107,13 +107,13 @@ describe('a task is found by its ID', () => {
   });
 });
 
-it('the outcome of an array of 1,000 tasks needs six requests', async () => {
+it('the outcome of an array of 1,000 tasks needs seven requests', async () => {
   const queue = new FakeQueue();
   for (let index = 0; index < 1_000; index++) end(queue, member('sweep', index), index === 7 ? 'failed' : 'done');
   await reconcile(queue);
   queue.calls.length = 0;
   const outcomes = (await readerOf(queue).outcomes(['sweep'])).get('sweep') ?? [];
-  expect(queue.calls).toHaveLength(6);
+  expect(queue.calls).toHaveLength(7);
   expect(outcomes).toHaveLength(1_000);
   expect(outcomes.filter(({ state }) => state !== 'done')).toEqual([
     { id: 'sweep-7', run: 1, array: 'sweep', state: 'failed' },
