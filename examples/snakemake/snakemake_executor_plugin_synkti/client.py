@@ -1,0 +1,73 @@
+"""Calls the `synkti` command. A start takes most of a second, so each call is for many tasks."""
+
+import json
+import signal
+import subprocess
+
+# More IDs could exceed the length that the system allows for a command line.
+IDS_PER_CALL = 1000
+
+
+class Failure(Exception):
+    """The command failed. `refused` is true if the input was wrong, so that a repetition cannot help."""
+
+    def __init__(self, message, refused):
+        super().__init__(message)
+        self.refused = refused
+
+
+class Client:
+    def __init__(self, program, cluster):
+        self.program = ["node", program] if program.endswith(".mjs") else [program]
+        self.flags = ["--json"] + ([] if cluster is None else ["--cluster", cluster])
+
+    def submit(self, tasks):
+        """Submits all tasks or none."""
+        self.run(["submit", "-"], "".join(json.dumps(task) + "\n" for task in tasks))
+
+    def describe(self, ids):
+        """Returns the tasks by ID, without those that the cluster does not know."""
+        answers = [json.loads(self.run(["tasks", "list", "--ignore-unknown", *part])) for part in parts(ids)]
+        return {task["id"]: task for answer in answers for task in answer["tasks"]}
+
+    def cancel(self, ids):
+        for part in parts(ids):
+            # The command also fails if a task has just ended, but then it prints its result.
+            self.run(["tasks", "cancel", "--ignore-unknown", *part], output_suffices=True)
+
+    def logs(self, ids):
+        """Returns the lines of each task's log by ID."""
+        logs = {task_id: [] for task_id in ids}
+        for part in parts(ids):
+            # Other line breaks of Unicode can be inside a line of JSON.
+            for line in filter(None, self.run(["tasks", "logs", *part]).split("\n")):
+                entry = json.loads(line)
+                logs[entry["id"]].append(entry["text"])
+        return logs
+
+    def run(self, words, text="", output_suffices=False):
+        pipes = dict(stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+        try:
+            # Ctrl-C in the terminal must not reach the command, because it would also end a cancellation.
+            process = subprocess.Popen(
+                self.program + words + self.flags, encoding="utf-8", start_new_session=True, **pipes
+            )
+        except OSError as error:
+            fix = "Install Node.js, or name the synkti command with --synkti-program."
+            raise Failure(f"Cannot start {self.program[0]}: {error.strerror}. {fix}", True) from None
+        try:
+            output, errors = process.communicate(text)
+        except KeyboardInterrupt:
+            # A submission must have ended before its tasks are canceled, or some could arrive afterwards.
+            if words[0] == "submit":
+                process.send_signal(signal.SIGINT)
+                process.stdin.close()
+                process.wait()
+            raise
+        if process.returncode == 0 or (output_suffices and '"tasks"' in output):
+            return output
+        raise Failure(errors.strip() or output.strip() or f"exit code {process.returncode}", process.returncode == 2)
+
+
+def parts(ids):
+    return [ids[start : start + IDS_PER_CALL] for start in range(0, len(ids), IDS_PER_CALL)]

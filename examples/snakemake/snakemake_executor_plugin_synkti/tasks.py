@@ -1,0 +1,136 @@
+"""Turns a job of Snakemake into a line of a task file."""
+
+import json
+import math
+import re
+import secrets
+import shlex
+import shutil
+from importlib import metadata
+from pathlib import Path
+
+from snakemake_interface_common.exceptions import WorkflowError
+
+OPTION_PREFIX = "synkti_"
+# Snakemake has no fixed name for this resource, and other executors use these.
+GPU_RESOURCES = ("gpu", "gpus", "nvidia_gpu")
+RESERVED_OPTIONS = ("id", "command", "image", "args", "array", "count")
+# Everyone who submits tasks can read their variables, and tasks have a role instead.
+CREDENTIALS = tuple(f"SNAKEMAKE_STORAGE_S3_{name}" for name in ("ACCESS_KEY", "SECRET_KEY", "TOKEN"))
+
+CHECK_PYTHON = """\
+"$VIRTUAL_ENV/bin/python" -c 'import sys; sys.exit(sys.version_info < (3, 11))' || {
+  echo "Snakemake needs Python 3.11 or later, with venv. Deploy Workload.tasks({ python: '3.12' })."; exit 1; }"""
+
+
+def parse_options(text):
+    """Reads the value of --synkti-task."""
+    try:
+        options = json.loads(text or "{}")
+    except ValueError:
+        options = None
+    if not isinstance(options, dict):
+        raise WorkflowError(f"""--synkti-task must be a JSON object such as '{{"priority": 7}}', not {text}""")
+    return options
+
+
+def rule_options(resources):
+    """Reads resources such as `synkti_stop_timeout="1m"`. A text is JSON if it can be."""
+    options = {}
+    for name, value in resources.items():
+        if name.startswith(OPTION_PREFIX) and value is not None:
+            key = re.sub("_(.)", lambda match: match[1].upper(), name.removeprefix(OPTION_PREFIX))
+            try:
+                options[key] = json.loads(value) if isinstance(value, str) else value
+            except ValueError:
+                options[key] = value
+    return options
+
+
+def needs_of(threads, resources):
+    def amount(name):
+        value = resources.get(name)
+        if value is None or isinstance(value, (int, float)):
+            return math.ceil(value or 0)
+        if not str(value).isdigit():
+            raise WorkflowError(f"The resource {name} must be a number, not {value!r}.")
+        return int(value)
+
+    needs = {"cpus": max(1, threads)}
+    if memory := amount("mem_mib") or math.ceil(amount("mem_mb") * 1000**2 / 1024**2):
+        needs["memory"] = memory
+    if gpus := max(amount(name) for name in GPU_RESOURCES):
+        needs["gpus"] = gpus
+    if minutes := amount("runtime"):
+        # If lost work counted, an interruption could make a job fail.
+        needs.update(timeLimit=f"{minutes}m", timeLimitFor="kept-work")
+    return needs
+
+
+def install_command():
+    """A job passes internal flags to the Snakemake of its node, so the versions must be the same as here."""
+    pattern = re.compile(r"snakemake($|-interface-|-storage-plugin-)")
+    names = {(one.name or "").lower().replace("_", "-") for one in metadata.distributions()}
+    pins = [f"{name}=={metadata.version(name)}" for name in sorted(names) if pattern.match(name)]
+    return f"{CHECK_PYTHON}\npython -m pip install --quiet {shlex.join(pins)}"
+
+
+def files_named_in(command):
+    """Returns the words of a shell command that are files in or below the current folder."""
+    words = {Path(word) for word in re.findall(r"[\w@+./-]{1,200}", command)}
+    return sorted(str(path) for path in words if not path.is_absolute() and ".." not in path.parts and path.is_file())
+
+
+class TaskWriter:
+    def __init__(self, options, variables, folder):
+        self.options = options
+        self.variables = {name: value for name, value in variables.items() if name not in CREDENTIALS}
+        self.folder = Path(folder)
+        self.install = install_command()
+        self.workdirs = {}
+
+    def task(self, name, threads, resources, command):
+        options = {**self.options, **needs_of(threads, resources), **rule_options(resources)}
+        for key in RESERVED_OPTIONS:
+            if key in options:
+                raise WorkflowError(f'A job cannot have the task option "{key}". Remove it.')
+        own_setup = options.get("setup")
+        files = options.get("setupFiles", files_named_in(own_setup or ""))
+        variables = {key: value for key, value in self.variables.items() if key not in options.get("secrets", {})}
+        # After SIGTERM, Snakemake waits for its job, which would only delay the start on another node.
+        stop = {} if options.get("checkpoint") or options.get("suspend") else {"stopTimeout": "1s"}
+        label = re.sub("[^a-z0-9]+", "-", name.lower())[:40].strip("-") or "job"
+        return {
+            # Snakemake repeats failed jobs itself, and an interruption uses no retry.
+            "retries": 0,
+            **stop,
+            **options,
+            "id": f"{label}-{secrets.token_hex(6)}",
+            "command": ["sh", "-c", command],
+            "env": {**variables, **options.get("env", {})},
+            "workdir": options.get("workdir") or self.workdir_with(files),
+            # The user's part comes first, because it can replace Python.
+            "setup": f"(\n{own_setup}\n) || exit\n{self.install}" if own_setup else self.install,
+            "setupFiles": files,
+        }
+
+    def workdir_with(self, files):
+        """Returns a folder with only the files of the setup. Snakemake sends the workflow itself, through S3."""
+        if not isinstance(files, list):
+            raise WorkflowError(f'"setupFiles" must be a list of paths, not {files!r}.')
+        key = tuple(files)
+        if key not in self.workdirs:
+            folder = self.folder / str(len(self.workdirs))
+            folder.mkdir(exist_ok=True)
+            # A working folder cannot be empty.
+            (folder / ".synktiignore").touch()
+            for path in map(Path, files):
+                if path.is_absolute() or ".." in path.parts or not path.exists():
+                    raise WorkflowError(f'"setupFiles" names {path}, which is not in the folder of the workflow.')
+                (folder / path).parent.mkdir(parents=True, exist_ok=True)
+                if path.is_dir():
+                    shutil.copytree(path, folder / path, dirs_exist_ok=True)
+                else:
+                    shutil.copyfile(path, folder / path)
+            self.workdirs[key] = str(folder)
+        return self.workdirs[key]

@@ -1,0 +1,31 @@
+import { existsSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import type { Command } from 'commander';
+import { UserError } from '../../../core/text/user-error.js';
+import { writeOut } from '../terminal.js';
+
+const EXAMPLES = `
+Examples:
+  synkti snakemake-profile
+  # Once: install Snakemake, its S3 storage, and the executor for Synkti.
+  pip install "$(synkti snakemake-profile)"
+  snakemake --profile "$(synkti snakemake-profile)" --default-storage-prefix s3://my-bucket/run
+
+Exit codes: 0 the folder was printed; 2 the package lacks it.`;
+
+/** The folder as seen from the bundle in dist/, and from this source file. */
+const PLACES = ['../examples/snakemake', '../../../examples/snakemake'];
+
+/** `synkti snakemake-profile`: the package can be in a project, in npm's global folder, or in the cache of the wheel. */
+export function register(program: Command): void {
+  program
+    .command('snakemake-profile')
+    .description('Prints the folder with the profile and the executor with which Snakemake runs its jobs as tasks.')
+    .option('--json', 'Print JSON instead of text.')
+    .addHelpText('after', EXAMPLES)
+    .action(({ json }: { readonly json?: boolean }) => {
+      const folder = PLACES.map((place) => fileURLToPath(new URL(place, import.meta.url))).find(existsSync);
+      if (folder === undefined) throw new UserError('The package lacks examples/snakemake. Install Synkti again.');
+      writeOut(`${json === true ? JSON.stringify({ format: 1, folder }, null, 2) : folder}\n`);
+    });
+}
