@@ -9,7 +9,6 @@
  * it. If they write it back, the extras are gone. Only fields that no decision depends on may therefore be stored here.
  */
 import { type Field, optional, type ReadBy, type Readers, read } from '../../spec/field.js';
-import type { Lease } from './task.js';
 
 /** The maximum length of a lease's `saveProblem`. */
 export const MAX_SAVE_PROBLEM = 200;
@@ -35,10 +34,15 @@ export const ATTEMPT_EXTRAS = {
   saveProblem: optional(saveProblem),
 } satisfies Readers;
 
+/** The part of a lease that this file needs. */
+interface WithAttempts {
+  readonly attempts: readonly ReadBy<typeof ATTEMPT_EXTRAS>[];
+}
+
 const EXTRAS = /^\{"(?:attempts|lease)":\{"extras":(\[(?:[^"\]]|"(?:[^"\\]|\\.)*")*\])\},/;
 
 /** @param around the other members of an object that has the lease as its member `lease`, or null for the lease alone */
-export function leaseJson(lease: Lease, around: object | null = null): string {
+export function leaseJson(lease: WithAttempts, around: object | null = null): string {
   const plain = { ...lease, attempts: lease.attempts.map(({ usage: _, saveProblem: __, ...attempt }) => attempt) };
   const json = JSON.stringify(around === null ? plain : { ...around, lease: plain });
   const extras = lease.attempts.map(({ usage, saveProblem }) => ({ usage, saveProblem }));
@@ -47,7 +51,7 @@ export function leaseJson(lease: Lease, around: object | null = null): string {
 }
 
 /** Adds the extras of a JSON text to the lease that was read from it. Damaged ones are left out. */
-export function withExtras(lease: Lease, json: string): Lease {
+export function withExtras<T extends WithAttempts>(lease: T, json: string): T {
   const [, text] = EXTRAS.exec(json) ?? [];
   if (text === undefined) return lease;
   const count = lease.attempts.length;
