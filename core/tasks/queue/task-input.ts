@@ -148,7 +148,7 @@ export function readStopTimeout(field: Field): number {
   return ms;
 }
 
-interface IndexRange {
+export interface IndexRange {
   readonly from: number;
   readonly to: number;
   readonly maxRunning?: number;

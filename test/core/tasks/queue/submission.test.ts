@@ -174,7 +174,10 @@ describe('a submission', () => {
     [{ ...C, array: ['0-3'] }, '"array" must be a range of indexes up to 99999, such as "0-99", not a list of 1.'],
     [{ ...C, retries: 1.5 }, '"retries" must be a whole number from 0 to 100, not 1.5.'],
     [{ ...C, priority: 10 }, '"priority" must be a whole number from 0 to 9, not 10.'],
-    [{ ...C, data: ['http://x'] }, '"data[0]" must be an S3 URL such as "s3://bucket/prefix", or "task:ID", not "http://x".'],
+    [
+      { ...C, data: ['http://x'] },
+      '"data[0]" must be an S3 URL such as "s3://bucket/prefix", or "task:ID", not "http://x".',
+    ],
     [{ ...C, env: { 'a-b': '1' } }, '"env": "a-b" is not a valid variable name.'],
     [{ ...C, env: { A: 1 } }, '"env.A" must be text, not 1.'],
     [{ ...C, env: { A: null } }, '"env": the variable A is not set here. Set it, or specify its value.'],
