@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { Outcome, StoredText } from '../../../core/cloud.js';
 import { parseSize, type SizeRecord, sizeText } from '../../../core/scaling/size.js';
 import type { ScalingSpec } from '../../../core/spec/spec.js';
+import { DEFAULT_TASKS } from '../../../core/spec/workloads.js';
 import { monoMs, wallMs } from '../../../core/time.js';
 import { failure, memberOf, slotLaunchOf, specOf } from '../fixtures.js';
 import { Host, type OpenCall, servingHost } from './host.js';
@@ -138,6 +139,26 @@ describe('a node of a cluster that scales', () => {
     expect(written(host)).toBeNull();
     readQueue(host.now);
     expect(written(host)?.record).toMatchObject({ desired: 0, change: { cause: 'tasks', load: 0 } });
+  });
+
+  it('does not write the same plan for its tasks again', () => {
+    const host = decider({ targets: [{ metric: 'tasks', perNode: 1 }] }, 1);
+    const { spec } = host.state;
+    const tasks = { ...DEFAULT_TASKS, kind: 'tasks', name: 'tasks' };
+    host.state.spec = { ...spec, workloads: [...spec.workloads, tasks as never] };
+    const nodeCapacity = { cpus: 2, memoryMiB: 4_096, gpus: 0, gpuMemoryMiB: 0 };
+    const need = { ...nodeCapacity, cpus: 1 };
+    const survey = (waiting: (typeof need)[]): void => {
+      host.now += 1_000;
+      const demand = { waiting, running: [{ need, node: host.state.identity.id, isMovable: true }], nodeCapacity };
+      const openTasks = { count: 1 + waiting.length, seenMs: monoMs(host.now), demand };
+      host.step({ type: 'usage', cpuPercent: null, gpuPercent: null, openTasks });
+    };
+    survey([]);
+    survey([]);
+    expect(written(host)).toBeNull();
+    survey([need]);
+    expect(written(host)?.record.desired).toBe(2);
   });
 
   it('writes nothing while the size stays the same, and reads the record as rarely as the spec', () => {

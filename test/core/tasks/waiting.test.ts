@@ -69,6 +69,12 @@ describe('why a task waits', () => {
     expect(why({ slots: [SMALL, slot('empty', 'm7g.8xlarge')] }, LARGE_TASK).text).toBe('A node is being launched.');
   });
 
+  it('names a launch beside a refusal only if one is in progress', () => {
+    const refusal = refused('capacity', 'None');
+    expect(why({ slots: [refusal] }).text).not.toContain('being launched');
+    expect(why({ slots: [refusal, slot('starting')] }).text).toContain('A node is being launched.');
+  });
+
   it('says what the leases show to a reader who may not see the nodes', () => {
     expect(why({ slots: null })).toMatchObject({ kind: 'unknown', text: expect.stringContaining('synkti status') });
     expect(why({ slots: null, busyNodes: 10 }).kind).toBe('limit');

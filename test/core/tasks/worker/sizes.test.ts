@@ -52,6 +52,13 @@ describe('a worker', () => {
     expect(scene.logged('on-demand-requested')).toEqual([{ task: 'b.1' }]);
   });
 
+  it('requests on-demand capacity for a waiting task that falls behind, long before its last chance', () => {
+    const deadline = { atMs: wallMs(EPOCH + 7_200_000), policy: 'uniform-progress' } as const;
+    const scene = sceneWith({ b: { cpus: 8, deadline, expectedMs: 1_800_000 } });
+    scene.pass(600_000);
+    expect(scene.logged('on-demand-requested')).toContainEqual({ task: 'b.1' });
+  });
+
   it('surveys the needs and the holders of all tasks, if that is its role', () => {
     const scene = sceneWith({ b: { cpus: 16 }, c: { cpus: 32, checkpoint: null } });
     const survey = () => summarizeWorker(scene.bench.state).survey?.demand;
