@@ -9,7 +9,7 @@ import { pathProblem, producerOf } from '../../core/tasks/queue/fields.js';
 import { Damaged, type Downloader, ObjectChanged } from './download.js';
 import { totalBytes } from './file-info.js';
 import type { Fill } from './folder-cache.js';
-import type { FindOutputs, OutputFolder } from './producers.js';
+import type { OutputFolder } from './producers.js';
 import { mapConcurrently } from './requests.js';
 import { quote } from './scan.js';
 
@@ -44,7 +44,7 @@ export async function listData(
   url: string,
   transfer: Pick<Transfer, 'list'>,
   signal: AbortSignal,
-  findOutputs?: FindOutputs,
+  findOutputs?: (name: string) => Promise<readonly OutputFolder[]>,
 ): Promise<DataListing> {
   const producer = producerOf(url);
   if (producer !== null && findOutputs !== undefined) return listOutputs(await findOutputs(producer), transfer, signal);

@@ -283,10 +283,11 @@ export class Execution {
 
   /** Downloads the task's input data unless it is cached, and returns one folder for each URL. */
   async #fetchData(): Promise<string[]> {
-    const { spec, transfer, downloader } = this.#options;
+    const { spec, transfer, downloader, findOutputs } = this.#options;
+    const findInputs = findOutputs && ((name: string) => findOutputs(name, spec));
     const folders: string[] = [];
     for (const url of spec.data) {
-      const listing = await listData(url, transfer, this.#abortController.signal, this.#options.findOutputs);
+      const listing = await listData(url, transfer, this.#abortController.signal, findInputs);
       folders.push(await this.#acquireCachedFolder(url, fillWithData(listing, downloader), listing.version));
     }
     return folders;

@@ -1,6 +1,9 @@
 /** Finds the output folders that a task names as `task:ID` in its `data`. Their addresses depend on who completed them. */
 import type { QueueReader } from '../../aws/tasks/reader.js';
+import { indexesIn } from '../../core/tasks/gates/ranges.js';
+import { memberId } from '../../core/tasks/queue/arrays.js';
 import { outputPrefix } from '../../core/tasks/queue/keys.js';
+import type { TaskSpec } from '../../core/tasks/queue/task.js';
 import { Damaged } from './download.js';
 
 export interface OutputFolder {
@@ -12,17 +15,18 @@ export interface OutputFolder {
 }
 
 /** @throws Damaged if the task or array has no complete output */
-export type FindOutputs = (name: string) => Promise<readonly OutputFolder[]>;
+export type FindOutputs = (name: string, consumer: Pick<TaskSpec, 'inputArrays'>) => Promise<readonly OutputFolder[]>;
 
 export function outputFinder(reader: Pick<QueueReader, 'read'>, bucket: string): FindOutputs {
-  const find: FindOutputs = async (name) => {
+  const find: FindOutputs = async (name, { inputArrays }) => {
     const { tasks } = await reader.read([name]);
     // The runs are in ascending order, so the latest one that is done remains.
     const done = new Map(tasks.flatMap((task) => (task.state === 'done' ? [[task.id, task] as const] : [])));
-    const single = done.get(name);
-    const producers = single === undefined ? [...done.values()].filter(({ array }) => array === name) : [single];
-    if (producers.length === 0) throw new Damaged(`the record and the output of the task ${name} have expired`);
-    return producers.map(({ id, lease }) => {
+    const array = inputArrays?.find(({ id }) => id === name);
+    const ids = array === undefined ? [name] : indexesIn(array.indexes).map((index) => memberId(name, index));
+    return ids.map((id) => {
+      const lease = done.get(id)?.lease;
+      if (lease === undefined) throw new Damaged(`the record and the output of the task ${id} have expired`);
       if (lease?.output === undefined) throw new Damaged(`the task ${id} has kept no output folder`);
       const { fencingToken, files } = lease.output;
       const path = id === name ? '' : `${id.slice(name.length + 1)}/`;
@@ -31,8 +35,8 @@ export function outputFinder(reader: Pick<QueueReader, 'read'>, bucket: string):
   };
   // A reader keeps the objects of one call for the next, so calls must not overlap.
   let last: Promise<unknown> = Promise.resolve();
-  return (name) => {
-    const found = last.then(() => find(name));
+  return (name, consumer) => {
+    const found = last.then(() => find(name, consumer));
     last = found.catch(() => {});
     return found;
   };

@@ -7,6 +7,7 @@ import { producerOf } from '../queue/fields.js';
 import type { Run, TaskSpec } from '../queue/task.js';
 import { hasRoom } from './advance.js';
 import { type Awaited, type Batch, type Gate, splitMemberId } from './gate.js';
+import type { InputArray } from './input-arrays.js';
 import { overlap, type Ranges, rangesOf } from './ranges.js';
 
 /** The latest run of a task that the cluster has. */
@@ -43,15 +44,16 @@ export function planGates(tasks: readonly TaskSpec[], facts: PlanFacts): Result<
   if (tasks.every((task) => task.after === undefined && task.maxRunning === undefined)) {
     return success({ open: tasks, gates: [] });
   }
-  const awaitedFor = resolver(tasks, facts);
+  const named = resolveNames(tasks, facts);
   const outputs = new Map(tasks.map(({ id, output }) => [id, output !== undefined]));
   const lacksOutput = (name: string): boolean =>
     facts.withoutOutput?.has(name) === true ||
     (outputs.get(name) ?? outputs.get(splitMemberId(name)?.array ?? name)) === false;
   const open: TaskSpec[] = [];
   const held: Held[] = [];
-  for (const [index, task] of tasks.entries()) {
-    const unknown = task.after?.find((name) => awaitedFor(name) === null);
+  for (const [index, given] of tasks.entries()) {
+    const task = withInputArrays(given, named);
+    const unknown = task.after?.find((name) => !named.has(name));
     if (unknown !== undefined && facts.started?.has(task.id) !== true) {
       const problem = `waits for "${unknown}", but no task or array has this ID. Submit that one first, or correct the ID.`;
       return failure({ index, problem });
@@ -61,7 +63,7 @@ export function planGates(tasks: readonly TaskSpec[], facts: PlanFacts): Result<
       const problem = `reads task:${barren}, but that has no output folder. Give it one with "output" or --output, or only wait for it with "after" or --after.`;
       return failure({ index, problem });
     }
-    const awaited = (task.after ?? []).flatMap((name) => awaitedFor(name) ?? []);
+    const awaited = (task.after ?? []).flatMap((name) => named.get(name)?.awaited ?? []);
     if (awaited.length === 0 && task.maxRunning === undefined) open.push(task);
     else held.push({ index, task, awaited });
   }
@@ -90,8 +92,24 @@ export function planGates(tasks: readonly TaskSpec[], facts: PlanFacts): Result<
 
 export const TOO_LARGE = 'belongs to too many different tasks that wait together. Submit or retry fewer at a time.';
 
-/** Returns a function that gives the unfinished runs behind a name, or null if the name is unknown. */
-function resolver(tasks: readonly TaskSpec[], { arrays, known }: PlanFacts): (name: string) => Awaited[] | null {
+/** What an ID in `after` stands for. */
+interface Named {
+  /** The runs that are not done yet. */
+  readonly awaited: readonly Awaited[];
+  /** All members, or none if it is not an array. */
+  readonly indexes: Ranges;
+}
+
+/** A retried task keeps the members of its first run, so that it repeats the same work. */
+function withInputArrays(task: TaskSpec, named: ReadonlyMap<string, Named>): TaskSpec {
+  const inputArrays = [...new Set(task.data.flatMap((url) => producerOf(url) ?? []))]
+    .map((id): InputArray => ({ id, indexes: named.get(id)?.indexes ?? [] }))
+    .filter(({ indexes }) => indexes.length > 0);
+  return task.inputArrays !== undefined || inputArrays.length === 0 ? task : { ...task, inputArrays };
+}
+
+/** Unknown IDs are left out. */
+function resolveNames(tasks: readonly TaskSpec[], { arrays, known }: PlanFacts): Map<string, Named> {
   const submitted = new Map<string, Map<string, KnownRun>>();
   const add = (name: string, id: string, run: number): void => {
     submitted.set(name, (submitted.get(name) ?? new Map()).set(id, { id, run, state: 'waiting' }));
@@ -104,16 +122,17 @@ function resolver(tasks: readonly TaskSpec[], { arrays, known }: PlanFacts): (na
       for (const name of [id, array]) if (name !== null && names.has(name)) add(name, id, task.run);
     }
   }
-  const resolved = new Map<string, Awaited[] | null>();
+  const resolved = new Map<string, Named>();
   for (const name of names) {
     const runs = new Map([
       ...(known.get(name) ?? []).map((run) => [run.id, run] as const),
       ...(submitted.get(name) ?? []),
     ]);
     const unfinished = [...runs.values()].filter(({ state }) => state !== 'done');
-    resolved.set(name, runs.size === 0 ? null : toAwaited(name, unfinished));
+    const indexes = runs.has(name) ? [] : [...runs.keys()].flatMap((id) => splitMemberId(id)?.index ?? []);
+    if (runs.size > 0) resolved.set(name, { awaited: toAwaited(name, unfinished), indexes: rangesOf(indexes) });
   }
-  return (name) => resolved.get(name) ?? null;
+  return resolved;
 }
 
 function toAwaited(name: string, runs: readonly KnownRun[]): Awaited[] {

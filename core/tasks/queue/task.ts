@@ -12,6 +12,7 @@ import type { Resources } from '../../resources.js';
 import { type Field, optional, orNull, Problem, type ReadBy, type Readers } from '../../spec/field.js';
 import { secretReferences } from '../../spec/secrets.js';
 import { after, type MonoMs } from '../../time.js';
+import { readInputArrays } from '../gates/input-arrays.js';
 import { ATTEMPT_EXTRAS, saveProblem } from './attempt-extras.js';
 import { featureNames, rejectUnknownFeatures } from './features.js';
 import {
@@ -176,10 +177,7 @@ const TASK = {
   expectedMs: orNull(duration),
   deadline: orNull((field): TaskDeadline => field.kept(DEADLINE)),
   checkpoint: orNull((field): CheckpointSpec => field.kept(CHECKPOINT)),
-  /**
-   * The folder with the results, relative to the task's working folder and inside it. SYNKTI_OUTPUT_DIR contains its
-   * path. The node uploads it to `outputPrefix` before the task counts as done. Without it, no files are kept.
-   */
+  /** The folder with the results, inside the working folder. It is uploaded before the task counts as done. */
   output: optional(innerPath),
   /** How many failed executions are retried before the task fails. Interruptions do not count. */
   retries: (field) => field.integer(0, BOUNDS.retries),
@@ -199,6 +197,8 @@ const TASK = {
   array: optional((field) => field.text(ARRAY_KEY, 'the key of a task array')),
   /** The IDs of the tasks and arrays that must be done before this task starts. */
   after: optional((field) => field.list(1, BOUNDS.after + BOUNDS.data).map(taskId)),
+  /** The members that each array in `data` had at the submission. The task reads the outputs of exactly these. */
+  inputArrays: optional(readInputArrays),
   /** How many tasks of this task's array may run at once. */
   maxRunning: optional((field) => field.integer(1, BOUNDS.maxRunning)),
   /** The key of the gate that has released this run (see gates/gate.ts). */

@@ -79,7 +79,13 @@ function withArrays(tasks: readonly TaskView[]): readonly (readonly TaskView[])[
   // An ID cannot contain a dot, so an array and a task never have the same name.
   const groups = new Map(tasks.map(({ array, key }) => [array ?? key, [] as TaskView[]]));
   for (const task of tasks) groups.get(task.array ?? task.key)?.push(task);
-  return [...groups.values()];
+  return [...groups.values()].map(latestRuns);
+}
+
+/** A retry replaces the earlier runs of a task in its array. */
+function latestRuns(tasks: readonly TaskView[]): readonly TaskView[] {
+  const latest = new Map(tasks.toSorted((a, b) => a.run - b.run).map(({ id, run }) => [id, run]));
+  return tasks.filter(({ id, run }) => latest.get(id) === run);
 }
 
 /** An array has the state in which most remains to be done. */

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { outputFinder } from '../../../../agent/tasks/producers.js';
 import { cancelNamed, findTasks } from '../../../../aws/tasks/client.js';
-import { readSpec } from '../../../../aws/tasks/end.js';
+import { readSpec, specOf } from '../../../../aws/tasks/end.js';
 import { sweepGates } from '../../../../aws/tasks/gates.js';
 import { queueReader } from '../../../../aws/tasks/reader.js';
 import type { TaskView } from '../../../../aws/tasks/view.js';
@@ -12,6 +12,7 @@ import { whyBlocked } from '../../../../core/tasks/waiting.js';
 import { wallMs } from '../../../../core/time.js';
 import { HOUR_MS } from '../../../../core/units.js';
 import { follow, notDoneText } from '../../../../tools/cli/tasks/follow.js';
+import { listText } from '../../../../tools/cli/tasks/list.js';
 import { planTasks } from '../../../../tools/client/tasks/after.js';
 import { findUnsupported } from '../../../../tools/client/tasks/cluster-features.js';
 import { putTasks } from '../../../../tools/client/tasks/put.js';
@@ -299,7 +300,8 @@ describe('the data "task:ID"', () => {
     await cluster.retry('a-1');
     await cluster.end('a-1', 'done', output(1));
     await cluster.end('plain', 'done');
-    const find = outputFinder(cluster.reader, 'b');
+    const finder = outputFinder(cluster.reader, 'b');
+    const find = (name: string) => finder(name, { inputArrays: [{ id: 'a', indexes: [[0, 1]] }] });
     expect(await Promise.all([find('a'), find('a-1')])).toMatchObject([
       [
         { prefix: 'tasks/outputs/a-0.1/3/', path: '0/' },
@@ -310,4 +312,32 @@ describe('the data "task:ID"', () => {
     await expect(find('plain')).rejects.toThrow('has kept no output folder');
     await expect(find('gone')).rejects.toThrow('have expired');
   });
+
+  it('is exactly the members that an array had at the submission', async () => {
+    const cluster = new Cluster();
+    const done = { fencingToken: 1, output: { fencingToken: 1, files: 1, bytes: 1 } };
+    for (const array of ['0-0', '2-2']) await cluster.submit({ id: 'a', array, output: 'out' });
+    await cluster.end('a-0', 'done', done);
+    await cluster.submit({ id: 'sum', data: 'task:a' });
+    await cluster.submit({ id: 'a', array: '3-3', output: 'out' });
+    await cluster.end('a-3', 'done', done);
+    await cluster.end('a-2', 'done', done);
+    const [view] = (await cluster.reader.read(['sum'])).tasks;
+    const sum = await specOf(cluster.store, view as never);
+    const find = outputFinder(cluster.reader, 'b');
+    expect((await find('a', sum ?? {})).map(({ path }) => path)).toEqual(['0/', '2/']);
+    await expect(find('a', { inputArrays: [{ id: 'a', indexes: [[0, 2]] }] })).rejects.toThrow('a-1 have expired');
+  });
+});
+
+it('lists an array with the latest run of each of its tasks', async () => {
+  const cluster = new Cluster();
+  await cluster.submit({ id: 'a', count: 2 });
+  await cluster.end('a-0', 'done');
+  await cluster.end('a-1', 'failed');
+  await cluster.retry('a-1');
+  await cluster.end('a-1', 'done');
+  const snapshot = await cluster.reader.read();
+  const plain = { bold: String, red: String, green: String } as never;
+  expect(listText('lab', snapshot, snapshot.tasks, false, plain)).toMatch(/^a \(2 tasks\) +done +100%/m);
 });
