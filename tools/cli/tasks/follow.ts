@@ -95,10 +95,8 @@ function stuckText(tasks: readonly TaskView[]): string {
   const advice = new Set(
     tasks.flatMap(({ blocked }) => (blocked?.obstacle == null ? [] : obstacleAdvice(blocked.obstacle))),
   );
-  return [...advice]
-    .slice(0, 3)
-    .map((line) => `${line}\n`)
-    .join('');
+  const more = advice.size > 3 ? [`... and ${advice.size - 3} more. To see all, run: synkti tasks`] : [];
+  return [...[...advice].slice(0, 3), ...more].map((line) => `${line}\n`).join('');
 }
 
 const clock = (ms: number): string => new Date(ms).toISOString().slice(11, 19);

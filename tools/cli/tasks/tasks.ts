@@ -322,6 +322,7 @@ async function retry(place: Place, ids: readonly string[], flags: Flags): Promis
     throw new UserError(`Another user is retrying ${several(end.duplicates)} now. To check, run: synkti tasks`);
   }
   if (session.json) writeJson({ cluster, tasks: runs.map(({ id, run, resume }) => ({ id, run, resume })) });
+  else if (runs.length === 0) write('No task has failed or was canceled, so none is retried.\n');
   else {
     for (const { id, run, resume } of runs) {
       write(

@@ -83,7 +83,7 @@ export function readTasks(
       // A job can submit its own tasks.
       if (flags.run === undefined && stack?.cluster.workloads.every(({ kind }) => kind === 'tasks')) {
         throw new UserError(
-          `The cluster ${stack.cluster.cluster} has only a task queue. Add --tasks 200 or --task-file FILE, so that it has work.`,
+          `The cluster ${stack.cluster.cluster} has only a task queue. Add --tasks 200 or --task-file FILE, so that it has work, or submit tasks with --run COMMAND.`,
         );
       }
       return null;

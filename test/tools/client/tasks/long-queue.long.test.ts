@@ -27,8 +27,8 @@ it('needs few requests for 20,000 waiting and 10,000 canceled tasks', async () =
   queue.calls.length = 0;
   const known = await queueReader(queue, 60_000).read();
   expect(known.tasks).toHaveLength(30_000);
-  // Four listings, and one journal for each 500 canceled tasks.
-  expect(queue.calls).toHaveLength(4 + 10_000 / 500);
+  // One listing for each of five folders, and one journal for each 500 canceled tasks.
+  expect(queue.calls).toHaveLength(5 + 10_000 / 500);
 
   const node = new Bench();
   let lists = 0;
