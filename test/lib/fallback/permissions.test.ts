@@ -260,12 +260,17 @@ it('the reconciler can read the records of tasks only if the cluster has tasks',
   expect(policy.map(({ Sid }) => Sid).filter((sid) => !before.includes(sid))).toEqual([
     'TaskRecords',
     'IndexTasks',
+    'ReadGates',
+    'ReleaseTasks',
+    'DeleteGates',
     'RenewWorkdirs',
   ]);
   const open = `${BUCKET}/tasks/open/4-000000000-a.1`;
   const calls: readonly Call[] = [...ASKED.readObject, ...ASKED.renewObject, ['read a task', 's3:GetObject', open]];
   for (const call of calls) expect(await isAllowed(call, policy)).toBe(true);
-  expect(await isAllowed(['submit a task', 's3:PutObject', open], policy)).toBe(false);
+  expect(await isAllowed(['release a task', 's3:PutObject', open], policy)).toBe(true);
+  expect(await isAllowed(['remove a task', 's3:DeleteObject', open], policy)).toBe(false);
+  expect(await isAllowed(['end a task', 's3:PutObject', `${BUCKET}/tasks/lease/a.1`], policy)).toBe(false);
 });
 
 describe('permissions of the reconciler with a lease', () => {

@@ -216,7 +216,13 @@ describe('the page of a cluster', () => {
     const lists = asked.flatMap((name) =>
       name.includes('list-type=2') ? (/prefix=([\w%]+)/.exec(name)?.[1] ?? '') : [],
     );
-    expect(lists.sort()).toEqual(['incidents%2F', 'tasks%2Fended%2F', 'tasks%2Flease%2F', 'tasks%2Fopen%2F']);
+    expect(lists.sort()).toEqual([
+      'incidents%2F',
+      'tasks%2Fblocked%2F',
+      'tasks%2Fended%2F',
+      'tasks%2Flease%2F',
+      'tasks%2Fopen%2F',
+    ]);
     expect(asked.filter((name) => name.includes('GET') && name.includes('/tasks/'))).toHaveLength(1);
 
     one.close();
