@@ -31,10 +31,11 @@ export function* readCluster(cluster: ClusterLocation): Script<CloudResult<Clust
   if (deployed.cluster !== cluster.name) {
     return unreadableSpec(`${cluster.parameter} contains the spec of ${deployed.cluster}.`);
   }
-  const size = yield* readSize(deployed);
-  if (!size.ok) return size;
   const listing = yield* call(findNodes(deployed));
   if (!listing.ok) return listing;
+  // The size comes second. With an older one, a node that has just left for a scale-in would get a replacement.
+  const size = yield* readSize(deployed);
+  if (!size.ok) return size;
   const nodes = listing.value;
   return success({
     spec: sizedSpec(deployed, size.value.record ?? inferSize(deployed, nodes)),

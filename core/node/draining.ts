@@ -18,6 +18,7 @@ import {
 } from '../drain/drain.js';
 import { longestStopMs, waitsForRequests } from '../drain/stop-order.js';
 import { members } from '../gossip/gossip.js';
+import type { Meta } from '../gossip/member.js';
 import { CAUSES, type DrainCause } from '../interruption/causes.js';
 import { invariant, mustExist } from '../invariant.js';
 import { watchLaunched } from '../slots/provisioning.js';
@@ -31,6 +32,7 @@ import { everySlotServes, findReplacement, nextLaunchInOwnSlot } from './members
 import { provision } from './provisioning.js';
 import { isServedByPeer } from './replica-layout.js';
 import { shouldRunHere } from './replicas.js';
+import { isSizeOutdated } from './size-record.js';
 import { readSpec } from './spec-watch.js';
 import type { Step } from './step.js';
 import { ownWorkloads, stopSettings, stopWorkloads } from './stopping.js';
@@ -167,8 +169,16 @@ export function reconcileLeaving(
 /** Launches this node's replacement, if the cluster needs one and has none. */
 function replaceSelf(state: Writable<'provisionings'>, step: Step): void {
   if (!mustExist(state.leaving, 'Only a draining node launches the replacement for a drain.')) return;
-  if (!needsReplacement(state) || findReplacement(state) !== null) return;
+  if (!needsReplacement(state) || findReplacement(state) !== null || isSlotProbablyRemoved(state)) return;
   provision(state, 'required', nextLaunchInOwnSlot(state), step);
+}
+
+/** True if the replacement leaves for a scale-in, and this node has yet to read the size record that says so. */
+function isSlotProbablyRemoved(state: ReadonlyState): boolean {
+  const { slot, generation } = state.identity.slotLaunch;
+  const isScaledIn = ({ slotLaunch, leaving }: Meta): boolean =>
+    slotLaunch.slot === slot && slotLaunch.generation > generation && leaving?.cause === 'scale-in';
+  return isSizeOutdated(state) && members(state.gossip).some(({ meta }) => isScaledIn(meta));
 }
 
 /**

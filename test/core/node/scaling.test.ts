@@ -4,8 +4,8 @@ import { parseSize, type SizeRecord, sizeText } from '../../../core/scaling/size
 import type { ScalingSpec } from '../../../core/spec/spec.js';
 import { DEFAULT_TASKS } from '../../../core/spec/workloads.js';
 import { monoMs, wallMs } from '../../../core/time.js';
-import { failure, memberOf, slotLaunchOf, specOf } from '../fixtures.js';
-import { Host, type OpenCall, servingHost } from './host.js';
+import { EPOCH_MS, failure, memberOf, slotLaunchOf, specOf } from '../fixtures.js';
+import { drain, Host, type OpenCall, servingHost } from './host.js';
 
 const scaling: ScalingSpec = {
   min: 0,
@@ -204,4 +204,27 @@ describe('a node of a cluster that scales', () => {
       expect(written(host)?.record.desired).toBe(paused ? undefined : 1);
     }
   });
+});
+
+describe('an interrupted node whose replacement leaves because of a scale-in', () => {
+  function launchesAfterScaleIn(sizeAfterwards: number): number[] {
+    const host = servingHost({ spec: specOf({ scaling }) });
+    host.answer('readSize', stored(3));
+    host.interrupt(600_000);
+    drain(host, 100_000, { readSize: stored(3) });
+    const slotLaunch = slotLaunchOf(1, 5);
+    host.receive(memberOf('i-new', { slotLaunch, sizeRevision: 1 }));
+    drain(host, 1_000, { readSize: stored(3) });
+    const leaving = { cause: 'scale-in', deadlineMs: wallMs(EPOCH_MS + 900_000) } as const;
+    host.receive(memberOf('i-new', { slotLaunch, sizeRevision: 2, leaving }, { incarnation: EPOCH_MS + 1 }));
+    // S3 answers everything else before it returns the size.
+    host.pass(2_000, ({ call }) => (call.op === 'readSlotRecord' ? { ok: true, value: null } : null));
+    drain(host, 5_000, { readSize: stored(sizeAfterwards, 2) });
+    const launches = host.calls('launch');
+    return [...new Set(launches.flatMap((call) => (call.op === 'launch' ? call.request.slotLaunch.generation : [])))];
+  }
+
+  it('launches no further node', () => expect(launchesAfterScaleIn(1)).toEqual([5]));
+
+  it('launches another node if the cluster has grown again', () => expect(launchesAfterScaleIn(3)).toEqual([5, 6]));
 });
