@@ -1,9 +1,10 @@
 /** Lists the processes inside a container and sends signals to them, so that program-signals.ts can stop containers. */
 import { constants } from 'node:os';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import type { ExitStatus } from '../../core/stop/state.js';
 import { SECOND_MS } from '../../core/units.js';
 import type { DockerEngine } from './docker-engine.js';
-import { type ExitStatus, parseExitStatus, processOwner, readExitStatus } from './exit-status.js';
+import { parseExitStatus, processOwner, readExitStatus } from './exit-status.js';
 import { readProcFile, sendSignal } from './process-group.js';
 import { trackProcessTree } from './process-tree.js';
 import type { SignalTarget } from './program-signals.js';

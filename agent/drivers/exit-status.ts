@@ -2,14 +2,8 @@
  * Reads how a process ended that is not the agent's child. While its parent is paused, the process remains a zombie,
  * and Linux shows its exit status in /proc.
  */
+import type { ExitStatus } from '../../core/stop/state.js';
 import { hasExited, parseStat, readProcFile } from './process-group.js';
-
-export interface ExitStatus {
-  /** The exit code. If a signal ended the process, it is 128 plus the signal's number, as in a shell. */
-  readonly code: number;
-  /** The number of the signal that ended the process, or null if it exited or if only the code is known. */
-  readonly signal: number | null;
-}
 
 export const exitedWith = (code: number): ExitStatus => ({ code, signal: null });
 export const endedBySignal = (signal: number): ExitStatus => ({ code: 128 + signal, signal });

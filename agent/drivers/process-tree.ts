@@ -13,8 +13,8 @@ import {
   isShell,
   MAX_DEPTH,
   type StopSignal,
-  type TreeProcess,
 } from '../../core/process-tree.js';
+import type { LiveProcess } from '../../core/stop/state.js';
 import { MIB } from '../../core/units.js';
 import {
   hasExited,
@@ -26,16 +26,6 @@ import {
   SIGTERM,
   SIGUSR1,
 } from './process-group.js';
-
-/** A running process on this machine. Its ID and its start time together identify it. */
-export interface LiveProcess extends TreeProcess {
-  readonly startedTicks: number;
-  readonly group: number;
-  /** The program's name, for messages. */
-  readonly name: string;
-  /** The numbers of the signals that the process gets instead, because a process above it rewrites them. */
-  readonly rewritten?: Partial<Record<StopSignal, number>>;
-}
 
 type SignalNumbers = Readonly<Record<StopSignal, number>>;
 

@@ -12,12 +12,14 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { deviceVariables } from '../../core/gpus.js';
 import { success } from '../../core/result.js';
 import type { ProcessWorkload } from '../../core/spec/spec.js';
+import type { StopOutcome } from '../../core/stop/outcome.js';
+import type { ExitStatus } from '../../core/stop/state.js';
 import { messageOf } from '../../core/text/error-message.js';
 import { SECOND_MS } from '../../core/units.js';
 import { NO_ACCESS } from '../roles/access.js';
 import type { DockerEngine } from './docker-engine.js';
 import type { Driver, DriverContext } from './driver.js';
-import { type ExitStatus, endedBySignal, exitedWith } from './exit-status.js';
+import { endedBySignal, exitedWith } from './exit-status.js';
 import { type CommandResult, describeCommandFailure } from './health-check.js';
 import { type LogFile, openLogFile } from './log-file.js';
 import { addSecondAddress, listeningHost } from './node-address.js';
@@ -25,7 +27,6 @@ import { asService, type Invocation, loginVariables, withoutPrivileges } from '.
 import { isGroupRunning, sendSignal, signalNumber, workloadPidFile } from './process-group.js';
 import { ProgramSignals, processGroupTarget } from './program-signals.js';
 import { countConnections } from './sockets.js';
-import type { StopOutcome } from './stop-outcome.js';
 import { type Exit, supervise, type Variables } from './supervise.js';
 
 /** How often a stop checks whether the processes have exited. */

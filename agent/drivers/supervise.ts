@@ -7,6 +7,7 @@ import { pause } from '../../aws/pause.js';
 import type { WorkloadHealth } from '../../core/gossip/member.js';
 import { invariant } from '../../core/invariant.js';
 import type { ContainerWorkload, ProcessWorkload } from '../../core/spec/spec.js';
+import type { StopOutcome } from '../../core/stop/outcome.js';
 import { MINUTE_MS, SECOND_MS } from '../../core/units.js';
 import { withConsistentRegion } from '../region.js';
 import { waitForSecrets } from '../secrets.js';
@@ -14,7 +15,6 @@ import type { Driver, DriverContext, RequestCounts } from './driver.js';
 import { commandProbe, httpProbe, type RunCommand, runHealthChecks, trackFailedChecks } from './health-check.js';
 import { fetchRequestCounts } from './in-flight.js';
 import { localHost } from './node-address.js';
-import type { StopOutcome } from './stop-outcome.js';
 
 /** Knows how to run and stop a workload's program, as either a process or a container. */
 interface Runner {

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { signalNumber } from '../../agent/drivers/process-group.js';
-import type { LiveProcess } from '../../agent/drivers/process-tree.js';
 import { ProgramSignals } from '../../agent/drivers/program-signals.js';
+import type { LiveProcess } from '../../core/stop/state.js';
 
 const live = (pid: number, name: string, handles: LiveProcess['handles']): LiveProcess => ({
   pid,
