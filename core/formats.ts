@@ -28,7 +28,7 @@ export const FORMAT = {
   launchRecord: 1,
   /** S3 `incidents/`: drain/steps.ts. */
   incidentReport: 1,
-  /** S3 `open/`: tasks/queue/task.ts, as the next three. */
+  /** S3 `open/`: tasks/queue/task.ts. The next three are in arrays.ts, task.ts, and manifest.ts. */
   task: 1,
   array: 1,
   lease: 1,

@@ -17,8 +17,9 @@ import { quietSeq, statesKey, writeManifest } from '../../core/tasks/queue/check
 import { manifestKey } from '../../core/tasks/queue/keys.js';
 import { type LastUpload, lastUploadKey, SLOW_UPLOAD_MS } from '../../core/tasks/queue/last-upload.js';
 import { linksAsFolders } from '../../core/tasks/queue/links.js';
+import type { ManifestFile } from '../../core/tasks/queue/manifest.js';
 import { MAX_MANIFEST_TEXT } from '../../core/tasks/queue/parse.js';
-import { type CheckpointRef, type ManifestFile, taskKey } from '../../core/tasks/queue/task.js';
+import { type CheckpointRef, taskKey } from '../../core/tasks/queue/task.js';
 import {
   type Contents,
   findUploadedKey,

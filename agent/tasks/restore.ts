@@ -10,8 +10,9 @@ import {
 } from '../../core/tasks/queue/checkpoint-details.js';
 import { toRaw } from '../../core/tasks/queue/file-names.js';
 import { readLinks } from '../../core/tasks/queue/links.js';
+import type { Manifest, ManifestFile } from '../../core/tasks/queue/manifest.js';
 import { MAX_MANIFEST_TEXT, parseManifest } from '../../core/tasks/queue/parse.js';
-import { type CheckpointRef, type Manifest, type ManifestFile, parseTaskKey } from '../../core/tasks/queue/task.js';
+import { type CheckpointRef, parseTaskKey } from '../../core/tasks/queue/task.js';
 import { Damaged, type Downloader } from './download.js';
 import type { FileInfo } from './file-info.js';
 import { joinRaw } from './open-folder.js';

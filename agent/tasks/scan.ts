@@ -15,7 +15,7 @@ import { MAX_LINKS } from '../../core/tasks/queue/checkpoint-details.js';
 import { pathProblem } from '../../core/tasks/queue/fields.js';
 import { plainName, storedName, storedNames, toRaw } from '../../core/tasks/queue/file-names.js';
 import type { Links } from '../../core/tasks/queue/links.js';
-import { MAX_FILES } from '../../core/tasks/queue/task.js';
+import { MAX_FILES } from '../../core/tasks/queue/manifest.js';
 import { type FileInfo, toFileInfo } from './file-info.js';
 import { isGone, OpenFolder } from './open-folder.js';
 import type { OwnLinks } from './own-links.js';

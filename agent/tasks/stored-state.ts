@@ -1,7 +1,7 @@
 /** Describes a state of the checkpoint folder whose files are all in the bucket. */
 import { type CheckpointDetails, NO_DETAILS } from '../../core/tasks/queue/checkpoint-details.js';
 import { isQuietState } from '../../core/tasks/queue/checkpoint-states.js';
-import type { Manifest } from '../../core/tasks/queue/task.js';
+import type { Manifest } from '../../core/tasks/queue/manifest.js';
 import type { CheckpointOrigin, StoredCheckpoint } from './origin.js';
 import type { Snapshot } from './snapshot.js';
 

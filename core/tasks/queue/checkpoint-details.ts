@@ -10,8 +10,8 @@ import type { Result } from '../../result.js';
 import { type Field, optional, Problem, type ReadBy, type Readers } from '../../spec/field.js';
 import { innerPath, readBounded } from './fields.js';
 import { plainName } from './file-names.js';
+import { MAX_FILES } from './manifest.js';
 import { MAX_MANIFEST_TEXT } from './parse.js';
-import { MAX_FILES } from './task.js';
 
 /** The maximum number of links to folders and to missing files in a checkpoint. */
 export const MAX_LINKS = 10_000;

@@ -12,7 +12,8 @@
 import type { Result } from '../../result.js';
 import type { ReadBy, Readers } from '../../spec/field.js';
 import { readBounded } from './fields.js';
-import { type CheckpointRef, checkpointRef, type Manifest } from './task.js';
+import type { Manifest } from './manifest.js';
+import { type CheckpointRef, checkpointRef } from './task.js';
 
 /** Separates the numbers of quiet states from regular ones. No execution saves this many checkpoints. */
 const QUIET_OFFSET = 500_000_000;

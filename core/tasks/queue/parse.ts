@@ -4,16 +4,8 @@ import type { Result } from '../../result.js';
 import { Problem } from '../../spec/field.js';
 import { withExtras } from './attempt-extras.js';
 import { readBounded } from './fields.js';
-import {
-  type Lease,
-  lease,
-  type Manifest,
-  manifest,
-  recordedTaskSpec,
-  type TaskRecord,
-  type TaskSpec,
-  taskSpec,
-} from './task.js';
+import { type Manifest, manifest } from './manifest.js';
+import { type Lease, lease, recordedTaskSpec, type TaskRecord, type TaskSpec, taskSpec } from './task.js';
 
 // These are maximum lengths in characters. They allow for JSON escapes, which turn one byte of output into up to six.
 export const MAX_SPEC_TEXT = 131_072;

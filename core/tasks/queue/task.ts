@@ -1,5 +1,5 @@
 /**
- * The stored formats of the task queue: the task's spec, its lease, and its checkpoint manifests. Each format is a
+ * The stored formats of the task queue: the task's spec and its lease (manifest.ts has another). Each format is a
  * table of field readers, which defines both the validation and the type (see spec/field.ts). Another release may have
  * written an object, so specs and leases keep their unknown fields.
  *
@@ -19,15 +19,16 @@ import {
   ARRAY_KEY,
   argument,
   BOUNDS,
-  CONTENT_KEY,
+  bytes,
   DATA_URL,
   duration,
+  fencingToken,
   GATE_KEY,
   HOOK_URL,
   IMAGE,
   innerPath,
   MANIFEST_KEY,
-  TASK_KEY,
+  sha256,
   taskId,
   variables,
   wallTime,
@@ -40,13 +41,8 @@ export const MAX_ATTEMPTS = 50;
 export const DEFAULT_STOP_TIMEOUT_MS = 30_000;
 /** How many characters from the end of a task's output its lease keeps. */
 export const MAX_TAIL = 4_096;
-/** The maximum number of files in a checkpoint. */
-export const MAX_FILES = 100_000;
 
 const instanceId = (field: Field): string => field.text(/^[a-z0-9-]{1,64}$/, 'an instance ID');
-const fencingToken = (field: Field): number => field.integer(1, BOUNDS.fencingToken);
-const bytes = (field: Field): number => field.integer(0, Number.MAX_SAFE_INTEGER);
-const sha256 = (field: Field): string => field.text(/^[0-9a-f]{64}$/, 'a SHA-256 digest in hexadecimal');
 const progress = orNull((field) => field.number(0, 1));
 
 const RUN = {
@@ -310,60 +306,6 @@ export function lease(field: Field): Lease {
 export interface TaskRecord {
   readonly spec: TaskSpec;
   readonly lease: Lease;
-}
-
-const FILE = {
-  /** A relative path with `/` separators, inside the folder. */
-  path: innerPath,
-  bytes,
-  sha256,
-  /** The content's key in the bucket. An unchanged file refers to the content that an earlier checkpoint uploaded. */
-  key: (field) => field.text(/^[\x21-\x7e]{1,1000}$/, 'the key of a content'),
-  mode: (field) => field.integer(0, 0o777),
-} satisfies Readers;
-
-export interface ManifestFile extends ReadBy<typeof FILE> {}
-
-function manifestFile(field: Field): ManifestFile {
-  const file = field.fields(FILE);
-  if (CONTENT_KEY.exec(file.key)?.[1] === file.sha256) return file;
-  throw new Problem(`${field.name}.key does not match the digest.`);
-}
-
-const MANIFEST = {
-  task: (field) => field.text(TASK_KEY, "a task's key"),
-  fencingToken,
-  seq: (field) => field.integer(1, BOUNDS.fencingToken),
-  files: (field) => field.list(0, MAX_FILES).map(manifestFile),
-  /** Only empty folders are listed, because the files' paths imply the others. links.ts also stores links here. */
-  emptyFolders: (field) => field.list(0, MAX_FILES).map(innerPath),
-} satisfies Readers;
-
-/**
- * Lists the files of a checkpoint. It is uploaded after the files, and only then does the lease refer to it, so an
- * incomplete checkpoint is never restored.
- */
-export interface Manifest extends ReadBy<typeof MANIFEST> {
-  readonly format: typeof FORMAT.manifest;
-}
-
-export function manifest(field: Field): Manifest {
-  const parsed = { format: field.format(FORMAT.manifest), ...field.fields(MANIFEST) };
-  const paths = new Set([...parsed.files.map(({ path }) => path), ...parsed.emptyFolders]);
-  if (paths.size !== parsed.files.length + parsed.emptyFolders.length) {
-    throw new Problem(`${field.name} contains a file twice.`);
-  }
-  for (const path of paths) {
-    if (hasAncestorIn(paths, path)) throw new Problem(`${field.name} contains a file that is also a folder.`);
-  }
-  return parsed;
-}
-
-function hasAncestorIn(paths: ReadonlySet<string>, path: string): boolean {
-  for (let slash = path.lastIndexOf('/'); slash > 0; slash = path.lastIndexOf('/', slash - 1)) {
-    if (paths.has(path.slice(0, slash))) return true;
-  }
-  return false;
 }
 
 /** This environment variable of a task names the Step Functions execution that waits for it. */

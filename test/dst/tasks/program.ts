@@ -5,8 +5,9 @@
  */
 import { hash32 } from '../../../core/rng.js';
 import { manifestKey } from '../../../core/tasks/queue/keys.js';
+import type { Manifest } from '../../../core/tasks/queue/manifest.js';
 import { parseManifest } from '../../../core/tasks/queue/parse.js';
-import type { CheckpointRef, Manifest, TaskSpec } from '../../../core/tasks/queue/task.js';
+import type { CheckpointRef, TaskSpec } from '../../../core/tasks/queue/task.js';
 import { taskKey } from '../../../core/tasks/queue/task.js';
 import { type Contents, findUploadedKey, keyForSave } from '../../../core/tasks/worker/contents.js';
 import type { ModelS3 } from './s3.js';

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { contentKey } from '../../../../core/tasks/queue/keys.js';
+import type { Manifest } from '../../../../core/tasks/queue/manifest.js';
 import { parseLease, parseManifest, parseRecordLine, parseTaskSpec } from '../../../../core/tasks/queue/parse.js';
-import type { Manifest } from '../../../../core/tasks/queue/task.js';
 import { parseNote } from '../../../../core/tasks/worker/note.js';
 import type { PeerMessage } from '../../../../core/tasks/worker/port.js';
 import { CHECKPOINT, LEASE, FULL_SPEC as SPEC } from '../worker/samples.js';

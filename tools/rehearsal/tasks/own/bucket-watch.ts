@@ -1,8 +1,9 @@
 import { createHash } from 'node:crypto';
 import { isConfirmed } from '../../../../core/tasks/queue/checkpoint-states.js';
 import { CHECKPOINTS, LEASES, OUTPUTS, outputPrefix } from '../../../../core/tasks/queue/keys.js';
+import type { Manifest } from '../../../../core/tasks/queue/manifest.js';
 import { parseLease, parseManifest } from '../../../../core/tasks/queue/parse.js';
-import { type Lease, type Manifest, taskKey } from '../../../../core/tasks/queue/task.js';
+import { type Lease, taskKey } from '../../../../core/tasks/queue/task.js';
 import type { EmulatorEvent } from '../../../emulator/index.js';
 import type { Contents, StoredCheckpoint, StoredTask } from './facts.js';
 
