@@ -39,6 +39,8 @@ export const FORMAT = {
   gate: 1,
   /** S3 `checkpoints/`: tasks/queue/checkpoint-details.ts. */
   checkpointDetails: 1,
+  /** S3 `checkpoints/`, as one of the files: tasks/suspend/facts.ts. */
+  imageFacts: 1,
   /** S3 `unsaved/`: tasks/queue/unsaved.ts. */
   unsavedReport: 1,
   /** S3 `index/`: tasks/queue/journal-index.ts. */

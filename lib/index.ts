@@ -10,7 +10,7 @@ export { type ListenerOptions, LoadBalancing, type OwnBalancerOptions, type Targ
 export type { MachineOptions, ProxyOptions } from './machine.js';
 export { type QueueScalingOptions, Scaling, type ScalingOptions, type SqsScalingOptions } from './scaling.js';
 export * from './submit-task.js';
-export type { TaskImage, TasksOptions } from './tasks-options.js';
+export type { SuspendOptions, TaskImage, TasksOptions } from './tasks-options.js';
 export { ModelWeights, type VllmOptions } from './vllm.js';
 export { Workload } from './workload.js';
 export * from './workload-options.js';

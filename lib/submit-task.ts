@@ -51,6 +51,10 @@ export interface BatchTask {
   /** Time from the start of the state, such as `12h`. */
   readonly deadline?: string;
   readonly checkpoint?: string;
+  /** Experimental: continue the command on another node from its memory. The cluster needs the option `suspend`. */
+  readonly suspend?: boolean;
+  /** Time between two saves of its memory, such as `1h`, or `none`. The default is 30 minutes. */
+  readonly suspendInterval?: string;
   /** Folder with the results, relative to the working folder. The state returns its address as `outputUri`. */
   readonly output?: string;
   readonly retries?: number;

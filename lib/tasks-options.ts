@@ -9,6 +9,22 @@ export interface TaskImage {
   readonly repository: ecr.IRepository;
 }
 
+/** Options for tasks that continue from their memory. This is experimental. */
+export interface SuspendOptions {
+  /**
+   * Path of the folder that `synkti bundle-criu` has written. A node uses it unless the CRIU of its AMI passes a test.
+   *
+   * @default - the CRIU of the AMI, which must be 4.2 or later. That of Amazon Linux 2023 is too old
+   */
+  readonly criu?: string;
+  /**
+   * How long a suspended task waits for a node with a matching CPU, up to one day. Then it starts over on any node.
+   *
+   * @default Duration.minutes(15)
+   */
+  readonly cpuWaitTime?: Duration;
+}
+
 /** Options for batch tasks. */
 export interface TasksOptions {
   /**
@@ -90,6 +106,13 @@ export interface TasksOptions {
    * @default true
    */
   readonly processes?: boolean;
+  /**
+   * Experimental: allow tasks with `suspend`, whose programs continue on another node without checkpoints of their own.
+   * **Everyone who can read tasks can then read their memory.** The agent gets further Linux capabilities.
+   *
+   * @default - such tasks are refused
+   */
+  readonly suspend?: SuspendOptions;
   /**
    * Version of Python for commands and their setups, such as `'3.12'`. Nodes install it at their boot, and tasks find it
    * as `python` and `python3`. Amazon Linux 2023 has 3.11 to 3.14. Containers have the Python of their image.

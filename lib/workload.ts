@@ -13,6 +13,7 @@ import {
   writtenSidecar,
 } from './container.js';
 import type { WorkloadFiles } from './files.js';
+import { criuFiles, writtenSuspend } from './node/criu.js';
 import { portRange } from './node/peer-ports.js';
 import type { TaskUsers } from './node/task-users.js';
 import type { Open } from './open.js';
@@ -93,7 +94,8 @@ export class Workload {
    */
   public static tasks(options: TasksOptions = {}): Workload {
     const findings = checkTypes('Workload.tasks', options, TASKS);
-    const { name = 'tasks', environment, secrets, role, files } = options;
+    const { name = 'tasks', environment, secrets, role, suspend } = options;
+    const files = suspend?.criu === undefined ? options.files : [...(options.files ?? []), criuFiles(suspend.criu)];
     const common = {
       name,
       ...(role === undefined ? {} : { role }),
@@ -163,12 +165,13 @@ export class Workload {
     if (this.#definition.kind === 'process' && this.#definition.hasOwnUser) {
       return { count: 0, needsInstanceMetadata: true, services: [this.name] };
     }
-    const { processes, maxTasksPerNode, needsInstanceMetadata, python } = this._tasks ?? { processes: false };
+    const { processes, maxTasksPerNode, needsInstanceMetadata, python, suspend } = this._tasks ?? { processes: false };
     if (processes === false) return undefined;
     return {
       count: maxTasksPerNode ?? DEFAULT_TASKS_PER_NODE,
       needsInstanceMetadata: needsInstanceMetadata ?? false,
       python,
+      suspends: suspend !== undefined,
     };
   }
 
@@ -291,7 +294,7 @@ export class Workload {
     if (this.#definition.kind === 'tasks') {
       const { memory, gpuMemory, maxTasksPerNode, lease, processes, useImageUser, needsInstanceMetadata, shmSize } =
         this.#definition.options;
-      const { dataBuckets = [], python } = this.#definition.options;
+      const { dataBuckets = [], python, suspend } = this.#definition.options;
       return {
         kind: 'tasks',
         name: this.name,
@@ -310,6 +313,7 @@ export class Workload {
         useImageUser,
         needsInstanceMetadata,
         shmSizeMiB: shmSize?.toMebibytes(),
+        suspend: suspend && writtenSuspend(suspend),
         roleArn,
       };
     }
@@ -368,6 +372,7 @@ interface Nested {
   readonly health: WrittenHealth;
   readonly healthCommand: WrittenHealthCommand;
   readonly sidecars: readonly WrittenSidecar[];
+  readonly suspend: ReturnType<typeof writtenSuspend>;
 }
 
 export type WrittenWorkload =

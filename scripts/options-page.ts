@@ -51,6 +51,7 @@ export const HEADINGS: Readonly<Record<string, string>> = {
   Sidecar: '`sidecars`',
   CommonContainerSettings: 'All containers and sidecars',
   TasksOptions: '`Workload.tasks`',
+  SuspendOptions: '`suspend` of tasks',
   TaskImage: '`images` of tasks',
   OwnBalancerOptions: '`LoadBalancing.ownBalancer`',
   ListenerOptions: '`LoadBalancing.listener`',

@@ -13,6 +13,10 @@ export const PROGRAM_TAGS = [
     description:
       'Docker does not run, or BusyBox is missing. Install both (Debian: docker.io busybox-static), and start Docker.',
   },
+  {
+    name: 'criu',
+    description: 'Suspending tasks needs root on Linux, and SYNKTI_TEST_CRIU with a folder from: synkti bundle-criu',
+  },
   { name: 'dumb-init', description: 'dumb-init is not on PATH. Install it (Debian: dumb-init).' },
   {
     name: 'llama',
@@ -32,6 +36,7 @@ export const PROGRAM_TAGS = [
 export const BROWSER =
   process.env.CHROME_BIN ?? findProgram('chromium', 'chromium-browser', 'google-chrome', 'google-chrome-stable');
 export const AWS_CLI = findProgram('aws');
+export const CRIU = process.getuid?.() === 0 ? (process.env.SYNKTI_TEST_CRIU ?? null) : null;
 export const DUMB_INIT = findProgram('dumb-init');
 export const PYTHON = findProgram('python3');
 export const MKFS_XFS = process.getuid?.() === 0 ? findProgram('mkfs.xfs') : null;
@@ -48,6 +53,7 @@ export const LLAMA =
 const FOUND: Readonly<Record<string, unknown>> = {
   browser: BROWSER,
   'aws-cli': AWS_CLI,
+  criu: CRIU,
   docker: BUSYBOX,
   'dumb-init': DUMB_INIT,
   llama: LLAMA,

@@ -165,9 +165,9 @@ export class Checkpoints {
   }
 
   /** Saves checkpoint number `seq`, and gives up when `nowMs` reaches the deadline. It never rejects. */
-  save(seq: number, deadlineMs: number): Promise<SaveResult> {
+  save(seq: number, deadlineMs: number, cancellation = this.#closeController.signal): Promise<SaveResult> {
     const save = () =>
-      withDeadline(deadlineMs - this.#options.nowMs(), this.#closeController.signal, (signal) =>
+      withDeadline(deadlineMs - this.#options.nowMs(), cancellation, (signal) =>
         this.#saveWithRetries(seq, deadlineMs, signal),
       );
     return this.#enqueue(save).catch((error) => failure(messageOf(error)));

@@ -13,6 +13,7 @@ import type { Downloader } from './download.js';
 import type { FolderCache } from './folder-cache.js';
 import type { TaskImages } from './images.js';
 import type { FindOutputs } from './producers.js';
+import type { Suspension } from './suspend/self-test.js';
 import type { TaskUsers } from './task-users.js';
 import type { Uploader } from './upload.js';
 
@@ -34,6 +35,8 @@ export interface TaskNode {
   /** Gives a program access to the credentials of the tasks' IAM role. */
   readonly access?: WorkloadAccess;
   readonly users: TaskUsers;
+  /** This is absent if the node cannot suspend tasks. */
+  readonly suspension?: Suspension | undefined;
   readonly engine: () => DockerEngine;
   readonly transfer: Transfer;
   readonly findOutputs?: FindOutputs;

@@ -69,9 +69,9 @@ export async function startProgram(
   return images.use(spec.work.image, signal, (engine) => startContainer(engine, container));
 }
 
-function buildEnvironment(
+export function buildEnvironment(
   { spec, fencingToken, environment: nodeVariables, devices = [] }: ExecutionOptions,
-  { visibleFolders, cachedData, variables, access }: Preparation,
+  { visibleFolders, cachedData, variables, access }: Omit<Preparation, 'folders' | 'user' | 'mount'>,
 ): Record<string, string> {
   return {
     ...variables,
@@ -84,7 +84,7 @@ function buildEnvironment(
     SYNKTI_TASK_ID: spec.id,
     SYNKTI_RUN: String(spec.run),
     SYNKTI_FENCING_TOKEN: String(fencingToken),
-    ...(spec.checkpoint === null
+    ...(spec.checkpoint === null || spec.suspend === true
       ? {}
       : {
           SYNKTI_CHECKPOINT_DIR: visibleFolders.checkpointFolder,

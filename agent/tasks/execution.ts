@@ -10,18 +10,14 @@
  */
 import { appendFile, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { success } from '../../core/result.js';
-import { type CheckpointRef, type TaskSpec, taskKey, type Workdir } from '../../core/tasks/queue/task.js';
+import { type CheckpointRef, taskKey, type Workdir } from '../../core/tasks/queue/task.js';
 import { violatedRule } from '../../core/tasks/rules.js';
+import type { WorkerEvent } from '../../core/tasks/worker/port.js';
 import { messageOf } from '../../core/text/error-message.js';
 import type { WallMs } from '../../core/time.js';
 import { MINUTE_MS } from '../../core/units.js';
 import { readOutput, readTail } from '../drivers/log-file.js';
-import { withConsistentRegion } from '../region.js';
-import { type Access, NO_ACCESS, type WorkloadAccess } from '../roles/access.js';
-import { readSecrets } from '../secrets.js';
-import { blocked, Checkpoints, type SaveResult } from './checkpoint.js';
-import { fillWithData, listData } from './data.js';
+import { blocked, Checkpoints, type CheckpointsOptions, type SaveResult } from './checkpoint.js';
 import { isDiskFullError, readDiskSpace } from './disk-space.js';
 import { Unavailable } from './download.js';
 import {
@@ -32,10 +28,10 @@ import {
   removeFolders,
   type TaskFolders,
 } from './execution-folders.js';
+import { type Environment, ExecutionInputs } from './execution-inputs.js';
 import type { ExecutionOptions } from './execution-options.js';
-import { CONTAINER_FOLDERS, startProgram } from './execution-program.js';
+import { buildEnvironment, CONTAINER_FOLDERS, startProgram } from './execution-program.js';
 import { totalBytes } from './file-info.js';
-import { cacheName, type Fill } from './folder-cache.js';
 import { withDiskProblem } from './full-disk.js';
 import { Monitor } from './monitor.js';
 import { callHook } from './notify-hook.js';
@@ -43,18 +39,16 @@ import { type CheckpointOrigin, readOrigin } from './origin.js';
 import { markProvidedFiles, saveOutput } from './output.js';
 import type { Program, ProgramExit } from './program.js';
 import { withDeadline } from './requests.js';
-import { describeRestored, type RestoredFile, restoreFiles } from './restore.js';
+import { describeRestored, restoreFiles } from './restore.js';
+import type { Saver } from './saver.js';
 import { type CommandWrapper, createMountWrapper, occupy, runningDir, vacate } from './stable-paths.js';
+import { VISIBLE_HOME } from './suspend/sandbox.js';
+import { startSuspendable } from './suspend/start.js';
 import { changeOwner } from './task-users.js';
-import { appendSetupOutput, prepareWorkdir } from './workdir.js';
+import { appendSetupOutput } from './workdir.js';
 
-type Environment = Readonly<Record<string, string>>;
-
-/** What the checkpoint folder contains when the program starts. */
-interface InitialState {
-  readonly origin: CheckpointOrigin | null;
-  readonly restored: readonly RestoredFile[];
-}
+type InitialState = Pick<CheckpointsOptions, 'origin' | 'restored' | 'preparedMs'>;
+type TaskStarted = Extract<WorkerEvent, { readonly type: 'task-started' }>;
 
 const LOG_UPLOAD_TIMEOUT_MS = MINUTE_MS;
 const MAX_SKIPPED_TEXT = 300;
@@ -67,18 +61,16 @@ export class Execution {
   #visibleFolders: TaskFolders;
   /** Cancels the preparation, notifications by HTTP, and the upload of the output. */
   readonly #abortController = new AbortController();
-  /** The names of the cached folders that this execution has acquired and must release. */
-  readonly #cacheNames: string[] = [];
-  /** Stays true as long as every folder that the task needs was already in the cache. */
-  #isWarm = true;
+  readonly #inputs: ExecutionInputs;
   /** The ID of the user that is reserved for the program, or null if it runs as the agent's user or in a container. */
   #user: number | null = null;
   /** The running program. It is null before the program starts and after it ends. */
   #program: Program | null = null;
-  #checkpoints: Checkpoints | null = null;
+  #checkpoints: Saver | null = null;
   #monitor: Monitor | null = null;
   /** The shortest timeout of all stop requests, or infinity if there has been none. */
   #stopTimeoutMs = Number.POSITIVE_INFINITY;
+  #freeBytesAtStart = 0;
   #logUpload: Promise<void> | null = null;
   #outputUpload: Promise<void> | null = null;
   /** The files that the submitted folder has put into the output folder. */
@@ -93,6 +85,7 @@ export class Execution {
     const { spec, stateDir, users } = options;
     this.#options = options;
     this.#task = taskKey(spec);
+    this.#inputs = new ExecutionInputs(options, this.#abortController.signal);
     const hasOwnUser = this.#isProcess && users.isEnabled;
     this.#folders = this.#foldersWithHome(hasOwnUser ? join(runningDir(stateDir), spec.id) : undefined);
     this.#visibleFolders = this.#isProcess ? this.#folders : CONTAINER_FOLDERS;
@@ -119,10 +112,10 @@ export class Execution {
   }
 
   /** Stops the program and kills it after the timeout. If no program is running, it cancels the preparation. */
-  stop(timeoutMs: number): void {
+  stop(timeoutMs: number, suspends = false): void {
     this.#stopTimeoutMs = Math.min(this.#stopTimeoutMs, timeoutMs);
     if (this.#program === null) this.#abortController.abort();
-    else this.#program.stop(this.#stopTimeoutMs);
+    else this.#program.stop(this.#stopTimeoutMs, suspends);
   }
 
   async save(seq: number, deadlineMs: number): Promise<SaveResult> {
@@ -138,7 +131,7 @@ export class Execution {
   /** Starts to upload the output folder, and reports the outcome as an event. */
   saveOutput(prefix: string): void {
     const { fencingToken, uploader, onEvent } = this.#options;
-    this.#checkpoints?.onProgramSucceeded();
+    this.#checkpoints?.onProgramSucceeded?.();
     const [folders, visible] = [this.#folders, this.#visibleFolders];
     const mountOf = (name: keyof TaskFolders) => ({ folder: folders[name], visibleFolder: visible[name] });
     const mounts = [mountOf('checkpointFolder'), mountOf('workFolder')];
@@ -197,7 +190,7 @@ export class Execution {
   }
 
   async #runAndReportEnd(): Promise<void> {
-    const { fencingToken, cache, onEvent } = this.#options;
+    const { fencingToken, onEvent } = this.#options;
     const exit = await this.#prepareAndRun().catch(async (error): Promise<ProgramExit> => {
       await appendSetupOutput(error, this.#folders.logPath);
       const isNodeProblem = this.#isNodeProblem || isDiskFullError(error);
@@ -206,38 +199,41 @@ export class Execution {
     this.#program = null;
     await this.#monitor?.close();
     const { tail, longLog } = await readTail(this.#folders.logPath);
-    for (const name of this.#cacheNames) cache.release(name);
+    this.#inputs.release();
     const usage = this.#monitor?.usage;
     onEvent({ type: 'task-ended', task: this.#task, fencingToken, ...exit, tail, longLog, ...(usage && { usage }) });
   }
 
   /** Resolves when the program has ended, and rejects if it could not be started. */
   async #prepareAndRun(): Promise<ProgramExit> {
-    const { spec, workload, bucket, users } = this.#options;
-    const { signal } = this.#abortController;
+    const { spec, workload, bucket } = this.#options;
     const folders = this.#folders;
     await occupy(folders.home, this);
     const violation = violatedRule(spec, workload, bucket);
     if (violation !== null) throw new Error(`the task ${violation}`);
     await this.#createEmptyFolders();
+    const program = await (spec.suspend === true ? this.#startSuspendable() : this.#startOrdinary());
+    const use = { ...this.#options, folders, user: this.#user, freeBytesAtStart: this.#freeBytesAtStart };
+    return withDiskProblem(await program.ended, use);
+  }
 
-    const sharedVariables = await this.#buildSharedEnvironment();
-    const taskVariables = { ...withConsistentRegion(spec.environment), ...(await this.#readSecrets(spec.secrets)) };
-    const cachedData = await this.#fetchData();
-    const workdirVariables =
-      spec.workdir === undefined ? {} : await this.#prepareWorkdir(spec.workdir, sharedVariables);
+  async #startOrdinary(): Promise<Program> {
+    const { spec, workload, users } = this.#options;
+    const { signal } = this.#abortController;
+    const [folders, inputs] = [this.#folders, this.#inputs];
+    const sharedVariables = await inputs.sharedVariables();
+    const taskVariables = await inputs.taskVariables();
+    const cachedData = (await inputs.fetchData()).map(({ folder }) => folder);
+    const workdirVariables = await this.#copyWorkdir(spec.workdir, sharedVariables);
     const variables = { ...sharedVariables, ...taskVariables, ...workdirVariables };
-    if (spec.output !== undefined)
-      this.#providedFiles = await markProvidedFiles(folders.outputFolder, folders.workFolder);
     const origin = await this.#prepareCheckpointFolder().catch((error) => {
       this.#isNodeProblem = error instanceof Unavailable;
       throw error;
     });
-    if (spec.output !== undefined) await rejectLinks(folders.workFolder, spec.output);
-    await mkdir(folders.outputFolder, { recursive: true });
+    await this.#createOutputFolder();
 
     const network = this.#isProcess || workload.needsInstanceMetadata ? 'host' : 'bridge';
-    const access = await this.#requestAccess(network, variables);
+    const access = await inputs.requestAccess(network, variables);
     // The user is acquired this late because a setup needs one too, and might otherwise wait for it forever.
     if (this.#isProcess) this.#user = await users.acquire();
     const user = this.#user;
@@ -246,7 +242,7 @@ export class Execution {
     if (user !== null) await changeOwner("the task's folders", [folders.workFolder, folders.markerFolder], user);
 
     const restored = origin === null ? [] : await describeRestored(origin.manifest, folders.checkpointFolder);
-    const { freeBytes: freeBytesAtStart } = await readDiskSpace(folders.root);
+    this.#freeBytesAtStart = (await readDiskSpace(folders.root)).freeBytes;
     const preparedMs = Date.now();
     const prepared = { folders, visibleFolders: this.#visibleFolders, cachedData, variables, access, user, mount };
     const started = await startProgram(this.#options, prepared, signal);
@@ -254,8 +250,71 @@ export class Execution {
       this.#isNodeProblem = started.error.isNodeProblem;
       throw new Error(started.error.reason);
     }
-    this.#onProgramStarted(started.value, { origin, restored }, preparedMs);
-    return withDiskProblem(await started.value.ended, { ...this.#options, folders, user, freeBytesAtStart });
+    const program = started.value;
+    const saver = spec.checkpoint === null ? null : this.#createCheckpoints(program, { origin, restored, preparedMs });
+    const otherState = origin?.otherState?.checkpoint ?? null;
+    this.#onProgramStarted(
+      program,
+      saver,
+      origin === null ? {} : { origin: { isConfirmed: origin.isConfirmed, otherState } },
+    );
+    return program;
+  }
+
+  async #startSuspendable(): Promise<Program> {
+    const options = this.#options;
+    const { spec, users, suspension, restore } = options;
+    const [folders, inputs] = [this.#folders, this.#inputs];
+    const variables = { ...(await inputs.sharedVariables()), ...(await inputs.taskVariables()) };
+    const data = await inputs.fetchData();
+    const access = await inputs.requestAccess('host', variables);
+    const visibleFolders = this.#foldersWithHome(VISIBLE_HOME);
+    const cachedData = data.map(({ folder }) => folder);
+    // The program runs the setup itself.
+    const workdir = spec.workdir && { sha256: spec.workdir.sha256, bytes: spec.workdir.bytes };
+    const fillWorkFolder = async (): Promise<void> => {
+      this.#isNodeProblem = false;
+      await this.#copyWorkdir(workdir, {});
+      await this.#createOutputFolder();
+      this.#isNodeProblem = true;
+    };
+    // An image does not tell which files of the output folder were submitted.
+    if (restore !== null && spec.output !== undefined) await fillWorkFolder();
+    this.#visibleFolders = visibleFolders;
+    this.#freeBytesAtStart = (await readDiskSpace(folders.root)).freeBytes;
+    // Nothing else in the start of such a program depends on the task.
+    this.#isNodeProblem = true;
+    if (suspension === undefined) throw new Error('this node cannot suspend tasks');
+    this.#user = users.reserve(spec.id);
+    const { program, saver, restart } = await startSuspendable(options, suspension, {
+      folders,
+      data,
+      access,
+      fillWorkFolder,
+      user: this.#user,
+      signal: this.#abortController.signal,
+      environmentWith: (relayed) =>
+        buildEnvironment(options, { visibleFolders, cachedData, variables, access: relayed }),
+      note: (text) => this.note(text),
+    });
+    this.#isNodeProblem = false;
+    this.#onProgramStarted(program, saver, restart === undefined ? {} : { restart });
+    return program;
+  }
+
+  /** Gives the task its own copy of the user's working folder, and returns the variables that the copy needs. */
+  async #copyWorkdir(workdir: Workdir | undefined, sharedVariables: Environment): Promise<Environment> {
+    const { workFolder, outputFolder } = this.#folders;
+    const variables = workdir === undefined ? {} : await this.#inputs.copyWorkdir(workdir, sharedVariables, workFolder);
+    if (this.#options.spec.output !== undefined)
+      this.#providedFiles = await markProvidedFiles(outputFolder, workFolder);
+    return variables;
+  }
+
+  async #createOutputFolder(): Promise<void> {
+    const { output } = this.#options.spec;
+    if (output !== undefined) await rejectLinks(this.#folders.workFolder, output);
+    await mkdir(this.#folders.outputFolder, { recursive: true });
   }
 
   async #createEmptyFolders(): Promise<void> {
@@ -266,40 +325,6 @@ export class Execution {
     await createFolders(this.#folders);
     if (!(await cache.hasSpace())) throw new Error('the disk of the node is full');
     this.#isNodeProblem = false;
-  }
-
-  /** Returns the variables that do not come from the task's own spec. A setup receives only these. */
-  async #buildSharedEnvironment(): Promise<Environment> {
-    const { environment, workload, processPath } = this.#options;
-    return {
-      // Python buffers its output unless that goes to a terminal, so the log would stay empty for hours.
-      PYTHONUNBUFFERED: '1',
-      ...environment,
-      ...withConsistentRegion(workload.environment),
-      ...(this.#isProcess && processPath !== undefined ? { PATH: processPath } : {}),
-      ...(await this.#readSecrets(workload.secrets)),
-    };
-  }
-
-  /** Downloads the task's input data unless it is cached, and returns one folder for each URL. */
-  async #fetchData(): Promise<string[]> {
-    const { spec, transfer, downloader, findOutputs } = this.#options;
-    const findInputs = findOutputs && ((name: string) => findOutputs(name, spec));
-    const folders: string[] = [];
-    for (const url of spec.data) {
-      const listing = await listData(url, transfer, this.#abortController.signal, findInputs);
-      folders.push(await this.#acquireCachedFolder(url, fillWithData(listing, downloader), listing.version));
-    }
-    return folders;
-  }
-
-  /** Gives the task its own copy of the user's working folder, and returns the variables that the copy needs. */
-  async #prepareWorkdir(workdir: Workdir, sharedVariables: Environment): Promise<Environment> {
-    const { downloader, users, processPath } = this.#options;
-    const access = await this.#requestAccess('host', sharedVariables);
-    const environment = { ...sharedVariables, ...access.environment };
-    const acquire = this.#acquireCachedFolder.bind(this);
-    return prepareWorkdir({ workdir, downloader, users, environment }, acquire, this.#folders.workFolder, processPath);
   }
 
   /** Creates the checkpoint folder, and restores the task's checkpoint into it if there is one. */
@@ -328,34 +353,32 @@ export class Execution {
     return mount;
   }
 
-  #onProgramStarted(program: Program, { origin, restored }: InitialState, preparedMs: number): void {
-    const { spec, fencingToken, restore, log, onEvent } = this.#options;
+  #createCheckpoints({ writers }: Program, initial: InitialState): Checkpoints {
+    const { spec, log } = this.#options;
+    return new Checkpoints({
+      ...this.#options,
+      ...this.#folders,
+      ...initial,
+      task: spec,
+      writers,
+      onNote: (text) => this.note(text),
+      visibleFolder: this.#visibleFolders.checkpointFolder,
+      onSkipped: (paths) =>
+        log('warn', 'checkpoint-skipped', { task: this.#task, files: paths.join(' ').slice(0, MAX_SKIPPED_TEXT) }),
+    });
+  }
+
+  #onProgramStarted(program: Program, checkpoints: Saver | null, start: Pick<TaskStarted, 'origin' | 'restart'>): void {
+    const { fencingToken, restore, log, onEvent } = this.#options;
     const task = this.#task;
     this.#program = program;
+    this.#checkpoints = checkpoints;
     // A stop request may have arrived while the program was starting.
     if (this.#stopTimeoutMs < Number.POSITIVE_INFINITY) program.stop(this.#stopTimeoutMs);
-    if (spec.checkpoint !== null) {
-      this.#checkpoints = new Checkpoints({
-        ...this.#options,
-        ...this.#folders,
-        task: spec,
-        origin,
-        restored,
-        preparedMs,
-        writers: program.writers,
-        onNote: (text) => this.note(text),
-        visibleFolder: this.#visibleFolders.checkpointFolder,
-        onSkipped: (paths) =>
-          log('warn', 'checkpoint-skipped', { task, files: paths.join(' ').slice(0, MAX_SKIPPED_TEXT) }),
-      });
-    }
-    log('info', 'task-started', { task, fencingToken, warm: this.#isWarm, restored: restore?.manifest ?? null });
-    if (origin === null) onEvent({ type: 'task-started', task, fencingToken });
-    else {
-      const otherState = origin.otherState?.checkpoint ?? null;
-      onEvent({ type: 'task-started', task, fencingToken, origin: { isConfirmed: origin.isConfirmed, otherState } });
-    }
-    this.#monitor = new Monitor({ ...this.#options, ...this.#folders, task, program, checkpoints: this.#checkpoints });
+    const restored = (start.restart === undefined ? restore : start.restart.from)?.manifest ?? null;
+    log('info', 'task-started', { task, fencingToken, warm: this.#inputs.isWarm, restored });
+    onEvent({ type: 'task-started', task, fencingToken, ...start });
+    this.#monitor = new Monitor({ ...this.#options, ...this.#folders, task, program, checkpoints });
   }
 
   #foldersWithHome(home: string | undefined): ExecutionFolders & TaskFolders {
@@ -366,26 +389,6 @@ export class Execution {
       checkpointFolder: join(folders.workFolder, spec.checkpoint?.folder ?? '.'),
       outputFolder: join(folders.workFolder, spec.output ?? '.'),
     };
-  }
-
-  async #readSecrets(references: TaskSpec['secrets'] = {}): Promise<Environment> {
-    const secrets = await readSecrets(references, this.#options.readSecret);
-    if (!secrets.ok) throw new Error(secrets.error);
-    return secrets.value;
-  }
-
-  async #requestAccess(...request: Parameters<WorkloadAccess>): Promise<Access> {
-    const access = (await this.#options.access?.(...request)) ?? success(NO_ACCESS);
-    if (!access.ok) throw new Error(access.error);
-    return access.value;
-  }
-
-  async #acquireCachedFolder(source: string, fill: Fill, version = ''): Promise<string> {
-    const name = cacheName(source, version);
-    const { folder, warm } = await this.#options.cache.acquire(name, fill, this.#abortController.signal);
-    this.#cacheNames.push(name);
-    this.#isWarm &&= warm;
-    return folder;
   }
 
   #warn(code: string, reason: string): void {

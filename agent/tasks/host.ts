@@ -217,7 +217,7 @@ export class TasksHost {
         void execution.notify(effect.deadlineMs);
         return;
       case 'stop-task':
-        execution.stop(effect.timeoutMs);
+        execution.stop(effect.timeoutMs, effect.suspends);
         return;
       case 'save-task':
         void this.#saveCheckpoint(execution, effect);

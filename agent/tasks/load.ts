@@ -9,12 +9,15 @@ import { s3Options } from '../../aws/s3.js';
 import { createStore } from '../../aws/store.js';
 import { queueReader } from '../../aws/tasks/reader.js';
 import { queueStore } from '../../aws/tasks/store.js';
-import { createTransfer } from '../../aws/transfer.js';
+import { createTransfer, type Transfer } from '../../aws/transfer.js';
 import type { Device } from '../../core/gpus.js';
 import { safetyView } from '../../core/node/safety.js';
 import type { NodeState } from '../../core/node/state.js';
 import type { Spec, TasksWorkload } from '../../core/spec/spec.js';
+import { CRIU_PROBLEMS } from '../../core/tasks/queue/keys.js';
 import { admitIfSafe } from '../../core/tasks/worker/admission.js';
+import { messageOf } from '../../core/text/error-message.js';
+import { SECOND_MS } from '../../core/units.js';
 import { splitImage } from '../drivers/docker-images.js';
 import type { Identity } from '../identity.js';
 import { measureMachine, memoryForTasks } from '../machine-size.js';
@@ -27,6 +30,7 @@ import { listCachedDigests } from './folder-cache.js';
 import { TasksHost, type TasksHostOptions } from './host.js';
 import { outputFinder } from './producers.js';
 import { pathWithPython } from './python.js';
+import { findSuspension, type Suspension } from './suspend/self-test.js';
 import { createTaskUsers } from './task-users.js';
 
 interface LoadOptions
@@ -57,6 +61,8 @@ interface LoadOptions
   readonly taskUsers: readonly number[];
 }
 
+const STORE_TIMEOUT_MS = 10 * SECOND_MS;
+
 export async function loadTasks({ devices, ...options }: LoadOptions): Promise<TasksHost> {
   const { spec, workload, identity, clock, log, stateDir, engine } = options;
   const users = createTaskUsers(options.taskUsers);
@@ -75,13 +81,15 @@ export async function loadTasks({ devices, ...options }: LoadOptions): Promise<T
     const node = options.node();
     return node === null ? null : safetyView(node);
   });
+  const clientConfig = { ...options.client, bucket: spec.bucket };
+  const transfer = createTransfer(clientConfig);
+  const suspension = await prepareSuspension(options, transfer);
   const cachedData = await listCachedDigests(dataDir(stateDir));
   const controller = createController(
-    { identity: worker, workload, capacity: capacity, preset: spec.gossip.preset, cachedData, admit },
+    { identity: worker, workload, capacity, preset: spec.gossip.preset, cachedData, admit, cpu: suspension?.cpu },
     clock(),
   );
 
-  const clientConfig = { ...options.client, bucket: spec.bucket };
   const queue = queueStore(new PersistentS3Client(s3Options(clientConfig, 1), NODE_RETRIES), spec.bucket);
   return new TasksHost({
     ...options,
@@ -90,12 +98,37 @@ export async function loadTasks({ devices, ...options }: LoadOptions): Promise<T
     processPath: await pathWithPython(workload.environment, stateDir, log),
     nodeId: identity.instanceId,
     store: createStore(clientConfig),
-    transfer: createTransfer(clientConfig),
+    transfer,
+    suspension,
     findOutputs: outputFinder(queueReader(queue, workload.leaseMs), spec.bucket),
     jobs: createTransferProcesses(clientConfig, log),
     users,
     needsImage: (image) => isServiceImage(options.node()?.spec ?? spec, image),
   });
+}
+
+/** Returns undefined if the node cannot suspend tasks. If it should, it stores the reason for `synkti status`. */
+async function prepareSuspension(
+  { workload, identity, stateDir, taskUsers, rehearsal, log }: Omit<LoadOptions, 'devices'>,
+  transfer: Transfer,
+): Promise<Suspension | undefined> {
+  if (workload.suspend === undefined) return undefined;
+  const found = await findSuspension({
+    stateDir,
+    criuFolder: workload.suspend.criuFolder,
+    hasTaskUsers: taskUsers.length > 0,
+    emulatedType: rehearsal?.mountPoints == null ? undefined : identity.instanceType,
+  });
+  const key = `${CRIU_PROBLEMS}${identity.instanceId}`;
+  const signal = AbortSignal.timeout(STORE_TIMEOUT_MS);
+  if (found.ok) log('info', 'criu-works', { ...found.value });
+  else log('error', 'criu-fails', { why: found.error });
+  // An earlier agent on this node may have stored a problem.
+  const stored = found.ok
+    ? transfer.remove([key], signal)
+    : transfer.put(key, Buffer.from(found.error), { contentType: 'text/plain; charset=utf-8', signal });
+  await stored.catch((error) => log('warn', 'criu-problem-not-stored', { why: messageOf(error) }));
+  return found.ok ? found.value : undefined;
 }
 
 function isServiceImage({ workloads }: Spec, image: string): boolean {

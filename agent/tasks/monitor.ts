@@ -6,12 +6,12 @@
 import { type FSWatcher, watch } from 'node:fs';
 import type { Usage } from '../../core/tasks/queue/task.js';
 import { SECOND_MS } from '../../core/units.js';
-import type { Checkpoints } from './checkpoint.js';
 import type { ExecutionFolders } from './execution-folders.js';
 import type { ExecutionOptions } from './execution-options.js';
 import { LiveLog } from './live-log.js';
 import { readMarker } from './marker.js';
 import type { Program } from './program.js';
+import type { Saver } from './saver.js';
 import { sampleIntervalMs } from './usage.js';
 
 interface MonitorOptions
@@ -20,7 +20,7 @@ interface MonitorOptions
   readonly task: string;
   readonly program: Program;
   /** The execution's checkpoints, or null if the task has no checkpoint folder. */
-  readonly checkpoints: Checkpoints | null;
+  readonly checkpoints: Saver | null;
 }
 
 const POLL_MS = 10 * SECOND_MS;
@@ -48,7 +48,7 @@ export class Monitor {
 
   constructor(options: MonitorOptions) {
     this.#options = options;
-    this.#markerWatcher = options.checkpoints === null ? null : this.#watchMarker();
+    this.#markerWatcher = options.checkpoints?.onMarkerReplaced === undefined ? null : this.#watchMarker();
     this.#liveLog = new LiveLog(options);
     this.#schedulePoll(0);
     this.#scheduleSample(0);
@@ -62,7 +62,7 @@ export class Monitor {
   /** Polls more often from now on, because the worker plans its last save from the folder's size. */
   onNodeDraining(): void {
     this.#pollIntervalMs = FAST_POLL_MS;
-    this.#options.checkpoints?.onNodeDraining();
+    this.#options.checkpoints?.onNodeDraining?.();
     this.#schedulePoll(0);
   }
 
@@ -70,7 +70,7 @@ export class Monitor {
   async close(): Promise<void> {
     clearTimeout(this.#sampleTimer);
     this.#liveLog.close();
-    this.#options.checkpoints?.onProgramEnded();
+    this.#options.checkpoints?.onProgramEnded?.();
     // The task may have replaced its marker just before it exited.
     await this.#checkMarker();
     this.#isClosed = true;
@@ -102,7 +102,7 @@ export class Monitor {
 
   async #reportNewMarker(): Promise<void> {
     const { task, fencingToken, checkpoints, markerPath, onEvent } = this.#options;
-    if (this.#isClosed || checkpoints === null) return;
+    if (this.#isClosed || checkpoints?.onMarkerReplaced === undefined) return;
     const marker = await readMarker(markerPath).catch(() => null);
     if (marker === null || marker.id === this.#lastMarkerId) return;
     this.#lastMarkerId = marker.id;

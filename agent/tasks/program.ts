@@ -3,14 +3,14 @@
  * in container.ts.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { fchownSync } from 'node:fs';
+import { fchmodSync, fchownSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { failure, type Result, success } from '../../core/result.js';
 import { MIB } from '../../core/units.js';
-import { openLogFile } from '../drivers/log-file.js';
-import { type Invocation, loginVariables, withoutPrivileges } from '../drivers/privileges.js';
+import { type LogFile, openLogFile } from '../drivers/log-file.js';
+import { type Environment, type Invocation, loginVariables, withoutPrivileges } from '../drivers/privileges.js';
 import { isGroupRunning, workloadPidFile } from '../drivers/process-group.js';
-import { ProgramSignals, processGroupTarget } from '../drivers/program-signals.js';
+import { ProgramSignals, processGroupTarget, type SignalTarget } from '../drivers/program-signals.js';
 import { countOutOfMemoryKills, withMemoryProblem } from './out-of-memory.js';
 import { type Writers, withPauses } from './pause.js';
 import { type CommandWrapper, isRunnable } from './stable-paths.js';
@@ -30,8 +30,11 @@ export interface Program {
    * Prepares for a notification by HTTP. If the program then exits, its parent shell runs no further command.
    */
   expectNotification(): Promise<void>;
-  /** Stops the program, and sends SIGKILL after `timeoutMs`. With several calls, the earliest deadline applies. */
-  stop(timeoutMs: number): void;
+  /**
+   * Stops the program, and sends SIGKILL after `timeoutMs`. With several calls, the earliest deadline applies.
+   * @param suspends whether to write an image in place of sending signals, if the program supports that
+   */
+  stop(timeoutMs: number, suspends?: boolean): void;
   /** Returns the IP address at which the program's ports can be reached. */
   host(): Promise<string>;
   readonly sampleUsage: UsageMeter;
@@ -96,9 +99,7 @@ export async function startProcess(options: ProcessOptions): Promise<StartResult
   const { user } = options;
   const { command, environment } = buildInvocation(options);
   const [executable = '', ...args] = command;
-  const logFile = openLogFile(options.logPath, MAX_LOG_BYTES);
-  // A shell that writes to /dev/stderr reopens the log file, so its user needs permission to do that.
-  if (user !== null) fchownSync(logFile.fd, user, user);
+  const logFile = openTaskLog(options.logPath, user);
   const pidRecord = workloadPidFile(options.stateDir, 'task');
   const oomKillsAtStart = countOutOfMemoryKills();
   let child: ChildProcess;
@@ -120,41 +121,75 @@ export async function startProcess(options: ProcessOptions): Promise<StartResult
   }
   const pid = child.pid ?? 0;
   pidRecord.record(pid);
-  const leaderExited = new Promise<ProgramExit>((resolve) => {
+  const exited = new Promise<ProgramExit>((resolve) => {
     child.on('error', () => {});
     child.once('exit', (exitCode, exitSignal) => resolve({ exitCode, signal: exitSignal, problem: null }));
   });
-  const { target, writers } = withPauses(processGroupTarget(pid), () => (user === null ? [] : processesOfUser(user)));
-  const signals = new ProgramSignals(target);
-  const ended = leaderExited.then(async (exit) => {
-    const wasInterrupted = await signals.afterRootEnded();
-    // Child processes that outlive the leader would keep using memory and GPUs.
-    target.kill();
+  async function cleanUp(): Promise<void> {
     if (user !== null) await killUserProcesses(user);
     while (isGroupRunning(pid)) await sleep(EXIT_POLL_MS);
     pidRecord.forget();
     logFile.close();
-    return wasInterrupted ? INTERRUPTED : withMemoryProblem(exit, countOutOfMemoryKills() > oomKillsAtStart);
-  });
+  }
+  const listOthers = (): number[] => (user === null ? [] : processesOfUser(user));
+  return success(adoptProcess({ target: processGroupTarget(pid), exited, oomKillsAtStart, listOthers, cleanUp }));
+}
 
-  return success<Program>({
+interface RunningProcess {
+  readonly target: SignalTarget;
+  /** Resolves when the target's root has exited. */
+  readonly exited: Promise<ProgramExit>;
+  readonly oomKillsAtStart: number;
+  /** Lists the processes of the task that have left its process tree. */
+  readonly listOthers?: () => readonly number[];
+  /** Ends those processes too, and resolves when none is left. */
+  readonly cleanUp: () => Promise<void>;
+}
+
+/** Makes a program of processes that are running, whether the agent has started or restored them. */
+export function adoptProcess(running: RunningProcess): Program {
+  const { target, writers } = withPauses(running.target, running.listOthers);
+  const signals = new ProgramSignals(target);
+  const ended = running.exited.then(async (exit) => {
+    const wasInterrupted = await signals.afterRootEnded();
+    // Child processes that outlive the leader would keep using memory and GPUs.
+    target.kill();
+    await running.cleanUp();
+    return wasInterrupted ? INTERRUPTED : withMemoryProblem(exit, countOutOfMemoryKills() > running.oomKillsAtStart);
+  });
+  return {
     ended,
     writers,
     notify: () => signals.notify(),
     expectNotification: () => signals.expectNotification(),
-    stop: (timeoutMs) => signals.stop(timeoutMs),
+    stop: (timeoutMs, suspends) => signals.stop(timeoutMs, suspends),
     host: async () => '127.0.0.1',
-    sampleUsage: meterUsage(pid),
-  });
+    sampleUsage: meterUsage(target.root),
+  };
+}
+
+export function openTaskLog(path: string, user: number | null): LogFile {
+  const logFile = openLogFile(path, MAX_LOG_BYTES);
+  if (user === null) return logFile;
+  // A shell that writes to /dev/stderr opens the file again. The agent stays its owner, because it adds lines too.
+  fchownSync(logFile.fd, -1, user);
+  fchmodSync(logFile.fd, 0o660);
+  return logFile;
+}
+
+/** Returns the whole environment of a process, given its own variables. */
+export function processEnvironment(
+  user: number | null,
+  cwd: string,
+  variables: ProcessOptions['environment'],
+): Environment {
+  const account = user === null ? {} : { ...loginVariables(user, cwd), TMPDIR: TEMPORARY_FOLDER };
+  return { ...process.env, ...WITHOUT_CREDENTIALS, ...account, ...variables };
 }
 
 /** Builds the environment, and wraps the command so that it runs as the task's user or in its mount namespace. */
 function buildInvocation({ command, cwd, environment, user, mount }: ProcessOptions): Invocation {
-  const account = user === null ? {} : { ...loginVariables(user, cwd), TMPDIR: TEMPORARY_FOLDER };
-  const direct: Invocation = {
-    command,
-    environment: { ...process.env, ...WITHOUT_CREDENTIALS, ...account, ...environment },
-  };
+  const direct: Invocation = { command, environment: processEnvironment(user, cwd, environment) };
   if (user !== null) return withoutPrivileges((program) => asUser(user, program), direct);
   // A missing program is started without the wrapper, because that fails with a clearer message.
   const usesMount = mount && isRunnable(command[0] ?? '', cwd, direct.environment.PATH);

@@ -8,6 +8,7 @@
 import { spawn } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { invariant } from '../../core/invariant.js';
+import { hash32 } from '../../core/rng.js';
 import { SECOND_MS } from '../../core/units.js';
 import { TASK_PRIVILEGES, userOptions } from '../drivers/privileges.js';
 import { processIds, readProcFile, sendSignal } from '../drivers/process-group.js';
@@ -15,16 +16,26 @@ import { processIds, readProcFile, sendSignal } from '../drivers/process-group.j
 const KILL_TIMEOUT_MS = 5 * SECOND_MS;
 const KILL_RETRY_MS = 50;
 
+/** The users of tasks with `suspend`. No account or container has these IDs. lib/node/task-users.ts has the same range. */
+export const SUSPEND_USERS = { first: 2_000_000_000, count: 100_000_000 } as const;
+
+/** An image runs only as the user that it was made of, so such a task has the same user on every node. */
+export const suspendUserOf = (taskId: string): number => SUSPEND_USERS.first + (hash32(taskId) % SUSPEND_USERS.count);
+
+const isSuspendUser = (user: number): boolean =>
+  user >= SUSPEND_USERS.first && user < SUSPEND_USERS.first + SUSPEND_USERS.count;
+
 export type TaskUsers = ReturnType<typeof createTaskUsers>;
 
 /** Creates a pool of user IDs. If the list is empty, tasks run as the agent's user. */
 export function createTaskUsers(ids: readonly number[]) {
   const freeUsers = [...ids];
   const waiters: ((user: number) => void)[] = [];
+  const reservedUsers = new Set<number>();
   return {
     /** True if tasks get users of their own. */
     isEnabled: ids.length > 0,
-    has: (user: number): boolean => ids.includes(user),
+    has: (user: number): boolean => ids.includes(user) || (ids.length > 0 && isSuspendUser(user)),
 
     /** Waits for a free user. Returns null if tasks run as the agent's user. */
     async acquire(): Promise<number | null> {
@@ -32,7 +43,17 @@ export function createTaskUsers(ids: readonly number[]) {
       return freeUsers.shift() ?? new Promise((resolve) => waiters.push(resolve));
     },
 
+    /** Like `acquire`, for a task with `suspend`. Throws in the rare case that another task has the same user. */
+    reserve(taskId: string): number | null {
+      if (ids.length === 0) return null;
+      const user = suspendUserOf(taskId);
+      if (reservedUsers.has(user)) throw new Error(`another task on this node runs as user ${user}`);
+      reservedUsers.add(user);
+      return user;
+    },
+
     release(user: number): void {
+      if (reservedUsers.delete(user)) return;
       invariant(ids.includes(user) && !freeUsers.includes(user), 'A task user is released only while it is in use.');
       const waiter = waiters.shift();
       if (waiter === undefined) freeUsers.push(user);

@@ -126,7 +126,7 @@ async function writeFiles(files: Files, folder: string): Promise<void> {
  * Creates a virtual environment in which the machine image's packages stay visible. If Python or its `venv` module is
  * missing, the setup runs without one.
  */
-const CREATE_VENV_SCRIPT = `command -v python3 >/dev/null &&
+export const CREATE_VENV_SCRIPT = `command -v python3 >/dev/null &&
   python3 -m venv --system-site-packages "$VIRTUAL_ENV" >/dev/null 2>&1 ||
   { rm -rf "$VIRTUAL_ENV"/*; unset VIRTUAL_ENV; }`;
 
@@ -188,7 +188,7 @@ async function reclaimFolders(workFolder: string, venvFolder: string, cacheFolde
 }
 
 /** Returns the variables that activate a cached folder's virtual environment. */
-function venvVariables(cachedFolder: string, searchPath = process.env.PATH): Readonly<Record<string, string>> {
+export function venvVariables(cachedFolder: string, searchPath = process.env.PATH): Readonly<Record<string, string>> {
   const venvFolder = join(cachedFolder, 'python');
   return {
     VIRTUAL_ENV: venvFolder,

@@ -9,6 +9,7 @@
 import type { LaunchPlan, PoolChoice } from '../cloud.js';
 import { typesOfSlot } from '../scaling/node-sizes.js';
 import type { Spec } from '../spec/spec.js';
+import { cpuGeneration } from '../tasks/suspend/cpu.js';
 import { type CapacityType, regularCapacityType } from './launch.js';
 import { choosePools, ofTypes, type PoolFacts, type WantedNode } from './pools.js';
 import type { Provisioning } from './provisioning-state.js';
@@ -56,15 +57,35 @@ export function planAttempt(
   return { ...state, round, plan: { generation, attempt, ...choice, isNarrow } };
 }
 
-/** A slot with a size asks for its cheapest types first, and then for the others that hold its tasks. */
+/**
+ * A slot with a size asks for its cheapest types first, and then for the others that hold its tasks. If its last node
+ * may have suspended tasks, the types with the same CPU come before all of these.
+ */
 function chooseSizedPools(spec: Spec, wanted: WantedNode, facts: PoolFacts): PoolChoice[] {
-  const tiers = typesOfSlot(spec, wanted.slot);
-  if (tiers === null) return choosePools(spec, wanted, facts);
+  const sized = typesOfSlot(spec, wanted.slot);
+  const matching = typesWithSameCpu(spec, sized?.at(-1), wanted.slot, facts);
+  const tiers = [...(matching.length === 0 ? [] : [matching]), ...(sized ?? [undefined])];
   return tiers.flatMap((types, tier) => {
+    if (types === undefined) return choosePools(spec, wanted, facts);
     const launch = { ...spec.launch, pools: ofTypes(spec.launch.pools, types) };
     const isLastResort = wanted.isLastResort && tier === tiers.length - 1;
     return choosePools({ ...spec, launch }, { ...wanted, isLastResort }, facts).map((choice) => ({ ...choice, types }));
   });
+}
+
+/** Returns no types if the cluster suspends no tasks, or if all of the candidates match anyway. */
+function typesWithSameCpu(
+  spec: Spec,
+  candidates: readonly string[] | undefined,
+  slot: number,
+  { nodes }: PoolFacts,
+): string[] {
+  if (!spec.workloads.some((workload) => workload.kind === 'tasks' && workload.suspend !== undefined)) return [];
+  const [last] = nodes.filter((node) => node.slot === slot).sort((a, b) => b.generation - a.generation);
+  if (last === undefined) return [];
+  const types = [...new Set(ofTypes(spec.launch.pools, candidates).map(({ instanceType }) => instanceType))].sort();
+  const matching = types.filter((type) => cpuGeneration(type) === cpuGeneration(last.instanceType));
+  return matching.length === types.length ? [] : matching;
 }
 
 /**

@@ -203,6 +203,14 @@ export interface ContainerWorkload extends ReadBy<typeof CONTAINER> {}
 const MOUNT = { source: folder, target: folder, readOnly: (field) => field.boolean(true) } satisfies Readers;
 
 export const DEFAULT_TASKS = { maxTasks: 4, leaseMs: 60_000 } as const;
+export const DEFAULT_CPU_WAIT_MS = 900_000;
+
+const SUSPEND = {
+  /** How long a suspended task waits for a node with a matching CPU before it starts over on any node, in ms. */
+  cpuWaitMs: (field) => field.integer(0, 86_400_000, DEFAULT_CPU_WAIT_MS),
+  /** The folder on the node with the bundle of CRIU. If it is absent, nodes use only the CRIU of their AMI. */
+  criuFolder: optional(folder),
+} satisfies Readers;
 
 /**
  * Runs batch tasks from the queue of the cluster (core/tasks). It has no port, health check, or target group. A spec
@@ -229,6 +237,8 @@ const TASKS = {
   needsInstanceMetadata,
   /** Size of the shared memory of each task container; absent: the memory of its task. */
   shmSizeMiB,
+  /** If this is absent, the cluster runs no tasks with `suspend`. */
+  suspend: optional((field) => field.fields(SUSPEND)),
 } satisfies Readers;
 
 export interface TasksWorkload extends ReadBy<typeof TASKS> {}

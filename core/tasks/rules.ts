@@ -7,7 +7,8 @@ import type { TasksWorkload } from '../spec/spec.js';
 import { producerOf } from './queue/fields.js';
 import type { TaskSpec } from './queue/task.js';
 
-export type TaskRules = Pick<TasksWorkload, 'environment' | 'processes'> & Partial<Pick<TasksWorkload, 'gpuMemoryMiB'>>;
+export type TaskRules = Pick<TasksWorkload, 'environment' | 'processes'> &
+  Partial<Pick<TasksWorkload, 'gpuMemoryMiB' | 'suspend'>>;
 
 /**
  * The workload's environment variable that lists its `dataBuckets`, separated by spaces. The list is needed because the
@@ -25,7 +26,8 @@ export const PYTHON = 'SYNKTI_PYTHON';
  *
  * @param bucket the cluster's bucket, whose task objects, such as outputs, are always allowed as `data`
  */
-export function violatedRule({ work, workdir, data }: TaskSpec, rules: TaskRules, bucket?: string): string | null {
+export function violatedRule(task: TaskSpec, rules: TaskRules, bucket?: string): string | null {
+  const { work, workdir, data, suspend } = task;
   if (work.kind === 'process' && rules.processes === false) {
     return 'runs a command, but the cluster runs only containers. Set an image, or allow processes in Workload.tasks';
   }
@@ -35,6 +37,12 @@ export function violatedRule({ work, workdir, data }: TaskSpec, rules: TaskRules
   }
   if ((work.gpus ?? 0) > 0 && rules.gpuMemoryMiB === 0) {
     return 'needs a GPU, but the cluster has none for tasks. Set gpuMemory in Workload.tasks';
+  }
+  if (suspend === true && rules.suspend === undefined) {
+    return 'uses "suspend", which the cluster does not offer. Deploy it with the option suspend of Workload.tasks';
+  }
+  if (suspend === true && (work.kind === 'container' || (work.gpus ?? 0) > 0 || task.gpuMemoryMiB > 0)) {
+    return 'uses "suspend" with a container or a GPU. Use "checkpoint" instead';
   }
   const buckets = rules.environment[DATA_BUCKETS]?.split(' ');
   if (buckets === undefined) return null;

@@ -39,6 +39,8 @@ export interface WaitingTask {
   readonly waitedMs: number;
   /** The number of waiting tasks that come before it in the queue. */
   readonly ahead: number;
+  /** This is present for a task with `suspend`. `imageType` is the instance type that made its image, if it has one. */
+  readonly suspend?: { readonly imageType: string | null } | undefined;
 }
 
 export interface SlotFacts {
@@ -75,6 +77,18 @@ export const whyBlocked = (blockage: Blockage): WaitReason =>
   reason(blockage.after.length > 0 ? 'after' : 'array-limit', blockageText(blockage), blockage.obstacle !== null);
 
 export function whyWaiting(task: WaitingTask, facts: WaitFacts): WaitReason {
+  const found = whyWaitingForNode(task, facts);
+  const cpuWaitMs = facts.spec.workloads.find((workload) => workload.kind === 'tasks')?.suspend?.cpuWaitMs;
+  if (task.suspend === undefined || cpuWaitMs === undefined || found.needsAction) return found;
+  const { imageType } = task.suspend;
+  const needs =
+    imageType !== null && task.waitedMs < cpuWaitMs
+      ? `Its image needs a CPU like that of ${imageType}. In ${elapsedText(cpuWaitMs - task.waitedMs)}, it starts over on any node.`
+      : 'Only a node on which CRIU works takes it.';
+  return { ...found, text: `${found.text}${found.text.endsWith('.') ? '' : '.'} ${needs}` };
+}
+
+function whyWaitingForNode(task: WaitingTask, facts: WaitFacts): WaitReason {
   const { spec, slots } = facts;
   if (task.unfit !== null) return reason('cannot-run', `It cannot start: it ${task.unfit}`, true);
   const holds = (size: InstanceSize | null): boolean => canHold(spec, size, task.need);

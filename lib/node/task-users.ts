@@ -20,6 +20,8 @@ export interface TaskUsers {
   readonly needsInstanceMetadata: boolean;
   /** The version of Python that the tasks need. Absent: that of the machine image. */
   readonly python?: string;
+  /** Whether tasks may use `suspend`. */
+  readonly suspends?: boolean;
   /** Names of the services with a user of their own. */
   readonly services?: readonly string[];
 }
@@ -42,6 +44,11 @@ const SERVICE_CAPABILITIES = 'CAP_SETUID CAP_SETGID CAP_KILL';
  * and see which of them a task has mapped.
  */
 export const TASK_CAPABILITIES = `${SERVICE_CAPABILITIES} CAP_CHOWN CAP_DAC_READ_SEARCH CAP_FOWNER CAP_SYS_PTRACE`;
+
+/** Further capabilities to create and enter the namespaces of tasks with `suspend`, run CRIU, and replace their folders. */
+export const SUSPEND_CAPABILITIES = 'CAP_SYS_ADMIN CAP_SYS_CHROOT CAP_SYS_TIME CAP_CHECKPOINT_RESTORE CAP_DAC_OVERRIDE';
+/** Each task with `suspend` has a user of this range, which has no accounts: see agent/tasks/task-users.ts. */
+export const SUSPEND_USER_RANGE = '2000000000-2099999999';
 
 /** The users without access to the metadata service; null if there are none. */
 function blocked({ count, needsInstanceMetadata, services = [] }: TaskUsers): string | null {
@@ -69,15 +76,17 @@ export const createTaskUsers = ({ count, services = [] }: TaskUsers): readonly s
 
 /** Returns settings for the agent's systemd unit. */
 export function taskSettings(users: TaskUsers): readonly string[] {
-  const { count, services = [] } = users;
+  const { count, services = [], suspends = false, needsInstanceMetadata } = users;
   const ofServices = services.map((name, i) => `${name}=${FIRST - 1 - i}`).join(',');
   const range = blocked(users);
   return [
     `AmbientCapabilities=${count === 0 ? SERVICE_CAPABILITIES : TASK_CAPABILITIES}`,
+    ...(suspends ? [`AmbientCapabilities=${SUSPEND_CAPABILITIES}`] : []),
     ...(services.length === 0 ? [] : [`Environment=SYNKTI_SERVICE_USERS=${ofServices}`]),
     // Tasks can open their own folder, but cannot list the others.
     ...(count === 0 ? [] : [`Environment=SYNKTI_TASK_USERS=${FIRST}-${FIRST + count - 1}`, 'StateDirectoryMode=0711']),
     ...(range === null ? [] : [`ExecStartPre=+/bin/sh -c '${blockMetadata(range)}'`]),
+    ...(suspends && !needsInstanceMetadata ? [`ExecStartPre=+/bin/sh -c '${blockMetadata(SUSPEND_USER_RANGE)}'`] : []),
   ];
 }
 

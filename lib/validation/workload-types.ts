@@ -1,7 +1,7 @@
 /** The types of the options of workloads, for the checks in types.ts, and advice for the properties of ECS. */
 import type { aws_ecs as ecs } from 'aws-cdk-lib';
 import type { WorkloadFiles } from '../files.js';
-import type { TaskImage, TasksOptions } from '../tasks-options.js';
+import type { SuspendOptions, TaskImage, TasksOptions } from '../tasks-options.js';
 import type { VllmOptions } from '../vllm.js';
 import type {
   CommonContainerSettings,
@@ -193,6 +193,7 @@ export const TASKS = objectOf<TasksOptions>({
   containers: looseBoolean,
   processes: boolean,
   python: { ...text, what: "a string, such as '3.12'" },
+  suspend: objectOf<SuspendOptions>({ criu: text, cpuWaitTime: duration }),
   useImageUser: boolean,
   shmSize: size,
   images: listOf(objectOf<TaskImage>({ image: required(text), repository: required(repository) })),

@@ -174,7 +174,16 @@ export function* taskProblems(workloads: readonly Workload[], gpuNodes: boolean)
 }
 
 function* ownTaskProblems(workload: Workload): Generator<string> {
-  const { memory, maxTasksPerNode: most, lease, containers, processes, images, python } = workload._tasks ?? {};
+  const {
+    memory,
+    maxTasksPerNode: most,
+    lease,
+    containers,
+    processes,
+    images,
+    python,
+    suspend,
+  } = workload._tasks ?? {};
   if (python !== undefined && !/^3\.\d{1,2}$/.test(python)) {
     yield `python is ${JSON.stringify(python)}. Use the first two numbers of a version as text, such as '3.12'.`;
   }
@@ -188,6 +197,12 @@ function* ownTaskProblems(workload: Workload): Generator<string> {
   }
   if (containers === false && processes === false) {
     yield 'containers and processes are both false, so no task can run. Allow at least one of them.';
+  }
+  if (suspend !== undefined && processes === false) {
+    yield 'suspend works only for commands, but processes is false. Remove one of them.';
+  }
+  if (suspend?.cpuWaitTime !== undefined && !between(suspend.cpuWaitTime, 0, 86_400)) {
+    yield `suspend.cpuWaitTime is ${seconds(suspend.cpuWaitTime)} s. Use at most one day.`;
   }
   if (containers === false && (images ?? []).length > 0) {
     yield 'images requires containers, but containers is false. Remove images, or allow containers.';

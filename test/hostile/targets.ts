@@ -14,6 +14,7 @@ import { liveLogHeader, parseLiveLogHeader } from '../../core/tasks/queue/live-l
 import type { Manifest } from '../../core/tasks/queue/manifest.js';
 import { parseLease, parseManifest, parseRecordLine, parseTaskSpec } from '../../core/tasks/queue/parse.js';
 import { parseSubmissions } from '../../core/tasks/queue/submission.js';
+import { parseImageFacts, writeImageFacts } from '../../core/tasks/suspend/facts.js';
 import { parseNote } from '../../core/tasks/worker/note.js';
 import type { PeerMessage } from '../../core/tasks/worker/port.js';
 import { visible } from '../../core/text/printable.js';
@@ -106,6 +107,7 @@ const PARSERS = [
   parseHead,
   parseShard,
   parseLiveLogHeader,
+  parseImageFacts,
 ];
 const INDEXED = { id: 'a-1', run: 1, state: 'done', fencingToken: 1, array: 'a' } as const;
 const INDEX_AND_LOG = [
@@ -113,9 +115,23 @@ const INDEX_AND_LOG = [
   writeShard(new Map([[journalKey(NOW, 'cli', 1), [INDEXED]]])),
   liveLogHeader({ part: 0, endByte: 5 }),
 ].map((text) => Buffer.from(text));
+const IMAGE_FACTS = writeImageFacts({
+  clocks: { monotonic: 5, boottime: 6 },
+  lastPid: 402,
+  logId: 'file[1f:2a]',
+  connections: 0,
+  cpu: 'x1',
+  outsideFiles: [{ path: '/bin/sh', stamp: SHA }],
+  dataVersions: ['v'],
+  credentials: { port: 61_000, token: 't' },
+});
 const manifests: Target = {
   name: 'manifests, leases and tasks in S3',
-  samples: [...json(MANIFEST, LEASE, SPEC, NOTE, { spec: SPEC, lease: LEASE }), ...INDEX_AND_LOG],
+  samples: [
+    ...json(MANIFEST, LEASE, SPEC, NOTE, { spec: SPEC, lease: LEASE }),
+    ...INDEX_AND_LOG,
+    Buffer.from(IMAGE_FACTS),
+  ],
   share: 1,
   take(input) {
     const results = PARSERS.map((parse) => parse(input.toString('utf8')));

@@ -64,6 +64,10 @@ export interface TaskOptions {
   readonly timeLimitFor?: 'all-work' | 'kept-work';
   readonly deadline?: string | { readonly at: string; readonly policy?: 'uniform-progress' | 'adaptive' };
   readonly checkpoint?: string | { readonly folder: string; readonly interval?: string; readonly notify?: string };
+  /** Experimental: continue the command on another node from its memory. The cluster needs the option `suspend`. */
+  readonly suspend?: boolean;
+  /** Time between two saves of its memory, such as `1h`, or `none`. The default is 30 minutes. */
+  readonly suspendInterval?: string;
   /** Folder with the results, relative to the working folder. It is uploaded before the task is done. */
   readonly output?: string;
   readonly retries?: number;

@@ -6,7 +6,13 @@
 import { type Field, Problem } from '../../spec/field.js';
 
 /** The features of this release, each with the first release that has it. lib/names.ts has the same names. */
-export const FEATURES = { cpus: '0.4.0', timeLimitFor: '0.4.0', after: '0.4.0', throttle: '0.4.0' } as const;
+export const FEATURES = {
+  cpus: '0.4.0',
+  timeLimitFor: '0.4.0',
+  after: '0.4.0',
+  throttle: '0.4.0',
+  suspend: '0.4.0',
+} as const;
 export type Feature = keyof typeof FEATURES;
 
 const MAX_FEATURES = 32;

@@ -43,6 +43,8 @@ export const INDEX = 'tasks/index/';
 export const FAILED = 'tasks/failed/';
 export const UNSAVED = 'tasks/unsaved/';
 export const LOGS = 'tasks/logs/';
+/** Each node on which CRIU does not work stores the reason here, under its instance ID. It expires with the logs. */
+export const CRIU_PROBLEMS = `${LOGS}criu/`;
 export const CHECKPOINTS = 'tasks/checkpoints/';
 export const OUTPUTS = 'tasks/outputs/';
 export const WORKDIRS = 'tasks/workdirs/';

@@ -5,7 +5,15 @@
 import { FORMAT } from '../../formats.js';
 import type { WallMs } from '../../time.js';
 import { leaseJson } from './attempt-extras.js';
-import { type Attempt, type Lease, MAX_TAIL, type OutputRef, type Run, type TaskSpec } from './task.js';
+import {
+  type Attempt,
+  type CheckpointRef,
+  type Lease,
+  MAX_TAIL,
+  type OutputRef,
+  type Run,
+  type TaskSpec,
+} from './task.js';
 
 /**
  * A task fails once this many executions in a row have lost their node without saving a checkpoint, because the task
@@ -83,9 +91,18 @@ export function closeAttempt(
   );
 }
 
-/** Returns the computing time in the checkpoint that the task's next execution would resume from. */
-export const committedWorkMs = (lease: Pick<Lease, 'checkpoint'> | null, spec: TaskSpec): number =>
-  (lease?.checkpoint ?? spec.resume)?.doneMs ?? 0;
+/** The part of a lease that decides where its task resumes. */
+type Progress = Pick<Lease, 'checkpoint'> & Partial<Pick<Lease, 'attempts'>>;
+
+/** Returns the checkpoint that the task's next execution would resume from, or null if it would start from scratch. */
+export function resumePoint(lease: Progress | null, { resume }: Pick<TaskSpec, 'resume'>): CheckpointRef | null {
+  const hasRestarted = lease?.attempts?.some(({ restartReason }) => restartReason !== undefined) === true;
+  return lease?.checkpoint ?? (hasRestarted ? null : resume);
+}
+
+/** Returns the computing time in that checkpoint. */
+export const committedWorkMs = (lease: Progress | null, spec: TaskSpec): number =>
+  resumePoint(lease, spec)?.doneMs ?? 0;
 
 /** Returns true if an output is empty or incomplete. The checkpoints may then hold the only copy of the results. */
 export const keepsCheckpoints = (output: OutputRef | undefined): boolean =>

@@ -17,7 +17,7 @@ import { show } from '../../text/format.js';
 import { ARRAY_INDEX_VARIABLE, MAX_ARRAY_ID_LENGTH, memberId } from './arrays.js';
 import { BOUNDS, producerOf } from './fields.js';
 import { MAX_SPEC_TEXT } from './parse.js';
-import { newTaskSpec, type TaskSpec, type TaskWork, type Workdir } from './task.js';
+import { type CheckpointSpec, newTaskSpec, type TaskSpec, type TaskWork, type Workdir } from './task.js';
 import { type InputContext, rejectUnknownKeys } from './task-input.js';
 import { requiredFeatures, storedOptions, type TaskInput, taskInputReaders } from './task-options.js';
 import { taskTexts } from './task-texts.js';
@@ -135,6 +135,7 @@ function checkKeyCombinations(has: (key: keyof TaskInput) => boolean): void {
     throw new Problem('"setup" requires a "workdir", the folder in which it runs.');
   }
   if (has('setupFiles') && !has('setup')) throw new Problem('"setupFiles" requires a "setup", which reads them.');
+  if (has('suspendInterval') && !has('suspend')) throw new Problem('"suspendInterval" requires "suspend".');
   if (has('timeLimitFor') && !has('timeLimit')) throw new Problem('"timeLimitFor" requires a "timeLimit".');
   if (has('deadline') && !has('expected')) {
     throw new Problem('has a "deadline" but no "expected" duration. Add "expected", so that Synkti can detect delays.');
@@ -161,10 +162,31 @@ function toTaskSpec(input: TaskInput, ctx: SubmissionContext): TaskSpec {
     throw new Problem('cannot meet its "deadline", because its "expected" duration is longer.');
   }
   const workdir = input.workdir === undefined ? undefined : packWorkdir(input.workdir, input, ctx);
-  const fields = { id, run: 1, submittedMs: ctx.wallMs, work: toTaskWork(input), workdir, ...storedOptions(input) };
+  const fields = {
+    id,
+    run: 1,
+    submittedMs: ctx.wallMs,
+    work: toTaskWork(input),
+    workdir,
+    ...storedOptions(input),
+    ...imageCheckpoint(input),
+  };
   return newTaskSpec(
     new Field('', { ...fields, maxRunning: input.array?.maxRunning, requires: requiredFeatures(input) }),
   );
+}
+
+/** Returns the field `checkpoint` of a task with `suspend`. Its program is frozen, so it gets no notification. */
+function imageCheckpoint(input: TaskInput): { readonly checkpoint?: CheckpointSpec } {
+  if (input.suspend !== true) return {};
+  if (input.image !== undefined) {
+    throw new Problem('"suspend" works only for a "command", not for a container. Use "checkpoint" instead.');
+  }
+  if ((input.gpus ?? 0) > 0 || input.gpuMemory > 0) {
+    throw new Problem('"suspend" cannot save the memory of a GPU. Use "checkpoint" instead.');
+  }
+  if (input.checkpoint !== null) throw new Problem('has "suspend" and a "checkpoint". Use one.');
+  return { checkpoint: { folder: 'image', intervalMs: input.suspendInterval, notify: { by: 'none' } } };
 }
 
 /** Returns the indexes for `"count": 3` or `"array": "0-2"`, or null if the task is not an array. */

@@ -17,6 +17,7 @@ export const TASK_DEFAULTS = {
   priority: 5,
   stopTimeoutMs: DEFAULT_STOP_TIMEOUT_MS,
   checkpointIntervalMs: 10 * MINUTE_MS,
+  suspendIntervalMs: 30 * MINUTE_MS,
   deadlinePolicy: 'uniform-progress',
 } as const;
 
@@ -90,14 +91,17 @@ export function readDeadline(field: Field, nowMs: WallMs): TaskDeadline {
   return { atMs, policy: policy ?? TASK_DEFAULTS.deadlinePolicy };
 }
 
+/** Returns null for "none". */
+export function readInterval(field: Field, defaultMs: number): number | null {
+  if (field.json === 'none') return null;
+  const ms = field.absent ? defaultMs : readDuration(field);
+  if (ms < SECOND_MS) throw new Problem(`${field.name} must be at least one second, or "none".`);
+  return ms;
+}
+
 const CHECKPOINT = {
   folder: readSubfolder,
-  interval: (field) => {
-    if (field.json === 'none') return null;
-    const ms = field.absent ? TASK_DEFAULTS.checkpointIntervalMs : readDuration(field);
-    if (ms < SECOND_MS) throw new Problem(`${field.name} must be at least one second, or "none".`);
-    return ms;
-  },
+  interval: (field) => readInterval(field, TASK_DEFAULTS.checkpointIntervalMs),
   notify: (field): CheckpointSpec['notify'] => {
     if (field.absent || field.json === 'signal') return { by: 'signal' };
     if (field.json === 'none') return { by: 'none' };

@@ -13,7 +13,11 @@ import { type InputContext, TASK_DEFAULTS } from './task-input.js';
 import { readMiB } from './units.js';
 
 /** A flag, its help, and the form of its value, which is text by default. The last three forms are repeatable. */
-export type TaskFlag = readonly [usage: string, help: string, form?: 'number' | 'list' | 'variables' | 'secrets'];
+export type TaskFlag = readonly [
+  usage: string,
+  help: string,
+  form?: 'switch' | 'number' | 'list' | 'variables' | 'secrets',
+];
 
 export interface TaskOption {
   /** Validates the value that the user wrote, or supplies the default. */
@@ -43,10 +47,11 @@ function deadlineText({ deadline }: TaskSpec, nowMs: number): string | null {
   return `${timeText(deadline.atMs)} UTC, ${leftMs > 0 ? `in ${showSpan(leftMs)}` : 'past'}`;
 }
 
-function checkpointText({ checkpoint }: TaskSpec): string | null {
+function checkpointText({ checkpoint, suspend }: TaskSpec): string | null {
   if (checkpoint === null) return null;
   const when = checkpoint.intervalMs === null ? 'on request' : `every ${showSpan(checkpoint.intervalMs)}`;
-  return `${checkpoint.folder}, ${when} and after an interruption notice`;
+  if (suspend !== true) return `${checkpoint.folder}, ${when} and after an interruption notice`;
+  return `its memory and files, ${checkpoint.intervalMs === null ? '' : `${when} and `}after an interruption notice`;
 }
 
 /** The rows are in the order of the help. */
@@ -117,6 +122,20 @@ const OPTIONS = {
     },
     stored: 'checkpoint',
     shown: ['Saves', checkpointText],
+  },
+  suspend: {
+    read: (field) => (field.boolean(false) ? true : undefined),
+    flag: [
+      '--suspend',
+      'Continue a program without checkpoints on another node, from its memory (experimental).',
+      'switch',
+    ],
+    stored: 'suspend',
+    feature: 'suspend',
+  },
+  suspendInterval: {
+    read: (field) => input.readInterval(field, TASK_DEFAULTS.suspendIntervalMs),
+    flag: ['--suspend-interval <time>', 'Time between two saves of its memory, or none (default: 30m).'],
   },
   output: {
     read: optional(input.readSubfolder),

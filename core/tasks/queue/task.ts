@@ -38,6 +38,7 @@ export { MAX_SAVE_PROBLEM, type Usage } from './attempt-extras.js';
 
 /** The maximum number of executions that a lease lists. */
 export const MAX_ATTEMPTS = 50;
+export const MAX_RESTART_REASON = 400;
 export const DEFAULT_STOP_TIMEOUT_MS = 30_000;
 /** How many characters from the end of a task's output its lease keeps. */
 export const MAX_TAIL = 4_096;
@@ -140,6 +141,8 @@ const CHECKPOINT_REF = {
   progress,
   /** The computing time of all executions up to this checkpoint. */
   doneMs: duration,
+  /** For the image of a task with `suspend`, the fingerprint of the CPU that can continue it (see suspend/cpu.ts). */
+  cpu: optional((field) => field.text(/^[a-z0-9-]{1,64}$/, 'the fingerprint of a CPU')),
 } satisfies Readers;
 
 /** Refers to a complete checkpoint, whose manifest and files have all been uploaded. */
@@ -173,6 +176,8 @@ const TASK = {
   expectedMs: orNull(duration),
   deadline: orNull((field): TaskDeadline => field.kept(DEADLINE)),
   checkpoint: orNull((field): CheckpointSpec => field.kept(CHECKPOINT)),
+  /** If true, each checkpoint is an image of the task's processes and folders, and `checkpoint` has only its interval. */
+  suspend: optional((field) => field.boolean(false)),
   /** The folder with the results, inside the working folder. It is uploaded before the task counts as done. */
   output: optional(innerPath),
   /** How many failed executions are retried before the task fails. Interruptions do not count. */
@@ -241,6 +246,8 @@ const ATTEMPT = {
   share: (field) => field.number(0, 1),
   /** The computing time that a later execution had to repeat. */
   redoneMs: duration,
+  /** For a task with `suspend`, why this execution gave up an image, at its start or at its end. */
+  restartReason: optional((field) => field.text(/^[\s\S]{0,400}$/, `text of at most ${MAX_RESTART_REASON} characters`)),
   ...ATTEMPT_EXTRAS,
 } satisfies Readers;
 
@@ -338,3 +345,6 @@ export const taskResources = ({ cpus = 0, memoryMiB, gpuMemoryMiB, work }: TaskS
   gpus: gpuMemoryMiB > 0 ? 0 : (work.gpus ?? 0),
   gpuMemoryMiB,
 });
+
+/** True if a drain that can wait need not wait for the task. An image is lost if the next node has other libraries. */
+export const isMovable = ({ checkpoint, suspend }: TaskSpec): boolean => checkpoint !== null && suspend !== true;

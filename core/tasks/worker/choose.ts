@@ -24,6 +24,7 @@ import { acceptsTasks, type FreeResources, fits, freeResources, hasSpareCapacity
 import { fitsBeside, fitsOnEmptyNode } from './starvation.js';
 import type { WorkerState } from './state.js';
 import { log, scheduleIfFuture } from './step.js';
+import { canSuspend } from './suspend.js';
 
 /** If tasks need data, the worker considers this many more of them than it has slots, to find some with cached data. */
 const LOOKAHEAD = 4;
@@ -127,6 +128,8 @@ function buildShortlist(state: WorkerState, free: FreeResources): Shortlist {
       forgetQueuedTask(queue, key);
     } else if (status.type === 'reclaimable' && countConsecutiveLosses(status.lease) >= MAX_LOST) {
       failUnrecoverableTask(state, spec, status.observed, status.lease);
+    } else if (!canSuspend(state, spec)) {
+      log(state, 'debug', 'task-waits', { task: key, reason: 'This node cannot suspend tasks.' });
     } else if (!fits(spec, free)) {
       if (isStarving && starving === null && fitsOnEmptyNode(state, spec)) starving = spec;
     } else if (starving === null || fitsBeside(spec, free, starving)) {

@@ -191,7 +191,9 @@ function stopIfDue(state: WorkerState, task: OwnedTask, drain: Drain, evacuation
     if (scheduleIfFuture(state, stopMs)) return;
   }
   log(state, 'info', 'task-evacuated', { task: task.key, kind: evacuation.kind });
-  const timeoutMs = spec.checkpoint === null ? spec.stopTimeoutMs : saveTimeoutMs(spec.stopTimeoutMs);
+  const signalTimeoutMs = spec.checkpoint === null ? spec.stopTimeoutMs : saveTimeoutMs(spec.stopTimeoutMs);
+  // The stop timeout is about the program, and says nothing about the time that its image needs.
+  const timeoutMs = spec.suspend === true ? Number.POSITIVE_INFINITY : signalTimeoutMs;
   // A very large upload can push `killMs` into the past. The program then still gets the time that the plan gives it.
   const exitByMs = Math.min(windowEndMs(drain), Math.max(killMs, evacuation.stopByMs));
   stopProgram(state, task, 'drain', Math.min(timeoutMs, exitByMs - state.nowMs));

@@ -6,7 +6,6 @@
 import { invariant, mustExist } from '../../invariant.js';
 import { showSpan } from '../../text/format.js';
 import { after } from '../../time.js';
-import { MINUTE_MS } from '../../units.js';
 import { isQuietState } from '../queue/checkpoint-states.js';
 import { outputPrefix } from '../queue/keys.js';
 import { keepsCheckpoints, withLine } from '../queue/leases.js';
@@ -18,10 +17,8 @@ import { describeAttemptEnd, executionOutcome } from './program.js';
 import { isPastUploadDeadline, MAX_SAVE_MS, saveAfterExit } from './saves.js';
 import type { WorkerState } from './state.js';
 import { emit, executionId, log } from './step.js';
+import { EARLY_FAILURE_MS, hasFreeRestart, startsOver } from './suspend.js';
 import type { OwnedTask, ProgramExit } from './task-state.js';
-
-/** If a task fails within this time after resuming from an unconfirmed checkpoint, the checkpoint may be to blame. */
-const EARLY_FAILURE_MS = 10 * MINUTE_MS;
 
 const OLDER_STATE_NOTE =
   'The task failed soon after it resumed from a checkpoint without a marker, which may be incomplete. Its next execution starts from the older state in which the folder was quiet.';
@@ -122,14 +119,22 @@ function recordFailure(state: WorkerState, task: OwnedTask, lease: Lease, exit: 
   const { exitCode, signal, problem, isNodeProblem } = exit;
   // An unconfirmed checkpoint can have two states. If one may have caused the failure, the next attempt gets the other.
   const otherState = isCheckpointSuspect(task, exit) ? (task.origin?.otherState ?? null) : null;
-  const checkpoint = otherState ?? newestCheckpoint(task, lease);
+  const isRestart = startsOver(task, lease, exit);
+  const isFree = isNodeProblem || (isRestart && hasFreeRestart(lease));
+  const failures = lease.failures + (isFree ? 0 : 1);
+  const checkpoint = isRestart ? null : (otherState ?? newestCheckpoint(task, lease));
 
   let { tail } = exit;
   const explanation = explainFailure(task, exit);
   if (explanation !== null) tail = withLine(tail, explanation);
   if (otherState !== null) tail = withLine(tail, isQuietState(otherState) ? OLDER_STATE_NOTE : NEWER_STATE_NOTE);
+  if (isRestart) {
+    const next = failures > task.spec.retries ? '' : ` It starts over${isFree ? ', without using a retry' : ''}.`;
+    task.restartReason = `The program failed after it had continued from an image, which may be the cause.${next}`;
+    tail = withLine(tail, `synkti: ${task.restartReason}`);
+    emit(state, { type: 'note-task', ...executionId(task), text: task.restartReason });
+  }
 
-  const failures = lease.failures + (isNodeProblem ? 0 : 1);
   // Another execution would produce the same output, which could not be uploaded either.
   const isFinal = task.stopReason === 'time-limit' || (task.output === 'failed' && !isNodeProblem);
   const nextState = failures > task.spec.retries || isFinal ? 'failed' : 'free';

@@ -27,6 +27,7 @@ import { callPeer, respondToPeer } from './requests.js';
 import { hasUnsavedState, isPastUploadDeadline, saveAfterExit, uploadDeadlineMs } from './saves.js';
 import type { Drain, WorkerState } from './state.js';
 import { log, scheduleIfFuture } from './step.js';
+import { cpuOfImage } from './suspend.js';
 import type { OutgoingHandoff, OwnedTask } from './task-state.js';
 
 /** A task is offered to one peer at a time, and to no more peers once this many have refused it. */
@@ -94,6 +95,7 @@ function sendOffer(state: WorkerState, task: OwnedTask, receiver: PeerView, rese
     spec: task.spec,
     stateMiB: checkpointSizeMiB(task),
     keepMs: reservationMs,
+    ...cpuOfImage(state, task),
   };
   callPeer(state, { kind: 'other', owner: task }, receiver.address, offer, (response) => {
     // The offer was canceled meanwhile.

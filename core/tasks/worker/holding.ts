@@ -22,6 +22,7 @@
 import { invariant, mustExist } from '../../invariant.js';
 import { after, type MonoMs } from '../../time.js';
 import { logKey } from '../queue/keys.js';
+import { resumePoint } from '../queue/leases.js';
 import type { Lease } from '../queue/task.js';
 import { archiveTask } from './archive.js';
 import { handleClaimLost, handleClaimWon, reconcileOpenCheck } from './claim.js';
@@ -93,7 +94,7 @@ function startProgramIfReady(state: WorkerState, task: OwnedTask): void {
     return;
   }
   // Even a new lease can have expired, for example if this process was suspended. It must then be renewed first.
-  if (hasValidLease(state, task)) startProgram(state, task, task.leaseState.lease?.checkpoint ?? task.spec.resume);
+  if (hasValidLease(state, task)) startProgram(state, task, resumePoint(task.leaseState.lease, task.spec));
 }
 
 /** Stops the program if its lease expired a while ago and cannot be renewed, and eventually forgets the task. */

@@ -6,7 +6,15 @@ import { dominantShare, NO_RESOURCES } from '../../resources.js';
 import { instanceSize } from '../../scaling/instance-sizes.js';
 import type { WallMs } from '../../time.js';
 import { type AttemptEnd, closeAttempt, MAX_LOST, unclaimedLease, withLine } from '../queue/leases.js';
-import { type Attempt, type Lease, MAX_ATTEMPTS, type TaskSpec, taskKey, taskResources } from '../queue/task.js';
+import {
+  type Attempt,
+  type Lease,
+  MAX_ATTEMPTS,
+  MAX_RESTART_REASON,
+  type TaskSpec,
+  taskKey,
+  taskResources,
+} from '../queue/task.js';
 import type { WorkerOptions, WorkerState } from './state.js';
 
 /** When a lease has too many attempts, this many of the oldest are kept along with the newest. */
@@ -67,9 +75,13 @@ export function changedLease(state: WorkerState, lease: Lease, change: LeaseChan
 
 /** The next holder clears the lease's `saveProblem`, so an attempt that loses work keeps its own. */
 function withOwnExtras(state: WorkerState, lease: Lease, end: AttemptEnd | null): readonly Attempt[] {
-  const { usage, fencingToken, saves } = state.tasks.get(taskKey(lease)) ?? {};
+  const { usage, fencingToken, saves, restartReason } = state.tasks.get(taskKey(lease)) ?? {};
   const saveProblem = end !== null && end.redoneMs > 0 ? saves?.problem : null;
-  const extras = { ...(usage && { usage }), ...(saveProblem && { saveProblem }) };
+  const extras = {
+    ...(usage && { usage }),
+    ...(saveProblem && { saveProblem }),
+    ...(restartReason && { restartReason: restartReason.slice(0, MAX_RESTART_REASON) }),
+  };
   return lease.attempts.map((attempt) => (attempt.fencingToken === fencingToken ? { ...attempt, ...extras } : attempt));
 }
 

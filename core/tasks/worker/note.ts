@@ -31,6 +31,9 @@ function readMessage(field: Field, text: string): PeerMessage {
         spec: taskSpec(field.at('spec')),
         stateMiB: field.at('stateMiB').integer(0, BOUNDS.memoryMiB),
         keepMs: field.at('keepMs').integer(0, HOUR_MS),
+        ...(field.at('cpu').absent
+          ? {}
+          : { cpu: field.at('cpu').text(/^[a-z0-9-]{1,64}$/, 'the fingerprint of a CPU') }),
       };
     case 'accept':
     case 'taking':

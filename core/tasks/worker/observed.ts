@@ -13,6 +13,7 @@ import { countConsecutiveLosses } from '../queue/leases.js';
 import { type Lease, taskKey } from '../queue/task.js';
 import type { ObservedLease, ObservedSpec, QueueView } from './queue-state.js';
 import type { WorkerState } from './state.js';
+import { cpuWaitMs } from './suspend.js';
 import { failureBackoffMs, S3_CLOCK_RESOLUTION_MS } from './timings.js';
 
 /**
@@ -20,7 +21,8 @@ import { failureBackoffMs, S3_CLOCK_RESOLUTION_MS } from './timings.js';
  * - reclaimable: its lease is free or has expired.
  * - needs-read: its lease may be free or expired, but only its content can tell.
  * - finished: the task is over, but whoever ended it has not archived it in time.
- * - unavailable: another node holds the task, or it is backing off after a failure, at least until `untilMs`.
+ * - unavailable: another node holds the task, it is backing off after a failure, or it waits for a node with another
+ *   CPU, at least until `untilMs`.
  * - invalid: its lease cannot be parsed.
  */
 type ClaimStatus =
@@ -36,13 +38,15 @@ export function claimStatus(state: WorkerState, key: string): ClaimStatus {
   const ageMs = leaseAgeMs(state, observed);
 
   if (lease?.state === 'free') {
-    const waitMs = failureBackoffMs(state.timings, lease.failures + countConsecutiveLosses(lease)) - ageMs;
+    const backoffMs = failureBackoffMs(state.timings, lease.failures + countConsecutiveLosses(lease));
+    const waitMs = Math.max(backoffMs, cpuWaitMs(state, lease.checkpoint)) - ageMs;
     if (waitMs > 0) return { type: 'unavailable', untilMs: after(state.nowMs, waitMs) };
     return { type: 'reclaimable', observed, lease };
   }
   if (lease === null && observed.looksFree === true) return { type: 'needs-read' };
 
-  const maxAgeMs = state.options.workload.leaseMs + S3_CLOCK_RESOLUTION_MS;
+  const otherCpuMs = lease?.state === 'held' ? cpuWaitMs(state, lease.checkpoint) : 0;
+  const maxAgeMs = state.options.workload.leaseMs + S3_CLOCK_RESOLUTION_MS + otherCpuMs;
   if (ageMs <= maxAgeMs) return { type: 'unavailable', untilMs: after(state.nowMs, maxAgeMs - ageMs + 1) };
   if (lease === null) return { type: 'needs-read' };
   return { type: lease.state === 'held' ? 'reclaimable' : 'finished', observed, lease };

@@ -38,7 +38,7 @@ export type WorkerEvent =
   /** A peer's response to the `ask` effect with this ID, or null if none arrived in time. */
   | { readonly type: 'answered'; readonly id: number; readonly note: PeerMessage | null }
   /** The task's program has started. */
-  | ({ readonly type: 'task-started'; readonly origin?: CheckpointOrigin } & ExecutionId)
+  | ({ readonly type: 'task-started'; readonly origin?: CheckpointOrigin; readonly restart?: Restart } & ExecutionId)
   /**
    * The program has ended or could not start. In the second case, `exitCode` is null and `problem` gives the cause.
    * `tail` is the end of the program's output.
@@ -104,6 +104,14 @@ export interface CheckpointOrigin {
   readonly otherState: CheckpointRef | null;
 }
 
+/** The host could not continue the image of a task with `suspend`. */
+export interface Restart {
+  /** The older image that it continued instead, or null if the task started over. */
+  readonly from: CheckpointRef | null;
+  /** Whole sentences for the user. */
+  readonly reason: string;
+}
+
 /** Identifies an execution of a task on this node. */
 export interface ExecutionId {
   /** The task key, `id.run`. */
@@ -161,8 +169,11 @@ export type WorkerEffect =
     }
   /** Notifies the task of a drain, as `checkpoint.notify` specifies. `task-not-notified` follows if that fails. */
   | ({ readonly type: 'notify-task'; readonly deadlineMs: WallMs } & ExecutionId)
-  /** Sends SIGTERM now and SIGKILL after the timeout. Repeating it only shortens the timeout. `task-ended` follows. */
-  | ({ readonly type: 'stop-task'; readonly timeoutMs: number } & ExecutionId)
+  /**
+   * Sends SIGTERM now and SIGKILL after the timeout. Repeating it only shortens the timeout. `task-ended` follows. With
+   * `suspends`, the host writes an image for the final save in place of sending SIGTERM.
+   */
+  | ({ readonly type: 'stop-task'; readonly timeoutMs: number; readonly suspends?: true } & ExecutionId)
   /**
    * Uploads the checkpoint folder: new contents first, then the manifest. `saved` or `save-failed` follows by `byMs`.
    * If the task uses checkpoint markers, the upload contains the state at the latest marker. After `task-ended`, it
@@ -193,7 +204,7 @@ export type WorkerEffect =
       readonly work: number;
       /** True if a task would miss its deadline on spot, so empty slots should use on-demand capacity for now. */
       readonly onDemandRequested: boolean;
-      /** The number of tasks that would lose their work in a drain, because they have no checkpoint folder. */
+      /** The number of tasks that would lose their work in a drain, because they have no checkpoint folder, or may lose it. */
       readonly immovableTasks: number;
     }
   /** Reports a change in whether this node can run tasks: see node-problem.ts. */
@@ -262,6 +273,8 @@ export type PeerMessage =
       readonly stateMiB: number;
       /** How long the receiver should keep the reservation. */
       readonly keepMs: number;
+      /** For a task with `suspend`, the fingerprint of the sender's CPU. */
+      readonly cpu?: string;
     }
   | { readonly type: 'accept'; readonly task: string }
   | { readonly type: 'refuse'; readonly task: string; readonly reason: string }

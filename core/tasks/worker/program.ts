@@ -7,7 +7,7 @@ import type { CheckpointRef, Lease } from '../queue/task.js';
 import { addCachedData, cacheableFolders } from './cached-data.js';
 import { hasValidLease } from './lease-writes.js';
 import { clearNodeProblem, recordNodeProblem } from './node-problem.js';
-import type { CheckpointOrigin, WorkerEvent } from './port.js';
+import type { WorkerEvent } from './port.js';
 import type { WorkerState } from './state.js';
 import { emit, executionId, log } from './step.js';
 import type { OwnedTask, ProgramExit, StopReason } from './task-state.js';
@@ -47,7 +47,8 @@ export function stopProgram(state: WorkerState, task: OwnedTask, reason: StopRea
   const killMs = after(state.nowMs, graceMs);
   if (task.termination !== null && task.termination.killMs <= killMs) return;
   task.termination = { atMs: task.termination?.atMs ?? state.nowMs, killMs };
-  emit(state, { type: 'stop-task', ...executionId(task), timeoutMs: graceMs });
+  const suspends = task.spec.suspend === true && (task.stopReason === 'drain' || task.stopReason === 'time-limit');
+  emit(state, { type: 'stop-task', ...executionId(task), timeoutMs: graceMs, ...(suspends && { suspends }) });
 }
 
 /** Removes a task and its working folder from this node, which frees its resources for another claim. */
@@ -87,12 +88,20 @@ export function nextPeriodicSaveMs(state: WorkerState, task: OwnedTask): MonoMs 
   return intervalMs === null ? NEVER : after(state.nowMs, intervalMs);
 }
 
-export function handleProgramStarted(state: WorkerState, task: OwnedTask, origin: CheckpointOrigin | null): void {
+export function handleProgramStarted(
+  state: WorkerState,
+  task: OwnedTask,
+  { origin, restart }: WorkerEvent & { readonly type: 'task-started' },
+): void {
   // The event is a duplicate, or it arrived after the program's exit.
   if (task.program !== 'starting') return;
   task.program = 'running';
   task.startedMs = state.nowMs;
-  task.origin = origin;
+  task.origin = origin ?? null;
+  if (restart !== undefined) {
+    task.restoredFrom = restart.from;
+    task.restartReason = restart.reason;
+  }
   task.saves.dueMs = nextPeriodicSaveMs(state, task);
   state.cachedData = addCachedData(state.cachedData, cacheableFolders(task.spec));
   clearNodeProblem(state, task);

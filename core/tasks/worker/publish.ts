@@ -1,6 +1,7 @@
 /** Publishes the worker's part of this node's gossip record. Peers use it to steal tasks and to plan handoffs. */
 import { after } from '../../time.js';
 import { SECOND_MS } from '../../units.js';
+import { isMovable } from '../queue/task.js';
 import { acceptsTasks, freeResources } from './resources.js';
 import type { Capacity, WorkerState } from './state.js';
 import { emit, scheduleIfFuture } from './step.js';
@@ -18,7 +19,7 @@ export function reconcilePublish(state: WorkerState): void {
     cachedData: state.cachedData,
     work: state.newestTaskAt,
     onDemandRequested: state.onDemand.isRequested,
-    immovableTasks: [...state.tasks.values()].filter(({ spec }) => spec.checkpoint === null).length,
+    immovableTasks: [...state.tasks.values()].filter(({ spec }) => !isMovable(spec)).length,
   };
   const json = JSON.stringify(record);
   if (lastPublished?.json === json) return;

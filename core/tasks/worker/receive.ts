@@ -47,6 +47,7 @@ export function handleOffer(
   const refuse = (reason: string): PeerMessage => ({ type: 'refuse', task: key, reason });
   if (!acceptsTasks(state)) return refuse('leaving');
   if (state.tasks.has(key)) return refuse('already on this node');
+  if (offer.cpu !== undefined && offer.cpu !== state.options.cpu) return refuse('another CPU');
   const existing = state.reservations.get(key);
   if (existing === undefined) {
     if (state.reservations.size >= MAX_RESERVATIONS || !fits(spec, freeResources(state))) return refuse('no room');

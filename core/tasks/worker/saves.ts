@@ -17,6 +17,7 @@ import type { WorkerEvent } from './port.js';
 import { nextPeriodicSaveMs, workDoneMs } from './program.js';
 import type { Drain, WorkerState } from './state.js';
 import { emit, executionId, log, scheduleIfFuture } from './step.js';
+import { cpuOfImage } from './suspend.js';
 import type { CheckpointUpload, OwnedTask } from './task-state.js';
 
 /** How long an upload may take when the node is not draining. */
@@ -53,8 +54,10 @@ const canStartRegularSave = (state: WorkerState, task: OwnedTask): boolean =>
  * Checks whether the folder may hold a state that is worth saving. Once a task has used its marker, in this execution
  * or in an earlier one, only marked states count as consistent.
  */
-export function hasUnsavedState({ spec, saves, origin, startedMs, output }: OwnedTask): boolean {
+export function hasUnsavedState({ spec, saves, origin, startedMs, output, exit, stopReason }: OwnedTask): boolean {
   if (spec.checkpoint === null || startedMs === null || saves.isFinalSaveOver) return false;
+  // A program that has ended by itself has no image.
+  if (spec.suspend === true && exit !== null && stopReason === null) return false;
   // A program that has succeeded has left a consistent folder, with or without a marker.
   if (output !== null) return true;
   return saves.markerMs === null ? origin?.isConfirmed !== true : !saves.isMarkerSaved;
@@ -137,6 +140,7 @@ export function handleSaved(
   saves.lastUploadedBytes = sentBytes;
   saves.uncommitted = {
     ...checkpoint,
+    ...cpuOfImage(state, task),
     progress: checkpoint.progress ?? saves.progress,
     doneMs: Math.round(savedWorkMs(task, upload, stateDoneMs)),
   };
@@ -186,7 +190,8 @@ export function handleSaveFailed(state: WorkerState, task: OwnedTask, reason: st
   if (upload.isFinal && (isBlocked || state.drain === null)) {
     saves.isFinalSaveOver = true;
     // The end of the output was read when the program exited, and only a longer log is uploaded from the disk.
-    const text = `The last state of the checkpoint folder is not saved: ${problem}.`;
+    const what = task.spec.suspend === true ? 'the program' : 'the checkpoint folder';
+    const text = `The last state of ${what} is not saved: ${problem}.`;
     if (task.exit !== null) task.exit = { ...task.exit, tail: withLine(task.exit.tail, `synkti: ${text}`) };
     emit(state, { type: 'note-task', ...executionId(task), text });
   }

@@ -41,6 +41,8 @@ export interface WorkerOptions {
   readonly preset: 'lan' | 'local';
   /** Digests of the data that an earlier agent process left in the cache. */
   readonly cachedData?: readonly string[];
+  /** The fingerprint of this node's CPU. It is absent if the node cannot suspend tasks. */
+  readonly cpu?: string | undefined;
   /** An extra check before each claim. Without it, any task that fits may start. */
   readonly admit?: Admission;
 }

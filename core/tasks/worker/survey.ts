@@ -7,7 +7,7 @@ import type { Resources } from '../../resources.js';
 import { MAX_PLANNED_TASKS, type PlacedTask, type TaskDemand, taskNeed } from '../../scaling/demand.js';
 import { after, earliest } from '../../time.js';
 import type { OpenEntry } from '../queue/keys.js';
-import { taskKey } from '../queue/task.js';
+import { isMovable, taskKey } from '../queue/task.js';
 import { readLease, readSpec } from './choose.js';
 import { claimStatus, findSpec } from './observed.js';
 import { acceptsTasks, totalResources } from './resources.js';
@@ -53,7 +53,7 @@ function collectDemand(state: WorkerState): TaskDemand | null {
     const { spec } = observed;
     if (spec === null) continue;
     if (place === 'waiting') waiting.push(taskNeed(spec));
-    else running.push({ need: taskNeed(spec), node: place.node, isMovable: spec.checkpoint !== null });
+    else running.push({ need: taskNeed(spec), node: place.node, isMovable: isMovable(spec) });
   }
   if (reads > 0) return null;
   const open = new Set(queue.entries.map(taskKey));

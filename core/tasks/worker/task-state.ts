@@ -26,6 +26,8 @@ export interface OwnedTask {
   restoredFrom: CheckpointRef | null;
   /** What the host found out about that checkpoint. It is null until the program runs, and if nothing was restored. */
   origin: CheckpointOrigin | null;
+  /** Why this execution of a task with `suspend` gave up an image. Each write of the lease records it. */
+  restartReason?: string;
   /** How the program ended, or null if it has not. */
   exit: ProgramExit | null;
   /** What the program has used. It is absent until the host reports it, and each write of the lease records it. */

@@ -230,7 +230,7 @@ function handleTaskEvent(state: WorkerState, event: TaskEvent): void {
   if (task === undefined || task.fencingToken !== event.fencingToken) return;
   switch (event.type) {
     case 'task-started':
-      handleProgramStarted(state, task, event.origin ?? null);
+      handleProgramStarted(state, task, event);
       return;
     case 'task-ended':
       handleProgramEnded(state, task, event);

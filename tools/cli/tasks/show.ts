@@ -4,7 +4,7 @@ import { isOutputLost, OUTPUT_LOST, outputUriOf } from '../../../aws/tasks/outpu
 import { endedMs, isFinal, type TaskView } from '../../../aws/tasks/view.js';
 import type { NoticeWarning } from '../../../core/tasks/notice-fit.js';
 import { isQuietState } from '../../../core/tasks/queue/checkpoint-states.js';
-import { keepsCheckpoints } from '../../../core/tasks/queue/leases.js';
+import { keepsCheckpoints, resumePoint } from '../../../core/tasks/queue/leases.js';
 import type { Attempt, TaskSpec, TaskWork } from '../../../core/tasks/queue/task.js';
 import { optionFacts } from '../../../core/tasks/queue/task-options.js';
 import { totalUsage } from '../../../core/tasks/usage.js';
@@ -54,7 +54,7 @@ export function showText(
   facts.push(...outputFacts(task, spec, bucket));
   const progress = lease?.progress ?? lease?.checkpoint?.progress ?? null;
   if (progress !== null && task.state !== 'done') facts.push(['Progress', showPercent(progress)]);
-  const checkpoint = lease?.checkpoint ?? spec?.resume ?? null;
+  const checkpoint = resumePoint(lease, { resume: spec?.resume ?? null });
   if (checkpoint !== null && (task.state !== 'done' || keepsCheckpoints(lease?.output))) {
     const share = checkpoint.progress === null ? '' : ` at ${showPercent(checkpoint.progress)}`;
     const which = isQuietState(checkpoint) ? ' (the older, quiet state)' : '';
@@ -84,16 +84,11 @@ export function showText(
 /** Says why work was repeated, for the latest executions whose node has recorded that. */
 const lossFacts = (attempts: readonly Attempt[]): Fact[] =>
   attempts
-    .flatMap(({ fencingToken, saveProblem }): Fact[] =>
-      saveProblem === undefined
-        ? []
-        : [
-            [
-              '',
-              `Execution ${fencingToken} could not save its checkpoint: ${printable(saveProblem.replace(/\s+/g, ' '))}`,
-            ],
-          ],
-    )
+    .flatMap(({ fencingToken, saveProblem, restartReason }) => [
+      ...(restartReason === undefined ? [] : [`Execution ${fencingToken}: ${restartReason}`]),
+      ...(saveProblem === undefined ? [] : [`Execution ${fencingToken} could not save its checkpoint: ${saveProblem}`]),
+    ])
+    .map((text): Fact => ['', printable(text.replace(/\s+/g, ' '))])
     .slice(-3);
 
 function endOf({ state, lease }: TaskView): string {

@@ -127,7 +127,9 @@ async function send(
 
 /** Users expect to find the files of their last checkpoint. Returns an empty text if no task needs the note. */
 function deletionNote(tasks: readonly TaskSpec[], isFile: boolean): string {
-  const affected = tasks.filter(({ checkpoint, output }) => checkpoint !== null && output === undefined);
+  const affected = tasks.filter(
+    ({ checkpoint, output, suspend }) => checkpoint !== null && output === undefined && suspend !== true,
+  );
   const folder = affected[0]?.checkpoint?.folder;
   if (folder === undefined) return '';
   const which =

@@ -2,6 +2,7 @@
 
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { isFinal, type TaskView } from '../../../aws/tasks/view.js';
+import { resumePoint } from '../../../core/tasks/queue/leases.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { wallMs } from '../../../core/time.js';
@@ -22,7 +23,7 @@ export async function nextRun(
   if (state === 'done' && !options.fromStart) {
     throw new UserError(`Task "${id}" is already done. To run it again from the start, add --from-start.`);
   }
-  const resume = options.fromStart ? null : (lease?.checkpoint ?? spec.resume);
+  const resume = options.fromStart ? null : resumePoint(lease, spec);
   if (resume !== null) {
     const { entries } = await store.list(resume.manifest);
     if (!entries.some(({ key }) => key === resume.manifest)) {

@@ -12,7 +12,8 @@ export const TASK_FLAGS: readonly TaskFlag[] = TASK_OPTIONS.flatMap(([, { flag, 
   flag === undefined ? [] : [flag, ...Object.values(parts)],
 );
 
-export const isRepeatable = ([, , form]: TaskFlag): boolean => form !== undefined && form !== 'number';
+export const isRepeatable = ([, , form]: TaskFlag): boolean =>
+  form !== undefined && form !== 'number' && form !== 'switch';
 
 const flagName = ([usage]: TaskFlag): string => usage.replace(/ .*/, '');
 
@@ -59,6 +60,7 @@ function readFlag(flag: TaskFlag, flags: TaskFlags): unknown {
       return Object.fromEntries(list.map(readVariable));
     case 'secrets':
       return Object.fromEntries(list.map(readSecret));
+    case 'switch':
     case undefined:
       return value;
   }

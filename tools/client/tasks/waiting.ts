@@ -14,6 +14,7 @@ import { type TaskSpec, taskResources } from '../../../core/tasks/queue/task.js'
 import {
   type SlotFacts,
   type WaitFacts,
+  type WaitingTask,
   type WaitReason,
   whyBlocked,
   whyWaiting,
@@ -50,6 +51,7 @@ export interface QueuePlace {
   readonly spec: TaskSpec | null;
   readonly waitedMs: number;
   readonly ahead: number;
+  readonly suspend?: WaitingTask['suspend'];
 }
 
 export const explainWait = ({ spec, ...place }: QueuePlace, room: Room, facts: WaitFacts): WaitReason =>
@@ -75,7 +77,11 @@ export async function readWaitReason(
     blocked === undefined &&
     (priority === task.priority ? submittedMs < task.submittedMs : priority > task.priority);
   const waitedMs = nowMs - (task.lease?.attempts.at(-1)?.endedMs ?? task.submittedMs);
-  return explainWait({ spec: taskSpec, waitedMs, ahead: tasks.filter(isAhead).length }, room, facts);
+  const { attempts = [], checkpoint } = task.lease ?? {};
+  const imageType =
+    attempts.find(({ fencingToken }) => fencingToken === checkpoint?.fencingToken)?.instanceType ?? null;
+  const suspend = taskSpec?.suspend === true ? { imageType } : undefined;
+  return explainWait({ spec: taskSpec, suspend, waitedMs, ahead: tasks.filter(isAhead).length }, room, facts);
 }
 
 async function readSlots(session: Session, spec: Spec): Promise<Pick<WaitFacts, 'spec' | 'slots'>> {

@@ -2,7 +2,7 @@
 import { withExtras } from '../../../../core/tasks/queue/attempt-extras.js';
 import { leaseKey, manifestKey, openKey } from '../../../../core/tasks/queue/keys.js';
 import type { Lease, TaskSpec } from '../../../../core/tasks/queue/task.js';
-import type { CheckpointOrigin, WorkerEffect, WorkerEvent } from '../../../../core/tasks/worker/port.js';
+import type { CheckpointOrigin, Restart, WorkerEffect, WorkerEvent } from '../../../../core/tasks/worker/port.js';
 import type { Capacity } from '../../../../core/tasks/worker/state.js';
 import { wallMs } from '../../../../core/time.js';
 import { ModelS3 } from '../../../dst/tasks/s3.js';
@@ -10,7 +10,7 @@ import { Bench, EPOCH, OPTIONS, task } from './bench.js';
 
 type Ended = Partial<Extract<WorkerEvent, { type: 'task-ended' }>>;
 
-type NodeSize = Partial<Capacity> & { maxTasks?: number };
+type NodeSize = Partial<Capacity> & { maxTasks?: number; cpu?: string };
 
 const MAX_EFFECTS = 5_000;
 
@@ -20,10 +20,17 @@ export class Scene {
   readonly spec: TaskSpec;
   /** What the host reports about the checkpoint of each execution that it starts. */
   origin: CheckpointOrigin | undefined;
+  /** What it reports about an image that it could not continue. */
+  restart: Restart | undefined;
   #seen = 0;
 
-  constructor(change: Partial<TaskSpec> = {}, origin?: CheckpointOrigin, { maxTasks = 2, ...room }: NodeSize = {}) {
-    this.bench = new Bench({ workload: { ...OPTIONS.workload, maxTasks }, capacity: { ...OPTIONS.capacity, ...room } });
+  constructor(
+    change: Partial<TaskSpec> = {},
+    origin?: CheckpointOrigin,
+    { maxTasks = 2, cpu, ...room }: NodeSize = {},
+  ) {
+    const workload = { ...OPTIONS.workload, maxTasks, suspend: { cpuWaitMs: 900_000 } };
+    this.bench = new Bench({ workload, capacity: { ...OPTIONS.capacity, ...room }, cpu });
     const checkpoint = { folder: 'state', intervalMs: 600_000, notify: { by: 'signal' } } as const;
     this.spec = task('a', { expectedMs: null, stopTimeoutMs: 30_000, checkpoint, ...change });
     this.origin = origin;
@@ -64,7 +71,13 @@ export class Scene {
       } else if (effect?.type === 'run-task') {
         const { spec, fencingToken } = effect;
         const origin = this.origin === undefined ? {} : { origin: this.origin };
-        this.bench.send({ type: 'task-started', task: `${spec.id}.${spec.run}`, fencingToken, ...origin });
+        this.bench.send({
+          type: 'task-started',
+          task: `${spec.id}.${spec.run}`,
+          fencingToken,
+          ...origin,
+          ...(this.restart && { restart: this.restart }),
+        });
       }
     }
   }

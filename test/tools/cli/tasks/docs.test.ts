@@ -61,8 +61,9 @@ it('has examples that can be submitted', () => {
 });
 
 it('has the variables that the agent sets', () => {
-  const source = readFileSync(join(ROOT, 'agent/tasks/execution-program.ts'), 'utf8');
-  const set = [...source.matchAll(/\b(SYNKTI_[A-Z_]+):/g)].map(([, name]) => name ?? '');
+  const files = ['agent/tasks/execution-program.ts', 'agent/tasks/suspend/start.ts'];
+  const source = files.map((file) => readFileSync(join(ROOT, file), 'utf8')).join('\n');
+  const set = [...source.matchAll(/\b(SYNKTI_[A-Z_]+):(?! undefined)/g)].map(([, name]) => name ?? '');
   expect(
     table('Variable')
       .flatMap(([name = '']) => names(name))

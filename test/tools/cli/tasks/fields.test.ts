@@ -69,8 +69,9 @@ describe('the fields of a task file', () => {
     const lines: Readonly<Record<string, unknown>>[] = [
       { command: ['a'], ...shared, ...times, checkpoint: 'ck', output: 'out', ...folder },
       { image: 'a', args: ['b'], gpus: 1, cpus: 2, after: 'c' },
+      { command: ['a'], suspend: true, suspendInterval: '1h' },
     ];
-    expect(lines.flatMap(Object.keys).sort()).toEqual(without('count', 'array'));
+    expect([...new Set(lines.flatMap(Object.keys))].sort()).toEqual(without('count', 'array'));
     const readers = readFileSync(join(import.meta.dirname, '../../../../core/tasks/queue/task.ts'), 'utf8');
     for (const line of lines) {
       const task = taskFrom(line, 'x', context());

@@ -1,0 +1,8 @@
+/** What an execution and its monitor need from checkpoint.ts, or from suspend/images.ts for a task with `suspend`. */
+import type { Checkpoints } from './checkpoint.js';
+
+export interface Saver
+  extends Pick<Checkpoints, 'usesMarkers' | 'prune' | 'measure' | 'close'>,
+    Partial<Pick<Checkpoints, 'onMarkerReplaced' | 'onNodeDraining' | 'onProgramEnded' | 'onProgramSucceeded'>> {
+  save(seq: number, deadlineMs: number): ReturnType<Checkpoints['save']>;
+}

@@ -1,0 +1,66 @@
+/**
+ * Runs CRIU in a task's sandbox, as the task's user. The task can change its image, and the image decides what CRIU
+ * does. A restore therefore has only CAP_CHECKPOINT_RESTORE, with which it can choose process IDs in that sandbox.
+ */
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { ProcessFacts } from '../../../core/tasks/suspend/facts.js';
+import { capture } from './command.js';
+import { MEMORY_FOLDER } from './files.js';
+import { CAPABILITY, type Place, ROOT_PID, type Sandbox, VISIBLE_CRIU, VISIBLE_HOME } from './sandbox.js';
+
+const MEMORY = `${VISIBLE_HOME}/${MEMORY_FOLDER}`;
+const LAST_PID_FILE = '/proc/sys/kernel/ns_last_pid';
+const OPTIONS = `--unprivileged --no-default-config -v1 --images-dir ${MEMORY} --cpu-cap=fpu,ins --file-locks --tcp-close --manage-cgroups=ignore`;
+
+const programOf = ({ bundle }: Place): string => (bundle === null ? 'criu' : `${VISIBLE_CRIU}/criu`);
+
+/** Each table of System V objects has a line with its headings. */
+const DUMP_SCRIPT = `rm -rf ${MEMORY}
+mkdir ${MEMORY}
+"$1" dump ${OPTIONS} --tree ${ROOT_PID} --leave-stopped --link-remap --ghost-limit 1G --external "$2" >&2
+if [ "$(cat /proc/sysvipc/* | wc -l)" -gt 3 ]; then echo 'the program uses System V IPC' >&2; exit 1; fi
+cat ${LAST_PID_FILE}`;
+
+/** Writes the processes into the image, and leaves them stopped. Returns the namespace's last process ID. */
+export async function dumpProcesses(
+  sandbox: Sandbox,
+  place: Place,
+  logId: string,
+  signal: AbortSignal,
+): Promise<number> {
+  const capabilities = [CAPABILITY.checkpointRestore, CAPABILITY.ptrace];
+  const command = sandbox.enter(DUMP_SCRIPT, [programOf(place), logId], capabilities);
+  const lastPid = await capture(command, { signal }).catch((error: Error) => {
+    // linkat(2) would need CAP_DAC_READ_SEARCH, with which a dump could read the files of others.
+    if (!error.message.includes('link_remap')) throw error;
+    throw new Error(
+      'CRIU cannot link a file that the program uses under a deleted name. Semaphores need Linux 6.10 for that',
+    );
+  });
+  return Number(lastPid);
+}
+
+const HOOK = 'node/before-resume';
+
+/** The restored processes would keep a pipe for CRIU's messages open, so these go through a file. */
+const RESTORE_SCRIPT = `"$1" restore ${OPTIONS} --restore-detached --inherit-fd "fd[3]:$2" --action-script ${VISIBLE_HOME}/${HOOK} \\
+  </dev/null >${MEMORY}/restore.log 2>&1 || { cat ${MEMORY}/restore.log >&2; exit 1; }`;
+
+/** Resolves once the processes run. The descriptor is that of the task's log on this node. */
+export async function restoreProcesses(
+  sandbox: Sandbox,
+  place: Place,
+  { logId, lastPid }: ProcessFacts,
+  options: { readonly fd: number; readonly signal: AbortSignal },
+): Promise<void> {
+  // New processes would otherwise get low IDs, which the next restore needs for CRIU, or IDs that name earlier files.
+  const hook = `#!/bin/sh\n[ "$CRTOOLS_SCRIPT_ACTION" != pre-resume ] || echo ${lastPid} > ${LAST_PID_FILE}\n`;
+  await writeFile(join(place.home, HOOK), hook, { mode: 0o755 });
+  await capture(sandbox.enter(RESTORE_SCRIPT, [programOf(place), logId], [CAPABILITY.checkpointRestore]), options);
+}
+
+/** Makes the next two processes of a new sandbox get the ID of the image's root and the one before it. */
+export async function reserveLowPids(sandbox: Sandbox): Promise<void> {
+  await capture(sandbox.enter(`(echo ${ROOT_PID - 2} > ${LAST_PID_FILE})`, [], [CAPABILITY.checkpointRestore]));
+}

@@ -1,0 +1,111 @@
+/** Saves the images of a running task: it dumps the program, and uploads the result as an ordinary checkpoint. */
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { CheckpointRef } from '../../../core/tasks/queue/task.js';
+import { type ImageFacts, type ProcessFacts, writeImageFacts } from '../../../core/tasks/suspend/facts.js';
+import { messageOf } from '../../../core/text/error-message.js';
+import { showBytes } from '../../../core/text/format.js';
+import { blocked, type Checkpoints, type SaveResult } from '../checkpoint.js';
+import { readDiskSpace } from '../disk-space.js';
+import type { Saver } from '../saver.js';
+import { IMAGE_FOLDER, type TaskFiles } from './files.js';
+import type { SuspendableProcess } from './process.js';
+
+export const FACTS_FILE = `${IMAGE_FOLDER}/facts.json`;
+
+interface ImagesOptions {
+  readonly home: string;
+  readonly process: SuspendableProcess;
+  readonly files: TaskFiles;
+  /** Uploads the image folder. */
+  readonly checkpoints: Checkpoints;
+  /** The facts that are the same for all images of this execution. */
+  readonly facts: Omit<ImageFacts, keyof ProcessFacts>;
+  readonly freeUpSpace: (bytes: number) => Promise<void>;
+  readonly onDumped: (dump: { readonly last: boolean; readonly dumpMs: number }) => void;
+  /** Cancels a dump. */
+  readonly signal: AbortSignal;
+}
+
+export class Images implements Saver {
+  /** No state of the folders needs to be caught in time, so the monitor can measure rarely. */
+  readonly usesMarkers = true;
+  readonly #options: ImagesOptions;
+  /** Resolves when the last dump or upload has finished. They all use one folder. It never rejects. */
+  #queueTail: Promise<unknown> = Promise.resolve();
+  /** Cancels the upload of a regular image, whose folder and bandwidth the last image needs. */
+  readonly #regularUploads = new AbortController();
+  /** Resolves to null if the last image is complete, and otherwise to the reason. It is null until the stop. */
+  #lastDump: Promise<string | null> | null = null;
+
+  constructor(options: ImagesOptions) {
+    this.#options = options;
+    // Nothing writes into the image folder during an upload.
+    options.checkpoints.onProgramEnded();
+    // The folder may still have the image that the program continues.
+    void this.#enqueue(() => options.files.removeImage()).catch(() => {});
+    options.process.onStop = async () => {
+      this.#regularUploads.abort();
+      this.#lastDump ??= this.#enqueue(() => this.#dump(true));
+      return (await this.#lastDump) === null;
+    };
+  }
+
+  save(seq: number, deadlineMs: number): Promise<SaveResult> {
+    const { checkpoints, files } = this.#options;
+    const lastDump = this.#lastDump;
+    return this.#enqueue(async () => {
+      const problem = await (lastDump ?? this.#dump(false));
+      if (problem !== null) return blocked(problem);
+      if (lastDump !== null) return checkpoints.save(seq, deadlineMs);
+      const result = await checkpoints.save(seq, deadlineMs, this.#regularUploads.signal);
+      await files.removeImage().catch(() => {});
+      return result;
+    });
+  }
+
+  prune(keep: readonly CheckpointRef[]): Promise<void> {
+    return this.#options.checkpoints.prune(keep);
+  }
+
+  async measure(): ReturnType<Saver['measure']> {
+    const { files, process } = this.#options;
+    const { memoryBytes } = process;
+    // The listing fails if the program deletes a folder at the same time.
+    const sizes = await files.measure().catch(() => null);
+    return sizes && { bytes: sizes.bytes + memoryBytes, changedBytes: sizes.changedBytes + memoryBytes };
+  }
+
+  async close(): Promise<void> {
+    this.#regularUploads.abort();
+    await this.#options.checkpoints.close();
+    await this.#queueTail;
+  }
+
+  /** Resolves to null if the image folder is complete, and otherwise to the reason. */
+  async #dump(isFinal: boolean): Promise<string | null> {
+    const { home, process, files, facts, freeUpSpace, onDumped, signal } = this.#options;
+    const startMs = performance.now();
+    try {
+      // A dump that fills the disk would also fail the other tasks of the node.
+      const { memoryBytes } = process;
+      await freeUpSpace(memoryBytes);
+      if ((await readDiskSpace(home)).freeBytes < memoryBytes) {
+        return `the disk of the node has no room for ${showBytes(memoryBytes)} of memory. Raise machine.rootVolumeSize`;
+      }
+      const found = await process.dump(isFinal, signal);
+      await writeFile(join(home, FACTS_FILE), writeImageFacts({ ...facts, ...found }), { mode: 0o600 });
+      onDumped({ last: isFinal, dumpMs: Math.round(performance.now() - startMs) });
+      return null;
+    } catch (error) {
+      await files.removeImage().catch(() => {});
+      return messageOf(error);
+    }
+  }
+
+  #enqueue<T>(operation: () => Promise<T>): Promise<T> {
+    const result = this.#queueTail.then(operation);
+    this.#queueTail = result.catch(() => {});
+    return result;
+  }
+}

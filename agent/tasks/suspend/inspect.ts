@@ -1,0 +1,94 @@
+/** Reads from /proc what the processes of a task hold outside its memory: files of the machine, and connections. */
+import { createHash } from 'node:crypto';
+import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { realpath } from 'node:fs/promises';
+import { countConnections } from '../../../core/tasks/suspend/connections.js';
+import type { OutsideFile } from '../../../core/tasks/suspend/facts.js';
+import { MIB } from '../../../core/units.js';
+import { readProcFile } from '../../drivers/process-group.js';
+import { descriptorPath, openRegularFile } from '../open-folder.js';
+
+/** The image has these files itself, or they are not ordinary files. */
+const NOT_OUTSIDE = /^\/(srv\/task|tmp|var\/tmp|dev|proc|sys)\/|^\/etc\/(passwd|group)$| \(deleted\)$/;
+/** Hashing a larger file would take too much of a notice, so its size and its time must do. */
+const MAX_HASHED_BYTES = 256 * MIB;
+
+/** Returns '' if the process, or the file, is gone. */
+function orEmpty(read: () => string): string {
+  try {
+    return read();
+  } catch {
+    return '';
+  }
+}
+
+/** Returns what each file descriptor of the processes refers to: a path, or a text such as `socket:[123]`. */
+const descriptorTargets = (pids: readonly number[]): string[] =>
+  pids.flatMap((pid) =>
+    orEmpty(() => readdirSync(`/proc/${pid}/fd`).join(' '))
+      .split(' ')
+      .map((fd) => orEmpty(() => readlinkSync(`/proc/${pid}/fd/${fd}`))),
+  );
+
+/** The task shares the agent's network, so the agent's own table has its connections. */
+export function connectionsOf(pids: readonly number[]): ReturnType<typeof countConnections> {
+  const inodes = new Set(descriptorTargets(pids).flatMap((target) => /^socket:\[(\d+)\]$/.exec(target)?.[1] ?? []));
+  const tables = inodes.size === 0 ? [] : ['tcp', 'tcp6'];
+  return countConnections(
+    tables.map((name) => orEmpty(() => readFileSync(`/proc/net/${name}`, 'latin1'))).join('\n'),
+    inodes,
+  );
+}
+
+/** Lists the open and the mapped files outside the task's folders, such as its programs and their libraries. */
+export async function outsideFilesOf(pids: readonly number[], logPath: string): Promise<OutsideFile[]> {
+  const maps = pids.map((pid) => orEmpty(() => readFileSync(`/proc/${pid}/maps`, 'utf8'))).join('');
+  const mapped = [...maps.matchAll(/^(?:\S+ +){5}(\/.*)$/gm)].map(([, path = '']) => path);
+  const paths = new Set([...mapped, ...descriptorTargets(pids)]);
+  const log = await realpath(logPath);
+  const outside = [...paths].filter((path) => path.startsWith('/') && path !== log && !NOT_OUTSIDE.test(path));
+  const files: OutsideFile[] = [];
+  for (const path of outside.sort()) files.push({ path, stamp: await stampOf(path) });
+  return files;
+}
+
+/** Returns the path of the first file that differs on this node, or null if none does. */
+export async function findChangedFile(files: readonly OutsideFile[]): Promise<string | null> {
+  for (const { path, stamp } of files) if ((await stampOf(path)) !== stamp) return path;
+  return null;
+}
+
+/** The latest digest of each file, with the inode and the change time for which it holds. */
+const digests = new Map<string, { readonly version: string; readonly digest: string }>();
+
+async function stampOf(path: string): Promise<string> {
+  const handle = await openRegularFile(path).catch(() => null);
+  if (handle === null) return 'no-file';
+  try {
+    // Through a link in a shared folder, a task could test guesses about a file that only the agent can read.
+    if ((await realpath(descriptorPath(handle, path))) !== path) return 'link';
+    const { ino, size, mtimeNs, ctimeNs } = await handle.stat({ bigint: true });
+    if (size > MAX_HASHED_BYTES) return `${size}@${mtimeNs}`;
+    const version = `${ino} ${ctimeNs}`;
+    const known = digests.get(path);
+    if (known?.version === version) return known.digest;
+    const hash = createHash('sha256');
+    for await (const chunk of handle.createReadStream({ autoClose: false, highWaterMark: MIB })) hash.update(chunk);
+    const digest = hash.digest('hex');
+    digests.set(path, { version, digest });
+    return digest;
+  } finally {
+    await handle.close();
+  }
+}
+
+/** Estimates the size of the processes' image. Pages that they share count once for each of them. */
+export function memoryBytesOf(pids: readonly number[]): number {
+  const sizes = pids.flatMap((pid) => [
+    ...readProcFile(pid, 'status').matchAll(/^(?:RssAnon|RssShmem|VmSwap):\s*(\d+)/gm),
+  ]);
+  return 1_024 * sizes.reduce((sum, [, kibibytes]) => sum + Number(kibibytes), 0);
+}
+
+/** Returns the ID that a process has in its own PID namespace. */
+export const innerPid = (pid: number): number => Number(/^NSpid:.*\s(\d+)$/m.exec(readProcFile(pid, 'status'))?.[1]);

@@ -1,0 +1,85 @@
+/**
+ * Finds a CRIU that works on this node, by moving a small program from one sandbox into another. `criu check` is not
+ * enough: versions that pass it are known to fail in a restore.
+ */
+import { existsSync, readFileSync } from 'node:fs';
+import { mkdir, rm, writeFile } from 'node:fs/promises';
+import { machine } from 'node:os';
+import { join } from 'node:path';
+import { failure, type Result, success } from '../../../core/result.js';
+import { cpuFingerprint, cpuGeneration } from '../../../core/tasks/suspend/cpu.js';
+import { messageOf } from '../../../core/text/error-message.js';
+import { MINUTE_MS } from '../../../core/units.js';
+import { runningDir } from '../stable-paths.js';
+import { suspendUserOf } from '../task-users.js';
+import { SYSTEM_ENVIRONMENT } from './command.js';
+import { TaskFiles } from './files.js';
+import { writeNodeFiles } from './node-files.js';
+import { SuspendableProcess } from './process.js';
+import type { Place } from './sandbox.js';
+
+/** The means of a node that can suspend tasks. */
+export interface Suspension extends Pick<Place, 'bundle'> {
+  /** The fingerprint of its CPU. */
+  readonly cpu: string;
+}
+
+interface SelfTestOptions {
+  readonly stateDir: string;
+  /** The folder with a bundle for each architecture, if the cluster has one. */
+  readonly criuFolder: string | undefined;
+  readonly hasTaskUsers: boolean;
+  /** In a rehearsal, the instance type whose CPU the node pretends to have. */
+  readonly emulatedType?: string | undefined;
+}
+
+/** No task has this ID. */
+const NAME = '.self-test';
+const EXIT_CODE = 42;
+/** The exit code proves that the memory and the files have both arrived. */
+const SCRIPT = `kept=40; echo 2 > /tmp/rest; until [ -e go ]; do sleep 0.05; done; exit $((kept + $(cat /tmp/rest)))`;
+
+export async function findSuspension(options: SelfTestOptions): Promise<Result<Suspension>> {
+  const { stateDir, criuFolder, hasTaskUsers, emulatedType } = options;
+  if (process.platform !== 'linux') return failure('CRIU needs Linux');
+  const hasOwnCriu = SYSTEM_ENVIRONMENT.PATH.split(':').some((folder) => existsSync(join(folder, 'criu')));
+  const bundles = [...(hasOwnCriu ? [null] : []), ...(criuFolder === undefined ? [] : [join(criuFolder, machine())])];
+  const home = join(runningDir(stateDir), NAME);
+  const user = hasTaskUsers ? suspendUserOf(NAME) : null;
+  let problem = 'the AMI has no CRIU, and the cluster has no bundle';
+  for (const bundle of bundles) {
+    try {
+      await moveProgram({ home, user, data: [], bundle, logPath: join(home, 'log') });
+      const cpu = cpuFingerprint(readFileSync('/proc/cpuinfo', 'latin1'));
+      return success({ bundle, cpu: emulatedType === undefined ? cpu : `${cpu}-${cpuGeneration(emulatedType)}` });
+    } catch (error) {
+      problem = `a test with the CRIU of the ${bundle === null ? 'AMI' : 'bundle'} failed: ${messageOf(error)}`;
+    } finally {
+      await rm(home, { recursive: true, force: true });
+    }
+  }
+  return failure(problem);
+}
+
+async function moveProgram(place: Place): Promise<void> {
+  const signal = AbortSignal.timeout(MINUTE_MS);
+  const files = new TaskFiles(place);
+  await rm(place.home, { recursive: true, force: true });
+  await mkdir(place.home, { recursive: true, mode: 0o711 });
+  await writeNodeFiles(place, 1, undefined);
+  await files.clear();
+  const first = await SuspendableProcess.start(place, files, {
+    command: ['sh', '-c', SCRIPT],
+    environment: SYSTEM_ENVIRONMENT,
+  });
+  const facts = await first.dump(true, signal).finally(() => {
+    first.program.stop(0);
+    return first.program.ended;
+  });
+  await files.clear({ keepsImage: true });
+  const { program } = await SuspendableProcess.restore(place, files, facts, signal);
+  signal.addEventListener('abort', () => program.stop(0));
+  await writeFile(join(place.home, 'work/go'), '', { flag: 'wx' });
+  const { exitCode } = await program.ended;
+  if (exitCode !== EXIT_CODE) throw new Error('the restored program did not finish its work');
+}

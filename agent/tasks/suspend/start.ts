@@ -1,0 +1,227 @@
+/**
+ * Starts the program of a task with `suspend`. It continues the newest image, or else the one before it, or else starts
+ * over. The last two happen within the same execution, so they use none of the task's retries.
+ */
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { taskKey } from '../../../core/tasks/queue/task.js';
+import { type ImageFacts, parseImageFacts } from '../../../core/tasks/suspend/facts.js';
+import type { Restart } from '../../../core/tasks/worker/port.js';
+import { messageOf } from '../../../core/text/error-message.js';
+import { countText } from '../../../core/text/format.js';
+import type { Invocation } from '../../drivers/privileges.js';
+import type { Access } from '../../roles/access.js';
+import { Checkpoints } from '../checkpoint.js';
+import { isDiskFullError } from '../disk-space.js';
+import { Unavailable } from '../download.js';
+import type { ExecutionFolders } from '../execution-folders.js';
+import type { ExecutionOptions } from '../execution-options.js';
+import { totalBytes } from '../file-info.js';
+import { readOrigin, type StoredCheckpoint } from '../origin.js';
+import { type Program, processEnvironment } from '../program.js';
+import { describeRestored, type RestoredFile, restoreFiles } from '../restore.js';
+import type { Saver } from '../saver.js';
+import { changeOwner } from '../task-users.js';
+import { CREATE_VENV_SCRIPT, venvVariables } from '../workdir.js';
+import { type CredentialsRelay, openCredentialsRelay } from './credentials.js';
+import { IMAGE_FOLDER, TaskFiles } from './files.js';
+import { FACTS_FILE, Images } from './images.js';
+import { findChangedFile } from './inspect.js';
+import { FENCING_TOKEN_FILE, writeNodeFiles } from './node-files.js';
+import { SuspendableProcess } from './process.js';
+import { type Place, VISIBLE_HOME } from './sandbox.js';
+import type { Suspension } from './self-test.js';
+
+/** What an execution has prepared for such a program. */
+export interface SuspendablePreparation {
+  readonly folders: ExecutionFolders;
+  readonly user: number | null;
+  readonly data: readonly { readonly folder: string; readonly version: string }[];
+  readonly access: Access;
+  /** Returns all variables of a new program. */
+  readonly environmentWith: (access: Access) => Readonly<Record<string, string>>;
+  /** Fills the empty working folder for a new program. */
+  readonly fillWorkFolder: () => Promise<void>;
+  readonly note: (text: string) => void;
+  readonly signal: AbortSignal;
+}
+
+export interface SuspendableStart {
+  readonly program: Program;
+  readonly saver: Saver;
+  /** This is absent if the program continues the image that the worker asked for, or if there was none. */
+  readonly restart?: Restart;
+}
+
+interface Context extends SuspendablePreparation {
+  readonly options: ExecutionOptions;
+  readonly cpu: string;
+  readonly place: Place;
+  readonly files: TaskFiles;
+}
+
+interface Running {
+  readonly process: SuspendableProcess;
+  readonly relay: CredentialsRelay;
+  /** The image that the program continues, or null if it is new. */
+  readonly image: (StoredCheckpoint & { readonly files: readonly RestoredFile[] }) | null;
+}
+
+/** The setup belongs to the task, and not to the node, because the image must have the libraries that it installs. */
+const SETUP_SCRIPT = `${CREATE_VENV_SCRIPT}
+XDG_CACHE_HOME=/var/tmp/setup-cache sh -c "$1" || { code=$?; echo "synkti: The setup exited with code $code."; exit $code; }
+rm -rf /var/tmp/setup-cache
+shift
+exec "$@"`;
+
+/** A rehearsal finds the processes of a node by these variables, and would end a moved program with its first node. */
+const WITHOUT_NODE_MARKS = { EMULATOR_MACHINE: undefined, SYNKTI_CONTAINER_OWNER: undefined };
+
+export async function startSuspendable(
+  options: ExecutionOptions,
+  { cpu, bundle }: Suspension,
+  prepared: SuspendablePreparation,
+): Promise<SuspendableStart> {
+  const { folders, user, data, note } = prepared;
+  const place = { home: folders.home, user, data: data.map(({ folder }) => folder), bundle, logPath: folders.logPath };
+  const context = { ...prepared, options, cpu, place, files: new TaskFiles(place) };
+  const path = await writeNodeFiles(place, options.fencingToken, options.processPath);
+  const { running: restored, problem } = await continueAnImage(context);
+  const running = restored ?? (await startNew(context, path));
+  const { program } = running.process;
+  void program.ended.then(running.relay.close);
+  const started = { program, saver: createImages(context, running) };
+  if (problem === null) return started;
+  const outcome = restored === null ? 'The task starts over' : 'The task continues from an older image';
+  const reason = `${outcome}, because its image cannot be continued: ${problem}.`;
+  note(reason);
+  options.log('warn', 'task-not-restored', {
+    task: taskKey(options.spec),
+    fencingToken: options.fencingToken,
+    why: reason,
+  });
+  return { ...started, restart: { from: restored?.image?.checkpoint ?? null, reason } };
+}
+
+/** `problem` says why the newest image does not run. It rejects only if another node could do better. */
+async function continueAnImage(context: Context): Promise<{ running: Running | null; problem: string | null }> {
+  const { options, cpu, signal } = context;
+  const { restore, downloader, spec } = options;
+  if (restore === null) return { running: null, problem: null };
+  if (restore.cpu !== undefined && restore.cpu !== cpu) {
+    return { running: null, problem: 'no node with a matching CPU took the task in time' };
+  }
+  let problem: string | null = null;
+  const orProblem = (error: unknown): null => {
+    if (signal.aborted || error instanceof Unavailable || isDiskFullError(error)) throw error;
+    problem ??= messageOf(error);
+    return null;
+  };
+  const newest = await readOrigin(downloader, taskKey(spec), restore, signal).catch(orProblem);
+  for (const image of [newest, newest?.otherState]) {
+    if (image == null || image.manifest.files.length === 0) continue;
+    const running = await continueImage(context, image).catch(orProblem);
+    if (running !== null) return { running, problem };
+  }
+  return { running: null, problem: problem ?? 'it is empty' };
+}
+
+async function continueImage(context: Context, { checkpoint, manifest }: StoredCheckpoint): Promise<Running> {
+  const { options, place, files, signal, note } = context;
+  const download = join(context.folders.root, 'download');
+  const startMs = performance.now();
+  await files.clear();
+  await options.cache.freeUpSpace(totalBytes(manifest.files));
+  await restoreFiles(options.downloader, manifest, download, signal);
+  await files.adoptImage(download);
+  const downloadedMs = performance.now();
+  const facts = parseImageFacts(await readFile(join(place.home, FACTS_FILE), 'utf8'));
+  if (!facts.ok) throw new Error(facts.error);
+  await rejectDifferences(context, facts.value);
+  const restoredFiles = await describeRestored(manifest, join(place.home, IMAGE_FOLDER));
+  const { connections, credentials } = facts.value;
+  const relay = await openCredentialsRelay(context.access, credentials);
+  const process = await SuspendableProcess.restore(place, files, facts.value, signal).catch((error) => {
+    relay.close();
+    throw error;
+  });
+  const times = {
+    downloadMs: Math.round(downloadedMs - startMs),
+    restoreMs: Math.round(performance.now() - downloadedMs),
+  };
+  options.log('info', 'task-restored', { task: taskKey(options.spec), fencingToken: options.fencingToken, ...times });
+  if (connections > 0) note(`The move to this node has closed ${countText(connections, 'idle TCP connection')}.`);
+  return { process, relay, image: { checkpoint, manifest, files: restoredFiles } };
+}
+
+async function rejectDifferences({ options, cpu, data }: Context, facts: ImageFacts): Promise<void> {
+  if (facts.cpu !== cpu) throw new Error('it needs another CPU');
+  const changedUrl = options.spec.data.find((_, index) => facts.dataVersions[index] !== data[index]?.version);
+  if (changedUrl !== undefined) throw new Error(`the data ${changedUrl} has changed`);
+  const changedFile = await findChangedFile(facts.outsideFiles);
+  if (changedFile !== null) throw new Error(`the program uses ${changedFile}, which differs on this node`);
+}
+
+async function startNew(context: Context, path: string | undefined): Promise<Running> {
+  const { options, place, files, signal } = context;
+  await files.clear();
+  await context.fillWorkFolder();
+  if (place.user !== null) await changeOwner("the task's folders", [context.folders.workFolder], place.user);
+  signal.throwIfAborted();
+  const relay = await openCredentialsRelay(context.access, null);
+  const variables = context.environmentWith(relay.access);
+  // A task's own PATH takes precedence, as it does for other tasks.
+  const hasOwnPath = variables.PATH !== options.processPath;
+  const invocation = buildInvocation(context, {
+    ...variables,
+    ...(path !== undefined && !hasOwnPath && { PATH: path }),
+  });
+  const process = await SuspendableProcess.start(place, files, invocation).catch((error) => {
+    relay.close();
+    throw error;
+  });
+  return { process, relay, image: null };
+}
+
+function buildInvocation({ options, user }: Context, variables: Readonly<Record<string, string>>): Invocation {
+  const { work, workdir } = options.spec;
+  const command = work.kind === 'process' ? work.command : [];
+  const setup = workdir?.setup;
+  const environment = processEnvironment(user, `${VISIBLE_HOME}/work`, {
+    TMPDIR: '/var/tmp',
+    ...variables,
+    ...(setup === undefined ? {} : venvVariables(VISIBLE_HOME, variables.PATH)),
+    SYNKTI_FENCING_TOKEN_FILE: FENCING_TOKEN_FILE,
+  });
+  return {
+    command: setup === undefined ? command : ['sh', '-c', SETUP_SCRIPT, 'sh', setup, ...command],
+    environment: { ...environment, ...WITHOUT_NODE_MARKS },
+  };
+}
+
+function createImages(context: Context, { process, relay, image }: Running): Images {
+  const { options, folders, files, cpu, data, signal } = context;
+  const { spec, fencingToken, cache, log } = options;
+  const checkpoints = new Checkpoints({
+    ...options,
+    ...folders,
+    task: spec,
+    workFolder: folders.home,
+    // Without a marker, each checkpoint also keeps the one before it, which is the older image.
+    markerPath: join(folders.root, 'no-marker'),
+    checkpointFolder: join(folders.home, IMAGE_FOLDER),
+    origin: image && { ...image, isConfirmed: false, otherState: null },
+    restored: image?.files ?? [],
+    onSkipped() {},
+  });
+  return new Images({
+    home: folders.home,
+    process,
+    files,
+    checkpoints,
+    facts: { cpu, dataVersions: data.map(({ version }) => version), credentials: relay.address },
+    freeUpSpace: cache.freeUpSpace,
+    onDumped: (dump) => log('info', 'task-dumped', { task: taskKey(spec), fencingToken, ...dump }),
+    signal,
+  });
+}

@@ -1,0 +1,68 @@
+/** The stored format of what a node must know to continue an image. The agent writes it beside the files of CRIU. */
+import { FORMAT } from '../../formats.js';
+import type { Result } from '../../result.js';
+import { type Field, orNull, type ReadBy, type Readers } from '../../spec/field.js';
+import { BOUNDS, readBounded } from '../queue/fields.js';
+
+/** A task with a role gets its credentials from one of these ports. Linux assigns only lower ones by itself. */
+export const CREDENTIALS_PORTS = { first: 61_000, last: 65_535 } as const;
+const MAX_OUTSIDE_FILES = 20_000;
+const MAX_TEXT = 16_000_000;
+
+const count = (field: Field): number => field.integer(0, Number.MAX_SAFE_INTEGER);
+const word = (field: Field): string => field.text(/^[\x21-\x7e]{1,200}$/, 'a word');
+
+const CLOCKS = { monotonic: count, boottime: count } satisfies Readers;
+
+/** The clocks that Linux counts from the boot, in seconds. */
+export interface Clocks extends ReadBy<typeof CLOCKS> {}
+
+const OUTSIDE_FILE = {
+  path: (field) => field.text(/^\/[^\0]{0,4096}$/, 'an absolute path'),
+  /** Equal files have equal stamps. */
+  stamp: word,
+} satisfies Readers;
+
+export interface OutsideFile extends ReadBy<typeof OUTSIDE_FILE> {}
+
+const CREDENTIALS = {
+  port: (field) => field.integer(CREDENTIALS_PORTS.first, CREDENTIALS_PORTS.last),
+  token: word,
+} satisfies Readers;
+
+export interface CredentialsAddress extends ReadBy<typeof CREDENTIALS> {}
+
+const PROCESS_FACTS = {
+  clocks: (field): Clocks => field.fields(CLOCKS),
+  /** The last process ID that the task's namespace has assigned. */
+  lastPid: (field) => field.integer(1, 2 ** 22),
+  /** The name by which the image refers to the task's log, which is another file on each node. */
+  logId: (field) => field.text(/^file\[[0-9a-f]+:[0-9a-f]+\]$/, 'the ID of a file'),
+  /** The files outside the task's folders that were open or mapped, such as programs and libraries. */
+  outsideFiles: (field) => field.list(0, MAX_OUTSIDE_FILES).map((file): OutsideFile => file.fields(OUTSIDE_FILE)),
+  /** The number of idle TCP connections, which a restore closes. */
+  connections: count,
+} satisfies Readers;
+
+/** The facts that a dump finds out. */
+export interface ProcessFacts extends ReadBy<typeof PROCESS_FACTS> {}
+
+const FACTS = {
+  ...PROCESS_FACTS,
+  /** See cpu.ts. */
+  cpu: word,
+  /** The version of each of the task's `data`. */
+  dataVersions: (field) => field.list(0, BOUNDS.data).map(word),
+  /** Where the task's frozen environment expects the credentials of its role, or null if it has none. */
+  credentials: orNull((field): CredentialsAddress => field.fields(CREDENTIALS)),
+} satisfies Readers;
+
+export interface ImageFacts extends ReadBy<typeof FACTS> {}
+
+export const writeImageFacts = (facts: ImageFacts): string => JSON.stringify({ format: FORMAT.imageFacts, ...facts });
+
+export const parseImageFacts = (text: string): Result<ImageFacts> =>
+  readBounded('image', text, MAX_TEXT, (field) => {
+    field.format(FORMAT.imageFacts);
+    return field.fields(FACTS);
+  });

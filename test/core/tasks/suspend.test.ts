@@ -1,0 +1,149 @@
+import { describe, expect, it } from 'vitest';
+import { planAttempt, widen } from '../../../core/slots/plan.js';
+import { type PlacedNode, poolsIn } from '../../../core/slots/pools.js';
+import { type Provisioning, startProvisioning } from '../../../core/slots/provisioning-state.js';
+import type { TasksWorkload } from '../../../core/spec/spec.js';
+import { taskFrom } from '../../../core/tasks/queue/submission.js';
+import { violatedRule } from '../../../core/tasks/rules.js';
+import { countConnections } from '../../../core/tasks/suspend/connections.js';
+import { cpuFingerprint, cpuGeneration } from '../../../core/tasks/suspend/cpu.js';
+import { parseImageFacts, writeImageFacts } from '../../../core/tasks/suspend/facts.js';
+import { whyWaiting } from '../../../core/tasks/waiting.js';
+import { wallMs } from '../../../core/time.js';
+import { at, slotLaunchOf, specOf } from '../fixtures.js';
+import { OPTIONS } from './worker/bench.js';
+
+const context = { wallMs: wallMs(0), newId: () => 'a', variable: () => undefined, pack: () => null as never };
+const read = (line: object) => taskFrom({ command: ['a'], suspend: true, ...line }, 'x', context);
+const WORKLOAD: TasksWorkload = { ...OPTIONS.workload, suspend: { cpuWaitMs: 900_000 } };
+
+describe('the option suspend', () => {
+  it('needs a node of this release, and saves every 30 minutes', () => {
+    const checkpoint = { intervalMs: 1_800_000, notify: { by: 'none' } };
+    expect(read({})).toMatchObject({ value: { format: 2, requires: ['suspend'], suspend: true, checkpoint } });
+    expect(read({ suspendInterval: 'none' })).toMatchObject({ value: { checkpoint: { intervalMs: null } } });
+    expect(read({ suspend: false })).toEqual(read({ suspend: null }));
+  });
+
+  it.each([
+    [{ command: null, image: 'a' }, 'not for a container'],
+    [{ gpus: 1 }, 'the memory of a GPU'],
+    [{ gpuMemory: 1 }, 'the memory of a GPU'],
+    [{ checkpoint: 'state' }, 'Use one'],
+    [{ suspend: null, suspendInterval: '1m' }, '"suspendInterval" requires "suspend"'],
+    [{ suspend: 'yes' }, 'true or false'],
+  ])('is refused with %j', (line, problem) => {
+    expect(read(line)).toEqual({ ok: false, error: expect.stringContaining(problem) });
+  });
+
+  it('is refused by a node too, and by a cluster without it', () => {
+    const task = read({});
+    if (!task.ok) throw new Error(task.error);
+    const withGpus = { ...WORKLOAD, gpuMemoryMiB: 100 };
+    expect(violatedRule(task.value, WORKLOAD)).toBeNull();
+    expect(violatedRule(task.value, OPTIONS.workload)).toContain('does not offer');
+    const works = [{ kind: 'container', image: 'a', args: [], gpus: 0 } as const, { ...task.value.work, gpus: 1 }];
+    for (const change of [{ gpuMemoryMiB: 1 }, ...works.map((work) => ({ work }))]) {
+      expect(violatedRule({ ...task.value, ...change }, withGpus)).toContain('a container or a GPU');
+    }
+  });
+});
+
+it('tells CPUs apart by their instructions only', () => {
+  const x86 = (flags: string, vendor = 'GenuineIntel') =>
+    cpuFingerprint(`vendor_id\t: ${vendor}\nvmx flags\t: a\nflags\t\t: ${flags}\n`);
+  const arm = (part: string, features = 'fp sve') => cpuFingerprint(`Features\t: ${features}\nCPU part\t: ${part}\n`);
+  expect(x86('sse2 avx2 monitor arch_perfmon')).toBe(x86('avx2 sse2'));
+  const others = [x86('sse2 avx2'), x86('sse2 avx2 avx512f'), x86('sse2 avx2 aes'), x86('sse2 avx2', 'AuthenticAMD')];
+  expect(new Set([...others, arm('0xd40'), arm('0xd4f'), arm('0xd40', 'fp')]).size).toBe(7);
+  const types = ['m7i.large', 'c7i-flex.large', 'r6idn.xlarge', 'm5d.large', 'c7gn.large', 'm5ad.large', 'i4i.large'];
+  expect(types.map(cpuGeneration)).toEqual(['7i', '7i', '6i', '5', '7g', '5a', 'i4i']);
+});
+
+describe("the launch of a slot's next node", () => {
+  const types = ['m6i.large', 'c6i.large', 'm7i.large'];
+  const pools = types.map((instanceType) => ({ instanceType, zone: 'a', subnetId: 's' }));
+  const node = (generation: number, instanceType: string, slot = 0): PlacedNode => {
+    return { slot, generation, instanceType, zone: 'a', lifecycle: 'spot', status: 'gone' };
+  };
+
+  function requests(workload: TasksWorkload, nodes: readonly PlacedNode[]): string[][] {
+    const spec = specOf({ workloads: [workload], launch: { ...specOf().launch, pools } });
+    const start: Provisioning = { ...startProvisioning('required', slotLaunchOf(0, 5), at(0), []), stage: 'claim' };
+    const planned = planAttempt(start, spec, () => ({ nodes, failedZones: [], purpose: 'fill' }));
+    expect(widen(planned, false)).not.toBeNull();
+    return (planned.round?.choices ?? []).map((choice) =>
+      poolsIn(choice, pools).map(({ instanceType }) => instanceType),
+    );
+  }
+
+  it("asks for the last node's CPU first, and avoids its reclaimed pool", () => {
+    const nodes = [
+      node(3, 'm7i.large'),
+      { ...node(4, 'm6i.large'), status: 'reclaimed' } as const,
+      node(9, 'm7i.large', 1),
+    ];
+    expect(requests(WORKLOAD, nodes)).toEqual([
+      ['c6i.large'],
+      ['m6i.large', 'c6i.large'],
+      ['c6i.large', 'm7i.large'],
+      types,
+    ]);
+  });
+
+  it('asks for all types without suspend, without a last node, or if the cluster has lost its CPU', () => {
+    expect(requests(OPTIONS.workload, [node(4, 'm6i.large')])).toEqual([types]);
+    expect(requests(WORKLOAD, [])).toEqual([types]);
+    expect(requests(WORKLOAD, [node(4, 'm5.large')])).toEqual([types]);
+  });
+});
+
+it.each([
+  ['an idle connection', '01', 0, 0, 80, 'idle'],
+  ['a download', '01', 0, 1, 80, 'inUse'],
+  ['an upload', '01', 16, 0, 443, 'inUse'],
+  ['one that the server has closed', '08', 0, 1, 80, 'idle'],
+  ['the unread end of a download', '08', 0, 2, 80, 'inUse'],
+  ['one with a closing alert of TLS', '08', 0, 32, 443, 'idle'],
+  ['a listener with waiting clients', '0A', 0, 3, 0, null],
+] as const)('counts %s', (_, state, unsent, unread, port, kind) => {
+  const hex = (value: number, digits: number): string => value.toString(16).toUpperCase().padStart(digits, '0');
+  const line = (inode: number): string =>
+    `   0: 0100007F:9C40 0100007F:${hex(port, 4)} ${state} ${hex(unsent, 8)}:${hex(unread, 8)} 00:00000000 00000000  1000        0 ${inode} 1`;
+  const table = ['  sl  local_address rem_address   st tx_queue rx_queue', line(77), line(78), ''].join('\n');
+  expect(countConnections(table, new Set(['77']))).toEqual({ idle: 0, inUse: 0, ...(kind && { [kind]: 1 }) });
+});
+
+it("reads an image's facts, and refuses those that would reach a shell or a port of the node", () => {
+  const facts = {
+    cpu: 'a',
+    clocks: { monotonic: 1, boottime: 2 },
+    lastPid: 500,
+    logId: 'file[1c:ff]',
+    connections: 0,
+    outsideFiles: [{ path: '/bin/sh', stamp: 'a' }],
+    dataVersions: [],
+    credentials: { port: 61_000, token: 't' },
+  };
+  expect(parseImageFacts(writeImageFacts(facts))).toEqual({ ok: true, value: facts });
+  for (const change of [
+    { lastPid: '1; id' },
+    { logId: 'a' },
+    { credentials: { port: 7946, token: 't' } },
+    { format: 2 },
+  ]) {
+    expect(parseImageFacts(JSON.stringify({ format: 1, ...facts, ...change })).ok).toBe(false);
+  }
+});
+
+it('says that a task waits for a matching CPU, and for how long', () => {
+  const facts = { spec: specOf({ workloads: [WORKLOAD] }), running: 1, busyNodes: null, nowMs: 0 };
+  const slots = [{ state: 'serving', size: null, refusal: null }] as const;
+  const why = (waitedMs: number, imageType: string | null) =>
+    whyWaiting({ need: null, unfit: null, ahead: 0, waitedMs, suspend: { imageType } }, { ...facts, slots }).text;
+  expect(why(300_000, 'm6i.large')).toMatch(
+    /Its image needs a CPU like that of m6i\.large\. In 10 ?m.*, it starts over on any node\.$/,
+  );
+  for (const text of [why(900_000, 'm6i.large'), why(300_000, null)])
+    expect(text).toMatch(/Only a node on which CRIU works takes it\.$/);
+});
