@@ -60,6 +60,10 @@ const GROUPS: Readonly<Record<string, readonly CommandFile[]>> = {
       names: { 'snakemake-profile': 'Print the folder of the profile for Snakemake.' },
       load: () => import('./tasks/snakemake.js'),
     },
+    {
+      names: { 'bundle-criu': 'Download CRIU, with which nodes suspend tasks.' },
+      load: () => import('./tasks/bundle-criu.js'),
+    },
   ],
   'Without an AWS account:': [
     {

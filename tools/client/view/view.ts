@@ -136,6 +136,7 @@ const ISSUE_LEVELS = {
   leaving: 'risk',
   'spot-quota': 'risk',
   'tasks-blocked': 'risk',
+  'criu-fails': 'risk',
   'tasks-waiting': 'waiting',
   starting: 'waiting',
   standby: 'waiting',

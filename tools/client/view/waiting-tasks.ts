@@ -18,6 +18,7 @@ import { type WaitReason, whyBlocked } from '../../../core/tasks/waiting.js';
 import { countText, elapsedText, several } from '../../../core/text/format.js';
 import type { Session } from '../session.js';
 import { explainWait, slotFacts } from '../tasks/waiting.js';
+import { criuIssues } from './criu-issues.js';
 import { optional } from './read.js';
 import { type ClusterView, type Issue, issueOf, LEVELS } from './view.js';
 
@@ -37,16 +38,16 @@ export async function withWaitingTasks(session: Session, view: ClusterView): Pro
 async function readIssues(session: Session, view: ClusterView): Promise<Issue[]> {
   const { spec } = view;
   const store = queueStore(await session.client('s3'), spec.bucket);
-  const { leaseMs } = tasksOf(spec);
-  const blocked = await blockedIssues(store, leaseMs);
+  const { leaseMs, suspend } = tasksOf(spec);
+  const others = [...(await blockedIssues(store, leaseMs)), ...(suspend ? await criuIssues(store, view.nodes) : [])];
   const queue = await readWaiting(store, leaseMs);
-  if (queue.groups.length === 0) return blocked;
+  if (queue.groups.length === 0) return others;
   const room = await roomOf(session, spec);
   const nodes = view.nodes.map(({ node }) => node);
   const slots = slotFacts(spec, nodes, view.refusals);
   const { running, nowMs } = queue;
   const facts = { spec, slots, running, busyNodes: null, nowMs };
-  return [...waitingIssues(queue, (group) => explainWait({ ...group, ahead: 0 }, room, facts)), ...blocked];
+  return [...waitingIssues(queue, (group) => explainWait({ ...group, ahead: 0 }, room, facts)), ...others];
 }
 
 /** A long pipeline has a different reason for each task, so the tasks with the same way out share an issue. */
