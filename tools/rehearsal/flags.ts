@@ -120,6 +120,10 @@ export const FLAGS = {
   delete: ['--delete <@time>', 'Delete the stack: @20s.', LIST],
   tasks: ['--tasks <number>', 'Submit this number of example tasks with verifiable results.', whole(1, MAX_TASKS)],
   taskFile: ['--task-file <file>', 'Submit your own tasks, one JSON object per line, as in `synkti submit`.'],
+  criu: [
+    '--criu <folder>',
+    'Bundle from `synkti bundle-criu`, for tasks with suspend (default: the CRIU of this machine).',
+  ],
   taskLength: ['--task-length <time>', 'Run time of an example task.', time(1_000, HOUR_MS), '10s'],
   checkpointEvery: ['--checkpoint-every <time>', 'Checkpoint interval of an example task.', time(1_000, HOUR_MS), '1s'],
   taskState: ['--task-state <size>', 'Checkpoint size of an example task.', text, '16KiB'],

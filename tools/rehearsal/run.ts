@@ -34,6 +34,7 @@ import { denialsOf, deployStack, extraMs, followRollout, isStopped, settled, upT
 import { trafficTarget } from './stack/entry-point.js';
 import type { StackRun } from './stack/stack-run.js';
 import { workloadFacts } from './stops.js';
+import { criuAdvice } from './tasks/criu.js';
 import { watchJobTasks } from './tasks/own/job-tasks.js';
 import { TaskRun } from './tasks/task-run.js';
 import { isHurried, isShortened, limitsOf, REQUEST_TIMEOUT_MS, SLOW_MS } from './timings.js';
@@ -99,6 +100,8 @@ async function rehearse(session: Session): Promise<RunEnd> {
   const tasks = settings.tasks === null ? null : await startTasks(session, settings.tasks, deployed);
   const unhealthy = await untilReady(session);
   if (unhealthy !== null) return unhealthy;
+  const [criuProblem] = settings.tasks?.suspend == null ? [] : session.criuProblems;
+  if (criuProblem !== undefined) throw new UserError(`${criuProblem}. ${criuAdvice(settings.boot !== null)}`);
   display.start();
   const keepAlive =
     settings.workload.isOwn && target !== null

@@ -16,6 +16,7 @@ import { SizeWatch } from './size-watch.js';
 import { defaultStack } from './stack/default-stack.js';
 import type { DeployedStack } from './stack/settings.js';
 import { openCloud } from './stage.js';
+import { criuProblemIn } from './tasks/criu.js';
 import { LivePage } from './ui/live-page.js';
 
 /** Data that `--keep` shows while the emulator runs. */
@@ -56,6 +57,8 @@ export interface Session extends RunOptions {
   readonly display: Display;
   /** Functions that receive the events of the emulator. */
   readonly listeners: ((event: EmulatorEvent) => void)[];
+  /** One sentence for each node on which CRIU does not work. */
+  readonly criuProblems: readonly string[];
   /** Adds a function that releases something at the end. The newest runs first. */
   readonly atEnd: (close: () => unknown) => void;
 }
@@ -74,8 +77,15 @@ export async function openSession(options: RunOptions, atEnd: Session['atEnd']):
   });
   recorder.onLaunchFailure(({ text }) => display.note(text));
   const sizes = new SizeWatch(settings.nodes);
+  const criuProblems: string[] = [];
   const listeners: Session['listeners'] = [
     (event) => recorder.observe(event),
+    (event) => {
+      const problem = criuProblemIn(event);
+      if (problem === null) return;
+      criuProblems.push(problem);
+      display.note(problem);
+    },
     (event) => {
       const isEdit = event.type === 'call' && event.call.action === 'PutParameter';
       if (isEdit && event.call.principal?.kind === 'user') display.stack?.readSpec(sizes.last);
@@ -111,5 +121,5 @@ export async function openSession(options: RunOptions, atEnd: Session['atEnd']):
   if (settings.keep) display.pin(`AWS endpoint: ${cloud.endpoint}`);
   // With a page, the report and its commands follow only when the user ends the rehearsal.
   if (settings.keep && settings.ui) options.screen.print(exportLines(cloud).join('\n'));
-  return { ...options, stack, cloud, recorder, sizes, look, player, display, listeners, atEnd };
+  return { ...options, stack, cloud, recorder, sizes, look, player, display, listeners, criuProblems, atEnd };
 }

@@ -5,7 +5,13 @@
 import { instanceSize } from '../../../core/scaling/instance-sizes.js';
 import { DEFAULT_POLICY, POLICY, type PolicySpec } from '../../../core/spec/policy.js';
 import { DEFAULT_SCALING } from '../../../core/spec/spec.js';
-import { CONTAINER, DEFAULT_HEALTH, DEFAULT_TASKS, PROCESS } from '../../../core/spec/workloads.js';
+import {
+  CONTAINER,
+  DEFAULT_CPU_WAIT_MS,
+  DEFAULT_HEALTH,
+  DEFAULT_TASKS,
+  PROCESS,
+} from '../../../core/spec/workloads.js';
 import { PYTHON } from '../../../core/tasks/rules.js';
 import { DeployError, isObject, type Json, type JsonObject } from '../../emulator/index.js';
 import type { Timings } from '../timings.js';
@@ -80,7 +86,9 @@ export function adaptSpec(
   const knowsSizes = options.hasEarlierAgents !== true && mostTaskMemoryMiB(types) !== null;
   const workloads = listOf(spec.workloads).map((one) => {
     if (!isObject(one)) return one;
-    return one.kind === 'tasks' ? queue(one, options, knowsSizes, changes) : workload(one, options, tools, changes);
+    return one.kind === 'tasks'
+      ? queue(withLocalCriu(one, options, tools.hereOf), options, knowsSizes, changes)
+      : workload(one, options, tools, changes);
   });
   const scale = options.timeScale ?? 1;
   if (!(scale > 0 && scale <= 1)) throw new RangeError('timeScale must be above 0 and at most 1');
@@ -241,6 +249,19 @@ function stubOf(given: JsonObject, name: string, options: RehearsalOptions): Stu
   const path = isObject(given.health) ? given.health.path : undefined;
   const port = typeof given.port === 'number' ? given.port : null;
   return options.stubFor?.({ port, healthPath: typeof path === 'string' ? path : null }) ?? null;
+}
+
+/** The bundle of CRIU is in another folder on this machine, and nobody wants to wait long for a matching CPU. */
+function withLocalCriu(
+  given: JsonObject,
+  options: RehearsalOptions,
+  hereOf: (path: string) => string | null,
+): JsonObject {
+  if (!isObject(given.suspend)) return given;
+  const { criuFolder, cpuWaitMs = DEFAULT_CPU_WAIT_MS } = given.suspend;
+  const folder: JsonObject = typeof criuFolder === 'string' ? { criuFolder: hereOf(criuFolder) ?? criuFolder } : {};
+  const scale = options.waitScale ?? options.timeScale ?? 1;
+  return { ...given, suspend: { ...folder, cpuWaitMs: Math.round(Number(cpuWaitMs) * scale) } };
 }
 
 /** Agents that do not know the memory of their type need a limit, or each would use the free memory of this machine. */

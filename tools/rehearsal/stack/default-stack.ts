@@ -59,7 +59,9 @@ function editSpec({ launch, workloads, ...spec }: JsonObject, settings: Settings
     },
     workloads: [
       ...(serves ? [{ ...service, ...program, health: { path: healthPath } }] : []),
-      ...(tasks === null ? [] : [{ ...queue, memoryMiB: tasks.memoryMiB, maxTasks: tasks.perNode }]),
+      ...(tasks === null
+        ? []
+        : [{ ...queue, memoryMiB: tasks.memoryMiB, maxTasks: tasks.perNode, suspend: tasks.suspend ?? undefined }]),
     ],
     policy: { ...POLICY, deregistrationDelayMs: 1_000 * delayOf(settings) },
   };

@@ -20,6 +20,7 @@ import { type Flags, firstGiven, MAX_TASKS, optionOf, readFlag } from '../flags.
 import { chainDigest } from '../programs/chain-rule.js';
 import { mostTaskMemoryMiB, NODE_MEMORY_MIB } from '../stack/adapt-spec.js';
 import type { StackSettings } from '../stack/settings.js';
+import { readSuspend, type SuspendSettings } from './criu.js';
 import type { SubmittedTask } from './facts.js';
 import { type OwnTaskSpec, ownSpecOf } from './own/facts.js';
 
@@ -41,6 +42,8 @@ export interface TaskSettings {
   readonly limitMs: number | null;
   /** Images of tasks that are containers. */
   readonly images: readonly string[];
+  /** Null: no task uses `suspend`. */
+  readonly suspend: SuspendSettings | null;
   /** Creates example tasks, which record their progress in a folder, or reads the user's file. */
   readonly make: (logFolder: string) => MadeTasks;
 }
@@ -78,7 +81,7 @@ export function readTasks(
 ): TaskSettings | null {
   const { tasks, taskFile } = flags;
   if (tasks === undefined && taskFile === undefined) {
-    const lonely = firstGiven(flags, [...OF_TASKS, 'tasksPerNode', 'taskLimit']);
+    const lonely = firstGiven(flags, [...OF_TASKS, 'tasksPerNode', 'taskLimit', 'criu']);
     if (lonely === undefined) {
       // A job can submit its own tasks.
       if (flags.run === undefined && stack?.cluster.workloads.every(({ kind }) => kind === 'tasks')) {
@@ -95,9 +98,15 @@ export function readTasks(
   }
   const limitMs = readFlag(flags, 'taskLimit') ?? null;
   const queue = stack === null ? queueOf(flags) : queueOfStack(flags, stack);
-  const source =
+  const { specs, ...source } =
     taskFile === undefined ? exampleTasks(flags, seed, program, docker) : tasksOfFile(taskFile, flags, queue.room);
-  return { ...source, ...queue, limitMs, isOwn: taskFile !== undefined };
+  return {
+    ...source,
+    ...queue,
+    limitMs,
+    isOwn: taskFile !== undefined,
+    suspend: readSuspend(flags, specs, stack !== null),
+  };
 }
 
 interface Queue extends Pick<TaskSettings, 'perNode' | 'memoryMiB' | 'leaseMs'> {
@@ -129,7 +138,10 @@ function queueOfStack(flags: Flags, { queue, cluster }: Pick<StackSettings, 'que
   return { perNode: queue.maxTasks, memoryMiB, leaseMs: queue.leaseMs, room };
 }
 
-type TaskSource = Pick<TaskSettings, 'count' | 'lengthMs' | 'chainMs' | 'images' | 'make'>;
+type TaskSource = Pick<TaskSettings, 'count' | 'lengthMs' | 'chainMs' | 'images' | 'make'> & {
+  /** The tasks of the user's file. */
+  readonly specs: readonly TaskSpec[];
+};
 
 function exampleTasks(flags: Flags, seed: string, program: string, docker: boolean): TaskSource {
   const count = readFlag(flags, 'tasks') ?? 0;
@@ -164,7 +176,7 @@ function exampleTasks(flags: Flags, seed: string, program: string, docker: boole
     }
     return { specs, facts, own: null, folders: [], arrays: new Map() };
   };
-  return { count, lengthMs, images: image === null ? [] : [image], make };
+  return { count, lengthMs, images: image === null ? [] : [image], make, specs: [] };
 }
 
 /** Requirements of a user's task, unless its line sets them. */
@@ -202,7 +214,7 @@ function tasksOfFile(path: string, flags: Flags, room: Room): TaskSource {
     return { ...submission, facts: tasks.map(factsOf), own: tasks.map(ownSpecOf), folders: packer.folders };
   };
   const images = specs.flatMap(({ work }) => (work.kind === 'container' ? [work.image] : []));
-  return { count, lengthMs: Math.round(totalMs / count), chainMs: chainMs({ specs, arrays }), images, make };
+  return { count, lengthMs: Math.round(totalMs / count), chainMs: chainMs({ specs, arrays }), images, make, specs };
 }
 
 function chainMs({ specs, arrays }: Pick<MadeTasks, 'specs' | 'arrays'>): number {

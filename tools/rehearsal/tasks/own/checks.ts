@@ -18,11 +18,12 @@ import {
 } from './executions.js';
 import type { OwnTask, OwnTaskFacts } from './facts.js';
 import { REAL_WINDOW_MS, realNoticeText, realSaveText, realSignals, timingOf } from './real-node.js';
+import { continuationProblems, lostImage, SMALLER_IMAGE } from './suspended.js';
 
 export const OWN_TASK_CHECK_TEXT = {
   'tasks-succeed': 'Every task succeeds',
   'saves-complete': 'A task that is stopped saves its state, and the node uploads it',
-  'tasks-resume': 'A task with a checkpoint folder continues after an interruption',
+  'tasks-resume': 'A task that saves its state continues after an interruption',
   'fits-real-notice': 'The save and the upload fit a real notice',
   'outputs-stored': 'The output of every task is in the bucket',
 } as const;
@@ -61,7 +62,7 @@ function findingOf(problems: readonly (string | null)[], what: string): Finding 
 /** Another check reports the tasks that did not end. */
 const hasEnded = ({ lease }: OwnTask): boolean => lease !== null && lease.state !== 'held' && lease.state !== 'free';
 
-function failureOf({ key, lease }: OwnTask): string | null {
+function failureOf({ key, lease, suspend }: OwnTask): string | null {
   if (lease === null || lease.state === 'done') return null;
   if (lease.state === 'canceled') return `${key} was canceled.`;
   const exitCode = lease.attempts.at(-1)?.exitCode ?? null;
@@ -69,7 +70,7 @@ function failureOf({ key, lease }: OwnTask): string | null {
   const how = `${exitCode === null ? '' : ` with exit code ${exitCode}`}${line === null ? '' : `: "${line}"`}`;
   const firstFailure = lease.attempts.findIndex(({ end }) => end === 'failed');
   const fix =
-    firstFailure > 0
+    firstFailure > 0 && !suspend
       ? 'It failed only after an interruption. Unless its state was lost, check how it loads its checkpoint, and replace the marker only when all files are complete.'
       : 'Fix the program or its line in the task file.';
   return `${key} failed${how}. ${fix} For its whole output, add --keep, and run: synkti tasks logs ${lease.id}`;
@@ -82,7 +83,9 @@ function savesComplete(histories: readonly History[], noticeMs: number): Finding
       .flatMap((execution) => {
         const problem = execution.lostLease
           ? lostLeaseText(noticeMs)
-          : (cutShort(task, execution, noticeMs) ?? lostUpload(execution, noticeMs));
+          : task.suspend
+            ? lostImage(execution, noticeMs)
+            : (cutShort(task, execution, noticeMs) ?? lostUpload(execution, noticeMs));
         if (problem !== null) return [`${nameOf(task, execution)}: ${problem}`];
         return wasStarting(execution) ? [] : [null];
       }),
@@ -131,6 +134,9 @@ function lostUpload(execution: OwnExecution, noticeMs: number): string | null {
 
 /** Returns one entry for each execution that had work of an interrupted one to continue. */
 function resumptionProblems({ task, executions }: History): (string | null)[] {
+  if (task.suspend) {
+    return continuationProblems(executions).map(([one, problem]) => problem && `${nameOf(task, one)}: ${problem}`);
+  }
   return executions.flatMap((execution, index) => {
     const before = executions[index - 1];
     if (before === undefined || (!wasInterrupted(before) && !execution.isFallback)) return [];
@@ -183,7 +189,9 @@ function timingProblems({ task, executions }: History): (string | null)[] {
       saveMs > saveLimitMs
         ? `the save took ${seconds(saveMs)}, but a real node would have ended the program after ${seconds(saveLimitMs)}`
         : `the save and the upload took ${seconds(saveMs + uploadMs)}, but a real node would have ended after ${seconds(REAL_WINDOW_MS)}`;
-    return [`${nameOf(task, execution)}: ${problem}. Write a smaller checkpoint, or rely on regular ones.`];
+    return [
+      `${nameOf(task, execution)}: ${problem}. ${task.suspend ? SMALLER_IMAGE : 'Write a smaller checkpoint, or rely on regular ones.'}`,
+    ];
   });
 }
 

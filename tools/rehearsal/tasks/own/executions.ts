@@ -35,6 +35,12 @@ export interface OwnExecution {
   readonly uploadProblem: string | null;
   /** Its last checkpoint that the lease named. */
   readonly saved: StoredCheckpoint | null;
+  /** For a task with `suspend`, how long its last dump took. Null: the node stopped it without one, or not at all. */
+  readonly dumpMs: number | null;
+  /** Null: it did not continue an image. */
+  readonly restore: { readonly downloadMs: number; readonly restoreMs: number } | null;
+  /** Why it gave up an image. Null: it did not. */
+  readonly restartReason: string | null;
 }
 
 export interface Stop {
@@ -115,6 +121,7 @@ export function executionsOf(task: OwnTask, notices: readonly Notice[]): OwnExec
     const endedMs = attempt.endedMs ?? nextMs;
     const stop = stopOf(last('task-stopped'), last('task-evacuated'));
     const lastUpload = last('checkpoint-saved', 'checkpoint-failed', 'checkpoint-not-saved');
+    const [dumped, continued] = [last('task-dumped'), last('task-restored')];
     const restored =
       started === undefined
         ? task.checkpoints.findLast((checkpoint) => checkpoint.fencingToken < fencingToken)
@@ -141,6 +148,12 @@ export function executionsOf(task: OwnTask, notices: readonly Notice[]): OwnExec
         upload: uploadOf(last('checkpoint-saved'), stop),
         uploadProblem: textOf(lastUpload, 'why'),
         saved: task.checkpoints.findLast((one) => one.fencingToken === fencingToken && !isQuietState(one)) ?? null,
+        dumpMs: dumped?.fields.last === true ? numberOf(dumped, 'dumpMs') : null,
+        restore:
+          continued === undefined
+            ? null
+            : { downloadMs: numberOf(continued, 'downloadMs'), restoreMs: numberOf(continued, 'restoreMs') },
+        restartReason: attempt.restartReason ?? textOf(last('task-not-restored'), 'why'),
       },
     ];
   });

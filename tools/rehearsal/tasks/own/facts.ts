@@ -1,4 +1,10 @@
-import { type CheckpointSpec, type Lease, type TaskSpec, taskKey } from '../../../../core/tasks/queue/task.js';
+import {
+  type CheckpointSpec,
+  DEFAULT_STOP_TIMEOUT_MS,
+  type Lease,
+  type TaskSpec,
+  taskKey,
+} from '../../../../core/tasks/queue/task.js';
 import type { TimelineEvent } from '../../../client/checks/timeline.js';
 
 /**
@@ -42,6 +48,7 @@ export interface OwnTaskSpec {
   /** The output folder. Null: the task has none. */
   readonly output: string | null;
   readonly stopTimeoutMs: number;
+  readonly suspend?: true;
 }
 
 export const ownSpecOf = (spec: TaskSpec): OwnTaskSpec => ({
@@ -49,6 +56,8 @@ export const ownSpecOf = (spec: TaskSpec): OwnTaskSpec => ({
   checkpoint: spec.checkpoint,
   output: spec.output ?? null,
   stopTimeoutMs: spec.stopTimeoutMs,
+  // The stop timeout does not limit a dump.
+  ...(spec.suspend === true && { suspend: true, stopTimeoutMs: DEFAULT_STOP_TIMEOUT_MS }),
 });
 
 /** What reached the bucket. */

@@ -17,12 +17,16 @@ import {
 } from './executions.js';
 import type { OwnTask, OwnTaskFacts } from './facts.js';
 import { REAL_WINDOW_MS, type Timing, timingOf } from './real-node.js';
+import { restoreText } from './suspended.js';
 
 const WIDTH = 80;
 /** `--json` has all tasks. */
 const MAX_TASKS_SHOWN = 20;
 /** Every instance type uploads faster than this, in bytes/s. */
 const TRIVIAL_RATE = MIB;
+
+const SAME_MACHINE =
+  'All nodes had the CPU, the kernel, and the files of this machine. On AWS, an image lacks what its program writes outside its working folder and the temporary folders.';
 
 /** @param leaseMs the length of a lease in this rehearsal */
 export function ownTasksText(facts: OwnTaskFacts, leaseMs: number): string[] {
@@ -45,6 +49,7 @@ export function ownTasksText(facts: OwnTaskFacts, leaseMs: number): string[] {
       ? null
       : `Interrupted during their start, so their checkpoints are untested: ${several(early)}. Interrupt them later, for example with --interrupt 0@60s.`,
     pathsText(facts),
+    eventful.some(({ task }) => task.suspend) ? SAME_MACHINE : null,
     ...realNodeTexts(
       facts,
       leaseMs,
@@ -71,10 +76,11 @@ function executionText(task: OwnTask, execution: OwnExecution): string {
   const sentences = [
     startText(task, execution),
     endText(execution),
-    hasState && stop !== null ? saveText(stop) : null,
+    hasState && stop !== null && !task.suspend ? saveText(stop) : null,
+    execution.dumpMs === null ? null : `The dump took ${seconds(execution.dumpMs)}.`,
     hasState && upload !== null ? `The upload of ${showBytes(upload.bytes)} took ${seconds(upload.ms)}.` : null,
     timing === null || isEmpty(saved) ? null : fitText(timing),
-    hasState && upload?.confirmed === false && !isEmpty(saved)
+    hasState && upload?.confirmed === false && !isEmpty(saved) && !task.suspend
       ? 'The files may be incomplete, because it uses no marker.'
       : null,
     wasInterrupted(execution) && lostMs >= MIN_WORK_MS ? `${seconds(lostMs)} of work were lost.` : null,
@@ -82,8 +88,10 @@ function executionText(task: OwnTask, execution: OwnExecution): string {
   return sentences.filter((sentence) => sentence !== null).join(' ');
 }
 
-function startText({ checkpoint }: OwnTask, { number, restored, isFallback }: OwnExecution): string | null {
+function startText({ checkpoint, suspend }: OwnTask, execution: OwnExecution): string | null {
+  const { number, restored, isFallback } = execution;
   if (number === 1) return null;
+  if (suspend) return restoreText(execution);
   if (checkpoint === null) return 'Started again from the beginning, because the task has no checkpoint folder.';
   if (restored === null || isEmpty(restored)) return 'Started from nothing.';
   const files = restored.contents === null ? '' : `${countText(restored.contents.files, 'file')}, `;
@@ -163,6 +171,7 @@ export const ownExecutionsJson = (facts: OwnTaskFacts): ReadonlyMap<string, read
           uploadMs: upload?.ms ?? null,
           uploadBytes: upload?.bytes ?? null,
           fitsRealNotice: timing?.fitsRealNotice ?? null,
+          ...(task.suspend && { dumpMs: execution.dumpMs, downloadMs: null, restoreMs: null, ...execution.restore }),
         };
       }),
     ]),
