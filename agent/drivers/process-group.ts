@@ -81,7 +81,7 @@ export function processIds(): number[] | null {
 }
 
 /** Reads a file in /proc/<pid>. Returns '' if the process or /proc does not exist. */
-export function readProcFile(pid: number, name: 'stat' | 'status' | 'cmdline' | 'cgroup'): string {
+export function readProcFile(pid: number, name: 'stat' | 'status' | 'cmdline' | 'cgroup' | `fdinfo/${string}`): string {
   try {
     return readFileSync(`/proc/${pid}/${name}`, 'latin1');
   } catch {

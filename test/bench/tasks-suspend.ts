@@ -15,7 +15,9 @@ import { newRoot, openBucket } from '../agent/tasks/world.js';
 import { CRIU } from '../programs.js';
 
 const LIMIT = 1.25;
-const { values } = parseArgs({ options: { rounds: { type: 'string', default: '3' } } });
+const { values } = parseArgs({
+  options: { rounds: { type: 'string', default: '3' }, gib: { type: 'string', default: '1,4' } },
+});
 const say = (line: string): boolean => process.stdout.write(`${line}\n`);
 const median = (numbers: readonly number[]): number =>
   [...numbers].sort((a, b) => a - b)[Math.floor(numbers.length / 2)] ?? Number.NaN;
@@ -83,7 +85,7 @@ if (CRIU === null) {
 }
 const checkpoint = { folder: 'state', intervalMs: null, notify: { by: 'none' } } as const;
 let failed = false;
-for (const gib of [1, 4]) {
+for (const gib of values.gib.split(',').map(Number)) {
   const rounds: { criu: number; ordinary: number; ours: number }[] = [];
   for (let round = 0; round < Number(values.rounds); round++) {
     rounds.push({

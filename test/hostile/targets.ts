@@ -122,6 +122,7 @@ const IMAGE_FACTS = writeImageFacts({
   connections: 0,
   cpu: 'x1',
   outsideFiles: [{ path: '/bin/sh', stamp: SHA }],
+  listedFolders: [{ path: '/tmp', maxBytes: 4_096 }],
   dataVersions: ['v'],
   credentials: { port: 61_000, token: 't' },
 });

@@ -21,6 +21,8 @@ interface ImagesOptions {
   readonly checkpoints: Checkpoints;
   /** The facts that are the same for all images of this execution. */
   readonly facts: Omit<ImageFacts, keyof ProcessFacts>;
+  /** The time between two regular images, or null if there are none. */
+  readonly intervalMs: number | null;
   readonly freeUpSpace: (bytes: number) => Promise<void>;
   readonly onDumped: (dump: { readonly last: boolean; readonly dumpMs: number }) => void;
   /** Cancels a dump. */
@@ -84,7 +86,7 @@ export class Images implements Saver {
 
   /** Resolves to null if the image folder is complete, and otherwise to the reason. */
   async #dump(isFinal: boolean): Promise<string | null> {
-    const { home, process, files, facts, freeUpSpace, onDumped, signal } = this.#options;
+    const { home, process, files, facts, intervalMs, freeUpSpace, onDumped, signal } = this.#options;
     const startMs = performance.now();
     try {
       // A dump that fills the disk would also fail the other tasks of the node.
@@ -93,7 +95,8 @@ export class Images implements Saver {
       if ((await readDiskSpace(home)).freeBytes < memoryBytes) {
         return `the disk of the node has no room for ${showBytes(memoryBytes)} of memory. Raise machine.rootVolumeSize`;
       }
-      const found = await process.dump(isFinal, signal);
+      // A longer wait would be reported as a slow save, and not with its cause.
+      const found = await process.dump(isFinal, signal, isFinal || intervalMs === null ? undefined : intervalMs / 2);
       await writeFile(join(home, FACTS_FILE), writeImageFacts({ ...facts, ...found }), { mode: 0o600 });
       onDumped({ last: isFinal, dumpMs: Math.round(performance.now() - startMs) });
       return null;

@@ -22,13 +22,14 @@ function orEmpty(read: () => string): string {
   }
 }
 
+export const descriptorsOf = (pids: readonly number[]): { readonly pid: number; readonly fd: string }[] =>
+  pids.flatMap((pid) =>
+    (orEmpty(() => readdirSync(`/proc/${pid}/fd`).join(' ')).match(/\d+/g) ?? []).map((fd) => ({ pid, fd })),
+  );
+
 /** Returns what each file descriptor of the processes refers to: a path, or a text such as `socket:[123]`. */
 const descriptorTargets = (pids: readonly number[]): string[] =>
-  pids.flatMap((pid) =>
-    orEmpty(() => readdirSync(`/proc/${pid}/fd`).join(' '))
-      .split(' ')
-      .map((fd) => orEmpty(() => readlinkSync(`/proc/${pid}/fd/${fd}`))),
-  );
+  descriptorsOf(pids).map(({ pid, fd }) => orEmpty(() => readlinkSync(`/proc/${pid}/fd/${fd}`)));
 
 /** The task shares the agent's network, so the agent's own table has its connections. */
 export function connectionsOf(pids: readonly number[]): ReturnType<typeof countConnections> {

@@ -17,6 +17,7 @@ import { SYSTEM_ENVIRONMENT } from './command.js';
 import { dumpProcesses, reserveLowPids, restoreProcesses } from './criu.js';
 import type { TaskFiles } from './files.js';
 import { connectionsOf, innerPid, memoryBytesOf, outsideFilesOf } from './inspect.js';
+import { checkListedFolders, checkOpenFiles, Obstacle } from './open-files.js';
 import { type Place, ROOT_PID, Sandbox, VISIBLE_HOME } from './sandbox.js';
 
 const STATUS_FILE = 'exit/status';
@@ -29,9 +30,6 @@ const TRAFFIC_WAIT_MS = SECOND_MS;
 /** How long a dump waits for an obstacle to go away, and how often it checks. */
 const OBSTACLE_WAIT_MS = 10 * SECOND_MS;
 const OBSTACLE_POLL_MS = 250;
-
-/** The task is doing something that an image cannot hold, but which may be over soon. */
-class Obstacle extends Error {}
 
 /** Opens a sandbox and the log, and closes them again if `run` rejects. */
 async function inSandbox(
@@ -108,9 +106,10 @@ export class SuspendableProcess {
   ): Promise<SuspendableProcess> {
     const oomKills = countOutOfMemoryKills();
     await files.unpack(signal);
-    const opened = await inSandbox(place, facts, (sandbox, { fd }) =>
-      restoreProcesses(sandbox, place, facts, { fd, signal }),
-    );
+    const opened = await inSandbox(place, facts, async (sandbox, { fd }) => {
+      await checkListedFolders(sandbox, facts.listedFolders);
+      await restoreProcesses(sandbox, place, facts, { fd, signal });
+    });
     return new SuspendableProcess(place, files, opened, oomKills);
   }
 
@@ -121,11 +120,14 @@ export class SuspendableProcess {
   /**
    * Freezes the processes, and puts them and their files into the task's image folder.
    * @param isFinal if true, the processes stay frozen after a success
+   * @param maxWaitMs shortens the wait for an obstacle
    */
-  async dump(isFinal: boolean, signal: AbortSignal): Promise<ProcessFacts> {
-    for (const untilMs = performance.now() + OBSTACLE_WAIT_MS; ; ) {
+  async dump(isFinal: boolean, signal: AbortSignal, maxWaitMs = OBSTACLE_WAIT_MS): Promise<ProcessFacts> {
+    for (const untilMs = performance.now() + Math.min(maxWaitMs, OBSTACLE_WAIT_MS); ; ) {
       try {
+        // Both checks count only when the task is frozen, but this saves the dump.
         this.#rejectObstacles();
+        checkOpenFiles(this.#pids());
         return await this.#dumpOnce(isFinal, signal);
       } catch (error) {
         if (!(error instanceof Obstacle) || performance.now() >= untilMs) throw error;
@@ -148,8 +150,9 @@ export class SuspendableProcess {
         sleep(connections === 0 ? 0 : TRAFFIC_WAIT_MS),
       );
       this.#rejectObstacles();
+      const listedFolders = checkOpenFiles(pids);
       staysFrozen = isFinal;
-      return { clocks, lastPid, logId: this.#logId, outsideFiles, connections };
+      return { clocks, lastPid, logId: this.#logId, outsideFiles, listedFolders, connections };
     } finally {
       if (!staysFrozen) {
         await this.#files.resume().catch(() => {});

@@ -150,6 +150,7 @@ async function continueImage(context: Context, { checkpoint, manifest }: StoredC
     restoreMs: Math.round(performance.now() - downloadedMs),
   };
   options.log('info', 'task-restored', { task: taskKey(options.spec), fencingToken: options.fencingToken, ...times });
+  note(`The program continues from its image. The log of execution ${checkpoint.fencingToken} has its earlier output.`);
   if (connections > 0) note(`The move to this node has closed ${countText(connections, 'idle TCP connection')}.`);
   return { process, relay, image: { checkpoint, manifest, files: restoredFiles } };
 }
@@ -188,6 +189,8 @@ function buildInvocation({ options, user }: Context, variables: Readonly<Record<
   const command = work.kind === 'process' ? work.command : [];
   const setup = workdir?.setup;
   const environment = processEnvironment(user, `${VISIBLE_HOME}/work`, {
+    // In a rehearsal, the task has no user of its own, and would get the folders of its node.
+    HOME: `${VISIBLE_HOME}/work`,
     TMPDIR: '/var/tmp',
     ...variables,
     ...(setup === undefined ? {} : venvVariables(VISIBLE_HOME, variables.PATH)),
@@ -220,6 +223,7 @@ function createImages(context: Context, { process, relay, image }: Running): Ima
     files,
     checkpoints,
     facts: { cpu, dataVersions: data.map(({ version }) => version), credentials: relay.address },
+    intervalMs: spec.checkpoint?.intervalMs ?? null,
     freeUpSpace: cache.freeUpSpace,
     onDumped: (dump) => log('info', 'task-dumped', { task: taskKey(spec), fencingToken, ...dump }),
     signal,

@@ -6,11 +6,12 @@ import { BOUNDS, readBounded } from '../queue/fields.js';
 
 /** A task with a role gets its credentials from one of these ports. Linux assigns only lower ones by itself. */
 export const CREDENTIALS_PORTS = { first: 61_000, last: 65_535 } as const;
-const MAX_OUTSIDE_FILES = 20_000;
+const MAX_FILES = 20_000;
 const MAX_TEXT = 16_000_000;
 
 const count = (field: Field): number => field.integer(0, Number.MAX_SAFE_INTEGER);
 const word = (field: Field): string => field.text(/^[\x21-\x7e]{1,200}$/, 'a word');
+const path = (field: Field): string => field.text(/^\/[^\0]{0,4096}$/, 'an absolute path');
 
 const CLOCKS = { monotonic: count, boottime: count } satisfies Readers;
 
@@ -18,12 +19,17 @@ const CLOCKS = { monotonic: count, boottime: count } satisfies Readers;
 export interface Clocks extends ReadBy<typeof CLOCKS> {}
 
 const OUTSIDE_FILE = {
-  path: (field) => field.text(/^\/[^\0]{0,4096}$/, 'an absolute path'),
+  path,
   /** Equal files have equal stamps. */
   stamp: word,
 } satisfies Readers;
 
 export interface OutsideFile extends ReadBy<typeof OUTSIDE_FILE> {}
+
+const LISTED_FOLDER = { path, maxBytes: count } satisfies Readers;
+
+/** A folder on XFS that the task has listed to its end, and still has open: see open-files.ts. */
+export interface ListedFolder extends ReadBy<typeof LISTED_FOLDER> {}
 
 const CREDENTIALS = {
   port: (field) => field.integer(CREDENTIALS_PORTS.first, CREDENTIALS_PORTS.last),
@@ -39,7 +45,8 @@ const PROCESS_FACTS = {
   /** The name by which the image refers to the task's log, which is another file on each node. */
   logId: (field) => field.text(/^file\[[0-9a-f]+:[0-9a-f]+\]$/, 'the ID of a file'),
   /** The files outside the task's folders that were open or mapped, such as programs and libraries. */
-  outsideFiles: (field) => field.list(0, MAX_OUTSIDE_FILES).map((file): OutsideFile => file.fields(OUTSIDE_FILE)),
+  outsideFiles: (field) => field.list(0, MAX_FILES).map((file): OutsideFile => file.fields(OUTSIDE_FILE)),
+  listedFolders: (field) => field.list(0, MAX_FILES).map((folder): ListedFolder => folder.fields(LISTED_FOLDER)),
   /** The number of idle TCP connections, which a restore closes. */
   connections: count,
 } satisfies Readers;

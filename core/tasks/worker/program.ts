@@ -102,6 +102,11 @@ export function handleProgramStarted(
     task.restoredFrom = restart.from;
     task.restartReason = restart.reason;
   }
+  // People read the newest log first.
+  const { end, restartReason } = task.leaseState.lease?.attempts.at(-2) ?? {};
+  if (end === 'failed' && restartReason !== undefined && task.restoredFrom === null) {
+    emit(state, { type: 'note-task', ...executionId(task), text: restartReason });
+  }
   task.saves.dueMs = nextPeriodicSaveMs(state, task);
   state.cachedData = addCachedData(state.cachedData, cacheableFolders(task.spec));
   clearNodeProblem(state, task);

@@ -4,14 +4,17 @@ import { type PlacedNode, poolsIn } from '../../../core/slots/pools.js';
 import { type Provisioning, startProvisioning } from '../../../core/slots/provisioning-state.js';
 import type { TasksWorkload } from '../../../core/spec/spec.js';
 import { taskFrom } from '../../../core/tasks/queue/submission.js';
+import { optionFacts } from '../../../core/tasks/queue/task-options.js';
 import { violatedRule } from '../../../core/tasks/rules.js';
 import { countConnections } from '../../../core/tasks/suspend/connections.js';
 import { cpuFingerprint, cpuGeneration } from '../../../core/tasks/suspend/cpu.js';
 import { parseImageFacts, writeImageFacts } from '../../../core/tasks/suspend/facts.js';
+import { listingState, usesRollbackJournal } from '../../../core/tasks/suspend/open-files.js';
 import { whyWaiting } from '../../../core/tasks/waiting.js';
 import { wallMs } from '../../../core/time.js';
 import { at, slotLaunchOf, specOf } from '../fixtures.js';
 import { OPTIONS } from './worker/bench.js';
+import { SPEC } from './worker/samples.js';
 
 const context = { wallMs: wallMs(0), newId: () => 'a', variable: () => undefined, pack: () => null as never };
 const read = (line: object) => taskFrom({ command: ['a'], suspend: true, ...line }, 'x', context);
@@ -47,6 +50,14 @@ describe('the option suspend', () => {
       expect(violatedRule({ ...task.value, ...change }, withGpus)).toContain('a container or a GPU');
     }
   });
+});
+
+it.each([
+  [60_000, 'its memory and files, every 1m and after an interruption notice'],
+  [null, 'its memory and files, after an interruption notice'],
+])('shows what a task with suspend saves, for the interval %s', (intervalMs, text) => {
+  const checkpoint = { folder: 'image', intervalMs, notify: { by: 'none' } } as const;
+  expect(optionFacts({ ...SPEC, suspend: true, checkpoint }, 0)).toContainEqual(['Saves', text]);
 });
 
 it('tells CPUs apart by their instructions only', () => {
@@ -114,6 +125,23 @@ it.each([
   expect(countConnections(table, new Set(['77']))).toEqual({ idle: 0, inUse: 0, ...(kind && { [kind]: 1 }) });
 });
 
+it.each([
+  ['0', 73_728, true, 'safe'],
+  ['2147483647', 60_040, false, 'safe'],
+  ['9223372036854775807', 69_632, false, 'safe'],
+  ['3304849294117558588', 69_632, false, 'unsafe'],
+  ['512', 45, true, { maxBytes: 4_096 }],
+  ['9216', 73_728, true, { maxBytes: 73_728 }],
+  ['9215', 73_728, true, 'unsafe'],
+])('judges the position %s in a folder of %i bytes', (position, bytes, isOnXfs, state) => {
+  expect(listingState({ position, bytes, isOnXfs })).toEqual(state);
+});
+
+it('recognizes an SQLite database with a rollback journal', () => {
+  const headers = ['SQLite format 3\0\x10\0\x01', 'SQLite format 3\0\x10\0\x02', '\x01'.repeat(19), ''];
+  expect(headers.map(usesRollbackJournal)).toEqual([true, false, false, false]);
+});
+
 it("reads an image's facts, and refuses those that would reach a shell or a port of the node", () => {
   const facts = {
     cpu: 'a',
@@ -122,6 +150,7 @@ it("reads an image's facts, and refuses those that would reach a shell or a port
     logId: 'file[1c:ff]',
     connections: 0,
     outsideFiles: [{ path: '/bin/sh', stamp: 'a' }],
+    listedFolders: [{ path: '/tmp', maxBytes: 4_096 }],
     dataVersions: [],
     credentials: { port: 61_000, token: 't' },
   };

@@ -8,6 +8,8 @@ import type { ProbeConfig } from './probe.js';
 
 export const NEEDS_CRIU = { tags: ['criu'], skip: CRIU === null };
 
+const NOTE = /synkti: .*\n/g;
+
 /** These let a program wait for `TestNode.allow`. */
 const SHELL_PRELUDE = 'await() { echo "awaits $1"; until [ -e "/srv/task/work/$1" ]; do sleep 0.05; done; }\n';
 const PYTHON_PRELUDE = `import os, time
@@ -45,7 +47,9 @@ export function useCluster() {
       const { restart } = await node.run(spec, image);
       node.allow();
       const { exitCode, tail } = await node.next('task-ended');
-      return { node, restart, exitCode, tail };
+      // The agent's notes can come at any point of the program's output.
+      const notes: string[] = tail.match(NOTE) ?? [];
+      return { node, restart, exitCode, notes: notes.join(''), tail: tail.replace(NOTE, '') };
     },
   };
   beforeEach(async () => {

@@ -1,4 +1,5 @@
 /** What could make a moved task give a wrong result, or reach more than its own files. docs/suspend.md lists the limits. */
+import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import {
   chmodSync,
@@ -12,9 +13,10 @@ import {
 } from 'node:fs';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { suspendUserOf } from '../../../../agent/tasks/task-users.js';
-import { BUCKET } from '../world.js';
+import { MKFS_XFS } from '../../../programs.js';
+import { BUCKET, newRoot } from '../world.js';
 import { NEEDS_CRIU, python, shell, useCluster } from './cluster.js';
 import type { TestNode } from './node.js';
 
@@ -52,9 +54,9 @@ describe('a task with suspend starts over, and says why,', NEEDS_CRIU, () => {
     const { mtime } = statSync(path);
     writeFileSync(path, 'c\nd\n');
     utimesSync(path, mtime, mtime);
-    const { restart, tail } = await cluster.finish(spec, image);
+    const { restart, tail, notes } = await cluster.finish(spec, image);
     expect(restart).toEqual(startsOver(`${path}, which differs`));
-    expect(tail).toContain(`synkti: ${restart.reason}\n`);
+    expect(notes).toContain(`synkti: ${restart.reason}\n`);
     expect(tail).toContain('c d go partial\n');
   });
 
@@ -100,7 +102,8 @@ describe('a task with suspend starts over, and says why,', NEEDS_CRIU, () => {
       from: { doneMs: older.doneMs },
       reason: expect.stringContaining('an older image'),
     });
-    expect(finished.tail).toBe(`synkti: ${finished.restart.reason}\ndone\n`);
+    expect(finished.notes).toContain(`synkti: ${finished.restart.reason}\n`);
+    expect(finished.tail).toBe('done\n');
   });
 });
 
@@ -111,13 +114,13 @@ async function serve(onConnection: (socket: Socket) => void): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-describe('a task with suspend gets no image, and goes on,', NEEDS_CRIU, () => {
-  async function expectRefusal(node: TestNode, cause: string): Promise<void> {
-    expect(await node.save()).toMatchObject({ ok: false, isBlocked: true, error: expect.stringContaining(cause) });
-    node.allow();
-    expect(await node.next('task-ended')).toMatchObject({ exitCode: 0 });
-  }
+async function expectRefusal(node: TestNode, cause: string): Promise<void> {
+  expect(await node.save()).toMatchObject({ ok: false, isBlocked: true, error: expect.stringContaining(cause) });
+  node.allow();
+  expect(await node.next('task-ended')).toMatchObject({ exitCode: 0 });
+}
 
+describe('a task with suspend gets no image, and goes on,', NEEDS_CRIU, () => {
   it('while a process has lost its parent', async () => {
     await expectRefusal(await cluster.runUntil(shell('(sleep 1000 &); await go')), 'has outlived its parent');
   });
@@ -131,6 +134,14 @@ describe('a task with suspend gets no image, and goes on,', NEEDS_CRIU, () => {
 source = socket.create_connection(("127.0.0.1", ${port}))
 threading.Thread(target=source.makefile().read, daemon=True).start(); wait("go"); os._exit(0)`;
     await expectRefusal(await cluster.runUntil(python(code)), 'transferring data over TCP');
+  });
+
+  it('while it can write to an SQLite database with a rollback journal', async () => {
+    const code = 'import sqlite3; db = sqlite3.connect("db"); db.execute("create table t(x)"); wait("go")';
+    await expectRefusal(
+      await cluster.runUntil(python(code)),
+      'SQLite could not write to /srv/task/work/db after a move',
+    );
   });
 
   it('while it has a semaphore of System V', async () => {
@@ -162,22 +173,68 @@ idle = socket.create_connection(("127.0.0.1", ${port})); wait("go")
 try: idle.send(b"x")
 except OSError: print("closed")
 socket.create_connection(("127.0.0.1", ${port}))`);
-    const { exitCode, tail } = await cluster.finish(spec, await (await cluster.runUntil(spec)).suspend());
-    expect([exitCode, tail.split('\n').sort()]).toEqual([
-      0,
-      ['', 'closed', 'synkti: The move to this node has closed 1 idle TCP connection.'],
-    ]);
+    const { exitCode, tail, notes } = await cluster.finish(spec, await (await cluster.runUntil(spec)).suspend());
+    expect([exitCode, tail]).toEqual([0, 'closed\n']);
+    expect(notes).toContain('The move to this node has closed 1 idle TCP connection.');
+    expect(notes).toContain('The log of execution 1 has its earlier output.');
   });
 
-  it('can go on with SQLite in WAL mode, and fails with a rollback journal, because its inode has changed', async () => {
-    const exitCodes = [];
-    for (const mode of ['wal', 'delete']) {
-      const spec = python(`import sqlite3
-db = sqlite3.connect("db"); db.execute("pragma journal_mode=${mode}"); db.execute("create table t(x)"); wait("go")
-db.execute("insert into t values (1)"); db.commit()`);
-      exitCodes.push((await cluster.finish(spec, await (await cluster.runUntil(spec)).suspend())).exitCode);
-    }
-    expect(exitCodes).toEqual([0, 1]);
+  it('can go on with SQLite in WAL mode, and with a database that it only reads', async () => {
+    const spec = python(`import sqlite3
+old = sqlite3.connect("old"); old.execute("create table t(x)"); old.close()
+old = sqlite3.connect("file:old?mode=ro", uri=True); old.execute("select * from t")
+db = sqlite3.connect("db"); db.execute("pragma journal_mode=wal"); db.execute("create table t(x)"); wait("go")
+db.execute("insert into t values (1)"); db.commit(); old.execute("select * from t")`);
+    expect(await cluster.finish(spec, await (await cluster.runUntil(spec)).suspend())).toMatchObject({ exitCode: 0 });
+  });
+});
+
+describe.each([
+  ['this file system', false],
+  ['XFS, which real nodes have', true],
+])('a task that lists a folder on %s', (_, isXfs) => {
+  const options = { tags: isXfs ? ['criu', 'xfs'] : ['criu'], skip: NEEDS_CRIU.skip || (isXfs && MKFS_XFS === null) };
+  /** The C library reads about a thousand entries at once. */
+  const lister = (names: string) =>
+    python(`os.mkdir("d"); names = ${names}
+for name in names: open("d/" + name, "w").close()
+entries = os.scandir("d"); seen = [next(entries).name]; wait("go")
+assert sorted(seen + [entry.name for entry in entries]) == sorted(names)`);
+  const useFileSystem = (): void => {
+    if (!isXfs) return;
+    const folder = newRoot();
+    const [disk, root] = [join(folder, 'disk'), join(folder, 'root')];
+    chmodSync(folder, 0o755);
+    const script = 'truncate -s 400M "$1"; "$3" -q "$1"; mkdir "$2"; mount -o loop "$1" "$2"';
+    execFileSync('sh', ['-ec', script, 'sh', disk, root, MKFS_XFS ?? '']);
+    vi.stubEnv('TMPDIR', root);
+    onTestFinished(() => {
+      vi.unstubAllEnvs();
+      execFileSync('umount', ['--lazy', root]);
+      rmSync(folder, { recursive: true });
+    });
+  };
+
+  it('gets no image in the middle of the listing', options, async () => {
+    useFileSystem();
+    await expectRefusal(await cluster.runUntil(lister('[str(n) for n in range(3000)]')), 'listing /srv/task/work/d,');
+  });
+
+  it('continues if it has read all entries', options, async () => {
+    useFileSystem();
+    const spec = lister('[str(n) for n in range(700)]');
+    const image = await (await cluster.runUntil(spec)).suspend();
+    expect(await cluster.finish(spec, image)).toMatchObject({ exitCode: 0, restart: undefined });
+  });
+
+  it('never gets an entry twice if the restored folder needs another block', options, async () => {
+    useFileSystem();
+    // In this order, the names fill five blocks of XFS. Sorted, the long ones leave a gap in each block.
+    const spec = lister(`[name for block in range(5) for name in
+  [f"z{block}{n:02}".ljust(244, "x") for n in range(15)] + [f"b{block}{n}".ljust(12, "x") for n in range(6 if block == 0 else 8)]]`);
+    const image = await (await cluster.runUntil(spec)).suspend();
+    const restart = isXfs ? startsOver('the listing of /srv/task/work/d cannot continue') : undefined;
+    expect(await cluster.finish(spec, image)).toMatchObject({ exitCode: 0, restart });
   });
 });
 

@@ -90,8 +90,10 @@ describe('a task that fails after a restore', () => {
     scene.exit(1);
     const restartReason = expect.stringMatching(/It starts over, without using a retry\.$/);
     expect(scene.lease).toMatchObject({ failures: 0, checkpoint: null, attempts: [{ restartReason }, { end: null }] });
-    expect(scene.effects('note-task')).toMatchObject([{ text: restartReason }]);
     scene.pass(60_000);
+    expect(scene.effects('note-task')).toMatchObject(
+      [1, 2].map((fencingToken) => ({ fencingToken, text: restartReason })),
+    );
     expect(restores(scene)).toEqual([RESUMED.resume.manifest, null]);
     scene.exit(1);
     expect(scene.lease).toMatchObject({ state: 'failed', failures: 1 });
