@@ -20,7 +20,7 @@ container role, or an instance role. The Region comes from \`--region\`, \`AWS_R
 
 **Cluster.** Use \`--cluster\` or \`SYNKTI_CLUSTER\`. You can omit both if the Region has only one cluster.
 
-**Output.** Tables and reports fit 80 columns, and wider terminals show more (in a pipe, set \`COLUMNS\`). Log lines,
+**Output.** Tables and reports fit 80 columns unless an ID is very long, and wider terminals show more (in a pipe, set \`COLUMNS\`). Log lines,
 error messages, and commands to copy are not wrapped. \`--json\` prints JSON with a
 \`format\` number, which changes when a field is removed or changes its meaning. Only terminals get colored text.
 \`NO_COLOR\` and \`--no-color\` disable color, and \`FORCE_COLOR\` enables it.
