@@ -29,25 +29,25 @@ export class KeepAliveWatch {
 
   #watch(host: string, port: number, path: string): void {
     let answeredAt = Number.NaN;
-    const socket = this.#open(host, port);
-    socket.write(`GET ${path} HTTP/1.1\r\nHost: ${host}\r\nConnection: keep-alive\r\n\r\n`);
+    const socket = this.#request(host, port, path);
     socket.on('data', () => {
       answeredAt = performance.now();
     });
     socket.on('end', () => {
       const idleMs = performance.now() - answeredAt;
       if (!(idleMs > SHORTEST_MS && idleMs < BALANCER_MS)) return;
-      // A service that stops closes its connections, too, but accepts no others.
-      this.#open(host, port).once('connect', () => {
+      // A service that stops closes its connections, too. The kernel may still accept a new one, but nobody responds.
+      this.#request(host, port, path).once('data', () => {
         this.idleTimeoutMs = Math.min(idleMs, this.idleTimeoutMs ?? idleMs);
         this.stop();
       });
     });
   }
 
-  #open(host: string, port: number): Socket {
+  #request(host: string, port: number, path: string): Socket {
     const socket = connect({ host, port });
     socket.on('error', () => {});
+    socket.write(`GET ${path} HTTP/1.1\r\nHost: ${host}\r\nConnection: keep-alive\r\n\r\n`);
     this.#sockets.push(socket);
     return socket;
   }
