@@ -77,6 +77,11 @@ export async function synthesize(
     throw new UserError(`The app "${app}" needs new lookups after each of ${MAX_RUNS} runs.`);
   } catch (error) {
     remove();
+    if (/^\S*cdk\.out\/?$/.test(app) || existsSync(`${synthesized}/`)) {
+      throw new UserError(
+        `${synthesized} has no manifest.json, so it is not a synthesized app. Run "npx cdk synth" first, or use --app without a value in the folder of your CDK app.`,
+      );
+    }
     const [why] = answeredText(answers);
     throw why === undefined ? error : new UserError(`${messageOf(error)}\n${why}`);
   }

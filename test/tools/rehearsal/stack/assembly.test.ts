@@ -220,6 +220,10 @@ describe('CDK app', () => {
     ['exit 3', 'The app "exit 3" failed (3)'],
     ['echo broken >&2; exit 1', '\n  broken'],
     ['true', 'wrote no cloud assembly'],
+    ['cdk.out', 'Run "npx cdk synth" first'],
+    ['../production/cdk.out/', 'is not a synthesized app'],
+    ['.', 'is not a synthesized app'],
+    ['cat cdk.out', 'The app "cat cdk.out" failed'],
   ])('reports the failure of %s', async (command, problem) => {
     await expect(synthesize(command, folder, 'eu-west-1')).rejects.toThrow(problem);
   });
