@@ -42,7 +42,7 @@ export type Verdict =
   | { readonly state: 'queued'; readonly isIdle: boolean };
 
 export const UNTRIED =
-  'This version has not proved itself yet, because no node could start with it. Usually, capacity or quota is missing. The agents keep trying: see synkti status.';
+  'No node has stayed healthy with this version yet, because none could start with it. Usually, capacity or quota is missing. The agents keep trying: see synkti status.';
 
 export const ROLLED_BACK = 'CloudFormation restored this version in a rollback.';
 
@@ -105,11 +105,14 @@ function judgeVersion(facts: ReleaseFacts, idleMs: number, wallMs: WallMs): Verd
   if (spec.desired === 0) return { state: 'untried', text: 'The cluster has no nodes, so none has run this version.' };
   const release = releaseState(spec, facts.record);
   if (release.state === 'proven') {
-    return { state: 'proven', text: `This version has proved itself on ${release.version.instanceId}.` };
+    return { state: 'proven', text: `This version has stayed healthy on ${release.version.instanceId}.` };
   }
   if (release.state === 'failed') return { state: 'failed', ...describeTrialProblem(release.trial) };
   if (isPaused(spec.policy, wallMs)) {
-    return { state: 'untried', text: 'This version has not proved itself yet, because the cluster is paused.' };
+    return {
+      state: 'untried',
+      text: 'No node has stayed healthy with this version yet, because the cluster is paused.',
+    };
   }
 
   // The agents have not reached a result, so the rest is inferred from the nodes.

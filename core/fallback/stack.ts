@@ -173,7 +173,7 @@ export function proofResponse(result: string): StackResponse {
 
 /** Builds the response for a version that failed, with as many of the last log lines as fit. */
 export function failedProofResponse(problem: string, log: readonly string[]): StackResponse {
-  const headline = truncate(`The new version did not prove itself. ${problem}`, MAX_RESULT_BYTES);
+  const headline = truncate(`No node stayed healthy with the new version. ${problem}`, MAX_RESULT_BYTES);
   let reason = headline;
   for (let count = 1; count <= log.length; count++) {
     const lines = log.slice(-count).map((line) => truncate(line, MAX_LOG_LINE_BYTES));

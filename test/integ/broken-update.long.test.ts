@@ -84,7 +84,7 @@ it.concurrent.each([
     const failures = (out.match(/^FAIL .*/gm) ?? []).filter((line) => !line.includes('without errors of its own'));
     expect(failures, out).toEqual([expect.stringContaining('The current app replaces all nodes')]);
     expect(report).toContain('rolled back, 2 of 2 slots on the former version');
-    expect(report).toMatch(/the deployment failed: .*The new version did not prove itself/);
+    expect(report).toMatch(/the deployment failed: .*No node stayed healthy with the new version/);
     expect(report).toMatch(reason);
     expect(report).toMatch(/Requests: \d+ sent( \(.*?\))?, 0 failed/);
     expect(report).not.toMatch(/(actions?|is) skipped|The rollback failed/);

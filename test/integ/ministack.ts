@@ -189,7 +189,8 @@ async function test(endpoint: string, folder: string): Promise<void> {
   const result = (await stack())?.Outputs?.find(({ OutputKey }) =>
     OutputKey?.includes('DeploymentResult'),
   )?.OutputValue;
-  if (!result?.includes('has proved itself')) throw new Error(`The result of the deployment is: ${result}`);
+  if (!result?.includes('This version has stayed healthy'))
+    throw new Error(`The result of the deployment is: ${result}`);
   const first = await nodes();
   if (first.size !== NODES) throw new Error(`The stack has ${first.size} nodes, not ${NODES}.`);
 

@@ -94,7 +94,7 @@ describe('a deployment', () => {
     const record = (nowMs: number) => ({ proven: nowMs < 40 * MINUTE ? FORMER : provenOf(spec) });
     expect(await deploy({ spec, record })).toMatchObject({
       Status: 'SUCCESS',
-      Data: { Result: 'This version has proved itself on i-0-1. No node is missing.' },
+      Data: { Result: 'This version has stayed healthy on i-0-1. No node is missing.' },
       minutes: 40,
     });
   });
@@ -106,7 +106,7 @@ describe('a deployment', () => {
     });
     expect([Status, minutes]).toEqual(['FAILED', 3]);
     expect(Reason.split('\n')).toEqual([
-      'The new version did not prove itself. On i-0-2: The workload api exited 3 times in a row.',
+      'No node stayed healthy with the new version. On i-0-2: The workload api exited 3 times in a row.',
       'The last lines of its log:',
       'starting',
       '?[31mno configuration',
@@ -155,7 +155,9 @@ describe('a deployment', () => {
     const reclaimed = tried(2, { state: 'terminated', endReason: 'Server.SpotInstanceTermination' });
     const { Status, Data, minutes } = await deploy({ nodes: () => [...OLD, reclaimed] });
     expect([Status, minutes]).toEqual(['SUCCESS', 10]);
-    expect(Data?.Result).toMatch(/^This version has not proved itself yet, because no node could start with it\./);
+    expect(Data?.Result).toMatch(
+      /^No node has stayed healthy with this version yet, because none could start with it\./,
+    );
   });
 
   it('fails if the version has failed in one zone, and no node starts in another', async () => {
@@ -175,7 +177,7 @@ describe('a deployment', () => {
     const slots = { Nodes: '0', Shortage: '3 of 3 nodes could not be launched (VcpuLimitExceeded).' };
     const { Status, Data, minutes } = await deploy({ type: 'Create', nodes: () => [], record: () => null, slots });
     expect([Status, minutes]).toEqual(['SUCCESS', 0]);
-    expect(Data?.Result).toMatch(/not proved itself yet.*\(VcpuLimitExceeded\)\.$/);
+    expect(Data?.Result).toMatch(/^No node has stayed healthy.*\(VcpuLimitExceeded\)\.$/);
   });
 
   it('waits for first nodes that EC2 does not list yet', async () => {

@@ -46,7 +46,7 @@ export async function updatePlan(
       ? `Update cluster "${cluster.name}": every node to version ${now} of ${templateId}`
       : `Update cluster "${cluster.name}" from version ${now} to ${wanted} of ${templateId}`;
   const copy = `Create version ${wanted} of ${templateId} as a copy of version ${now}.`;
-  const roll = `Replace ${countText(old.length, 'node')} of another version, one slot at a time. Each node drains when its replacement serves, and not before the version has proved itself. If a replacement is not healthy in time, the agents terminate it and stop the update.`;
+  const roll = `Replace ${countText(old.length, 'node')} of another version, one slot at a time. Each node drains when its replacement serves, and not before a node has stayed healthy with the new version. If a replacement is not healthy in time, the agents terminate it and stop the update.`;
   const { pools } = view.spec.launch;
   // To undo an update in progress, return to the version of the remaining nodes.
   const back = rolling ? (oldestVersion(old) ?? now) : now;

@@ -21,7 +21,7 @@ export function findReleaseIssues({ release, nodes, spec, atMs }: Observed): Iss
   const ids = tried.map(({ node }) => node.instanceId).join(', ');
   const paused = isPaused(spec.policy, wallMs(atMs));
   const where = ids !== '' ? ` It is on trial on ${ids}.` : former === null || paused ? '' : ' No node runs it yet.';
-  const text = `The new version has not proved itself yet.${where}${problem}${meanwhile}`;
+  const text = `No node has stayed healthy with the new version yet.${where}${problem}${meanwhile}`;
   return [issueOf('version-on-trial', text, tried)];
 }
 
