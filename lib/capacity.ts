@@ -59,15 +59,17 @@ export interface CapacityOptions {
   readonly totalVCpuMax?: number;
 
   /**
-   * Maximum number of additional nodes after a spot interruption. For one hour, Synkti keeps as many additional nodes as
-   * the largest capacity pool has. So the loss of another pool does not reduce the capacity below the demand.
+   * Maximum number of additional nodes after a spot interruption, if the cluster scales with its load. For one hour,
+   * Synkti keeps as many additional nodes as the largest capacity pool has. So the loss of another pool does not reduce
+   * the capacity below the demand.
    *
    * @default 0
    */
   readonly overprovision?: number;
 
   /**
-   * Higher minimums for known peaks. With `min: 0` and no queue, the cluster has no nodes at all other times.
+   * Higher minimums for known peaks, if the cluster scales with its load. With `min: 0` and no queue, the cluster has
+   * no nodes at all other times.
    *
    * @default - none
    */
@@ -128,7 +130,7 @@ export interface CapacityOptions {
   /**
    * Processor architecture. It applies to the default instance types, to `requirements`, to `largestTask`, and to the AMI.
    *
-   * @default - the architecture of `instanceTypes`, or x86-64
+   * @default - the architecture of `instanceTypes`, or the `platform` of an image that the CDK builds, or x86-64
    */
   readonly architecture?: ec2.InstanceArchitecture;
 

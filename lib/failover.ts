@@ -58,7 +58,7 @@ export interface FailoverOptions {
    * progress, such as a download of images and files. When the time is over, Synkti replaces the node. Raise it if your
    * workload starts slowly, for example because it loads a model. A new version that is not healthy by then has failed.
    *
-   * @default - the longest `startTimeout` of the workloads and one minute, or 10 minutes without a `startTimeout`
+   * @default - the longest `startTimeout` of the workloads plus one minute, or 10 minutes without a `startTimeout`
    */
   readonly bootTimeout?: Duration;
   /**
@@ -72,7 +72,8 @@ export interface FailoverOptions {
    * Interval at which the reconciler compares the spec with the running nodes. It limits the delay if an event is lost.
    * Use one to five whole minutes. One minute costs a few cents more per month.
    *
-   * @default Duration.minutes(5)
+   * @default - 5 minutes; one minute if `capacity.min` is 0 and `scaling` is `Scaling.sqs`, or if only a schedule
+   * starts the cluster
    */
   readonly reconcileInterval?: Duration;
 }

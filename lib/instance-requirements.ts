@@ -35,13 +35,13 @@ export interface InstanceRequirements {
   /**
    * Minimum memory of all accelerators of a node together.
    *
-   * @default - the `gpuMemory` of the cluster's first workload
+   * @default - the `gpuMemory` of the cluster's first workload, if that workload uses GPUs
    */
   readonly acceleratorMemoryMin?: Size;
   /**
    * Manufacturers of the accelerators. Containers with GPUs require NVIDIA.
    *
-   * @default - NVIDIA
+   * @default - those of `acceleratorNames`, or NVIDIA
    */
   readonly acceleratorManufacturers?: ec2.AcceleratorManufacturer[];
   /**

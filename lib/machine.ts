@@ -29,7 +29,7 @@ export interface MachineOptions {
    * Size of the root volume, which stores images, models, and data. It must be at least the size of the AMI.
    *
    * @default - 20 GiB; with `capacity.largestTask`, 2 GiB more for each vCPU of the largest instance type; with GPUs
-   * 150 GiB, plus the size of the model for `Workload.vllm` and `Workload.openAi`
+   * 150 GiB, plus the size of the model for a workload with `longRequests`, such as `Workload.vllm`
    */
   readonly rootVolumeSize?: Size;
   /**

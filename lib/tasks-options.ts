@@ -48,7 +48,7 @@ export interface TasksOptions {
   /**
    * Maximum number of tasks that run at the same time on a node, from 1 to 256. Raise it for small tasks.
    *
-   * @default - 4; with `capacity.largestTask`, one for each vCPU of the largest instance type
+   * @default - 4; with `capacity.largestTask`, one for each vCPU of the largest instance type, but at least 4
    */
   readonly maxTasksPerNode?: number;
   /**

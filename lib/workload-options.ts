@@ -106,7 +106,7 @@ export interface WorkloadOptions {
   /**
    * TCP port of the workload. Without a port, it gets no load balancer.
    *
-   * @default - none
+   * @default - none; 8000 for `Workload.vllm` and `Workload.openAi`
    */
   readonly port?: number;
   /**
@@ -127,40 +127,43 @@ export interface WorkloadOptions {
    * IAM role with which the workload and its sidecars call AWS, like the task role in ECS. The AWS SDKs and the AWS CLI
    * find its credentials without any configuration.
    *
-   * @default - a container has no credentials, and a process has those of the node
+   * @default - a container has no credentials, and a process has those of the node if `needsInstanceMetadata` is true
    */
   readonly role?: iam.IRole;
   /**
    * Health check by the agent and the load balancer.
    *
-   * @default - the workload is healthy while it runs, and the load balancer requests `/`
+   * @default - the workload is healthy while it runs, and the load balancer requests `/`; for `Workload.vllm` and
+   * `Workload.openAi`, the path `/health` with a timeout of 5 seconds
    */
   readonly healthCheck?: HealthCheck | CommandHealthCheck;
   /**
    * Path that returns the number of requests in flight, as a number or as the metrics of vLLM, SGLang, TGI, or
    * llama.cpp. A drain then ends as soon as the number is 0.
    *
-   * @default - the agent counts the established connections to the port
+   * @default - the agent counts the established connections to the port; `/load` for `Workload.vllm`, and `/metrics`
+   * for `Workload.openAi`
    */
   readonly inFlightPath?: string;
   /**
    * Requests can take longer than 30 seconds, such as streamed answers. A drain then waits for them as long as an
    * interruption notice allows, minus `stopTimeout`. So use a short `stopTimeout`.
    *
-   * @default false
+   * @default - false; true for `Workload.vllm` and `Workload.openAi`
    */
   readonly longRequests?: boolean;
   /**
    * Time that the workload needs until it is healthy, for example to load a model.
    *
-   * @default - `failover.bootTimeout`
+   * @default - `failover.bootTimeout`; 20 minutes for `Workload.vllm` and `Workload.openAi`
    */
   readonly startTimeout?: Duration;
   /**
    * Maximum time between SIGTERM and SIGKILL. During an interruption, the time can be shorter. Raise it if the workload
    * needs longer to stop. The time also covers the sidecars.
    *
-   * @default - 30 seconds with a port or with `StopWhen.REPLACEMENT_IS_READY`; otherwise two minutes, the whole notice
+   * @default - 10 seconds for `Workload.vllm` and `Workload.openAi`; 30 seconds for other workloads with a port or
+   * with `StopWhen.REPLACEMENT_IS_READY`; otherwise two minutes, the whole notice
    */
   readonly stopTimeout?: Duration;
   /**
@@ -203,7 +206,7 @@ export interface WorkloadOptions {
    * GPU memory that one replica needs, over all GPUs of a node. Synkti uses it to select instance types and nodes, and
    * does not enforce it.
    *
-   * @default - not counted
+   * @default - not counted; for `Workload.vllm`, an estimate if the name of the model shows its size
    */
   readonly gpuMemory?: Size;
   /**
@@ -354,13 +357,13 @@ export interface ContainerSettings extends WorkloadOptions, CommonContainerSetti
   /**
    * Number of GPUs for the container. Use -1 for all GPUs of the node.
    *
-   * @default 0
+   * @default - 0; all GPUs for `Workload.vllm`, and for `Workload.openAi` with `gpuMemory`
    */
   readonly gpus?: number;
   /**
    * Size of the shared memory, `/dev/shm`. Programs that use several GPUs often need more than the default.
    *
-   * @default Size.mebibytes(64)
+   * @default - 64 MiB; 8 GiB for `Workload.vllm` and `Workload.openAi`
    */
   readonly shmSize?: Size;
   /**
