@@ -22,7 +22,8 @@ container role, or an instance role. The Region comes from \`--region\`, \`AWS_R
 
 **Output.** Tables and reports fit 80 columns unless an ID is very long, and wider terminals show more (in a pipe, set \`COLUMNS\`). Log lines,
 error messages, and commands to copy are not wrapped. \`--json\` prints JSON with a
-\`format\` number, which changes when a field is removed or changes its meaning. Only terminals get colored text.
+\`format\` number, which changes when a field is removed or changes its meaning; log lines have none.
+Only terminals get colored text.
 \`NO_COLOR\` and \`--no-color\` disable color, and \`FORCE_COLOR\` enables it.
 
 **Exit codes.** 0: success. 1: a failure or an issue, for example a failed check, or AWS throttled or did not respond. 2:
@@ -34,6 +35,7 @@ invalid arguments, credentials, or permissions. 130: canceled (Ctrl-C). Set \`SY
 - \`--profile <name>\`, \`--region <name>\`: credentials and Region, as above.
 - \`--endpoint <url>\`: address of a running rehearsal (or \`AWS_ENDPOINT_URL\`).
 - \`--json\`, \`--no-color\`, \`-h\` or \`--help\`: JSON instead of text; text without color; the help of the command.
+  In \`rehearse\`, \`--json <file>\` writes the report to a file, and \`--cluster\` selects a cluster of the app.
 `;
 
 /** Options that the head of the page explains for all commands. */

@@ -64,7 +64,7 @@ export const FLAGS = {
   isolate: ['--isolate', 'Run each service in its own network namespace, for services with a fixed --port (Linux).'],
   wait: [
     '--wait <time>',
-    'Longest time until all nodes are healthy (default: 45s, longer for many nodes).',
+    'Longest time until all nodes are healthy (default: 45s, longer for many nodes or a notice above 30s).',
     time(1_000, HOUR_MS),
   ],
   run: [

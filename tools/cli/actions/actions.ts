@@ -93,7 +93,7 @@ const MAX_SLOTS = 10_000;
 function addScale(command: Command): void {
   command
     .description(
-      'Changes the number of slots in the spec of a cluster. Agents launch nodes for new slots. Nodes in removed slots drain one at a time after all other slots serve.',
+      'Changes the number of slots in the spec of a cluster. Agents launch nodes for new slots. Nodes in removed slots drain one at a time after all other slots serve. With 0 slots, all nodes drain at the same time.',
     )
     .argument('[slots]', 'Number of slots, 0 to 10000.')
     .option('--min <slots>', 'Minimum, if the cluster scales with its load.')
@@ -157,7 +157,7 @@ interface UpdateFlags extends ActionFlags {
 function addUpdate(command: Command): void {
   command
     .description(
-      'Writes another launch template version to the spec of a cluster, and watches the agents replace the nodes one slot at a time. To change the AMI, user data, or instance types, change the launch template first, preferably with a deployment.',
+      'Writes another launch template version to the spec of a cluster, and watches the agents replace the nodes one slot at a time. To change the AMI or the user data, change the launch template first, preferably with a deployment.',
     )
     .option('--to <version>', 'Launch template version (default: the newest).')
     .option('--again', 'Replace all nodes with a copy of the current version.');

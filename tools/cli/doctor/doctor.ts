@@ -17,7 +17,7 @@ export function register(program: Command): void {
   const command = program
     .command('doctor')
     .description(
-      'Checks credentials, clock, nodes, pools, spot placement scores, quotas, subnets, service-linked roles, launch template, AMI, and files. It also simulates the IAM permissions of the nodes, and checks gossip and target groups. For each problem, it prints a command that fixes it. It changes nothing.',
+      'Checks credentials, clock, nodes, pools, spot placement scores, quotas, subnets, service-linked roles, launch template, AMI, and files. It also simulates the IAM permissions of the nodes, and checks gossip and target groups. For most problems, it prints the command or the change that fixes them. It changes nothing.',
     );
   addClusterAction(command, EXAMPLES, async (flags: ClusterFlags) => {
     const { diagnose } = await import('./text.js');

@@ -13,7 +13,7 @@ Examples:
   synkti drill --role ... --url https://shop.example.com/products
   # Interrupt three, and stop if the alarm fires.
   synkti drill --role ... --nodes 3 --alarm arn:aws:cloudwatch:...
-  # Interrupt up to five spot nodes in a zone.
+  # Interrupt all spot nodes of a zone that has at most five.
   synkti drill --role ... --zone us-east-1b --dry-run
   # Run a rehearsal; it gets the flags after --.
   synkti drill --local -- --reclaim-zone b@10s
@@ -40,7 +40,7 @@ export function register(program: Command): void {
     .argument('[rehearse-flags...]', 'Flags for synkti rehearse, with --local and after --.')
     .option('--nodes <number>', 'Number of random spot nodes, 1 to 5 (default: 1).')
     .option('--node <node>', 'Instance ID, the start of one, or a slot (repeatable).', collect)
-    .option('--zone <zone>', 'The spot nodes of this zone, at most 5.')
+    .option('--zone <zone>', 'All spot nodes of this zone, if it has at most 5.')
     .option('--role <arn>', 'Role for FIS (or SYNKTI_FIS_ROLE).')
     .option('--alarm <arn>', 'A CloudWatch alarm that stops the experiment (repeatable).', collect)
     .option('--url <url>', "Send GET requests to this URL (default: read the load balancer's metrics).")

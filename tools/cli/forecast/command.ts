@@ -18,8 +18,8 @@ Examples:
   synkti forecast --nodes 4 --pools m7g.large/eu-central-1a,m7g.large/eu-central-1b
 
 Spot prices come from the EC2 price history, on-demand prices from the AWS price
-list (permission pricing:GetProducts). You can also set them with flags, which a
-rehearsal requires.
+list (permission pricing:GetProducts). You can also set on-demand prices with
+flags, which a rehearsal requires.
 Exit codes: 0 success; 1 AWS failed; 2 invalid arguments, credentials, or
 permissions.`;
 
@@ -31,7 +31,7 @@ export function register(program: Command): void {
       "Simulates a cluster on EC2's spot price history under several policies, and prints the cost of each with a confidence interval. The history contains no interruptions, so you set or accept an assumed rate. This command changes nothing.",
     )
     .option('--days <number>', 'Length of the forecast.', '30')
-    .option('--app [command]', 'CDK app with the cluster, which needs no deployment (default: the app in cdk.json).')
+    .option('--app [command]', 'CDK app with the cluster, deployed or not (without a value: the app in cdk.json).')
     .option('--stack <name>', 'Stack of the app, if several contain a SynktiCluster.')
     .option('--nodes <number>', 'Number of nodes (default: as in the cluster).')
     .option('--pools <list>', 'Pools as type/zone, separated by commas (default: as in the cluster).')

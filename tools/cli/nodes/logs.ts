@@ -37,12 +37,12 @@ export function register(program: Command): void {
   const command = program
     .command('logs')
     .description(
-      'Shows the logs of agents or workloads. For running nodes, it reads them through SSM. For a terminated node, it reads the final log from S3, which exists unless the node failed without notice.',
+      'Shows the logs of agents or workloads. For running nodes, it reads them through SSM. For the complete ID of a terminated node, it reads the final log from S3, which exists unless the node failed without notice.',
     )
     .argument('[nodes...]', 'Instance IDs, their first characters, or slots (default: all running nodes).')
     .option('--workload [name]', 'Show the output of the workload instead of the agent log.')
     .option('-f, --follow', 'Print new lines until Ctrl-C, for at most 10 nodes.')
-    .option('--since <time>', 'Maximum age of lines, such as 10m.')
+    .option('--since <time>', 'Maximum age of lines, such as 10m; not with --workload.')
     .option('--lines <number>', 'Number of lines per node.', '100')
     .option('--max <number>', 'Number of nodes to read at the same time.', '5')
     .option('--interval <time>', 'Time between reads, with --follow.', '5s');

@@ -21,18 +21,18 @@ call for the spec, one for the release record, one per 1,000 nodes, and one per
 target group. It reads prices every 5 minutes, and incident reports after each
 loss and every minute. With one target group, that is about 26 calls per minute
 at --every 10s, and 31 while nodes drain. If the cluster runs tasks, it counts
-them every 30 s, with at most 15 list calls and 100 reads. If there are more
+them every 30 s, with at most 16 list calls and 200 reads. If there are more
 tasks, the numbers end with +. If AWS throttles, the page updates half as often,
 down to once in 5 minutes.
 
 Requests, failures, and p99 latency come from CloudWatch and application load
 balancers. They cover the last hour by minute, with some minutes of delay.
-Synkti reads 3 metrics per target group and 1 per balancer each minute, at $0.01
-per 1,000 metrics. With one of each, that is $0.0024 per hour. Of the other
+Synkti reads 4 metrics per target group and 1 per balancer each minute, at $0.01
+per 1,000 metrics. With one of each, that is $0.003 per hour. Of the other
 calls, AWS charges only for those to S3.
 
-Exit codes: 0 stopped with Ctrl-C; 2 the first read failed, or invalid
-arguments.`;
+Exit codes: 0 stopped with Ctrl-C; 1 AWS failed at the first read; 2 invalid
+arguments, credentials, or permissions.`;
 
 interface UiFlags extends ClusterFlags {
   readonly port?: string;

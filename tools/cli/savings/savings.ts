@@ -10,8 +10,8 @@ Examples:
   synkti savings --on-demand-price m7g.large=0.0816 --on-demand-price m6g.large=0.077
 
 Spot prices come from the EC2 price history, on-demand prices from the AWS price
-list (permission pricing:GetProducts). You can also set them with flags, which a
-rehearsal requires.
+list (permission pricing:GetProducts). You can also set on-demand prices with
+flags, which a rehearsal requires.
 Exit codes: 0 success; 1 AWS failed; 2 invalid arguments, credentials, or
 permissions.`;
 

@@ -21,7 +21,7 @@ export function addSimulationFlags(command: Command): void {
   command.option('--workload <kind>', `${CHOICES.workload.join(', ')} (default: ${DEFAULTS.workload}).`);
   command.option('--policies <list>', 'Policies, separated by commas; for tasks, also with -naive, -least, -optimal.');
   command.option('--policy <file>', 'File that exports your own policy.');
-  command.option('--baseline <policy>', 'Policy to compare with (default: ondemand).');
+  command.option('--baseline <policy>', 'Policy to compare with (default: ondemand if listed, or the first).');
   command.option('--load <load>', 'Scale a service with this load: daily, spike, or a CSV file.');
   for (const [key, { help, standard }] of NUMBER_OPTIONS) {
     command.option(`${flagOf(key)} <n>`, `${help} (default: ${standard}).`);

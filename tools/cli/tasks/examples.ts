@@ -36,7 +36,7 @@ export const EXAMPLES = {
       'synkti tasks follow --cluster training && echo all done',
       'synkti tasks follow train-7 train-8 --cluster training --interval 30s',
     ],
-    '0 all tasks are done; 1 a task failed, was canceled, or was deleted; 2 no such task, or invalid arguments; 130 canceled (Ctrl-C).',
+    '0 all tasks are done; 1 a task failed, was canceled or deleted, or waits for such a task; 2 no such task, no unfinished task, or invalid arguments; 130 canceled (Ctrl-C).',
   ),
   cancel: examples(
     ['synkti tasks cancel train-7 train-8 --cluster training'],
@@ -49,7 +49,7 @@ export const EXAMPLES = {
       'synkti tasks retry train-7 --memory 8GiB --cluster training',
       'synkti tasks retry train-7 train-8 --from-start --cluster training',
     ],
-    '0 the tasks are in the queue again; 1 AWS failed; 2 no such task, or it has not ended.',
+    '0 the tasks are in the queue again; 1 AWS failed; 2 no such task, or it has not ended. A task that is done needs --from-start.',
   ),
   logs: examples(
     [
@@ -81,6 +81,6 @@ export const EXAMPLES = {
       'synkti tasks clean --cluster training --dry-run',
       'synkti tasks clean --cluster training --older-than 7d',
     ],
-    '0 success; 2 invalid arguments. After the deletion, synkti tasks retry starts these tasks from the beginning.',
+    '0 success; 2 invalid arguments. After the deletion, synkti tasks retry needs --from-start for these tasks.',
   ),
 } as const;

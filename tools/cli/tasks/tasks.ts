@@ -74,7 +74,7 @@ export function register(program: Command): void {
       .argument('[id...]', 'IDs of tasks or arrays (default: all tasks).')
       .option(...IGNORE_UNKNOWN)
       .option('--state <states>', 'Only these states.')
-      .option('--all', 'List all tasks.'),
+      .option('--all', 'List all tasks, not only the first 50.'),
   ).action(act(list));
   addClusterOptions(
     addPriceOptions(
