@@ -79,7 +79,7 @@ export const createReconcilerHandler =
     const cutoffMs = callDeadline(context, clock(), LOG_RESERVE_MS);
     const partsWithCutoff = { ...parts, ...endingAt(parts, cutoffMs) };
     const spotUsdPerHour = await runScript(readCost(snapshot.nodes), partsWithCutoff);
-    reportRun(telemetry, snapshot, reconciliation, spotUsdPerHour);
+    reportRun(telemetry, snapshot, reconciliation, spotUsdPerHour, resize !== null);
     const missing = await runScript(findMissingImages(spec), partsWithCutoff);
     if (missing.length > 0) {
       telemetry.count({ MissingImages: missing.length });
@@ -128,13 +128,15 @@ function reportRun(
   { spec, nodes }: ClusterSnapshot,
   { actions, returnBlocked, counts, results }: ReconciliationResult,
   spotUsdPerHour: number | null,
+  isStartFromZero: boolean,
 ): void {
   const terminated = actions.flatMap((action) =>
     action.type === 'end' ? [{ instanceId: action.instanceId, why: action.reason }] : [],
   );
-  // The other kinds of launches are always the reconciler's job, so they do not count as stepping in for an agent.
+  // A start from zero and the other kinds of launches are always the reconciler's job, so it steps in for no agent.
   const hasSteppedIn = actions.some(
-    (action) => action.type !== 'fill' || action.kind === 'required' || action.kind === 'best-effort',
+    (action) =>
+      action.type !== 'fill' || (!isStartFromZero && (action.kind === 'required' || action.kind === 'best-effort')),
   );
   const { scaling } = spec;
   const { answers } = counts;

@@ -1,0 +1,32 @@
+import { expect, test } from 'vitest';
+import { openKey } from '../../core/tasks/queue/keys.js';
+import { wallMs } from '../../core/time.js';
+import { createReconcilerHandler } from '../../lambda/reconciler.js';
+import { specOf } from '../tools/client/tasks/fake-queue.js';
+import { CONTEXT, startWorld } from './world.js';
+
+test('a start from zero does not count toward the alarm about agents that do not act', async () => {
+  const fields = { port: null, health: null, inFlightPath: null, targetGroupArns: [], stopTimeoutMs: 1_000 };
+  const limits = { memoryMiB: 1_024, gpuMemoryMiB: 0, maxTasks: 4, leaseMs: 60_000 };
+  const workloads = [{ kind: 'tasks', name: 'tasks', environment: {}, ...limits, ...fields } as const];
+  const scaling = {
+    min: 0,
+    max: 10,
+    targets: [{ metric: 'tasks', perNode: 4 } as const],
+    scaleOutCooldownMs: 5_000,
+    scaleInCooldownMs: 300_000,
+    overprovision: 0,
+    schedule: [],
+  };
+  const world = await startWorld({}, { desired: 0, workloads, scaling });
+  try {
+    const task = specOf('train', { submittedMs: wallMs(Date.now()) });
+    const { bucket } = world.spec;
+    await world.parts.callAws({ op: 'putObject', bucket, key: openKey(task), body: JSON.stringify(task) }, 5_000);
+    await createReconcilerHandler(world.parts)({ source: 'aws.s3' }, CONTEXT);
+    expect(world.slots()).toEqual(['0.1']);
+    expect(world.counted.get('FallbackActions')).toBeUndefined();
+  } finally {
+    await world.stop();
+  }
+});
