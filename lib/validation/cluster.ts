@@ -12,7 +12,7 @@ import { MAX_POOLS } from '../instance-sizes.js';
 import { IOPS_PER_MIB, maxIops } from '../machine.js';
 import { CLUSTER_NAME } from '../names.js';
 import type { OwnCluster } from '../own-cluster.js';
-import type { Scaling } from '../scaling.js';
+import { failoverDefaults, type Scaling } from '../scaling.js';
 import { specSizeProblems } from '../spec-size.js';
 import { balancerAccessProblems } from './balancer-access.js';
 import { endpointProblems } from './endpoints.js';
@@ -70,7 +70,7 @@ function* problems(cluster: OwnCluster, facts: Facts): Generator<Finding> {
     for (const { targets, workload } of registered) yield* targetGroupProblems(targets, workload);
   }
   yield* failoverProblems(props);
-  yield* leaseProblems(Stack.of(cluster), props);
+  yield* leaseProblems(Stack.of(cluster), facts);
 }
 
 function* nameProblems({ clusterName }: OwnCluster): Generator<Finding> {
@@ -241,9 +241,10 @@ function* failoverProblems({ failover }: SynktiClusterProps): Generator<Finding>
 
 const LONGEST_LEASE = Duration.days(30);
 
-function* leaseProblems(stack: Stack, { lease, failover, removalPolicy }: SynktiClusterProps): Generator<Finding> {
+function* leaseProblems(stack: Stack, { props, capacity }: Facts): Generator<Finding> {
+  const { lease, failover, scaling, removalPolicy } = props;
   if (lease === undefined) return;
-  const interval = reconcileInterval(failover ?? {});
+  const interval = reconcileInterval({ ...failoverDefaults(scaling, capacity), ...failover });
   const ms = lease.toMilliseconds();
   if (ms < 2 * interval.toMilliseconds() || ms > LONGEST_LEASE.toMilliseconds()) {
     yield `lease is ${lease.toHumanString()}, but the reconciler runs every ${interval.toHumanString()}. Use ${2 * interval.toMinutes()} minutes to 30 days.`;

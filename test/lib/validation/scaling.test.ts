@@ -1,3 +1,4 @@
+import { Duration } from 'aws-cdk-lib';
 import { expect, it } from 'vitest';
 import { Scaling, SynktiCluster, type SynktiClusterProps, Workload } from '../../../lib/index.js';
 import { complaints, newStack, synth, WEB } from '../synth.js';
@@ -27,6 +28,15 @@ it('accepts a service without nodes outside its schedule, and lets the reconcile
   expect(complaints(stack)).toEqual([]);
   template.hasResourceProperties('AWS::Events::Rule', { ScheduleExpression: 'rate(1 minute)' });
   expect(JSON.stringify(template.findResources('AWS::SSM::Parameter'))).toMatch(/timeZone\W+Europe\/Berlin/);
+});
+
+it('compares a lease with the shorter interval of such a service', () => {
+  const { stack } = synth({
+    scaling: Scaling.cpu(60),
+    capacity: { min: 0, max: 4, schedule: [officeHours] },
+    lease: Duration.minutes(2),
+  });
+  expect(complaints(stack)).toEqual([]);
 });
 
 it.each<readonly [what: string, props: Partial<SynktiClusterProps>, says: RegExp]>([
