@@ -1,4 +1,4 @@
-/** Permissions of the fallback functions, except those for launches and logs. docs/construct.md lists them by call. */
+/** Permissions of the fallback functions, except those for launches and logs. docs/permissions.md lists them. */
 import { Stack, type aws_ssm as ssm } from 'aws-cdk-lib';
 import { EVENT_SOURCE } from '../events.js';
 import { LEASE_KEY } from '../names.js';

@@ -1,6 +1,6 @@
 /**
  * Permissions of the nodes, except those for launches. A node can terminate and tag only itself, and can register only
- * in its own target groups. docs/construct.md lists the permissions by call.
+ * in its own target groups. docs/permissions.md lists the permissions by call.
  */
 import type { aws_ec2 as ec2, aws_ecr as ecr, aws_iam as iam, aws_logs as logs } from 'aws-cdk-lib';
 import type { Construct } from 'constructs';

@@ -212,7 +212,7 @@ const OPTIONS = {
     read: (field) => (field.absent ? TASK_DEFAULTS.stopTimeoutMs : input.readStopTimeout(field)),
     flag: [
       '--stop-timeout <time>',
-      'Time between SIGTERM and SIGKILL (default: 30s, and in a drain as long as the upload of a checkpoint allows).',
+      'Time between SIGTERM and SIGKILL (default: 30s, and in a drain as long as the upload of a checkpoint allows, at most 2m).',
     ],
     stored: 'stopTimeoutMs',
   },

@@ -27,6 +27,8 @@ Without --url, the drill counts the 5xx responses of your real traffic in the
 load balancer's metrics, and compares them with the 15 minutes before. This
 needs cloudwatch:GetMetricData. Only --url finds responses that break halfway.
 
+A drill always waits for its result, so --no-wait has no effect.
+
 Exit codes: 0 all checks passed; 1 a check failed; 2 invalid arguments,
 credentials, or permissions.`;
 

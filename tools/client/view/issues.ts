@@ -215,7 +215,7 @@ function capacity(view: Observed): Issue[] {
   }
   const withoutSpot = extra.filter((row) => !overQuota.includes(row));
   if (withoutSpot.length > 0 && slots.length > 0) {
-    const text = `${countText(withoutSpot.length, 'node')} on-demand because there was no spot capacity. The agents return to spot when capacity is available.`;
+    const text = `${countText(withoutSpot.length, 'node')} on-demand because there was no spot capacity. The cluster returns to spot when capacity is available.`;
     found.push(issueOf('on-demand', text, withoutSpot));
   }
   return found;

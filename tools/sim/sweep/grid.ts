@@ -68,7 +68,7 @@ function object(value: unknown, at: string, known: readonly string[], wrong: Wro
   const unknown = Object.keys(value).find((key) => !known.includes(key));
   if (unknown !== undefined)
     throw wrong(
-      `unknown key "${unknown}" in ${at}. Known keys: ${known.length > 9 ? 'the options of docs/simulation.md' : known.join(', ')}`,
+      `unknown key "${unknown}" in ${at}. Known keys: ${known.length > 9 ? 'the "options" of synkti simulate --json' : known.join(', ')}`,
     );
   return value as Record<string, unknown>;
 }
