@@ -56,9 +56,11 @@ export function listText(
 ): string {
   if (snapshot.tasks.length === 0)
     return `Cluster ${cluster} has no tasks. To submit tasks: synkti submit --cluster ${cluster} tasks.jsonl\n`;
-  const lines = [`${countText(snapshot.tasks.length, 'task')}: ${countsText(countsOf(snapshot.tasks))}`, ''];
-  if (shown.length === 0) return `${lines[0]}\nNo task is in the selected states.\n`;
-  const listed = all ? shown.map((task) => [task]) : withArrays(shown);
+  const counted = all ? snapshot.tasks : withArrays(snapshot.tasks).flat();
+  const lines = [`${countText(counted.length, 'task')}: ${countsText(countsOf(counted))}`, ''];
+  const keys = new Set(counted.map(({ key }) => key));
+  const listed = all ? shown.map((task) => [task]) : withArrays(shown.filter(({ key }) => keys.has(key)));
+  if (listed.length === 0) return `${lines[0]}\nNo task is in the selected states.\n`;
   const some = all ? listed : listed.slice(0, MOST);
   const rows = some.map((tasks) => row(tasks, snapshot.nowMs));
   const table = columns([['TASK', 'STATE', 'PROGRESS', 'EXECUTIONS', 'AGE', 'NODE'], ...rows]).split('\n');

@@ -340,4 +340,7 @@ it('lists an array with the latest run of each of its tasks', async () => {
   const snapshot = await cluster.reader.read();
   const plain = { bold: String, red: String, green: String } as never;
   expect(listText('lab', snapshot, snapshot.tasks, false, plain)).toMatch(/^a \(2 tasks\) +done +100%/m);
+  const failed = snapshot.tasks.filter(({ state }) => state === 'failed');
+  expect(listText('lab', snapshot, failed, false, plain)).toBe('2 tasks: 2 done\nNo task is in the selected states.\n');
+  expect(listText('lab', snapshot, failed, true, plain)).toMatch(/^3 tasks: 2 done, 1 failed\n.*\na-1 +failed/s);
 });
