@@ -97,7 +97,7 @@ export class Stubs {
     const SecretString = keys.length === 0 ? 'rehearsal' : value;
     const { ARN } = secrets.create(plain, { SecretString });
     atEnd(() => secrets.delete(ARN, null));
-    note(null, `The secret ${name} belongs to another stack. The emulator uses the value ${SecretString} instead.`);
+    note(null, `The stack does not create the secret ${name}. The emulator uses the value ${SecretString} instead.`);
   }
 
   /** Creates an SSM parameter with the same name. Its value is a text without a meaning. */
