@@ -42,8 +42,10 @@ class Cluster {
 
   async retry(...ids: readonly string[]): Promise<void> {
     const { tasks } = await findTasks(this, ids);
+    // As in `tasks retry`, all runs get the same time. Otherwise, the tasks of an array would not share an object.
+    const nowMs = Date.now();
     const runs = await Promise.all(
-      tasks.map((task) => nextRun(this.store, task, { fromStart: task.state === 'done', nowMs: Date.now() })),
+      tasks.map((task) => nextRun(this.store, task, { fromStart: task.state === 'done', nowMs })),
     );
     const plan = await planTasks(this, runs, { arrays: new Map(), subjectOf: String });
     expect(await putTasks(this.store, runs, { signal, checkIds: true, now: Date.now, plan })).toEqual({ type: 'put' });
