@@ -16,7 +16,7 @@ export const MAX_STOP_MS = HOUR_MS;
  * some runtimes catch SIGUSR1 without saving anything. A task with the default stop timeout also gets this long after
  * SIGTERM.
  */
-const SAVE_WAIT_MS = 2 * MINUTE_MS;
+export const SAVE_WAIT_MS = 2 * MINUTE_MS;
 /** The stop timeout gets at most this share of the window. Even programs that stop at once often have a long one. */
 const MAX_STOP_SHARE = 0.5;
 /** The upload gets at least this share, because the size of a state is unknown until the task has written it. */

@@ -1,4 +1,5 @@
 import { slotsOf } from '../../../core/spec/spec.js';
+import { SAVE_WAIT_MS } from '../../../core/tasks/worker/stop-times.js';
 import type { TimelineEvent } from '../../client/checks/timeline.js';
 import { isHealed, type Look, targetOf } from '../answers.js';
 import type { RehearsalTimeline } from '../checks.js';
@@ -108,12 +109,17 @@ export async function followRollout(options: FollowOptions): Promise<Rollout> {
   const { timings, workload } = options.settings;
   const sinceMs = run.changes.at(-1)?.atMs ?? 0;
   const untilMs = Date.now() + run.desired * rollMs(timings) + timings.healMs;
+  // A drain lets a task finish if it will end soon, and a rehearsal does not shorten that time.
+  const lastMs = untilMs + run.desired * SAVE_WAIT_MS;
+  let drainingMs = 0;
   const failing = (forMs: number): string[] => neverHealthy(recorder.events, sinceMs, Date.now() - forMs);
-  while (Date.now() < untilMs && !signal.aborted) {
+  while (Date.now() < Math.min(untilMs + drainingMs, lastMs) && !signal.aborted) {
     if (settled(look, run)) return { doneMs: Date.now(), left: [], because: [], log: [] };
     // After an interruption, no agent remembers that the first node of the new version failed.
     if (failing(timings.startMs).length > 0 || isUpdateHalted(cloud, sinceMs)) break;
+    const pausedAtMs = Date.now();
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    if (look()?.nodes.some(({ condition }) => condition === 'draining')) drainingMs += Date.now() - pausedAtMs;
   }
   const view = look();
   const old = view?.nodes.filter((row) => row.condition !== 'ending' && run.workloads.isOld(row, view)) ?? [];
