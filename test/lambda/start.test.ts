@@ -30,3 +30,26 @@ test('a start from zero does not count toward the alarm about agents that do not
     await world.stop();
   }
 });
+
+test('a launch into an empty slot and a termination each count toward that alarm', async () => {
+  const world = await startWorld({}, { desired: 2 });
+  try {
+    const reconcile = () => createReconcilerHandler(world.parts)({}, CONTEXT);
+    await reconcile();
+    expect(world.slots()).toEqual(['0.1', '1.1']);
+    expect(world.counted.get('FallbackActions')).toBe(1);
+
+    for (const { instanceId } of world.live()) await world.tag(instanceId, 'serving');
+    await reconcile();
+    expect(world.counted.get('FallbackActions')).toBe(1);
+
+    // An hour after a scale-in, no agent has ended the surplus node.
+    await world.publish({ desired: 1 });
+    world.skewMs = 3_600_000;
+    await reconcile();
+    expect(world.slots()).toEqual(['0.1']);
+    expect(world.counted.get('FallbackActions')).toBe(2);
+  } finally {
+    await world.stop();
+  }
+});
