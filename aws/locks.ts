@@ -1,4 +1,4 @@
-/** Calls for the locks of singletons, in the cluster's bucket: see core/node/singleton-lock.ts. */
+/** Calls for the locks of singletons, in the cluster's bucket: see core/node/replicas/singleton-lock.ts. */
 import type { S3Client } from '@aws-sdk/client-s3';
 import { lockKey, type NodeCalls } from '../core/cloud.js';
 import type { Handlers } from './calls.js';

@@ -79,15 +79,22 @@ const RULES: Readonly<Record<string, Rule>> = {
     packages: true,
     instead: 'tools/embedded/ imports no other folder: it names each program by its path.',
   },
-  'tools/sim': {
-    may: ['core', 'tools/embedded'],
+  'tools/files': {
+    may: ['core'],
     packages: true,
-    instead: 'tools/sim/ may import only core/ and tools/embedded/: move the shared decision into core/.',
+    instead: 'tools/files/ may import only core/: it parses the text of a file, and the caller reads the file.',
+  },
+  'tools/sim': {
+    may: ['core', 'tools/embedded', 'tools/files'],
+    packages: true,
+    instead:
+      'tools/sim/ may import only core/, tools/embedded/, and tools/files/: move the shared decision into core/.',
   },
   'tools/client': {
-    may: ['core', 'aws', 'tools/embedded'],
+    may: ['core', 'aws', 'tools/embedded', 'tools/files'],
     packages: true,
-    instead: 'tools/client/ may import core/, aws/, and tools/embedded/: it reads no flags and prints nothing.',
+    instead:
+      'tools/client/ may import core/, aws/, tools/embedded/, and tools/files/: it reads no flags and prints nothing.',
   },
   'tools/temporary': {
     may: ['core', 'aws', 'tools/client', 'lib/index.ts'],
@@ -114,14 +121,15 @@ const RULES: Readonly<Record<string, Rule>> = {
       'tools/emulator/ contains nothing specific to Synkti: it may import only the general files that its rule lists.',
   },
   'tools/rehearsal': {
-    may: ['core', 'aws', 'tools/client', 'tools/embedded', 'tools/emulator/index.ts'],
+    may: ['core', 'aws', 'tools/client', 'tools/embedded', 'tools/files', 'tools/emulator/index.ts'],
     packages: true,
-    instead: 'tools/rehearsal/ may import core/, aws/, tools/client/, tools/embedded/ and tools/emulator/index.ts.',
+    instead:
+      'tools/rehearsal/ may import core/, aws/, tools/client/, tools/embedded/, tools/files/, and tools/emulator/index.ts.',
   },
   'tools/cli': {
-    may: ['core', 'aws', 'tools/client', 'tools/rehearsal', 'tools/sim'],
+    may: ['core', 'aws', 'tools/client', 'tools/files', 'tools/rehearsal', 'tools/sim'],
     packages: true,
-    instead: 'tools/cli/ may import core/, aws/, tools/client/, tools/rehearsal/ and tools/sim/.',
+    instead: 'tools/cli/ may import core/, aws/, tools/client/, tools/files/, tools/rehearsal/, and tools/sim/.',
   },
   'index.ts': {
     may: ['lib/index.ts', 'tools/temporary'],

@@ -9,7 +9,7 @@
  */
 import { failure, success } from '../../core/result.js';
 import { MIB } from '../../core/units.js';
-import { type HttpResponse, sendHttpRequest } from '../http-client.js';
+import { type HttpResponse, sendHttpRequest } from '../base/http-client.js';
 import { DEFAULT_TIMEOUT_MS, type DockerCall, type DockerResult } from './docker-call.js';
 import { containerCalls } from './docker-containers.js';
 import { execCall } from './docker-exec.js';

@@ -3,9 +3,9 @@
  * for processes, and ../tasks/bridge.ts for tasks.
  */
 import type { WorkloadHealth } from '../../core/gossip/member.js';
-import type { Log } from '../log.js';
+import type { Log } from '../base/log.js';
+import type { ReadSecret } from '../base/secrets.js';
 import type { WorkloadAccess } from '../roles/access.js';
-import type { ReadSecret } from '../secrets.js';
 
 /** Runs one workload. A driver never throws: errors show up in the workload's health and in the log. */
 export interface Driver {

@@ -6,7 +6,7 @@
 import { pause } from '../../aws/pause.js';
 import type { HealthCommandSpec, HealthSpec } from '../../core/spec/spec.js';
 import { MIB } from '../../core/units.js';
-import { sendHttpRequest } from '../http-client.js';
+import { sendHttpRequest } from '../base/http-client.js';
 
 /** Makes one health check. Returns null if it passed, and otherwise says what was checked and how it failed. */
 export type Probe = (signal: AbortSignal) => Promise<string | null>;

@@ -5,7 +5,7 @@
  */
 import { parseAnswers } from '../../core/relay/recent.js';
 import { MIB, SECOND_MS } from '../../core/units.js';
-import { sendHttpRequest } from '../http-client.js';
+import { sendHttpRequest } from '../base/http-client.js';
 import type { RequestCounts } from './driver.js';
 
 const TIMEOUT_MS = SECOND_MS;

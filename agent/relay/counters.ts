@@ -2,7 +2,7 @@ import { answersText, RecentWindow } from '../../core/relay/recent.js';
 import type { AnswerResult, ContinuationCause } from '../../core/relay/session.js';
 import type { MonoMs } from '../../core/time.js';
 import { SECOND_MS } from '../../core/units.js';
-import { renderMetrics, sample } from '../metrics.js';
+import { renderMetrics, sample } from '../base/metrics.js';
 
 /** A silence is counted once for each of these durations that it exceeds. */
 const SILENCE_THRESHOLDS_S = [1, 3, 10, 30];

@@ -8,7 +8,7 @@
  *     REASONING_END    the text with which the model ends its reasoning (default: </think>)
  */
 import { messageOf } from '../../core/text/error-message.js';
-import { createLog } from '../log.js';
+import { createLog } from '../base/log.js';
 import { Relay } from './server.js';
 
 function exitInvalid(name: string, expected: string): never {

@@ -20,7 +20,7 @@ import {
 import { messageOf } from '../../core/text/error-message.js';
 import type { JsonObject } from '../../core/text/json.js';
 import { type MonoMs, monoMs } from '../../core/time.js';
-import type { Log } from '../log.js';
+import type { Log } from '../base/log.js';
 import type { RelayCounters } from './counters.js';
 import { type BufferedResponse, bufferResponse, type Engines, forwardableHeaders, type Headers } from './engine.js';
 import { sendBuffered, sendJson } from './forward.js';

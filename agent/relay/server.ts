@@ -13,8 +13,8 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { noExtraRequests } from '../../core/relay/attempts.js';
 import { type AnswerApi, type AnswerRequest, PATHS, parseRequest } from '../../core/relay/request.js';
 import { MIB } from '../../core/units.js';
-import type { Log } from '../log.js';
-import { METRICS_CONTENT_TYPE } from '../metrics.js';
+import type { Log } from '../base/log.js';
+import { METRICS_CONTENT_TYPE } from '../base/metrics.js';
 import { RelayCounters } from './counters.js';
 import { Engines, forwardableHeaders, type Headers } from './engine.js';
 import { forward, forwardIfAuthorized, sendJson } from './forward.js';

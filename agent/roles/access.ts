@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import type { Cloud } from '../../aws/cloud.js';
 import { failure, type Result, success } from '../../core/result.js';
 import { messageOf } from '../../core/text/error-message.js';
-import type { Log } from '../log.js';
+import type { Log } from '../base/log.js';
 import { createEcsEndpoint, type EcsEndpoint } from './ecs-endpoint.js';
 import { createEmulatorForwarder } from './emulator-forwarder.js';
 import { CONTAINER_PATH, createEndpoint, secretHostName } from './endpoint.js';

@@ -6,7 +6,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { messageOf } from '../../core/text/error-message.js';
-import type { Log } from '../log.js';
+import type { Log } from '../base/log.js';
 import { equalsInConstantTime, REQUEST_TIMEOUT_MS, refuse, type ServedRole, sendCredentials } from './endpoint.js';
 
 export const ECS_ADDRESS = '169.254.170.2';

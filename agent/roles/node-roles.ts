@@ -1,8 +1,8 @@
 import type { Spec } from '../../core/spec/spec.js';
-import { createDockerClient } from '../config.js';
 import { withoutStatus } from '../drivers/docker-call.js';
 import { localHost } from '../drivers/node-address.js';
-import type { Agent } from '../runtime.js';
+import { createDockerClient } from '../machine/config.js';
+import type { Agent } from '../start/runtime.js';
 import { createRoles, type WorkloadAccess } from './access.js';
 import type { Variables } from './variables.js';
 

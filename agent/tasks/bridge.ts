@@ -11,9 +11,9 @@
  */
 import { liveMembers } from '../../core/gossip/gossip.js';
 import type { Member, WorkloadHealth } from '../../core/gossip/member.js';
-import { workerRole } from '../../core/node/sizing.js';
+import { isCordoned, taskDeadlineMs } from '../../core/node/drain/tasks.js';
+import { workerRole } from '../../core/node/scaling/sizing.js';
 import type { NodeState } from '../../core/node/state.js';
-import { isCordoned, taskDeadlineMs } from '../../core/node/tasks.js';
 import type { PeerView, WorkerEvent, WorkerRole } from '../../core/tasks/worker/port.js';
 import type { WallMs } from '../../core/time.js';
 import type { Driver } from '../drivers/driver.js';

@@ -11,27 +11,27 @@ import { queueReader } from '../../aws/tasks/reader.js';
 import { queueStore } from '../../aws/tasks/store.js';
 import { createTransfer, type Transfer } from '../../aws/transfer.js';
 import type { Device } from '../../core/gpus.js';
-import { safetyView } from '../../core/node/safety.js';
+import { safetyView } from '../../core/node/drain/safety.js';
 import type { NodeState } from '../../core/node/state.js';
 import type { Spec, TasksWorkload } from '../../core/spec/spec.js';
 import { CRIU_PROBLEMS } from '../../core/tasks/queue/keys.js';
-import { admitIfSafe } from '../../core/tasks/worker/admission.js';
+import { admitIfSafe } from '../../core/tasks/worker/queue/admission.js';
 import { messageOf } from '../../core/text/error-message.js';
 import { SECOND_MS } from '../../core/units.js';
 import { splitImage } from '../drivers/docker-images.js';
-import type { Identity } from '../identity.js';
-import { measureMachine, memoryForTasks } from '../machine-size.js';
+import { measureMachine, memoryForTasks } from '../machine/machine-size.js';
+import type { Identity } from '../metadata/identity.js';
 import { createTransferProcesses } from '../transfer/processes.js';
-import { removeOrphanedContainers } from './container.js';
 import { createController } from './controller.js';
-import { dataDir } from './data.js';
-import { removeOrphanedExecutions } from './execution-folders.js';
-import { listCachedDigests } from './folder-cache.js';
+import { removeOrphanedExecutions } from './execution/execution-folders.js';
 import { TasksHost, type TasksHostOptions } from './host.js';
-import { outputFinder } from './producers.js';
-import { pathWithPython } from './python.js';
+import { dataDir } from './inputs/data.js';
+import { listCachedDigests } from './inputs/folder-cache.js';
+import { outputFinder } from './inputs/producers.js';
+import { pathWithPython } from './inputs/python.js';
+import { removeOrphanedContainers } from './program/container.js';
+import { createTaskUsers } from './program/task-users.js';
 import { findSuspension, type Suspension } from './suspend/self-test.js';
-import { createTaskUsers } from './task-users.js';
 
 interface LoadOptions
   extends Pick<

@@ -15,7 +15,7 @@ import { bucketAccess } from '../../aws/bucket-access.js';
 import type { ClientConfig } from '../../aws/client.js';
 import { s3Client } from '../../aws/s3.js';
 import { MIB } from '../../core/units.js';
-import type { Log } from '../log.js';
+import type { Log } from '../base/log.js';
 import type { Job, JobResult, JobRunner, Watermark } from './jobs.js';
 import { type ProcessOptions, TransferProcess } from './process.js';
 

@@ -150,7 +150,7 @@ function canceledLease(run: Run, before: Lease | null, nowMs: number): Lease {
 
 /**
  * Writes the records, removes the tasks from their gates, then deletes the open objects. The leases must outlive the open objects for a while
- * (core/tasks/worker/claim.ts). Nodes use them to find the remaining objects and delete them.
+ * (core/tasks/worker/queue/claim.ts). Nodes use them to find the remaining objects and delete them.
  */
 async function archive(store: QueueStore, records: readonly TaskRecord[], nowMs: number): Promise<void> {
   if (records.length === 0) return;

@@ -11,7 +11,7 @@ import { generationOf, isBootOverdue, isLiveNode } from '../slots/nodes.js';
 import type { SlotLaunch } from '../slots/slot-generation.js';
 import { yieldsTo } from '../slots/surplus.js';
 import { isPaused, type Spec, slotsOf } from '../spec/spec.js';
-import { MAX_STOP_MS } from '../tasks/worker/stop-times.js';
+import { MAX_STOP_MS } from '../tasks/worker/drain/stop-times.js';
 import { DAY_MS, MINUTE_MS } from '../units.js';
 import type { ActionOfType, ClusterState, TerminationReason } from './action.js';
 import type { ImpairedInstance, RegisteredTarget } from './port.js';

@@ -14,16 +14,16 @@ import type { SlotLaunch } from '../slots/slot-generation.js';
 import type { Spec } from '../spec/spec.js';
 import { after, type MonoMs } from '../time.js';
 import { Calls } from './calls-state.js';
-import type { BlockedDisruption, RollingUpdate, TaskWait } from './disruption-state.js';
+import type { BlockedDisruption, RollingUpdate, TaskWait } from './drain/disruption-state.js';
+import { RepairState } from './health/repair-state.js';
+import { initialWorkloadState, type Target, type WorkloadState } from './health/workload-state.js';
+import { type OwnTag, type PhaseTag, type TagState, UNWRITTEN_PHASE_TAG, unwrittenTags } from './peers/tag-state.js';
 import type { RunningTask } from './port.js';
-import { ReleaseProgress } from './release-state.js';
-import { RepairState } from './repair-state.js';
-import { ReplicaState } from './replica-state.js';
-import { ScalingState } from './scaling-state.js';
+import { ReleaseProgress } from './release/release-state.js';
+import { ReplicaState } from './replicas/replica-state.js';
+import { ScalingState } from './scaling/scaling-state.js';
 import { LONG_AGO } from './step.js';
-import { type OwnTag, type PhaseTag, type TagState, UNWRITTEN_PHASE_TAG, unwrittenTags } from './tag-state.js';
 import { type NodeTimings, nodeTimings } from './timings.js';
-import { initialWorkloadState, type Target, type WorkloadState } from './workload-state.js';
 
 /** The facts that a node knows about itself when it starts. */
 export interface NodeIdentity {

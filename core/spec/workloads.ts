@@ -1,5 +1,5 @@
 /**
- * The kinds of workloads. To add a kind, add its table here and a line in WORKLOADS. `agent/node-workloads.ts` creates
+ * The kinds of workloads. To add a kind, add its table here and a line in WORKLOADS. `agent/start/node-workloads.ts` creates
  * their drivers, and `lib/workload.ts` creates them for users.
  */
 import { type Field, optional, orNull, Problem, type ReadBy, type Readers } from './field.js';

@@ -1,6 +1,6 @@
 /**
  * Lets the nodes read the secrets of the workloads. The grant for a service excludes the requests that the agent makes
- * for tasks (agent/task-secrets.ts). IAM knows them by their user agent, which a task cannot choose.
+ * for tasks (agent/start/task-secrets.ts). IAM knows them by their user agent, which a task cannot choose.
  */
 import type { aws_iam as iam } from 'aws-cdk-lib';
 import type { OwnCluster } from '../own-cluster.js';

@@ -47,7 +47,7 @@ export const TASK_CAPABILITIES = `${SERVICE_CAPABILITIES} CAP_CHOWN CAP_DAC_READ
 
 /** Further capabilities to create and enter the namespaces of tasks with `suspend`, run CRIU, and replace their folders. */
 export const SUSPEND_CAPABILITIES = 'CAP_SYS_ADMIN CAP_SYS_CHROOT CAP_SYS_TIME CAP_CHECKPOINT_RESTORE CAP_DAC_OVERRIDE';
-/** Each task with `suspend` has a user of this range, which has no accounts: see agent/tasks/task-users.ts. */
+/** Each task with `suspend` has a user of this range, which has no accounts: see agent/tasks/program/task-users.ts. */
 export const SUSPEND_USER_RANGE = '2000000000-2099999999';
 
 /** The users without access to the metadata service; null if there are none. */

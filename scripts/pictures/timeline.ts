@@ -3,7 +3,7 @@ import { planDrain, signalAfterMs } from '../../core/drain/plan.js';
 import { settleMsOf } from '../../core/placement/evacuate.js';
 import { DEFAULT_POLICY } from '../../core/spec/policy.js';
 import { DEFAULT_STOP_TIMEOUT_MS } from '../../core/tasks/queue/task.js';
-import { stopTimes } from '../../core/tasks/worker/stop-times.js';
+import { stopTimes } from '../../core/tasks/worker/drain/stop-times.js';
 import { type Color, line, picture, rectangle, text } from './svg.js';
 
 const NOTICE_S = 120;

@@ -9,8 +9,8 @@ import { parseSpec } from '../../core/spec/parse.js';
 import { type Spec, specParameterName } from '../../core/spec/spec.js';
 import { type AwsEmulator, type EmulatorEvent, startEmulator } from '../../tools/emulator/emulator.js';
 import { findBundles } from '../../tools/rehearsal/bundles.js';
-import { findEngine } from '../../tools/rehearsal/docker.js';
 import { NODE_MACHINE } from '../../tools/rehearsal/node/boot.js';
+import { findEngine } from '../../tools/rehearsal/service/docker.js';
 
 /** A cluster of real agents, bundled as in the package, on the AWS emulator. */
 export interface TestCluster {

@@ -4,12 +4,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
-import { readConfig } from '../../agent/config.js';
-import { servePages } from '../../agent/http-server.js';
-import { createLog } from '../../agent/log.js';
-import { renderMetrics } from '../../agent/metrics.js';
-import { retryStartupStep } from '../../agent/retry.js';
-import { checkSpec } from '../../agent/start.js';
+import { createLog } from '../../agent/base/log.js';
+import { renderMetrics } from '../../agent/base/metrics.js';
+import { retryStartupStep } from '../../agent/base/retry.js';
+import { readConfig } from '../../agent/machine/config.js';
+import { servePages } from '../../agent/monitoring/http-server.js';
+import { checkSpec } from '../../agent/start/start.js';
 import {
   CRASH_LOOP_STARTS,
   evaluateStarts,
@@ -17,7 +17,7 @@ import {
   recordCleanExit,
   recordStart,
   terminateSelf,
-} from '../../agent/terminate-self.js';
+} from '../../agent/start/terminate-self.js';
 import { seededRng } from '../../core/rng.js';
 
 describe('configuration', () => {

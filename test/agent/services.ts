@@ -9,7 +9,7 @@ import type { Driver, DriverContext } from '../../agent/drivers/driver.js';
 import { createProcessDriver } from '../../agent/drivers/process.js';
 import type { WorkloadHealth } from '../../core/gossip/member.js';
 import type { ContainerWorkload, ProcessWorkload } from '../../core/spec/spec.js';
-import { docker } from './engine.js';
+import { docker } from './drivers/engine.js';
 import { eventually } from './wait.js';
 
 const BASE = {

@@ -9,9 +9,9 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PutObjectCommand, S3Client } from '@aws-sdk/client-s3';
-import { createMeter } from '../../agent/tasks/bandwidth.js';
-import { Checkpoints } from '../../agent/tasks/checkpoint.js';
-import { createUploader } from '../../agent/tasks/upload.js';
+import { createMeter } from '../../agent/tasks/bucket/bandwidth.js';
+import { createUploader } from '../../agent/tasks/bucket/upload.js';
+import { Checkpoints } from '../../agent/tasks/checkpoint/checkpoint.js';
 import { TransferProcesses } from '../../agent/transfer/processes.js';
 import { createTransfer } from '../../aws/transfer.js';
 import { transferProgram } from '../../scripts/transfer-program.js';

@@ -6,5 +6,5 @@ export { parseSpec } from '../../core/spec/parse.js';
 export { wantedRevision } from '../../core/spec/revision.js';
 export { parseLease, parseManifest, parseRecordLine, parseTaskSpec } from '../../core/tasks/queue/parse.js';
 export { taskFrom } from '../../core/tasks/queue/submission.js';
-export { parseNote, writeNote } from '../../core/tasks/worker/note.js';
+export { parseNote, writeNote } from '../../core/tasks/worker/drain/note.js';
 export { createWorker, stepWorker } from '../../core/tasks/worker/worker.js';

@@ -1,6 +1,6 @@
 /** Builds the core of other releases, to test that they and this one understand each other. */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -10,6 +10,8 @@ import type { RELEASES, Version } from '../released/releases.js';
 
 const HERE = dirname(fileURLToPath(import.meta.url));
 const ROOT = dirname(dirname(HERE));
+const NOTE = 'core/tasks/worker/drain/note.ts';
+const NOTE_BEFORE_0_5 = 'core/tasks/worker/note.ts';
 
 type Core = typeof import('./core.js');
 /** Release 0.1.0 also needs the time for its next deadline. */
@@ -49,8 +51,10 @@ async function inFolder<T>(run: (folder: string) => Promise<T>): Promise<T> {
 async function bundled(root: string, folder: string, changes: readonly Change[]): Promise<Release> {
   const outfile = join(folder, 'release.mjs');
   const unused = new Set(changes);
+  const exports = readFileSync(join(HERE, 'core.ts'), 'utf8').replaceAll('../../', './');
+  const note = existsSync(join(root, NOTE_BEFORE_0_5)) ? NOTE_BEFORE_0_5 : NOTE;
   await build({
-    stdin: { contents: readFileSync(join(HERE, 'core.ts'), 'utf8').replaceAll('../../', './'), resolveDir: root },
+    stdin: { contents: exports.replace(NOTE.replace('.ts', '.js'), note), resolveDir: root },
     bundle: true,
     format: 'esm',
     outfile,

@@ -1,4 +1,4 @@
-import { aes256Gcm } from '../../agent/keyring.js';
+import { aes256Gcm } from '../../agent/gossip/keyring.js';
 import { decodeExchange, decodeMessages, encodeExchange, encodeMessages } from '../../core/gossip/codec.js';
 import { GOSSIP_PRESETS } from '../../core/gossip/config.js';
 import { createGossip, type GossipEvent, stepGossip } from '../../core/gossip/gossip.js';

@@ -15,7 +15,7 @@ import type { Manifest } from '../../core/tasks/queue/manifest.js';
 import { parseLease, parseManifest, parseRecordLine, parseTaskSpec } from '../../core/tasks/queue/parse.js';
 import { parseSubmissions } from '../../core/tasks/queue/submission.js';
 import { parseImageFacts, writeImageFacts } from '../../core/tasks/suspend/facts.js';
-import { parseNote } from '../../core/tasks/worker/note.js';
+import { parseNote } from '../../core/tasks/worker/drain/note.js';
 import type { PeerMessage } from '../../core/tasks/worker/port.js';
 import { visible } from '../../core/text/printable.js';
 import { wallMs } from '../../core/time.js';

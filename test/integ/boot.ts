@@ -12,7 +12,7 @@ import { zip } from '../../aws/zip.js';
 import { openKey, workdirKey } from '../../core/tasks/queue/keys.js';
 import { taskFrom } from '../../core/tasks/queue/submission.js';
 import { wallMs } from '../../core/time.js';
-import { buildImage } from '../agent/engine.js';
+import { buildImage } from '../agent/drivers/engine.js';
 import { buildClientImage } from './clients/image.js';
 import { check, journey, ROOT, say, type User } from './journeys/shell.js';
 

@@ -5,7 +5,7 @@
  * `example` or `fields` selects one of the two.
  */
 import { join } from 'node:path';
-import { buildImage } from '../agent/engine.js';
+import { buildImage } from '../agent/drivers/engine.js';
 import { nginxImage, pythonImage } from './base-images.js';
 import { check, journey, ROOT, say, type User } from './journeys/shell.js';
 

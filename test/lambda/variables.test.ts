@@ -1,7 +1,7 @@
 /** Follows variables and SSM secrets from the custom resource to the agent, with real calls. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { readSecret } from '../../agent/start.js';
-import { withStoredVariables } from '../../agent/variables.js';
+import { withStoredVariables } from '../../agent/base/variables.js';
+import { readSecret } from '../../agent/start/start.js';
 import { type Cloud, createCloud } from '../../aws/cloud.js';
 import { reservedSecrets } from '../../core/spec/secrets.js';
 import type { Spec } from '../../core/spec/spec.js';

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Duration } from 'aws-cdk-lib';
 import { expect, it, onTestFinished } from 'vitest';
-import { SUSPEND_USERS } from '../../agent/tasks/task-users.js';
+import { SUSPEND_USERS } from '../../agent/tasks/program/task-users.js';
 import { parseSpec } from '../../core/spec/parse.js';
 import { type TasksOptions, Workload } from '../../lib/index.js';
 import { deployed } from './resolve.js';

@@ -4,7 +4,7 @@ import { recordLine } from '../../core/tasks/queue/arrays.js';
 import { isApparentlyFree, serializeLease } from '../../core/tasks/queue/leases.js';
 import { parseLease, parseRecordLine } from '../../core/tasks/queue/parse.js';
 import type { Lease } from '../../core/tasks/queue/task.js';
-import { parseNote, writeNote } from '../../core/tasks/worker/note.js';
+import { parseNote, writeNote } from '../../core/tasks/worker/drain/note.js';
 import { earlierRelease } from '../formats/release.js';
 import { leaseOf, specOf } from '../tools/client/tasks/fake-queue.js';
 import { attempt } from '../tools/rehearsal/tasks/facts.js';

@@ -12,17 +12,17 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { decodeText, type ExactPart } from '../../core/text/decode.js';
 import { messageOf } from '../../core/text/error-message.js';
 import { showBytes } from '../../core/text/format.js';
 import { parseJson } from '../../core/text/json-syntax.js';
 import { UserError } from '../../core/text/user-error.js';
 import { MIB } from '../../core/units.js';
+import { decodeText, type ExactPart } from '../files/decode.js';
 
 /** Larger files than users bring. Strings have a limit of 512 MiB. */
 const MAX_BYTES = 256 * MIB;
 
-/** Reads text in any usual encoding: see core/text/decode.ts. @throws UserError */
+/** Reads text in any usual encoding: see tools/files/decode.ts. @throws UserError */
 export function readText(path: string, option: string, exactPart?: ExactPart): string {
   try {
     const { size } = statSync(path);

@@ -1,5 +1,5 @@
-import type { Trace } from './trace.js';
-import { regionOf } from './trace.js';
+import type { Trace } from './scenario/trace.js';
+import { regionOf } from './scenario/trace.js';
 
 export interface PoolSettings {
   readonly instanceType: string;

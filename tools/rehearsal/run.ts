@@ -7,19 +7,22 @@ import { UserError } from '../../core/text/user-error.js';
 import { SECOND_MS } from '../../core/units.js';
 import type { Traffic } from '../client/checks/timeline.js';
 import { isReady, servingSlots } from './answers.js';
-import type { RehearsalTimeline } from './checks.js';
-import type { RunFigures } from './figures.js';
-import { FixedPortWatch } from './fixed-port.js';
-import { brokenInvariantText, readBrokenInvariants } from './invariants.js';
-import { Job } from './job.js';
-import { followNodes } from './job-nodes.js';
-import { jobVariables } from './job-settings.js';
-import { KeepAliveWatch } from './keep-alive.js';
-import { LagWatch } from './lag-watch.js';
+import type { RehearsalTimeline } from './checks/checks.js';
+import { brokenInvariantText, readBrokenInvariants } from './checks/invariants.js';
+import { KeepAliveWatch } from './checks/keep-alive.js';
+import { LagWatch } from './checks/lag-watch.js';
+import { withWorkloadDigests } from './checks/recorder.js';
+import { workloadFacts } from './checks/stops.js';
+import { Job } from './job/job.js';
+import { followNodes } from './job/job-nodes.js';
+import { jobVariables } from './job/job-settings.js';
 import { describeAnswer } from './llm/facts.js';
 import { type LlmTraffic, startAnswers, startRelay } from './llm/traffic.js';
-import type { Player } from './player.js';
-import { withWorkloadDigests } from './recorder.js';
+import type { RunFigures } from './report/figures.js';
+import { openSession, READY_TEXT, type RunOptions, type Session } from './report/session.js';
+import { leftoversOf, UsageWatch } from './report/usage.js';
+import type { Player } from './scenario/player.js';
+import { FixedPortWatch } from './service/fixed-port.js';
 import {
   lastLogLines,
   readExits,
@@ -27,19 +30,16 @@ import {
   type ServiceState,
   serviceState,
   watchForMissingPage,
-} from './service-log.js';
-import { openSession, READY_TEXT, type RunOptions, type Session } from './session.js';
+} from './service/service-log.js';
+import { startTraffic } from './service/traffic.js';
 import type { Settings } from './settings.js';
 import { denialsOf, deployStack, extraMs, followRollout, isStopped, settled, upToEnd } from './stack/deploy.js';
 import { trafficTarget } from './stack/entry-point.js';
 import type { StackRun } from './stack/stack-run.js';
-import { workloadFacts } from './stops.js';
 import { criuAdvice } from './tasks/criu.js';
 import { watchJobTasks } from './tasks/own/job-tasks.js';
 import { TaskRun } from './tasks/task-run.js';
 import { isHurried, isShortened, limitsOf, REQUEST_TIMEOUT_MS, SLOW_MS } from './timings.js';
-import { startTraffic } from './traffic.js';
-import { leftoversOf, UsageWatch } from './usage.js';
 
 /** Result of a run. */
 export type RunEnd =

@@ -1,16 +1,21 @@
 import { availableParallelism } from 'node:os';
 import type { AwsBehavior } from '../../aws/behavior.js';
 import { seededRng } from '../../core/rng.js';
-import { dailyLoad, type Load, loadFrom, spikeLoad } from '../../core/scaling/load.js';
 import { countText, wrap } from '../../core/text/format.js';
 import { UserError } from '../../core/text/user-error.js';
 import { showDuration } from '../../core/text/values.js';
 import { makeFolder, readText, requireWritable } from '../client/files.js';
 import type { ContainerEngine, FaultInput } from '../emulator/index.js';
-import { readAwsSettings, withMeasured } from './aws-report.js';
+import { dailyLoad, type Load, loadFrom, spikeLoad } from '../files/load.js';
 import type { BootSettings } from './boot/node.js';
 import type { Bundles } from './bundles.js';
-import { checkComparable } from './compare.js';
+import type { Readiness } from './checks/recorder.js';
+import { type Flags, firstGiven, readFlag } from './flags.js';
+import { type JobSettings, readJob } from './job/job-settings.js';
+import { type LlmSettings, readLlm } from './llm/settings.js';
+import { type Location, locationOf } from './pools.js';
+import { checkComparable } from './report/compare.js';
+import { readAwsSettings, withMeasured } from './scenario/aws-report.js';
 import {
   DEPLOYMENT,
   estimateMs,
@@ -19,24 +24,25 @@ import {
   marketPlan,
   stackPlan,
   tasksPlan,
-} from './default-plans.js';
-import { findEngine, prepareImages } from './docker.js';
-import { notPassedText, readEnvironment, variablesNotPassed } from './environment.js';
-import { readFaults } from './faults.js';
-import { type Flags, firstGiven, readFlag } from './flags.js';
-import { type JobSettings, readJob } from './job-settings.js';
-import { type LlmSettings, readLlm } from './llm/settings.js';
-import { inOrder, type Scenario } from './plan.js';
-import { type Location, locationOf } from './pools.js';
-import type { Readiness } from './recorder.js';
-import { readScript } from './script.js';
-import { sourcesIn } from './sources.js';
+} from './scenario/default-plans.js';
+import { readFaults } from './scenario/faults.js';
+import { inOrder, type Scenario } from './scenario/plan.js';
+import { readScript } from './scenario/script.js';
+import { checkTogether, defaultFromMs, parseTrace, type Trace, tracePlan } from './scenario/trace.js';
+import { findEngine, prepareImages } from './service/docker.js';
+import { notPassedText, readEnvironment, variablesNotPassed } from './service/environment.js';
+import { sourcesIn } from './service/sources.js';
+import {
+  checkIsolation,
+  checkPortFree,
+  readWorkload,
+  type WorkloadFlags,
+  type WorkloadSettings,
+} from './service/workload.js';
 import { pacedLeaseMs } from './stack/adapt-spec.js';
 import { readStack, type StackSettings, tasksWith } from './stack/settings.js';
 import { readTasks, type TaskSettings } from './tasks/settings.js';
 import { type Timings, timings, withGossipFor } from './timings.js';
-import { checkTogether, defaultFromMs, parseTrace, type Trace, tracePlan } from './trace.js';
-import { checkIsolation, checkPortFree, readWorkload, type WorkloadFlags, type WorkloadSettings } from './workload.js';
 
 /** Processor time that a node can need until it serves, with its share of the functions and the emulator. */
 const NODE_START_MS = 5_000;

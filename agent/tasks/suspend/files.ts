@@ -17,7 +17,7 @@
 import { chmod, chown, lstat, mkdir, rename, rm, statfs } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { MIB } from '../../../core/units.js';
-import { changeOwner, removalCommand, runCommand } from '../task-users.js';
+import { changeOwner, removalCommand, runCommand } from '../program/task-users.js';
 import { capture } from './command.js';
 import { asTask, type Place } from './sandbox.js';
 

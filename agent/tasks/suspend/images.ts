@@ -5,9 +5,9 @@ import type { CheckpointRef } from '../../../core/tasks/queue/task.js';
 import { type ImageFacts, type ProcessFacts, writeImageFacts } from '../../../core/tasks/suspend/facts.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import { showBytes } from '../../../core/text/format.js';
-import { blocked, type Checkpoints, type SaveResult } from '../checkpoint.js';
-import { readDiskSpace } from '../disk-space.js';
-import type { Saver } from '../saver.js';
+import { blocked, type Checkpoints, type SaveResult } from '../checkpoint/checkpoint.js';
+import type { Saver } from '../checkpoint/saver.js';
+import { readDiskSpace } from '../files/disk-space.js';
 import { IMAGE_FOLDER, type TaskFiles } from './files.js';
 import type { SuspendableProcess } from './process.js';
 

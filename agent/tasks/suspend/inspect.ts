@@ -6,7 +6,7 @@ import { countConnections } from '../../../core/tasks/suspend/connections.js';
 import type { OutsideFile } from '../../../core/tasks/suspend/facts.js';
 import { MIB } from '../../../core/units.js';
 import { readProcFile } from '../../drivers/process-group.js';
-import { descriptorPath, openRegularFile } from '../open-folder.js';
+import { descriptorPath, openRegularFile } from '../files/open-folder.js';
 
 /** The image has these files itself, or they are not ordinary files. */
 const NOT_OUTSIDE = /^\/(srv\/task|tmp|var\/tmp|dev|proc|sys)\/|^\/etc\/(passwd|group)$| \(deleted\)$/;

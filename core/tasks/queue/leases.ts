@@ -1,6 +1,6 @@
 /**
  * Serializes leases and derives facts from them. Both the workers and the clients of the queue use these functions.
- * The changes that only a worker makes to a lease are in core/tasks/worker/next-lease.ts.
+ * The changes that only a worker makes to a lease are in core/tasks/worker/running/next-lease.ts.
  */
 import { FORMAT } from '../../formats.js';
 import type { WallMs } from '../../time.js';

@@ -2,7 +2,7 @@
 import { assignDevices, type Device, withAssignment } from '../../gpus.js';
 import { fits as fitsResources, type Resources, subtract } from '../../resources.js';
 import { type TaskSpec, taskGpuRequest, taskResources } from '../queue/task.js';
-import { allowedSlots } from './node-problem.js';
+import { allowedSlots } from './running/node-problem.js';
 import type { Capacity, WorkerState } from './state.js';
 
 export interface FreeResources extends Resources {

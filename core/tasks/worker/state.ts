@@ -10,8 +10,8 @@ import type { MonoMs, Rng, WallMs } from '../../time.js';
 import type { Ending } from '../gates/decide.js';
 import type { Lease, TaskRecord, TaskSpec } from '../queue/task.js';
 import type { PeerMessage, PeerView, StoreOutcome, WorkerEffect, WorkerRole } from './port.js';
-import type { QueueView, Survey } from './queue-state.js';
-import type { OwnedTask } from './task-state.js';
+import type { QueueView, Survey } from './queue/queue-state.js';
+import type { OwnedTask } from './running/task-state.js';
 import type { WorkerTimings } from './timings.js';
 
 export interface WorkerIdentity {

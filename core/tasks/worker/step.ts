@@ -2,8 +2,8 @@
 import type { LogFields, LogLevel } from '../../node/port.js';
 import { earliest, type MonoMs } from '../../time.js';
 import type { ExecutionId, WorkerEffect } from './port.js';
+import type { OwnedTask } from './running/task-state.js';
 import type { WorkerState } from './state.js';
-import type { OwnedTask } from './task-state.js';
 
 /**
  * If `dueMs` is in the future, schedules a wake-up for that time and returns true. Otherwise the time has come, and it

@@ -2,9 +2,9 @@
 
 import type { OpenTasks } from '../../node/port.js';
 import type { MonoMs } from '../../time.js';
-import type { Survey } from './queue-state.js';
+import type { Survey } from './queue/queue-state.js';
+import type { OwnedTask, ProgramStatus } from './running/task-state.js';
 import type { WorkerPhase, WorkerState } from './state.js';
-import type { OwnedTask, ProgramStatus } from './task-state.js';
 
 export interface WorkerSummary {
   readonly phase: WorkerPhase;

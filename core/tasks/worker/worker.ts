@@ -19,27 +19,34 @@ import { mustExist } from '../../invariant.js';
 import { success } from '../../result.js';
 import { randomInt } from '../../rng.js';
 import { after, type Context, type MonoMs, monoMs, NEVER } from '../../time.js';
-import { countUnarchived, reconcileArchive, reconcileOrphans } from './archive.js';
-import { reconcileSelection } from './choose.js';
-import { beginDrain, reconcileDrain, requestReplan } from './drain.js';
-import { handleOutputResult } from './ending.js';
-import { cancelOffer, handleRunning } from './handoff.js';
-import { handleLeaseResponse, reconcileTask } from './holding.js';
-import { reconcileNodeProblem } from './node-problem.js';
-import { reconcileOnDemandRequest } from './on-demand-request.js';
-import { pollSoon, reconcilePoll } from './poll.js';
+import { beginDrain, reconcileDrain, requestReplan } from './drain/drain.js';
+import { cancelOffer, handleRunning } from './drain/handoff.js';
+import {
+  expireReservations,
+  handleKeep,
+  handleOffer,
+  handleRelease,
+  handleTake,
+  handleYours,
+} from './drain/receive.js';
+import { MAX_STOP_MS } from './drain/stop-times.js';
 import type { PeerMessage, PeerView, StoreOutcome, WorkerEffect, WorkerEvent } from './port.js';
-import { handleProgramEnded, handleProgramStarted } from './program.js';
 import { reconcilePublish } from './publish.js';
-import type { QueueView } from './queue-state.js';
-import { expireReservations, handleKeep, handleOffer, handleRelease, handleTake, handleYours } from './receive.js';
-import { emptyReleaseState, reconcileRelease } from './release.js';
+import { countUnarchived, reconcileArchive, reconcileOrphans } from './queue/archive.js';
+import { reconcileSelection } from './queue/choose.js';
+import { emptyReleaseState, reconcileRelease } from './queue/gates.js';
+import { reconcileOnDemandRequest } from './queue/on-demand-request.js';
+import { pollSoon, reconcilePoll } from './queue/poll.js';
+import type { QueueView } from './queue/queue-state.js';
+import { reconcileSurvey } from './queue/survey.js';
 import { respondToPeer } from './requests.js';
-import { handleMarker, handleSaved, handleSaveFailed } from './saves.js';
+import { handleOutputResult } from './running/ending.js';
+import { handleLeaseResponse, reconcileTask } from './running/holding.js';
+import { reconcileNodeProblem } from './running/node-problem.js';
+import { handleProgramEnded, handleProgramStarted } from './running/program.js';
+import { handleMarker, handleSaved, handleSaveFailed } from './running/saves.js';
 import type { WorkerOptions, WorkerState } from './state.js';
 import { emit, log, scheduleIfFuture } from './step.js';
-import { MAX_STOP_MS } from './stop-times.js';
-import { reconcileSurvey } from './survey.js';
 import { WORKER_TIMINGS } from './timings.js';
 
 export type { WorkerOptions, WorkerState } from './state.js';

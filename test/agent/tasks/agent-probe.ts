@@ -4,14 +4,14 @@
  */
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
-import { createMeter } from '../../../agent/tasks/bandwidth.js';
-import { createDownloader } from '../../../agent/tasks/download.js';
-import { Execution } from '../../../agent/tasks/execution.js';
-import type { TaskNode } from '../../../agent/tasks/execution-options.js';
-import { createFolderCache } from '../../../agent/tasks/folder-cache.js';
-import { createTaskImages } from '../../../agent/tasks/images.js';
-import { createTaskUsers } from '../../../agent/tasks/task-users.js';
-import { createUploader } from '../../../agent/tasks/upload.js';
+import { createMeter } from '../../../agent/tasks/bucket/bandwidth.js';
+import { createDownloader } from '../../../agent/tasks/bucket/download.js';
+import { createUploader } from '../../../agent/tasks/bucket/upload.js';
+import { Execution } from '../../../agent/tasks/execution/execution.js';
+import type { TaskNode } from '../../../agent/tasks/execution/execution-options.js';
+import { createFolderCache } from '../../../agent/tasks/inputs/folder-cache.js';
+import { createTaskImages } from '../../../agent/tasks/inputs/images.js';
+import { createTaskUsers } from '../../../agent/tasks/program/task-users.js';
 import { createTransferProcesses } from '../../../agent/transfer/processes.js';
 import { createTransfer } from '../../../aws/transfer.js';
 import type { CheckpointRef, TaskSpec } from '../../../core/tasks/queue/task.js';

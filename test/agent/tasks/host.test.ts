@@ -1,21 +1,26 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { type GossipSocket, openGossipSocket } from '../../../agent/gossip-socket.js';
-import { createMeter } from '../../../agent/tasks/bandwidth.js';
+import { type GossipSocket, openGossipSocket } from '../../../agent/gossip/gossip-socket.js';
 import { createTaskBridge } from '../../../agent/tasks/bridge.js';
+import { createMeter } from '../../../agent/tasks/bucket/bandwidth.js';
+import { createDownloader } from '../../../agent/tasks/bucket/download.js';
 import type { TaskController } from '../../../agent/tasks/controller.js';
-import { fillWithData, listData, pathUnderPrefix } from '../../../agent/tasks/data.js';
-import { createDownloader } from '../../../agent/tasks/download.js';
-import { cacheName, createFolderCache, type Fill, listCachedDigests } from '../../../agent/tasks/folder-cache.js';
 import { TasksHost } from '../../../agent/tasks/host.js';
-import { createTaskUsers } from '../../../agent/tasks/task-users.js';
+import { fillWithData, listData, pathUnderPrefix } from '../../../agent/tasks/inputs/data.js';
+import {
+  cacheName,
+  createFolderCache,
+  type Fill,
+  listCachedDigests,
+} from '../../../agent/tasks/inputs/folder-cache.js';
+import { createTaskUsers } from '../../../agent/tasks/program/task-users.js';
 import { createStore } from '../../../aws/store.js';
 import type { WorkloadHealth } from '../../../core/gossip/member.js';
-import { cachedDataDigest } from '../../../core/tasks/worker/cached-data.js';
 import type { WorkerEffect, WorkerEvent } from '../../../core/tasks/worker/port.js';
+import { cachedDataDigest } from '../../../core/tasks/worker/queue/cached-data.js';
 import { monoMs, NEVER, wallMs } from '../../../core/time.js';
-import { plainEnvelope } from '../plain-envelope.js';
+import { plainEnvelope } from '../gossip/plain-envelope.js';
 import { eventually } from '../wait.js';
 import { type Bucket, newRoot, openBucket } from './world.js';
 

@@ -4,10 +4,10 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSyn
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { readMarker } from '../../../agent/tasks/marker.js';
-import { OpenFolder } from '../../../agent/tasks/open-folder.js';
-import { HIDDEN_WRITERS } from '../../../agent/tasks/pause.js';
-import { Snapshots } from '../../../agent/tasks/snapshot.js';
+import { readMarker } from '../../../agent/tasks/checkpoint/marker.js';
+import { Snapshots } from '../../../agent/tasks/checkpoint/snapshot.js';
+import { OpenFolder } from '../../../agent/tasks/files/open-folder.js';
+import { HIDDEN_WRITERS } from '../../../agent/tasks/program/pause.js';
 import { eventually } from '../wait.js';
 import { newRoot } from './world.js';
 

@@ -5,7 +5,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { createController } from '../../../agent/tasks/controller.js';
 import { TasksHost, type TasksHostOptions } from '../../../agent/tasks/host.js';
-import { createTaskUsers } from '../../../agent/tasks/task-users.js';
+import { createTaskUsers } from '../../../agent/tasks/program/task-users.js';
 import { systemClock } from '../../../aws/clock.js';
 import { createStore } from '../../../aws/store.js';
 import type { LogFields } from '../../../core/node/port.js';

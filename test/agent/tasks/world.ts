@@ -10,12 +10,17 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { createMeter } from '../../../agent/tasks/bandwidth.js';
-import { Checkpoints } from '../../../agent/tasks/checkpoint.js';
-import { createDownloader } from '../../../agent/tasks/download.js';
-import { HIDDEN_WRITERS, type Writers } from '../../../agent/tasks/pause.js';
-import { describeRestored, type RestoredFile, readManifest, restoreFiles } from '../../../agent/tasks/restore.js';
-import { createUploader } from '../../../agent/tasks/upload.js';
+import { createMeter } from '../../../agent/tasks/bucket/bandwidth.js';
+import { createDownloader } from '../../../agent/tasks/bucket/download.js';
+import { createUploader } from '../../../agent/tasks/bucket/upload.js';
+import { Checkpoints } from '../../../agent/tasks/checkpoint/checkpoint.js';
+import {
+  describeRestored,
+  type RestoredFile,
+  readManifest,
+  restoreFiles,
+} from '../../../agent/tasks/checkpoint/restore.js';
+import { HIDDEN_WRITERS, type Writers } from '../../../agent/tasks/program/pause.js';
 import type { JobRunner } from '../../../agent/transfer/jobs.js';
 import { createTransfer, type Transfer } from '../../../aws/transfer.js';
 import type { CheckpointRef } from '../../../core/tasks/queue/task.js';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { aes256Gcm } from '../../../agent/keyring.js';
+import { aes256Gcm } from '../../../agent/gossip/keyring.js';
 import { GOSSIP_PRESETS } from '../../../core/gossip/config.js';
 import { gossipHealth, liveMembers, member, members } from '../../../core/gossip/gossip.js';
 import { buildKeyring, FRESH_MS } from '../../../core/gossip/keyring.js';

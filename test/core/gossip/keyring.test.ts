@@ -1,7 +1,7 @@
 import { Buffer } from 'node:buffer';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { aes256Gcm } from '../../../agent/keyring.js';
+import { aes256Gcm } from '../../../agent/gossip/keyring.js';
 import {
   buildKeyring,
   FRESH_MS,

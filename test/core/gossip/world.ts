@@ -1,4 +1,4 @@
-import { aes256Gcm } from '../../../agent/keyring.js';
+import { aes256Gcm } from '../../../agent/gossip/keyring.js';
 import {
   DATAGRAM_MAX,
   decodeExchange,

@@ -6,7 +6,7 @@ import { hasWorked, provenSpec, subnetsOf } from '../../../core/release/versions
 import { digestOf, isCurrent, workloadsDigest } from '../../../core/spec/revision.js';
 import type { LaunchSpec, Spec } from '../../../core/spec/spec.js';
 import { slotLaunchOf, specOf } from '../fixtures.js';
-import { Scene } from '../node/health-scene.js';
+import { Scene } from '../node/health/health-scene.js';
 import { versionOf } from './fixtures.js';
 
 const ZONES: Readonly<Record<string, string>> = { a: 'us-east-1a', b: 'us-east-1b', c: 'us-east-1a' };

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { deciderAmong, largestPool, removableSlots } from '../../../core/node/scaling.js';
+import { deciderAmong, largestPool, removableSlots } from '../../../core/node/scaling/scaling.js';
 import { parseSize, resized, type SizeRecord, sizedSpec, sizeText } from '../../../core/scaling/size.js';
 import { slotsOf } from '../../../core/spec/spec.js';
 import { wallMs } from '../../../core/time.js';

@@ -1,9 +1,9 @@
 /** An agent with both of its controllers: the node's and the task worker. It connects them as agent/tasks/bridge.ts does. */
 import { toPeerView } from '../../../agent/tasks/bridge.js';
 import { liveMembers } from '../../../core/gossip/gossip.js';
+import { isCordoned, taskDeadlineMs } from '../../../core/node/drain/tasks.js';
 import type { NodeEffect } from '../../../core/node/port.js';
-import { workerRole } from '../../../core/node/sizing.js';
-import { isCordoned, taskDeadlineMs } from '../../../core/node/tasks.js';
+import { workerRole } from '../../../core/node/scaling/sizing.js';
 import { type InstanceSize, instanceSize, taskCapacity } from '../../../core/scaling/instance-sizes.js';
 import type { WorkerEvent } from '../../../core/tasks/worker/port.js';
 import { openTasksIn, summarizeWorker } from '../../../core/tasks/worker/summary.js';

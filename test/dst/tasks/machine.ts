@@ -1,5 +1,5 @@
 import { chance, randomBetween, randomInt } from '../../../core/rng.js';
-import { parseNote, writeNote } from '../../../core/tasks/worker/note.js';
+import { parseNote, writeNote } from '../../../core/tasks/worker/drain/note.js';
 import type {
   PeerMessage,
   PeerView,

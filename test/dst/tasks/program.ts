@@ -9,7 +9,7 @@ import type { Manifest } from '../../../core/tasks/queue/manifest.js';
 import { parseManifest } from '../../../core/tasks/queue/parse.js';
 import type { CheckpointRef, TaskSpec } from '../../../core/tasks/queue/task.js';
 import { taskKey } from '../../../core/tasks/queue/task.js';
-import { type Contents, findUploadedKey, keyForSave } from '../../../core/tasks/worker/contents.js';
+import { type Contents, findUploadedKey, keyForSave } from '../../../core/tasks/worker/running/contents.js';
 import type { ModelS3 } from './s3.js';
 
 /** The behavior of a program, encoded in its command line. */

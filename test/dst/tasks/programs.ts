@@ -1,6 +1,7 @@
 /** The programs of one machine and the work of their host, in virtual time: starts, checkpoints, uploads, and exits. */
 import { chance, randomInt } from '../../../core/rng.js';
 import { type CheckpointRef, type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
+import type { WorkerEffect, WorkerEvent } from '../../../core/tasks/worker/port.js';
 import {
   type Contents,
   newContents,
@@ -8,8 +9,7 @@ import {
   recordDeletions,
   recordManifestKeys,
   recordUpload,
-} from '../../../core/tasks/worker/contents.js';
-import type { WorkerEffect, WorkerEvent } from '../../../core/tasks/worker/port.js';
+} from '../../../core/tasks/worker/running/contents.js';
 import type { MonoMs } from '../../../core/time.js';
 import type { Environment } from './machine.js';
 import {

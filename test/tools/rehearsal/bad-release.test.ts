@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { TAG } from '../../../core/slots/tags.js';
 import type { TimelineEvent } from '../../../tools/client/checks/timeline.js';
-import { evaluateRehearsal } from '../../../tools/rehearsal/checks.js';
-import { withWorkloadDigests } from '../../../tools/rehearsal/recorder.js';
+import { evaluateRehearsal } from '../../../tools/rehearsal/checks/checks.js';
+import { withWorkloadDigests } from '../../../tools/rehearsal/checks/recorder.js';
 import { goodEvents, node, timelineOf } from './story.js';
 
 const UPDATE: TimelineEvent = { atMs: 2_000, type: 'change', what: 'update', desired: 2 };

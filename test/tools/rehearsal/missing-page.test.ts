@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { watchForMissingPage, withoutAgentLog } from '../../../tools/rehearsal/service-log.js';
+import { watchForMissingPage, withoutAgentLog } from '../../../tools/rehearsal/service/service-log.js';
 
 it('names a health path only after 8 s in which it answered nothing but 404', () => {
   const lacksPage = watchForMissingPage();

@@ -1,7 +1,7 @@
 import { beginStep, type DrainSteps, endStep, startDrainSteps } from '../../../core/drain/steps.js';
 import { wallMs } from '../../../core/time.js';
 import type { TimelineEvent, Traffic } from '../../../tools/client/checks/timeline.js';
-import type { RehearsalTimeline } from '../../../tools/rehearsal/checks.js';
+import type { RehearsalTimeline } from '../../../tools/rehearsal/checks/checks.js';
 
 /** A good rehearsal with two slots. Slot 0 is interrupted at 10 s with a notice of 20 s. Each test changes one thing. */
 export const CALM: Traffic = {

@@ -4,7 +4,7 @@ import { fetchWithProxy } from '../../../aws/proxy.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { readWhole } from '../../../core/text/values.js';
-import { type RunningTraffic, startTraffic } from '../../rehearsal/traffic.js';
+import { type RunningTraffic, startTraffic } from '../../rehearsal/service/traffic.js';
 import type { DrillFlags } from './flags.js';
 
 export interface DrillRequests {

@@ -29,7 +29,7 @@ import { newestOf, readText } from '../../client/incidents/read.js';
 import { parseReport } from '../../client/incidents/record.js';
 import type { Cluster } from '../../client/open.js';
 import { type ClusterView, isLeaving, type NodeRow } from '../../client/view/view.js';
-import type { RunningTraffic } from '../../rehearsal/traffic.js';
+import type { RunningTraffic } from '../../rehearsal/service/traffic.js';
 import { type Colors, colorsOf } from '../flags.js';
 import type { DrillFlags } from './flags.js';
 import { resultText, writeRecord } from './record.js';

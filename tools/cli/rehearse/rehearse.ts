@@ -9,9 +9,7 @@ import { writeWhole } from '../../client/files.js';
 import { completeCommands, withNpx } from '../../client/suggestions.js';
 import { openBoot } from '../../rehearsal/boot/network.js';
 import { findBundles } from '../../rehearsal/bundles.js';
-import { evaluateRehearsal, type RehearsalTimeline } from '../../rehearsal/checks.js';
-import { type Comparison, comparisonText, outcomeOf } from '../../rehearsal/compare.js';
-import type { RunFigures } from '../../rehearsal/figures.js';
+import { evaluateRehearsal, type RehearsalTimeline } from '../../rehearsal/checks/checks.js';
 import {
   FLAGS,
   type FlagName,
@@ -22,13 +20,15 @@ import {
   LIST,
   optionOf,
 } from '../../rehearsal/flags.js';
-import { nextStepText } from '../../rehearsal/next-step.js';
-import { openingText } from '../../rehearsal/opening.js';
-import { laterFailures, type ReportOptions, reportJson, reportText } from '../../rehearsal/report.js';
+import { type Comparison, comparisonText, outcomeOf } from '../../rehearsal/report/compare.js';
+import type { RunFigures } from '../../rehearsal/report/figures.js';
+import { nextStepText } from '../../rehearsal/report/next-step.js';
+import { openingText } from '../../rehearsal/report/opening.js';
+import { laterFailures, type ReportOptions, reportJson, reportText } from '../../rehearsal/report/report.js';
+import { exportLines, liveScreen, plainScreen } from '../../rehearsal/report/screen.js';
+import type { HeldOpen } from '../../rehearsal/report/session.js';
 import type { RunEnd } from '../../rehearsal/run.js';
-import { exportLines, liveScreen, plainScreen } from '../../rehearsal/screen.js';
-import { crowdedHint, exitText, serviceHint, withoutAgentLog } from '../../rehearsal/service-log.js';
-import type { HeldOpen } from '../../rehearsal/session.js';
+import { crowdedHint, exitText, serviceHint, withoutAgentLog } from '../../rehearsal/service/service-log.js';
 import { ignoringNotices, readSettings, type Settings } from '../../rehearsal/settings.js';
 import { otherProtocolHint } from '../../rehearsal/stack/protocols.js';
 import { collect } from '../flags.js';

@@ -1,9 +1,9 @@
 import { availableParallelism } from 'node:os';
 import { basename, dirname, resolve } from 'node:path';
 import type { Command } from 'commander';
-import { loadFrom } from '../../../core/scaling/load.js';
 import { durationMs } from '../../../core/text/values.js';
 import { readText } from '../../client/files.js';
+import { loadFrom } from '../../files/load.js';
 import { DEFAULTS, flagOf, NUMBER_OPTIONS, type SimulateOptions } from '../../sim/campaign/options.js';
 import { SimInputError } from '../../sim/error.js';
 import { parseTrace, type Trace } from '../../sim/market/trace.js';

@@ -1,7 +1,7 @@
 /** Names the cause of a failure that the exit code does not explain. A lease has it only as a line of its tail. */
 import type { Lease } from '../../../core/tasks/queue/task.js';
 
-/** The lines of core/tasks/worker/ending.ts, agent/tasks/out-of-memory.ts, and agent/tasks/container.ts. */
+/** The lines of core/tasks/worker/running/ending.ts, agent/tasks/program/out-of-memory.ts, and agent/tasks/program/container.ts. */
 const CAUSES: readonly (readonly [line: RegExp, name: string])[] = [
   [/^The task reached its time limit of .*/, 'time limit'],
   [/.*the node ran out of memory, and the kernel ended the task.*/, 'out of memory'],

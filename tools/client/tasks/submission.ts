@@ -6,12 +6,12 @@ import type { Result } from '../../../core/result.js';
 import { parseSubmissions, type SubmissionContext, taskFrom, tasksFrom } from '../../../core/tasks/queue/submission.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { taskTexts } from '../../../core/tasks/queue/task-texts.js';
-import { decodeText, WHOLE_LINE } from '../../../core/text/decode.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import { shellWord } from '../../../core/text/split-command.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { wallMs } from '../../../core/time.js';
 import { MIB } from '../../../core/units.js';
+import { decodeText, WHOLE_LINE } from '../../files/decode.js';
 import { firstGivenFlag, lineOfFlags, type TaskFlags } from './task-flags.js';
 import { createPacker, type PackedFolder } from './workdir.js';
 

@@ -6,8 +6,8 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, lstatSync, readdirSync, readFileSync, realpathSync, type Stats, statSync } from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
 import ignore, { type Ignore } from 'ignore';
-import { decodeText } from '../../../core/text/decode.js';
 import { MIB } from '../../../core/units.js';
+import { decodeText } from '../../files/decode.js';
 import { isEnvironment } from './environments.js';
 
 /** The reason for which a file is sent although it would be left out: Git tracks it, or the task uses its environment. */

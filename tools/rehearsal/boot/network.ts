@@ -10,7 +10,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { isOnlyLoopback } from '../../../core/loopback.js';
 import { UserError } from '../../../core/text/user-error.js';
-import { findEngine } from '../docker.js';
+import { findEngine } from '../service/docker.js';
 import { type Docker, dockerOf, LABEL, type MachineImage, readMachineImage } from './machine-image.js';
 import type { BootSettings } from './node.js';
 

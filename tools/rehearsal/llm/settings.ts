@@ -4,7 +4,7 @@ import { messageOf } from '../../../core/text/error-message.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { durationMs } from '../../../core/text/values.js';
 import { type Flags, firstGiven, optionOf, readFlag } from '../flags.js';
-import { findProgram } from '../workload.js';
+import { findProgram } from '../service/workload.js';
 
 /** Validated settings for a rehearsal with a language model. */
 export interface LlmSettings {

@@ -12,7 +12,7 @@ import {
   type Story,
   slotsAt,
 } from '../../client/checks/incidents.js';
-import type { DeployedApp } from '../plan.js';
+import type { DeployedApp } from '../scenario/plan.js';
 import { type ChangeFact, denialText, type StackFacts } from './facts.js';
 import { reachFinding } from './security-groups.js';
 

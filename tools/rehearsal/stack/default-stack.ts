@@ -1,8 +1,8 @@
 /** The stack of a rehearsal without the user's own. The flags edit its template, which `bin/rehearsed.ts` wrote. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Load } from '../../../core/scaling/load.js';
 import { isList, isObject, type JsonObject } from '../../emulator/index.js';
+import type { Load } from '../../files/load.js';
 import { CLUSTER, STACK, subnetOf } from '../pools.js';
 import type { Settings } from '../settings.js';
 import { mapResources, members, withSpec } from './change.js';

@@ -1,10 +1,10 @@
 import { slotsOf } from '../../../core/spec/spec.js';
-import { SAVE_WAIT_MS } from '../../../core/tasks/worker/stop-times.js';
+import { SAVE_WAIT_MS } from '../../../core/tasks/worker/drain/stop-times.js';
 import type { TimelineEvent } from '../../client/checks/timeline.js';
 import { isHealed, type Look, targetOf } from '../answers.js';
-import type { RehearsalTimeline } from '../checks.js';
-import type { Recorder } from '../recorder.js';
-import { isUpdateHalted, lastLogLines } from '../service-log.js';
+import type { RehearsalTimeline } from '../checks/checks.js';
+import type { Recorder } from '../checks/recorder.js';
+import { isUpdateHalted, lastLogLines } from '../service/service-log.js';
 import type { Timings } from '../timings.js';
 import { denialText } from './facts.js';
 import { unhealthyText } from './rollback.js';

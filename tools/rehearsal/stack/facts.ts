@@ -1,7 +1,7 @@
 /** The data of a stack that its checks and its report use. */
 import type { DeniedCall, StackChange } from '../../client/checks/timeline.js';
 import type { Denial, Iam } from '../../emulator/index.js';
-import type { DeployedApp } from '../plan.js';
+import type { DeployedApp } from '../scenario/plan.js';
 import type { Reach } from './security-groups.js';
 import type { Rollout } from './upgrade.js';
 

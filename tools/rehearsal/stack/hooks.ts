@@ -3,7 +3,7 @@ import { parseSpec } from '../../../core/spec/parse.js';
 import { withDeregistrationDelay } from '../../../core/spec/spec.js';
 import { DeployError, isObject, type Standing, type TemplateHooks } from '../../emulator/index.js';
 import { hereOf, type NodePlan, nodeFilesDir, readUserData } from '../node/user-data.js';
-import { referencesIn, storedEnvironment } from '../outside-references.js';
+import { referencesIn, storedEnvironment } from '../service/outside-references.js';
 import { adaptSpec, type RehearsalOptions } from './adapt-spec.js';
 import { placesOf, specIn } from './places.js';
 

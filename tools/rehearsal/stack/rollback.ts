@@ -3,7 +3,7 @@ import { TAG } from '../../../core/slots/tags.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import type { AwsEmulator } from '../../emulator/index.js';
 import { createLook } from '../answers.js';
-import { exitText, lastLogLines, serviceState } from '../service-log.js';
+import { exitText, lastLogLines, serviceState } from '../service/service-log.js';
 import type { ChangeFact } from './facts.js';
 import type { NodeWorkloads, Rollout } from './upgrade.js';
 

@@ -5,7 +5,7 @@ import { UserError } from '../../../core/text/user-error.js';
 import { examplePrices } from '../../emulator/index.js';
 import { type Flags, firstGiven, optionOf } from '../flags.js';
 import type { Location } from '../pools.js';
-import { readProgram, type WorkloadFlags, type WorkloadSettings } from '../workload.js';
+import { readProgram, type WorkloadFlags, type WorkloadSettings } from '../service/workload.js';
 import { type Stub, stubFor } from './adapt-spec.js';
 import { synthesize } from './app.js';
 import { type Choice, type FoundStack, placesOfAll, stackOfAssembly, stackOfTemplate } from './assembly.js';

@@ -7,7 +7,7 @@ import { UserError } from '../../../core/text/user-error.js';
 import { readText } from '../../client/files.js';
 import type { ClusterView, NodeRow } from '../../client/view/view.js';
 import { CATALOGUE } from '../../emulator/index.js';
-import type { DeployedApp } from '../plan.js';
+import type { DeployedApp } from '../scenario/plan.js';
 import { type Choice, type FoundStack, stackOfAssembly, stackOfTemplate } from './assembly.js';
 
 export type AppSource = Pick<FoundStack, 'template' | 'assetsDir' | 'before'>;

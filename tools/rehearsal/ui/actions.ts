@@ -1,7 +1,7 @@
 /** Runs the actions that a user selects on the page. They are the same as in a script. */
 import type { ClusterView, NodeRow } from '../../client/view/view.js';
 import { type Look, targetOf } from '../answers.js';
-import type { Action } from '../plan.js';
+import type { Action } from '../scenario/plan.js';
 
 /** What the actions read and change. */
 interface RehearsalControls {

@@ -1,6 +1,6 @@
 import type { Loss } from '../../client/checks/incidents.js';
 import type { IncidentCard, StepLine, StepName } from '../../client/page/picture.js';
-import type { Readiness } from '../recorder.js';
+import type { Readiness } from '../checks/recorder.js';
 
 const STOPPED = { target: 'drained and stopped', tasks: 'tasks stopped', tag: 'workloads stopped' } as const;
 const REPLACED = {

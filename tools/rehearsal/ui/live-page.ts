@@ -15,9 +15,9 @@ import { issueCards, nodeCards, zonesOf } from '../../client/page/source/picture
 import type { ClusterView, NodeRow } from '../../client/view/view.js';
 import type { AwsEmulator } from '../../emulator/index.js';
 import { isNoticed, type Look, servingSlots } from '../answers.js';
-import type { Player } from '../player.js';
-import type { Recorder } from '../recorder.js';
-import type { Screen, Stats } from '../screen.js';
+import type { Recorder } from '../checks/recorder.js';
+import type { Screen, Stats } from '../report/screen.js';
+import type { Player } from '../scenario/player.js';
 import type { Settings } from '../settings.js';
 import { isShortened } from '../timings.js';
 import { PageActions } from './actions.js';

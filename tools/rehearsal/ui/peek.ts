@@ -3,7 +3,7 @@
 import type { DrainSteps } from '../../../core/drain/steps.js';
 import { MIB } from '../../../core/units.js';
 import type { NodeCard } from '../../client/page/picture.js';
-import { isDrainReport } from '../recorder.js';
+import { isDrainReport } from '../checks/recorder.js';
 
 type SeenBy = NonNullable<NodeCard['seenBy']>;
 

@@ -5,7 +5,7 @@ import { adaptive, type PlanCache } from '../../../core/deadline/adaptive.js';
 import type { DeadlinePolicy } from '../../../core/deadline/policy.js';
 import { greedyJob, greedyReturnJob, onDemandJob, timeSliced, uniformProgress } from '../../../core/deadline/rules.js';
 import type { PlacementStrategy } from '../../../core/placement/plan.js';
-import { decodeText } from '../../../core/text/decode.js';
+import { decodeText } from '../../files/decode.js';
 import { firstLine, SimInputError } from '../error.js';
 import { autoScaling, fixedSize, type ScalingLimits, type ScalingPolicy, synktiScaler } from '../policies/scaling.js';
 import {

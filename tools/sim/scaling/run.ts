@@ -4,8 +4,8 @@
  */
 
 import { seededRng } from '../../../core/rng.js';
-import { dailyLoad, type Load, spikeLoad } from '../../../core/scaling/load.js';
 import { HOUR_MS } from '../../../core/units.js';
+import { dailyLoad, type Load, spikeLoad } from '../../files/load.js';
 import { drawNormal, rounded } from '../draw.js';
 import { decisionOf } from '../error.js';
 import { Capacity, type NodeTimes, type SimNode } from '../market/capacity.js';

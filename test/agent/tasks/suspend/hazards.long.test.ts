@@ -14,7 +14,7 @@ import {
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { suspendUserOf } from '../../../../agent/tasks/task-users.js';
+import { suspendUserOf } from '../../../../agent/tasks/program/task-users.js';
 import { MKFS_XFS } from '../../../programs.js';
 import { BUCKET, newRoot } from '../world.js';
 import { NEEDS_CRIU, python, shell, useCluster } from './cluster.js';

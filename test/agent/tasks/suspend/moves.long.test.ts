@@ -6,7 +6,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { processesOfUser, suspendUserOf } from '../../../../agent/tasks/task-users.js';
+import { processesOfUser, suspendUserOf } from '../../../../agent/tasks/program/task-users.js';
 import { zip } from '../../../../aws/zip.js';
 import { workdirKey } from '../../../../core/tasks/queue/keys.js';
 import { MIB } from '../../../../core/units.js';

@@ -4,14 +4,14 @@
  */
 import { join } from 'node:path';
 import type { Access } from '../../../../agent/roles/access.js';
-import { createMeter } from '../../../../agent/tasks/bandwidth.js';
-import { createDownloader } from '../../../../agent/tasks/download.js';
-import { Execution } from '../../../../agent/tasks/execution.js';
-import { createFolderCache } from '../../../../agent/tasks/folder-cache.js';
-import { createTaskImages } from '../../../../agent/tasks/images.js';
+import { createMeter } from '../../../../agent/tasks/bucket/bandwidth.js';
+import { createDownloader } from '../../../../agent/tasks/bucket/download.js';
+import { createUploader } from '../../../../agent/tasks/bucket/upload.js';
+import { Execution } from '../../../../agent/tasks/execution/execution.js';
+import { createFolderCache } from '../../../../agent/tasks/inputs/folder-cache.js';
+import { createTaskImages } from '../../../../agent/tasks/inputs/images.js';
+import { createTaskUsers } from '../../../../agent/tasks/program/task-users.js';
 import { findSuspension } from '../../../../agent/tasks/suspend/self-test.js';
-import { createTaskUsers } from '../../../../agent/tasks/task-users.js';
-import { createUploader } from '../../../../agent/tasks/upload.js';
 import { createTransferProcesses } from '../../../../agent/transfer/processes.js';
 import { createTransfer } from '../../../../aws/transfer.js';
 import type { CheckpointRef, TaskSpec } from '../../../../core/tasks/queue/task.js';

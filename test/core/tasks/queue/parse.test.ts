@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { contentKey } from '../../../../core/tasks/queue/keys.js';
 import type { Manifest } from '../../../../core/tasks/queue/manifest.js';
 import { parseLease, parseManifest, parseRecordLine, parseTaskSpec } from '../../../../core/tasks/queue/parse.js';
-import { parseNote } from '../../../../core/tasks/worker/note.js';
+import { parseNote } from '../../../../core/tasks/worker/drain/note.js';
 import type { PeerMessage } from '../../../../core/tasks/worker/port.js';
 import { CHECKPOINT, LEASE, FULL_SPEC as SPEC } from '../worker/samples.js';
 

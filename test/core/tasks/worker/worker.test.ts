@@ -9,9 +9,9 @@ import {
   serializeLease,
 } from '../../../../core/tasks/queue/leases.js';
 import { type Lease, MAX_ATTEMPTS, type TaskSpec } from '../../../../core/tasks/queue/task.js';
-import { archiveTask } from '../../../../core/tasks/worker/archive.js';
-import { cachedDataDigest } from '../../../../core/tasks/worker/cached-data.js';
-import { claimedLease, unrecoverableLease } from '../../../../core/tasks/worker/next-lease.js';
+import { archiveTask } from '../../../../core/tasks/worker/queue/archive.js';
+import { cachedDataDigest } from '../../../../core/tasks/worker/queue/cached-data.js';
+import { claimedLease, unrecoverableLease } from '../../../../core/tasks/worker/running/next-lease.js';
 import { countUnsettledTasks } from '../../../../core/tasks/worker/worker.js';
 import { wallMs } from '../../../../core/time.js';
 import { Bench, EPOCH, leaseOf, task, text } from './bench.js';

@@ -34,10 +34,15 @@ it('keeps a character whole that lies in two chunks of a log', async () => {
 });
 
 it.each([
-  ['core/tasks/worker/ending.ts', 'The task reached its time limit of ', '1h.', 'time limit'],
-  ['core/tasks/worker/ending.ts', 'The task was ended by the signal ', 'SIGSEGV.', 'SIGSEGV'],
-  ['agent/tasks/out-of-memory.ts', 'the node ran out of memory, and the kernel ended the task', '', 'out of memory'],
-  ['agent/tasks/container.ts', 'the task used more than its memory of ', '512 MiB', 'out of memory'],
+  ['core/tasks/worker/running/ending.ts', 'The task reached its time limit of ', '1h.', 'time limit'],
+  ['core/tasks/worker/running/ending.ts', 'The task was ended by the signal ', 'SIGSEGV.', 'SIGSEGV'],
+  [
+    'agent/tasks/program/out-of-memory.ts',
+    'the node ran out of memory, and the kernel ended the task',
+    '',
+    'out of memory',
+  ],
+  ['agent/tasks/program/container.ts', 'the task used more than its memory of ', '512 MiB', 'out of memory'],
 ])('names the cause that %s writes: %s', (file, words, rest, cause) => {
   expect(readFileSync(join(import.meta.dirname, '../../../..', file), 'utf8')).toContain(words);
   const tail = `step 7\n${words}${rest}\n`;

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { outputFinder } from '../../../../agent/tasks/producers.js';
+import { outputFinder } from '../../../../agent/tasks/inputs/producers.js';
 import { cancelNamed, findTasks } from '../../../../aws/tasks/client.js';
 import { readSpec, specOf } from '../../../../aws/tasks/end.js';
 import { sweepGates } from '../../../../aws/tasks/gates.js';

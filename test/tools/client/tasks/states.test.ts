@@ -117,10 +117,10 @@ describe('a long result', () => {
 });
 
 it.each([
-  ['core/tasks/worker/ending.ts', 'The output folder is empty,'],
-  ['core/tasks/worker/ending.ts', 'The output lacks '],
-  ['agent/tasks/output.ts', 'The output lacks '],
-  ['core/tasks/worker/unsaved.ts', 'synkti: The checkpoint '],
+  ['core/tasks/worker/running/ending.ts', 'The output folder is empty,'],
+  ['core/tasks/worker/running/ending.ts', 'The output lacks '],
+  ['agent/tasks/output/output.ts', 'The output lacks '],
+  ['core/tasks/worker/running/unsaved.ts', 'synkti: The checkpoint '],
 ])('the note that %s adds to the tail is not the result', async (file, note) => {
   expect(readFileSync(join(import.meta.dirname, '../../../..', file), 'utf8')).toContain(note.replace('synkti: ', ''));
   const { finish } = await stateWith({ command: ['train'], output: 'out' });

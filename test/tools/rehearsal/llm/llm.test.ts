@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import { checksOf, resultOf } from '../../../../tools/client/checks/checks.js';
-import { llmPlan } from '../../../../tools/rehearsal/default-plans.js';
 import {
   ANSWER_CHECK_TEXT,
   type AnswerFact,
@@ -9,6 +8,7 @@ import {
   describeAnswer,
 } from '../../../../tools/rehearsal/llm/facts.js';
 import { readLlm } from '../../../../tools/rehearsal/llm/settings.js';
+import { llmPlan } from '../../../../tools/rehearsal/scenario/default-plans.js';
 
 const FLAGS = { llm: true };
 

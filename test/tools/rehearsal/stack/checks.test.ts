@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { incidentsOf, stories } from '../../../../tools/client/checks/incidents.js';
 import type { TimelineEvent } from '../../../../tools/client/checks/timeline.js';
-import { evaluateRehearsal, type RehearsalTimeline } from '../../../../tools/rehearsal/checks.js';
+import { evaluateRehearsal, type RehearsalTimeline } from '../../../../tools/rehearsal/checks/checks.js';
 import { leastServing } from '../../../../tools/rehearsal/stack/checks.js';
 import { neverHealthy } from '../../../../tools/rehearsal/stack/deploy.js';
 import { briefStackText, permissionsText, stackText } from '../../../../tools/rehearsal/stack/report.js';

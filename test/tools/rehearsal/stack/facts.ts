@@ -1,5 +1,5 @@
 import type { TimelineEvent } from '../../../../tools/client/checks/timeline.js';
-import type { RehearsalTimeline } from '../../../../tools/rehearsal/checks.js';
+import type { RehearsalTimeline } from '../../../../tools/rehearsal/checks/checks.js';
 import type { ChangeFact, StackFacts } from '../../../../tools/rehearsal/stack/facts.js';
 import { timelineOf } from '../story.js';
 

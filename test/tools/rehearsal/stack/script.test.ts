@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import type { Flags } from '../../../../tools/rehearsal/flags.js';
-import { describeAction } from '../../../../tools/rehearsal/plan.js';
 import { locationOf } from '../../../../tools/rehearsal/pools.js';
-import { readScript } from '../../../../tools/rehearsal/script.js';
+import { describeAction } from '../../../../tools/rehearsal/scenario/plan.js';
+import { readScript } from '../../../../tools/rehearsal/scenario/script.js';
 
 const read = (flags: Flags) => readScript(flags, { ...locationOf([]), nodes: 6, announced: true });
 

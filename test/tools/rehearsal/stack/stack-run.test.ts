@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { type AwsEmulator, startEmulator } from '../../../../tools/emulator/index.js';
-import { Recorder } from '../../../../tools/rehearsal/recorder.js';
+import { Recorder } from '../../../../tools/rehearsal/checks/recorder.js';
 import type { Settings } from '../../../../tools/rehearsal/settings.js';
 import type { DeployedStack } from '../../../../tools/rehearsal/stack/settings.js';
 import { StackRun } from '../../../../tools/rehearsal/stack/stack-run.js';

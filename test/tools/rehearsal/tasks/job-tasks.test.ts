@@ -4,12 +4,12 @@ import { arrayParts } from '../../../../core/tasks/queue/arrays.js';
 import { openKey } from '../../../../core/tasks/queue/keys.js';
 import { wallMs } from '../../../../core/time.js';
 import type { EmulatorEvent } from '../../../../tools/emulator/index.js';
-import { evaluateRehearsal, type RehearsalTimeline } from '../../../../tools/rehearsal/checks.js';
-import { SizeWatch } from '../../../../tools/rehearsal/size-watch.js';
+import { evaluateRehearsal, type RehearsalTimeline } from '../../../../tools/rehearsal/checks/checks.js';
+import { SizeWatch } from '../../../../tools/rehearsal/checks/size-watch.js';
+import { REHEARSAL } from '../../../../tools/rehearsal/checks/waits.js';
 import { JobTaskWatch } from '../../../../tools/rehearsal/tasks/own/job-tasks.js';
-import { REHEARSAL } from '../../../../tools/rehearsal/waits.js';
 import { specOf } from '../../client/tasks/fake-queue.js';
-import { jobTask, SABOTAGES } from '../sabotages.js';
+import { jobTask, SABOTAGES } from '../checks/sabotages.js';
 import { attempt } from './facts.js';
 import { event, MANIFEST } from './own-facts.js';
 

@@ -9,7 +9,6 @@ import { leaseKey, openKey } from '../../../../core/tasks/queue/keys.js';
 import { wallMs } from '../../../../core/time.js';
 import type { TimelineEvent } from '../../../../tools/client/checks/timeline.js';
 import type { EmulatorEvent } from '../../../../tools/emulator/emulator.js';
-import { estimateMs, tasksPlan } from '../../../../tools/rehearsal/default-plans.js';
 import {
   chainDigest,
   chainStart,
@@ -18,6 +17,7 @@ import {
   resultIn,
   resultLine,
 } from '../../../../tools/rehearsal/programs/chain-rule.js';
+import { estimateMs, tasksPlan } from '../../../../tools/rehearsal/scenario/default-plans.js';
 import { costOf } from '../../../../tools/rehearsal/tasks/cost.js';
 import { executionText, parseExecution } from '../../../../tools/rehearsal/tasks/execution-log.js';
 import type { Execution } from '../../../../tools/rehearsal/tasks/facts.js';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { evaluateRehearsal } from '../../../../tools/rehearsal/checks.js';
+import { evaluateRehearsal } from '../../../../tools/rehearsal/checks/checks.js';
 import { type TaskCheckId, taskFindings } from '../../../../tools/rehearsal/tasks/checks.js';
 import type { TaskFacts } from '../../../../tools/rehearsal/tasks/facts.js';
 import { tasksJson, tasksText } from '../../../../tools/rehearsal/tasks/report.js';

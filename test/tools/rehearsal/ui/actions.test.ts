@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { OpsNode } from '../../../../tools/client/view/answers.js';
-import type { Action } from '../../../../tools/rehearsal/plan.js';
+import type { Action } from '../../../../tools/rehearsal/scenario/plan.js';
 import { PageActions, Refusal } from '../../../../tools/rehearsal/ui/actions.js';
 import { rehearsedNode as node } from '../../client/page/made-up.js';
 import { idOf, view } from '../../client/scene.js';

@@ -7,7 +7,7 @@ import { parseTaskSpec } from '../../../../core/tasks/queue/parse.js';
 import { type TaskSpec, taskKey } from '../../../../core/tasks/queue/task.js';
 import type { TimelineEvent } from '../../../client/checks/timeline.js';
 import type { EmulatorEvent } from '../../../emulator/index.js';
-import type { Session } from '../../session.js';
+import type { Session } from '../../report/session.js';
 import { readAgentEvents } from './agent-events.js';
 import { BucketWatch } from './bucket-watch.js';
 import { type AgentEvent, type JobTaskFacts, type OwnTask, ownSpecOf, usableNotices } from './facts.js';

@@ -4,7 +4,7 @@
  */
 import { countText } from '../../../../core/text/format.js';
 import { type Check, checksOf, type Finding, seconds } from '../../../client/checks/checks.js';
-import type { RehearsalEvidence } from '../../timeline.js';
+import type { RehearsalEvidence } from '../../report/timeline.js';
 import { OWN_TASK_CHECK_TEXT, ownTaskFindings } from './checks.js';
 import { executionsOf } from './executions.js';
 import type { JobTaskFacts } from './facts.js';

@@ -3,7 +3,7 @@
 import { planDrain } from '../../../../core/drain/plan.js';
 import { SETTLE_MS } from '../../../../core/placement/evacuate.js';
 import { DEFAULT_POLICY } from '../../../../core/spec/policy.js';
-import { saveTimeoutMs, stopTimes } from '../../../../core/tasks/worker/stop-times.js';
+import { saveTimeoutMs, stopTimes } from '../../../../core/tasks/worker/drain/stop-times.js';
 import { seconds } from '../../../client/checks/checks.js';
 import { REAL_NOTICE_MS } from '../../timings.js';
 import { type OwnExecution, type Stop, wasCutShort } from './executions.js';

@@ -1,0 +1,43 @@
+import { pause } from '../../aws/pause.js';
+import { backoffMs } from '../../core/backoff.js';
+import type { Result } from '../../core/result.js';
+import type { Rng } from '../../core/time.js';
+import type { Log } from './log.js';
+
+const FIRST_BACKOFF_MS = 250;
+/** A higher value puts less load on AWS during an outage, but the node then takes longer to start after the outage. */
+const MAX_BACKOFF_MS = 15_000;
+/** An unchanged error is logged again after this many attempts. */
+const LOG_EVERY_ATTEMPTS = 10;
+
+interface RetryOptions {
+  readonly log: Log;
+  readonly rng: Rng;
+  readonly signal: AbortSignal;
+}
+
+/**
+ * Retries a startup step with a backoff until it succeeds, because the agent must not exit while AWS or the instance
+ * metadata service is unavailable. Returns null if the signal aborts first.
+ */
+export async function retryStartupStep<T>(
+  step: string,
+  attempt: () => Promise<Result<T>>,
+  { log, rng, signal }: RetryOptions,
+): Promise<T | null> {
+  let lastError = '';
+  for (let retries = 0; !signal.aborted; retries++) {
+    const result = await attempt();
+    const tries = retries + 1;
+    if (result.ok) {
+      if (retries > 0) log.write('info', 'startup-continued', { step, tries });
+      return result.value;
+    }
+    if (result.error !== lastError || retries % LOG_EVERY_ATTEMPTS === 0) {
+      log.write('warn', 'startup-waiting', { step, problem: result.error, tries });
+    }
+    lastError = result.error;
+    await pause(backoffMs(retries, rng, FIRST_BACKOFF_MS, MAX_BACKOFF_MS), signal);
+  }
+  return null;
+}

@@ -1,0 +1,142 @@
+/**
+ * Measures the node's hardware: how busy it is, which autoscaling needs, and which GPUs it has. CPU times come from
+ * /proc/stat, and everything about GPUs comes from `nvidia-smi`.
+ */
+import { execFile, spawn } from 'node:child_process';
+import { readFile } from 'node:fs/promises';
+import { needsGpu, serviceRequest } from '../../core/gpus.js';
+import type { NodeEvent, OpenTasks } from '../../core/node/port.js';
+import type { ScalingMetric, Spec } from '../../core/spec/spec.js';
+import type { Log } from '../base/log.js';
+
+interface UsageOptions {
+  /** Returns the metrics by which the current spec scales the cluster. */
+  readonly metrics: () => readonly ScalingMetric[];
+  /** Returns the open tasks in the queue, or null if this node runs no tasks or has not read the queue yet. */
+  readonly openTasks: () => OpenTasks | null;
+  /** Returns the number of messages in the SQS queue, or null if this node does not know it. */
+  readonly messages?: () => number | null;
+  readonly report: (event: NodeEvent) => void;
+  readonly shutdown: AbortSignal;
+}
+
+const REPORT_INTERVAL_MS = 2_000;
+
+/** Periodically reports the node's usage until shutdown. It only starts the measurements that the spec scales by. */
+export function startUsageReports({ metrics, openTasks, messages, report, shutdown }: UsageOptions): void {
+  let previousCpu: CpuTimes | null = null;
+  let gpuMonitor: GpuMonitor | null = null;
+  const timer = setInterval(() => void measure(), REPORT_INTERVAL_MS);
+  shutdown.addEventListener('abort', () => clearInterval(timer));
+
+  async function measure(): Promise<void> {
+    const needed = metrics();
+    const cpu = needed.includes('cpu') ? await readCpuTimes() : null;
+    const cpuPercent = previousCpu === null || cpu === null ? null : busyPercent(previousCpu, cpu);
+    previousCpu = cpu;
+    if (needed.includes('gpu') && gpuMonitor?.isRunning() !== true) gpuMonitor = startGpuMonitor(shutdown);
+    // These two metrics reach the controller in the workloads' status reports, so they need no usage report.
+    if (needed.every((metric) => metric === 'requests' || metric === 'concurrency')) return;
+    report({
+      type: 'usage',
+      cpuPercent,
+      gpuPercent: gpuMonitor?.percent() ?? null,
+      openTasks: openTasks(),
+      ...(needed.includes('sqs') ? { messages: messages?.() ?? null } : {}),
+    });
+  }
+}
+
+/** Clock ticks since the boot, summed over all processors. */
+interface CpuTimes {
+  readonly busy: number;
+  readonly total: number;
+}
+
+/** Returns null if /proc/stat cannot be read. */
+async function readCpuTimes(): Promise<CpuTimes | null> {
+  const stat = await readFile('/proc/stat', 'latin1').catch(() => '');
+  const columns = /^cpu +([\d ]+)/.exec(stat)?.[1];
+  if (columns === undefined) return null;
+  // The first eight columns are user, nice, system, idle, iowait, irq, softirq, and steal. The guest times that follow
+  // are already included in user and nice.
+  const times = columns.trim().split(' ').slice(0, 8).map(Number);
+  const [, , , idle = 0, iowait = 0] = times;
+  const total = sum(times);
+  return { busy: total - idle - iowait, total };
+}
+
+const busyPercent = (before: CpuTimes, after: CpuTimes): number | null =>
+  after.total <= before.total ? null : (100 * Math.max(0, after.busy - before.busy)) / (after.total - before.total);
+
+interface GpuMonitor {
+  /** Returns false once `nvidia-smi` has exited, as it does when a GPU is reset. */
+  isRunning(): boolean;
+  /** Returns the mean utilization of all GPUs, or null if there is no measurement. */
+  percent(): number | null;
+}
+
+/** `nvidia-smi` is slow to start, so one process keeps running, and prints a line for each GPU every two seconds. */
+function startGpuMonitor(signal: AbortSignal): GpuMonitor {
+  const args = ['--query-gpu=index,utilization.gpu', '--format=csv,noheader,nounits', '-l', '2'];
+  const percentByGpu = new Map<string, number>();
+  const child = spawn('nvidia-smi', args, { stdio: ['ignore', 'pipe', 'ignore'], signal });
+  let unfinishedLine = '';
+  child.stdout.setEncoding('latin1');
+  child.stdout.on('data', (text: string) => {
+    const lines = (unfinishedLine + text).split('\n');
+    unfinishedLine = (lines.pop() ?? '').slice(0, 200);
+    for (const line of lines) {
+      const [, index = '', percent] = /^\s*(\d{1,4}),\s*(\d{1,3})\s*$/.exec(line) ?? [];
+      if (percent !== undefined) percentByGpu.set(index, Number(percent));
+    }
+  });
+  let isRunning = true;
+  const onEnded = (): void => {
+    isRunning = false;
+    percentByGpu.clear();
+  };
+  child.on('error', onEnded);
+  child.on('exit', onEnded);
+  return {
+    isRunning: () => isRunning,
+    percent: () => (percentByGpu.size === 0 ? null : sum([...percentByGpu.values()]) / percentByGpu.size),
+  };
+}
+
+/** A hung GPU driver must not keep the node from starting. */
+const GPU_QUERY_TIMEOUT_MS = 10_000;
+
+export interface Gpus {
+  readonly count: number;
+  /** The total memory of all GPUs. */
+  readonly memoryMiB: number;
+  /** The memory of each GPU. The list is empty unless the driver reports it for all of them. */
+  readonly devicesMiB: readonly number[];
+}
+
+const NO_GPUS: Gpus = { count: 0, memoryMiB: 0, devicesMiB: [] };
+
+/** Lists the node's GPUs. It returns none if no workload needs a GPU, or if the query fails. */
+export function readGpus(spec: Spec, log: Log['write'], program = 'nvidia-smi'): Promise<Gpus> {
+  const isNeeded = spec.workloads.some(
+    (workload) => needsGpu(serviceRequest(workload)) || (workload.gpuMemoryMiB ?? 0) > 0,
+  );
+  if (!isNeeded) return Promise.resolve(NO_GPUS);
+  const args = ['--query-gpu=memory.total', '--format=csv,noheader,nounits'];
+  return new Promise((resolve) => {
+    execFile(program, args, { timeout: GPU_QUERY_TIMEOUT_MS, maxBuffer: 65_536 }, (error, stdout) => {
+      if (error !== null) log('warn', 'gpus-unknown', { why: error.message.slice(0, 200) });
+      resolve(error === null ? parseGpus(stdout) : NO_GPUS);
+    });
+  });
+}
+
+/** Each line has the memory of one GPU. Text such as `[N/A]` counts as 0 MiB. */
+function parseGpus(output: string): Gpus {
+  const lines = output.split('\n').filter((line) => line.trim() !== '');
+  const sizesMiB = lines.map((line) => (/^\s*\d{1,7}\s*$/.test(line) ? Number(line) : 0));
+  return { count: lines.length, memoryMiB: sum(sizesMiB), devicesMiB: sizesMiB.includes(0) ? [] : sizesMiB };
+}
+
+const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);

@@ -1,0 +1,184 @@
+/**
+ * Creates the right driver for each workload in the spec, and gives it what it needs from the node: GPUs, credentials,
+ * secrets, and environment variables. workloads.ts then starts and stops the drivers when the controller asks.
+ */
+import { join } from 'node:path';
+import { createLogs } from '../../aws/logs.js';
+import { assignToServices, type Device, idleDevices } from '../../core/gpus.js';
+import type { Spec, TasksWorkload, WorkloadSpec } from '../../core/spec/spec.js';
+import { createDockerDriver } from '../drivers/docker.js';
+import type { Driver, DriverContext } from '../drivers/driver.js';
+import { readTail, recentLogs } from '../drivers/log-file.js';
+import { reachableAddress } from '../drivers/node-address.js';
+import { createProcessDriver } from '../drivers/process.js';
+import { logNames } from '../drivers/sidecars.js';
+import type { GossipSocket } from '../gossip/gossip-socket.js';
+import type { NodeHost } from '../host/host.js';
+import { type LogShipper, startLogShipper } from '../host/log-shipper.js';
+import { listeningAddress, nodesFilePath } from '../host/nodes-file.js';
+import { createWorkloads, type Workloads } from '../host/workloads.js';
+import { type Config, createDockerClient } from '../machine/config.js';
+import type { Gpus } from '../machine/usage.js';
+import type { WorkloadAccess } from '../roles/access.js';
+import { createNodeRoles } from '../roles/node-roles.js';
+import { createTaskBridge, type TaskBridge } from '../tasks/bridge.js';
+import { loadTasks } from '../tasks/load.js';
+import type { Agent } from './runtime.js';
+import { readSecret, workloadEnvironment } from './start.js';
+import { createTaskSecretReader } from './task-secrets.js';
+
+/**
+ * The recipients of the node's events. The socket and the drivers are created before them, so they find them through
+ * this object. An event that arrives before its recipient exists is dropped.
+ */
+export interface EventTargets {
+  host: NodeHost | null;
+  /** This stays null on a node that runs no tasks. */
+  tasks: TaskBridge | null;
+}
+
+interface WorkloadSetup {
+  readonly agent: Agent;
+  /** The spec with the workloads that this node runs, including their stored variables. */
+  readonly spec: Spec;
+  readonly gpus: Gpus;
+  readonly socket: GossipSocket;
+  readonly targets: EventTargets;
+}
+
+/** The inputs that differ from one driver to the next. */
+interface DriverInputs<Gpu> {
+  /** The workload's GPUs. A service gets only their indexes, while the task worker also needs their free memory. */
+  readonly devices: readonly Gpu[];
+  readonly access: WorkloadAccess;
+  readonly onHealth: DriverContext['onHealth'];
+}
+
+interface NodeWorkloads {
+  readonly workloads: Workloads;
+  /** Ships the remaining output, and returns the end of each workload's log. */
+  readonly workloadLogs: () => ReturnType<typeof recentLogs>;
+}
+
+/** Returns the address at which this node's workloads can reach the node with the given private IP address. */
+export const addressForWorkloads = (config: Config, { workloads }: Spec, privateIp: string): string =>
+  reachableAddress(listeningAddress(privateIp, config.bindAddress), workloads, config.docker.owner !== null);
+
+const logDirectory = ({ stateDir }: Config): string => join(stateDir, 'logs');
+
+/** Creates the drivers without starting them. */
+export function setUpWorkloads(setup: WorkloadSetup): NodeWorkloads {
+  const { agent, spec, gpus, targets } = setup;
+  const logDir = logDirectory(agent.config);
+  const logShipper = shipLogsIfConfigured(agent, spec);
+  const { byService, crowded, rest: taskDevices } = assignToServices(spec.workloads, idleDevices(gpus.devicesMiB));
+  for (const workload of crowded) agent.log.write('warn', 'gpus-crowded', { workload });
+  const accessFor = createNodeRoles(agent, spec);
+
+  function createDriver(name: string, onHealth: DriverContext['onHealth']): Driver {
+    const workload = spec.workloads.find((candidate) => candidate.name === name);
+    if (workload === undefined) throw new Error(`No driver for the workload ${name}`);
+    const access = accessFor(name);
+    if (workload.kind !== 'tasks') {
+      return createServiceDriver(setup, workload, { devices: byService.get(name) ?? [], access, onHealth });
+    }
+    targets.tasks = connectTaskWorker(setup, workload, { devices: taskDevices, access, onHealth });
+    return targets.tasks.driver;
+  }
+
+  const workloads = createWorkloads({
+    names: spec.workloads.map(({ name }) => name),
+    createDriver,
+    readLog: async (name) => (await readTail(join(logDir, `${name}.log`))).tail,
+    onStatus: (name, status) => targets.host?.push({ type: 'workload', name, status }),
+  });
+  agent.closers.push(async () => {
+    await workloads.close();
+    await logShipper?.close();
+  });
+  return {
+    workloads,
+    async workloadLogs() {
+      await logShipper?.flush();
+      return recentLogs(logDir);
+    },
+  };
+}
+
+/** Starts sending the workloads' output to CloudWatch Logs. Returns null if the spec has no log group. */
+function shipLogsIfConfigured({ config, log, clock, identity, client }: Agent, spec: Spec): LogShipper | null {
+  if (spec.logGroup === undefined) return null;
+  return startLogShipper({
+    logDir: logDirectory(config),
+    workloads: spec.workloads.flatMap(logNames),
+    instanceId: identity.instanceId,
+    logs: createLogs(client, spec.logGroup),
+    wallMs: () => clock().wallMs,
+    log: log.write,
+  });
+}
+
+function createServiceDriver(
+  { agent, spec, gpus }: WorkloadSetup,
+  workload: Exclude<WorkloadSpec, TasksWorkload>,
+  { devices, access, onHealth }: DriverInputs<number>,
+): Driver {
+  const { config, log, identity, cloud } = agent;
+  const { bindAddress, stateDir, taskUsers, serviceUsers, localPorts } = config;
+  const context: DriverContext = {
+    devices,
+    bindAddress,
+    logDir: logDirectory(config),
+    stateDir,
+    access,
+    onHealth,
+    environment: {
+      ...workloadEnvironment(identity, devices.length > 0 ? devices.length : gpus.count),
+      SYNKTI_NODE_IP: addressForWorkloads(config, spec, identity.privateIp),
+      SYNKTI_NODES_FILE: nodesFilePath(stateDir),
+    },
+    copiesOutput: spec.logGroup !== undefined,
+    user: serviceUsers.get(workload.name),
+    hasTaskPrivileges: taskUsers.length > 0 || serviceUsers.size > 0,
+    readSecret: (id) => readSecret(cloud, id),
+    log: log.write,
+  };
+  const engine = createDockerClient(config);
+  if (workload.kind === 'container') return createDockerDriver(workload, context, engine);
+  // Nodes that share a machine need different local ports for the same workload.
+  const port = localPorts.get(workload.port ?? 0) ?? workload.port;
+  return createProcessDriver({ ...workload, port }, context, engine);
+}
+
+/** Creates the bridge to the task worker. The worker itself is only loaded when the workload starts. */
+function connectTaskWorker(
+  { agent, spec, socket, targets }: WorkloadSetup,
+  workload: TasksWorkload,
+  { devices, access, onHealth }: DriverInputs<Device>,
+): TaskBridge {
+  const { config, log, clock, identity, client } = agent;
+  const load = () =>
+    loadTasks({
+      spec,
+      workload,
+      devices,
+      identity,
+      client,
+      clock,
+      sendRequest: socket.sendPeerMessage,
+      sendResponse: socket.respond,
+      onHealth,
+      access,
+      node: () => targets.host?.state ?? null,
+      stateDir: config.stateDir,
+      taskUsers: config.taskUsers,
+      rehearsal: config.rehearsal,
+      engine: () => createDockerClient(config),
+      environment: workloadEnvironment(identity),
+      // Each task reads its secrets when it starts.
+      readSecret: createTaskSecretReader(agent, spec, () => (targets.host?.state.spec ?? spec).desired),
+      log: log.write,
+      onPublish: (event) => targets.host?.push(event),
+    });
+  return createTaskBridge(load, onHealth);
+}

@@ -1,0 +1,62 @@
+/**
+ * The objects that all parts of the agent share. main.ts builds them in two stages: the `Runtime` exists from the
+ * start, and becomes an `Agent` once the instance is identified.
+ */
+import type { ClientConfig } from '../../aws/client.js';
+import type { Cloud } from '../../aws/cloud.js';
+import { VERSION } from '../../aws/version.js';
+import type { POWER_OFF_EXIT_CODE } from '../../core/node/port.js';
+import type { Context } from '../../core/time.js';
+import type { Log } from '../base/log.js';
+import type { Config } from '../machine/config.js';
+import type { Identity } from '../metadata/identity.js';
+import { createImds, type Imds } from '../metadata/imds.js';
+import type { AgentStatus } from '../monitoring/pages.js';
+import { recordCleanExit } from './terminate-self.js';
+
+/** The exit codes of an orderly shutdown. The second one makes the machine power off. */
+type ExitCode = 0 | typeof POWER_OFF_EXIT_CODE;
+
+export interface Runtime {
+  readonly config: Config;
+  readonly log: Log;
+  readonly clock: () => Context;
+  readonly imds: Imds;
+  /** What the status pages report. Each startup phase updates it. */
+  readonly status: AgentStatus;
+  /** Functions that release resources. `exit` calls them in reverse order, and then waits for all of them. */
+  readonly closers: (() => void | Promise<void>)[];
+  /** Aborts when `exit` is called, which stops all background loops. */
+  readonly shutdown: AbortSignal;
+  /** Releases all resources, and ends the process. */
+  readonly exit: (code: ExitCode) => Promise<void>;
+}
+
+/** The runtime of an agent that knows its instance, and can therefore call AWS. */
+export interface Agent extends Runtime {
+  readonly identity: Identity;
+  readonly client: ClientConfig;
+  readonly cloud: Cloud;
+}
+
+/** How long `exit` waits for the closers, of which the workloads are the slowest. */
+const CLOSE_TIMEOUT_MS = 5_000;
+
+export function createRuntime(config: Config, log: Log, clock: () => Context): Runtime {
+  const shutdown = new AbortController();
+  const imds = createImds({ clock, endpoint: config.imdsEndpoint });
+  const closers: Runtime['closers'] = [() => imds.close()];
+  const status: AgentStatus = { version: VERSION, startingStep: 'identity', running: null, imds: imds.counters };
+
+  async function exit(code: ExitCode): Promise<void> {
+    const forcedExit = setTimeout(() => process.exit(code), CLOSE_TIMEOUT_MS);
+    shutdown.abort();
+    await Promise.allSettled(closers.reverse().map(async (close) => close()));
+    clearTimeout(forcedExit);
+    if (code === 0) recordCleanExit(config.stateDir);
+    log.write('info', 'agent-exited', { exitCode: code });
+    process.exit(code);
+  }
+
+  return { config, log, clock, imds, status, closers, shutdown: shutdown.signal, exit };
+}

@@ -1,0 +1,111 @@
+/**
+ * Uploads checkpoint files and output files to the cluster's bucket. All uploads on a node share one limit on
+ * concurrent requests. This file decides what to send and when to retry, and the jobs in agent/transfer move the bytes.
+ */
+import { withRetries } from '../../../aws/retry.js';
+import { partBytes, rangesOf, type Transfer } from '../../../aws/transfer.js';
+import { MIB, SECOND_MS } from '../../../core/units.js';
+import { createInProcessRunner } from '../../transfer/in-process.js';
+import { type FileRef, type Job, type JobResult, type JobRunner, policyForJobs } from '../../transfer/jobs.js';
+import type { FileInfo } from '../files/file-info.js';
+import type { BandwidthMeter } from './bandwidth.js';
+import { mapConcurrently, RequestLimiter, withDeadline } from './requests.js';
+
+export { FileChanged } from '../../transfer/jobs.js';
+
+interface SourceFile extends FileInfo {
+  /** The path to read the content from. If that file no longer matches the metadata, the upload throws FileChanged. */
+  readonly source: string;
+}
+
+interface DigestTarget {
+  readonly keyFor: (sha256: string) => string;
+  /** Returns true if this upload must send the content, because it is neither in the bucket nor on its way there. */
+  readonly claimUpload: (sha256: string) => boolean;
+  readonly signal: AbortSignal;
+}
+
+/** Larger files use a multipart upload, where parts travel in parallel and a lost connection costs only one part. */
+const MULTIPART_THRESHOLD_BYTES = 16 * MIB;
+const ABORT_TIMEOUT_MS = 5 * SECOND_MS;
+
+export type Uploader = ReturnType<typeof createUploader>;
+
+export function createUploader(
+  transfer: Transfer,
+  meter: BandwidthMeter,
+  jobs: JobRunner = createInProcessRunner(transfer),
+) {
+  const policy = policyForJobs(transfer.retryPolicy);
+  const requestLimiter = new RequestLimiter(jobs.maxConcurrentRequests);
+  /**
+   * Each save, identified by its signal, hashes only one large file per core at a time. That way, the first files are
+   * already being sent while the others are hashed.
+   */
+  const hashLimiters = new WeakMap<AbortSignal, RequestLimiter>();
+
+  /** A job keeps its place in the limiter while it waits, so that a throttled node sends fewer requests. */
+  const runWithRetries = <J extends Job>(job: J, signal: AbortSignal): Promise<JobResult<J>> =>
+    withRetries({ policy, kind: 'write', signal }, (stallMs) => jobs.run<J>({ ...job, stallMs }, signal));
+
+  const request = <J extends Job>(job: J, bytes: number, signal: AbortSignal): Promise<JobResult<J>> =>
+    requestLimiter.run(signal, () => meter.trackRequest(bytes, () => runWithRetries(job, signal)));
+
+  function hashFile(file: FileRef, signal: AbortSignal): Promise<string> {
+    const hashLimiter = hashLimiters.get(signal) ?? new RequestLimiter(jobs.cores);
+    hashLimiters.set(signal, hashLimiter);
+    const limiter = file.bytes > MULTIPART_THRESHOLD_BYTES ? hashLimiter : requestLimiter;
+    return limiter.run(signal, () => runWithRetries({ type: 'digest', file }, signal));
+  }
+
+  async function sendFile(file: FileRef, key: string, sha256: string | undefined, signal: AbortSignal) {
+    if (file.bytes > MULTIPART_THRESHOLD_BYTES) await sendMultipart(file, key, signal);
+    else await request({ type: 'put', file, key, sha256 }, file.bytes, signal);
+  }
+
+  async function sendMultipart(file: FileRef, key: string, signal: AbortSignal): Promise<void> {
+    const uploadId = await transfer.createUpload(key, signal);
+    try {
+      const ranges = rangesOf(file.bytes, partBytes(file.bytes));
+      const parts = await mapConcurrently([...ranges.entries()], ([index, range]) => {
+        const job = { type: 'putPart', file, range, key, uploadId, number: index + 1 } as const;
+        return request(job, range.last + 1 - range.first, signal);
+      });
+      await transfer.completeUpload(key, uploadId, parts, signal);
+    } catch (error) {
+      // Without the abort, AWS would keep charging for the uploaded parts.
+      const abortUpload = (abortSignal: AbortSignal) => transfer.abortUpload(key, uploadId, abortSignal);
+      await withDeadline(ABORT_TIMEOUT_MS, null, abortUpload).catch(() => {});
+      throw error;
+    }
+  }
+
+  return {
+    /**
+     * Hashes a file, uploads it if `claimUpload` returns true, and returns its digest. The hashing has to come first,
+     * because nodes of every release expect the digest in the key.
+     */
+    uploadByDigest: (source: SourceFile, { keyFor, claimUpload, signal }: DigestTarget): Promise<string> =>
+      meter.trackTransfer(async () => {
+        const file = toFileRef(source);
+        const sha256 = await hashFile(file, signal);
+        if (claimUpload(sha256)) await sendFile(file, keyFor(sha256), sha256, signal);
+        return sha256;
+      }),
+
+    /** Uploads a file to a key that does not depend on its content. */
+    uploadTo: (key: string, source: SourceFile, { signal }: { readonly signal: AbortSignal }): Promise<void> =>
+      meter.trackTransfer(() => sendFile(toFileRef(source), key, undefined, signal)),
+
+    putJson: (key: string, text: string, signal: AbortSignal): Promise<void> =>
+      transfer.put(key, Buffer.from(text), { contentType: 'application/json', signal }),
+  };
+}
+
+const toFileRef = ({ path, source, bytes, inode, modifiedNs }: SourceFile): FileRef => ({
+  name: path,
+  path: source,
+  bytes,
+  inode: String(inode),
+  modifiedNs: String(modifiedNs),
+});

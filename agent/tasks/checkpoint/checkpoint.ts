@@ -1,0 +1,398 @@
+/**
+ * Saves the checkpoints of one execution to the bucket, and deletes the objects that no checkpoint needs any longer.
+ *
+ * When the worker requests a save, the agent acquires a snapshot (snapshot-keeper.ts), uploads the files that the
+ * bucket does not have yet, and finally uploads a manifest that lists all files. Because the manifest comes last, an
+ * incomplete checkpoint is never restored. If no marker confirms the snapshot, an older, quiet state is stored beside
+ * it as a fallback (quiet.ts, and checkpoint-states.ts in the core).
+ *
+ * Saves and deletions run one at a time, so a deletion cannot remove content that the next checkpoint relies on.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Transfer } from '../../../aws/transfer.js';
+import { failure, type Result, success } from '../../../core/result.js';
+import { isReplacement } from '../../../core/tasks/marked-state.js';
+import { detailsKey, writeDetails } from '../../../core/tasks/queue/checkpoint-details.js';
+import { quietSeq, statesKey, writeManifest } from '../../../core/tasks/queue/checkpoint-states.js';
+import { manifestKey } from '../../../core/tasks/queue/keys.js';
+import { type LastUpload, lastUploadKey, SLOW_UPLOAD_MS } from '../../../core/tasks/queue/last-upload.js';
+import { linksAsFolders } from '../../../core/tasks/queue/links.js';
+import type { ManifestFile } from '../../../core/tasks/queue/manifest.js';
+import { MAX_MANIFEST_TEXT } from '../../../core/tasks/queue/parse.js';
+import { type CheckpointRef, taskKey } from '../../../core/tasks/queue/task.js';
+import type { SavedCheckpoint } from '../../../core/tasks/worker/port.js';
+import {
+  type Contents,
+  findUploadedKey,
+  keyForSave,
+  newContents,
+  prune,
+  recordDeletions,
+  recordManifestKeys,
+  recordUpload,
+} from '../../../core/tasks/worker/running/contents.js';
+import { messageOf } from '../../../core/text/error-message.js';
+import { SECOND_MS } from '../../../core/units.js';
+import { mapConcurrently, withDeadline } from '../bucket/requests.js';
+import { FileChanged, type Uploader } from '../bucket/upload.js';
+import { type FileInfo, hasSameMetadata, isUnchanged, NS_PER_MS, totalBytes } from '../files/file-info.js';
+import { type FolderScan, quote } from '../files/scan.js';
+import type { Writers } from '../program/pause.js';
+import type { CheckpointOrigin } from './origin.js';
+import { QuietStates } from './quiet.js';
+import type { RestoredFile } from './restore.js';
+import { type Snapshot, type SnapshotPaths, Snapshots } from './snapshot.js';
+import { SnapshotKeeper } from './snapshot-keeper.js';
+import { SMALL_FILE_BYTES, type StagedFile } from './staging.js';
+import { detailsOf, initialStates, isSameState, type StoredState, type StoredStates } from './stored-state.js';
+
+export interface CompletedSave {
+  readonly checkpoint: SavedCheckpoint;
+  /** The size of the content that this save had to upload. */
+  readonly sentBytes: number;
+  /** How long the task had computed, over all its executions, when it reached the saved state. */
+  readonly stateDoneMs: number;
+}
+
+/** A failure is blocked if the task's folder is the cause, so that only the task can make another save succeed. */
+export type SaveResult = Result<CompletedSave> & { readonly isBlocked?: true };
+
+export const blocked = (reason: string): SaveResult => ({ ...failure(reason), isBlocked: true });
+
+export interface CheckpointsOptions extends SnapshotPaths {
+  readonly task: { readonly id: string; readonly run: number };
+  readonly fencingToken: number;
+  readonly restored: readonly RestoredFile[];
+  /** The checkpoint that the files were restored from. It is null or absent if the task starts from scratch. */
+  readonly origin?: CheckpointOrigin | null;
+  /** When the folder was ready, in ms since 1970. Later changes were made by the program. The default is now. */
+  readonly preparedMs?: number;
+  /** The task's processes. Without them, the task is not paused. */
+  readonly writers?: Writers;
+  readonly uploader: Uploader;
+  readonly transfer: Pick<Transfer, 'remove'>;
+  readonly nowMs: () => number;
+  /** Receives the paths of special files that a save left out. */
+  readonly onSkipped: (paths: readonly string[]) => void;
+  /** Receives a line for the task's log, at most once. */
+  readonly onNote?: (text: string) => void;
+}
+
+/** A local file whose content is in the bucket. */
+interface UploadedFile extends FileInfo {
+  readonly entry: ManifestFile;
+}
+
+interface SaveAttempt {
+  readonly seq: number;
+  readonly deadlineMs: number;
+  /** The size of each upload that this attempt has started, by digest. Identical files share one upload. */
+  readonly uploadSizes: Map<string, number>;
+  readonly signal: AbortSignal;
+}
+
+/** The quiet state may take only this fraction of the remaining time, because the manifests still have to follow. */
+const QUIET_UPLOAD_FRACTION = 0.5;
+/** A save is attempted again if a file changed or a request failed. The delay grows by one step each time. */
+const MAX_ATTEMPTS = 8;
+const RETRY_STEP_MS = 150;
+const DELETE_TIMEOUT_MS = 10 * SECOND_MS;
+/** S3 deletes at most this many objects in one request. */
+const MAX_KEYS_PER_DELETE = 1_000;
+
+/** A save failed for a reason that a retry cannot fix. */
+class PermanentSaveError extends Error {}
+
+export class Checkpoints {
+  readonly #options: CheckpointsOptions;
+  /** The files of the last save, or the restored files before the first save, by path. */
+  readonly #uploadedFiles: Map<string, UploadedFile>;
+  /** Tracks which content is stored under which key, and which keys can be deleted. */
+  readonly #contents: Contents;
+  readonly #snapshots: Snapshots;
+  readonly #keeper: SnapshotKeeper;
+  readonly #quietStates: QuietStates;
+  readonly #startedMs = Date.now();
+  /** The states that the last save stored, or those that the task started from. */
+  #storedStates: StoredStates;
+  #usesMarkers: boolean;
+  #isQuietCheckPending = false;
+  #hasHadSlowUpload = false;
+  #hasNotedLateChange = false;
+  readonly #closeController = new AbortController();
+  /** Resolves when the last queued operation has finished. It never rejects. */
+  #queueTail: Promise<unknown> = Promise.resolve();
+
+  constructor(options: CheckpointsOptions) {
+    const { task, fencingToken, restored, origin = null, preparedMs = this.#startedMs } = options;
+    this.#options = options;
+    this.#uploadedFiles = new Map(restored.map(({ entry, info }) => [entry.path, { ...info, entry }]));
+    const inheritedFiles = [...restored.map(({ entry }) => entry), ...(origin?.otherState?.manifest.files ?? [])];
+    this.#contents = newContents(task, fencingToken, new Map(inheritedFiles.map(({ sha256, key }) => [sha256, key])));
+    this.#snapshots = new Snapshots(options, options.writers);
+    this.#keeper = new SnapshotKeeper(this.#snapshots, options.markerPath, this.#uploadedFiles);
+    this.#quietStates = new QuietStates(this.#snapshots, options.workFolder, BigInt(preparedMs) * NS_PER_MS);
+    this.#storedStates = initialStates(origin);
+    this.#usesMarkers = origin?.isConfirmed ?? false;
+  }
+
+  /** True once the task has replaced its marker, in this execution or in the one whose checkpoint was restored. */
+  get usesMarkers(): boolean {
+    return this.#usesMarkers;
+  }
+
+  async onMarkerReplaced(): Promise<void> {
+    if (this.#closeController.signal.aborted) return;
+    // A task that confirms its states needs no quiet states.
+    if (!this.#usesMarkers) this.#enqueue(() => this.#quietStates.clear()).catch(() => {});
+    this.#usesMarkers = true;
+    await this.#keeper.onMarkerReplaced();
+  }
+
+  onNodeDraining(): void {
+    this.#keeper.onNodeDraining();
+  }
+
+  onProgramEnded(): void {
+    this.#keeper.onProgramEnded();
+  }
+
+  /** From now on, a save contains the folder as the program has left it, whether or not a marker confirms that. */
+  onProgramSucceeded(): void {
+    this.#usesMarkers = false;
+    this.#keeper.ignoreMarker();
+    this.#snapshots.onProgramSucceeded();
+  }
+
+  /** Saves checkpoint number `seq`, and gives up when `nowMs` reaches the deadline. It never rejects. */
+  save(seq: number, deadlineMs: number, cancellation = this.#closeController.signal): Promise<SaveResult> {
+    const save = () =>
+      withDeadline(deadlineMs - this.#options.nowMs(), cancellation, (signal) =>
+        this.#saveWithRetries(seq, deadlineMs, signal),
+      );
+    return this.#enqueue(save).catch((error) => failure(messageOf(error)));
+  }
+
+  /** Deletes this execution's objects that are needed neither by the checkpoints in `keep` nor by a later one. */
+  prune(keep: readonly CheckpointRef[]): Promise<void> {
+    return this.#enqueue(async () => {
+      const keys = prune(this.#contents, keep);
+      for (let start = 0; start < keys.length; start += MAX_KEYS_PER_DELETE) {
+        const batch = keys.slice(start, start + MAX_KEYS_PER_DELETE);
+        const deleteBatch = (signal: AbortSignal) => this.#options.transfer.remove(batch, signal);
+        await withDeadline(DELETE_TIMEOUT_MS, this.#closeController.signal, deleteBatch);
+        recordDeletions(this.#contents, batch);
+      }
+    });
+  }
+
+  /**
+   * Returns the folder's size and how much of it has changed since the last save, or null if the folder cannot be read.
+   * For a task without a marker, the same scan serves to detect quiet states.
+   */
+  async measure(): Promise<{ readonly changedBytes: number; readonly bytes: number } | null> {
+    const scanned = await this.#snapshots.measure();
+    if (!scanned.ok) return null;
+    const scan = scanned.value;
+    if (!this.#usesMarkers) this.#checkForQuietState(scan);
+    let changedBytes = 0;
+    for (const file of scan.files.values()) {
+      // Small files are often volatile although the task leaves them alone, and they hardly affect an upload's duration.
+      const isSame = file.bytes > SMALL_FILE_BYTES ? isUnchanged : hasSameMetadata;
+      if (!isSame(this.#uploadedFiles.get(file.path), file)) changedBytes += file.bytes;
+    }
+    return { changedBytes, bytes: scan.bytes };
+  }
+
+  /** Aborts all saves and deletions, and waits until they have stopped. */
+  async close(): Promise<void> {
+    this.#closeController.abort();
+    await this.#queueTail;
+    await this.#keeper.close();
+    await this.#snapshots.close();
+  }
+
+  #checkForQuietState(scan: FolderScan): void {
+    if (this.#isQuietCheckPending || this.#closeController.signal.aborted) return;
+    this.#isQuietCheckPending = true;
+    // Errors are ignored, because a save also works without a quiet state.
+    void this.#enqueue(() => this.#quietStates.observe(scan))
+      .catch(() => {})
+      .then(() => {
+        this.#isQuietCheckPending = false;
+      });
+  }
+
+  /** Runs an operation after all earlier ones have finished. */
+  #enqueue<T>(operation: () => Promise<T>): Promise<T> {
+    const result = this.#queueTail.then(operation);
+    this.#queueTail = result.catch(() => {});
+    return result;
+  }
+
+  async #saveWithRetries(seq: number, deadlineMs: number, signal: AbortSignal): Promise<SaveResult> {
+    let reason = 'not enough time';
+    for (let attempt = 1; attempt <= MAX_ATTEMPTS && !signal.aborted; attempt++) {
+      const acquired = await this.#keeper.acquire(signal);
+      if (!acquired.ok) return blocked(acquired.error.reason);
+      const snapshot = acquired.value;
+      try {
+        if (this.#usesMarkers && snapshot.marker === null) {
+          throw new PermanentSaveError('the checkpoint marker does not exist');
+        }
+        const completed = await this.#uploadCheckpoint(snapshot, { seq, deadlineMs, uploadSizes: new Map(), signal });
+        this.#keeper.release(snapshot, 'saved');
+        this.#reportOddities(snapshot);
+        return success(completed);
+      } catch (error) {
+        if (!signal.aborted) reason = messageOf(error);
+        else if (error !== signal.reason && !/abort/i.test(messageOf(error)))
+          reason = `not enough time: ${messageOf(error)}`;
+        else if (attempt > 1) reason = `not enough time: ${reason}`;
+        const isDamaged = error instanceof FileChanged && !this.#snapshots.isIntact(snapshot);
+        this.#keeper.release(snapshot, isDamaged ? 'damaged' : 'failed');
+        if (error instanceof PermanentSaveError) return blocked(reason);
+      }
+      await sleep(RETRY_STEP_MS * attempt, undefined, { signal }).catch(() => {});
+    }
+    return failure(reason);
+  }
+
+  #reportOddities({ scan, lateChanges }: Snapshot): void {
+    if (scan.skipped.length > 0) this.#options.onSkipped(scan.skipped);
+    const change = lateChanges.find(isReplacement) ?? lateChanges[0];
+    if (change === undefined || this.#hasNotedLateChange) return;
+    this.#hasNotedLateChange = true;
+    this.#options.onNote?.(
+      `The checkpoint includes that ${quote(change.path)} was ${change.kind} directly after the marker. That is harmless unless it belongs to the next state.`,
+    );
+  }
+
+  async #uploadCheckpoint(snapshot: Snapshot, attempt: SaveAttempt): Promise<CompletedSave> {
+    const { fencingToken, nowMs } = this.#options;
+    const startMs = nowMs();
+    const files = await this.#uploadFiles(snapshot, attempt);
+    this.#recordUploadDuration(attempt, nowMs() - startMs);
+
+    const isConfirmed = snapshot.marker !== null;
+    // Without a marker, files stay hard-linked during the upload, and starting over loses nothing.
+    if (!isConfirmed && !this.#snapshots.isIntact(snapshot)) throw new FileChanged('files changed during the upload');
+    const newest = this.#toStoredState(snapshot, files);
+    const states = isConfirmed ? { newest, quiet: null } : await this.#addQuietState(snapshot, newest, attempt);
+    const { manifest, doneMs } = await this.#uploadManifests(states, isConfirmed, attempt);
+
+    this.#storedStates = states;
+    this.#uploadedFiles.clear();
+    for (const file of files) this.#uploadedFiles.set(file.path, file);
+    const progress = snapshot.marker?.progress ?? null;
+    const checkpoint = { fencingToken, seq: attempt.seq, manifest, bytes: snapshot.bytes, progress };
+    return { checkpoint, sentBytes: uploadedBytes(attempt), stateDoneMs: doneMs };
+  }
+
+  #uploadFiles(snapshot: Snapshot, attempt: SaveAttempt): Promise<UploadedFile[]> {
+    return mapConcurrently(snapshot.files, (file) => this.#uploadFile(file, attempt));
+  }
+
+  /** Uploads a file's content unless the bucket already has it. */
+  async #uploadFile(file: StagedFile, { seq, uploadSizes, signal }: SaveAttempt): Promise<UploadedFile> {
+    const contents = this.#contents;
+    const previous = this.#uploadedFiles.get(file.path);
+    const isKnown = previous !== undefined && isUnchanged(previous, file);
+    if (isKnown && findUploadedKey(contents, previous.entry.sha256) === previous.entry.key) {
+      return { ...file, entry: { ...previous.entry, mode: file.mode } };
+    }
+    if (file.source === null) throw new Error(`${file.path} was saved, but its content no longer exists`);
+    let ownsUpload = false;
+    const target = {
+      keyFor: (digest: string) => keyForSave(contents, seq, digest),
+      claimUpload(digest: string) {
+        ownsUpload = findUploadedKey(contents, digest) === null && !uploadSizes.has(digest);
+        if (ownsUpload) uploadSizes.set(digest, file.bytes);
+        return ownsUpload;
+      },
+      signal,
+    };
+    const sha256 = await this.#options.uploader.uploadByDigest({ ...(file.copy ?? file), source: file.source }, target);
+    if (ownsUpload) recordUpload(contents, seq, sha256);
+    const { path, bytes, mode } = file;
+    return { ...file, entry: { path, bytes, sha256, key: keyForSave(contents, seq, sha256), mode } };
+  }
+
+  /**
+   * Once any upload of this execution has been slow, stores the size and duration of each upload in the bucket. The
+   * save does not wait for this request, because the record only serves to warn the user.
+   */
+  #recordUploadDuration(attempt: SaveAttempt, durationMs: number): void {
+    const { task, fencingToken, uploader } = this.#options;
+    const record: LastUpload = { bytes: uploadedBytes(attempt), durationMs: Math.max(1, Math.round(durationMs)) };
+    this.#hasHadSlowUpload ||= durationMs >= SLOW_UPLOAD_MS;
+    if (!this.#hasHadSlowUpload || record.bytes === 0) return;
+    const key = lastUploadKey(manifestKey(task, fencingToken, attempt.seq));
+    uploader.putJson(key, JSON.stringify(record), attempt.signal).catch(() => {});
+  }
+
+  /**
+   * Pairs an unconfirmed state with a fallback: the best quiet state if there is one and its upload succeeds in time,
+   * and otherwise the previous save's state.
+   */
+  async #addQuietState(snapshot: Snapshot, newest: StoredState, attempt: SaveAttempt): Promise<StoredStates> {
+    const previous = this.#storedStates;
+    // An unchanged folder contains no new progress, so it keeps the previous computing time and fallback.
+    if (isSameState(newest, previous.newest)) {
+      return { ...previous, newest: { ...newest, doneMs: previous.newest.doneMs } };
+    }
+    const fallback = this.#quietStates.selectFallbackFor(snapshot);
+    if (fallback === null) return { newest, quiet: previous.newest };
+    const timeoutMs = (attempt.deadlineMs - this.#options.nowMs()) * QUIET_UPLOAD_FRACTION;
+    const upload = (signal: AbortSignal) => this.#uploadFiles(fallback, { ...attempt, signal });
+    const files = await withDeadline(timeoutMs, attempt.signal, upload).catch(() => null);
+    return { newest, quiet: files === null ? previous.newest : this.#toStoredState(fallback, files) };
+  }
+
+  #toStoredState(snapshot: Snapshot, files: readonly UploadedFile[]): StoredState {
+    const { emptyFolders, links } = snapshot.scan;
+    const restoredDoneMs = this.#options.origin?.checkpoint.doneMs ?? 0;
+    const changedAfterMs = Math.max(0, Number(snapshot.changedNs / NS_PER_MS) - this.#startedMs);
+    return {
+      files: files.map(({ entry }) => entry),
+      emptyFolders: [...emptyFolders, ...linksAsFolders(links)],
+      details: detailsOf(snapshot),
+      // The clock may have been set back, so the elapsed time is the upper bound.
+      doneMs: restoredDoneMs + Math.min(changedAfterMs, Date.now() - this.#startedMs),
+    };
+  }
+
+  /** Uploads a manifest for each state and, if there are two, the object that pairs them. Returns the newest one. */
+  async #uploadManifests(states: StoredStates, isConfirmed: boolean, attempt: SaveAttempt): Promise<CheckpointRef> {
+    const { seq, signal } = attempt;
+    const contentKeys = [...states.newest.files, ...(states.quiet?.files ?? [])].map((file) => file.key);
+    recordManifestKeys(this.#contents, seq, contentKeys, states.quiet !== null);
+    const quiet = states.quiet === null ? null : await this.#uploadManifest(states.quiet, quietSeq(seq), false, signal);
+    const newest = await this.#uploadManifest(states.newest, seq, isConfirmed, signal);
+    if (quiet !== null) {
+      await this.#options.uploader.putJson(statesKey(newest.manifest), JSON.stringify({ newest, quiet }), signal);
+    }
+    return newest;
+  }
+
+  async #uploadManifest(
+    { files, emptyFolders, details, doneMs }: StoredState,
+    seq: number,
+    isConfirmed: boolean,
+    signal: AbortSignal,
+  ): Promise<CheckpointRef> {
+    const { task, fencingToken, uploader } = this.#options;
+    const text = writeManifest({ format: 1, task: taskKey(task), fencingToken, seq, files, emptyFolders }, isConfirmed);
+    const detailsText = writeDetails(details);
+    if (Math.max(Buffer.byteLength(text), Buffer.byteLength(detailsText)) > MAX_MANIFEST_TEXT) {
+      throw new PermanentSaveError('the list of files is too long');
+    }
+    const manifest = manifestKey(task, fencingToken, seq);
+    await uploader.putJson(detailsKey(manifest), detailsText, signal);
+    await uploader.putJson(manifest, text, signal);
+    return { fencingToken, seq, manifest, bytes: totalBytes(files), progress: null, doneMs };
+  }
+}
+
+const uploadedBytes = ({ uploadSizes }: SaveAttempt): number =>
+  [...uploadSizes.values()].reduce((sum, bytes) => sum + bytes, 0);

@@ -1,0 +1,202 @@
+/**
+ * Finds what a task has changed in its checkpoint folder since it replaced its marker. marked-state.ts in the core
+ * decides whether that matters.
+ *
+ * Change times show most of it. But they advance in ticks of up to 10 ms, and they do not say which entry of a folder
+ * was deleted. On Linux, the order of inotify events adds both, because all watches of a process share one queue
+ * (inotify(7)). The events are only extra evidence: new folders and very busy ones have no watch.
+ */
+import { type FSWatcher, watch } from 'node:fs';
+import { basename, dirname } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { isDraft, isTemporaryFile, type LateChange } from '../../../core/tasks/marked-state.js';
+import { storedName, toRaw } from '../../../core/tasks/queue/file-names.js';
+import { type FileInfo, NS_PER_MS } from '../files/file-info.js';
+import { childPath, type FolderScan, openTaskFolder } from '../files/scan.js';
+import type { HeldVersions } from './held-versions.js';
+import { LoneDatabase } from './lone-database.js';
+import type { Marker } from './marker.js';
+
+interface WatchedPaths {
+  readonly checkpointFolder: string;
+  readonly workFolder: string;
+  readonly markerPath: string;
+}
+
+const MAX_WATCHED_FOLDERS = 32;
+/** Each write causes an event. After this many since a marker, the watches end until the next marker. */
+const MAX_EVENTS = 2_000;
+
+export class LateChanges {
+  readonly #paths: WatchedPaths;
+  readonly #versions: HeldVersions;
+  readonly #loneDatabase: LoneDatabase;
+  readonly #markerWatcher: FSWatcher | null;
+  /** The watches by the folder's inode and path. */
+  readonly #watchers = new Map<string, { readonly path: string; readonly watcher: FSWatcher }>();
+  /** The paths with events since the last marker. The value is true if the entry itself was affected. */
+  #events = new Map<string, boolean>();
+  /** The same for the time between the last two markers. */
+  #earlierEvents = new Map<string, boolean>();
+  /** The paths with events since the first one for an entry of the state, after the last marker. It is null before. */
+  #sinceFirstEntry: Set<string> | null = null;
+  #eventCount = 0;
+  /** When the last three events for the marker arrived. Writing it in place causes two. */
+  #markerEventsMs: readonly number[] = [];
+  /** The previous scan, which tells a new file from a replaced one. */
+  #previous: FolderScan | null = null;
+
+  constructor(paths: WatchedPaths, versions: HeldVersions) {
+    this.#paths = paths;
+    this.#versions = versions;
+    this.#loneDatabase = new LoneDatabase(paths);
+    this.#markerWatcher = tryToWatch(dirname(paths.markerPath), (_, rawName) => {
+      if (rawName !== toRaw(basename(paths.markerPath))) return;
+      if (this.#events.size > 0) this.#earlierEvents = this.#events;
+      this.#events = new Map();
+      this.#sinceFirstEntry = null;
+      this.#eventCount = 0;
+      versions.onMarker();
+      this.#markerEventsMs = [...this.#markerEventsMs.slice(-2), performance.now()];
+    });
+    this.#watchFolder('.', '', '.');
+  }
+
+  /** The recent time between markers, including those that a busy agent never read. It is infinite if unknown. */
+  get markerSpacingMs(): number {
+    const [first = 0, , last = Number.POSITIVE_INFINITY] = this.#markerEventsMs;
+    return (last - first) / 2;
+  }
+
+  /** @param isAppended says whether a file has only grown since the marker */
+  async find(marker: Marker, scan: FolderScan, isAppended: (file: FileInfo) => boolean): Promise<LateChange[]> {
+    // Two turns of the event loop deliver the events of everything that the scan has seen.
+    await nextTurn();
+    await nextTurn();
+    const changes = new Map<string, LateChange>();
+    const add = (path: string, kind: LateChange['kind'], changedNs: bigint): void =>
+      void changes.set(path, { path, kind, afterMs: Math.max(0, Number((changedNs - marker.changedNs) / NS_PER_MS)) });
+    const isNewer = (changedNs: bigint | undefined): boolean => (changedNs ?? 0n) > marker.changedNs;
+    const parentChangedNs = (path: string): bigint => scan.folders.get(parentOf(path))?.changedNs ?? 0n;
+    const existed = (path: string): boolean =>
+      this.#earlierEvents.has(path) || (this.#previous !== null && hasEntry(this.#previous, path));
+
+    for (const [path, file] of scan.files) {
+      const isEntryEvent = this.#events.get(path);
+      if (scan.symlinks.has(path) || (isEntryEvent === undefined && !isNewer(file.changedNs))) continue;
+      // A write sets both times of a file, and a rename sets only its change time.
+      const seemsMoved = isNewer(file.createdNs) || file.changedNs !== file.modifiedNs;
+      if (isEntryEvent === true || (isNewer(parentChangedNs(path)) && seemsMoved)) {
+        add(path, existed(path) ? 'replaced' : 'created', file.changedNs);
+      } else add(path, isAppended(file) ? 'appended' : 'written', file.changedNs);
+    }
+    for (const [path, { changedNs }] of scan.symlinks) {
+      if (isNewer(changedNs)) add(path, existed(path) ? 'replaced' : 'created', changedNs);
+    }
+    /** The folders whose own change has a known cause. */
+    const explained = new Set<string>();
+    for (const [path, isEntryEvent] of this.#events) {
+      if (!isEntryEvent) continue;
+      explained.add(parentOf(path));
+      if (changes.has(path)) continue;
+      if (hasEntry(scan, path)) add(path, existed(path) ? 'replaced' : 'created', parentChangedNs(path));
+      else if (existed(path)) add(path, 'deleted', parentChangedNs(path));
+    }
+    // A database creates and deletes its journal. A temporary file explains only what happened when it was created.
+    for (const { path, kind } of changes.values()) {
+      const isCause = !isTemporaryFile(path) || (scan.files.get(path)?.createdNs ?? 0n) >= parentChangedNs(path);
+      if (kind !== 'appended' && isCause) explained.add(parentOf(path));
+    }
+    for (const [path, { changedNs }] of scan.folders) {
+      if (isNewer(changedNs) && !explained.has(path) && !changes.has(path)) add(`${path}/`, 'deleted', changedNs);
+    }
+    const all = [...changes.values()];
+    const isOrderKnown = all.every(({ path }) => this.#events.has(path) || isDraft(path));
+    const precedesEntries = (path: string): boolean => isOrderKnown && this.#sinceFirstEntry?.has(path) === false;
+    const ordered = all.map((change) => ({ ...change, precedesEntries: precedesEntries(change.path) }));
+    const database = await this.#loneDatabase.find(marker.changedNs, scan, isAppended);
+    // A journal that has come and gone has changed the database's folder.
+    const isOfDatabase = ({ path, kind }: LateChange): boolean =>
+      database !== null && (path === database ? kind === 'written' : path === `${parentOf(database)}/`);
+    return ordered.map((change) => (isOfDatabase(change) ? { ...change, isOfLoneDatabase: true } : change));
+  }
+
+  /** Remembers a scan, and watches those of its folders that changed last. */
+  follow(scan: FolderScan): void {
+    this.#previous = scan;
+    const recent = [...scan.folders]
+      .sort(([, a], [, b]) => Number(b.changedNs - a.changedNs))
+      .slice(0, MAX_WATCHED_FOLDERS);
+    const wanted = new Map(recent.map(([path, folder]) => [`${folder.inode}/${path}`, { path, ...folder }]));
+    for (const [key, { path, rawPath }] of wanted) if (!this.#watchers.has(key)) this.#watchFolder(key, path, rawPath);
+    this.#unwatch((key) => !wanted.has(key));
+  }
+
+  /** Holds the versions of a file from now on, if its folder has a watch. */
+  hold(file: FileInfo): void {
+    if ([...this.#watchers.values()].some(({ path }) => path === parentOf(file.path))) this.#versions.hold(file);
+  }
+
+  close(): void {
+    this.#markerWatcher?.close();
+    this.#unwatch(() => true);
+  }
+
+  #watchFolder(key: string, path: string, rawPath: string): void {
+    if (this.#markerWatcher === null || this.#eventCount > MAX_EVENTS) return;
+    try {
+      const root = openTaskFolder(this.#paths.checkpointFolder, this.#paths.workFolder);
+      try {
+        const folder = root.openSubfolder(rawPath || '.');
+        // With the final dot, an event for the folder itself has the name ".".
+        const watcher = tryToWatch(folder.entryPath('.'), (type, rawName) => this.#onEvent(path, type, rawName));
+        folder.close();
+        if (watcher !== null) this.#watchers.set(key, { path, watcher });
+      } finally {
+        root.close();
+      }
+    } catch {
+      // The task has deleted the folder in the meantime.
+    }
+  }
+
+  #onEvent(folderPath: string, type: string, rawName: string): void {
+    if (++this.#eventCount > MAX_EVENTS) {
+      this.#unwatch(() => true);
+      // An incomplete list could explain the change of a folder, and hide a later deletion.
+      this.#events.clear();
+      return;
+    }
+    if (rawName === '.') return;
+    const path = childPath(folderPath, storedName(rawName));
+    if (type === 'rename') this.#versions.onReplaced(path);
+    if (type === 'rename' && !isTemporaryFile(path)) this.#sinceFirstEntry ??= new Set();
+    this.#sinceFirstEntry?.add(path);
+    this.#events.set(path, type === 'rename' || this.#events.get(path) === true);
+  }
+
+  #unwatch(isObsolete: (key: string) => boolean): void {
+    for (const [key, { path, watcher }] of this.#watchers) {
+      if (!isObsolete(key)) continue;
+      watcher.close();
+      this.#watchers.delete(key);
+      this.#versions.forget((file) => parentOf(file) === path);
+    }
+  }
+}
+
+/** Returns null if the system does not order its events, or has run out of watches. */
+function tryToWatch(path: string | Buffer, onEvent: (type: string, rawName: string) => void): FSWatcher | null {
+  if (process.platform !== 'linux') return null;
+  try {
+    const options = { encoding: 'latin1', persistent: false } as const;
+    return watch(path, options, (type, rawName) => onEvent(type, rawName ?? '.')).on('error', () => {});
+  } catch {
+    return null;
+  }
+}
+
+const parentOf = (path: string): string => path.slice(0, Math.max(0, path.lastIndexOf('/')));
+
+const hasEntry = ({ files, folders, symlinks }: FolderScan, path: string): boolean =>
+  files.has(path) || folders.has(path) || symlinks.has(path);

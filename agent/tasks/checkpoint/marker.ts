@@ -1,0 +1,52 @@
+/**
+ * Reads a task's checkpoint marker: the file that the task replaces whenever its checkpoint folder is consistent. The
+ * task controls this file, so the agent follows no link to it and reads only its beginning.
+ */
+import { basename, dirname } from 'node:path';
+import { toRaw } from '../../../core/tasks/queue/file-names.js';
+import { describeFileError, isGone, OpenFolder, openRegularFile } from '../files/open-folder.js';
+
+export interface Marker {
+  /** Consists of the file's inode and change time, so it changes whenever the task replaces the marker. */
+  readonly id: string;
+  /** When the task replaced the marker. Unlike the modification time, a program cannot choose this one. */
+  readonly changedNs: bigint;
+  /** The progress from 0 to 1 that the task wrote into the marker, or null if it wrote none. */
+  readonly progress: number | null;
+}
+
+const MAX_MARKER_BYTES = 4_096;
+
+/** Returns null if the marker does not exist, and rejects if it exists but cannot be read. */
+export async function readMarker(path: string): Promise<Marker | null> {
+  let folder: OpenFolder | null = null;
+  try {
+    folder = new OpenFolder(dirname(path));
+    const handle = await openRegularFile(folder.entryPath(toRaw(basename(path))));
+    try {
+      const stats = await handle.stat({ bigint: true });
+      const { buffer, bytesRead } = await handle.read(Buffer.alloc(MAX_MARKER_BYTES), 0, MAX_MARKER_BYTES, 0);
+      const text = buffer.toString('utf8', 0, bytesRead);
+      return { id: `${stats.ino}:${stats.ctimeNs}`, changedNs: stats.ctimeNs, progress: parseProgress(text) };
+    } finally {
+      await handle.close();
+    }
+  } catch (error) {
+    if (isGone(error)) return null;
+    throw new Error(`cannot read the checkpoint marker: ${describeFileError(error)}`);
+  } finally {
+    folder?.close();
+  }
+}
+
+/** Accepts `{"progress": 0.5}` and `0.5`, and returns null for any other content. */
+function parseProgress(text: string): number | null {
+  let value: unknown;
+  try {
+    value = JSON.parse(text);
+  } catch {
+    return null;
+  }
+  const progress = typeof value === 'object' && value !== null ? (value as { progress?: unknown }).progress : value;
+  return typeof progress === 'number' && progress >= 0 && progress <= 1 ? progress : null;
+}

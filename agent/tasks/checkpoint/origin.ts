@@ -1,0 +1,48 @@
+/** Reads the checkpoint that an execution starts from: its manifest, and whether the task confirmed its state. */
+import {
+  isConfirmed,
+  isQuietState,
+  MAX_STATES_TEXT,
+  parseStates,
+  statesKey,
+} from '../../../core/tasks/queue/checkpoint-states.js';
+import type { CheckpointRef } from '../../../core/tasks/queue/task.js';
+import { Damaged, type Downloader } from '../bucket/download.js';
+import { type DetailedManifest, readManifest } from './restore.js';
+
+export interface StoredCheckpoint {
+  readonly checkpoint: CheckpointRef;
+  readonly manifest: DetailedManifest;
+}
+
+export interface CheckpointOrigin extends StoredCheckpoint {
+  /** True if the task confirmed this state with its marker. */
+  readonly isConfirmed: boolean;
+  /**
+   * An unconfirmed save stores a pair of states, the newest and a quiet one (see checkpoint-states.ts in the core).
+   * This is the one that is not being restored, or null if there is none.
+   */
+  readonly otherState: StoredCheckpoint | null;
+}
+
+/** @throws Damaged if the checkpoint's own manifest is missing or invalid. A damaged other state is ignored. */
+export async function readOrigin(
+  downloader: Downloader,
+  task: string,
+  checkpoint: CheckpointRef,
+  signal: AbortSignal,
+): Promise<CheckpointOrigin> {
+  const { text, ...manifest } = await readManifest(downloader, task, checkpoint, signal);
+  if (isConfirmed(text, checkpoint)) return { checkpoint, manifest, isConfirmed: true, otherState: null };
+  const readOtherState = async (): Promise<StoredCheckpoint | null> => {
+    const states = parseStates(await downloader.readText(statesKey(checkpoint.manifest), MAX_STATES_TEXT, signal));
+    if (!states.ok) return null;
+    const other = isQuietState(checkpoint) ? states.value.newest : states.value.quiet;
+    return { checkpoint: other, manifest: await readManifest(downloader, task, other, signal) };
+  };
+  const otherState = await readOtherState().catch((error) => {
+    if (error instanceof Damaged) return null;
+    throw error;
+  });
+  return { checkpoint, manifest, isConfirmed: false, otherState };
+}

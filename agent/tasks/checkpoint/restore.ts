@@ -1,0 +1,154 @@
+/** Restores a checkpoint from the bucket into a task's checkpoint folder, before the task's program starts. */
+import { chmodSync, linkSync, mkdirSync, renameSync, symlinkSync, utimesSync } from 'node:fs';
+import { mkdir, rename, rm } from 'node:fs/promises';
+import { dirname, join, posix } from 'node:path';
+import {
+  type CheckpointDetails,
+  detailsKey,
+  NO_DETAILS,
+  parseDetails,
+} from '../../../core/tasks/queue/checkpoint-details.js';
+import { toRaw } from '../../../core/tasks/queue/file-names.js';
+import { readLinks } from '../../../core/tasks/queue/links.js';
+import type { Manifest, ManifestFile } from '../../../core/tasks/queue/manifest.js';
+import { MAX_MANIFEST_TEXT, parseManifest } from '../../../core/tasks/queue/parse.js';
+import { type CheckpointRef, parseTaskKey } from '../../../core/tasks/queue/task.js';
+import { Damaged, type Downloader } from '../bucket/download.js';
+import { mapConcurrently } from '../bucket/requests.js';
+import type { FileInfo } from '../files/file-info.js';
+import { joinRaw } from '../files/open-folder.js';
+import { childPath, scanFolder } from '../files/scan.js';
+
+export interface RestoredFile {
+  readonly entry: ManifestFile;
+  /** The file's metadata before the program starts. A save skips the file as long as this still matches. */
+  readonly info: FileInfo;
+}
+
+/** A manifest with the details of its checkpoint, which are empty if an earlier release wrote it. */
+export interface DetailedManifest extends Manifest {
+  readonly details: CheckpointDetails;
+}
+
+/** @throws Damaged if the manifest is missing, is invalid, or belongs to another checkpoint */
+export async function readManifest(
+  downloader: Downloader,
+  task: string,
+  checkpoint: CheckpointRef,
+  signal: AbortSignal,
+): Promise<DetailedManifest & { readonly text: string }> {
+  const text = await downloader.readText(checkpoint.manifest, MAX_MANIFEST_TEXT, signal);
+  const manifest = parseAndVerifyManifest(text, task, checkpoint);
+  return { ...manifest, text, details: await readDetails(downloader, checkpoint, signal) };
+}
+
+function parseAndVerifyManifest(text: string, task: string, checkpoint: CheckpointRef): Manifest {
+  const parsed = parseManifest(text);
+  if (!parsed.ok) throw new Damaged(parsed.error);
+  const manifest = parsed.value;
+  const { fencingToken, seq } = manifest;
+  const writer = parseTaskKey(manifest.task);
+  const reader = parseTaskKey(task);
+  // A task that is retried resumes from the checkpoint of an earlier run.
+  const belongsToTask = writer.id === reader.id && writer.run <= reader.run;
+  if (!belongsToTask || fencingToken !== checkpoint.fencingToken || seq !== checkpoint.seq) {
+    throw new Damaged(`${checkpoint.manifest} belongs to ${manifest.task} ${fencingToken}/${seq}`);
+  }
+  return manifest;
+}
+
+async function readDetails(
+  downloader: Downloader,
+  ref: CheckpointRef,
+  signal: AbortSignal,
+): Promise<CheckpointDetails> {
+  const text = await downloader.readText(detailsKey(ref.manifest), MAX_MANIFEST_TEXT, signal).catch((error) => {
+    if (error instanceof Damaged) return null;
+    throw error;
+  });
+  if (text === null) return NO_DETAILS;
+  const parsed = parseDetails(text);
+  if (!parsed.ok) throw new Damaged(parsed.error);
+  return parsed.value;
+}
+
+/** Downloads the files into a temporary sibling of `folder`, and replaces `folder` with it once it is complete. */
+export async function restoreFiles(
+  downloader: Downloader,
+  manifest: DetailedManifest,
+  folder: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const temporary = `${folder}.restoring`;
+  await rm(temporary, { recursive: true, force: true });
+  await mkdir(temporary, { recursive: true });
+  const { details } = manifest;
+  const rawPathOf = rawPaths(details);
+  const locate = (path: string): Buffer => joinRaw(temporary, rawPathOf(path));
+  const { folders: emptyFolders, links } = readLinks(manifest.emptyFolders);
+  const symlinks = new Map([...links].map(([path, target]) => [path, toRaw(target)]));
+  for (const { path, target } of details.symlinks) symlinks.set(path, target);
+  const files = new Map(
+    manifest.files.flatMap((file) => (symlinks.has(file.path) ? [] : [[file.path, file] as const])),
+  );
+
+  // Inodes are in memory here, so asynchronous calls would cost several times as much.
+  const parents = [...files.keys(), ...symlinks.keys()].map((path) => dirname(path));
+  for (const path of new Set([...parents, ...emptyFolders, ...details.folders.map(({ path }) => path)])) {
+    mkdirSync(locate(path), { recursive: true });
+  }
+  const hardLinks = new Map<string, string>();
+  for (const { path, sameAs = '' } of details.files) {
+    const isValid = files.has(path) && files.get(path)?.sha256 === files.get(sameAs)?.sha256;
+    if (isValid && !hardLinks.has(sameAs)) hardLinks.set(path, sameAs);
+  }
+  const originals = [...files.values()].filter(({ path }) => !hardLinks.has(path));
+  await mapConcurrently([...originals.entries()], async ([index, { path, key, bytes, sha256, mode }]) => {
+    // The transfer needs a path that is valid text.
+    const hasPlainPath = rawPathOf(path) === toRaw(path);
+    const download = join(temporary, hasPlainPath ? path : `.synkti-download-${index}`);
+    await downloader.downloadFile({ bucket: null, key }, bytes, sha256, download, signal);
+    chmodSync(download, mode);
+    if (!hasPlainPath) renameSync(download, locate(path));
+  });
+  for (const [path, original] of hardLinks) linkSync(locate(original), locate(path));
+  for (const { path, modifiedUs } of details.files) if (files.has(path)) setTime(locate(path), modifiedUs);
+  // Symbolic links come after all files and folders. None can take the place of one, so nothing is written through it.
+  for (const [path, target] of symlinks) {
+    const relativeTarget = posix.relative(dirname(`/${rawPathOf(path)}`), `/${target}`) || '.';
+    symlinkSync(Buffer.from(relativeTarget, 'latin1'), locate(path));
+  }
+  for (const { path, modifiedUs } of details.folders) setTime(locate(path), modifiedUs);
+  await rm(folder, { recursive: true, force: true });
+  await mkdir(dirname(folder), { recursive: true });
+  await rename(temporary, folder);
+}
+
+/** Reads the metadata of the restored files. A change of their owner alters it, so this must come after that. */
+export async function describeRestored(manifest: Manifest, folder: string): Promise<RestoredFile[]> {
+  const scanned = await scanFolder(folder, dirname(folder));
+  return manifest.files.flatMap((entry) => {
+    const info = scanned.ok ? scanned.value.files.get(entry.path) : undefined;
+    return info?.bytes === entry.bytes ? [{ entry, info }] : [];
+  });
+}
+
+/** Returns a function that converts a stored path to the raw path that it had on the disk. */
+function rawPaths({ names }: CheckpointDetails): (path: string) => string {
+  if (names.length === 0) return toRaw;
+  const rawNames = new Map(names.map(({ path, name }) => [path, name]));
+  return (path) => {
+    let prefix = '';
+    const components = path.split('/').map((name) => {
+      prefix = childPath(prefix, name);
+      return rawNames.get(prefix) ?? toRaw(name);
+    });
+    return components.join('/');
+  };
+}
+
+function setTime(path: Buffer, modifiedUs: number): void {
+  // Node.js cuts a time off after its microseconds, and accepts one before 1970 only as text.
+  const seconds = String((modifiedUs < 0 ? modifiedUs : modifiedUs + 0.5) / 1e6);
+  utimesSync(path, seconds, seconds);
+}

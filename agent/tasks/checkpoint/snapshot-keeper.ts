@@ -1,0 +1,197 @@
+/**
+ * Decides when an execution takes snapshots, and how long they are kept.
+ *
+ * A task resumes writing soon after it replaces its checkpoint marker, often long before the worker asks for a save.
+ * The keeper therefore takes a snapshot as soon as the marker changes, and keeps it until a newer one exists.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { invariant } from '../../../core/invariant.js';
+import { success } from '../../../core/result.js';
+import type { MarkerHistory } from '../../../core/tasks/marked-state.js';
+import { type FileInfo, NS_PER_MS } from '../files/file-info.js';
+import { type Marker, readMarker } from './marker.js';
+import type { Snapshot, SnapshotResult, Snapshots } from './snapshot.js';
+
+/** While the folder is inconsistent, a save tries for this long before it reports the problem. */
+const MAX_WAIT_MS = 2_000;
+const RETRY_DELAY_MS = 100;
+/**
+ * A task can replace its marker at any rate. The next snapshot therefore waits for this multiple of the last one's
+ * duration, and for a larger multiple of its pause, so that pauses cost a task at most 2% of its time.
+ */
+const COOLDOWN_FACTOR = 10;
+const PAUSE_COOLDOWN_FACTOR = 50;
+/** After a missed marker and during a drain, the next marker is more important than the cost. */
+const SHORT_COOLDOWN_FACTOR = 3;
+
+export class SnapshotKeeper {
+  readonly #snapshots: Snapshots;
+  readonly #markerPath: string;
+  readonly #uploadedFiles: ReadonlyMap<string, FileInfo>;
+  /** The latest snapshot that a marker confirms, or null if there is none. */
+  #latestConfirmed: Snapshot | null = null;
+  /** The snapshot that a save is uploading, which must not be deleted. It is null between saves. */
+  #acquired: Snapshot | null = null;
+  /** The ID of the marker whose snapshot was saved last. */
+  #savedMarkerId: string | null = null;
+  /** The last two markers that the agent has seen, the older one first. */
+  #recentMarkers: readonly Marker[] = [];
+  /** The number of markers in a row whose exact state was missed. */
+  #misses = 0;
+  /** The failure for the last marker whose state was gone. Looking at the folder again would not bring it back. */
+  #lastMiss: (SnapshotResult & { readonly ok: false }) | null = null;
+  /** The snapshot that is being taken. Concurrent callers share it. */
+  #inProgress: Promise<SnapshotResult> | null = null;
+  #cooldownEndMs = 0;
+  /** Takes the snapshot for a marker that arrived during the cooldown. */
+  #deferredTimer: NodeJS.Timeout | undefined;
+  #isDraining = false;
+  #hasProgramEnded = false;
+  #ignoresMarker = false;
+
+  constructor(snapshots: Snapshots, markerPath: string, uploadedFiles: ReadonlyMap<string, FileInfo>) {
+    this.#snapshots = snapshots;
+    this.#markerPath = markerPath;
+    this.#uploadedFiles = uploadedFiles;
+  }
+
+  /** Takes a snapshot now, or after the cooldown if the previous one was too recent. */
+  async onMarkerReplaced(): Promise<void> {
+    clearTimeout(this.#deferredTimer);
+    await this.#inProgress;
+    const marker = await this.#readMarker();
+    if (marker === null || this.#knownResult(marker) !== null || this.#hasProgramEnded) return;
+    const waitMs = this.#cooldownEndMs - performance.now();
+    clearTimeout(this.#deferredTimer);
+    if (waitMs > 0) this.#deferredTimer = setTimeout(() => void this.onMarkerReplaced(), waitMs).unref();
+    else await this.#takeOrJoinSnapshot();
+  }
+
+  onNodeDraining(): void {
+    if (!this.#isDraining) this.#cooldownEndMs = 0;
+    this.#isDraining = true;
+    this.#snapshots.onNodeDraining();
+  }
+
+  /** From now on, saves do not wait for an inconsistent folder to become consistent, because it never will. */
+  onProgramEnded(): void {
+    this.#hasProgramEnded = true;
+    this.#snapshots.onProgramEnded();
+  }
+
+  /** From now on, a save gets the folder's current state. */
+  ignoreMarker(): void {
+    this.#ignoresMarker = true;
+  }
+
+  /**
+   * Returns the snapshot to save: the one for the latest marker, or the folder's current state if the task has no
+   * marker. The caller must release it afterwards.
+   */
+  async acquire(signal: AbortSignal): Promise<SnapshotResult> {
+    invariant(this.#acquired === null, 'A save releases its snapshot before the next save acquires one.');
+    const result = await (this.#ignoresMarker
+      ? this.#snapshots.take({ uploadedFiles: this.#uploadedFiles, ignoresMarker: true })
+      : this.#selectSnapshot(signal));
+    this.#acquired = result.ok ? result.value : null;
+    return result;
+  }
+
+  /** @param outcome is `damaged` if a staged file has changed, so that uploading the snapshot again cannot succeed */
+  release(snapshot: Snapshot, outcome: 'saved' | 'failed' | 'damaged'): void {
+    this.#acquired = null;
+    if (outcome === 'saved') this.#savedMarkerId = snapshot.marker?.id ?? null;
+    if (outcome === 'damaged' && this.#latestConfirmed === snapshot) this.#latestConfirmed = null;
+    this.#deleteIfUnused(snapshot);
+  }
+
+  /** Waits until no snapshot is being taken. */
+  async close(): Promise<void> {
+    this.onProgramEnded();
+    clearTimeout(this.#deferredTimer);
+    await this.#inProgress;
+  }
+
+  async #selectSnapshot(signal: AbortSignal): Promise<SnapshotResult> {
+    for (const untilMs = performance.now() + MAX_WAIT_MS; ; ) {
+      // If the program ends during this attempt, its final state still deserves another one.
+      const isLastAttempt = this.#hasProgramEnded || performance.now() >= untilMs;
+      await this.#inProgress;
+      const result = this.#knownResult(await this.#readMarker()) ?? (await this.#takeOrJoinSnapshot());
+      const confirmed = this.#latestConfirmed;
+      // A task may delete its marker while it writes. Its last confirmed state is safer than the current one.
+      if (result.ok && confirmed !== null) {
+        this.#deleteIfUnused(result.value);
+        return success(confirmed);
+      }
+      if (result.ok || !result.error.isTransient) return result;
+      // The task is writing its next state. If the previous one has not been saved yet, save that instead of waiting.
+      if (confirmed !== null && confirmed.marker?.id !== this.#savedMarkerId) return success(confirmed);
+      if (signal.aborted || isLastAttempt) return result;
+      await sleep(RETRY_DELAY_MS, undefined, { signal }).catch(() => {});
+    }
+  }
+
+  async #readMarker(): Promise<Marker | null> {
+    const marker = await readMarker(this.#markerPath).catch(() => null);
+    if (marker !== null) this.#remember(marker);
+    return marker;
+  }
+
+  #remember(marker: Marker): void {
+    if (this.#recentMarkers.at(-1)?.id !== marker.id) this.#recentMarkers = [...this.#recentMarkers.slice(-1), marker];
+  }
+
+  #historyOf(marker: Marker): MarkerHistory {
+    this.#remember(marker);
+    const previous = this.#recentMarkers.at(-2);
+    const sincePreviousMs =
+      previous === undefined ? Number.POSITIVE_INFINITY : Number((marker.changedNs - previous.changedNs) / NS_PER_MS);
+    return { sincePreviousMs, misses: this.#misses };
+  }
+
+  /** Returns the result of an earlier snapshot for this marker, or null if there has been none. */
+  #knownResult(marker: Marker | null): SnapshotResult | null {
+    if (marker === null) return null;
+    if (this.#latestConfirmed?.marker?.id === marker.id) return success(this.#latestConfirmed);
+    return this.#lastMiss?.error.missedMarker?.id === marker.id ? this.#lastMiss : null;
+  }
+
+  #takeOrJoinSnapshot(): Promise<SnapshotResult> {
+    this.#inProgress ??= this.#takeSnapshot().finally(() => {
+      this.#inProgress = null;
+    });
+    return this.#inProgress;
+  }
+
+  async #takeSnapshot(): Promise<SnapshotResult> {
+    const [startMs, pausedBeforeMs] = [performance.now(), this.#snapshots.pausedMs];
+    const historyOf = (marker: Marker): MarkerHistory => this.#historyOf(marker);
+    const result = await this.#snapshots.take({ uploadedFiles: this.#uploadedFiles, historyOf });
+    const endMs = performance.now();
+    const cooldownMs =
+      this.#isDraining || !result.ok
+        ? (endMs - startMs) * SHORT_COOLDOWN_FACTOR
+        : Math.max(
+            (endMs - startMs) * COOLDOWN_FACTOR,
+            (this.#snapshots.pausedMs - pausedBeforeMs) * PAUSE_COOLDOWN_FACTOR,
+          );
+    // A snapshot without a marker must not delay the one for the task's first marker.
+    if (this.#recentMarkers.length > 0 && !(result.ok && result.value.marker === null))
+      this.#cooldownEndMs = endMs + cooldownMs;
+    if (!result.ok && result.error.missedMarker !== undefined) {
+      this.#lastMiss = result;
+      this.#misses += 1;
+    } else if (result.ok && result.value.marker !== null) {
+      this.#misses = result.value.lateChanges.length === 0 ? 0 : this.#misses + 1;
+      const previous = this.#latestConfirmed;
+      this.#latestConfirmed = result.value;
+      if (previous !== null) this.#deleteIfUnused(previous);
+    }
+    return result;
+  }
+
+  #deleteIfUnused(snapshot: Snapshot): void {
+    if (snapshot !== this.#latestConfirmed && snapshot !== this.#acquired) void snapshot.staging.remove();
+  }
+}

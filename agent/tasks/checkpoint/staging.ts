@@ -1,0 +1,168 @@
+/**
+ * Holds the contents of a snapshot's files in a folder of the agent.
+ *
+ * Each file starts as a hard link. That copies no data, and it preserves the content if the task later renames another
+ * file over it. Only a copy survives a write into the file itself, so a link can be replaced with one. On XFS, which
+ * nodes use, a large copy shares the original's disk blocks, but Linux first writes these to the disk.
+ */
+import { constants, linkSync, lstatSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { copyFile, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { MIB } from '../../../core/units.js';
+import { type FileInfo, hasSameMetadata, NS_PER_MS, toFileInfo } from '../files/file-info.js';
+import { describeFileError, descriptorPath, isGone, openRegularFile } from '../files/open-folder.js';
+import type { OwnLinks } from '../files/own-links.js';
+
+export interface StagedFile extends FileInfo {
+  /** The path of the staged content, or null if the file was not staged because the bucket already has it. */
+  readonly source: string | null;
+  /** The metadata of the file at `source`, if that is a copy. A hard link has the original's metadata. */
+  readonly copy?: FileInfo;
+}
+
+/** The task changed a file after the scan. */
+export class FileOvertaken extends Error {
+  readonly file: FileInfo;
+  constructor(file: FileInfo) {
+    super(`${file.path} changed during the snapshot`);
+    this.file = file;
+  }
+}
+
+/** A file up to this size is copied through memory, which is much faster than waiting for the disk. */
+export const SMALL_FILE_BYTES = MIB;
+/** The longest tick of the file system's clock is 10 ms, and the time of a file can lag by one more. */
+export const CLOCK_TICK_MS = 20;
+/** The number of files to handle synchronously before yielding. Asynchronous calls would take ten times as long. */
+const BATCH_SIZE = 64;
+
+/** Returns true if another write to the file could still get the same times. */
+export const wasJustChanged = ({ changedNs }: FileInfo): boolean =>
+  changedNs > BigInt(Date.now() - CLOCK_TICK_MS) * NS_PER_MS;
+
+export class Staging {
+  readonly #folder: string;
+  readonly #ownLinks: OwnLinks;
+  /** The number of links that each hard-linked file had when it was staged, by the staged path. */
+  readonly #linkCounts = new Map<string, bigint>();
+  #fileCount = 0;
+  #operationCount = 0;
+
+  /** @param folder must exist, on the file system of the task's files */
+  constructor(folder: string, ownLinks: OwnLinks) {
+    this.#folder = folder;
+    this.#ownLinks = ownLinks;
+  }
+
+  /**
+   * Stages a file as a hard link. Linux prohibits that for other users' files unless the agent has CAP_FOWNER
+   * (fs.protected_hardlinks), so it falls back to a copy.
+   *
+   * @throws FileOvertaken
+   */
+  async link(file: FileInfo, original: Buffer): Promise<StagedFile> {
+    await this.#yieldSometimes();
+    const source = this.#nextPath();
+    let stats: ReturnType<OwnLinks['link']>;
+    try {
+      stats = this.#ownLinks.link(original, source);
+    } catch (error) {
+      if (isGone(error)) throw new FileOvertaken(file);
+      return this.#copyWithoutLink(file, original, source);
+    }
+    this.#linkCounts.set(source, stats.nlink);
+    const linked = { ...toFileInfo(file.path, stats), changedNs: this.#ownLinks.changedNs(stats) };
+    if (!stats.isFile() || !hasSameMetadata(linked, file)) throw new FileOvertaken(file);
+    return { ...file, source };
+  }
+
+  /** Shares the copy that an earlier snapshot has of the same content. Returns null if that has been deleted. */
+  async reuse(file: FileInfo, { source: earlier, copy }: StagedFile): Promise<StagedFile | null> {
+    if (earlier === null || copy === undefined) return null;
+    await this.#yieldSometimes();
+    const source = this.#nextPath();
+    try {
+      linkSync(earlier, source);
+      return { ...file, source, copy };
+    } catch {
+      return null;
+    }
+  }
+
+  /**
+   * Replaces a hard link with a copy. If that fails, the link stays.
+   *
+   * @param mustShareBlocks if true, a large file is copied only if that needs no disk space
+   * @throws FileOvertaken, and errors of the file system
+   */
+  async copy(file: StagedFile, mustShareBlocks = false): Promise<StagedFile> {
+    if (file.source === null || file.copy !== undefined) return file;
+    await this.#yieldSometimes();
+    const isVolatile = file.isVolatile === true || wasJustChanged(file);
+    const source = this.#nextPath();
+    try {
+      this.verifyLink(file);
+      const mode = mustShareBlocks ? constants.COPYFILE_FICLONE_FORCE : constants.COPYFILE_FICLONE;
+      if (file.bytes > SMALL_FILE_BYTES) await copyFile(file.source, `${source}.new`, mode);
+      else writeFileSync(`${source}.new`, readFileSync(file.source));
+      this.verifyLink(file);
+      renameSync(`${source}.new`, source);
+    } catch (error) {
+      await rm(`${source}.new`, { force: true });
+      throw error;
+    }
+    this.#ownLinks.unlink(file.source);
+    this.#linkCounts.delete(file.source);
+    return { ...file, isVolatile, source, copy: toFileInfo(file.path, lstatSync(source, { bigint: true })) };
+  }
+
+  /** @throws FileOvertaken if the task has written into a hard-linked file */
+  verifyLink(file: StagedFile): void {
+    if (file.source === null || file.copy !== undefined) return;
+    const stats = lstatSync(file.source, { bigint: true });
+    // If the task has deleted or replaced the file, that has updated its change time but not its content.
+    const hasLostName = stats.nlink < (this.#linkCounts.get(file.source) ?? 0n);
+    const changedNs = hasLostName ? file.changedNs : this.#ownLinks.changedNs(stats);
+    if (!hasSameMetadata({ ...toFileInfo(file.path, stats), changedNs }, file)) throw new FileOvertaken(file);
+  }
+
+  /** Deletes the folder. It never rejects. */
+  async remove(): Promise<void> {
+    for (const link of this.#linkCounts.keys()) {
+      await this.#yieldSometimes();
+      this.#ownLinks.unlink(link);
+    }
+    this.#linkCounts.clear();
+    await rm(this.#folder, { recursive: true, force: true }).catch(() => {});
+  }
+
+  async #copyWithoutLink(file: FileInfo, original: Buffer, source: string): Promise<StagedFile> {
+    const handle = await openRegularFile(original).catch((error) => {
+      throw isGone(error)
+        ? new FileOvertaken(file)
+        : new Error(`cannot read ${file.path}: ${describeFileError(error)}`);
+    });
+    try {
+      const verify = async (): Promise<void> => {
+        const current = toFileInfo(file.path, await handle.stat({ bigint: true }));
+        if (!hasSameMetadata(current, file)) throw new FileOvertaken(file);
+      };
+      const isVolatile = file.isVolatile === true || wasJustChanged(file);
+      await verify();
+      await copyFile(descriptorPath(handle, original), source, constants.COPYFILE_FICLONE);
+      await verify();
+      return { ...file, isVolatile, source, copy: toFileInfo(file.path, lstatSync(source, { bigint: true })) };
+    } finally {
+      await handle.close();
+    }
+  }
+
+  #nextPath(): string {
+    return join(this.#folder, String(this.#fileCount++));
+  }
+
+  async #yieldSometimes(): Promise<void> {
+    if (++this.#operationCount % BATCH_SIZE === 0) await nextTurn();
+  }
+}

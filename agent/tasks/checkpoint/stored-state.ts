@@ -1,0 +1,59 @@
+/** Describes a state of the checkpoint folder whose files are all in the bucket. */
+import { type CheckpointDetails, NO_DETAILS } from '../../../core/tasks/queue/checkpoint-details.js';
+import { isQuietState } from '../../../core/tasks/queue/checkpoint-states.js';
+import type { Manifest } from '../../../core/tasks/queue/manifest.js';
+import type { CheckpointOrigin, StoredCheckpoint } from './origin.js';
+import type { Snapshot } from './snapshot.js';
+
+export interface StoredState extends Pick<Manifest, 'files' | 'emptyFolders'> {
+  readonly details: CheckpointDetails;
+  /** How long the task had computed when it reached this state. */
+  readonly doneMs: number;
+}
+
+export interface StoredStates {
+  readonly newest: StoredState;
+  /** The older state to fall back to if the newest one is unconfirmed, or null if there is none. */
+  readonly quiet: StoredState | null;
+}
+
+/** Returns the states that an execution starts with. The origin's other state is a fallback only if it is the older. */
+export function initialStates(origin: CheckpointOrigin | null): StoredStates {
+  if (origin === null) return { newest: { files: [], emptyFolders: [], details: NO_DETAILS, doneMs: 0 }, quiet: null };
+  const toState = ({ manifest, checkpoint }: StoredCheckpoint): StoredState => ({
+    files: manifest.files,
+    emptyFolders: manifest.emptyFolders,
+    details: manifest.details,
+    doneMs: checkpoint.doneMs,
+  });
+  const { otherState } = origin;
+  const quiet = otherState !== null && isQuietState(otherState.checkpoint) ? toState(otherState) : null;
+  return { newest: toState(origin), quiet };
+}
+
+/** Compares two states by their paths and contents. */
+export function isSameState(a: StoredState, b: StoredState): boolean {
+  const fingerprint = ({ files, emptyFolders }: StoredState): string =>
+    [...files.map(({ path, sha256 }) => `${path}\0${sha256}`), ...emptyFolders].sort().join('\0');
+  return a.files.length === b.files.length && fingerprint(a) === fingerprint(b);
+}
+
+export function detailsOf({ scan, files }: Snapshot): CheckpointDetails {
+  const firstPaths = new Map<bigint, string>();
+  const regularFiles = files.filter(({ path }) => !scan.symlinks.has(path));
+  return {
+    files: regularFiles.map(({ path, inode, modifiedNs }) => {
+      const sameAs = firstPaths.get(inode);
+      if (sameAs === undefined) firstPaths.set(inode, path);
+      return { path, modifiedUs: toMicroseconds(modifiedNs), ...(sameAs === undefined ? {} : { sameAs }) };
+    }),
+    folders: [...scan.folders].flatMap(([path, { modifiedNs }]) =>
+      path === '' ? [] : [{ path, modifiedUs: toMicroseconds(modifiedNs) }],
+    ),
+    symlinks: [...scan.symlinks].map(([path, { rawTarget }]) => ({ path, target: rawTarget ?? '' })),
+    names: [...scan.escapedNames].map(([path, name]) => ({ path, name })),
+  };
+}
+
+const toMicroseconds = (timeNs: bigint): number =>
+  Math.max(Number.MIN_SAFE_INTEGER, Math.min(Number.MAX_SAFE_INTEGER, Number(timeNs / 1_000n)));

@@ -1,0 +1,91 @@
+/** Fetches what the program of one execution needs from outside: its variables, credentials, data, and working folder. */
+import { success } from '../../../core/result.js';
+import type { TaskSpec, Workdir } from '../../../core/tasks/queue/task.js';
+import { withConsistentRegion } from '../../base/region.js';
+import { readSecrets } from '../../base/secrets.js';
+import { type Access, NO_ACCESS, type WorkloadAccess } from '../../roles/access.js';
+import { fillWithData, listData } from '../inputs/data.js';
+import { cacheName, type Fill } from '../inputs/folder-cache.js';
+import { prepareWorkdir } from '../inputs/workdir.js';
+import type { ExecutionOptions } from './execution-options.js';
+
+export type Environment = Readonly<Record<string, string>>;
+
+export class ExecutionInputs {
+  /** Stays true as long as every folder that the task needs was already in the cache. */
+  isWarm = true;
+  readonly #options: ExecutionOptions;
+  readonly #signal: AbortSignal;
+  /** The names of the cached folders that this execution has acquired and must release. */
+  readonly #cacheNames: string[] = [];
+
+  constructor(options: ExecutionOptions, signal: AbortSignal) {
+    this.#options = options;
+    this.#signal = signal;
+  }
+
+  /** Returns the variables that do not come from the task's own spec. A setup receives only these. */
+  async sharedVariables(): Promise<Environment> {
+    const { spec, environment, workload, processPath } = this.#options;
+    return {
+      // Python buffers its output unless that goes to a terminal, so the log would stay empty for hours.
+      PYTHONUNBUFFERED: '1',
+      ...environment,
+      ...withConsistentRegion(workload.environment),
+      ...(spec.work.kind === 'process' && processPath !== undefined ? { PATH: processPath } : {}),
+      ...(await this.#readSecrets(workload.secrets)),
+    };
+  }
+
+  async taskVariables(): Promise<Environment> {
+    const { environment, secrets } = this.#options.spec;
+    return { ...withConsistentRegion(environment), ...(await this.#readSecrets(secrets)) };
+  }
+
+  /** Downloads the task's input data unless it is cached, and returns one folder for each URL. */
+  async fetchData(): Promise<{ readonly folder: string; readonly version: string }[]> {
+    const { spec, transfer, downloader, findOutputs } = this.#options;
+    const findInputs = findOutputs && ((name: string) => findOutputs(name, spec));
+    const data = [];
+    for (const url of spec.data) {
+      const listing = await listData(url, transfer, this.#signal, findInputs);
+      const { version } = listing;
+      data.push({ folder: await this.#acquireCachedFolder(url, fillWithData(listing, downloader), version), version });
+    }
+    return data;
+  }
+
+  /** Copies the user's working folder to `target`, and returns the variables that the copy needs. */
+  async copyWorkdir(workdir: Workdir, sharedVariables: Environment, target: string): Promise<Environment> {
+    const { downloader, users, processPath } = this.#options;
+    const access = await this.requestAccess('host', sharedVariables);
+    const environment = { ...sharedVariables, ...access.environment };
+    const acquire = this.#acquireCachedFolder.bind(this);
+    return prepareWorkdir({ workdir, downloader, users, environment }, acquire, target, processPath);
+  }
+
+  async requestAccess(...request: Parameters<WorkloadAccess>): Promise<Access> {
+    const access = (await this.#options.access?.(...request)) ?? success(NO_ACCESS);
+    if (!access.ok) throw new Error(access.error);
+    return access.value;
+  }
+
+  /** Lets the cache evict the folders again. */
+  release(): void {
+    for (const name of this.#cacheNames.splice(0)) this.#options.cache.release(name);
+  }
+
+  async #readSecrets(references: TaskSpec['secrets'] = {}): Promise<Environment> {
+    const secrets = await readSecrets(references, this.#options.readSecret);
+    if (!secrets.ok) throw new Error(secrets.error);
+    return secrets.value;
+  }
+
+  async #acquireCachedFolder(source: string, fill: Fill, version = ''): Promise<string> {
+    const name = cacheName(source, version);
+    const { folder, warm } = await this.#options.cache.acquire(name, fill, this.#signal);
+    this.#cacheNames.push(name);
+    this.isWarm &&= warm;
+    return folder;
+  }
+}

@@ -1,0 +1,60 @@
+/** Everything that an execution receives from its host. */
+import type { Transfer } from '../../../aws/transfer.js';
+import type { TasksWorkload } from '../../../core/spec/spec.js';
+import type { CheckpointRef, TaskSpec } from '../../../core/tasks/queue/task.js';
+import type { TaskRules } from '../../../core/tasks/rules.js';
+import type { WorkerEvent } from '../../../core/tasks/worker/port.js';
+import type { Log } from '../../base/log.js';
+import type { ReadSecret } from '../../base/secrets.js';
+import type { DockerEngine } from '../../drivers/docker-engine.js';
+import type { RehearsalFolders } from '../../machine/config.js';
+import type { WorkloadAccess } from '../../roles/access.js';
+import type { Downloader } from '../bucket/download.js';
+import type { Uploader } from '../bucket/upload.js';
+import type { FolderCache } from '../inputs/folder-cache.js';
+import type { TaskImages } from '../inputs/images.js';
+import type { FindOutputs } from '../inputs/producers.js';
+import type { TaskUsers } from '../program/task-users.js';
+import type { Suspension } from '../suspend/self-test.js';
+
+/** The settings and services that all tasks on a node share. */
+export interface TaskNode {
+  readonly stateDir: string;
+  /** The folders that the nodes of a rehearsal share. A real node has none. */
+  readonly rehearsal?: RehearsalFolders;
+  /** Environment variables that describe the node. */
+  readonly environment: Readonly<Record<string, string>>;
+  /** The settings that apply to all of the cluster's tasks. */
+  readonly workload: TaskRules &
+    Pick<TasksWorkload, 'secrets' | 'useImageUser' | 'needsInstanceMetadata' | 'shmSizeMiB'>;
+  /** The name of the cluster's bucket. */
+  readonly bucket?: string;
+  /** The PATH for process tasks and setup commands, if it differs from the agent's own (see python.ts). */
+  readonly processPath?: string | undefined;
+  readonly readSecret: ReadSecret;
+  /** Gives a program access to the credentials of the tasks' IAM role. */
+  readonly access?: WorkloadAccess;
+  readonly users: TaskUsers;
+  /** This is absent if the node cannot suspend tasks. */
+  readonly suspension?: Suspension | undefined;
+  readonly engine: () => DockerEngine;
+  readonly transfer: Transfer;
+  readonly findOutputs?: FindOutputs;
+  readonly log: Log['write'];
+}
+
+export interface ExecutionOptions extends TaskNode {
+  readonly spec: TaskSpec;
+  readonly fencingToken: number;
+  /** The checkpoint to resume from, or null if the task starts from scratch. */
+  readonly restore: CheckpointRef | null;
+  /** The indexes of the GPUs that are assigned to the task. */
+  readonly devices?: readonly number[];
+  readonly uploader: Uploader;
+  readonly downloader: Downloader;
+  readonly cache: FolderCache;
+  readonly images: TaskImages;
+  readonly nowMs: () => number;
+  /** Delivers an event to the worker. */
+  readonly onEvent: (event: WorkerEvent) => void;
+}

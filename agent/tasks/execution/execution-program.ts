@@ -1,0 +1,148 @@
+/** Starts an execution's program in its prepared folders, as a process or as a container, and sets its variables. */
+import { mkdir, symlink } from 'node:fs/promises';
+import { join } from 'node:path';
+import { deviceVariables } from '../../../core/gpus.js';
+import { type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
+import { threadVariables } from '../../../core/tasks/threads.js';
+import type { Access } from '../../roles/access.js';
+import { type ContainerOptions, startContainer } from '../program/container.js';
+import { type StartResult, startProcess } from '../program/program.js';
+import type { CommandWrapper } from '../program/stable-paths.js';
+import { type ExecutionFolders, makeWorldWritable, type TaskFolders } from './execution-folders.js';
+import type { ExecutionOptions } from './execution-options.js';
+
+type ContainerWork = Extract<TaskSpec['work'], { readonly kind: 'container' }>;
+
+/** What an execution has prepared for its program. */
+interface Preparation {
+  readonly folders: ExecutionFolders & TaskFolders;
+  /** The same folders as the program sees them. */
+  readonly visibleFolders: TaskFolders;
+  /** The cached folder for each of the task's data URLs. */
+  readonly cachedData: readonly string[];
+  /** The variables and secrets of the cluster and the task. */
+  readonly variables: Readonly<Record<string, string>>;
+  readonly access: Access;
+  /** The user ID for a process, or null if it runs as the agent's user. */
+  readonly user: number | null;
+  /** Mounts a process's folders at their stable path. It is null if that is unnecessary or impossible. */
+  readonly mount: CommandWrapper | null;
+}
+
+/** Where a task's folders are mounted in its container. */
+export const CONTAINER_FOLDERS: TaskFolders = {
+  workFolder: '/synkti/work',
+  checkpointFolder: '/synkti/checkpoint',
+  outputFolder: '/synkti/output',
+  markerFolder: '/synkti/marker',
+  markerPath: '/synkti/marker/consistent',
+  dataFolder: '/synkti/data',
+};
+const DOCKER_DEFAULT_SHM_MIB = 64;
+/** An image has no account for the agent's user, but many programs need a home folder and a user name. */
+const ACCOUNT_VARIABLES = { HOME: '/tmp', USER: 'synkti', LOGNAME: 'synkti' };
+
+export async function startProgram(
+  options: ExecutionOptions,
+  prepared: Preparation,
+  signal: AbortSignal,
+): Promise<StartResult> {
+  const { spec, workload, images, devices = [] } = options;
+  const { folders, cachedData } = prepared;
+  if (spec.work.kind === 'process') {
+    if (cachedData.length > 0) await mkdir(folders.dataFolder);
+    for (const [index, folder] of cachedData.entries()) await symlink(folder, join(folders.dataFolder, String(index)));
+    return startProcess({
+      command: spec.work.command,
+      cwd: folders.workFolder,
+      environment: { ...buildEnvironment(options, prepared), ...deviceVariables(devices) },
+      user: prepared.user,
+      mount: prepared.mount,
+      logPath: folders.logPath,
+      stateDir: folders.root,
+    });
+  }
+  if (workload.useImageUser) {
+    makeWorldWritable(folders.workFolder, folders.checkpointFolder, folders.outputFolder, folders.markerFolder);
+  }
+  const container = { ...describeContainer(spec.work, options, prepared), signal };
+  return images.use(spec.work.image, signal, (engine) => startContainer(engine, container));
+}
+
+export function buildEnvironment(
+  { spec, fencingToken, environment: nodeVariables, devices = [] }: ExecutionOptions,
+  { visibleFolders, cachedData, variables, access }: Omit<Preparation, 'folders' | 'user' | 'mount'>,
+): Record<string, string> {
+  return {
+    ...variables,
+    ...(spec.cpus === undefined ? {} : threadVariables(spec.cpus, variables)),
+    // A task cannot override the variables that describe the node, except for the Region that its SDK uses.
+    ...Object.fromEntries(Object.entries(nodeVariables).filter(([name]) => !name.startsWith('AWS_'))),
+    ...access.environment,
+    ...(spec.cpus === undefined ? {} : { SYNKTI_CPUS: String(spec.cpus) }),
+    ...(devices.length === 0 ? {} : { SYNKTI_GPUS: String(devices.length) }),
+    SYNKTI_TASK_ID: spec.id,
+    SYNKTI_RUN: String(spec.run),
+    SYNKTI_FENCING_TOKEN: String(fencingToken),
+    ...(spec.checkpoint === null || spec.suspend === true
+      ? {}
+      : {
+          SYNKTI_CHECKPOINT_DIR: visibleFolders.checkpointFolder,
+          SYNKTI_CHECKPOINT_MARKER: visibleFolders.markerPath,
+        }),
+    ...(spec.output === undefined ? {} : { SYNKTI_OUTPUT_DIR: visibleFolders.outputFolder }),
+    ...(cachedData.length === 0 ? {} : { SYNKTI_DATA_DIR: visibleFolders.dataFolder }),
+  };
+}
+
+function describeContainer(
+  { image, args, gpus }: ContainerWork,
+  options: ExecutionOptions,
+  prepared: Preparation,
+): Omit<ContainerOptions, 'signal'> {
+  const { spec, fencingToken, workload, devices = [] } = options;
+  const { useImageUser = false, needsInstanceMetadata = false } = workload;
+  return {
+    name: `synkti-task-${taskKey(spec)}.${fencingToken}`,
+    task: taskKey(spec),
+    image,
+    args,
+    user: useImageUser ? null : `${process.geteuid?.()}:${process.getegid?.()}`,
+    network: needsInstanceMetadata ? 'host' : 'bridge',
+    hosts: prepared.access.hosts,
+    capDrop: prepared.access.capDrop,
+    gpus,
+    devices,
+    memoryMiB: spec.memoryMiB,
+    // Data loaders pass their batches through shared memory. What they use counts toward the container's memory limit.
+    shmSizeMiB: workload.shmSizeMiB ?? Math.max(DOCKER_DEFAULT_SHM_MIB, spec.memoryMiB),
+    environment: { ...(useImageUser ? {} : ACCOUNT_VARIABLES), ...buildEnvironment(options, prepared) },
+    workingDirectory: spec.workdir === undefined ? null : CONTAINER_FOLDERS.workFolder,
+    mounts: listMounts(options, prepared),
+    logPath: prepared.folders.logPath,
+  };
+}
+
+/** A container gets only the folders that its task uses. */
+function listMounts(
+  { spec, rehearsal }: ExecutionOptions,
+  { folders, cachedData }: Preparation,
+): ContainerOptions['mounts'] {
+  const writable = (name: keyof TaskFolders) => ({
+    source: folders[name],
+    target: CONTAINER_FOLDERS[name],
+    readOnly: false,
+  });
+  const shared = rehearsal?.shared ?? null;
+  return [
+    ...(spec.workdir === undefined ? [] : [writable('workFolder')]),
+    ...(spec.checkpoint === null ? [] : [writable('checkpointFolder'), writable('markerFolder')]),
+    ...(spec.output === undefined ? [] : [writable('outputFolder')]),
+    ...cachedData.map((source, index) => ({
+      source,
+      target: `${CONTAINER_FOLDERS.dataFolder}/${index}`,
+      readOnly: true,
+    })),
+    ...(shared === null ? [] : [{ source: shared, target: shared, readOnly: false }]),
+  ];
+}

@@ -1,0 +1,397 @@
+/**
+ * One execution of a task on this node. The host creates it when the worker has acquired the task's lease, and it
+ * starts immediately:
+ *
+ *     preparing (folders, secrets, data, working folder, checkpoint) -> running -> ended
+ *
+ * It reports `task-ended` exactly once, even if the program never started. Its folders outlive the program, so that the
+ * worker can still save the last checkpoint, the output, and the log. The worker finally drops the execution, which it
+ * may also do in any earlier phase.
+ */
+import { appendFile, mkdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { type CheckpointRef, taskKey, type Workdir } from '../../../core/tasks/queue/task.js';
+import { violatedRule } from '../../../core/tasks/rules.js';
+import type { WorkerEvent } from '../../../core/tasks/worker/port.js';
+import { messageOf } from '../../../core/text/error-message.js';
+import type { WallMs } from '../../../core/time.js';
+import { MINUTE_MS } from '../../../core/units.js';
+import { readOutput, readTail } from '../../drivers/log-file.js';
+import { Unavailable } from '../bucket/download.js';
+import { withDeadline } from '../bucket/requests.js';
+import { blocked, Checkpoints, type CheckpointsOptions, type SaveResult } from '../checkpoint/checkpoint.js';
+import { type CheckpointOrigin, readOrigin } from '../checkpoint/origin.js';
+import { describeRestored, restoreFiles } from '../checkpoint/restore.js';
+import type { Saver } from '../checkpoint/saver.js';
+import { isDiskFullError, readDiskSpace } from '../files/disk-space.js';
+import { totalBytes } from '../files/file-info.js';
+import { appendSetupOutput } from '../inputs/workdir.js';
+import { markProvidedFiles, saveOutput } from '../output/output.js';
+import type { Program, ProgramExit } from '../program/program.js';
+import { type CommandWrapper, createMountWrapper, occupy, runningDir, vacate } from '../program/stable-paths.js';
+import { changeOwner } from '../program/task-users.js';
+import { VISIBLE_HOME } from '../suspend/sandbox.js';
+import { startSuspendable } from '../suspend/start.js';
+import {
+  createFolders,
+  type ExecutionFolders,
+  executionFolders,
+  rejectLinks,
+  removeFolders,
+  type TaskFolders,
+} from './execution-folders.js';
+import { type Environment, ExecutionInputs } from './execution-inputs.js';
+import type { ExecutionOptions } from './execution-options.js';
+import { buildEnvironment, CONTAINER_FOLDERS, startProgram } from './execution-program.js';
+import { withDiskProblem } from './full-disk.js';
+import { Monitor } from './monitor.js';
+import { callHook } from './notify-hook.js';
+
+type InitialState = Pick<CheckpointsOptions, 'origin' | 'restored' | 'preparedMs'>;
+type TaskStarted = Extract<WorkerEvent, { readonly type: 'task-started' }>;
+
+const LOG_UPLOAD_TIMEOUT_MS = MINUTE_MS;
+const MAX_SKIPPED_TEXT = 300;
+
+export class Execution {
+  readonly #options: ExecutionOptions;
+  readonly #task: string;
+  readonly #folders: ExecutionFolders & TaskFolders;
+  /** The same folders as the program sees them, which differs in a container or a mount namespace. */
+  #visibleFolders: TaskFolders;
+  /** Cancels the preparation, notifications by HTTP, and the upload of the output. */
+  readonly #abortController = new AbortController();
+  readonly #inputs: ExecutionInputs;
+  /** The ID of the user that is reserved for the program, or null if it runs as the agent's user or in a container. */
+  #user: number | null = null;
+  /** The running program. It is null before the program starts and after it ends. */
+  #program: Program | null = null;
+  #checkpoints: Saver | null = null;
+  #monitor: Monitor | null = null;
+  /** The shortest timeout of all stop requests, or infinity if there has been none. */
+  #stopTimeoutMs = Number.POSITIVE_INFINITY;
+  #freeBytesAtStart = 0;
+  #logUpload: Promise<void> | null = null;
+  #outputUpload: Promise<void> | null = null;
+  /** The files that the submitted folder has put into the output folder. */
+  #providedFiles: ReadonlyMap<string, string> = new Map();
+  /** If the preparation throws while this is true, the node is to blame and not the task. */
+  #isNodeProblem = false;
+  #dropped: Promise<void> | null = null;
+  /** Resolves once `task-ended` has been reported. */
+  readonly #finished: Promise<void>;
+
+  constructor(options: ExecutionOptions) {
+    const { spec, stateDir, users } = options;
+    this.#options = options;
+    this.#task = taskKey(spec);
+    this.#inputs = new ExecutionInputs(options, this.#abortController.signal);
+    const hasOwnUser = this.#isProcess && users.isEnabled;
+    this.#folders = this.#foldersWithHome(hasOwnUser ? join(runningDir(stateDir), spec.id) : undefined);
+    this.#visibleFolders = this.#isProcess ? this.#folders : CONTAINER_FOLDERS;
+    this.#finished = this.#runAndReportEnd();
+  }
+
+  /** Asks the program to write a checkpoint before the deadline, and tells the worker if it cannot be reached. */
+  async notify(deadlineMs: WallMs): Promise<void> {
+    const { fencingToken, log, onEvent } = this.#options;
+    const method = this.#options.spec.checkpoint?.notify ?? { by: 'none' };
+    const program = this.#program;
+    const task = this.#task;
+    const send = async (): Promise<string | null> => {
+      if (program === null || method.by === 'none') return 'the program has ended';
+      if (method.by === 'signal') return program.notify();
+      await program.expectNotification();
+      const host = await program.host();
+      return callHook({ host, url: method.url, task, deadlineMs, signal: this.#abortController.signal });
+    };
+    const reason = await send().catch(messageOf);
+    if (reason === null) return;
+    log('warn', 'task-not-notified', { task, fencingToken, by: method.by, why: reason });
+    onEvent({ type: 'task-not-notified', task, fencingToken });
+  }
+
+  /** Stops the program and kills it after the timeout. If no program is running, it cancels the preparation. */
+  stop(timeoutMs: number, suspends = false): void {
+    this.#stopTimeoutMs = Math.min(this.#stopTimeoutMs, timeoutMs);
+    if (this.#program === null) this.#abortController.abort();
+    else this.#program.stop(this.#stopTimeoutMs, suspends);
+  }
+
+  async save(seq: number, deadlineMs: number): Promise<SaveResult> {
+    if (this.#checkpoints === null) return blocked('the task has no checkpoint folder, or has not started');
+    return this.#checkpoints.save(seq, deadlineMs);
+  }
+
+  /** Adds a line of the agent to the program's log. */
+  note(text: string): void {
+    appendFile(this.#folders.logPath, `synkti: ${text}\n`).catch(() => {});
+  }
+
+  /** Starts to upload the output folder, and reports the outcome as an event. */
+  saveOutput(prefix: string): void {
+    const { fencingToken, uploader, onEvent } = this.#options;
+    this.#checkpoints?.onProgramSucceeded?.();
+    const [folders, visible] = [this.#folders, this.#visibleFolders];
+    const mountOf = (name: keyof TaskFolders) => ({ folder: folders[name], visibleFolder: visible[name] });
+    const mounts = [mountOf('checkpointFolder'), mountOf('workFolder')];
+    const { signal } = this.#abortController;
+    const id = { task: this.#task, fencingToken };
+    const place = { ...folders, visibleFolder: visible.outputFolder, mounts, providedFiles: this.#providedFiles };
+    this.#outputUpload = saveOutput({ ...place, prefix, uploader, signal }).then((result) => {
+      if (result.ok) {
+        const { fileCount: files, bytes, omittedCount: omitted, notes } = result.value;
+        onEvent({ type: 'output-saved', files, bytes, omitted, note: notes.join('\n') || null, ...id });
+      } else {
+        onEvent({ type: 'output-failed', why: result.error.reason, isNodeProblem: result.error.isNodeProblem, ...id });
+      }
+    });
+  }
+
+  async prune(keep: readonly CheckpointRef[]): Promise<void> {
+    await this.#checkpoints?.prune(keep).catch((error) => this.#warn('checkpoint-not-pruned', messageOf(error)));
+  }
+
+  /** Starts to upload all of the program's log that is still on disk. */
+  saveLog(key: string): void {
+    const contentType = 'text/plain; charset=utf-8';
+    const upload = async (signal: AbortSignal): Promise<void> =>
+      this.#options.transfer.put(key, await readOutput(this.#folders.logPath), { contentType, signal });
+    this.#logUpload = withDeadline(LOG_UPLOAD_TIMEOUT_MS, null, upload).catch((error) =>
+      this.#warn('task-log-not-saved', messageOf(error)),
+    );
+  }
+
+  onNodeDraining(): void {
+    this.#monitor?.onNodeDraining();
+  }
+
+  /** Kills all processes and deletes the folders. Repeated calls return the same promise. */
+  drop(): Promise<void> {
+    this.#dropped ??= this.#cleanUp().finally(() => vacate(this.#folders.home, this));
+    return this.#dropped;
+  }
+
+  get #isProcess(): boolean {
+    return this.#options.spec.work.kind === 'process';
+  }
+
+  async #cleanUp(): Promise<void> {
+    const { users, engine } = this.#options;
+    this.#abortController.abort();
+    this.stop(0);
+    await this.#finished;
+    await this.#logUpload;
+    await this.#outputUpload;
+    await this.#checkpoints?.close();
+    const problem = await removeFolders(this.#folders, users, engine);
+    if (problem !== null) this.#warn('task-folders-not-deleted', problem);
+    if (this.#user !== null) users.release(this.#user);
+  }
+
+  async #runAndReportEnd(): Promise<void> {
+    const { fencingToken, onEvent } = this.#options;
+    const exit = await this.#prepareAndRun().catch(async (error): Promise<ProgramExit> => {
+      await appendSetupOutput(error, this.#folders.logPath);
+      const isNodeProblem = this.#isNodeProblem || isDiskFullError(error);
+      return { exitCode: null, signal: null, problem: messageOf(error), isNodeProblem };
+    });
+    this.#program = null;
+    await this.#monitor?.close();
+    const { tail, longLog } = await readTail(this.#folders.logPath);
+    this.#inputs.release();
+    const usage = this.#monitor?.usage;
+    onEvent({ type: 'task-ended', task: this.#task, fencingToken, ...exit, tail, longLog, ...(usage && { usage }) });
+  }
+
+  /** Resolves when the program has ended, and rejects if it could not be started. */
+  async #prepareAndRun(): Promise<ProgramExit> {
+    const { spec, workload, bucket } = this.#options;
+    const folders = this.#folders;
+    await occupy(folders.home, this);
+    const violation = violatedRule(spec, workload, bucket);
+    if (violation !== null) throw new Error(`the task ${violation}`);
+    await this.#createEmptyFolders();
+    const program = await (spec.suspend === true ? this.#startSuspendable() : this.#startOrdinary());
+    const use = { ...this.#options, folders, user: this.#user, freeBytesAtStart: this.#freeBytesAtStart };
+    return withDiskProblem(await program.ended, use);
+  }
+
+  async #startOrdinary(): Promise<Program> {
+    const { spec, workload, users } = this.#options;
+    const { signal } = this.#abortController;
+    const [folders, inputs] = [this.#folders, this.#inputs];
+    const sharedVariables = await inputs.sharedVariables();
+    const taskVariables = await inputs.taskVariables();
+    const cachedData = (await inputs.fetchData()).map(({ folder }) => folder);
+    const workdirVariables = await this.#copyWorkdir(spec.workdir, sharedVariables);
+    const variables = { ...sharedVariables, ...taskVariables, ...workdirVariables };
+    const origin = await this.#prepareCheckpointFolder().catch((error) => {
+      this.#isNodeProblem = error instanceof Unavailable;
+      throw error;
+    });
+    await this.#createOutputFolder();
+
+    const network = this.#isProcess || workload.needsInstanceMetadata ? 'host' : 'bridge';
+    const access = await inputs.requestAccess(network, variables);
+    // The user is acquired this late because a setup needs one too, and might otherwise wait for it forever.
+    if (this.#isProcess) this.#user = await users.acquire();
+    const user = this.#user;
+    const mount = await this.#prepareMount();
+    if (signal.aborted) throw new Error('the task was stopped before its start');
+    if (user !== null) await changeOwner("the task's folders", [folders.workFolder, folders.markerFolder], user);
+
+    const restored = origin === null ? [] : await describeRestored(origin.manifest, folders.checkpointFolder);
+    this.#freeBytesAtStart = (await readDiskSpace(folders.root)).freeBytes;
+    const preparedMs = Date.now();
+    const prepared = { folders, visibleFolders: this.#visibleFolders, cachedData, variables, access, user, mount };
+    const started = await startProgram(this.#options, prepared, signal);
+    if (!started.ok) {
+      this.#isNodeProblem = started.error.isNodeProblem;
+      throw new Error(started.error.reason);
+    }
+    const program = started.value;
+    const saver = spec.checkpoint === null ? null : this.#createCheckpoints(program, { origin, restored, preparedMs });
+    const otherState = origin?.otherState?.checkpoint ?? null;
+    this.#onProgramStarted(
+      program,
+      saver,
+      origin === null ? {} : { origin: { isConfirmed: origin.isConfirmed, otherState } },
+    );
+    return program;
+  }
+
+  async #startSuspendable(): Promise<Program> {
+    const options = this.#options;
+    const { spec, users, suspension, restore } = options;
+    const [folders, inputs] = [this.#folders, this.#inputs];
+    const variables = { ...(await inputs.sharedVariables()), ...(await inputs.taskVariables()) };
+    const data = await inputs.fetchData();
+    const access = await inputs.requestAccess('host', variables);
+    const visibleFolders = this.#foldersWithHome(VISIBLE_HOME);
+    const cachedData = data.map(({ folder }) => folder);
+    // The program runs the setup itself.
+    const workdir = spec.workdir && { sha256: spec.workdir.sha256, bytes: spec.workdir.bytes };
+    const fillWorkFolder = async (): Promise<void> => {
+      this.#isNodeProblem = false;
+      await this.#copyWorkdir(workdir, {});
+      await this.#createOutputFolder();
+      this.#isNodeProblem = true;
+    };
+    // An image does not tell which files of the output folder were submitted.
+    if (restore !== null && spec.output !== undefined) await fillWorkFolder();
+    this.#visibleFolders = visibleFolders;
+    this.#freeBytesAtStart = (await readDiskSpace(folders.root)).freeBytes;
+    // Nothing else in the start of such a program depends on the task.
+    this.#isNodeProblem = true;
+    if (suspension === undefined) throw new Error('this node cannot suspend tasks');
+    this.#user = users.reserve(spec.id);
+    const { program, saver, restart } = await startSuspendable(options, suspension, {
+      folders,
+      data,
+      access,
+      fillWorkFolder,
+      user: this.#user,
+      signal: this.#abortController.signal,
+      environmentWith: (relayed) =>
+        buildEnvironment(options, { visibleFolders, cachedData, variables, access: relayed }),
+      note: (text) => this.note(text),
+    });
+    this.#isNodeProblem = false;
+    this.#onProgramStarted(program, saver, restart === undefined ? {} : { restart });
+    return program;
+  }
+
+  /** Gives the task its own copy of the user's working folder, and returns the variables that the copy needs. */
+  async #copyWorkdir(workdir: Workdir | undefined, sharedVariables: Environment): Promise<Environment> {
+    const { workFolder, outputFolder } = this.#folders;
+    const variables = workdir === undefined ? {} : await this.#inputs.copyWorkdir(workdir, sharedVariables, workFolder);
+    if (this.#options.spec.output !== undefined)
+      this.#providedFiles = await markProvidedFiles(outputFolder, workFolder);
+    return variables;
+  }
+
+  async #createOutputFolder(): Promise<void> {
+    const { output } = this.#options.spec;
+    if (output !== undefined) await rejectLinks(this.#folders.workFolder, output);
+    await mkdir(this.#folders.outputFolder, { recursive: true });
+  }
+
+  async #createEmptyFolders(): Promise<void> {
+    const { cache, users, engine } = this.#options;
+    // The task has not used anything yet, so it cannot be the cause of a failure here.
+    this.#isNodeProblem = true;
+    await removeFolders(this.#folders, users, engine);
+    await createFolders(this.#folders);
+    if (!(await cache.hasSpace())) throw new Error('the disk of the node is full');
+    this.#isNodeProblem = false;
+  }
+
+  /** Creates the checkpoint folder, and restores the task's checkpoint into it if there is one. */
+  async #prepareCheckpointFolder(): Promise<CheckpointOrigin | null> {
+    const { spec, restore, cache, downloader } = this.#options;
+    const { workFolder, checkpointFolder } = this.#folders;
+    const { signal } = this.#abortController;
+    if (spec.checkpoint !== null) await rejectLinks(workFolder, spec.checkpoint.folder);
+    const origin = restore === null ? null : await readOrigin(downloader, this.#task, restore, signal);
+    if (origin !== null) {
+      await cache.freeUpSpace(totalBytes(origin.manifest.files));
+      await restoreFiles(downloader, origin.manifest, checkpointFolder, signal);
+    }
+    await mkdir(checkpointFolder, { recursive: true });
+    return origin;
+  }
+
+  /** Lets a process that runs as the agent's user see the same paths in every execution (see stable-paths.ts). */
+  async #prepareMount(): Promise<CommandWrapper | null> {
+    const { spec, stateDir, rehearsal, users } = this.#options;
+    if (!this.#isProcess || users.isEnabled) return null;
+    const stableHome = join(rehearsal?.mountPoints ?? runningDir(stateDir), spec.id);
+    const mount = await createMountWrapper(this.#folders.home, stableHome);
+    if (mount !== null) this.#visibleFolders = this.#foldersWithHome(stableHome);
+    else if (spec.checkpoint !== null) this.#warn('task-path-differs', 'this machine allows no mount namespace');
+    return mount;
+  }
+
+  #createCheckpoints({ writers }: Program, initial: InitialState): Checkpoints {
+    const { spec, log } = this.#options;
+    return new Checkpoints({
+      ...this.#options,
+      ...this.#folders,
+      ...initial,
+      task: spec,
+      writers,
+      onNote: (text) => this.note(text),
+      visibleFolder: this.#visibleFolders.checkpointFolder,
+      onSkipped: (paths) =>
+        log('warn', 'checkpoint-skipped', { task: this.#task, files: paths.join(' ').slice(0, MAX_SKIPPED_TEXT) }),
+    });
+  }
+
+  #onProgramStarted(program: Program, checkpoints: Saver | null, start: Pick<TaskStarted, 'origin' | 'restart'>): void {
+    const { fencingToken, restore, log, onEvent } = this.#options;
+    const task = this.#task;
+    this.#program = program;
+    this.#checkpoints = checkpoints;
+    // A stop request may have arrived while the program was starting.
+    if (this.#stopTimeoutMs < Number.POSITIVE_INFINITY) program.stop(this.#stopTimeoutMs);
+    const restored = (start.restart === undefined ? restore : start.restart.from)?.manifest ?? null;
+    log('info', 'task-started', { task, fencingToken, warm: this.#inputs.isWarm, restored });
+    onEvent({ type: 'task-started', task, fencingToken, ...start });
+    this.#monitor = new Monitor({ ...this.#options, ...this.#folders, task, program, checkpoints });
+  }
+
+  #foldersWithHome(home: string | undefined): ExecutionFolders & TaskFolders {
+    const { spec, stateDir, fencingToken } = this.#options;
+    const folders = executionFolders(stateDir, `${this.#task}.${fencingToken}`, home);
+    return {
+      ...folders,
+      checkpointFolder: join(folders.workFolder, spec.checkpoint?.folder ?? '.'),
+      outputFolder: join(folders.workFolder, spec.output ?? '.'),
+    };
+  }
+
+  #warn(code: string, reason: string): void {
+    this.#options.log('warn', code, { task: this.#task, why: reason });
+  }
+}

@@ -1,0 +1,151 @@
+/**
+ * Watches a running task. It tells the worker when the task replaces its checkpoint marker, how large the checkpoint
+ * folder is, and what the program has used. It logs a warning when a process uses more memory than its task declared.
+ * It also keeps the copy of the task's log in the bucket up to date.
+ */
+import { type FSWatcher, watch } from 'node:fs';
+import type { Usage } from '../../../core/tasks/queue/task.js';
+import { SECOND_MS } from '../../../core/units.js';
+import { readMarker } from '../checkpoint/marker.js';
+import type { Saver } from '../checkpoint/saver.js';
+import { LiveLog } from '../output/live-log.js';
+import type { Program } from '../program/program.js';
+import { sampleIntervalMs } from '../program/usage.js';
+import type { ExecutionFolders } from './execution-folders.js';
+import type { ExecutionOptions } from './execution-options.js';
+
+interface MonitorOptions
+  extends Pick<ExecutionFolders, 'markerFolder' | 'markerPath' | 'logPath'>,
+    Pick<ExecutionOptions, 'spec' | 'fencingToken' | 'log' | 'onEvent' | 'transfer'> {
+  readonly task: string;
+  readonly program: Program;
+  /** The execution's checkpoints, or null if the task has no checkpoint folder. */
+  readonly checkpoints: Saver | null;
+}
+
+const POLL_MS = 10 * SECOND_MS;
+/** The interval during a drain, and for a task without a marker, whose quiet states can be short. */
+const FAST_POLL_MS = SECOND_MS;
+/** Scanning a large folder is slow, so the pause after a poll lasts at least this multiple of the poll's duration. */
+const MIN_PAUSE_FACTOR = 20;
+
+export class Monitor {
+  readonly #options: MonitorOptions;
+  readonly #markerWatcher: FSWatcher | null;
+  readonly #liveLog: LiveLog;
+  #pollTimer: NodeJS.Timeout | undefined;
+  #pollIntervalMs = POLL_MS;
+  #lastMarkerId: string | null = null;
+  /** Resolves when the most recently requested marker check has finished. */
+  #markerCheck: Promise<void> = Promise.resolve();
+  /** True while a marker check is waiting to start. Further requests share that check. */
+  #isMarkerCheckQueued = false;
+  readonly #startedMs = performance.now();
+  #sampleTimer: NodeJS.Timeout | undefined;
+  #usage: Usage | null = null;
+  #usageReportedMs = this.#startedMs;
+  #isClosed = false;
+
+  constructor(options: MonitorOptions) {
+    this.#options = options;
+    this.#markerWatcher = options.checkpoints?.onMarkerReplaced === undefined ? null : this.#watchMarker();
+    this.#liveLog = new LiveLog(options);
+    this.#schedulePoll(0);
+    this.#scheduleSample(0);
+  }
+
+  /** What the program has used up to the last sample, or null if there is none. */
+  get usage(): Usage | null {
+    return this.#usage;
+  }
+
+  /** Polls more often from now on, because the worker plans its last save from the folder's size. */
+  onNodeDraining(): void {
+    this.#pollIntervalMs = FAST_POLL_MS;
+    this.#options.checkpoints?.onNodeDraining?.();
+    this.#schedulePoll(0);
+  }
+
+  /** Stops watching, after the program has ended. */
+  async close(): Promise<void> {
+    clearTimeout(this.#sampleTimer);
+    this.#liveLog.close();
+    this.#options.checkpoints?.onProgramEnded?.();
+    // The task may have replaced its marker just before it exited.
+    await this.#checkMarker();
+    this.#isClosed = true;
+    this.#markerWatcher?.close();
+    clearTimeout(this.#pollTimer);
+  }
+
+  #watchMarker(): FSWatcher | null {
+    try {
+      return watch(this.#options.markerFolder, () => void this.#checkMarker()).on('error', () => {});
+    } catch {
+      // The machine has run out of file watches. Polling still detects a new marker, only later.
+      return null;
+    }
+  }
+
+  /**
+   * Runs the checks one at a time, so that the worker learns of a new marker before it learns of the program's exit.
+   */
+  #checkMarker(): Promise<void> {
+    if (this.#isMarkerCheckQueued) return this.#markerCheck;
+    this.#isMarkerCheckQueued = true;
+    this.#markerCheck = this.#markerCheck.then(() => {
+      this.#isMarkerCheckQueued = false;
+      return this.#reportNewMarker();
+    });
+    return this.#markerCheck;
+  }
+
+  async #reportNewMarker(): Promise<void> {
+    const { task, fencingToken, checkpoints, markerPath, onEvent } = this.#options;
+    if (this.#isClosed || checkpoints?.onMarkerReplaced === undefined) return;
+    const marker = await readMarker(markerPath).catch(() => null);
+    if (marker === null || marker.id === this.#lastMarkerId) return;
+    this.#lastMarkerId = marker.id;
+    // The snapshot comes first, because the task will soon resume writing.
+    await checkpoints.onMarkerReplaced();
+    if (!this.#isClosed) onEvent({ type: 'task-marked', task, fencingToken, progress: marker.progress });
+  }
+
+  #schedulePoll(delayMs: number): void {
+    clearTimeout(this.#pollTimer);
+    if (!this.#isClosed) this.#pollTimer = setTimeout(() => void this.#poll(), delayMs);
+  }
+
+  async #poll(): Promise<void> {
+    const { task, fencingToken, checkpoints, onEvent } = this.#options;
+    const startMs = performance.now();
+    await this.#checkMarker();
+    const size = (await checkpoints?.measure()) ?? null;
+    if (size !== null && !this.#isClosed) {
+      onEvent({ type: 'task-size', task, fencingToken, changedBytes: size.changedBytes, bytes: size.bytes });
+    }
+    const intervalMs = checkpoints?.usesMarkers === false ? FAST_POLL_MS : this.#pollIntervalMs;
+    this.#schedulePoll(Math.max(intervalMs, (performance.now() - startMs) * MIN_PAUSE_FACTOR));
+  }
+
+  #scheduleSample(minDelayMs: number): void {
+    const delayMs = Math.max(minDelayMs, sampleIntervalMs(performance.now() - this.#startedMs));
+    this.#sampleTimer = setTimeout(() => this.#sample(), delayMs);
+  }
+
+  #sample(): void {
+    const { task, fencingToken, spec, program, log, onEvent } = this.#options;
+    const startMs = performance.now();
+    const wasWithinLimit = (this.#usage?.peakMemoryMiB ?? 0) <= spec.memoryMiB;
+    const usage = program.sampleUsage();
+    this.#usage = usage;
+    this.#scheduleSample((performance.now() - startMs) * MIN_PAUSE_FACTOR);
+    if (usage === null) return;
+    if (wasWithinLimit && usage.peakMemoryMiB > spec.memoryMiB) {
+      log('warn', 'task-over-memory', { task, memoryMiB: usage.peakMemoryMiB, limitMiB: spec.memoryMiB });
+    }
+    if (startMs - this.#usageReportedMs < POLL_MS) return;
+    this.#usageReportedMs = startMs;
+    onEvent({ type: 'task-usage', task, fencingToken, usage });
+  }
+}

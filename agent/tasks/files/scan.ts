@@ -1,0 +1,328 @@
+/**
+ * Lists the files in a task's checkpoint folder or output folder.
+ *
+ * The task controls this folder, so the scan does not trust it. Following a symbolic link out of the folder would copy
+ * someone else's file into the bucket. The scan therefore resolves links itself:
+ *
+ * - A link to a file inside the folder also counts as a file with its target's content.
+ * - A link that leads outside fails the whole scan.
+ */
+import type { BigIntStats } from 'node:fs';
+import { lstat, readdir, readlink } from 'node:fs/promises';
+import { posix, relative } from 'node:path';
+import { failure, type Result, success } from '../../../core/result.js';
+import { MAX_LINKS } from '../../../core/tasks/queue/checkpoint-details.js';
+import { pathProblem } from '../../../core/tasks/queue/fields.js';
+import { plainName, storedName, storedNames, toRaw } from '../../../core/tasks/queue/file-names.js';
+import type { Links } from '../../../core/tasks/queue/links.js';
+import { MAX_FILES } from '../../../core/tasks/queue/manifest.js';
+import { type FileInfo, toFileInfo } from './file-info.js';
+import { isGone, OpenFolder } from './open-folder.js';
+import type { OwnLinks } from './own-links.js';
+
+export interface FolderInfo {
+  readonly rawPath: string;
+  readonly inode: bigint;
+  readonly modifiedNs: bigint;
+  /** The change time, which every new, renamed, or deleted entry updates. */
+  readonly changedNs: bigint;
+}
+
+export interface SymlinkInfo {
+  readonly rawPath: string;
+  readonly changedNs: bigint;
+  /** The target's raw path relative to the scanned folder, or null if the scan does not follow links. */
+  readonly rawTarget: string | null;
+}
+
+/** All maps have the stored paths as their keys. */
+export interface FolderScan {
+  readonly files: ReadonlyMap<string, FileInfo>;
+  /** The scanned folder itself has the path ''. */
+  readonly folders: ReadonlyMap<string, FolderInfo>;
+  readonly symlinks: ReadonlyMap<string, SymlinkInfo>;
+  /** The raw names of the entries whose last component is escaped. */
+  readonly escapedNames: ReadonlyMap<string, string>;
+  /** When a file or folder last changed. */
+  readonly changedNs: bigint;
+  /** The subfolders that contain neither a file nor a folder, in sorted order. */
+  readonly emptyFolders: readonly string[];
+  /** The links to folders and to missing files, which have no content to upload. */
+  readonly links: Links;
+  /** The total size of the files. */
+  readonly bytes: number;
+  /** The first few entries that were left out, such as sockets and FIFOs, which hold no state. */
+  readonly skipped: readonly string[];
+}
+
+export interface ScanError {
+  readonly reason: string;
+  /** True if the task changed the folder while the agent was reading it, so that a retry can succeed. */
+  readonly isTransient: boolean;
+}
+
+export interface ScanOptions {
+  /** The folder's path as the task sees it, which absolute links start with. It defaults to the agent's path. */
+  readonly visibleFolder?: string | undefined;
+  /** If false, links are only listed. The default is true. */
+  readonly followsLinks?: boolean;
+  /** If true, a link that leads outside is skipped, and does not fail the scan. */
+  readonly skipsOutsideLinks?: boolean;
+  readonly ownLinks?: OwnLinks;
+}
+
+const MAX_DEPTH = 64;
+/** The maximum length of a chain of symbolic links. */
+export const MAX_LINK_HOPS = 8;
+/** The number of entries that are examined concurrently. */
+const BATCH_SIZE = 32;
+const MAX_SKIPPED = 20;
+
+/** The folder breaks a rule or a limit, so scanning it again would not help. */
+class InvalidFolder extends Error {}
+
+/**
+ * Lists the files in `folder`.
+ *
+ * @param trustedParent contains `folder`, and nobody but the agent may be able to replace it
+ */
+export async function scanFolder(
+  folder: string,
+  trustedParent: string,
+  options: ScanOptions = {},
+): Promise<Result<FolderScan, ScanError>> {
+  try {
+    const root = openTaskFolder(folder, trustedParent);
+    try {
+      return success(await new Scanner(root, toRaw(options.visibleFolder ?? folder), options).run());
+    } finally {
+      root.close();
+    }
+  } catch (error) {
+    if (error instanceof InvalidFolder) return failure({ reason: error.message, isTransient: false });
+    const { code, message } = error as NodeJS.ErrnoException;
+    return failure({ reason: `cannot read the checkpoint folder: ${code ?? message}`, isTransient: isGone(error) });
+  }
+}
+
+/** Returns a scan without some entries and everything below them, and with other versions of some files. */
+export function editScan(scan: FolderScan, removed: ReadonlySet<string>, versions: readonly FileInfo[]): FolderScan {
+  if (removed.size === 0 && versions.length === 0) return scan;
+  const stays = (path: string): boolean =>
+    !removed.has(path) && (!path.includes('/') || stays(path.slice(0, path.lastIndexOf('/'))));
+  const remaining = <T>(entries: ReadonlyMap<string, T>) => new Map([...entries].filter(([path]) => stays(path)));
+  const files = remaining(scan.files);
+  for (const version of versions) files.set(version.path, version);
+  return {
+    ...scan,
+    files,
+    folders: remaining(scan.folders),
+    symlinks: new Map([...remaining(scan.symlinks)].filter(([path]) => !versions.some((one) => one.path === path))),
+    escapedNames: remaining(scan.escapedNames),
+    emptyFolders: scan.emptyFolders.filter(stays),
+    links: remaining(scan.links),
+  };
+}
+
+/** The stored path and the raw path of an entry. */
+interface Location {
+  readonly path: string;
+  readonly rawPath: string;
+}
+
+class Scanner {
+  readonly #root: OpenFolder;
+  readonly #rawVisibleFolder: string;
+  readonly #options: ScanOptions;
+  readonly #files = new Map<string, FileInfo>();
+  readonly #folders = new Map<string, FolderInfo>();
+  readonly #symlinks = new Map<string, SymlinkInfo>();
+  readonly #escapedNames = new Map<string, string>();
+  readonly #links = new Map<string, string>();
+  readonly #skipped: string[] = [];
+  readonly #nonEmptyFolders = new Set<string>(['']);
+
+  constructor(root: OpenFolder, rawVisibleFolder: string, options: ScanOptions) {
+    this.#root = root;
+    this.#rawVisibleFolder = rawVisibleFolder;
+    this.#options = options;
+  }
+
+  async run(): Promise<FolderScan> {
+    await this.#visitFolder(this.#root, { path: '', rawPath: '' }, 0);
+    let [bytes, changedNs] = [0, 0n];
+    for (const file of this.#files.values()) {
+      bytes += file.bytes;
+      if (file.changedNs > changedNs) changedNs = file.changedNs;
+    }
+    // A change of a folder's mode is no change of the state, and a modification time can lie in the future.
+    for (const folder of this.#folders.values()) {
+      const isInFuture = folder.modifiedNs > folder.changedNs;
+      const entriesChangedNs = isInFuture ? folder.changedNs : folder.modifiedNs;
+      if (entriesChangedNs > changedNs) changedNs = entriesChangedNs;
+    }
+    return {
+      files: this.#files,
+      folders: this.#folders,
+      symlinks: this.#symlinks,
+      escapedNames: this.#escapedNames,
+      changedNs,
+      emptyFolders: [...this.#folders.keys()].filter((path) => !this.#nonEmptyFolders.has(path)).sort(),
+      links: this.#links,
+      bytes,
+      skipped: this.#skipped,
+    };
+  }
+
+  async #visitFolder(folder: OpenFolder, location: Location, depth: number): Promise<void> {
+    if (this.#folders.size > MAX_FILES) throw overLimit(MAX_FILES, 'folders');
+    if (depth > MAX_DEPTH) throw overLimit(MAX_DEPTH, 'levels of subfolders');
+    const rawNames = (await readdir(folder.path, 'latin1')).sort();
+    const entries = [...storedNames(rawNames)].map(([rawName, name]) => ({
+      rawName,
+      path: childPath(location.path, name),
+      rawPath: childPath(location.rawPath, rawName),
+    }));
+    const subfolders: typeof entries = [];
+    for (let start = 0; start < entries.length; start += BATCH_SIZE) {
+      const batch = entries.slice(start, start + BATCH_SIZE);
+      const areFolders = await Promise.all(batch.map((entry) => this.#visitEntry(folder, location.path, entry)));
+      subfolders.push(...batch.filter((_, index) => areFolders[index]));
+    }
+    // The folder's times are read last, so that they show whether the list of its entries changed during the scan.
+    const { ino, mtimeNs, ctimeNs } = folder.stat();
+    this.#folders.set(location.path, {
+      rawPath: location.rawPath,
+      inode: ino,
+      modifiedNs: mtimeNs,
+      changedNs: ctimeNs,
+    });
+    // Visiting subfolders one at a time limits the number of open folders to the depth of the tree.
+    for (const entry of subfolders) {
+      const subfolder = new OpenFolder(folder.entryPath(entry.rawName));
+      try {
+        await this.#visitFolder(subfolder, entry, depth + 1);
+      } finally {
+        subfolder.close();
+      }
+    }
+  }
+
+  /** Records an entry. Returns true if it is a folder, which the caller must then visit. */
+  async #visitEntry(folder: OpenFolder, folderPath: string, entry: Location & { rawName: string }): Promise<boolean> {
+    const { path, rawPath, rawName } = entry;
+    const problem = pathProblem(path);
+    if (problem !== null) {
+      throw new InvalidFolder(`the checkpoint folder has a file whose name ${problem}: ${quote(path)}`);
+    }
+    const stats = await lstat(folder.entryPath(rawName), { bigint: true });
+    if (!stats.isDirectory() && !stats.isFile() && !stats.isSymbolicLink()) {
+      if (this.#skipped.length < MAX_SKIPPED) this.#skipped.push(path);
+      return false;
+    }
+    if (plainName(rawName) === null) this.#escapedNames.set(path, rawName);
+    const content = stats.isSymbolicLink() ? await this.#visitLink(entry, stats) : { rawPath, stats };
+    if (content === null) return false;
+    this.#nonEmptyFolders.add(folderPath);
+    if (stats.isDirectory()) return true;
+    if (this.#files.size >= MAX_FILES) throw overLimit(MAX_FILES, 'files');
+    const changedNs = this.#options.ownLinks?.changedNs(content.stats) ?? content.stats.ctimeNs;
+    this.#files.set(path, { ...toFileInfo(path, content.stats, content.rawPath), changedNs });
+    return false;
+  }
+
+  /** Records a symbolic link, and returns the file that it resolves to, or null if there is none. */
+  async #visitLink(link: Location, { ctimeNs }: BigIntStats): Promise<LinkedFile | null> {
+    const { path, rawPath } = link;
+    const { followsLinks = true, skipsOutsideLinks = false } = this.#options;
+    const resolved = followsLinks ? await resolveLink(this.#root, this.#rawVisibleFolder, link) : undefined;
+    if (resolved === null) {
+      if (!skipsOutsideLinks)
+        throw new InvalidFolder(`the checkpoint folder has a link to a file outside: ${quote(path)}`);
+      if (this.#skipped.length < MAX_SKIPPED) this.#skipped.push(path);
+      return null;
+    }
+    const { rawTarget = null, file = null } = resolved ?? {};
+    if (this.#symlinks.size >= MAX_FILES + MAX_LINKS) throw overLimit(MAX_FILES + MAX_LINKS, 'links');
+    this.#symlinks.set(path, { rawPath, changedNs: ctimeNs, rawTarget });
+    if (file !== null || rawTarget === null) return file;
+    const target = rawTarget.split('/').map(storedName).join('/');
+    const problem = target === '' ? null : pathProblem(target);
+    if (problem !== null) {
+      throw new InvalidFolder(`the checkpoint folder has a link to a path that ${problem}: ${quote(path)}`);
+    }
+    if (this.#links.size >= MAX_LINKS) throw overLimit(MAX_LINKS, 'links');
+    this.#links.set(path, target);
+    return null;
+  }
+}
+
+export const childPath = (folderPath: string, name: string): string =>
+  folderPath === '' ? name : `${folderPath}/${name}`;
+
+const overLimit = (limit: number, items: string): InvalidFolder =>
+  new InvalidFolder(`the checkpoint folder has more than ${limit} ${items}`);
+
+/**
+ * Opens `folder` without following a link anywhere below `trustedParent`.
+ *
+ * @throws InvalidFolder if a part of that path is a link or a file
+ */
+export function openTaskFolder(folder: string, trustedParent: string): OpenFolder {
+  const parent = new OpenFolder(trustedParent);
+  try {
+    return parent.openSubfolder(toRaw(relative(trustedParent, folder)) || '.');
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    if (code !== 'ENOTDIR' && code !== 'ELOOP') throw error;
+    throw new InvalidFolder('the checkpoint folder is not a folder, or its path contains a link');
+  } finally {
+    parent.close();
+  }
+}
+
+export interface LinkedFile {
+  readonly rawPath: string;
+  readonly stats: BigIntStats;
+}
+
+/**
+ * Follows a chain of links, one hop at a time. Returns the target of the first hop, and the regular file at the end of
+ * the chain. That is null if the chain ends at something else, or is too long. The whole result is null if a hop leaves
+ * the scanned folder.
+ */
+async function resolveLink(
+  root: OpenFolder,
+  rawVisibleFolder: string,
+  link: Location,
+): Promise<{ readonly rawTarget: string; readonly file: LinkedFile | null } | null> {
+  let { rawPath } = link;
+  let rawTarget = '';
+  for (let hop = 0; hop < MAX_LINK_HOPS; hop++) {
+    let parent: OpenFolder | null = null;
+    try {
+      parent = root.openSubfolder(posix.dirname(rawPath));
+      const entryPath = parent.entryPath(posix.basename(rawPath) || '.');
+      const stats = await lstat(entryPath, { bigint: true });
+      if (stats.isFile() && hop > 0) return { rawTarget, file: { rawPath, stats } };
+      if (!stats.isSymbolicLink() && hop > 0) break;
+      const target = await readlink(entryPath, 'latin1');
+      rawPath = posix.relative(rawVisibleFolder, posix.resolve(rawVisibleFolder, posix.dirname(rawPath), target));
+    } catch (error) {
+      // At the first hop, the link itself has just been deleted or replaced, which fails this scan but not the next.
+      if (hop === 0 && (error as NodeJS.ErrnoException).code === 'EINVAL') Object.assign(error as Error, GONE);
+      if (!isGone(error) || hop === 0) throw error;
+      break;
+    } finally {
+      parent?.close();
+    }
+    if (rawPath.split('/')[0] === '..') return null;
+    if (hop === 0) rawTarget = rawPath;
+  }
+  return { rawTarget, file: null };
+}
+
+const GONE = { code: 'ENOENT' };
+
+/** Shortens and escapes a path that the task chose, for use in a message. */
+export const quote = (path: string): string => JSON.stringify(path.slice(0, 100));

@@ -1,0 +1,223 @@
+/**
+ * Caches the folders that a node's tasks share: input data, and working folders after their setup. Each folder is
+ * filled once. When the disk runs low, the least recently used folders are evicted.
+ *
+ * While a folder is being filled, a sibling named `<name>.part` marks it as incomplete and serves as scratch space. The
+ * folder itself has its final path from the start, because programs that a setup installs can embed that path.
+ */
+import { createHash } from 'node:crypto';
+import { mkdir, readdir, rm, stat, utimes } from 'node:fs/promises';
+import { join } from 'node:path';
+import { invariant } from '../../../core/invariant.js';
+import { cachedDataDigest, MAX_CACHED_DATA } from '../../../core/tasks/worker/queue/cached-data.js';
+import { type DiskSpace, isLowOnSpace, isNearlyFull, readDiskSpace } from '../files/disk-space.js';
+import { runCommand } from '../program/task-users.js';
+
+/** Fills an empty folder. If it fails, the error's message is one sentence for the user. */
+export type Fill = (target: FillTarget) => Promise<void>;
+
+export interface FillTarget {
+  readonly folder: string;
+  /** A folder for temporary files, which tasks cannot read. */
+  readonly scratch: string;
+  readonly signal: AbortSignal;
+  /** Tries to make room for this many bytes. It does not fail if it cannot, but a later write may. */
+  freeUpSpace(bytes: number): Promise<void>;
+}
+
+interface FolderCacheOptions {
+  readonly root: string;
+  readonly onEvicted: (folder: string) => void;
+  /** Frees disk space outside this cache. It is called once the cache has nothing left to evict. */
+  readonly freeUpOtherSpace?: (bytes: number) => Promise<void>;
+  /** Lets tests replace the measurement of the disk. */
+  readonly space?: () => Promise<DiskSpace>;
+}
+
+interface PendingFill {
+  readonly done: Promise<void>;
+  readonly abortController: AbortController;
+}
+
+export type FolderCache = ReturnType<typeof createFolderCache>;
+
+export function createFolderCache(options: FolderCacheOptions) {
+  const { root, onEvicted, freeUpOtherSpace = async () => {}, space = () => readDiskSpace(root) } = options;
+  /** The number of tasks that use or wait for each folder. A folder that is listed here is not evicted. */
+  const referenceCounts = new Map<string, number>();
+  const pendingFills = new Map<string, PendingFill>();
+  const pendingEvictions = new Map<string, Promise<void>>();
+
+  /** The mode lets a task read its own folders, but not list the others. */
+  const createRoot = () => mkdir(root, { recursive: true, mode: 0o711 });
+
+  /** Evicts unused folders until `bytes` fit on the disk without touching its reserve. */
+  async function evict(bytes: number): Promise<void> {
+    for (const { name, path } of await listEvictionCandidates(root)) {
+      if (!isLowOnSpace(await space(), bytes)) return;
+      if (referenceCounts.has(name)) continue;
+      // The candidate may be a `.part` folder. Deleting that first would make the incomplete folder look complete.
+      const eviction = removeFolder(join(root, name)).then(() => removeFolder(path));
+      pendingEvictions.set(name, eviction);
+      await eviction.finally(() => pendingEvictions.delete(name));
+      onEvicted(path);
+    }
+    await freeUpOtherSpace(bytes);
+  }
+
+  async function fillFolder(folder: string, fill: Fill, signal: AbortSignal): Promise<void> {
+    const scratch = scratchFolder(folder);
+    await mkdir(scratch, { recursive: true, mode: 0o700 });
+    await removeFolder(folder);
+    await mkdir(folder, { mode: 0o755 });
+    await fill({ folder, scratch, signal, freeUpSpace: evict });
+    await removeFolder(scratch);
+  }
+
+  function startFill(name: string, fill: Fill): PendingFill {
+    const abortController = new AbortController();
+    const done = fillFolder(join(root, name), fill, abortController.signal).finally(() => pendingFills.delete(name));
+    const pending = { done, abortController };
+    // If every waiting task has been canceled, nobody else handles a rejection.
+    done.catch(() => {});
+    pendingFills.set(name, pending);
+    return pending;
+  }
+
+  function release(name: string): void {
+    invariant(referenceCounts.has(name), 'A cached folder is released only after it was acquired.');
+    const remaining = (referenceCounts.get(name) ?? 1) - 1;
+    if (remaining > 0) referenceCounts.set(name, remaining);
+    else {
+      referenceCounts.delete(name);
+      pendingFills.get(name)?.abortController.abort();
+    }
+  }
+
+  return {
+    release,
+
+    /**
+     * Returns a complete folder, which the caller must release after use. `warm` is true if the node already had it.
+     * Tasks that need the same folder share one fill, which is aborted only when none of them needs it any longer.
+     */
+    async acquire(name: string, fill: Fill, signal: AbortSignal) {
+      const folder = join(root, name);
+      referenceCounts.set(name, (referenceCounts.get(name) ?? 0) + 1);
+      try {
+        await pendingEvictions.get(name);
+        await createRoot();
+        let warm = true;
+        for (;;) {
+          const pending = pendingFills.get(name);
+          if (pending === undefined && (await isComplete(folder))) break;
+          warm = false;
+          // An aborted fill belonged to canceled tasks. Its error is ignored, and the next iteration starts over.
+          const wasAborted = pending?.abortController.signal.aborted === true;
+          // Another task may have started a fill while this one was checking the folder.
+          const { done } = pendingFills.get(name) ?? startFill(name, fill);
+          await unlessAborted(wasAborted ? done.catch(() => {}) : done, signal);
+        }
+        // The modification time records the last use, which determines the order of eviction.
+        const now = new Date();
+        await utimes(folder, now, now);
+        return { folder, warm };
+      } catch (error) {
+        release(name);
+        throw error;
+      }
+    },
+
+    /** Tries to make room for this many bytes by evicting unused folders. */
+    async freeUpSpace(bytes: number): Promise<void> {
+      await createRoot();
+      if (isLowOnSpace(await space(), bytes)) await evict(bytes);
+    },
+
+    /** Returns false if the disk is nearly full even after an eviction, in which case no task can run. */
+    async hasSpace(): Promise<boolean> {
+      await createRoot();
+      if (!isNearlyFull(await space())) return true;
+      await evict(0);
+      return !isNearlyFull(await space());
+    },
+  };
+}
+
+interface EvictionCandidate {
+  /** The name in the cache, which a folder shares with its `.part` folder. */
+  readonly name: string;
+  readonly path: string;
+  readonly lastUsedMs: number;
+}
+
+/** Lists the cache's entries, the least recently used first. */
+async function listEvictionCandidates(root: string): Promise<EvictionCandidate[]> {
+  const candidates: EvictionCandidate[] = [];
+  for (const entry of await readdir(root)) {
+    const path = join(root, entry);
+    // Another task may be evicting this entry at the same time.
+    const stats = await stat(path).catch(() => null);
+    if (stats !== null) candidates.push({ name: entry.replace(/\.part$/, ''), path, lastUsedMs: stats.mtimeMs });
+  }
+  return candidates.sort((a, b) => a.lastUsedMs - b.lastUsedMs || (a.path < b.path ? -1 : 1));
+}
+
+const scratchFolder = (folder: string): string => `${folder}.part`;
+
+async function removeFolder(path: string): Promise<void> {
+  try {
+    await rm(path, { recursive: true, force: true });
+  } catch {
+    // Some folders are read-only, and a setup that a previous agent left unfinished can contain another user's files.
+    await runCommand(['chown', '-R', `${process.geteuid?.()}:${process.getegid?.()}`, path]);
+    await runCommand(['chmod', '-R', 'u+rwX', path]);
+    await rm(path, { recursive: true, force: true });
+  }
+}
+
+/** Waits for a promise, but rejects as soon as the signal aborts. The operation behind the promise continues. */
+async function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
+  signal.throwIfAborted();
+  let onAbort = (): void => {};
+  const aborted = new Promise<never>((_, reject) => {
+    onAbort = () => reject(signal.reason);
+    signal.addEventListener('abort', onAbort);
+  });
+  try {
+    return await Promise.race([promise, aborted]);
+  } finally {
+    signal.removeEventListener('abort', onAbort);
+  }
+}
+
+/**
+ * Returns a folder's name in the cache. The name ends with the short digest that the node advertises to its peers, so
+ * that a restarted agent can advertise its folders again.
+ */
+export const cacheName = (source: string, version = ''): string =>
+  `${createHash('sha256').update(source).update(version).digest('hex').slice(0, 32)}-${cachedDataDigest(source)}`;
+
+const CACHE_NAME_PATTERN = /^[0-9a-f]{32}-([0-9a-z]{1,7})$/;
+
+/** Returns the digests of the complete folders that a previous agent left behind, the most recently used first. */
+export async function listCachedDigests(root: string): Promise<readonly string[]> {
+  const names = await readdir(root).catch(() => []);
+  const folders: { readonly digest: string; readonly lastUsedMs: number }[] = [];
+  for (const name of names) {
+    const digest = CACHE_NAME_PATTERN.exec(name)?.[1];
+    if (digest === undefined || !(await isComplete(join(root, name)))) continue;
+    folders.push({ digest, lastUsedMs: (await stat(join(root, name))).mtimeMs });
+  }
+  folders.sort((a, b) => b.lastUsedMs - a.lastUsedMs || (a.digest < b.digest ? -1 : 1));
+  return folders.slice(0, MAX_CACHED_DATA).map(({ digest }) => digest);
+}
+
+const isComplete = async (folder: string): Promise<boolean> =>
+  !(await isFolder(scratchFolder(folder))) && (await isFolder(folder));
+
+const isFolder = (path: string): Promise<boolean> =>
+  stat(path).then(
+    (stats) => stats.isDirectory(),
+    () => false,
+  );

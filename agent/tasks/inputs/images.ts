@@ -1,0 +1,114 @@
+/**
+ * Pulls the Docker images that tasks need, and evicts the least recently used ones when Docker's disk runs low.
+ *
+ * Only images that this node pulled for tasks are ever evicted, because a rehearsal shares Docker with the developer's
+ * own images. The list of pulled images is kept in a file, so that it survives a restart of the agent.
+ */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { failure } from '../../../core/result.js';
+import { MINUTE_MS } from '../../../core/units.js';
+import type { DockerEngine } from '../../drivers/docker-engine.js';
+import { isLowOnSpace, readDiskSpace } from '../files/disk-space.js';
+import { startFailure } from '../program/container.js';
+import type { StartResult } from '../program/program.js';
+
+interface TaskImagesOptions {
+  readonly stateDir: string;
+  readonly engine: () => DockerEngine;
+  /** Returns true if one of the cluster's services needs the image. */
+  readonly isNeeded: (image: string) => boolean;
+  readonly onEvicted: (image: string) => void;
+  /** Lets tests replace the measurement of the disk. */
+  readonly space?: typeof readDiskSpace;
+}
+
+const PULL_TIMEOUT_MS = 30 * MINUTE_MS;
+
+export type TaskImages = ReturnType<typeof createTaskImages>;
+
+export function createTaskImages(options: TaskImagesOptions) {
+  const { isNeeded, onEvicted, space = readDiskSpace } = options;
+  const listPath = join(options.stateDir, 'task-images.json');
+  /** The images that were pulled for tasks, the least recently used first. */
+  const pulledImages = new Set(readImageList(listPath));
+  /** Holds one entry for each container that is being created. Once a container exists, Docker protects its image. */
+  const startingImages: string[] = [];
+  const pendingEvictions = new Map<string, Promise<unknown>>();
+
+  function saveImageList(): void {
+    try {
+      writeFileSync(listPath, JSON.stringify([...pulledImages]));
+    } catch {
+      // The disk may be full. An outdated list matters only after a restart of the agent.
+    }
+  }
+
+  /** Tries to make room for this many bytes by evicting unused images. */
+  async function freeUpSpace(bytes: number): Promise<void> {
+    if (pulledImages.size === 0) return;
+    const engine = options.engine();
+    if (!(await engine.connect()).ok) return;
+    const dockerFolder = await engine.dataFolder();
+    if (!dockerFolder.ok) return;
+    for (const image of [...pulledImages]) {
+      // Docker's folder may be on another machine, where the agent cannot measure it.
+      const disk = await space(dockerFolder.value).catch(() => null);
+      if (disk === null || !isLowOnSpace(disk, bytes)) return;
+      if (startingImages.includes(image) || pendingEvictions.has(image) || isNeeded(image)) continue;
+      const eviction = engine.removeImage(image);
+      pendingEvictions.set(image, eviction);
+      const removed = await eviction;
+      pendingEvictions.delete(image);
+      if (!removed.ok) continue;
+      pulledImages.delete(image);
+      saveImageList();
+      onEvicted(image);
+    }
+  }
+
+  return {
+    freeUpSpace,
+
+    /** Pulls the image if it is missing, and protects it from eviction while `start` creates a container from it. */
+    async use(
+      image: string,
+      signal: AbortSignal,
+      start: (engine: DockerEngine) => Promise<StartResult>,
+    ): Promise<StartResult> {
+      startingImages.push(image);
+      try {
+        await pendingEvictions.get(image);
+        const engine = options.engine();
+        const connected = await engine.connect();
+        if (!connected.ok) return startFailure(connected.error);
+        const present = await engine.hasImage(image);
+        if (!present.ok) return startFailure(present.error);
+        const needsPull = !present.value;
+        if (needsPull) {
+          await freeUpSpace(0);
+          const pulled = await engine.pull(image, PULL_TIMEOUT_MS, signal);
+          // Even a full disk is not blamed on the node here, because the image may simply be too large.
+          if (!pulled.ok) return failure({ reason: pulled.error.message, isNodeProblem: false });
+        }
+        // Deleting and adding the image moves it to the end of the eviction order.
+        const wasListed = pulledImages.delete(image);
+        if (wasListed || needsPull) {
+          pulledImages.add(image);
+          saveImageList();
+        }
+        return await start(engine);
+      } finally {
+        startingImages.splice(startingImages.indexOf(image), 1);
+      }
+    },
+  };
+}
+
+function readImageList(path: string): readonly string[] {
+  try {
+    return JSON.parse(readFileSync(path, 'utf8')) as string[];
+  } catch {
+    return [];
+  }
+}

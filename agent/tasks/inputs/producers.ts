@@ -1,0 +1,43 @@
+/** Finds the output folders that a task names as `task:ID` in its `data`. Their addresses depend on who completed them. */
+import type { QueueReader } from '../../../aws/tasks/reader.js';
+import { indexesIn } from '../../../core/tasks/gates/ranges.js';
+import { memberId } from '../../../core/tasks/queue/arrays.js';
+import { outputPrefix } from '../../../core/tasks/queue/keys.js';
+import type { TaskSpec } from '../../../core/tasks/queue/task.js';
+import { Damaged } from '../bucket/download.js';
+
+export interface OutputFolder {
+  readonly bucket: string;
+  readonly prefix: string;
+  /** Where its files go in the data folder: at the top for a task, and below the index for a member of an array. */
+  readonly path: string;
+  readonly files: number;
+}
+
+/** @throws Damaged if the task or array has no complete output */
+export type FindOutputs = (name: string, consumer: Pick<TaskSpec, 'inputArrays'>) => Promise<readonly OutputFolder[]>;
+
+export function outputFinder(reader: Pick<QueueReader, 'read'>, bucket: string): FindOutputs {
+  const find: FindOutputs = async (name, { inputArrays }) => {
+    const { tasks } = await reader.read([name]);
+    // The runs are in ascending order, so the latest one that is done remains.
+    const done = new Map(tasks.flatMap((task) => (task.state === 'done' ? [[task.id, task] as const] : [])));
+    const array = inputArrays?.find(({ id }) => id === name);
+    const ids = array === undefined ? [name] : indexesIn(array.indexes).map((index) => memberId(name, index));
+    return ids.map((id) => {
+      const lease = done.get(id)?.lease;
+      if (lease === undefined) throw new Damaged(`the record and the output of the task ${id} have expired`);
+      if (lease?.output === undefined) throw new Damaged(`the task ${id} has kept no output folder`);
+      const { fencingToken, files } = lease.output;
+      const path = id === name ? '' : `${id.slice(name.length + 1)}/`;
+      return { bucket, prefix: outputPrefix(lease, fencingToken), path, files };
+    });
+  };
+  // A reader keeps the objects of one call for the next, so calls must not overlap.
+  let last: Promise<unknown> = Promise.resolve();
+  return (name, consumer) => {
+    const found = last.then(() => find(name, consumer));
+    last = found.catch(() => {});
+    return found;
+  };
+}

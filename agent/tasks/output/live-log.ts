@@ -1,0 +1,67 @@
+/** Copies the end of a running task's log to the bucket whenever it has changed: see core/tasks/queue/live-log.ts. */
+import type { Transfer } from '../../../aws/transfer.js';
+import { liveLogKey } from '../../../core/tasks/queue/keys.js';
+import { LIVE_LOG_BYTES, liveLogDelayMs, liveLogHeader } from '../../../core/tasks/queue/live-log.js';
+import { type Run, taskKey } from '../../../core/tasks/queue/task.js';
+import { messageOf } from '../../../core/text/error-message.js';
+import { SECOND_MS } from '../../../core/units.js';
+import type { Log } from '../../base/log.js';
+import { readRecent } from '../../drivers/log-file.js';
+import { withDeadline } from '../bucket/requests.js';
+
+export interface LiveLogOptions {
+  readonly spec: Run;
+  readonly fencingToken: number;
+  readonly logPath: string;
+  readonly transfer: Pick<Transfer, 'put'>;
+  readonly log: Log['write'];
+}
+
+const UPLOAD_TIMEOUT_MS = 20 * SECOND_MS;
+
+export class LiveLog {
+  readonly #options: LiveLogOptions;
+  readonly #abortController = new AbortController();
+  readonly #startedMs = performance.now();
+  #timer: NodeJS.Timeout | undefined;
+  /** The header of the copy that the bucket has. An empty log needs none. */
+  #stored = liveLogHeader({ part: 0, endByte: 0 });
+  #hasWarned = false;
+
+  constructor(options: LiveLogOptions) {
+    this.#options = options;
+    this.#schedule();
+  }
+
+  /** When the program has ended, the worker saves its log. */
+  close(): void {
+    clearTimeout(this.#timer);
+    this.#abortController.abort();
+  }
+
+  /** It never rejects, because the task does not depend on the copy, and the next one makes up for a failure. */
+  async upload(): Promise<void> {
+    const { spec, fencingToken, logPath, transfer, log } = this.#options;
+    const closed = this.#abortController.signal;
+    try {
+      const { bytes, ...place } = await readRecent(logPath, LIVE_LOG_BYTES);
+      const header = liveLogHeader(place);
+      if (header === this.#stored || closed.aborted) return;
+      const body = Buffer.concat([Buffer.from(header), bytes]);
+      await withDeadline(UPLOAD_TIMEOUT_MS, closed, (signal) =>
+        transfer.put(liveLogKey(spec, fencingToken), body, { contentType: 'text/plain; charset=utf-8', signal }),
+      );
+      this.#stored = header;
+    } catch (error) {
+      if (closed.aborted || this.#hasWarned) return;
+      this.#hasWarned = true;
+      log('warn', 'task-log-not-saved', { task: taskKey(spec), why: messageOf(error) });
+    }
+  }
+
+  #schedule(): void {
+    if (this.#abortController.signal.aborted) return;
+    const delayMs = liveLogDelayMs(performance.now() - this.#startedMs);
+    this.#timer = setTimeout(() => void this.upload().then(() => this.#schedule()), delayMs);
+  }
+}

@@ -1,0 +1,161 @@
+/** Uploads the output folder of a task that has ended. Each file becomes an object under its own relative path. */
+import { createHash } from 'node:crypto';
+import { constants, createReadStream, utimesSync } from 'node:fs';
+import { copyFile, lstat, mkdir } from 'node:fs/promises';
+import { join, relative } from 'node:path';
+import { classify } from '../../../aws/errors.js';
+import { isTemporary } from '../../../aws/retry.js';
+import { failure, type Result, success } from '../../../core/result.js';
+import { fromRaw, toRaw } from '../../../core/tasks/queue/file-names.js';
+import { messageOf } from '../../../core/text/error-message.js';
+import { countText } from '../../../core/text/format.js';
+import { mapConcurrently } from '../bucket/requests.js';
+import { FileChanged, type Uploader } from '../bucket/upload.js';
+import { type FileInfo, toFileInfo, totalBytes } from '../files/file-info.js';
+import { joinRaw } from '../files/open-folder.js';
+import { childPath, type FolderScan, openTaskFolder, quote, scanFolder } from '../files/scan.js';
+import { findLinkedFile, type Mount } from './output-links.js';
+
+interface OutputOptions {
+  readonly outputFolder: string;
+  /** The task's working folder, which contains the output folder. */
+  readonly workFolder: string;
+  /** The output folder's path as the task sees it. It defaults to the agent's path. */
+  readonly visibleFolder?: string;
+  /** The other folders to which links may lead. */
+  readonly mounts?: readonly Mount[];
+  /** The result of {@link markProvidedFiles}. */
+  readonly providedFiles?: ReadonlyMap<string, string>;
+  /** The key prefix for the uploaded objects. */
+  readonly prefix: string;
+  readonly uploader: Uploader;
+  readonly signal: AbortSignal;
+}
+
+interface SavedOutput {
+  readonly fileCount: number;
+  readonly bytes: number;
+  /** The number of entries that could not be uploaded. */
+  readonly omittedCount: number;
+  /** Lines for the task's log about the entries that were left out or renamed. */
+  readonly notes: readonly string[];
+}
+
+interface OutputError {
+  readonly reason: string;
+  /** True if the task is not to blame, so that another execution could succeed. Otherwise, none would. */
+  readonly isNodeProblem: boolean;
+}
+
+const MAX_NAMES_IN_NOTE = 3;
+/** This is 2000-01-01, in seconds since 1970. */
+const PROVIDED_TIME = 946_684_800;
+
+/**
+ * Gives the files that the submitted folder has put into the output folder a fixed modification time, and returns their
+ * digests by path. A file that still has both is not the task's work, even after a checkpoint has moved it to
+ * another node. The files stay, because the task may read them.
+ */
+export async function markProvidedFiles(
+  outputFolder: string,
+  workFolder: string,
+): Promise<ReadonlyMap<string, string>> {
+  const scanned = await scanFolder(outputFolder, workFolder, { followsLinks: false });
+  const files = scanned.ok ? [...scanned.value.files.values()] : [];
+  const digests = new Map<string, string>();
+  for (const { path, rawPath } of files) {
+    utimesSync(joinRaw(outputFolder, rawPath), PROVIDED_TIME, PROVIDED_TIME);
+    digests.set(path, await digestOf(joinRaw(outputFolder, rawPath)));
+  }
+  return digests;
+}
+
+async function digestOf(path: Buffer): Promise<string> {
+  const hash = createHash('sha256');
+  for await (const chunk of createReadStream(path)) hash.update(chunk);
+  return hash.digest('hex');
+}
+
+/** All of the task's processes must have ended, because the files are read in place, without a snapshot. */
+export async function saveOutput(options: OutputOptions): Promise<Result<SavedOutput, OutputError>> {
+  const scanned = await scanFolder(options.outputFolder, options.workFolder, { followsLinks: false });
+  if (!scanned.ok) {
+    return failure({ reason: scanned.error.reason.replace('checkpoint folder', 'folder'), isNodeProblem: false });
+  }
+  const { files, provided, omitted } = await selectFiles(scanned.value, options);
+  try {
+    await mapConcurrently([...files.entries()], async ([index, file]) => {
+      const source = await withTextPath(file, index, options.workFolder);
+      await options.uploader.uploadTo(`${options.prefix}${file.path}`, source, options);
+    });
+  } catch (error) {
+    return failure({ reason: messageOf(error), isNodeProblem: !isPermanent(error) });
+  }
+  const notes = describeSelection(omitted, provided, [...scanned.value.escapedNames.keys()].sort());
+  return success({ fileCount: files.length, bytes: totalBytes(files), omittedCount: omitted.length, notes });
+}
+
+/** Returns the files to upload, with raw paths that are relative to the working folder, and the paths of the rest. */
+async function selectFiles(scan: FolderScan, options: OutputOptions) {
+  const { outputFolder, workFolder, visibleFolder = outputFolder, providedFiles } = options;
+  const rawOutputPath = toRaw(relative(workFolder, outputFolder));
+  const files: FileInfo[] = [];
+  const provided: string[] = [];
+  const omitted: string[] = [];
+  for (const file of scan.files.values()) {
+    const hasProvidedTime = file.modifiedNs / 1_000_000_000n === BigInt(PROVIDED_TIME);
+    const digest = hasProvidedTime ? providedFiles?.get(file.path) : undefined;
+    const isProvided =
+      digest !== undefined && digest === (await digestOf(joinRaw(outputFolder, file.rawPath)).catch(() => null));
+    if (isProvided) provided.push(file.path);
+    else files.push({ ...file, rawPath: childPath(rawOutputPath, file.rawPath) });
+  }
+  const mounts = [{ folder: outputFolder, visibleFolder }, ...(options.mounts ?? [])].filter(({ folder }) =>
+    isRealFolder(folder, workFolder),
+  );
+  // Tools such as Weights & Biases create links to their caches. That must not cost the results of a long run.
+  for (const [path, { rawPath }] of scan.symlinks) {
+    const linked = findLinkedFile(`${toRaw(visibleFolder)}/${rawPath}`, workFolder, mounts);
+    if (linked === null) omitted.push(path);
+    else files.push(toFileInfo(path, linked.stats, linked.rawPath));
+  }
+  return { files, provided: provided.sort(), omitted: [...omitted, ...scan.skipped].sort() };
+}
+
+function isRealFolder(folder: string, workFolder: string): boolean {
+  try {
+    openTaskFolder(folder, workFolder).close();
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** A transfer needs a path that is valid text, so another file is copied to a place beside the working folder. */
+async function withTextPath(file: FileInfo, index: number, workFolder: string): Promise<FileInfo & { source: string }> {
+  const text = fromRaw(file.rawPath);
+  if (text !== null) return { ...file, source: join(workFolder, text) };
+  const folder = `${workFolder}.output`;
+  await mkdir(folder, { recursive: true, mode: 0o700 });
+  const source = join(folder, String(index));
+  await copyFile(joinRaw(workFolder, file.rawPath), source, constants.COPYFILE_FICLONE);
+  return { ...toFileInfo(file.path, await lstat(source, { bigint: true })), source };
+}
+
+const isPermanent = (error: unknown): boolean =>
+  error instanceof FileChanged ||
+  (error as NodeJS.ErrnoException).code === 'EACCES' ||
+  (classify(error).kind === 'configuration' && !isTemporary(error));
+
+function describeSelection(omitted: readonly string[], provided: readonly string[], escaped: readonly string[]) {
+  const notes: string[] = [];
+  const add = (paths: readonly string[], text: string): void => {
+    const names = paths.slice(0, MAX_NAMES_IN_NOTE).map(quote).join(', ');
+    if (paths.length > 0) notes.push(`${text}: ${names}${paths.length > MAX_NAMES_IN_NOTE ? ', and others' : ''}.`);
+  };
+  const entries = countText(omitted.length, 'entry', 'entries');
+  add(omitted, `The output lacks ${entries}, such as links to folders or to files outside the task's folders`);
+  add(provided, `The output lacks ${countText(provided.length, 'file')} of the workdir that the task did not change`);
+  add(escaped, `The output lacks ${countText(escaped.length, 'original name')} that S3 cannot store, and has instead`);
+  return notes;
+}

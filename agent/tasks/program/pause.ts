@@ -1,0 +1,127 @@
+/**
+ * Pauses a task's processes with SIGSTOP while the agent takes a snapshot, and finds the files that they have mapped.
+ *
+ * A pause ends after `MAX_PAUSE_MS` at the latest. It also ends if the agent dies, because a shell waits for the end of
+ * a pipe from the agent, and then sends SIGCONT.
+ */
+import { spawn } from 'node:child_process';
+import { readdirSync, readFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { SECOND_MS } from '../../../core/units.js';
+import { parseStat, processStat } from '../../drivers/process-group.js';
+import type { SignalTarget } from '../../drivers/program-signals.js';
+
+/** What a snapshot needs from a running program. */
+export interface Writers {
+  /** Resolves when the processes have stopped. Only one pause may be in progress. */
+  pause(): Promise<Pause>;
+  /** Returns the inodes of the files that have a shared, writable mapping, or null if the agent cannot see them. */
+  mappedInodes(): ReadonlySet<bigint> | null;
+}
+
+export interface Pause {
+  /** True once the processes may run again. */
+  readonly isOver: boolean;
+  /** Calling it again has no effect. */
+  resume(): Promise<void>;
+}
+
+/** Stands for a program whose processes the agent cannot see, as with Docker Desktop. */
+export const HIDDEN_WRITERS: Writers = {
+  pause: async () => ({ isOver: false, resume: async () => {} }),
+  mappedInodes: () => null,
+};
+
+export const MAX_PAUSE_MS = 10 * SECOND_MS;
+/** A process in a system call, such as a large write, stops only after it. The snapshot notices if it goes on. */
+const MAX_STOP_WAIT_MS = 500;
+/** A process can start another just before it stops, so the list is read until it has no new ones. */
+const MAX_ROUNDS = 10;
+const GUARD_SCRIPT = 'while read -r more; do pids="$pids $more"; done; kill -CONT $pids';
+
+/**
+ * Returns the means to pause a program, and the target through which all its other signals must go. That target holds
+ * signals back during a pause, and processes that it or the task has stopped stay stopped afterwards.
+ *
+ * @param listOthers lists processes of the task that have left its process tree
+ */
+export function withPauses(
+  target: SignalTarget,
+  listOthers: () => readonly number[] = () => [],
+): { readonly target: SignalTarget; readonly writers: Writers } {
+  const stoppedByOthers = new Set<number>();
+  let resumed: Promise<void> = Promise.resolve();
+  const listProcesses = (): number[] => [...new Set([...target.list().map(({ pid }) => pid), ...listOthers()])];
+
+  async function pause(): Promise<Pause> {
+    let onResumed = (): void => {};
+    resumed = new Promise((resolve) => {
+      onResumed = resolve;
+    });
+    const guard = spawn('/bin/sh', ['-c', GUARD_SCRIPT], { detached: true, stdio: ['pipe', 'ignore', 'ignore'] });
+    guard.on('error', () => {}).stdin?.on('error', () => {});
+    const stopped = new Set<number>();
+    let resuming: Promise<void> | null = null;
+    const resume = (): Promise<void> => {
+      clearTimeout(timer);
+      // Children continue first and stop last, so a shell with job control never sees one of them stopped.
+      resuming ??= Promise.all([...stopped].reverse().map((pid) => target.send(pid, 'SIGCONT'))).then(() => {
+        guard.kill('SIGKILL');
+        onResumed();
+      });
+      return resuming;
+    };
+    const timer = setTimeout(resume, MAX_PAUSE_MS);
+    for (let round = 0; round < MAX_ROUNDS && resuming === null; round++) {
+      const running = listProcesses().filter(
+        (pid) => !stopped.has(pid) && !stoppedByOthers.has(pid) && processStat(pid)?.state !== 'T',
+      );
+      if (running.length === 0) break;
+      guard.stdin?.write(`${running.join(' ')}\n`);
+      for (const pid of running) stopped.add(pid);
+      await Promise.all(running.map((pid) => target.send(pid, 'SIGSTOP')));
+      const untilMs = performance.now() + MAX_STOP_WAIT_MS;
+      while (running.some(hasActiveThread) && performance.now() < untilMs) await sleep(1);
+    }
+    return {
+      get isOver() {
+        return resuming !== null;
+      },
+      resume,
+    };
+  }
+
+  const send: SignalTarget['send'] = async (pid, signal) => {
+    await resumed;
+    if (signal === 'SIGSTOP') stoppedByOthers.add(pid);
+    if (signal === 'SIGCONT') stoppedByOthers.delete(pid);
+    return target.send(pid, signal);
+  };
+  return { target: { ...target, send }, writers: { pause, mappedInodes: () => mappedInodes(listProcesses()) } };
+}
+
+function hasActiveThread(pid: number): boolean {
+  try {
+    const stateOf = (thread: string) => parseStat(readFileSync(`/proc/${pid}/task/${thread}/stat`, 'latin1'))?.state;
+    return readdirSync(`/proc/${pid}/task`).some((thread) => /[RSD]/.test(stateOf(thread) ?? ''));
+  } catch {
+    return false;
+  }
+}
+
+/** Reading the mappings of another user's process requires CAP_SYS_PTRACE (proc(5)). */
+function mappedInodes(pids: readonly number[]): ReadonlySet<bigint> | null {
+  if (process.platform !== 'linux') return null;
+  const inodes = new Set<bigint>();
+  for (const pid of pids) {
+    try {
+      // The device is not compared, because some file systems report another one here than in stat(2).
+      const mappings = readFileSync(`/proc/${pid}/maps`, 'latin1').matchAll(/^\S+ .w.s \S+ \S+ (\d+)/gm);
+      for (const [, inode = '0'] of mappings) inodes.add(BigInt(inode));
+    } catch (error) {
+      const { code } = error as NodeJS.ErrnoException;
+      if (code !== 'ENOENT' && code !== 'ESRCH') return null;
+    }
+  }
+  return inodes;
+}

@@ -1,0 +1,208 @@
+/**
+ * Defines the interface to a task's running program, and implements it for processes. The implementation for Docker is
+ * in container.ts.
+ */
+import { type ChildProcess, spawn } from 'node:child_process';
+import { fchmodSync, fchownSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { failure, type Result, success } from '../../../core/result.js';
+import { MIB } from '../../../core/units.js';
+import { type LogFile, openLogFile } from '../../drivers/log-file.js';
+import { type Environment, type Invocation, loginVariables, withoutPrivileges } from '../../drivers/privileges.js';
+import { isGroupRunning, workloadPidFile } from '../../drivers/process-group.js';
+import { ProgramSignals, processGroupTarget, type SignalTarget } from '../../drivers/program-signals.js';
+import { countOutOfMemoryKills, withMemoryProblem } from './out-of-memory.js';
+import { type Writers, withPauses } from './pause.js';
+import { type CommandWrapper, isRunnable } from './stable-paths.js';
+import { asUser, killUserProcesses, processesOfUser } from './task-users.js';
+import { meterUsage, type UsageMeter } from './usage.js';
+
+/** A task's program, which is either a process group or a container. */
+export interface Program {
+  /** Resolves when all of the program's processes have ended. It never rejects. */
+  readonly ended: Promise<ProgramExit>;
+  readonly writers: Writers;
+  /**
+   * Sends SIGUSR1 if the program handles it. Returns null if the signal reached a handler, and otherwise the reason.
+   */
+  notify(): Promise<string | null>;
+  /**
+   * Prepares for a notification by HTTP. If the program then exits, its parent shell runs no further command.
+   */
+  expectNotification(): Promise<void>;
+  /**
+   * Stops the program, and sends SIGKILL after `timeoutMs`. With several calls, the earliest deadline applies.
+   * @param suspends whether to write an image in place of sending signals, if the program supports that
+   */
+  stop(timeoutMs: number, suspends?: boolean): void;
+  /** Returns the IP address at which the program's ports can be reached. */
+  host(): Promise<string>;
+  readonly sampleUsage: UsageMeter;
+}
+
+export interface ProgramExit {
+  /** The exit code, or null if the program was ended by a signal, never started, or was lost. */
+  readonly exitCode: number | null;
+  readonly signal: string | null;
+  /**
+   * Explains a failure that the exit status cannot, such as a failed start or a lack of memory. Otherwise it is null.
+   */
+  readonly problem: string | null;
+  /** True if the node caused the problem. By default, the task is to blame. */
+  readonly isNodeProblem?: boolean;
+}
+
+/** Replaces the exit status of a shell whose program was interrupted, because that program's own status is unknown. */
+export const INTERRUPTED: ProgramExit = { exitCode: null, signal: 'SIGTERM', problem: null };
+
+export interface StartError {
+  readonly reason: string;
+  /** True if the node is to blame and not the task, so that the program could start elsewhere. */
+  readonly isNodeProblem: boolean;
+}
+
+export type StartResult = Result<Program, StartError>;
+
+interface ProcessOptions {
+  readonly command: readonly string[];
+  readonly cwd: string;
+  /** Additional variables. The program also inherits the agent's environment, except for its AWS credentials. */
+  readonly environment: Readonly<Record<string, string>>;
+  /** The user ID to run as, or null for the agent's own user. */
+  readonly user: number | null;
+  /** Starts the program in a mount namespace. It applies only if `user` is null. */
+  readonly mount?: CommandWrapper | null;
+  readonly logPath: string;
+  /** The folder in which the process ID is recorded, so that a restarted agent can kill the orphaned process. */
+  readonly stateDir: string;
+}
+
+/** The log file is rotated above this size. Only the current file and the previous one are kept. */
+const MAX_LOG_BYTES = 8 * MIB;
+/**
+ * Amazon Linux keeps /tmp in memory. This folder is on disk, `cleanUpUser` cleans it, and its path is short enough for
+ * the Unix sockets of Python's multiprocessing module.
+ */
+export const TEMPORARY_FOLDER = '/var/tmp';
+const EXIT_POLL_MS = 50;
+/** The error codes which mean that the node has run out of processes, memory, or file descriptors. */
+const EXHAUSTION_CODES: ReadonlySet<string | undefined> = new Set(['EAGAIN', 'ENOMEM', 'EMFILE', 'ENFILE']);
+/** Unsets the static credentials that an agent may have in place of an instance role. */
+const WITHOUT_CREDENTIALS = {
+  AWS_ACCESS_KEY_ID: undefined,
+  AWS_SECRET_ACCESS_KEY: undefined,
+  AWS_SESSION_TOKEN: undefined,
+};
+
+/** Starts a program in its own process group, without a shell. Resolves once it is running or has failed to start. */
+export async function startProcess(options: ProcessOptions): Promise<StartResult> {
+  const { user } = options;
+  const { command, environment } = buildInvocation(options);
+  const [executable = '', ...args] = command;
+  const logFile = openTaskLog(options.logPath, user);
+  const pidRecord = workloadPidFile(options.stateDir, 'task');
+  const oomKillsAtStart = countOutOfMemoryKills();
+  let child: ChildProcess;
+  try {
+    child = spawn(executable, args, {
+      cwd: options.cwd,
+      detached: true,
+      stdio: ['ignore', logFile.fd, logFile.fd],
+      env: environment,
+    });
+    await new Promise<void>((resolve, reject) => {
+      child.once('spawn', resolve);
+      child.once('error', reject);
+    });
+  } catch (error) {
+    logFile.close();
+    const cause = error as NodeJS.ErrnoException;
+    return failure({ reason: describeSpawnError(executable, cause), isNodeProblem: EXHAUSTION_CODES.has(cause.code) });
+  }
+  const pid = child.pid ?? 0;
+  pidRecord.record(pid);
+  const exited = new Promise<ProgramExit>((resolve) => {
+    child.on('error', () => {});
+    child.once('exit', (exitCode, exitSignal) => resolve({ exitCode, signal: exitSignal, problem: null }));
+  });
+  async function cleanUp(): Promise<void> {
+    if (user !== null) await killUserProcesses(user);
+    while (isGroupRunning(pid)) await sleep(EXIT_POLL_MS);
+    pidRecord.forget();
+    logFile.close();
+  }
+  const listOthers = (): number[] => (user === null ? [] : processesOfUser(user));
+  return success(adoptProcess({ target: processGroupTarget(pid), exited, oomKillsAtStart, listOthers, cleanUp }));
+}
+
+interface RunningProcess {
+  readonly target: SignalTarget;
+  /** Resolves when the target's root has exited. */
+  readonly exited: Promise<ProgramExit>;
+  readonly oomKillsAtStart: number;
+  /** Lists the processes of the task that have left its process tree. */
+  readonly listOthers?: () => readonly number[];
+  /** Ends those processes too, and resolves when none is left. */
+  readonly cleanUp: () => Promise<void>;
+}
+
+/** Makes a program of processes that are running, whether the agent has started or restored them. */
+export function adoptProcess(running: RunningProcess): Program {
+  const { target, writers } = withPauses(running.target, running.listOthers);
+  const signals = new ProgramSignals(target);
+  const ended = running.exited.then(async (exit) => {
+    const wasInterrupted = await signals.afterRootEnded();
+    // Child processes that outlive the leader would keep using memory and GPUs.
+    target.kill();
+    await running.cleanUp();
+    return wasInterrupted ? INTERRUPTED : withMemoryProblem(exit, countOutOfMemoryKills() > running.oomKillsAtStart);
+  });
+  return {
+    ended,
+    writers,
+    notify: () => signals.notify(),
+    expectNotification: () => signals.expectNotification(),
+    stop: (timeoutMs, suspends) => signals.stop(timeoutMs, suspends),
+    host: async () => '127.0.0.1',
+    sampleUsage: meterUsage(target.root),
+  };
+}
+
+export function openTaskLog(path: string, user: number | null): LogFile {
+  const logFile = openLogFile(path, MAX_LOG_BYTES);
+  if (user === null) return logFile;
+  // A shell that writes to /dev/stderr opens the file again. The agent stays its owner, because it adds lines too.
+  fchownSync(logFile.fd, -1, user);
+  fchmodSync(logFile.fd, 0o660);
+  return logFile;
+}
+
+/** Returns the whole environment of a process, given its own variables. */
+export function processEnvironment(
+  user: number | null,
+  cwd: string,
+  variables: ProcessOptions['environment'],
+): Environment {
+  const account = user === null ? {} : { ...loginVariables(user, cwd), TMPDIR: TEMPORARY_FOLDER };
+  return { ...process.env, ...WITHOUT_CREDENTIALS, ...account, ...variables };
+}
+
+/** Builds the environment, and wraps the command so that it runs as the task's user or in its mount namespace. */
+function buildInvocation({ command, cwd, environment, user, mount }: ProcessOptions): Invocation {
+  const direct: Invocation = { command, environment: processEnvironment(user, cwd, environment) };
+  if (user !== null) return withoutPrivileges((program) => asUser(user, program), direct);
+  // A missing program is started without the wrapper, because that fails with a clearer message.
+  const usesMount = mount && isRunnable(command[0] ?? '', cwd, direct.environment.PATH);
+  return usesMount ? withoutPrivileges(mount, direct) : direct;
+}
+
+function describeSpawnError(executable: string, { code, message }: NodeJS.ErrnoException): string {
+  switch (code) {
+    case 'ENOENT':
+      return `the program ${executable} does not exist on this node`;
+    case 'EACCES':
+      return `${executable} is not an executable file`;
+    default:
+      return `cannot start ${executable}: ${message}`;
+  }
+}

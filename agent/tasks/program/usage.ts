@@ -1,0 +1,112 @@
+/**
+ * Measures the memory and the CPU time of a task's processes, by sampling /proc. Tasks have no control group of their
+ * own unless they are containers, and Node.js does not return the resource usage of a child that it reaps.
+ *
+ * Linux closes two gaps between samples: it keeps the peak memory of each process, and it adds the CPU time of a child
+ * to the parent that waits for it. What the processes do after the last sample is missed.
+ */
+import type { Usage } from '../../../core/tasks/queue/task.js';
+import { SECOND_MS } from '../../../core/units.js';
+import { type ProcessStat, processIds, processStat, readProcFile } from '../../drivers/process-group.js';
+
+/** Takes a sample, and returns the usage so far. Returns null if no process has been seen yet, as without /proc. */
+export type UsageMeter = () => Usage | null;
+
+/** The part of /proc that a meter reads. */
+export interface ProcessSource {
+  /** All processes by their IDs. The table may be a moment old. */
+  table(): ReadonlyMap<number, ProcessStat>;
+  stat(pid: number): ProcessStat | null;
+  status(pid: number): string;
+}
+
+/** Linux reports CPU time in hundredths of a second on all architectures that EC2 has. */
+const TICK_MS = 10;
+const MIN_INTERVAL_MS = 200;
+const MAX_INTERVAL_MS = 5 * SECOND_MS;
+/** The interval grows with the task's age, so that the unseen end is at most this share of a task. */
+const INTERVAL_SHARE = 0.05;
+
+export const sampleIntervalMs = (ageMs: number): number =>
+  Math.min(MAX_INTERVAL_MS, Math.max(MIN_INTERVAL_MS, ageMs * INTERVAL_SHARE));
+
+let lastTable = { atMs: Number.NEGATIVE_INFINITY, processes: new Map<number, ProcessStat>() };
+
+const PROC: ProcessSource = {
+  // All tasks share the table, so that a node with many of them does not read every process once for each.
+  table() {
+    if (performance.now() - lastTable.atMs < MIN_INTERVAL_MS) return lastTable.processes;
+    const processes = new Map<number, ProcessStat>();
+    for (const pid of processIds() ?? []) {
+      const stat = processStat(pid);
+      if (stat !== null) processes.set(pid, stat);
+    }
+    lastTable = { atMs: performance.now(), processes };
+    return processes;
+  },
+  stat: processStat,
+  status: (pid) => readProcFile(pid, 'status'),
+};
+
+/**
+ * Follows a process, its process group, and all their descendants.
+ * @param limitMiB the memory limit that Linux enforces. A sum can exceed it only by counting shared pages twice.
+ */
+export function meterUsage(root: number, limitMiB = Number.POSITIVE_INFINITY, source = PROC): UsageMeter {
+  const first = source.stat(root);
+  let members = new Map(first === null ? [] : [[root, first]]);
+  let departedTicks = 0;
+  let usage: Usage | null = null;
+  return () => {
+    const before = members;
+    members = findMembers(root, before, source);
+    for (const [pid, stat] of before) {
+      // The time of a process whose parent belongs to the task is now part of that parent's time.
+      const hasLeft = members.get(pid)?.startedTicks !== stat.startedTicks;
+      if (hasLeft && !before.has(stat.parent)) departedTicks += stat.cpuTicks;
+    }
+    if (members.size === 0) return usage;
+    const ticks = [...members.values()].reduce((sum, { cpuTicks }) => sum + cpuTicks, departedTicks);
+    const memoryMiB = Math.ceil(peakKiB([...members.keys()].map(source.status)) / 1_024);
+    usage = {
+      peakMemoryMiB: Math.max(usage?.peakMemoryMiB ?? 0, Math.min(limitMiB, memoryMiB)),
+      cpuMs: Math.max(usage?.cpuMs ?? 0, ticks * TICK_MS),
+    };
+    return usage;
+  };
+}
+
+function findMembers(
+  root: number,
+  known: ReadonlyMap<number, ProcessStat>,
+  source: ProcessSource,
+): Map<number, ProcessStat> {
+  const table = source.table();
+  const found = new Map(known);
+  for (const [pid, stat] of table) if (stat.group === root && !found.has(pid)) found.set(pid, stat);
+  const members = new Map<number, ProcessStat>();
+  // Iterating over a map also visits the entries that are added on the way. Parents come before their children, so a
+  // child that is reaped during the sample does not count twice.
+  for (const [pid, { startedTicks }] of found) {
+    const current = source.stat(pid);
+    if (current?.startedTicks !== startedTicks) continue;
+    members.set(pid, current);
+    for (const [child, stat] of table) if (stat.parent === pid && !found.has(child)) found.set(child, stat);
+  }
+  return members;
+}
+
+/**
+ * Returns the memory that the processes hold together, or the peak of a single one if that is higher. Mapped files and
+ * shared memory count only for the process with the most, because workers usually map the same libraries and data.
+ */
+function peakKiB(statuses: readonly string[]): number {
+  let [own, mapped, highest] = [0, 0, 0];
+  for (const status of statuses) {
+    const kiB = (name: string): number => Number(new RegExp(`^${name}:\\s*(\\d+)`, 'm').exec(status)?.[1] ?? 0);
+    own += kiB('RssAnon');
+    mapped = Math.max(mapped, kiB('RssFile') + kiB('RssShmem'));
+    highest = Math.max(highest, kiB('VmHWM'));
+  }
+  return Math.max(own + mapped, highest);
+}

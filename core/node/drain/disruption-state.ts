@@ -1,0 +1,53 @@
+/** The state of the voluntary disruptions that a node carries out or waits for. */
+import type { UnsafeCause, VoluntaryDisruption } from '../../safety/check.js';
+import type { MonoMs } from '../../time.js';
+
+/** One node's part in a rolling update: see rolling-update.ts. */
+export interface RollingUpdate {
+  readonly targetRevision: string;
+  /** The version of the spec when the update started, or when it halted. A newer spec resumes a halted update. */
+  readonly specVersion: number;
+  readonly startedMs: MonoMs;
+  /** The instance ID of the replacement that the node last waited for, or null if it has not waited for one. */
+  readonly replacementId: string | null;
+  /** When that replacement must be healthy, or `NEVER` while no timeout runs. */
+  readonly deadlineMs: MonoMs;
+  /** The instance ID of the last replacement that has been healthy. */
+  readonly healthyId?: string;
+  readonly isHalted: boolean;
+  /** The number of replacements that ended while they booted. */
+  readonly lostReplacements: number;
+  /** The zone of the first replacement that failed. The next one starts in another zone. */
+  readonly failedZone?: string;
+}
+
+/** A voluntary disruption that the node wants to start but must not: see safety.ts. */
+export interface BlockedDisruption {
+  /** The type `update` stands for a rolling update that has halted. */
+  readonly type: VoluntaryDisruption['type'] | 'update';
+  /**
+   * Either the result of the safety check, or one of these:
+   * - `paused`: the policy has paused voluntary disruptions.
+   * - `on-demand-request`: a task with a deadline needs this on-demand node.
+   * - `stopped`: the update has halted.
+   * - `tasks`: the node waits for tasks without checkpoints.
+   */
+  readonly cause: UnsafeCause | 'paused' | 'on-demand-request' | 'stopped' | 'tasks';
+  /** One sentence for the operator. */
+  readonly reason: string;
+  /** When a disruption of this type was first blocked. A change of the cause does not reset it. */
+  readonly sinceMs: MonoMs;
+  /** Until when the verdict stands, or `NEVER` if it is made anew in every step. */
+  readonly recheckMs: MonoMs;
+  /** When the block was last logged, or null if it has not been. */
+  readonly loggedMs: MonoMs | null;
+  /** The last step that found the disruption blocked. */
+  readonly stepNumber: number;
+}
+
+/** A voluntary drain's wait for tasks without checkpoints: see tasks.ts. */
+export interface TaskWait {
+  readonly sinceMs: MonoMs;
+  /** The last step in which the node still wanted to drain. */
+  readonly stepNumber: number;
+}

@@ -1,0 +1,327 @@
+/**
+ * Drains a node: it notifies its peers, launches its replacement, deregisters its targets, and stops its workloads.
+ * Afterwards it terminates itself, or AWS reclaims it. drain/drain.ts decides when each step is due, and this file
+ * supplies the facts and carries out the steps.
+ */
+
+import { backoffMs } from '../../backoff.js';
+import type { Outcome } from '../../cloud.js';
+import {
+  type Drain,
+  type DrainActions,
+  type DrainFacts,
+  type DrainStart,
+  nextDrainDeadlineMs,
+  shortenDrain,
+  startDrain,
+  stepDrain,
+} from '../../drain/drain.js';
+import { longestStopMs, waitsForRequests } from '../../drain/stop-order.js';
+import { members } from '../../gossip/gossip.js';
+import type { Meta } from '../../gossip/member.js';
+import { CAUSES, type DrainCause } from '../../interruption/causes.js';
+import { invariant, mustExist } from '../../invariant.js';
+import { watchLaunched } from '../../slots/provisioning.js';
+import { canPostponeEnd } from '../../slots/vacancy.js';
+import { slotsOf } from '../../spec/spec.js';
+import { after, earliest, type MonoMs, NEVER, type WallMs } from '../../time.js';
+import type { ReadonlyState, Writable } from '../access.js';
+import { isCallPending, sendCall } from '../calls.js';
+import { changeRegistration } from '../health/targets.js';
+import { isAnyWorkloadRunning } from '../health/workload-health.js';
+import type { Target } from '../health/workload-state.js';
+import { provision } from '../launch/provisioning.js';
+import { isFailedMove } from '../launch/zones.js';
+import { type GossipFields, gossip, type PublishFields, publishMeta } from '../peers/gossiping.js';
+import { everySlotServes, findReplacement, nextLaunchInOwnSlot } from '../peers/membership.js';
+import { readSpec } from '../release/spec-watch.js';
+import { isServedByPeer } from '../replicas/replica-layout.js';
+import { shouldRunHere } from '../replicas/replicas.js';
+import { isSizeOutdated } from '../scaling/size-record.js';
+import type { Step } from '../step.js';
+import { ownWorkloads, stopSettings, stopWorkloads } from './stopping.js';
+import { STOP_GRACE_MS } from './tasks.js';
+
+/**
+ * How long a draining node waits before it relies on a peer to take its requests. EC2 often interrupts several nodes at
+ * once, and gossip needs this long to spread their notices. A higher value delays each deregistration.
+ */
+const PEER_NOTICE_DELAY_MS = 1_500;
+/** How often a drained node checks whether it can end. */
+const DRAINED_RECHECK_MS = 500;
+
+/** The fields that starting a drain changes. */
+export type LeaveFields =
+  | 'phase'
+  | 'drain'
+  | 'leaving'
+  | 'standby'
+  | 'targets'
+  | 'replicas'
+  | 'phaseTag'
+  | 'provisionings'
+  | 'counters'
+  | 'calls'
+  | PublishFields;
+
+/**
+ * Starts a drain, or shortens the current one.
+ * @param deadlineMs when AWS reclaims the instance, or null if the drain has no deadline
+ */
+export function leave(state: Writable<LeaveFields>, cause: DrainCause, deadlineMs: WallMs | null, step: Step): void {
+  const { identity } = state;
+  const start: DrainStart = {
+    instanceId: identity.id,
+    slotLaunch: identity.slotLaunch,
+    cause,
+    detectedMs: step.wallMs,
+    deadlineMs,
+    policy: state.spec.policy,
+    stopTimeoutMs: longestStopMs(ownWorkloads(state)),
+    isShutdown: (state.stopDueMs ?? NEVER) !== NEVER,
+  };
+  if (state.drain === null) beginDrain(state, start, step);
+  else if (deadlineMs !== null) state.drain = shortenDrain(state.drain, { ...start, deadlineMs }, step);
+  else return; // Only a deadline can change a running drain.
+
+  // EC2 can interrupt a surplus node, too. The node keeps its first cause, so that it still gets no replacement.
+  const previousCause = state.leaving?.cause;
+  const isSurplus = previousCause !== undefined && CAUSES[previousCause].replacement === 'never';
+  state.leaving = {
+    deadlineMs: deadlineMs ?? after(step.wallMs, state.spec.policy.drainMs + start.stopTimeoutMs),
+    cause: isSurplus ? previousCause : cause,
+  };
+  state.standby = 'none';
+  state.phaseTag = { ...state.phaseTag, wanted: 'draining' };
+  if (cause === 'surplus') state.counters.surplusLeft++;
+  step.log('info', 'leaving', { cause, deadlineMs, inMs: deadlineMs === null ? null : deadlineMs - step.wallMs });
+  // The whole cluster may be stopping along with this machine. A fresh spec shows whether a replacement is wanted.
+  if (cause === 'stop') readSpec(state, step);
+  else replaceSelf(state, step);
+  publishMeta(state, step);
+}
+
+function beginDrain(state: Writable<'drain' | 'phase' | 'replicas' | 'targets'>, start: DrainStart, step: Step): void {
+  state.drain = startDrain(start, step);
+  state.phase = 'leaving';
+  state.replicas.stopping.clear();
+  for (const target of state.targets) {
+    target.dueMs = step.nowMs;
+    target.handOverMs = isServedByPeer(state, target.workload) ? after(step.nowMs, PEER_NOTICE_DELAY_MS) : NEVER;
+  }
+}
+
+/** Handles the host's request to stop. The node may be draining already, for example after an interruption notice. */
+export function handleStopRequest(
+  state: Writable<'stopDueMs' | LeaveFields>,
+  reason: 'signal' | 'crash-loop',
+  step: Step,
+): void {
+  step.log('info', 'stop-requested', { reason });
+  const drainMs = state.spec.policy.drainMs + longestStopMs(ownWorkloads(state));
+  // Only a signal sets a time limit, because systemd kills an agent that does not exit after one.
+  const dueMs = reason === 'signal' ? after(step.nowMs, drainMs + STOP_GRACE_MS) : NEVER;
+  state.stopDueMs = earliest(state.stopDueMs ?? NEVER, dueMs);
+  if (state.drain === null) leave(state, 'stop', null, step);
+}
+
+/** Advances the drain, and ends the node afterwards. */
+export function reconcileLeaving(
+  state: Writable<
+    | 'phase'
+    | 'drain'
+    | 'provisionings'
+    | 'targets'
+    | 'workloads'
+    | 'phaseTag'
+    | 'hasLeftGossip'
+    | 'calls'
+    | GossipFields
+  >,
+  step: Step,
+): void {
+  if (state.drain === null) return;
+  if (!invariant(state.phase !== 'gone', 'No controller before reconcileLeaving ends the node.')) return;
+  if (state.stopDueMs !== null && !step.scheduleIfFuture(state.stopDueMs)) {
+    // There is no time left to call EC2. Unless AWS reclaims the instance anyway, powering off terminates it.
+    exit(state, step, { powersOff: state.interruption.interruption === null && !state.keepInstance });
+    return;
+  }
+  // Peers rely on this node to fill its own slot, so it checks in every step: the replacement may have failed, or the
+  // cluster may have grown again. A node that was asked to stop first waits for the spec.
+  watchUnreachableReplacement(state, step);
+  if (!isCallPending(state, 'spec')) replaceSelf(state, step);
+
+  const { drain, actions } = stepDrain(state.drain, collectDrainFacts(state), step);
+  state.drain = drain;
+  deregisterTargets(state, actions.deregister, step);
+  stopWorkloads(state, drain, needsReplacement(state), step);
+  if (drain.drainSteps.steps['upload-log'].startedMs !== null) writeIncidentReport(state, drain, step);
+  if (actions.done && state.phase === 'leaving') {
+    state.phase = 'drained';
+    state.phaseTag = { ...state.phaseTag, wanted: 'drained' };
+    step.log('info', 'drained', { tookMs: step.nowMs - drain.startedMs });
+  }
+  step.scheduleIfFuture(nextDrainDeadlineMs(drain, step));
+  if (state.phase === 'drained') endDrainedNode(state, step);
+}
+
+/** Launches this node's replacement, if the cluster needs one and has none. */
+function replaceSelf(state: Writable<'provisionings'>, step: Step): void {
+  if (!mustExist(state.leaving, 'Only a draining node launches the replacement for a drain.')) return;
+  if (!needsReplacement(state) || findReplacement(state) !== null || isSlotProbablyRemoved(state)) return;
+  provision(state, 'required', nextLaunchInOwnSlot(state), step);
+}
+
+/** True if the replacement leaves for a scale-in, and this node has yet to read the size record that says so. */
+function isSlotProbablyRemoved(state: ReadonlyState): boolean {
+  const { slot, generation } = state.identity.slotLaunch;
+  const isScaledIn = ({ slotLaunch, leaving }: Meta): boolean =>
+    slotLaunch.slot === slot && slotLaunch.generation > generation && leaving?.cause === 'scale-in';
+  return isSizeOutdated(state) && members(state.gossip).some(({ meta }) => isScaledIn(meta));
+}
+
+/**
+ * Asks EC2 about a replacement that gossip reports as dead, so that another one is launched only if it has really
+ * ended. Gossip is often wrong here: a node that has left can still hear a suspicion, but peers send it no refutation.
+ */
+function watchUnreachableReplacement(state: Writable<'provisionings'>, step: Step): void {
+  const { slot, generation } = state.identity.slotLaunch;
+  if (state.provisionings.has(slot) || !needsReplacement(state) || findReplacement(state) !== null) return;
+  const newestGeneration = nextLaunchInOwnSlot(state).generation - 1;
+  const unreachable = members(state.gossip).find(
+    ({ status, meta: { slotLaunch, leaving } }) =>
+      status === 'dead' && leaving === null && slotLaunch.slot === slot && slotLaunch.generation === newestGeneration,
+  );
+  if (unreachable === undefined || newestGeneration === generation) return;
+  const watch = watchLaunched(unreachable.meta.slotLaunch, unreachable.id, step);
+  state.provisionings.set(slot, { ...watch, dueMs: step.nowMs });
+}
+
+/**
+ * A surplus node never needs a replacement. A node whose slot was removed needs one only if the cluster grows again
+ * during the drain.
+ */
+function needsReplacement(state: ReadonlyState): boolean {
+  if (!slotsOf(state.spec).has(state.identity.slotLaunch.slot) || isFailedMove(state)) return false;
+  return state.leaving === null || CAUSES[state.leaving.cause].replacement !== 'never';
+}
+
+function deregisterTargets(state: Writable<'targets' | 'calls'>, scope: DrainActions['deregister'], step: Step): void {
+  if (scope === 'none') return;
+  for (const target of state.targets) {
+    if (target.state === 'removed' || (scope !== 'all' && waitsForPeer(state, target, step))) continue;
+    changeRegistration(state, target, 'deregister', step);
+  }
+}
+
+/**
+ * True until another node has served the target's workload for long enough. Deregistering earlier would fail requests.
+ */
+function waitsForPeer(state: Writable<'targets'>, target: Target, step: Step): boolean {
+  if (target.state !== 'registered') return false;
+  if (!isServedByPeer(state, target.workload)) target.handOverMs = NEVER;
+  else if (target.handOverMs === NEVER) target.handOverMs = after(step.nowMs, state.timings.replacementSettleMs);
+  return step.scheduleIfFuture(target.handOverMs);
+}
+
+function collectDrainFacts(state: ReadonlyState): DrainFacts {
+  const provisioning = state.provisionings.get(state.identity.slotLaunch.slot);
+  const replacementId = provisioning?.launched?.instanceId ?? findReplacement(state)?.id ?? null;
+  // The workloads whose in-flight requests the drain waits for.
+  const servers = state.spec.workloads
+    .filter(
+      (spec) => spec.port !== null && shouldRunHere(state, spec.name) && waitsForRequests(stopSettings(state, spec)),
+    )
+    .map(({ name }) => state.workloads.get(name));
+  return {
+    peersNotified: state.meta.leaving !== null,
+    replacement: !needsReplacement(state) ? 'not-needed' : replacementId === null ? 'pending' : 'asked',
+    replacementId: needsReplacement(state) ? replacementId : null,
+    targetsLeft: state.targets.filter((target) => target.state !== 'removed').length,
+    hasTargets: state.targets.length > 0,
+    inFlight: sumCounts(servers.map((server) => server?.status.inFlight ?? null)),
+    inFlightAtMs: Math.min(NEVER, ...servers.map((server) => server?.reportedMs ?? 0)) as MonoMs,
+    lastInFlight: servers.length === 0 ? null : sumCounts(servers.map((server) => server?.lastInFlight ?? null)),
+    workloadsRunning: isAnyWorkloadRunning(state),
+    reportWritten: state.incidentReport.written !== null,
+  };
+}
+
+/** Adds up the known counts. Returns null instead of 0 if a count is unknown, so that 0 always means "idle". */
+function sumCounts(counts: readonly (number | null)[]): number | null {
+  const sum = counts.reduce<number>((total, count) => total + (count ?? 0), 0);
+  if (sum > 0) return sum;
+  return counts.includes(null) ? null : 0;
+}
+
+/** Writes the incident report, and writes it again if the replacement is launched later. */
+function writeIncidentReport(state: Writable<'calls'>, { drainSteps }: Drain, step: Step): void {
+  const { written, dueMs } = state.incidentReport;
+  if (dueMs > step.nowMs || isCallPending(state, 'incident-report')) return;
+  const { id, replacement } = drainSteps;
+  const isUpToDate = written !== null && (replacement === null || written.includes(`"replacement":"${replacement}"`));
+  if (isUpToDate) return;
+  const { cluster, bucket } = state.spec;
+  const { zone, instanceType, lifecycle } = state.identity;
+  const body = JSON.stringify({ format: 1, cluster, zone, instanceType, lifecycle, ...drainSteps });
+  if (written === null) step.emit({ type: 'save-log', bucket, key: `final-logs/${id}.log` });
+  const onResponse = (node: Writable<'incidentReport'>, { ok }: Outcome, { nowMs, rng }: Step): void => {
+    node.incidentReport = ok ? { written: body, dueMs: nowMs } : { written, dueMs: after(nowMs, backoffMs(1, rng)) };
+  };
+  sendCall(state, 'incident-report', { op: 'putObject', bucket, key: `incidents/${id}.json`, body }, onResponse, step);
+}
+
+/**
+ * An interrupted instance waits for AWS to reclaim it, because AWS then does not bill it if it ran for less than an
+ * hour. Any other instance terminates itself.
+ */
+function endDrainedNode(state: Writable<'phase' | 'hasLeftGossip' | 'calls' | GossipFields>, step: Step): void {
+  step.wakeIn(DRAINED_RECHECK_MS);
+  const isInterrupted = state.interruption.interruption !== null;
+  if (isInterrupted && state.stopDueMs !== null) {
+    // AWS is already shutting the machine down.
+    leaveGossip(state, step);
+    exit(state, step);
+    return;
+  }
+  const provisioning = state.provisionings.get(state.identity.slotLaunch.slot);
+  const isStillLaunching = provisioning !== undefined && provisioning.launched === null;
+  if (isStillLaunching) return;
+  if (isInterrupted) {
+    // Stay in the gossip until the slot has a replacement. Otherwise no node would watch the slot in the meantime.
+    if (!needsReplacement(state) || findReplacement(state) !== null) leaveGossip(state, step);
+    return;
+  }
+  if (staysToFillSlots(state) || state.terminateDueMs > step.nowMs || isCallPending(state, 'terminate')) return;
+  leaveGossip(state, step);
+  if (state.keepInstance) exit(state, step);
+  else sendCall(state, 'terminate', { op: 'terminate', instanceId: state.identity.id }, handleTermination, step);
+}
+
+/**
+ * If a slot has lost its node during a drain that can wait, this node stays to help fill it. It must remain in the
+ * gossip meanwhile, or its view of the other nodes would become stale.
+ */
+function staysToFillSlots(state: ReadonlyState): boolean {
+  const { stopDueMs, hasLeftGossip, leaving } = state;
+  return stopDueMs === null && !hasLeftGossip && leaving !== null && canPostponeEnd(leaving) && !everySlotServes(state);
+}
+
+function leaveGossip(state: Writable<'hasLeftGossip' | GossipFields>, step: Step): void {
+  if (state.hasLeftGossip) return;
+  state.hasLeftGossip = true;
+  gossip(state, { type: 'leave' }, step);
+}
+
+function handleTermination(state: Writable<'phase' | 'terminateDueMs'>, outcome: Outcome, step: Step): void {
+  if (outcome.ok) exit(state, step);
+  else if (outcome.error.kind === 'configuration') exit(state, step, { powersOff: true });
+  else state.terminateDueMs = after(step.nowMs, backoffMs(3, step.rng));
+}
+
+function exit(state: Writable<'phase'>, step: Step, { powersOff } = { powersOff: false }): void {
+  if (!invariant(state.phase !== 'gone', 'A node exits only once.')) return;
+  state.phase = 'gone';
+  step.emit({ type: 'exit', powersOff });
+}

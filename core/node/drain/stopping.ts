@@ -1,0 +1,45 @@
+/** Stops the workloads of a draining node, each at the time that drain/stop-order.ts gives it. */
+import type { Drain } from '../../drain/drain.js';
+import { type StoppingWorkload, stopSignalMs, timeToStopMs } from '../../drain/stop-order.js';
+import { mustExist } from '../../invariant.js';
+import type { WorkloadSpec } from '../../spec/spec.js';
+import type { ReadonlyState, Writable } from '../access.js';
+import { isRunning } from '../health/workload-state.js';
+import { findReplacement } from '../peers/membership.js';
+import { isReplicaReplaced } from '../replicas/replica-layout.js';
+import { runsEverywhere } from '../replicas/reported-replicas.js';
+import type { Step } from '../step.js';
+import { taskStopTimeoutMs } from './tasks.js';
+
+/** This node's workloads, each with the settings of the newest spec if that still contains it. */
+export const ownWorkloads = ({ spec, initialWorkloads }: ReadonlyState): readonly WorkloadSpec[] =>
+  initialWorkloads.map((initial) => spec.workloads.find(({ name }) => name === initial.name) ?? initial);
+
+export function stopSettings({ targets }: ReadonlyState, spec: WorkloadSpec): Omit<StoppingWorkload, 'isReplaced'> {
+  return {
+    stopWhen: spec.kind === 'tasks' ? undefined : spec.stopWhen,
+    stopTimeoutMs: spec.stopTimeoutMs,
+    hasTargets: targets.some((target) => target.workload === spec.name),
+  };
+}
+
+/** @param needsReplacement false if no other node will take this slot, or if one has already taken it */
+export function stopWorkloads(state: Writable<'workloads'>, drain: Drain, needsReplacement: boolean, step: Step): void {
+  const isSlotReady = !needsReplacement || findReplacement(state)?.meta.workload === 'healthy';
+  for (const spec of ownWorkloads(state)) {
+    const { name, kind, stopTimeoutMs } = spec;
+    const workload = state.workloads.get(name);
+    if (!mustExist(workload, 'Each of the workloads that a node started with has a state.')) continue;
+    if (!isRunning(workload)) continue;
+    const isReplaced = runsEverywhere(state.spec, name) ? isSlotReady : isReplicaReplaced(state, name, isSlotReady);
+    const settings = { ...stopSettings(state, spec), isReplaced };
+    if (step.scheduleIfFuture(stopSignalMs(drain, settings, state.spec.policy.drainMs))) continue;
+    if (settings.stopWhen === 'replacement-is-ready' && !isReplaced) {
+      step.log('warn', 'replacement-not-ready', { workload: name });
+    }
+    state.workloads.set(name, { ...workload, stopRequested: true });
+    const timeoutMs =
+      kind === 'tasks' ? taskStopTimeoutMs(state, step) : timeToStopMs(drain, stopTimeoutMs, step.nowMs);
+    step.emit({ type: 'stop-workload', name, timeoutMs });
+  }
+}

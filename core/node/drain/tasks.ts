@@ -1,0 +1,71 @@
+/** Decides how long a node that is draining, or wants to drain, waits for its batch tasks. */
+import { catalogOf } from '../../scaling/node-sizes.js';
+import { isPaused, slotsOf } from '../../spec/spec.js';
+import { MAX_STOP_MS } from '../../tasks/worker/drain/stop-times.js';
+import { countText } from '../../text/format.js';
+import { after, NEVER, type WallMs } from '../../time.js';
+import type { ReadonlyState, Writable } from '../access.js';
+import { isSizeOutdated } from '../scaling/size-record.js';
+import type { Step } from '../step.js';
+import { blockDisruption } from './safety.js';
+
+/**
+ * After a stop request, the agent has this much time in addition to that of a drain. systemd kills it 10 s later
+ * (lib/cluster.ts).
+ */
+export const STOP_GRACE_MS = 20_000;
+
+/**
+ * Returns when the tasks of a draining node must have uploaded their state. It is null if neither a notice nor a stop
+ * request sets a deadline, in which case the tasks get {@link MAX_STOP_MS}.
+ */
+export function taskDeadlineMs({ drain, stopDueMs }: ReadonlyState): WallMs | null {
+  if (drain === null || (!drain.hasDeadline && stopDueMs === null)) return null;
+  // Both limits are durations from the start of the drain. A stop request without a time limit uses the drain's plan.
+  const stopRequestLimitMs = (stopDueMs ?? NEVER) - STOP_GRACE_MS - drain.startedMs;
+  const planLimitMs = drain.hasDeadline || stopRequestLimitMs === NEVER ? drain.plan.stoppedBy : NEVER;
+  return after(drain.drainSteps.detectedMs, Math.round(Math.min(stopRequestLimitMs, planLimitMs)));
+}
+
+/** The task worker's stop timeout. Unlike that of a program, it includes the time for the uploads. */
+export function taskStopTimeoutMs(state: ReadonlyState, step: Step): number {
+  const deadlineMs = taskDeadlineMs(state);
+  return deadlineMs === null ? MAX_STOP_MS : Math.max(0, deadlineMs - step.wallMs);
+}
+
+/**
+ * True if the node's tasks allow a voluntary drain to start. Tasks without checkpoints would have to start over on
+ * another node, so the drain waits for them for up to `policy.taskWaitMs`. The node is cordoned in the meantime.
+ */
+export function areTasksMovable(
+  state: Writable<'taskWait' | 'blockedDisruption'>,
+  type: 'replace' | 'scale-in',
+  step: Step,
+): boolean {
+  const { immovableTasks, spec } = state;
+  // A paused scale-in is blocked by the safety check, so the node need not be cordoned for it.
+  if (immovableTasks === 0 || (type === 'scale-in' && isPaused(spec.policy, step.wallMs))) return true;
+  const sinceMs = state.taskWait?.sinceMs ?? step.nowMs;
+  state.taskWait = { sinceMs, stepNumber: state.stepNumber };
+  if (!step.scheduleIfFuture(after(sinceMs, spec.policy.taskWaitMs))) return true;
+  const reason = `The node takes no new tasks, and waits for ${countText(immovableTasks, 'task')} without checkpoints.`;
+  return blockDisruption(state, type, 'tasks', reason, step);
+}
+
+/**
+ * True while the node must not claim new tasks, because it waits for its current ones before it drains, or because the
+ * sizer has given up its slot.
+ */
+export function isCordoned(state: ReadonlyState): boolean {
+  const { spec, identity } = state;
+  const { slot } = identity.slotLaunch;
+  const isRemoved = catalogOf(spec)?.isMixed === true && !isSizeOutdated(state) && !slotsOf(spec).has(slot);
+  return isWaitingForTasks(state) || isRemoved || spec.closedSlots?.includes(slot) === true;
+}
+
+const isWaitingForTasks = ({ taskWait, stepNumber }: ReadonlyState): boolean => taskWait?.stepNumber === stepNumber;
+
+/** Ends the wait if the node no longer wants to drain, for example because the cluster has grown again. */
+export function reconcileTaskWait(state: Writable<'taskWait'>): void {
+  if (!isWaitingForTasks(state)) state.taskWait = null;
+}

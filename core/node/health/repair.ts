@@ -1,0 +1,228 @@
+/**
+ * Repairs a workload that was healthy on this node and now stays unhealthy:
+ *
+ *     it is unhealthy for `restartAfterMs`                     -> restart it
+ *     it keeps failing, or is not healthy by the boot timeout  -> launch a replacement, and drain when that is healthy
+ *     most nodes are unhealthy, so the cause is shared         -> restart it, but keep the node
+ *
+ * A program that is starting or loading a model gets the whole boot timeout, even after an exit. A workload that was
+ * never healthy on this node is left to the reconciler, which replaces the node. The tag `synkti:repair` reports each
+ * repair.
+ *
+ * A node on trial that has lost the older node of its slot is replaced in the same way, so that the slot serves again.
+ */
+import { liveMembers } from '../../gossip/gossip.js';
+import { type Repair, repairTag } from '../../release/repair-tag.js';
+import { hasWorked } from '../../release/versions.js';
+import { slotsOf } from '../../spec/spec.js';
+import { after, type MonoMs } from '../../time.js';
+import { MINUTE_MS } from '../../units.js';
+import type { ReadonlyState, Writable } from '../access.js';
+import { provision } from '../launch/provisioning.js';
+import { findReplacement, nextLaunchInOwnSlot, othersInSlot } from '../peers/membership.js';
+import { CRASH_LOOP_EXITS, writeOwnTag } from '../peers/own-tags.js';
+import { shouldRunHere } from '../replicas/replicas.js';
+import type { Step } from '../step.js';
+import type { WorkloadHistory } from './repair-state.js';
+import { failsAtLoadBalancer } from './target-health.js';
+import type { WorkloadState } from './workload-state.js';
+
+/** If a workload needs more consecutive restarts than this, restarts do not help. */
+const MAX_RESTARTS = 2;
+/** Two restarts are consecutive if they are less than this multiple of `restartAfterMs` apart. */
+const CONSECUTIVE_FACTOR = 20;
+/** If the cause is shared, the nodes restart in this many groups, so that a partly working service stays available. */
+const RESTART_GROUPS = 4;
+/** A restart stays in the tag for this long, so that three runs of the reconciler see it. */
+const REPORT_RETENTION_MS = 15 * MINUTE_MS;
+
+/** What a workload needs beyond restarts: a new node, or patience because the cause is shared. */
+type Verdict = 'replacing' | 'shared';
+
+export function reconcileRepair(state: Writable<'repair' | 'provisionings' | 'calls'>, step: Step): void {
+  if (state.phase !== 'serving') return;
+  const { repair } = state;
+  // The tag has room for one workload. One with a verdict takes precedence over one that was only restarted.
+  let report: Repair | null = null;
+  let needsReplacement = false;
+  for (const [name, workload] of state.workloads) {
+    const history = updateHistory(state, name, workload, step);
+    if (history === null) continue;
+    const verdict = repairWorkload(state, name, workload, history, step);
+    needsReplacement ||= verdict === 'replacing';
+    const { restarts, lastRestart, unhealthySince } = history;
+    const isRecent = lastRestart !== null && step.scheduleIfFuture(after(lastRestart.nowMs, REPORT_RETENTION_MS));
+    const action = verdict ?? (isRecent ? 'restarted' : null);
+    if (action === null || (report !== null && verdict === null)) continue;
+    report = { action, workload: name, restarts, atMs: (lastRestart ?? unhealthySince ?? step).wallMs };
+  }
+  if (needsReplacement && !repair.isReplacing) {
+    step.log('warn', 'repair-replacing', { workload: report?.workload ?? '' });
+  }
+  // A replacement that is already on its way takes over, even if the last restart has helped for a moment.
+  repair.isReplacing = needsReplacement || (repair.isReplacing && isReplacementUnderWay(state));
+  if (repair.isReplacing && report?.action === 'restarted') report = { ...report, action: 'replacing' };
+  repair.wantsReplacement = isAloneOnTrial(state, step) || repair.isReplacing;
+  if (repair.wantsReplacement && findReplacement(state) === null && slotsOf(state.spec).has(ownSlot(state))) {
+    provision(state, 'required', nextLaunchInOwnSlot(state), step);
+  }
+  writeOwnTag(state, 'repair', report === null ? '' : repairTag(report), step);
+}
+
+const ownSlot = ({ identity }: ReadonlyState): number => identity.slotLaunch.slot;
+
+const isReplacementUnderWay = (state: ReadonlyState): boolean =>
+  state.provisionings.get(ownSlot(state))?.launched != null || findReplacement(state) !== null;
+
+/** Updates and returns a workload's history. Returns null if it is not repaired, or has never been healthy here. */
+function updateHistory(
+  state: Writable<'repair'>,
+  name: string,
+  workload: WorkloadState,
+  step: Step,
+): WorkloadHistory | null {
+  const { histories } = state.repair;
+  if (!workload.isRestartable || workload.stopRequested || !shouldRunHere(state, name) || state.release.isOnTrial) {
+    histories.delete(name);
+    return null;
+  }
+  const { health, exits = 0 } = workload.status;
+  const isHealthy = health === 'healthy' && !failsAtLoadBalancer(state, name);
+  if (isHealthy && !histories.has(name)) histories.set(name, newHistory(step.nowMs - workload.startedMs, exits));
+  const history = histories.get(name);
+  if (history === undefined) return null;
+  // The host starts a program again after each exit.
+  if (exits > history.exits) history.loadingSinceMs = step.nowMs;
+  history.exits = exits;
+  history.crashLoopSinceMs = exits < CRASH_LOOP_EXITS ? null : (history.crashLoopSinceMs ?? step.nowMs);
+  // Without a health check, a program counts as healthy from its start, so wait for the load balancer's next verdicts.
+  const { loadingSinceMs } = history;
+  const awaitsLoadBalancer =
+    !workload.hasHealthCheck &&
+    loadingSinceMs !== null &&
+    step.scheduleIfFuture(after(loadingSinceMs, 2 * state.timings.targetPollMs));
+  if (isHealthy && !awaitsLoadBalancer) history.loadingSinceMs = null;
+  history.unhealthySince = isHealthy ? null : (history.unhealthySince ?? { nowMs: step.nowMs, wallMs: step.wallMs });
+  return history;
+}
+
+const newHistory = (firstStartDurationMs: number, exits: number): WorkloadHistory => ({
+  firstStartDurationMs,
+  exits,
+  loadingSinceMs: null,
+  unhealthySince: null,
+  crashLoopSinceMs: null,
+  restarts: 0,
+  consecutiveRestarts: 0,
+  lastRestart: null,
+});
+
+/** Restarts the workload if it has been unhealthy for long enough, and returns what else it needs, if anything. */
+function repairWorkload(
+  state: Writable<'repair'>,
+  name: string,
+  workload: WorkloadState,
+  history: WorkloadHistory,
+  step: Step,
+): Verdict | null {
+  if (history.unhealthySince === null) return null;
+  const { restartAfterMs } = state.timings;
+  if (areMostNodesUnhealthy(state)) state.repair.lastSharedFailureMs = step.nowMs;
+  // A shared failure is remembered for a while, because workloads in a crash loop look healthy for moments.
+  const isShared = step.scheduleIfFuture(after(state.repair.lastSharedFailureMs, restartAfterMs));
+  const unhealthySinceMs = history.unhealthySince.nowMs;
+  const isLasting = !step.scheduleIfFuture(after(unhealthySinceMs, restartAfterMs));
+  if (!state.spec.policy.repair) return isShared && isLasting ? 'shared' : null;
+
+  // The host is already restarting a workload that is in a crash loop.
+  const isCrashLooping = history.exits >= CRASH_LOOP_EXITS;
+  if (!isCrashLooping && !step.scheduleIfFuture(restartDueMs(state, history, unhealthySinceMs, isShared))) {
+    // If the cause is shared, a restart that fails says nothing about this node.
+    history.consecutiveRestarts = isShared ? 0 : countConsecutiveRestarts(state, history, step);
+    restartWorkload(state, name, workload, history, step);
+  }
+  if (isShared) return isLasting || isCrashLooping ? 'shared' : null;
+  const isBeyondRestarts = history.consecutiveRestarts > MAX_RESTARTS || isCrashLoopLasting(state, history, step);
+  return isBeyondRestarts && mayLaunchReplacement(state) ? 'replacing' : null;
+}
+
+function restartDueMs(
+  state: ReadonlyState,
+  { loadingSinceMs, firstStartDurationMs }: WorkloadHistory,
+  unhealthySinceMs: MonoMs,
+  isShared: boolean,
+): MonoMs {
+  const { restartAfterMs } = state.timings;
+  const staggerMs = isShared ? ((ownSlot(state) % RESTART_GROUPS) * restartAfterMs) / RESTART_GROUPS : 0;
+  if (loadingSinceMs === null) return after(unhealthySinceMs, restartAfterMs + staggerMs);
+  return after(loadingSinceMs, Math.max(state.spec.policy.bootTimeoutMs, 2 * firstStartDurationMs) + staggerMs);
+}
+
+/** The number of consecutive restarts, including the one that is due now. */
+function countConsecutiveRestarts({ timings }: ReadonlyState, history: WorkloadHistory, step: Step): number {
+  const { loadingSinceMs, lastRestart } = history;
+  // A start that never became healthy has already shown that restarts do not help.
+  if (loadingSinceMs !== null) return MAX_RESTARTS + 1;
+  const isConsecutive =
+    lastRestart !== null && step.nowMs - lastRestart.nowMs < CONSECUTIVE_FACTOR * timings.restartAfterMs;
+  return isConsecutive ? history.consecutiveRestarts + 1 : 1;
+}
+
+/** True if a crash loop has lasted long enough for the other nodes to report the same problem, if they have it. */
+const isCrashLoopLasting = ({ timings }: ReadonlyState, { crashLoopSinceMs }: WorkloadHistory, step: Step): boolean =>
+  crashLoopSinceMs !== null && !step.scheduleIfFuture(after(crashLoopSinceMs, timings.restartAfterMs));
+
+function restartWorkload(
+  state: Writable<'repair'>,
+  name: string,
+  workload: WorkloadState,
+  history: WorkloadHistory,
+  step: Step,
+): void {
+  history.restarts++;
+  history.lastRestart = { nowMs: step.nowMs, wallMs: step.wallMs };
+  history.loadingSinceMs = step.nowMs;
+  const unhealthyMs = step.nowMs - (history.unhealthySince?.nowMs ?? step.nowMs);
+  const reason = workload.status.failedCheck ?? (workload.hasHealthCheck ? null : "the load balancer's check fails");
+  step.log('warn', 'repair-restarting', { workload: name, restarts: history.restarts, unhealthyMs, why: reason });
+  const stopTimeoutMs = state.spec.workloads.find((spec) => spec.name === name)?.stopTimeoutMs ?? 0;
+  step.emit({ type: 'restart-workload', name, timeoutMs: Math.min(stopTimeoutMs, state.timings.restartStopMs) });
+}
+
+/**
+ * A replacement helps only if the version has worked before. A node that is itself still a replacement or a standby
+ * node launches none, so that failures cannot cause a chain of launches.
+ */
+function mayLaunchReplacement(state: ReadonlyState): boolean {
+  const { generation } = state.identity.slotLaunch;
+  const hasPredecessor = othersInSlot(state).some(
+    ({ meta }) => meta.leaving === null && meta.slotLaunch.generation < generation,
+  );
+  return !hasPredecessor && hasWorked(state.revision, state.spec, state.release.record);
+}
+
+/** True if several nodes are unhealthy, and they outnumber the healthy ones. This node counts as unhealthy. */
+function areMostNodesUnhealthy(state: ReadonlyState): boolean {
+  const slots = slotsOf(state.spec);
+  let healthy = 0;
+  let unhealthy = 1;
+  for (const { id, meta } of liveMembers(state.gossip)) {
+    if (id === state.identity.id || meta.leaving !== null || !slots.has(meta.slotLaunch.slot)) continue;
+    if (meta.workload === 'healthy') healthy++;
+    else if (meta.workload === 'unhealthy') unhealthy++;
+  }
+  return unhealthy > 1 && unhealthy > healthy;
+}
+
+/** True if this node is on trial, and the older node that served in its slot has been gone for `recheckMs`. */
+function isAloneOnTrial(state: Writable<'repair'>, step: Step): boolean {
+  const { release, repair, identity } = state;
+  const isAlone =
+    release.isOnTrial &&
+    release.record?.proven != null &&
+    // In a network partition, the older node may only be unreachable.
+    state.partition.isolatedSinceMs === null &&
+    othersInSlot(state).every(({ meta }) => meta.slotLaunch.generation > identity.slotLaunch.generation);
+  repair.aloneSinceMs = isAlone ? (repair.aloneSinceMs ?? step.nowMs) : null;
+  return repair.aloneSinceMs !== null && !step.scheduleIfFuture(after(repair.aloneSinceMs, state.timings.recheckMs));
+}

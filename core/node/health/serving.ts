@@ -1,0 +1,121 @@
+/**
+ * Brings a node into service. It first lists the cluster's instances in EC2, to find its peers and to learn whether it
+ * is surplus. It then starts its workloads, and registers them in their target groups once they are healthy.
+ */
+
+import { backoffMs } from '../../backoff.js';
+import type { Outcome } from '../../cloud.js';
+import { liveMembers } from '../../gossip/gossip.js';
+import { invariant } from '../../invariant.js';
+import { findNodes } from '../../slots/nodes.js';
+import { decideBeforeServing } from '../../slots/surplus.js';
+import { after } from '../../time.js';
+import type { ReadonlyState, Writable } from '../access.js';
+import { isCallPending, sendCall } from '../calls.js';
+import { type LeaveFields, leave } from '../drain/draining.js';
+import { gossip, seedAddresses } from '../peers/gossiping.js';
+import type { WorkloadStatus } from '../port.js';
+import { shouldRunHere } from '../replicas/replicas.js';
+import { runsEverywhere } from '../replicas/reported-replicas.js';
+import type { Step } from '../step.js';
+import { changeRegistration, isInSpec } from './targets.js';
+
+/** Runs the first check of EC2. If that does not succeed in time, the node serves without it. */
+export function reconcileStart(state: Writable<'phase' | 'ec2CheckDueMs' | 'calls'>, step: Step): void {
+  if (state.phase !== 'checking') return;
+  if (!step.scheduleIfFuture(after(state.startedMs, state.timings.startTimeoutMs))) {
+    step.log('warn', 'start-unchecked', {});
+    startServing(state, step);
+  } else if (!step.scheduleIfFuture(state.ec2CheckDueMs)) {
+    checkEc2(state, step);
+  }
+}
+
+function checkEc2(state: Writable<'calls'>, step: Step): void {
+  if (!isCallPending(state, 'start')) sendCall(state, 'start', findNodes(state.spec), handleEc2Check, step);
+}
+
+function handleEc2Check(
+  state: Writable<'ec2CheckDueMs' | LeaveFields>,
+  outcome: Outcome<'findNodes'>,
+  step: Step,
+): void {
+  if (!outcome.ok) {
+    state.ec2CheckDueMs = after(step.nowMs, backoffMs(2, step.rng));
+    return;
+  }
+  const { identity, spec } = state;
+  const others = outcome.value.filter((node) => node.instanceId !== identity.id && node.state === 'running');
+  gossip(state, { type: 'join', seeds: seedAddresses(others, spec.gossip.port) }, step);
+  state.ec2CheckDueMs = after(step.nowMs, ec2CheckIntervalMs(state));
+  // Later checks only look for peers.
+  if (state.phase !== 'checking') return;
+  const decision = decideBeforeServing({ id: identity.id, slotLaunch: identity.slotLaunch }, outcome.value);
+  startServing(state, step);
+  if (decision !== 'stay') leave(state, decision, null, step);
+}
+
+/** A cluster with a single node usually has no peers to find, so it checks rarely. */
+const ec2CheckIntervalMs = ({ spec, timings }: ReadonlyState): number =>
+  spec.desired < 2 ? timings.partitionRecheckMs : timings.recheckMs;
+
+function startServing(state: Writable<'phase' | 'ec2CheckDueMs'>, step: Step): void {
+  invariant(state.phase === 'checking', 'A node starts to serve only once, and never during a drain.');
+  state.phase = 'serving';
+  state.ec2CheckDueMs = after(step.nowMs, ec2CheckIntervalMs(state));
+  step.log('info', 'serving', {});
+}
+
+/** Starts the workloads that run on every node, and registers all workloads that are ready. */
+export function reconcileServing(state: Writable<'workloads' | 'targets' | 'calls'>, step: Step): void {
+  if (state.phase !== 'serving') return;
+  // A node without peers checks EC2 again, because all nodes may have started at the same moment. In a cluster with one
+  // slot, the only peer can be a standby node or a replacement, which EC2 may list only a minute after its launch.
+  if (state.ec2CheckDueMs <= step.nowMs && liveMembers(state.gossip).length === 1) checkEc2(state, step);
+  for (const [name, workload] of state.workloads) {
+    if (workload.started || !runsEverywhere(state.spec, name)) continue;
+    state.workloads.set(name, { ...workload, started: true });
+    step.emit({ type: 'start-workload', name });
+  }
+  registerReadyTargets(state, step);
+}
+
+/** A replica becomes ready on its own, whereas the workloads that run on every node become ready together. */
+function registerReadyTargets(state: Writable<'targets' | 'calls'>, step: Step): void {
+  const { spec, workloads } = state;
+  const isHealthy = (name: string): boolean => workloads.get(name)?.status.health === 'healthy';
+  const areAllHealthy = [...workloads.keys()].every((name) => !runsEverywhere(spec, name) || isHealthy(name));
+  for (const target of state.targets) {
+    const { workload } = target;
+    const isReady = runsEverywhere(spec, workload)
+      ? areAllHealthy
+      : shouldRunHere(state, workload) && isHealthy(workload);
+    if (isReady && target.state !== 'registered' && isInSpec(state, target)) {
+      changeRegistration(state, target, 'register', step);
+    }
+  }
+}
+
+/** Records the host's report on a workload. A report on an unknown workload is ignored. */
+export function handleWorkloadStatus(
+  { workloads }: Writable<'workloads'>,
+  name: string,
+  status: WorkloadStatus,
+  { nowMs }: Step,
+): void {
+  const workload = workloads.get(name);
+  if (workload === undefined) return;
+  const lastInFlight = requestsLeft(workload.lastInFlight, status);
+  const unhealthySinceMs = status.health === 'healthy' ? null : (workload.unhealthySinceMs ?? nowMs);
+  workloads.set(name, { ...workload, status, unhealthySinceMs, reportedMs: nowMs, lastInFlight });
+}
+
+/** Open connections prove no request. They only leave the last count standing, as when a server stops listening. */
+function requestsLeft(
+  lastCount: number | null,
+  { health, inFlight, countsConnections }: WorkloadStatus,
+): number | null {
+  if (health === 'stopped' || inFlight === null) return lastCount;
+  if (countsConnections !== true) return inFlight;
+  return lastCount === 0 ? null : lastCount;
+}

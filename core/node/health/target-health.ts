@@ -1,0 +1,91 @@
+/**
+ * Reads what the load balancer's health check says about this node. Elastic Load Balancing rate-limits these calls per
+ * account, so a node asks only while it proves its version, and for workloads that the agent does not check itself.
+ */
+import type { Outcome, TargetHealth } from '../../cloud.js';
+import { randomInt } from '../../rng.js';
+import { after } from '../../time.js';
+import type { ReadonlyState, Writable } from '../access.js';
+import { isCallPending, sendCall } from '../calls.js';
+import { shouldRunHere } from '../replicas/replicas.js';
+import type { Step } from '../step.js';
+import { isInSpec } from './targets.js';
+import type { Target } from './workload-state.js';
+
+/**
+ * In a cluster with more nodes than this, each node asks less often, so that the total rate of calls stays the same.
+ */
+const FULL_RATE_NODES = 10;
+
+/** @param isProving true if the node needs the load balancer's verdicts to prove its version */
+export function pollTargetHealth(state: Writable<'targets' | 'calls'>, isProving: boolean, step: Step): void {
+  for (const target of state.targets) {
+    if (target.state !== 'registered') target.health = null;
+    if (!isActive(state, target) || !(isProving || isCheckedByLoadBalancerOnly(state, target.workload))) continue;
+    const purpose = `health ${target.workload} ${target.arn}`;
+    if (step.scheduleIfFuture(target.healthDueMs) || isCallPending(state, purpose)) continue;
+    target.healthDueMs = step.wakeIn(pollDelayMs(state, isProving || !target.wasHealthy, step));
+    const { arn: targetGroupArn, port } = target;
+    const call = { op: 'readTargetHealth', targetGroupArn, instanceId: state.identity.id, port } as const;
+    sendCall(state, purpose, call, (node, outcome, later) => handleTargetHealth(node, target, outcome, later), step);
+  }
+}
+
+function pollDelayMs({ timings, spec, release }: ReadonlyState, isUrgent: boolean, { rng }: Step): number {
+  const intervalMs = isUrgent ? timings.proofPollMs : timings.targetPollMs;
+  // A random delay of this many intervals on average is added in a large cluster, except on a node on trial.
+  const extraIntervals = release.isOnTrial ? 0 : Math.max(0, spec.desired / FULL_RATE_NODES - 1);
+  return intervalMs + (extraIntervals === 0 ? 0 : randomInt(rng, 2 * extraIntervals * intervalMs));
+}
+
+/** True if the target is registered and should be receiving requests. */
+const isActive = (state: ReadonlyState, target: Target): boolean =>
+  target.state === 'registered' && shouldRunHere(state, target.workload) && isInSpec(state, target);
+
+const isCheckedByLoadBalancerOnly = ({ workloads }: ReadonlyState, name: string): boolean =>
+  workloads.get(name)?.hasHealthCheck === false;
+
+function handleTargetHealth(
+  state: Writable<'targets'>,
+  target: Target,
+  outcome: Outcome<'readTargetHealth'>,
+  step: Step,
+): void {
+  if (outcome.ok) {
+    target.health = outcome.value;
+    target.wasHealthy ||= isPassing(outcome.value);
+  } else if (outcome.error.kind === 'configuration') {
+    target.health = { state: 'unknown', reason: outcome.error.code, description: 'The node cannot read it' };
+    target.healthDueMs = after(step.nowMs, state.timings.targetPollMs);
+  }
+}
+
+/**
+ * A target also passes if its group has no health checks: they are off, or no listener uses the group. It does not pass
+ * in a zone that the load balancer has not enabled. That has the same reason code, so only the description tells.
+ */
+const isPassing = ({ state, reason, description }: TargetHealth): boolean =>
+  state === 'healthy' ||
+  reason === 'Target.HealthCheckDisabled' ||
+  (reason === 'Target.NotInUse' && !/zone/i.test(description ?? ''));
+
+/** Finds an active target that the load balancer does not report as healthy, or not yet. */
+export const findUnconfirmedTarget = (state: ReadonlyState): Target | undefined =>
+  state.targets.find((target) => isActive(state, target) && (target.health === null || !isPassing(target.health)));
+
+/** True if only the load balancer checks the workload, and now reports it as unhealthy after it was healthy before. */
+export function failsAtLoadBalancer(state: ReadonlyState, name: string): boolean {
+  if (!isCheckedByLoadBalancerOnly(state, name)) return false;
+  for (const target of state.targets) {
+    const isFailing = target.workload === name && target.wasHealthy && target.health?.state === 'unhealthy';
+    if (isFailing && isInSpec(state, target)) return true;
+  }
+  return false;
+}
+
+/** Describes the load balancer's last check for an operator, or returns null if there was none. */
+export function describeTargetHealth({ port, health }: Target): string | null {
+  if (health === null) return null;
+  const details = [health.reason, health.description].filter((text) => text !== null).join(': ');
+  return `The load balancer's check of port ${port}: ${health.state}${details === '' ? '' : ` (${details})`}`;
+}

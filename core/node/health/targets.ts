@@ -1,0 +1,88 @@
+/**
+ * Registers this node in the load balancer's target groups, and deregisters it. Failed calls are retried with backoff.
+ */
+
+import { backoffMs } from '../../backoff.js';
+import type { CloudError, Outcome } from '../../cloud.js';
+import { invariant } from '../../invariant.js';
+import { type MonoMs, NEVER } from '../../time.js';
+import type { ReadonlyState, Writable } from '../access.js';
+import { isCallPending, sendCall } from '../calls.js';
+import type { Step } from '../step.js';
+import type { Target } from './workload-state.js';
+
+type Action = 'register' | 'deregister';
+
+/**
+ * Adds a target for each of the spec's target groups that this node does not know yet. A deployment can replace a
+ * target group. The existing nodes then join the new one, and serve from their old port until they are replaced.
+ */
+export function addNewTargets({ spec, workloads, targets }: Writable<'targets'>, nowMs: MonoMs): void {
+  for (const { name: workload, targetGroupArns } of spec.workloads) {
+    const port = workloads.get(workload)?.port ?? null;
+    if (port === null) continue;
+    const newArns = targetGroupArns.filter(
+      (arn) => !targets.some((target) => target.arn === arn && target.workload === workload),
+    );
+    for (const arn of newArns) {
+      targets.push({
+        arn,
+        port,
+        workload,
+        state: 'unknown',
+        dueMs: nowMs,
+        retries: 0,
+        handOverMs: NEVER,
+        health: null,
+        healthDueMs: nowMs,
+        wasHealthy: false,
+      });
+    }
+  }
+}
+
+/** False if a newer spec no longer contains the target's group. The node then has no permission for that group. */
+export const isInSpec = ({ spec }: ReadonlyState, { arn }: Target): boolean =>
+  spec.workloads.some(({ targetGroupArns }) => targetGroupArns.includes(arn));
+
+/**
+ * Sends the call, unless one is pending or a retry is not due yet. Callers repeat this until the target's state fits.
+ */
+export function changeRegistration(
+  state: Writable<'targets' | 'calls'>,
+  target: Target,
+  action: Action,
+  step: Step,
+): void {
+  invariant(action === 'deregister' || state.drain === null, 'A draining node registers no target.');
+  const { arn: targetGroupArn, port, workload } = target;
+  const purpose = `target ${workload} ${targetGroupArn}`;
+  if (step.scheduleIfFuture(target.dueMs) || isCallPending(state, purpose)) return;
+  // The call may take effect even if its response is lost.
+  target.state = 'unknown';
+  const op = action === 'register' ? 'registerTarget' : 'deregisterTarget';
+  const call = { op, targetGroupArn, instanceId: state.identity.id, port } as const;
+  sendCall(state, purpose, call, (node, outcome, later) => handleResponse(node, target, action, outcome, later), step);
+}
+
+function handleResponse(
+  state: Writable<'targets'>,
+  target: Target,
+  action: Action,
+  outcome: Outcome,
+  step: Step,
+): void {
+  if (outcome.ok || (action === 'deregister' && countsAsDeregistered(state, target, outcome.error))) {
+    target.state = action === 'register' ? 'registered' : 'removed';
+    target.retries = 0;
+    target.dueMs = step.nowMs;
+    return;
+  }
+  target.dueMs = step.wakeIn(backoffMs(target.retries++, step.rng, 500, 10_000));
+  const { code, message } = outcome.error;
+  step.log('warn', `${action}-failed`, { targetGroup: target.arn, error: code, message });
+}
+
+/** True if the target or its group does not exist, or if the node has lost its permission along with the group. */
+const countsAsDeregistered = (state: ReadonlyState, target: Target, { kind }: CloudError): boolean =>
+  kind === 'not-found' || (kind === 'configuration' && !isInSpec(state, target));

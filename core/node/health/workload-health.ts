@@ -1,0 +1,47 @@
+/** Summarizes the state of this node's workloads, for its gossip record and for the controllers. */
+import type { WorkloadHealth } from '../../gossip/member.js';
+import type { ReadonlyState } from '../access.js';
+import { shouldRunHere } from '../replicas/replicas.js';
+import { failsAtLoadBalancer } from './target-health.js';
+import { isInSpec } from './targets.js';
+
+/**
+ * The health that this node reports to its peers. A node on trial reports `starting`, so that no node drains for it and
+ * its failure does not count as a failure of the service.
+ */
+export function reportedHealth(state: ReadonlyState): WorkloadHealth {
+  const health = workloadHealth(state);
+  return state.release.isOnTrial && health !== 'stopped' ? 'starting' : health;
+}
+
+/**
+ * The worst health among the workloads that should run here. A serving node is healthy only once their targets are
+ * registered. A node without workloads is healthy.
+ */
+export function workloadHealth(state: ReadonlyState): WorkloadHealth {
+  // This runs in every step, so it creates no lists.
+  let worst: WorkloadHealth = 'healthy';
+  for (const [name, { status }] of state.workloads) {
+    if ((status.health === 'healthy' && !failsAtLoadBalancer(state, name)) || !shouldRunHere(state, name)) continue;
+    // A workload that still reports `healthy` here is failing the load balancer's check.
+    if (status.health === 'healthy' || status.health === 'unhealthy') return 'unhealthy';
+    if (status.health === 'stopped' && state.phase !== 'serving') worst = 'stopped';
+    else if (worst === 'healthy') worst = 'starting';
+  }
+  if (worst !== 'healthy' || state.phase !== 'serving') return worst;
+  const isRegistered = state.targets.every(
+    (target) => target.state === 'registered' || !shouldRunHere(state, target.workload) || !isInSpec(state, target),
+  );
+  return isRegistered ? 'healthy' : 'starting';
+}
+
+/** True if any workload may still have a process. */
+export function isAnyWorkloadRunning(state: ReadonlyState): boolean {
+  return [...state.workloads.values()].some(({ started, status }) => started && status.health !== 'stopped');
+}
+
+/** The number of tasks on this node. The task worker reports them as its requests in flight. */
+export function countRunningTasks({ spec, workloads }: ReadonlyState): number {
+  const name = spec.workloads.find(({ kind }) => kind === 'tasks')?.name;
+  return name === undefined ? 0 : (workloads.get(name)?.status.inFlight ?? 0);
+}

@@ -1,0 +1,232 @@
+/**
+ * Launches nodes: this node's own replacement or standby node, and nodes for the empty slots of its peers.
+ *
+ * Other controllers ask for a launch with {@link provision}, which creates one `Provisioning` for the slot. Its
+ * protocol is in slots/provisioning.ts: claim the slot in S3, launch, and watch the new node boot. This file sends the
+ * calls that the protocol asks for, passes the responses back, and drops the provisioning once the slot no longer needs
+ * it.
+ */
+import { isDenied, type NodeView, type TaggedOutcome, tagOutcome } from '../../cloud.js';
+import { liveMembers } from '../../gossip/gossip.js';
+import { invariant, mustExist } from '../../invariant.js';
+import { newestSpec, provenSpec } from '../../release/versions.js';
+import { launchRecordCall } from '../../slots/launch.js';
+import { planAttempt } from '../../slots/plan.js';
+import { dueCall, handleResponse, markSent } from '../../slots/provisioning.js';
+import { type Provisioning, startProvisioning, WATCH_INTERVAL_MS } from '../../slots/provisioning-state.js';
+import { type SlotLaunch, slotLabel } from '../../slots/slot-generation.js';
+import { wantedRevision } from '../../spec/revision.js';
+import { type Spec, slotsOf } from '../../spec/spec.js';
+import { after, NEVER } from '../../time.js';
+import type { ReadonlyState, Writable } from '../access.js';
+import { abandonCalls, sendAndForget, sendCall } from '../calls.js';
+import { type GossipFields, joinUnknownNodes } from '../peers/gossiping.js';
+import { findReplacement, isSlotOccupied, repairsBesideTrial, unprovenGeneration } from '../peers/membership.js';
+import { trackLaunchDenial } from '../peers/own-tags.js';
+import type { LogFields } from '../port.js';
+import type { Step } from '../step.js';
+import { hasOtherZoneToTry, isInAvoidedZone, poolFacts } from './zones.js';
+
+/** A rolling update halts when this many of its replacements have ended while they booted. */
+const MAX_LOST_REPLACEMENTS = 3;
+
+/**
+ * Starts to fill a slot. If that is already under way, it continues, and becomes required if this request is.
+ * @param listed the cluster's nodes, if EC2 has just listed them
+ */
+export function provision(
+  state: Writable<'provisionings'>,
+  kind: Provisioning['kind'],
+  slotLaunch: SlotLaunch,
+  step: Step,
+  listed: readonly NodeView[] = [],
+): void {
+  const { slot } = slotLaunch;
+  const current = state.provisionings.get(slot);
+  if (current !== undefined && current.stage !== 'over') {
+    if (kind === 'required' && current.kind === 'best-effort') state.provisionings.set(slot, { ...current, kind });
+    return;
+  }
+  state.provisionings.set(slot, startProvisioning(kind, slotLaunch, step, listed));
+  step.log('info', 'provisioning-started', { slotLabel: slotLabel(slotLaunch), kind });
+}
+
+/** The fields that sending a provisioning's next call changes. */
+type SendFields = 'provisionings' | 'release' | 'counters' | 'calls';
+
+/** Drops the provisionings that are finished, and sends the next call for each of the others. */
+export function reconcileProvisioning(state: Writable<SendFields>, step: Step): void {
+  const onDemandRequested = isOnDemandRequested(state);
+  for (const [slot, provisioning] of state.provisionings) {
+    invariant(provisioning.slot === slot, 'A provisioning is stored under its own slot.');
+    if (isFinished(state, provisioning)) state.provisionings.delete(slot);
+    else if (!step.scheduleIfFuture(provisioning.dueMs)) sendNextCall(state, provisioning, onDemandRequested, step);
+  }
+}
+
+/** True if the slot has a node, or no longer needs this launch. */
+function isFinished(state: ReadonlyState, { slot, kind, stage, slotLaunch }: Provisioning): boolean {
+  if (stage === 'over' || !slotsOf(state.spec).has(slot)) return true;
+  // A best-effort launch prepares for a risk, which may have passed.
+  if (kind === 'best-effort' && state.leaving === null && state.interruption.risk === null) return true;
+  // In a peer's slot, any node is enough. In its own slot, this node needs a replacement that stays.
+  if (slot !== state.identity.slotLaunch.slot) return isSlotOccupied(state, slot);
+  // A drain or a repair gives up a trial. It starts again with the next generation and the version that worked.
+  if (slotLaunch.generation <= unprovenGeneration(state)) return true;
+  // The reason for the replacement can go away. For example, a rollback makes this node up to date again.
+  const isStillNeeded =
+    kind === 'best-effort' ||
+    state.leaving !== null ||
+    state.update !== null ||
+    state.repair.wantsReplacement ||
+    isInAvoidedZone(state);
+  return !isStillNeeded || findReplacement(state) !== null;
+}
+
+function sendNextCall(
+  state: Writable<SendFields>,
+  unplanned: Provisioning,
+  onDemandRequested: boolean,
+  step: Step,
+): void {
+  const { slot } = unplanned;
+  const spec = specToLaunch(state, slot);
+  const provisioning = planAttempt(unplanned, spec, () => poolFacts(state, unplanned, spec, step), onDemandRequested);
+  const call = dueCall(provisioning, spec, step, onDemandRequested);
+  // The previous call still waits for its response.
+  if (call === null) return;
+  if (call.op === 'launch') state.counters.launchesRequested++;
+  if (call.op === 'launch' && spec.launch.trial !== undefined) {
+    state.release.trialGeneration = provisioning.slotLaunch.generation;
+    state.release.trialRevision = wantedRevision(spec);
+  }
+  state.provisionings.set(slot, markSent(provisioning, call));
+  // A call of an earlier provisioning for this slot may still be pending. Its response must not reach this one.
+  const purpose = `slot ${slot}`;
+  abandonCalls(state, purpose);
+  sendCall(
+    state,
+    purpose,
+    call,
+    (node, outcome, later) => applyResponse(node, slot, tagOutcome(call, outcome), later),
+    step,
+  );
+}
+
+/** Only a rolling update launches a version that has not proved itself. All other launches use the last that worked. */
+function specToLaunch(state: ReadonlyState, slot: number): Spec {
+  const { spec, release, update, leaving, identity } = state;
+  const isUpdate = slot === identity.slotLaunch.slot && leaving === null && update?.isHalted === false;
+  return isUpdate && !repairsBesideTrial(state) ? newestSpec(spec, release.record) : provenSpec(spec, release.record);
+}
+
+/** True if this node or a live peer reports that a task would miss its deadline on spot capacity. */
+export const isOnDemandRequested = (state: ReadonlyState): boolean =>
+  state.onDemandRequested ||
+  liveMembers(state.gossip).some(({ id, meta }) => meta.onDemandRequested && id !== state.identity.id);
+
+/** Passes a response to the slot's provisioning, and reacts to what that changed. */
+function applyResponse(
+  state: Writable<'provisionings' | 'update' | 'launchDenied' | 'counters' | 'calls' | GossipFields>,
+  slot: number,
+  response: TaggedOutcome,
+  step: Step,
+): void {
+  const previous = state.provisionings.get(slot);
+  // The provisioning was dropped or replaced while the call was pending.
+  if (previous === undefined || !previous.isCallOpen) return;
+  const watchedNodes =
+    previous.stage === 'watch' && response.op === 'findNodes' && response.outcome.ok ? response.outcome.value : [];
+  joinUnknownNodes(state, watchedNodes, step);
+  const next = handleResponse(previous, response, state.spec, step);
+  const isOwnSlot = slot === state.identity.slotLaunch.slot;
+  // The protocol gives up on a node that has booted but that gossip does not reach. If that node is this node's
+  // replacement, keep watching it. Otherwise this node would start another provisioning in the next step.
+  const keepsWatching =
+    isOwnSlot && previous.kind === 'required' && previous.stage === 'watch' && next.stage === 'over';
+  state.provisionings.set(
+    slot,
+    keepsWatching ? { ...previous, isCallOpen: false, dueMs: after(step.nowMs, WATCH_INTERVAL_MS) } : next,
+  );
+  if (needsFallbackLaunch(previous, next)) sendAndForget(state, { op: 'requestNode', slot }, step);
+  reportEvent(state, previous, next, step);
+  if (next.event === 'ended' && isOwnSlot && state.leaving === null && !wasReclaimed(previous, watchedNodes)) {
+    countLostReplacement(state, previous, watchedNodes, step);
+  }
+}
+
+/**
+ * True if EC2 denied the last launch, and this node has finished releasing its claim. The node then asks a fallback
+ * function to launch the node. It also retries its own launch after a pause.
+ */
+function needsFallbackLaunch(previous: Provisioning, next: Provisioning): boolean {
+  const hasEndedAttempt = (previous.stage === 'launch' || previous.stage === 'release') && next.stage !== 'release';
+  return hasEndedAttempt && next.lastError !== null && isDenied(next.lastError);
+}
+
+/** Logs, counts, and records the event that a response caused, if it caused one. */
+function reportEvent(
+  state: Writable<'launchDenied' | 'counters' | 'calls'>,
+  previous: Provisioning,
+  { event, launched, lastError, slotLaunch }: Provisioning,
+  step: Step,
+): void {
+  if (event === null) return;
+  const hasLaunched = event === 'launched';
+  if (hasLaunched) state.counters.replacementsLaunched++;
+  // In any other stage, the provisioning has only found a node that some caller launched.
+  if (previous.stage === 'launch') {
+    trackLaunchDenial(state, hasLaunched ? null : lastError, step);
+    if (hasLaunched && launched !== null) writeLaunchRecord(state, slotLaunch, launched.instanceId, step);
+  }
+  step.log(hasLaunched || event === 'widened' ? 'info' : 'warn', `provisioning-${event}`, {
+    slotLabel: slotLabel(previous.slotLaunch),
+    attempt: previous.slotLaunch.attempt,
+    instance: launched?.instanceId ?? null,
+    error: lastError?.code ?? null,
+    message: lastError?.message ?? null,
+  });
+}
+
+function writeLaunchRecord(state: Writable<'calls'>, slotLaunch: SlotLaunch, instanceId: string, step: Step): void {
+  const { id } = state.identity;
+  const by = slotLaunch.slot === state.identity.slotLaunch.slot ? 'agent' : 'peer';
+  const record = { format: 1, slotLaunch, instanceId, by, launchedBy: id, atMs: step.wallMs } as const;
+  sendAndForget(state, launchRecordCall(state.spec.bucket, record), step);
+}
+
+/** True if the launched node ended because of a spot interruption, which says nothing about its version. */
+function wasReclaimed({ launched }: Provisioning, nodes: readonly NodeView[]): boolean {
+  const node = nodes.find(({ instanceId }) => instanceId === launched?.instanceId);
+  return node?.endReason?.startsWith('Server.Spot') === true;
+}
+
+/** Halts a rolling update whose replacements do not boot. */
+function countLostReplacement(
+  state: Writable<'update' | 'provisionings'>,
+  { launched }: Provisioning,
+  nodes: readonly NodeView[],
+  step: Step,
+): void {
+  // The replacement may have had another purpose, such as a repair.
+  if (state.update === null || state.update.isHalted) return;
+  // A node from before this update, such as a standby node, says nothing about the new version.
+  if (launched !== null && launched.atMs < state.update.startedMs) return;
+  const isOverdue = launched !== null && step.nowMs - launched.atMs > state.spec.policy.bootTimeoutMs;
+  const lostReplacements = state.update.lostReplacements + 1;
+  const zone = nodes.find(({ instanceId }) => instanceId === launched?.instanceId)?.zone;
+  const failedZone = hasOtherZoneToTry(state) ? zone : undefined;
+  if ((isOverdue && failedZone === undefined) || lostReplacements >= MAX_LOST_REPLACEMENTS) {
+    haltUpdate(state, { lost: lostReplacements }, step);
+  } else {
+    state.update = { ...state.update, lostReplacements, ...(failedZone && { failedZone }) };
+  }
+}
+
+/** Halts this node's rolling update until the spec changes, or until another node proves the version. */
+export function haltUpdate(state: Writable<'update' | 'provisionings'>, logFields: LogFields, step: Step): void {
+  if (!mustExist(state.update, 'Only an update that has started is halted.')) return;
+  state.update = { ...state.update, isHalted: true, specVersion: state.spec.version, deadlineMs: NEVER };
+  state.provisionings.delete(state.identity.slotLaunch.slot);
+  step.log('error', 'update-halted', { to: state.update.targetRevision, ...logFields });
+}

@@ -1,0 +1,110 @@
+/**
+ * This node's part in the choice of zones. It supplies the facts for its launches (slots/pools.ts), and it decides when
+ * the node leaves a zone that an operator avoids.
+ */
+import { liveMembers, members } from '../../gossip/gossip.js';
+import { isLive, type Member } from '../../gossip/member.js';
+import { releaseState } from '../../release/record.js';
+import { provenSpec } from '../../release/versions.js';
+import { findFailedZones, placedNodes, RECLAIMED_POOL_MS } from '../../slots/pool-facts.js';
+import { type PlacedNode, type PoolFacts, zonesOf } from '../../slots/pools.js';
+import type { Provisioning } from '../../slots/provisioning-state.js';
+import { isCurrent } from '../../spec/revision.js';
+import { type Spec, slotsOf } from '../../spec/spec.js';
+import type { Context } from '../../time.js';
+import type { ReadonlyState } from '../access.js';
+import { othersInSlot } from '../peers/membership.js';
+
+/** Combines gossip, which is faster, with the nodes that EC2 listed for this launch, which include booting ones. */
+export function poolFacts(state: ReadonlyState, { slot, listed }: Provisioning, spec: Spec, ctx: Context): PoolFacts {
+  const known = members(state.gossip);
+  const ids = new Set(known.map(({ id }) => id));
+  // A member that gossip has lost may have been reclaimed without a notice, which only EC2 knows.
+  const fromEc2 = placedNodes(listed, ctx.wallMs).filter(({ status }) => status === 'reclaimed');
+  const unknown = listed.filter(({ instanceId }) => !ids.has(instanceId));
+  const nodes = [
+    ...known.map((member) => placeMember(state, member, ctx)),
+    ...placedNodes(unknown, ctx.wallMs).filter(({ status }) => status !== 'reclaimed'),
+    ...fromEc2,
+  ];
+  const failedZones = findFailedZones(listed, spec, ctx.wallMs);
+  if (slot !== state.identity.slotLaunch.slot) return { nodes, failedZones, purpose: 'fill' };
+  if (state.repair.isReplacing || isStoppedUnhealthy(state)) failedZones.push(state.identity.zone);
+  // The reconciler stops a replacement that does not become healthy.
+  const { generation } = state.identity.slotLaunch;
+  for (const { meta } of known) {
+    const isSuccessor = meta.slotLaunch.slot === slot && meta.slotLaunch.generation > generation;
+    if (isSuccessor && meta.leaving?.cause === 'stop') failedZones.push(meta.zone);
+  }
+  if (state.leaving === null && state.update?.isHalted === false) {
+    // A replacement that has failed drains as surplus. Gossip shows that sooner than the release record.
+    const failed = known.filter(
+      ({ meta }) =>
+        meta.slotLaunch.slot === slot && meta.leaving?.cause === 'surplus' && isCurrent(meta.revision, state.spec),
+    );
+    failedZones.push(...zonesFailedInUpdate(state), ...failed.map(({ meta }) => meta.zone));
+  }
+  return { nodes, failedZones, purpose: 'stay' };
+}
+
+/** True if this node was already unhealthy when it was told to stop. */
+const isStoppedUnhealthy = ({ leaving, drain, unhealthySinceMs }: ReadonlyState): boolean =>
+  leaving?.cause === 'stop' && drain !== null && unhealthySinceMs !== null && unhealthySinceMs < drain.startedMs;
+
+/**
+ * True if this node was stopped while it was unhealthy, and the node that it was to replace still works. Its own
+ * replacement would end that node for nothing. Whoever wanted the move tries again.
+ */
+export const isFailedMove = (state: ReadonlyState): boolean =>
+  isStoppedUnhealthy(state) &&
+  othersInSlot(state).some(
+    ({ status, meta }) =>
+      status === 'alive' &&
+      meta.slotLaunch.generation < state.identity.slotLaunch.generation &&
+      meta.leaving === null &&
+      meta.workload === 'healthy',
+  );
+
+function placeMember(state: ReadonlyState, member: Member, { wallMs }: Context): PlacedNode {
+  const { slotLaunch, zone, instanceType, lifecycle, standby } = member.meta;
+  const isSelf = member.id === state.identity.id;
+  // This node's own record is published only at the end of the step.
+  const leaving = isSelf ? state.leaving : member.meta.leaving;
+  const isAtRisk = isSelf ? state.interruption.risk?.cause === 'rebalance' : isLive(member) && standby === 'keep';
+  const isInterrupted = leaving?.cause === 'interruption' && wallMs - leaving.deadlineMs < RECLAIMED_POOL_MS;
+  // A function can stop this node for a notice that it has not seen yet. Within a zone, another pool costs nothing.
+  const hasOtherPool = state.spec.launch.pools.some((pool) => pool.zone === zone && pool.instanceType !== instanceType);
+  const mayBeInterrupted = isSelf && leaving?.cause === 'stop' && hasOtherPool;
+  const isReclaimed = lifecycle === 'spot' && (isAtRisk || isInterrupted || mayBeInterrupted);
+  const status = isReclaimed ? 'reclaimed' : isLive(member) && leaving === null ? 'staying' : 'gone';
+  return { slot: slotLaunch.slot, generation: slotLaunch.generation, zone, instanceType, lifecycle, status };
+}
+
+/** The zones in which the spec's version has had a node that did not become healthy, as far as this node knows. */
+function zonesFailedInUpdate({ update, release, spec }: ReadonlyState): string[] {
+  const recorded = releaseState(spec, release.record);
+  const first = recorded.state === 'proven' ? undefined : recorded.trial?.firstFailure;
+  return [first?.zone, update?.failedZone].flatMap((zone) => zone ?? []);
+}
+
+/** The zones in which new nodes may start. */
+export const usableZones = ({ spec, release }: ReadonlyState): string[] =>
+  zonesOf(provenSpec(spec, release.record).launch.pools);
+
+/** True if a node of the spec's version has failed for the first time, so that its zone may be the cause. */
+export const hasOtherZoneToTry = (state: ReadonlyState): boolean =>
+  zonesFailedInUpdate(state).length === 0 && usableZones(state).length > 1;
+
+/** True if an operator avoids this node's zone, and another zone remains. */
+export const isInAvoidedZone = (state: ReadonlyState, zone = state.identity.zone): boolean =>
+  state.release.record?.avoidedZones?.includes(zone) === true && !usableZones(state).includes(zone);
+
+/** Nodes leave avoided zones one at a time, in the order of their slots. */
+export function isNextToLeaveZone(state: ReadonlyState): boolean {
+  const { slot } = state.identity.slotLaunch;
+  const slots = slotsOf(state.spec);
+  if (!isInAvoidedZone(state) || !slots.has(slot)) return false;
+  return !liveMembers(state.gossip).some(
+    ({ meta }) => meta.slotLaunch.slot < slot && slots.has(meta.slotLaunch.slot) && isInAvoidedZone(state, meta.zone),
+  );
+}

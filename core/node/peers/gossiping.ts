@@ -1,0 +1,174 @@
+/**
+ * Connects the node with the gossip protocol (core/gossip). It passes events to the protocol, tells the other parts of
+ * the node about changed members, and publishes this node's own record.
+ */
+import type { NodeView } from '../../cloud.js';
+import { isName } from '../../gossip/bytes.js';
+import { type GossipEvent, member, stepGossip } from '../../gossip/gossip.js';
+import { type Address, CACHED_DATA_LENGTH, MAX_CACHED_DATA, MAX_PROVISIONING, type Meta } from '../../gossip/member.js';
+import { slotLabel } from '../../slots/slot-generation.js';
+import { after } from '../../time.js';
+import type { ReadonlyState, Writable } from '../access.js';
+import { trackPeakFreeMemory } from '../drain/safety.js';
+import { reportedHealth } from '../health/workload-health.js';
+import type { Publication } from '../port.js';
+import { handleSpecVersion } from '../release/spec-watch.js';
+import { ownReplicaReport } from '../replicas/reported-replicas.js';
+import { trackSpotLoss } from '../scaling/scaling.js';
+import { handleSizeRevision } from '../scaling/size-record.js';
+import type { Resources } from '../state.js';
+import type { Step } from '../step.js';
+
+/** Free memory is published in multiples of this size, so that small changes cause no updates. */
+const MEMORY_GRANULARITY_MIB = 64;
+/**
+ * The minimum time between two updates of free memory or cached data. New tasks and on-demand requests are published
+ * at once.
+ */
+const RESOURCES_INTERVAL_MS = 2_000;
+
+/** The fields that a gossip event can change: the protocol's own state, and what the node derives from the members. */
+export type GossipFields =
+  | 'gossip'
+  | 'membersChanged'
+  | 'replicas'
+  | 'peakFreeMemory'
+  | 'newestSpec'
+  | 'specDueMs'
+  | 'scaling';
+
+/** The fields that publishing this node's record changes. */
+export type PublishFields = 'meta' | 'resources' | GossipFields;
+
+/** Passes an event to the gossip protocol. Its network effects go to the host, and member changes are applied here. */
+export function gossip(state: Writable<GossipFields>, event: GossipEvent, step: Step): void {
+  for (const effect of stepGossip(state.gossip, event, step)) {
+    if (effect.type !== 'member') {
+      step.emit(effect);
+      continue;
+    }
+    state.membersChanged = true;
+    state.replicas.isLayoutStale = true;
+    const { member, change } = effect;
+    const isGone = change === 'died' || change === 'left';
+    trackPeakFreeMemory(state, member, isGone);
+    handleSpecVersion(state, member.meta.specVersion, step);
+    if (isGone) trackSpotLoss(state, member, step);
+    handleSizeRevision(state, member.meta.sizeRevision, step);
+    if (change === 'updated') continue;
+    const level = change === 'died' || change === 'suspected' ? 'warn' : 'info';
+    step.log(level, `member-${change}`, { member: member.id, slotLabel: slotLabel(member.meta.slotLaunch) });
+  }
+}
+
+/** The gossip addresses of instances that EC2 lists. */
+export function seedAddresses(nodes: readonly NodeView[], port: number): Address[] {
+  return nodes.flatMap(({ privateIp }) => (privateIp === null ? [] : [{ host: privateIp, port }]));
+}
+
+/**
+ * Contacts running instances that EC2 lists but gossip does not know. Such an instance is a new node that found no
+ * peers, or belongs to the other half of the cluster after a long partition.
+ */
+export function joinUnknownNodes(state: Writable<GossipFields>, nodes: readonly NodeView[], step: Step): void {
+  const unknown = nodes.filter(
+    (node) => node.state === 'running' && member(state.gossip, node.instanceId) === undefined,
+  );
+  const seeds = seedAddresses(unknown, state.spec.gossip.port);
+  if (seeds.length > 0) gossip(state, { type: 'join', seeds }, step);
+}
+
+/**
+ * Records what the host reports about this node's tasks and resources. {@link publishMeta} passes it on to the peers.
+ */
+export function handlePublication(
+  state: Writable<'resources' | 'newestTaskAt' | 'onDemandRequested' | 'tasks' | 'immovableTasks'>,
+  report: Publication,
+  step: Step,
+): void {
+  const current: Resources = {
+    freeMemoryMiB: roundMemory(report.freeMemoryMiB),
+    freeGpuMemoryMiB: roundMemory(report.freeGpuMemoryMiB),
+    cachedData: [...new Set(report.cachedData)]
+      .filter((digest) => isName(digest, CACHED_DATA_LENGTH))
+      .slice(0, MAX_CACHED_DATA),
+  };
+  const hasNewerTask = Number.isSafeInteger(report.work) && report.work > state.newestTaskAt;
+  const isUrgent = hasNewerTask || report.onDemandRequested !== state.onDemandRequested;
+  if (hasNewerTask) state.newestTaskAt = report.work;
+  state.onDemandRequested = report.onDemandRequested;
+  state.tasks = report.tasks ?? null;
+  state.immovableTasks = report.immovableTasks ?? 0;
+  const nextPublishMs = isUrgent ? step.nowMs : state.resources.nextPublishMs;
+  state.resources = { ...state.resources, current, nextPublishMs };
+}
+
+/** Rounds down, so that a node never publishes more memory than it has. */
+const roundMemory = (sizeMiB: number): number =>
+  Number.isFinite(sizeMiB) ? Math.max(0, Math.floor(sizeMiB / MEMORY_GRANULARITY_MIB) * MEMORY_GRANULARITY_MIB) : 0;
+
+/** Publishes this node's gossip record if it has changed. */
+export function publishMeta(state: Writable<PublishFields>, step: Step): void {
+  const { published, current, nextPublishMs } = state.resources;
+  if (!isSameResources(published, current) && !step.scheduleIfFuture(nextPublishMs)) {
+    state.resources = { published: current, current, nextPublishMs: after(step.nowMs, RESOURCES_INTERVAL_MS) };
+  }
+  const meta = buildMeta(state);
+  if (isSameMeta(meta, state.meta)) return;
+  state.meta = meta;
+  state.membersChanged = true;
+  state.replicas.isLayoutStale = true;
+  gossip(state, { type: 'meta', meta }, step);
+}
+
+/** Builds this node's gossip record. It must not read `meta` or `gossip`, because `createNode` sets them afterwards. */
+export function buildMeta(state: ReadonlyState): Meta {
+  const { identity } = state;
+  return {
+    slotLaunch: identity.slotLaunch,
+    zone: identity.zone,
+    instanceType: identity.instanceType,
+    lifecycle: identity.lifecycle,
+    ...state.resources.published,
+    newestTaskAt: state.newestTaskAt,
+    onDemandRequested: state.onDemandRequested,
+    workload: reportedHealth(state),
+    ...ownReplicaReport(state),
+    specVersion: state.spec.version,
+    sizeRevision: state.scaling.record?.revision ?? 0,
+    revision: state.revision,
+    standby: state.standby,
+    provisioning: [...state.provisionings.values()]
+      .filter(({ stage }) => stage !== 'over')
+      .map(({ slotLaunch }) => slotLaunch)
+      .slice(0, MAX_PROVISIONING),
+    leaving: state.leaving,
+  };
+}
+
+/** Compares two records of the same node, and skips the fields that never change. */
+function isSameMeta(a: Meta, b: Meta): boolean {
+  return (
+    a.workload === b.workload &&
+    a.runningReplicas === b.runningReplicas &&
+    a.healthyReplicas === b.healthyReplicas &&
+    a.replicaMemoryMiB === b.replicaMemoryMiB &&
+    a.replicaGpuMemoryMiB === b.replicaGpuMemoryMiB &&
+    a.specVersion === b.specVersion &&
+    a.revision === b.revision &&
+    a.sizeRevision === b.sizeRevision &&
+    a.standby === b.standby &&
+    a.leaving === b.leaving &&
+    a.newestTaskAt === b.newestTaskAt &&
+    a.onDemandRequested === b.onDemandRequested &&
+    isSameResources(a, b) &&
+    a.provisioning.length === b.provisioning.length &&
+    a.provisioning.every((slotLaunch, i) => slotLaunch === b.provisioning[i])
+  );
+}
+
+const isSameResources = (a: Resources, b: Resources): boolean =>
+  a.freeMemoryMiB === b.freeMemoryMiB &&
+  a.freeGpuMemoryMiB === b.freeGpuMemoryMiB &&
+  a.cachedData.length === b.cachedData.length &&
+  a.cachedData.every((digest, i) => digest === b.cachedData[i]);

@@ -1,0 +1,47 @@
+import type { ReleaseRecord } from '../../release/record.js';
+import type { MonoMs } from '../../time.js';
+import { LONG_AGO } from '../step.js';
+
+/** This node's part in proving a new version: see release.ts. */
+export class ReleaseProgress {
+  /** The last valid release record that this node read or wrote, or null if there is none. */
+  record: ReleaseRecord | null;
+  /** What the last call found in S3, or null if the record must be read before the next write. */
+  stored: {
+    readonly etag: string | null;
+    /** True if the object is missing or unreadable. */
+    readonly isLost: boolean;
+  } | null = null;
+  /** When a periodic read of the record was last due. */
+  lastPollMs = LONG_AGO;
+  /** The version of the spec when the record was last read. `synkti avoid-zone` announces its change with a new one. */
+  readAtSpecVersion: number;
+  /** When the next call may be sent after one has failed. */
+  retryMs = LONG_AGO;
+  /** True once the node needs no trial, or has passed it. From then on, it always reports its real health. */
+  isAdmitted = false;
+  /** True while the node reports `starting` to its peers, because its version has not proved itself. */
+  isOnTrial = false;
+  /** When both the agent's and the load balancer's checks began to pass, or null if one fails or no proof is needed. */
+  passingSinceMs: MonoMs | null = null;
+  /** When this node found that it runs the spec's version without a proof, or null if that is not the case. */
+  unprovenSinceMs: MonoMs | null = null;
+  /** The newest generation that this node launched to try a version, or 0 if it launched none. */
+  trialGeneration = 0;
+  /** The revision that this generation was to try. */
+  trialRevision = '';
+  /** The end of a failing workload's log, which goes into the release record, or null if none was requested. */
+  output: LogTail | null = null;
+
+  constructor(record: ReleaseRecord | null, specVersion: number) {
+    this.readAtSpecVersion = specVersion;
+    this.record = record;
+  }
+}
+
+interface LogTail {
+  readonly workload: string;
+  readonly requestedMs: MonoMs;
+  /** The last lines of the log, or null until the host has sent them. */
+  readonly lines: readonly string[] | null;
+}

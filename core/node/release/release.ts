@@ -1,0 +1,204 @@
+/**
+ * Makes a new version prove itself before it spreads. A version is proven when one node that runs it has passed the
+ * agent's and the load balancer's health checks for `provingMs` without a break. That node writes the version to the
+ * release record (release/record.ts). If the version fails, the node writes the reason instead (trial.ts).
+ *
+ * Until then, the node is on trial. It reports `starting` to its peers, so no node drains for it, whichever release of
+ * Synkti the peers run. All other launches use the last version that worked (release/versions.ts). The nodes of a first
+ * deployment are not on trial, because there is nothing to protect.
+ *
+ * While the spec's version is unproven, all nodes poll the record. Afterwards only one node does, and it writes the
+ * record again if it is lost. Each node also reads it once for each version of the spec.
+ */
+import type { Outcome } from '../../cloud.js';
+import { liveMembers } from '../../gossip/gossip.js';
+import {
+  EMPTY_RECORD,
+  isProofOf,
+  type ProvenVersion,
+  type ReleaseRecord,
+  releaseIn,
+  releaseState,
+  releaseText,
+} from '../../release/record.js';
+import { hasWorked, subnetsOf } from '../../release/versions.js';
+import { isCurrent, isDisplaced, storedWorkloads } from '../../spec/revision.js';
+import { after } from '../../time.js';
+import type { ReadonlyState, Writable } from '../access.js';
+import { isCallPending, sendCall } from '../calls.js';
+import { findUnconfirmedTarget, pollTargetHealth } from '../health/target-health.js';
+import { workloadHealth } from '../health/workload-health.js';
+import { isPoller, othersInSlot } from '../peers/membership.js';
+import { areReplicasCurrent, requestedReplicas } from '../replicas/replica-layout.js';
+import type { Step } from '../step.js';
+import { trialToReport } from './trial.js';
+
+/** Follows this node's trial, and keeps the release record up to date. */
+export function reconcileRelease(state: Writable<'release' | 'targets' | 'calls'>, step: Step): void {
+  const { release, spec } = state;
+  // A candidate is a node that could prove the spec's version.
+  const isCandidate = releaseState(spec, release.record).state !== 'proven' && isCurrent(state.revision, spec);
+  release.unprovenSinceMs = isCandidate ? (release.unprovenSinceMs ?? step.nowMs) : null;
+  const hasPassed = trackHealthChecks(state, isCandidate || release.isOnTrial, step);
+  // Replicas run on a few nodes only, so the proof also waits until each of them has run with this version.
+  const hasProof = hasPassed && isCandidate && areReplicasCurrent(state);
+  // A node with a proof stays on trial until the proof is stored. Without one, passing is enough.
+  updateAdmission(state, hasPassed && !hasProof, step);
+
+  if (state.phase === 'checking' || isCallPending(state, 'release') || step.scheduleIfFuture(release.retryMs)) return;
+  const record = recordToWrite(state, hasProof, step);
+  // A conditional write needs the ETag from a read.
+  if (record !== null && release.stored !== null) writeRecord(state, record, release.stored.etag, step);
+  else if (record !== null || takePollTurn(state, step) || release.readAtSpecVersion < spec.version)
+    readRecord(state, step);
+}
+
+/** Returns true if the node is proving its version, and has passed all health checks for `provingMs`. */
+function trackHealthChecks(state: Writable<'release' | 'targets' | 'calls'>, isProving: boolean, step: Step): boolean {
+  const { release } = state;
+  const isServing = state.phase === 'serving';
+  if (isServing) pollTargetHealth(state, isProving, step);
+  if (!isServing || !isProving || workloadHealth(state) !== 'healthy' || findUnconfirmedTarget(state) !== undefined) {
+    release.passingSinceMs = null;
+    return false;
+  }
+  release.passingSinceMs ??= step.nowMs;
+  return !step.scheduleIfFuture(after(release.passingSinceMs, state.timings.provingMs)) && !hasRecentExits(state);
+}
+
+/** The host resets the count of exits once a program has run steadily. */
+const hasRecentExits = ({ workloads }: ReadonlyState): boolean =>
+  [...workloads.values()].some(({ status }) => (status.exits ?? 0) > 0);
+
+/**
+ * Decides whether the node is on trial. It is if there is another version to protect, and its own is not trusted yet.
+ * @param hasPassedWithoutProof the node has been healthy for long enough, but cannot record that as a proof
+ */
+function updateAdmission(state: Writable<'release'>, hasPassedWithoutProof: boolean, step: Step): void {
+  const { release, spec, revision, identity } = state;
+  if (release.isAdmitted) return;
+  // After a rollback, the node that tried other instance types or subnets has a version that worked only elsewhere.
+  const hasTriedPool = identity.trial != null && isDisplaced(revision);
+  const isTrusted = hasPassedWithoutProof || (!hasTriedPool && hasWorked(revision, spec, release.record));
+  const isOnTrial =
+    !isTrusted &&
+    (release.isOnTrial || release.record?.proven != null || identity.trial != null || hasOutdatedPeers(state));
+  if (isOnTrial !== release.isOnTrial) step.log('info', isOnTrial ? 'trial-started' : 'trial-passed', { revision });
+  release.isOnTrial = isOnTrial;
+  release.isAdmitted = isTrusted || (!isOnTrial && workloadHealth(state) === 'healthy');
+}
+
+/** True if this node runs the spec's version, and a live peer does not. */
+const hasOutdatedPeers = ({ revision, spec, gossip }: ReadonlyState): boolean =>
+  isCurrent(revision, spec) && liveMembers(gossip).some(({ meta }) => !isCurrent(meta.revision, spec));
+
+/** The record that this node should write now, or null if it has nothing to add. */
+function recordToWrite(state: Writable<'release'>, hasProof: boolean, step: Step): ReleaseRecord | null {
+  const { record, stored } = state.release;
+  const known = record ?? EMPTY_RECORD;
+  // Forget the proven version if the cluster must not return to it later: when it will restart from zero, or when
+  // agents of release 0.2.0 take it over.
+  if (state.spec.desired === 0 || isSupersededWithoutProof(state)) {
+    return known.proven === null ? null : { ...known, ...EMPTY_RECORD };
+  }
+  if (hasProof) return { ...known, proven: describeOwnVersion(state, step), previous: known.proven, trial: null };
+  const trial = state.phase === 'serving' ? trialToReport(state, step) : null;
+  if (trial !== null) return { ...known, trial };
+  return stored?.isLost === true ? record : null;
+}
+
+/** True if a node of the newest version has taken over this slot without a proof, which only older agents do. */
+function isSupersededWithoutProof(state: ReadonlyState): boolean {
+  const { spec, leaving, release } = state;
+  if (leaving?.cause !== 'superseded' || requestedReplicas(spec).length > 0) return false;
+  if (release.record?.proven == null || isProofOf(spec, release.record.proven)) return false;
+  return othersInSlot(state).some(({ meta }) => meta.workload === 'healthy' && isCurrent(meta.revision, spec));
+}
+
+function describeOwnVersion({ revision, spec, identity }: ReadonlyState, step: Step): ProvenVersion {
+  const { templateId, templateVersion, templateDigest = null, pools } = spec.launch;
+  const { instanceType, subnetId } = identity;
+  // A node with an earlier machine image can stand for the spec's template: see release/drift.ts.
+  const hasTemplate = (identity.templateDigest ?? null) === templateDigest;
+  return {
+    revision,
+    templateId,
+    // The identity has version 0 if the instance's launch tag is missing.
+    templateVersion: (hasTemplate && identity.templateVersion) || templateVersion,
+    templateDigest,
+    instanceTypes: [...new Set(pools.map((pool) => pool.instanceType))],
+    subnets: subnetsOf(pools),
+    ...(subnetId == null ? {} : { pool: { instanceType, subnetId } }),
+    workloads: storedWorkloads(spec),
+    instanceId: identity.id,
+    atMs: step.wallMs,
+  };
+}
+
+/** If the polling interval has passed, starts the next one, and returns whether this node should read the record. */
+function takePollTurn(state: Writable<'release'>, step: Step): boolean {
+  const { release, timings, spec } = state;
+  const verdict = releaseState(spec, release.record).state;
+  const intervalMs = verdict === 'pending' ? timings.recheckMs : timings.specPollMs;
+  if (step.scheduleIfFuture(after(release.lastPollMs, intervalMs))) return false;
+  release.lastPollMs = step.nowMs;
+  step.wakeIn(intervalMs);
+  return verdict !== 'proven' || isPoller(state);
+}
+
+function readRecord(state: Writable<'calls'>, step: Step): void {
+  const { bucket, version } = state.spec;
+  const call = { op: 'readRelease', bucket } as const;
+  sendCall(state, 'release', call, (node, outcome, later) => handleRead(node, version, outcome, later), step);
+}
+
+function handleRead(
+  state: Writable<'release' | 'update'>,
+  specVersion: number,
+  outcome: Outcome<'readRelease'>,
+  step: Step,
+): void {
+  const { release } = state;
+  if (!outcome.ok) {
+    release.retryMs = step.wakeIn(state.timings.proofPollMs);
+    return;
+  }
+  release.readAtSpecVersion = specVersion;
+  const record = releaseIn(outcome.value);
+  release.stored = { etag: outcome.value?.etag ?? null, isLost: record === null };
+  if (record !== null) adoptRecord(state, record, step);
+  else if (release.record !== null) step.log('warn', 'release-record-lost', {});
+}
+
+function writeRecord(state: Writable<'calls'>, record: ReleaseRecord, etag: string | null, step: Step): void {
+  const call = { op: 'writeRelease', bucket: state.spec.bucket, body: releaseText(record), etag } as const;
+  sendCall(state, 'release', call, (node, outcome, later) => handleWrite(node, record, outcome, later), step);
+}
+
+function handleWrite(
+  state: Writable<'release' | 'update'>,
+  record: ReleaseRecord,
+  outcome: Outcome<'writeRelease'>,
+  step: Step,
+): void {
+  const { release } = state;
+  // After a conflict or a lost response, the node reads the record before it decides again.
+  release.stored = outcome.ok ? { etag: outcome.value.etag, isLost: false } : null;
+  if (outcome.ok) adoptRecord(state, record, step);
+  else if (outcome.error.kind !== 'conflict') release.retryMs = step.wakeIn(state.timings.proofPollMs);
+}
+
+function adoptRecord(state: Writable<'release' | 'update'>, record: ReleaseRecord, step: Step): void {
+  const previous = releaseState(state.spec, state.release.record);
+  const current = releaseState(state.spec, record);
+  state.release.record = record;
+  if (current.state === previous.state) return;
+  if (current.state === 'failed') {
+    const { revision, reason, check, instanceId } = current.trial;
+    step.log('error', 'version-failed', { revision, reason, check, instance: instanceId });
+  } else if (current.state === 'proven') {
+    step.log('info', 'version-proven', { revision: current.version.revision, instance: current.version.instanceId });
+    // If this node had halted its update, another node has now shown that the version works after all.
+    if (state.update?.isHalted) state.update = null;
+  }
+}

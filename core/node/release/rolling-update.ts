@@ -1,0 +1,215 @@
+/**
+ * Replaces outdated nodes one slot at a time, without ever reducing the number of serving nodes. When every slot
+ * serves, the outdated node in the lowest slot launches its replacement. Once that is healthy, the old node drains as
+ * `superseded` (interruption.ts), and the next slot follows. Unhealthy nodes go first, so that an update can repair
+ * them. Each node runs the safety check before it starts its part.
+ *
+ * The first replacement counts as healthy only when its version has proved itself: see release.ts. If the version
+ * fails, or a replacement does not become healthy in time, the replacement drains, and the update halts until the spec
+ * changes again. A zone can be the cause too, so the first such replacement is followed by one in another zone.
+ */
+
+import { liveMembers } from '../../gossip/gossip.js';
+import type { Meta } from '../../gossip/member.js';
+import { formerVersion, releaseState } from '../../release/record.js';
+import { isCurrent, isDisplaced, wantedRevision } from '../../spec/revision.js';
+import { slotsOf } from '../../spec/spec.js';
+import { countText } from '../../text/format.js';
+import { after, NEVER } from '../../time.js';
+import type { ReadonlyState, Writable } from '../access.js';
+import type { RollingUpdate } from '../drain/disruption-state.js';
+import { type LeaveFields, leave } from '../drain/draining.js';
+import { replacementSettledMs } from '../drain/interruption.js';
+import { blockDisruption, isDisruptionAllowed } from '../drain/safety.js';
+import { haltUpdate, provision } from '../launch/provisioning.js';
+import { hasOtherZoneToTry } from '../launch/zones.js';
+import { everySlotServes, findReplacement, nextLaunchInOwnSlot, othersInSlot } from '../peers/membership.js';
+import { requestedReplicas } from '../replicas/replica-layout.js';
+import type { Step } from '../step.js';
+
+/** Carries out this node's part in a rolling update, if the node is outdated. */
+export function reconcileUpdate(
+  state: Writable<'update' | 'unhealthySinceMs' | 'blockedDisruption' | LeaveFields>,
+  step: Step,
+): void {
+  if (state.meta.workload === 'healthy') state.unhealthySinceMs = null;
+  else state.unhealthySinceMs ??= step.nowMs;
+  if (isCurrent(state.revision, state.spec)) {
+    state.update = null;
+    if (makesWayForSecondTrial(state)) leave(state, 'surplus', null, step);
+    return;
+  }
+  // A node that is draining, or whose slot was removed, will be gone without an update.
+  if (state.phase !== 'serving' || !slotsOf(state.spec).has(state.identity.slotLaunch.slot)) return;
+  if (isBroken(state, step) && isOutdatedReplacement(state)) {
+    leave(state, 'surplus', null, step);
+    return;
+  }
+  const release = releaseState(state.spec, state.release.record);
+  const update = currentOrNewUpdate(state, release.state === 'failed', step);
+  if (update === null) return;
+  if (release.state === 'failed') {
+    abandonFailedVersion(state, update, release.trial.reason, step);
+  } else if (update.isHalted) {
+    blockDisruption(state, 'update', 'stopped', haltReason(update), step);
+  } else {
+    superviseReplacement(state, update, release.state === 'pending' && release.former !== null, step);
+  }
+}
+
+/** True if this node has recorded the first failure of its version, and the older node of its slot can try again. */
+function makesWayForSecondTrial(state: ReadonlyState): boolean {
+  if (state.phase !== 'serving' || !state.release.isOnTrial) return false;
+  const release = releaseState(state.spec, state.release.record);
+  const hasFailedFirst = release.state === 'pending' && release.trial?.firstFailure?.instanceId === state.identity.id;
+  return hasFailedFirst && isOutdatedReplacement(state);
+}
+
+/** Returns the update to the spec's revision, and starts it if necessary. Returns null while the node must wait. */
+function currentOrNewUpdate(
+  state: Writable<'update' | 'standby' | 'blockedDisruption'>,
+  hasVersionFailed: boolean,
+  step: Step,
+): RollingUpdate | null {
+  const targetRevision = wantedRevision(state.spec);
+  const specVersion = state.spec.version;
+  // Any newer spec gives a halted update another try.
+  if (state.update?.isHalted && state.update.specVersion < specVersion) state.update = null;
+  if (state.update?.targetRevision === targetRevision) return state.update;
+  if (!isOwnTurn(state, step) || !isDisruptionAllowed(state, 'replace', step)) return null;
+  state.update = {
+    targetRevision,
+    specVersion,
+    startedMs: step.nowMs,
+    replacementId: null,
+    deadlineMs: NEVER,
+    isHalted: false,
+    lostReplacements: 0,
+  };
+  if (!hasVersionFailed) {
+    // If this node has a standby node, that one takes over now, and is updated afterwards.
+    state.standby = 'none';
+    step.log('info', 'update-started', { from: state.meta.revision, to: targetRevision });
+  }
+  return state.update;
+}
+
+function abandonFailedVersion(
+  state: Writable<'update' | 'standby' | 'provisionings' | 'blockedDisruption'>,
+  update: RollingUpdate,
+  reason: string,
+  step: Step,
+): void {
+  const replacement = findReplacement(state);
+  // Releasing the replacement like a standby node makes it drain.
+  if (replacement !== null && isCurrent(replacement.meta.revision, state.spec)) state.standby = 'release';
+  if (!update.isHalted) haltUpdate(state, { reason }, step);
+  blockDisruption(state, 'update', 'stopped', reason, step);
+}
+
+function haltReason({ replacementId, lostReplacements }: RollingUpdate): string {
+  if (replacementId === null) return `${countText(lostReplacements, 'replacement')} ended.`;
+  return `Its replacement ${replacementId} did not become healthy.`;
+}
+
+/** Launches the replacement, and halts the update if the replacement does not become healthy in time. */
+function superviseReplacement(
+  state: Writable<'update' | 'standby' | 'provisionings'>,
+  update: RollingUpdate,
+  isReplacementOnTrial: boolean,
+  step: Step,
+): void {
+  const replacement = findReplacement(state);
+  // The release of a failed replacement would also send the next one away.
+  if (update.failedZone !== undefined && state.standby === 'release') return;
+  // A node on trial also needs time for its proof, and should get to report its own failure first.
+  const timeoutMs = state.spec.policy.bootTimeoutMs + (isReplacementOnTrial ? 2 * state.timings.provingMs : 0);
+  if (replacement === null) {
+    // There is no replacement yet, or it was lost.
+    provision(state, 'required', nextLaunchInOwnSlot(state), step);
+  } else if (replacement.meta.workload === 'healthy') {
+    // Cancel the timeout. A later failure starts a new one, because a restarted agent does not mean a bad version.
+    // Replicas move to the replacement from its first healthy moment on, and it reports `starting` again for them.
+    const awaitsReplicas = update.healthyId !== replacement.id && requestedReplicas(state.spec).length > 0;
+    if (!step.scheduleIfFuture(replacementSettledMs(state)) || awaitsReplicas) {
+      state.update = { ...update, healthyId: replacement.id, deadlineMs: NEVER };
+    }
+  } else if (!isCurrent(replacement.meta.revision, state.spec)) {
+    // The replacement runs an earlier version, and will drain by itself.
+    state.update = { ...update, deadlineMs: NEVER };
+  } else if (update.replacementId !== replacement.id || update.deadlineMs === NEVER) {
+    state.update = { ...update, replacementId: replacement.id, deadlineMs: step.wakeIn(timeoutMs) };
+  } else if (!step.scheduleIfFuture(update.deadlineMs)) {
+    state.standby = 'release';
+    // Only a healthy node can make its replacement drain.
+    const triesAgain = hasOtherZoneToTry(state) && state.meta.workload === 'healthy';
+    if (triesAgain) state.update = { ...update, failedZone: replacement.meta.zone, deadlineMs: NEVER };
+    else haltUpdate(state, { replacementOf: replacement.id, health: replacement.meta.workload }, step);
+  }
+}
+
+/** True if the node has been unhealthy for longer than a restart of the agent or a new target group would explain. */
+const isBroken = ({ unhealthySinceMs, timings }: ReadonlyState, step: Step): boolean =>
+  unhealthySinceMs !== null && !step.scheduleIfFuture(after(unhealthySinceMs, timings.brokenMs));
+
+/**
+ * True if an earlier update launched this node, and the node that it was to replace still serves. This node then makes
+ * way for a replacement with the newest version.
+ */
+function isOutdatedReplacement(state: ReadonlyState): boolean {
+  const { generation } = state.identity.slotLaunch;
+  return othersInSlot(state).some(
+    ({ meta }) =>
+      meta.slotLaunch.generation < generation &&
+      meta.revision !== state.meta.revision &&
+      meta.workload === 'healthy' &&
+      meta.leaving === null,
+  );
+}
+
+/**
+ * True if this node is next in the update. A healthy node also waits until every slot serves, but a broken one does
+ * not.
+ */
+function isOwnTurn(state: Writable<'blockedDisruption'>, step: Step): boolean {
+  const isHealthy = state.meta.workload === 'healthy';
+  if (!isHealthy && !isBroken(state, step)) return false;
+  // This node's slot has lost its older node, and first gets a new one with the version that worked.
+  if (state.release.isOnTrial && state.repair.wantsReplacement) return false;
+  if (mustWaitForPeer(state, isHealthy)) return false;
+  if (!isHealthy || everySlotServes(state, { countsSelf: true })) return true;
+  // The former version may be unable to fill the other slots. A trial takes no node away, so the wait is limited.
+  const { blockedDisruption: blocked, release, spec } = state;
+  const isOverdue =
+    blocked?.type === 'replace' && !step.scheduleIfFuture(after(blocked.sinceMs, spec.policy.bootTimeoutMs));
+  if (isOverdue && formerVersion(spec, release.record) !== null) return true;
+  const reason = 'Not every slot has a healthy node, so no node is replaced.';
+  return blockDisruption(state, 'replace', 'service', reason, step);
+}
+
+/** True if a peer is draining, or if an outdated peer in a lower slot goes first. A broken node skips healthy peers. */
+function mustWaitForPeer(state: ReadonlyState, isHealthy: boolean): boolean {
+  const { slot, generation } = state.identity.slotLaunch;
+  const slots = slotsOf(state.spec);
+  for (const { id, meta } of liveMembers(state.gossip)) {
+    if (id === state.identity.id || !slots.has(meta.slotLaunch.slot)) continue;
+    if (meta.leaving !== null) return true;
+    // A healthy node first takes over from the older node in its slot.
+    const isPredecessor = meta.slotLaunch.slot === slot && meta.slotLaunch.generation < generation;
+    if (isPredecessor && isHealthy) return true;
+    const goesFirst = meta.slotLaunch.slot < slot && (isHealthy || meta.workload !== 'healthy');
+    if (goesFirst && mayBeOutdated(state, meta)) return true;
+  }
+  return false;
+}
+
+/** A peer's revision depends on what it has read, and it can be behind or ahead of this node: see release/drift.ts. */
+function mayBeOutdated(state: ReadonlyState, peer: Meta): boolean {
+  const { spec, release, revision, gossip } = state;
+  if (!isCurrent(peer.revision, spec) || (isDisplaced(revision) && peer.specVersion < spec.version)) return true;
+  // A peer that hands its slot over may already know of a proof, after which this node needs no update.
+  const { slot, generation } = peer.slotLaunch;
+  const isSuccessor = ({ slotLaunch }: Meta): boolean => slotLaunch.slot === slot && slotLaunch.generation > generation;
+  const isUnproven = formerVersion(spec, release.record) !== null;
+  return isUnproven && peer.standby === 'none' && liveMembers(gossip).some(({ meta }) => isSuccessor(meta));
+}

@@ -1,0 +1,118 @@
+/**
+ * Computes which nodes should run which replicas (core/placement), and answers the questions that drains and releases
+ * ask about that layout. replicas.ts acts on it.
+ */
+import { liveMembers } from '../../gossip/gossip.js';
+import type { Member } from '../../gossip/member.js';
+import { placeReplicas, type ReplicaLayout, type ReplicaRequest } from '../../placement/replicas.js';
+import { isCurrent } from '../../spec/revision.js';
+import { type Spec, slotsOf } from '../../spec/spec.js';
+import type { MonoMs } from '../../time.js';
+import type { ReadonlyState } from '../access.js';
+import { isRunning } from '../health/workload-state.js';
+import { healthyReplicaNames, runningReplicaNames, runsEverywhere, workloadNames } from './reported-replicas.js';
+import { isFallbackNode, isWithdrawn, shouldMoveToNewestVersion } from './singletons.js';
+
+/** The spec's workloads that have a number of replicas, with the memory that each replica needs. */
+export function requestedReplicas(spec: Spec): readonly ReplicaRequest[] {
+  return spec.workloads.flatMap((workload) => {
+    if (workload.kind === 'tasks' || workload.replicas === undefined) return [];
+    const { name, replicas, memoryMiB = 0, gpuMemoryMiB = 0 } = workload;
+    return [{ name, replicas, memoryMiB, gpuMemoryMiB }];
+  });
+}
+
+export function computeLayout(state: ReadonlyState, requests: readonly ReplicaRequest[]): ReplicaLayout {
+  const live = liveMembers(state.gossip);
+  const requested = new Set(requests.map(({ name }) => name));
+  const candidates = live.filter((member) => canHostReplicas(member, live, state.spec));
+  const hosts = candidates.map((member) => {
+    const { replicaMemoryMiB: memoryMiB, replicaGpuMemoryMiB: gpuMemoryMiB, revision } = member.meta;
+    const current = isCurrent(revision, state.spec);
+    // The workloads that the member is able to run, and those among them that it runs now and may keep.
+    const takes = workloadNames(state, member).filter((name) => !isWithdrawn(state, name, revision));
+    const holds = runningReplicaNames(state, member).filter(
+      (name) =>
+        requested.has(name) && takes.includes(name) && (current || !shouldMoveToNewestVersion(state, name, candidates)),
+    );
+    const serves = healthyReplicaNames(state, member);
+    return { id: member.id, memoryMiB, gpuMemoryMiB, takes, holds, serves, current };
+  });
+  return placeReplicas(requests, hosts);
+}
+
+/** False for a member that is draining or soon will be, and for a standby node beside the node at risk. */
+function canHostReplicas({ id, meta }: Member, live: readonly Member[], spec: Spec): boolean {
+  const { slot, generation } = meta.slotLaunch;
+  if (meta.leaving !== null || !slotsOf(spec).has(slot)) return false;
+  return !live.some(({ id: otherId, meta: other }) => {
+    if (otherId === id || other.leaving !== null || other.slotLaunch.slot !== slot) return false;
+    const isStandbyForOther = other.slotLaunch.generation < generation && other.standby !== 'none';
+    const isReplacedByOther = other.slotLaunch.generation > generation && meta.standby === 'none';
+    return isStandbyForOther || isReplacedByOther;
+  });
+}
+
+/** The instance IDs of the nodes that should run the workload. */
+export const assignedNodes = ({ replicas }: ReadonlyState, name: string): readonly string[] =>
+  replicas.layout.get(name) ?? [];
+
+const assignedPeers = (state: ReadonlyState, name: string): readonly string[] =>
+  assignedNodes(state, name).filter((id) => id !== state.identity.id);
+
+/** True if the workload is assigned to at least one peer, and is healthy on all of them. */
+export function isServedElsewhere(state: ReadonlyState, name: string): boolean {
+  const peers = assignedPeers(state, name);
+  if (peers.length === 0) return false;
+  const serving = liveMembers(state.gossip).filter((member) => healthyReplicaNames(state, member).includes(name));
+  return peers.every((id) => serving.some((member) => member.id === id));
+}
+
+/** True if the workload is healthy on a peer that is not draining. It may have replicas, or run on every node. */
+export function isServedByPeer(state: ReadonlyState, name: string): boolean {
+  const isEverywhere = runsEverywhere(state.spec, name);
+  return liveMembers(state.gossip).some((member) => {
+    if (member.id === state.identity.id || member.meta.leaving !== null) return false;
+    return isEverywhere ? member.meta.workload === 'healthy' : healthyReplicaNames(state, member).includes(name);
+  });
+}
+
+/**
+ * True if other nodes have taken over this draining node's replica, as far as they ever will.
+ * @param isSlotReady true if no further node will come, so that a replica which fits nowhere is not worth waiting for
+ */
+export function isReplicaReplaced(state: ReadonlyState, name: string, isSlotReady: boolean): boolean {
+  const assigned = assignedPeers(state, name).length;
+  const requested = requestedReplicas(state.spec).find((request) => request.name === name)?.replicas ?? 0;
+  return (assigned >= requested || isSlotReady) && (assigned === 0 || isServedElsewhere(state, name));
+}
+
+/** True if each workload with replicas is healthy on a node of the newest version, unless it fits on no node. */
+export function areReplicasCurrent(state: ReadonlyState): boolean {
+  const upToDate = liveMembers(state.gossip).filter(({ meta }) => isCurrent(meta.revision, state.spec));
+  return requestedReplicas(state.spec).every(({ name }) => {
+    const singleton = state.replicas.singletons.get(name);
+    if (singleton !== undefined && state.replicas.isFallingBack) return false;
+    if (assignedNodes(state, name).length === 0) return true;
+    return singleton?.isProven ?? upToDate.some((member) => healthyReplicaNames(state, member).includes(name));
+  });
+}
+
+interface NeededReplica {
+  readonly name: string;
+  /** False if no other node has enough free memory to take the replica. */
+  readonly fitsElsewhere: boolean;
+}
+
+/** Finds a replica for which the cluster still needs this node. Returns null if replicas do not prevent a drain. */
+export function findNeededReplica(state: ReadonlyState, nowMs: MonoMs): NeededReplica | null {
+  for (const { name } of requestedReplicas(state.spec)) {
+    const workload = state.workloads.get(name);
+    const isBroken = nowMs - (workload?.unhealthySinceMs ?? nowMs) >= state.timings.brokenMs;
+    if (workload !== undefined && isRunning(workload) && !isBroken && !isServedElsewhere(state, name)) {
+      return { name, fitsElsewhere: assignedPeers(state, name).length > 0 };
+    }
+    if (isFallbackNode(state, name, nowMs)) return { name, fitsElsewhere: true };
+  }
+  return null;
+}

@@ -1,0 +1,285 @@
+/**
+ * Scales the cluster with its load. Each node reports its load to the node in the lowest slot. That node decides on the
+ * size (scaling/scaler.ts) and writes it to the size record, from which the others learn it (size-record.ts). The
+ * responders then fill the new slots, and the nodes in removed slots drain after their safety check.
+ */
+import { liveMembers } from '../../gossip/gossip.js';
+import type { Member, Message } from '../../gossip/member.js';
+import { poolName } from '../../safety/check.js';
+import { isLargeChange, loadTag, meanLoad } from '../../scaling/measured.js';
+import { scaledTasks } from '../../scaling/node-sizes.js';
+import { createScaler, type Resize, stepScaler } from '../../scaling/scaler.js';
+import { resized, type SizeRecord } from '../../scaling/size.js';
+import { createSizer } from '../../scaling/sizer.js';
+import { isSamePlan, type SlotPlan, withoutPlan } from '../../scaling/slot-plan.js';
+import { balancesZones } from '../../slots/pools.js';
+import { isPaused, type ScalingMetric, type SizeReason, type Spec, slotsOf } from '../../spec/spec.js';
+import { NEVER } from '../../time.js';
+import { HOUR_MS } from '../../units.js';
+import type { ReadonlyState, Writable } from '../access.js';
+import { isCallPending } from '../calls.js';
+import { countRunningTasks, workloadHealth } from '../health/workload-health.js';
+import { writeMeasurement, writeOwnTag } from '../peers/own-tags.js';
+import type { WorkloadStatus } from '../port.js';
+import { shouldRunHere } from '../replicas/replicas.js';
+import type { Step } from '../step.js';
+import { hasPeerWithNewerSize, nextSizeRevision, readSizeIfDue, writeSize } from './size-record.js';
+import { planForTasks } from './sizing.js';
+
+/** The time between two load reports. A higher value delays the decision. */
+const REPORT_INTERVAL_MS = 1_000;
+/** In a large cluster, nodes report less often, so that the deciding node receives at most 100 reports per second. */
+const REPORT_INTERVAL_MS_PER_NODE = 10;
+/** A report expires after this many intervals. */
+const REPORT_LIFETIME_INTERVALS = 5;
+/** How long the cluster keeps its headroom after it has lost a spot node. */
+const RECENT_LOSS_MS = HOUR_MS;
+
+type ScalingSpec = NonNullable<Spec['scaling']>;
+
+/** Remembers when a member that is gone was a spot node that EC2 interrupted or that vanished. */
+export function trackSpotLoss({ scaling }: Writable<'scaling'>, { meta }: Member, step: Step): void {
+  const isInvoluntary = meta.leaving === null || meta.leaving.cause === 'interruption';
+  if (isInvoluntary && meta.lifecycle === 'spot') scaling.lastSpotLossMs = step.nowMs;
+}
+
+/** Stores the load reports in a datagram. A report for another spec version may refer to other scaling targets. */
+export function handleLoadReports(state: Writable<'scaling'>, messages: readonly Message[], step: Step): void {
+  for (const message of messages) {
+    if (message.type !== 'load' || message.specVersion !== state.spec.version) continue;
+    const { sender, running, values } = message;
+    state.scaling.reports.set(sender, { running, values, atMs: step.nowMs });
+  }
+}
+
+/** Once per interval, reports this node's load or, on the deciding node, decides on the size. */
+export function reconcileScaling(state: Writable<'scaling' | 'calls'>, step: Step): void {
+  const { scaling, spec, identity } = state;
+  if (spec.scaling === undefined) return;
+  readSizeIfDue(state, step);
+  if (state.phase !== 'serving' || step.scheduleIfFuture(scaling.reportDueMs)) return;
+  const live = liveMembers(state.gossip);
+  const intervalMs = Math.max(REPORT_INTERVAL_MS, REPORT_INTERVAL_MS_PER_NODE * live.length);
+  scaling.reportDueMs = step.wakeIn(intervalMs);
+  const decider = deciderAmong(live);
+  const values = spec.scaling.targets.map(({ metric }) => measureLoad(state, metric, step));
+  const load = { running: countRunningTasks(state), values };
+  scaling.isDecider = decider?.id === identity.id;
+  if (scaling.isDecider) {
+    scaling.reports.set(identity.id, { ...load, atMs: step.nowMs });
+    for (const [id, { atMs }] of scaling.reports) {
+      if (step.nowMs - atMs > REPORT_LIFETIME_INTERVALS * intervalMs) scaling.reports.delete(id);
+    }
+    decideSize(state, spec.scaling, live, step);
+    return;
+  }
+  resignAsDecider(state, step);
+  // A node on trial tells its peers that it is starting, but it has its share of the requests.
+  if (decider === null || workloadHealth(state) === 'starting') return;
+  const report = { type: 'load', sender: identity.id, specVersion: spec.version, ...load } as const;
+  step.emit({ type: 'datagram', to: decider.address, messages: [report] });
+}
+
+/** Clears what only the deciding node keeps, in case this node had that role before. */
+function resignAsDecider(state: Writable<'scaling' | 'calls'>, step: Step): void {
+  const { scaling } = state;
+  scaling.reports.clear();
+  scaling.scaler = createScaler();
+  scaling.sizer = createSizer();
+  scaling.meanLoads = [];
+  writeOwnTag(state, 'load', '', step);
+}
+
+function decideSize(
+  state: Writable<'scaling' | 'calls'>,
+  scalingSpec: ScalingSpec,
+  live: readonly Member[],
+  step: Step,
+): void {
+  const { spec, scaling } = state;
+  // Without the record, this node would start again from the initial size in the spec.
+  if (scaling.syncedMs === null || (scaling.etag === null && hasPeerWithNewerSize(state))) return;
+  const hasRecentLoss = scaling.lastSpotLossMs !== null && step.nowMs - scaling.lastSpotLossMs < RECENT_LOSS_MS;
+  const view = {
+    scaling: scalingSpec,
+    desired: spec.desired,
+    loads: [...scaling.reports.values()].map(({ values }) => values),
+    unreported: countUnreportedSlots(state, live),
+    headroom: hasRecentLoss ? Math.min(scalingSpec.overprovision, largestPool(live)) : 0,
+  };
+  scaling.meanLoads = meanLoad(scaling.meanLoads, view);
+  writeLoadTag(state, scalingSpec, step);
+  const resize = stepScaler(scaling.scaler, view, step);
+  const decision = decideSlots(state, resize, live, step);
+  if (decision === null || isCallPending(state, 'size') || scaling.readDueMs !== NEVER) return;
+  const { plan, reason } = decision;
+  // Even an unchanged size is recorded, so that it survives a deployment that changes `desired` or the limits.
+  if (scaling.record !== null && isSamePlan(plan, scaling.record)) return;
+  if (!mayRemoveSlots(state, plan, step)) return;
+  const from = scaling.record?.desired ?? spec.desired;
+  const change = { ...reason, from, atMs: step.wallMs, by: state.identity.id };
+  const isResized = scaling.record === null || plan.desired !== from;
+  const record: SizeRecord = {
+    ...withoutPlan(scaling.record),
+    revision: nextSizeRevision(state),
+    ...plan,
+    specVersion: spec.version,
+    change: isResized ? change : (scaling.record?.change ?? change),
+  };
+  writeSize(state, record, step);
+}
+
+/** Returns the slots that the cluster should have, or null if they stay as they are. */
+function decideSlots(
+  state: Writable<'scaling'>,
+  resize: Resize | null,
+  live: readonly Member[],
+  step: Step,
+): { readonly plan: SlotPlan; readonly reason: SizeReason } | null {
+  const { spec, scaling } = state;
+  const { desired, ...reason }: Resize = resize ?? { desired: spec.desired, cause: 'limits', load: null, headroom: 0 };
+  const isSettled = resize === null && scaling.record?.desired === spec.desired;
+  if (isSettled && scaledTasks(spec) === null) return null;
+  const busyNodes = [...scaling.reports].flatMap(([id, { running }]) => (running > 0 ? id : []));
+  const removable = removableSlots(spec, live, new Set(busyNodes));
+  const plan = planForTasks(state, desired, { live, removable }, step);
+  if (plan !== null) {
+    const load = scaling.usage.openTasks?.count ?? null;
+    return {
+      plan,
+      reason: plan.desired === desired && resize !== null ? reason : { cause: 'tasks', load, headroom: 0 },
+    };
+  }
+  return isSettled || dependsOnDemand(state, desired, step)
+    ? null
+    : { plan: resized(spec, desired, removable), reason };
+}
+
+/** True if the number of tasks alone, without their needs, must not decide on this number of slots. */
+function dependsOnDemand({ spec, scaling, timings }: ReadonlyState, desired: number, { nowMs }: Step): boolean {
+  if (scaledTasks(spec) === null) return false;
+  if (spec.slotSizes !== undefined || spec.scaling?.totalVCpuMax !== undefined) return true;
+  if (desired < spec.desired) return scaling.usage.openTasks?.count !== 0;
+  // The first survey is about to end. If it does not, nodes of any size are better than none.
+  return desired > spec.desired && nowMs - (scaling.scaler.sinceMs ?? nowMs) < timings.queueKnownMs;
+}
+
+function countUnreportedSlots({ spec, scaling }: ReadonlyState, live: readonly Member[]): number {
+  const slots = slotsOf(spec);
+  const reported = new Set<number>();
+  for (const { id, meta } of live) {
+    if (scaling.reports.has(id) && slots.has(meta.slotLaunch.slot)) reported.add(meta.slotLaunch.slot);
+  }
+  return slots.size - reported.size;
+}
+
+function writeLoadTag(state: Writable<'calls'>, { targets }: ScalingSpec, step: Step): void {
+  const { written } = state.ownTags.load;
+  const { meanLoads } = state.scaling;
+  const value = loadTag(written, meanLoads, targets);
+  writeMeasurement(state, 'load', value, isLargeChange(written, meanLoads, targets), step);
+}
+
+/**
+ * A paused cluster does not scale in. Scaling to zero needs more care, because a task can arrive while the last nodes
+ * leave, and a fallback function then writes the size record. This node must therefore have read the queue after the
+ * record: either it finds the task, or its conditional write fails.
+ */
+function mayRemoveSlots({ spec, scaling }: ReadonlyState, plan: SlotPlan, step: Step): boolean {
+  const { desired } = plan;
+  const planned = slotsOf(plan);
+  const removesSlot = [...slotsOf(spec)].some((slot) => !planned.has(slot));
+  if (!removesSlot) return true;
+  if (isPaused(spec.policy, step.wallMs)) return false;
+  const hasQueue = spec.scaling?.targets.some(({ metric }) => metric === 'tasks') ?? false;
+  return desired > 0 || !hasQueue || (scaling.usage.openTasks?.seenMs ?? 0) > (scaling.syncedMs ?? NEVER);
+}
+
+/** This node's value of a metric, or null if the host has not reported it. */
+function measureLoad(state: ReadonlyState, metric: ScalingMetric, { nowMs }: Step): number | null {
+  const { cpuPercent, gpuPercent, openTasks, messages } = state.scaling.usage;
+  switch (metric) {
+    case 'requests':
+      return sumOverServers(state, ({ requestsPerSecond }) => requestsPerSecond ?? null);
+    case 'concurrency':
+      return sumOverServers(state, ({ inFlight }) => inFlight);
+    case 'cpu':
+      return cpuPercent;
+    case 'gpu':
+      return gpuPercent;
+    case 'sqs':
+      return messages ?? null;
+    case 'tasks':
+      return openTasks !== null && nowMs - openTasks.seenMs <= state.timings.queueKnownMs ? openTasks.count : null;
+  }
+}
+
+/** Adds up a value over the workloads that have a port and should run here. Returns null if one value is unknown. */
+function sumOverServers(state: ReadonlyState, read: (status: WorkloadStatus) => number | null): number | null {
+  let sum = 0;
+  for (const [name, { status }] of state.workloads) {
+    const hasPort = state.spec.workloads.some((workload) => workload.name === name && workload.port !== null);
+    if (!hasPort || !shouldRunHere(state, name)) continue;
+    const value = read(status);
+    if (value === null) return null;
+    sum += value;
+  }
+  return sum;
+}
+
+/**
+ * The node that decides on the size. It is the one in the lowest slot, so the role stays where it is while the cluster
+ * grows or shrinks, and any other node can take over.
+ */
+export function deciderAmong(live: readonly Member[]): Member | null {
+  let decider: Member | null = null;
+  for (const member of live) {
+    const { workload, leaving } = member.meta;
+    // An unhealthy node may decide, because overload can be the cause, and the cluster must then grow.
+    if (member.status !== 'alive' || leaving !== null || workload === 'starting') continue;
+    if (decider === null || bySlotThenId(member, decider) < 0) decider = member;
+  }
+  return decider;
+}
+
+const bySlotThenId = (a: Member, b: Member): number =>
+  a.meta.slotLaunch.slot - b.meta.slotLaunch.slot || (a.id < b.id ? -1 : 1);
+
+/**
+ * The slots in the order in which a scale-in removes them: empty slots, then idle nodes, then busy nodes. Among idle or
+ * busy nodes, those of the fullest zone come first, and then those that are at risk or on-demand.
+ * The slots that always use on-demand capacity come last.
+ *
+ * @param busyNodes the instance IDs of the nodes that run tasks
+ */
+export function removableSlots(spec: Spec, live: readonly Member[], busyNodes: ReadonlySet<string>): number[] {
+  const holders = new Map<number, Member>();
+  for (const member of live) if (member.meta.leaving === null) holders.set(member.meta.slotLaunch.slot, member);
+  const isBalanced = balancesZones(spec);
+  const candidates = [...slotsOf(spec)].map((slot) => {
+    const holder = holders.get(slot);
+    const baseCost = slot < (spec.launch.onDemandBase ?? 0) ? 3 : 0;
+    const cost = baseCost + (holder === undefined ? 0 : busyNodes.has(holder.id) ? 2 : 1);
+    const isPreferred = holder?.meta.standby === 'keep' || holder?.meta.lifecycle === 'on-demand';
+    return { slot, cost, zone: holder?.meta.zone, order: isPreferred ? 0 : 1, zoneSize: 0 };
+  });
+  candidates.sort((a, b) => a.cost - b.cost || a.order - b.order || b.slot - a.slot);
+  // Finds how many nodes each zone still has when its turn comes.
+  const sizes = new Map<string | undefined, number>();
+  for (const candidate of isBalanced ? [...candidates].reverse() : []) {
+    candidate.zoneSize = (sizes.get(candidate.zone) ?? 0) + 1;
+    sizes.set(candidate.zone, candidate.zoneSize);
+  }
+  return candidates.sort((a, b) => a.cost - b.cost || b.zoneSize - a.zoneSize).map(({ slot }) => slot);
+}
+
+/** The number of spot nodes in the largest capacity pool. EC2 can reclaim all of them at once. */
+export function largestPool(live: readonly Member[]): number {
+  const counts = new Map<string, number>();
+  for (const { meta } of live) {
+    if (meta.lifecycle !== 'spot' || meta.leaving !== null) continue;
+    const pool = poolName(meta);
+    counts.set(pool, (counts.get(pool) ?? 0) + 1);
+  }
+  return Math.max(0, ...counts.values());
+}

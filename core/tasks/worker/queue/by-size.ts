@@ -1,0 +1,48 @@
+/**
+ * Orders a node's candidates in a cluster whose nodes have different sizes. The ranking of assign.ts ignores sizes, so a
+ * large node would fill with small tasks while the task that it was launched for waits in the line of a small one. Here,
+ * each node considers the first tasks of the queue, and takes the largest ones first, as the sizer expects. Among tasks
+ * of a similar size, it prefers those of its own line, so that nodes rarely compete.
+ */
+import { dominantShare } from '../../../resources.js';
+import { NEVER } from '../../../time.js';
+import { taskKey, taskResources } from '../../queue/task.js';
+import { totalResources } from '../resources.js';
+import type { WorkerState } from '../state.js';
+import { claimStatus, findSpec } from './observed.js';
+import type { ClaimCandidate } from './queue-state.js';
+import { fitsOnEmptyNode } from './starvation.js';
+
+/** How many tasks from the lines of other nodes a node considers. It reads the spec of each. */
+export const MAX_FOREIGN_TASKS = 200;
+
+/** Returns the candidates in the order in which to claim them, and those whose specs must be read first. */
+export function orderBySize(state: WorkerState): { ordered: ClaimCandidate[]; unread: ClaimCandidate[] } {
+  const { queue, nowMs, timings } = state;
+  const total = totalResources(state);
+  const unread: ClaimCandidate[] = [];
+  const ranked: { readonly candidate: ClaimCandidate; readonly sizeClass: number }[] = [];
+  let hasHead = false;
+  for (const candidate of queue.candidates.slice(0, 2 * MAX_FOREIGN_TASKS)) {
+    const key = taskKey(candidate.entry);
+    const observed = findSpec(queue, candidate.entry);
+    if (observed === undefined) unread.push(candidate);
+    const spec = observed?.spec;
+    if (spec == null || state.tasks.has(key)) continue;
+    const isHead: boolean = !hasHead && claimStatus(state, key).type !== 'unavailable' && fitsOnEmptyNode(state, spec);
+    if (isHead && unread.length === 0 && queue.head?.key !== key) queue.head = { key, sinceMs: nowMs };
+    hasHead ||= isHead;
+    // Without this, a stream of tasks of another size could overtake the oldest one forever.
+    const isStarving = isHead && queue.head?.key === key && nowMs - queue.head.sinceMs >= timings.starvationMs;
+    const sizeClass = Math.round(2 * Math.log2(dominantShare(taskResources(spec), total)));
+    ranked.push({ candidate: { ...candidate, isStarving }, sizeClass });
+  }
+  ranked.sort(
+    ({ candidate: a, sizeClass: classOfA }, { candidate: b, sizeClass: classOfB }) =>
+      b.entry.priority - a.entry.priority ||
+      Number(b.isStarving) - Number(a.isStarving) ||
+      classOfB - classOfA ||
+      Number(b.expiresMs === NEVER) - Number(a.expiresMs === NEVER),
+  );
+  return { ordered: ranked.map(({ candidate }) => candidate), unread };
+}

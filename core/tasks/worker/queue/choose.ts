@@ -1,0 +1,222 @@
+/**
+ * Chooses which of its candidates (assign.ts) this node claims. Among the tasks that fit, it prefers those whose data
+ * it has cached, and otherwise follows the queue's order of priority and age.
+ *
+ * A listing shows only keys, so the worker first reads the specs of the leading candidates. It also reads leases that
+ * look free or expired, to learn whether their tasks can run again. If a task is too large for the free resources, the
+ * node may hold back resources for it: see starvation.ts.
+ */
+import { failure, type Result } from '../../../result.js';
+import { after, earliest, type MonoMs, NEVER } from '../../../time.js';
+import { leaseKey, type OpenEntry } from '../../queue/keys.js';
+import { countConsecutiveLosses, MAX_LOST } from '../../queue/leases.js';
+import { parseLease, parseTaskSpec } from '../../queue/parse.js';
+import { type Run, type TaskSpec, taskKey } from '../../queue/task.js';
+import type { StoredObject } from '../port.js';
+import { callStore } from '../requests.js';
+import { acceptsTasks, type FreeResources, fits, freeResources, hasSpareCapacity, subtractTask } from '../resources.js';
+import { canSuspend } from '../running/suspend.js';
+import type { WorkerState } from '../state.js';
+import { log, scheduleIfFuture } from '../step.js';
+import { archiveTask } from './archive.js';
+import { orderBySize } from './by-size.js';
+import { cacheableFolders, cachedDataShare } from './cached-data.js';
+import { claimTask, failUnrecoverableTask } from './claim.js';
+import { claimStatus, findSpec, forgetQueuedTask, recordObservedLease } from './observed.js';
+import type { QueueView } from './queue-state.js';
+import { fitsBeside, fitsOnEmptyNode } from './starvation.js';
+
+/** If tasks need data, the worker considers this many more of them than it has slots, to find some with cached data. */
+const LOOKAHEAD = 4;
+const MAX_CONCURRENT_READS = 16;
+
+interface Shortlist {
+  readonly tasks: ShortlistedTask[];
+  /** True if a spec or lease that could change the list has yet to be read. */
+  readonly isWaitingForReads: boolean;
+}
+
+interface ShortlistedTask {
+  readonly spec: TaskSpec;
+  /** The starving task ahead of this one, for which it must leave resources, or null if there is none. */
+  readonly starving: TaskSpec | null;
+}
+
+export function reconcileSelection(state: WorkerState): void {
+  const { queue, timings } = state;
+  if (!queue.needsSelection && scheduleIfFuture(state, queue.nextSelectionMs)) return;
+  queue.needsSelection = false;
+  queue.nextSelectionMs = NEVER;
+  if (!acceptsTasks(state) || queue.lastPollStartMs === null) return;
+  const free = freeResources(state);
+  if (!hasSpareCapacity(free)) return;
+
+  const isViewOutdated = after(queue.lastPollEndMs, timings.maxQueueAgeMs) <= state.nowMs;
+  if (isViewOutdated) {
+    queue.nextPollMs = earliest(queue.nextPollMs, state.nowMs);
+    return;
+  }
+  addReleasedTasks(state);
+  if (queue.candidates.length === 0) {
+    // A node that has used up its candidates polls again soon. After an empty poll, the backoff applies instead.
+    if (queue.emptyPolls === 0) {
+      queue.nextPollMs = earliest(queue.nextPollMs, after(queue.lastPollStartMs, timings.minPollMs));
+    }
+    return;
+  }
+  const shortlist = buildShortlist(state, free);
+  // A task that is still being read may be more urgent than those on the list.
+  if (!shortlist.isWaitingForReads) claimShortlisted(state, shortlist.tasks, free);
+}
+
+/**
+ * The next step of a pipeline should not wait in the line of a full node. So a node with spare room takes it at once,
+ * at the price of some lost claims.
+ */
+function addReleasedTasks(state: WorkerState): void {
+  const { queue, timings } = state;
+  const expiresMs = after(queue.lastPollEndMs, timings.stealWindowMs);
+  queue.possiblyReleased = queue.possiblyReleased.filter((entry) => {
+    if (expiresMs <= state.nowMs || !queue.waiting.has(taskKey(entry))) return false;
+    const observed = findSpec(queue, entry);
+    if (observed === undefined) readSpec(state, entry);
+    else if (observed.spec?.gate !== undefined && !queue.candidates.some((other) => other.entry === entry)) {
+      queue.candidates.push({ entry, expiresMs, isStarving: false });
+    }
+    return observed === undefined;
+  });
+}
+
+/**
+ * Collects the first candidates that fit, in queue order, and starts the reads that are still needed. On the way, it
+ * disposes of candidates that turn out to be finished or unrecoverable.
+ */
+function buildShortlist(state: WorkerState, free: FreeResources): Shortlist {
+  const { queue } = state;
+  // Among mixed sizes, the list must reach the small tasks that fill the gaps beside the large ones.
+  const limit = state.role.hasMixedSizes
+    ? queue.candidates.length
+    : free.slots + (anyTaskNeedsData(queue) ? LOOKAHEAD : 0);
+  const tasks: ShortlistedTask[] = [];
+  let unread = 0;
+  let starving: TaskSpec | null = null;
+  queue.candidates = queue.candidates.filter(({ expiresMs }) => expiresMs > state.nowMs);
+  const bySize = state.role.hasMixedSizes ? orderBySize(state) : { ordered: [...queue.candidates], unread: [] };
+  for (const { entry } of bySize.unread.slice(0, MAX_CONCURRENT_READS)) readSpec(state, entry);
+  if (bySize.unread.length > 0) return { tasks, isWaitingForReads: true };
+  for (const { entry, isStarving } of bySize.ordered) {
+    if (tasks.length + unread >= limit) break;
+    const key = taskKey(entry);
+    const status = claimStatus(state, key);
+    if (state.tasks.has(key) || status.type === 'invalid') continue;
+    if (status.type === 'unavailable') {
+      selectAgainBy(state, status.untilMs);
+      continue;
+    }
+    const observed = findSpec(queue, entry);
+    if (observed === undefined || status.type === 'needs-read') {
+      unread++;
+      if (observed === undefined) readSpec(state, entry);
+      if (status.type === 'needs-read') readLease(state, entry);
+      continue;
+    }
+    const { spec } = observed;
+    if (spec === null) continue;
+
+    if (status.type === 'finished') {
+      archiveTask(state, { spec, lease: status.lease });
+      forgetQueuedTask(queue, key);
+    } else if (status.type === 'reclaimable' && countConsecutiveLosses(status.lease) >= MAX_LOST) {
+      failUnrecoverableTask(state, spec, status.observed, status.lease);
+    } else if (!canSuspend(state, spec)) {
+      log(state, 'debug', 'task-waits', { task: key, reason: 'This node cannot suspend tasks.' });
+    } else if (!fits(spec, free)) {
+      if (isStarving && starving === null && fitsOnEmptyNode(state, spec)) starving = spec;
+    } else if (starving === null || fitsBeside(spec, free, starving)) {
+      tasks.push({ spec, starving });
+    }
+  }
+  return { tasks, isWaitingForReads: unread > 0 };
+}
+
+function anyTaskNeedsData({ specs, parts }: QueueView): boolean {
+  const needsData = (spec: Pick<TaskSpec, 'data' | 'workdir'> | null | undefined): boolean =>
+    spec != null && cacheableFolders(spec).length > 0;
+  return (
+    [...specs.values()].some(({ spec }) => needsData(spec)) ||
+    [...parts.values()].some(({ part }) => needsData(part?.task))
+  );
+}
+
+/** Claims as many of the tasks as fit together, starting with those that have the most data in the cache. */
+function claimShortlisted(state: WorkerState, tasks: ShortlistedTask[], initiallyFree: FreeResources): void {
+  const cachedShare = ({ spec }: ShortlistedTask): number => cachedDataShare(cacheableFolders(spec), state.cachedData);
+  // The sort is stable, so tasks with equal shares stay in queue order. Among mixed sizes, the size matters more.
+  if (!state.role.hasMixedSizes) tasks.sort((a, b) => cachedShare(b) - cachedShare(a));
+  let free = initiallyFree;
+  for (const { spec, starving } of tasks) {
+    const stillFits = starving === null ? fits(spec, free) : fitsBeside(spec, free, starving);
+    if (!stillFits) continue;
+    const running = [...state.tasks.values()].map((task) => task.spec);
+    const reason = state.options.admit?.(spec, running) ?? null;
+    if (reason !== null) {
+      log(state, 'debug', 'task-waits', { task: taskKey(spec), reason });
+      selectAgainBy(state, after(state.nowMs, state.timings.pollMs));
+      continue;
+    }
+    claimTask(state, spec);
+    free = subtractTask(free, spec);
+  }
+}
+
+function selectAgainBy(state: WorkerState, dueMs: MonoMs): void {
+  state.queue.nextSelectionMs = earliest(state.queue.nextSelectionMs, dueMs);
+  scheduleIfFuture(state, dueMs);
+}
+
+export function readSpec(state: WorkerState, entry: OpenEntry): void {
+  const key = taskKey(entry);
+  readObject(state, 'read-spec', key, entry.key, ({ body }, sentMs) => {
+    const spec = checkBelongsTo(key, parseTaskSpec(body));
+    if (!spec.ok) log(state, 'error', 'task-unreadable', { task: key, problem: spec.error });
+    state.queue.specs.set(key, { spec: spec.ok ? spec.value : null, seenMs: sentMs });
+  });
+}
+
+export function readLease(state: WorkerState, entry: OpenEntry): void {
+  const key = taskKey(entry);
+  readObject(state, 'read-lease', key, leaseKey(entry), ({ body, etag }) => {
+    const lease = checkBelongsTo(key, parseLease(body));
+    if (!lease.ok) log(state, 'error', 'lease-unreadable', { task: key, problem: lease.error });
+    recordObservedLease(state, key, etag, lease.ok ? lease.value : 'invalid');
+  });
+}
+
+const checkBelongsTo = <T extends Run>(key: string, parsed: Result<T>): Result<T> =>
+  parsed.ok && taskKey(parsed.value) !== key ? failure('The object belongs to another task.') : parsed;
+
+/** Reads one of a task's objects, unless that read or too many others are in flight. A later selection asks again. */
+function readObject(
+  state: WorkerState,
+  kind: 'read-spec' | 'read-lease',
+  key: string,
+  objectKey: string,
+  onFound: (object: StoredObject, sentMs: MonoMs) => void,
+): void {
+  let reads = 0;
+  for (const { purpose } of state.requests.values()) {
+    if (purpose.kind === kind && purpose.taskKey === key) return;
+    if (purpose.kind === 'read-spec' || purpose.kind === 'read-lease') reads++;
+  }
+  if (reads >= MAX_CONCURRENT_READS) return;
+  callStore(state, { kind, taskKey: key }, { op: 'get', key: objectKey }, (outcome, sentMs) => {
+    if (!outcome.ok) {
+      selectAgainBy(state, after(state.nowMs, state.timings.retryMs));
+      return;
+    }
+    state.queue.needsSelection = true;
+    // If the object is gone, another node has archived the task since the listing.
+    if (outcome.value === null) forgetQueuedTask(state.queue, key);
+    else onFound(outcome.value, sentMs);
+  });
+}

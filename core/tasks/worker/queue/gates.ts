@@ -1,0 +1,120 @@
+/**
+ * Tells the gates (gates/gate.ts) about the tasks that have ended on this node, which releases those that wait for
+ * them. One pass runs at a time, and covers all endings so far. If the node fails first, the reconciler catches up.
+ */
+import { randomBetween } from '../../../rng.js';
+import { after, type MonoMs } from '../../../time.js';
+import { type Advance, advanceGates, listGates, type StoreScript } from '../../gates/advance.js';
+import { type Ending, indexEndings, mayAffect } from '../../gates/decide.js';
+import { SUBMITTED } from '../../queue/keys.js';
+import { type Run, type TaskRecord, taskKey } from '../../queue/task.js';
+import type { StoreOutcome } from '../port.js';
+import { announceTask } from '../publish.js';
+import { callStore, hasPendingRequest } from '../requests.js';
+import { acceptsTasks, freeResources, hasSpareCapacity } from '../resources.js';
+import type { ReleaseState, WorkerState } from '../state.js';
+import { log, scheduleIfFuture } from '../step.js';
+import { retryDelayMs } from '../timings.js';
+
+export const emptyReleaseState = (nowMs: MonoMs): ReleaseState => ({
+  endings: new Map(),
+  isRunning: false,
+  startedMs: null,
+  nextMs: nowMs,
+  foundNoGates: false,
+  failures: 0,
+});
+
+/** Only a success releases successors, but any ending frees a turn in the task's own gate. */
+export function noteEnding(state: WorkerState, { spec, lease }: TaskRecord): void {
+  const { id, run, gate } = spec;
+  const isDone = lease.state === 'done';
+  if (isDone || gate !== undefined)
+    state.release.endings.set(taskKey(spec), { id, run, isDone, mayBeInGate: gate !== undefined });
+}
+
+/** The lease of a blocked task that was canceled looks like an orphan. Its client may have failed to tell the gate. */
+export function noteCanceledOrphan(state: WorkerState, { id, run }: Run): void {
+  state.release.endings.set(taskKey({ id, run }), { id, run, isDone: false, mayBeInGate: true });
+}
+
+/** True if the task's gate may still list it. Its open object and its lease must then stay. */
+export const isInGate = (state: WorkerState, key: string): boolean =>
+  state.release.endings.get(key)?.mayBeInGate === true;
+
+export function reconcileRelease(state: WorkerState): void {
+  const { release, timings } = state;
+  if (release.isRunning || release.endings.size === 0 || scheduleIfFuture(state, release.nextMs)) return;
+  if (release.startedMs !== null && canWait(state)) {
+    if (scheduleIfFuture(state, after(release.startedMs, timings.flushMs))) return;
+  }
+  const endings = new Map(release.endings);
+  release.isRunning = true;
+  release.startedMs = state.nowMs;
+  // A failed write may have released tasks all the same, so the pass after it looks for their open objects.
+  runScript(state, pass([...endings.values()], release.failures > 0), [], (result) => {
+    release.isRunning = false;
+    release.foundNoGates = result?.hasGates === false;
+    if (result !== null && (result.opened > 0 || (release.failures > 0 && result.hasGates))) announceRelease(state);
+    if (result !== null && result.unfinished.length === 0) {
+      for (const key of endings.keys()) release.endings.delete(key);
+      release.failures = 0;
+      release.nextMs = after(state.nowMs, timings.publishMs);
+      return;
+    }
+    if (release.failures === 1) log(state, 'warn', 'release-failed', { gates: result?.unfinished.length ?? null });
+    // The jitter separates nodes that keep writing to the same gate.
+    const delayMs = retryDelayMs(timings, release.failures++) * randomBetween(state.rng, 0.2, 1);
+    release.nextMs = after(state.nowMs, Math.round(delayMs));
+  });
+}
+
+/**
+ * A cluster without gates should not pay for a listing after each task. A node that fills its room with other tasks at
+ * once therefore collects its endings for a while.
+ */
+function canWait(state: WorkerState): boolean {
+  const { foundNoGates, endings } = state.release;
+  if (!foundNoGates || !acceptsTasks(state)) return false;
+  const isChoosing = hasPendingRequest(state, ({ kind }) => kind === 'read-spec');
+  if (!isChoosing && hasSpareCapacity(freeResources(state))) return false;
+  return [...endings.values()].every(({ mayBeInGate }) => !mayBeInGate);
+}
+
+function* pass(all: readonly Ending[], repairs: boolean): StoreScript<(Advance & { hasGates: boolean }) | null> {
+  const gates = yield* listGates();
+  if (gates === null) return null;
+  const endings = indexEndings(all);
+  const keys = gates.filter((gate) => mayAffect(endings, gate)).map(({ key }) => key);
+  return { ...(yield* advanceGates(keys, endings, repairs)), hasGates: gates.length > 0 };
+}
+
+function announceRelease(state: WorkerState): void {
+  const { queue } = state;
+  announceTask(state);
+  queue.emptyPolls = 0;
+  queue.isOutdated = true;
+  // This may be the last node of a cluster that scales to zero.
+  if (state.drain !== null) callStore(state, { kind: 'other' }, { op: 'put', key: SUBMITTED, body: '{}' }, () => {});
+}
+
+function runScript<T>(
+  state: WorkerState,
+  script: StoreScript<T>,
+  previous: readonly StoreOutcome[],
+  onEnd: (result: T) => void,
+): void {
+  const step = script.next(previous);
+  if (step.done) {
+    onEnd(step.value);
+    return;
+  }
+  const outcomes: StoreOutcome[] = [];
+  let pending = step.value.length;
+  for (const [i, call] of step.value.entries()) {
+    callStore(state, { kind: 'other' }, call, (outcome) => {
+      outcomes[i] = outcome;
+      if (--pending === 0) runScript(state, script, outcomes, onEnd);
+    });
+  }
+}

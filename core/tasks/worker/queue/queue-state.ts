@@ -1,0 +1,132 @@
+/** What a node knows about the task queue in S3. poll.ts refreshes this view, and choose.ts claims tasks from it. */
+
+import type { TaskDemand } from '../../../scaling/demand.js';
+import type { MonoMs } from '../../../time.js';
+import type { ArrayPart } from '../../queue/arrays.js';
+import type { ArrayEntry, OpenEntry } from '../../queue/keys.js';
+import type { Lease, TaskSpec } from '../../queue/task.js';
+
+export interface QueueView {
+  /** The open tasks that the last poll found, in queue order. Running tasks are still open. */
+  entries: readonly OpenEntry[];
+  /** How many tasks the last poll skipped in array parts that it listed but did not read. Some may have ended. */
+  unreadTasks: number;
+  /** True if the last poll's listing reached the end of the queue. */
+  isComplete: boolean;
+  /** The leases that were listed or read, by task key. */
+  readonly leases: Map<string, ObservedLease>;
+  /** The specs that were read, by task key. The specs of array members are in `parts` instead. */
+  readonly specs: Map<string, ObservedSpec>;
+  /** The array parts that were read, by object key. */
+  parts: Map<string, ObservedPart>;
+  /** The leases that have no open object, by task key, with the start times of the polls that showed them. */
+  orphans: Map<string, { readonly firstSeenMs: MonoMs; readonly lastSeenMs: MonoMs }>;
+
+  /** The tasks that this node may claim, in queue order: see assign.ts. */
+  candidates: ClaimCandidate[];
+  /** Tasks of other nodes' lines that become candidates if their specs show that a gate has released them. */
+  possiblyReleased: OpenEntry[];
+  /** How long each claimable task has been waiting, by task key. */
+  waiting: Map<string, WaitingTask>;
+  /** Among nodes of different sizes, the first task that this node could hold, or null before there was one. */
+  head: { readonly key: string; readonly sinceMs: MonoMs } | null;
+  /** When polls began to assign no tasks to this node, or null if the last poll assigned it some. */
+  idleSinceMs: MonoMs | null;
+  /** True if something has changed that may allow a claim, so that choose.ts must look at the candidates again. */
+  needsSelection: boolean;
+  /** When choose.ts must look again even without a change, for example because a backoff ends. */
+  nextSelectionMs: MonoMs;
+
+  /** True if this node has added tasks to the queue since the last poll started. */
+  isOutdated: boolean;
+  /** The poll in progress, or null if there is none. */
+  poll: QueuePoll | null;
+  nextPollMs: MonoMs;
+  /** When the last finished poll started, or null before the first one. */
+  lastPollStartMs: MonoMs | null;
+  /** When that poll ended. The view's age counts from here, or a slow poll would be outdated as soon as it ended. */
+  lastPollEndMs: MonoMs;
+  /** How many pages of open tasks the current or last poll may list. */
+  pageLimit: number;
+  /** The value of the `claims` counter when that poll started. It shows whether the poll led to a claim. */
+  claimsAtPollStart: number;
+  /** How many polls in a row found no candidates. The poll interval grows with this number. */
+  emptyPolls: number;
+  /** When the next scan for orphaned leases is due. */
+  nextOrphanScanMs: MonoMs;
+}
+
+export interface ClaimCandidate {
+  readonly entry: OpenEntry;
+  /** When the permission to claim lapses. Only tasks that are assigned to other nodes have such a limit. */
+  readonly expiresMs: MonoMs;
+  /** True if the task has waited so long that the node holds back resources for it: see starvation.ts. */
+  readonly isStarving: boolean;
+}
+
+export interface WaitingTask {
+  /** The start of the unbroken series of polls that found the task claimable. */
+  readonly claimableSinceMs: MonoMs;
+  /** When the task first headed the line of the node that it is assigned to, or null if it never has. */
+  readonly firstInLineSinceMs: MonoMs | null;
+}
+
+/** A poll in progress, with the results that it has collected so far. */
+export interface QueuePoll {
+  stage: 'open' | 'parts' | 'leases';
+  readonly startedMs: MonoMs;
+  /** True if the poll lists the whole queue and all leases, even if no task is open, in order to find orphans. */
+  readonly isOrphanScan: boolean;
+  readonly entries: OpenEntry[];
+  /** The array parts in the listing. Only the first ones are read. */
+  readonly parts: ListedPart[];
+  readonly leases: Map<string, ObservedLease>;
+  isComplete: boolean;
+  unreadTasks: number;
+  /** The key after which the current listing continues, or null for its first page. */
+  cursor: string | null;
+  /** How many pages of the current listing have arrived. */
+  pages: number;
+  /** How many list requests the poll has sent in total. */
+  listRequests: number;
+  /** How many requests have failed since the last page arrived. */
+  failures: number;
+  retryMs: MonoMs;
+}
+
+export type ListedPart = ArrayEntry & { readonly etag: string };
+
+/** A lease as a listing or a read showed it. Its current age is at least `ageMs` plus the time since `seenMs`. */
+export interface ObservedLease {
+  readonly etag: string;
+  readonly ageMs: number;
+  readonly seenMs: MonoMs;
+  /** The content. It is null if the object has not been read, and `invalid` if it is not a valid lease. */
+  readonly lease: Lease | null | 'invalid';
+  /** True if the object's size suggests that the lease is free, which makes it worth reading. */
+  readonly looksFree?: boolean;
+}
+
+export interface ObservedSpec {
+  /** The spec, or null if the object is not a valid task. */
+  readonly spec: TaskSpec | null;
+  /** When the request that returned the object was sent. */
+  readonly seenMs: MonoMs;
+}
+
+interface ObservedPart {
+  readonly etag: string;
+  readonly seenMs: MonoMs;
+  /** The content, or null if the object is not a valid array part. */
+  readonly part: ArrayPart | null;
+}
+
+/** What this node has found out about the needs of all tasks: see survey.ts. */
+export interface Survey {
+  /** The result for the poll that started at `seenMs`, or null before the first one. */
+  result: { readonly demand: TaskDemand; readonly seenMs: MonoMs } | null;
+  /** The node that held each task's lease when it was last read, by task key. */
+  holders: Map<string, { readonly node: string; readonly readMs: MonoMs }>;
+  /** When an incomplete survey continues. */
+  dueMs: MonoMs;
+}

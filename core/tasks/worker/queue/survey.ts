@@ -1,0 +1,89 @@
+/**
+ * Finds out what the open tasks need and where they run, for the node that sizes the cluster (scaling/sizer.ts). After
+ * each poll, that node's worker reads the specs that it does not know yet, and the leases whose holders may have changed.
+ */
+
+import type { Resources } from '../../../resources.js';
+import { MAX_PLANNED_TASKS, type PlacedTask, type TaskDemand, taskNeed } from '../../../scaling/demand.js';
+import { after, earliest } from '../../../time.js';
+import type { OpenEntry } from '../../queue/keys.js';
+import { isMovable, taskKey } from '../../queue/task.js';
+import { acceptsTasks, totalResources } from '../resources.js';
+import type { WorkerState } from '../state.js';
+import { scheduleIfFuture } from '../step.js';
+import { readLease, readSpec } from './choose.js';
+import { claimStatus, findSpec } from './observed.js';
+
+/** A lease is read again after this many times `pollMs`, in case its task has moved between two polls. */
+const POLLS_PER_READ = 10;
+/** Leaves some of the worker's reads for the tasks that it may claim. */
+const MAX_READS_PER_STEP = 8;
+
+export function reconcileSurvey(state: WorkerState): void {
+  const { survey, queue, timings } = state;
+  if (!state.role.surveysDemand || !acceptsTasks(state) || queue.lastPollStartMs === null) return;
+  if (queue.poll === null) queue.nextPollMs = earliest(queue.nextPollMs, after(queue.lastPollEndMs, timings.pollMs));
+  if (survey.result?.seenMs === queue.lastPollStartMs || scheduleIfFuture(state, survey.dueMs)) return;
+  const demand = collectDemand(state);
+  if (demand !== null) {
+    survey.result = { demand, seenMs: queue.lastPollStartMs };
+    return;
+  }
+  survey.dueMs = after(state.nowMs, timings.retryMs / 10);
+  scheduleIfFuture(state, survey.dueMs);
+}
+
+/** Returns null while reads are missing, and starts some of them. */
+function collectDemand(state: WorkerState): TaskDemand | null {
+  const { queue, survey } = state;
+  const waiting: Resources[] = [];
+  const running: PlacedTask[] = [];
+  const staying = new Set(state.peers.flatMap(({ id, leaving }) => (leaving ? [] : id)));
+  let reads = 0;
+  for (const entry of queue.entries) {
+    const place = findPlace(state, entry, staying);
+    if (place === 'nowhere' || (place === 'waiting' && waiting.length >= MAX_PLANNED_TASKS)) continue;
+    const observed = findSpec(queue, entry);
+    if (observed === undefined || place === 'unknown') {
+      if (observed === undefined) readSpec(state, entry);
+      if (place === 'unknown') readLease(state, entry);
+      if (++reads >= MAX_READS_PER_STEP) return null;
+      continue;
+    }
+    const { spec } = observed;
+    if (spec === null) continue;
+    if (place === 'waiting') waiting.push(taskNeed(spec));
+    else running.push({ need: taskNeed(spec), node: place.node, isMovable: isMovable(spec) });
+  }
+  if (reads > 0) return null;
+  const open = new Set(queue.entries.map(taskKey));
+  survey.holders = new Map([...survey.holders].filter(([key]) => open.has(key)));
+  const { devices = [], slots: _, ...capacity } = totalResources(state);
+  return { waiting, running, nodeCapacity: { ...capacity, ...(devices.length > 0 && { gpus: devices.length }) } };
+}
+
+/** A task that is over or invalid is `nowhere`. The place is `unknown` until the task's lease has been read. */
+function findPlace(
+  state: WorkerState,
+  entry: OpenEntry,
+  staying: ReadonlySet<string>,
+): { readonly node: string } | 'waiting' | 'nowhere' | 'unknown' {
+  const { queue, survey, timings, nowMs } = state;
+  const key = taskKey(entry);
+  if (state.tasks.has(key)) return { node: state.options.identity.id };
+  const observed = queue.leases.get(key);
+  if (observed === undefined) return 'waiting';
+  const { lease, looksFree } = observed;
+  if (lease === 'invalid') return 'nowhere';
+  if (lease === null) {
+    const known = survey.holders.get(key);
+    const isCurrent =
+      known !== undefined && staying.has(known.node) && nowMs - known.readMs < POLLS_PER_READ * timings.pollMs;
+    return isCurrent && looksFree !== true && claimStatus(state, key).type === 'unavailable' ? known : 'unknown';
+  }
+  survey.holders.delete(key);
+  if (lease.state === 'free' || claimStatus(state, key).type === 'reclaimable') return 'waiting';
+  if (lease.holder === null) return 'nowhere';
+  survey.holders.set(key, { node: lease.holder, readMs: nowMs });
+  return { node: lease.holder };
+}

@@ -1,0 +1,167 @@
+/**
+ * Settles a task whose program has exited on its own or reached its time limit. The node keeps the lease until it has
+ * uploaded what the program left behind: the output folder after a success, or the last consistent checkpoint after a
+ * failure. It then records in the lease that the task is done, has failed for good, or is free for another attempt.
+ */
+import { invariant, mustExist } from '../../../invariant.js';
+import { showSpan } from '../../../text/format.js';
+import { after } from '../../../time.js';
+import { isQuietState } from '../../queue/checkpoint-states.js';
+import { outputPrefix } from '../../queue/keys.js';
+import { keepsCheckpoints, withLine } from '../../queue/leases.js';
+import type { CheckpointRef, Lease } from '../../queue/task.js';
+import type { WorkerEvent } from '../port.js';
+import type { WorkerState } from '../state.js';
+import { emit, executionId, log } from '../step.js';
+import { beginLeaseWrite } from './lease-writes.js';
+import { changedLease, type LeaseChange } from './next-lease.js';
+import { describeAttemptEnd, executionOutcome } from './program.js';
+import { isPastUploadDeadline, MAX_SAVE_MS, saveAfterExit } from './saves.js';
+import { EARLY_FAILURE_MS, hasFreeRestart, startsOver } from './suspend.js';
+import type { OwnedTask, ProgramExit } from './task-state.js';
+
+const OLDER_STATE_NOTE =
+  'The task failed soon after it resumed from a checkpoint without a marker, which may be incomplete. Its next execution starts from the older state in which the folder was quiet.';
+const NEWER_STATE_NOTE =
+  'The task also failed with the older state of its checkpoint folder. Its next execution starts from the newest state.';
+const NO_OUTPUT_NOTE = 'The output folder is empty, so the checkpoints of the task are kept.';
+const OMISSION_NOTE =
+  'The output lacks entries, so the checkpoint is kept. To download it: synkti tasks get ID --checkpoint';
+
+/** Shells and Docker report a fatal signal as 128 plus the signal's number on Linux. */
+const SIGNALS_BY_EXIT_CODE: ReadonlyMap<number | null, string> = new Map([
+  [132, 'SIGILL'],
+  [134, 'SIGABRT'],
+  [135, 'SIGBUS'],
+  [137, 'SIGKILL'],
+  [139, 'SIGSEGV'],
+]);
+
+/** Returns true if it has started the write that releases the lease, or false if an upload must finish first. */
+export function settleEndedTask(state: WorkerState, task: OwnedTask, lease: Lease): boolean {
+  const { exit } = task;
+  if (!mustExist(exit, 'A task that is done or has failed has an exit status.')) return false;
+  return executionOutcome(task) === 'done'
+    ? settleSuccess(state, task, lease, exit)
+    : settleFailure(state, task, lease, exit);
+}
+
+function settleSuccess(state: WorkerState, task: OwnedTask, lease: Lease, { exitCode, tail }: ProgramExit): boolean {
+  const { output, spec } = task;
+  invariant(output !== 'failed', 'A task whose output could not be uploaded does not count as done.');
+  if (spec.output !== undefined && output === null) {
+    task.output = 'uploading';
+    emit(state, { type: 'save-output', ...executionId(task), prefix: outputPrefix(spec, task.fencingToken) });
+    return false;
+  }
+  if (output === 'uploading' || output === 'failed') {
+    if (!isPastUploadDeadline(state)) return false;
+    // The node will be gone before the upload finishes, so another execution has to produce the output again.
+    log(state, 'warn', 'output-not-saved', { ...executionId(task), why: 'not enough time' });
+    const change = { state: 'free', holder: null, checkpoint: newestCheckpoint(task, lease), tail } as const;
+    const end = describeAttemptEnd(state, task, change, 'interrupted');
+    beginLeaseWrite(state, task, changedLease(state, lease, change, end), 'free');
+    return true;
+  }
+  const isCheckpointKept = keepsCheckpoints(output ?? undefined);
+  if (isCheckpointKept && !saveLastState(state, task)) return false;
+  const checkpoint = newestCheckpoint(task, lease);
+  const omissionNote = isCheckpointKept && checkpoint !== null ? OMISSION_NOTE.replace('ID', spec.id) : null;
+  const note = output?.files === 0 ? NO_OUTPUT_NOTE : omissionNote;
+  const change: LeaseChange = {
+    state: 'done',
+    holder: null,
+    progress: 1,
+    tail: note === null ? tail : withLine(tail, note),
+    ...(output === null ? {} : { output, checkpoint }),
+  };
+  beginLeaseWrite(state, task, changedLease(state, lease, change, { end: 'done', exitCode, redoneMs: 0 }), 'done');
+  return true;
+}
+
+/** Records the result of uploading the output folder. A failed upload turns the execution into a failure. */
+export function handleOutputResult(
+  state: WorkerState,
+  task: OwnedTask,
+  event: WorkerEvent & { readonly type: 'output-saved' | 'output-failed' },
+): void {
+  // The event is a duplicate.
+  if (task.output !== 'uploading') return;
+  const { exit } = task;
+  if (!mustExist(exit, 'The output is uploaded only after the program has exited.')) return;
+  if (event.type === 'output-saved') {
+    const { files, bytes, omitted = 0, note } = event;
+    task.output = { fencingToken: task.fencingToken, files, bytes, ...(omitted === 0 ? {} : { omitted }) };
+    if (note !== null) task.exit = { ...exit, tail: withLine(exit.tail, note) };
+    return;
+  }
+  log(state, 'warn', 'output-not-saved', { ...executionId(task), why: event.why });
+  const problem = `cannot upload the output folder: ${event.why}`;
+  task.output = 'failed';
+  task.exit = { ...exit, problem, isNodeProblem: event.isNodeProblem, tail: withLine(exit.tail, problem) };
+}
+
+function settleFailure(state: WorkerState, task: OwnedTask, lease: Lease, exit: ProgramExit): boolean {
+  // A program may have crashed in the middle of a write, so only a marked state can be trusted. One that was stopped
+  // at its time limit had the chance to save, and one whose output failed has succeeded.
+  const hasConsistentState = task.saves.markerMs !== null || task.stopReason === 'time-limit' || task.output !== null;
+  if (hasConsistentState && !saveLastState(state, task)) return false;
+  recordFailure(state, task, lease, exit);
+  return true;
+}
+
+/** Returns true once the state that the program left is saved, or cannot be. */
+const saveLastState = (state: WorkerState, task: OwnedTask): boolean =>
+  isPastUploadDeadline(state) || saveAfterExit(state, task, after(state.nowMs, MAX_SAVE_MS));
+
+/** Writes a failure to the lease. The task goes back to the queue unless another attempt is not allowed or pointless. */
+function recordFailure(state: WorkerState, task: OwnedTask, lease: Lease, exit: ProgramExit): void {
+  const { exitCode, signal, problem, isNodeProblem } = exit;
+  // An unconfirmed checkpoint can have two states. If one may have caused the failure, the next attempt gets the other.
+  const otherState = isCheckpointSuspect(task, exit) ? (task.origin?.otherState ?? null) : null;
+  const isRestart = startsOver(task, lease, exit);
+  const isFree = isNodeProblem || (isRestart && hasFreeRestart(lease));
+  const failures = lease.failures + (isFree ? 0 : 1);
+  const checkpoint = isRestart ? null : (otherState ?? newestCheckpoint(task, lease));
+
+  let { tail } = exit;
+  const explanation = explainFailure(task, exit);
+  if (explanation !== null) tail = withLine(tail, explanation);
+  if (otherState !== null) tail = withLine(tail, isQuietState(otherState) ? OLDER_STATE_NOTE : NEWER_STATE_NOTE);
+  if (isRestart) {
+    const next = failures > task.spec.retries ? '' : ` It starts over${isFree ? ', without using a retry' : ''}.`;
+    task.restartReason = `The program failed after it had continued from an image, which may be the cause.${next}`;
+    tail = withLine(tail, `synkti: ${task.restartReason}`);
+    emit(state, { type: 'note-task', ...executionId(task), text: task.restartReason });
+  }
+
+  // Another execution would produce the same output, which could not be uploaded either.
+  const isFinal = task.stopReason === 'time-limit' || (task.output === 'failed' && !isNodeProblem);
+  const nextState = failures > task.spec.retries || isFinal ? 'failed' : 'free';
+  const end = describeAttemptEnd(state, task, { checkpoint }, isNodeProblem ? 'lost' : 'failed');
+  const next = changedLease(state, lease, { state: nextState, holder: null, checkpoint, failures, tail }, end);
+  log(state, 'warn', 'task-failed', { task: task.key, exitCode, signal, failures, isNodeProblem, problem });
+  beginLeaseWrite(state, task, next, nextState);
+}
+
+/** Explains a failure whose cause would not appear in the program's output. Returns null for all other failures. */
+function explainFailure({ stopReason, spec }: OwnedTask, { signal, exitCode, problem }: ProgramExit): string | null {
+  if (stopReason === 'time-limit') return `The task reached its time limit of ${showSpan(spec.timeLimitMs ?? 0)}.`;
+  // The tail already ends with the problem.
+  if (problem !== null) return null;
+  if (signal !== null) return `The task was ended by the signal ${signal}.`;
+  const likelySignal = SIGNALS_BY_EXIT_CODE.get(exitCode);
+  if (likelySignal === undefined) return null;
+  return `Exit code ${exitCode} usually means that the signal ${likelySignal} ended the task.`;
+}
+
+const newestCheckpoint = ({ saves }: OwnedTask, lease: Lease): CheckpointRef | null =>
+  saves.uncommitted ?? lease.checkpoint;
+
+/** Checks whether the program failed early and without progress, as it would if its restored state were incomplete. */
+const isCheckpointSuspect = ({ saves, startedMs, stopReason }: OwnedTask, exit: ProgramExit): boolean =>
+  stopReason === null &&
+  saves.markerMs === null &&
+  !saves.hasNewState &&
+  exit.problem === null &&
+  exit.atMs - (startedMs ?? 0) < EARLY_FAILURE_MS;

@@ -1,0 +1,136 @@
+/**
+ * Builds the next version of a lease for each change that this node makes. Besides naming its holder, a lease keeps the
+ * history of the task's executions, which it calls attempts. lease-writes.ts writes the result to S3.
+ */
+import { dominantShare, NO_RESOURCES } from '../../../resources.js';
+import { instanceSize } from '../../../scaling/instance-sizes.js';
+import type { WallMs } from '../../../time.js';
+import { type AttemptEnd, closeAttempt, MAX_LOST, unclaimedLease, withLine } from '../../queue/leases.js';
+import {
+  type Attempt,
+  type Lease,
+  MAX_ATTEMPTS,
+  MAX_RESTART_REASON,
+  type TaskSpec,
+  taskKey,
+  taskResources,
+} from '../../queue/task.js';
+import type { WorkerOptions, WorkerState } from '../state.js';
+
+/** When a lease has too many attempts, this many of the oldest are kept along with the newest. */
+const OLDEST_ATTEMPTS_KEPT = 10;
+
+export type LeaseChange = Partial<Omit<Lease, 'format' | 'id' | 'run' | 'nonce' | 'attempts'>>;
+
+/** Returns a unique nonce, so that no two writes have the same body, and therefore never the same ETag. */
+export const newNonce = (state: WorkerState): string => `${state.noncePrefix}-${(state.nextNonce++).toString(36)}`;
+
+/**
+ * Returns a lease that makes this node the holder.
+ * @param previous the free or expired lease, or null for a task's first claim
+ * @param previousRunMs how long the previous execution is known to have run, or null if that is unknown
+ */
+export function claimedLease(
+  state: WorkerState,
+  spec: TaskSpec,
+  previous: Lease | null,
+  previousRunMs: number | null,
+): Lease {
+  const attempts = previous === null ? [] : closeLostAttempt(previous, previousRunMs, state.wallMs);
+  const fencingToken = (previous?.fencingToken ?? 0) + 1;
+  return {
+    ...(previous ?? unclaimedLease(spec)),
+    state: 'held',
+    fencingToken,
+    holder: state.options.identity.id,
+    nonce: newNonce(state),
+    attempts: trimAttempts([...attempts, newAttempt(state, spec, fencingToken)]),
+    saveProblem: null,
+  };
+}
+
+/** Returns a lease that fails a task for good, because the task has lost its node too often. */
+export function unrecoverableLease(state: WorkerState, previous: Lease, previousRunMs: number | null): Lease {
+  const explanation = `The task failed because ${MAX_LOST} executions in a row were lost because of their node and made no progress.`;
+  return {
+    ...previous,
+    state: 'failed',
+    fencingToken: previous.fencingToken + 1,
+    holder: null,
+    nonce: newNonce(state),
+    attempts: closeLostAttempt(previous, previousRunMs, state.wallMs),
+    tail: withLine(previous.tail, explanation),
+  };
+}
+
+/**
+ * Returns the next version of a lease that this node holds.
+ * @param end how this node's attempt ended, or null if it continues
+ */
+export function changedLease(state: WorkerState, lease: Lease, change: LeaseChange, end: AttemptEnd | null): Lease {
+  const measured = withOwnExtras(state, lease, end);
+  const attempts = end === null ? measured : closeAttempt(measured, lease.fencingToken, end, state.wallMs);
+  return { ...lease, ...change, attempts, nonce: newNonce(state) };
+}
+
+/** The next holder clears the lease's `saveProblem`, so an attempt that loses work keeps its own. */
+function withOwnExtras(state: WorkerState, lease: Lease, end: AttemptEnd | null): readonly Attempt[] {
+  const { usage, fencingToken, saves, restartReason } = state.tasks.get(taskKey(lease)) ?? {};
+  const saveProblem = end !== null && end.redoneMs > 0 ? saves?.problem : null;
+  const extras = {
+    ...(usage && { usage }),
+    ...(saveProblem && { saveProblem }),
+    ...(restartReason && { restartReason: restartReason.slice(0, MAX_RESTART_REASON) }),
+  };
+  return lease.attempts.map((attempt) => (attempt.fencingToken === fencingToken ? { ...attempt, ...extras } : attempt));
+}
+
+/** Adds this node's attempt if the lease lacks it, which is the case when a peer has just transferred the lease. */
+export function withOwnAttempt(state: WorkerState, lease: Lease, spec: TaskSpec): Lease {
+  if (lease.attempts.some((attempt) => attempt.fencingToken === lease.fencingToken)) return lease;
+  return { ...lease, attempts: trimAttempts([...lease.attempts, newAttempt(state, spec, lease.fencingToken)]) };
+}
+
+function newAttempt({ options, wallMs }: WorkerState, spec: TaskSpec, fencingToken: number): Attempt {
+  const { identity } = options;
+  return {
+    fencingToken,
+    instanceId: identity.id,
+    instanceType: identity.instanceType,
+    zone: identity.zone,
+    lifecycle: identity.lifecycle,
+    startedMs: wallMs,
+    endedMs: null,
+    end: null,
+    exitCode: null,
+    share: Math.round(shareOfNode(spec, options) * 10_000) / 10_000,
+    redoneMs: 0,
+  };
+}
+
+/** A task pays for the resource that it makes scarcest, because other tasks cannot use the rest without that one. */
+function shareOfNode(spec: TaskSpec, { capacity, identity }: WorkerOptions): number {
+  const gpus = capacity.devices?.length || (instanceSize(identity.instanceType)?.gpus ?? 0);
+  return Math.min(1, dominantShare(taskResources(spec), { ...NO_RESOURCES, ...capacity, gpus }));
+}
+
+/** Returns the lease's attempts, after closing that of a holder that disappeared without releasing the lease. */
+function closeLostAttempt(lease: Lease, runMs: number | null, wallMs: WallMs): readonly Attempt[] {
+  const { attempts, checkpoint, fencingToken } = lease;
+  const lost = attempts.find((attempt) => attempt.fencingToken === fencingToken && attempt.end === null);
+  if (lease.state !== 'held' || lost === undefined) return attempts;
+  const endedMs = runMs === null ? wallMs : Math.max(lost.startedMs, lost.startedMs + Math.round(runMs));
+  // A checkpoint counts the work of all attempts, so the lost attempt saved only what exceeds the earlier ones' work.
+  const earlierWorkMs = attempts
+    .filter((attempt) => attempt !== lost && attempt.endedMs !== null)
+    .reduce((sum, attempt) => sum + Math.max(0, (attempt.endedMs ?? 0) - attempt.startedMs - attempt.redoneMs), 0);
+  const savedMs = checkpoint?.fencingToken === fencingToken ? Math.max(0, checkpoint.doneMs - earlierWorkMs) : 0;
+  const redoneMs = Math.round(Math.max(0, endedMs - lost.startedMs - savedMs));
+  return closeAttempt(attempts, fencingToken, { end: 'lost', exitCode: null, redoneMs }, endedMs as WallMs);
+}
+
+function trimAttempts(attempts: readonly Attempt[]): readonly Attempt[] {
+  if (attempts.length <= MAX_ATTEMPTS) return attempts;
+  const newestKept = MAX_ATTEMPTS - OLDEST_ATTEMPTS_KEPT;
+  return [...attempts.slice(0, OLDEST_ATTEMPTS_KEPT), ...attempts.slice(-newestKept)];
+}

@@ -1,0 +1,176 @@
+/** Starts and stops a task's program, tracks its computing time, and interprets its exit. */
+import { invariant } from '../../../invariant.js';
+import { after, type MonoMs, NEVER } from '../../../time.js';
+import { isQuietState } from '../../queue/checkpoint-states.js';
+import { type AttemptEnd, committedWorkMs, truncateTail } from '../../queue/leases.js';
+import type { CheckpointRef, Lease } from '../../queue/task.js';
+import type { WorkerEvent } from '../port.js';
+import { addCachedData, cacheableFolders } from '../queue/cached-data.js';
+import type { WorkerState } from '../state.js';
+import { emit, executionId, log } from '../step.js';
+import { hasValidLease } from './lease-writes.js';
+import { clearNodeProblem, recordNodeProblem } from './node-problem.js';
+import type { OwnedTask, ProgramExit, StopReason } from './task-state.js';
+
+/** The agent's timer for SIGKILL can fire slightly early by the worker's clock. */
+const KILL_TIMER_TOLERANCE_MS = 50;
+/** Docker reports SIGKILL as this exit code. */
+const SIGKILL_EXIT_CODE = 137;
+
+/** Asks the host to run the task's program, from the given checkpoint or from scratch. */
+export function startProgram(state: WorkerState, task: OwnedTask, restore: CheckpointRef | null): void {
+  invariant(task.program === 'none', 'An execution starts its program only once.');
+  invariant(
+    task.incoming !== null || hasValidLease(state, task),
+    'A program starts only under a valid lease or in a handoff.',
+  );
+  task.program = 'starting';
+  task.restoredFrom = restore;
+  task.saves.progress = restore?.progress ?? null;
+  log(state, 'info', 'task-run', {
+    ...executionId(task),
+    restore: restore?.manifest ?? null,
+    fallback: restore !== null && isQuietState(restore),
+  });
+  const { spec, fencingToken, devices } = task;
+  emit(state, { type: 'run-task', spec, fencingToken, restore, ...(devices.length === 0 ? {} : { devices }) });
+}
+
+/**
+ * Asks the host to send SIGTERM now and SIGKILL after the timeout. It is safe to call this repeatedly: the first reason
+ * is kept, and a later call can only bring SIGKILL forward.
+ */
+export function stopProgram(state: WorkerState, task: OwnedTask, reason: StopReason, timeoutMs: number): void {
+  task.stopReason ??= reason;
+  if (!isProgramActive(task)) return;
+  const graceMs = Math.max(0, Math.floor(timeoutMs));
+  const killMs = after(state.nowMs, graceMs);
+  if (task.termination !== null && task.termination.killMs <= killMs) return;
+  task.termination = { atMs: task.termination?.atMs ?? state.nowMs, killMs };
+  const suspends = task.spec.suspend === true && (task.stopReason === 'drain' || task.stopReason === 'time-limit');
+  emit(state, { type: 'stop-task', ...executionId(task), timeoutMs: graceMs, ...(suspends && { suspends }) });
+}
+
+/** Removes a task and its working folder from this node, which frees its resources for another claim. */
+export function removeTask(state: WorkerState, task: OwnedTask): void {
+  invariant(!isProgramActive(task), 'A task leaves the node only when its program is not running.');
+  invariant(state.tasks.get(task.key) === task, 'A task leaves the node only once.');
+  if (task.program !== 'none') emit(state, { type: 'drop-task', ...executionId(task) });
+  state.tasks.delete(task.key);
+  state.queue.needsSelection = true;
+}
+
+/** Checks whether the task's program is starting or running. */
+export const isProgramActive = ({ program }: OwnedTask): boolean => program === 'starting' || program === 'running';
+
+/** Returns the task's computing time up to `atMs`, including the time in the checkpoint that it resumed from. */
+export function workDoneMs(task: OwnedTask, atMs: MonoMs): number {
+  const restoredMs = task.restoredFrom?.doneMs ?? 0;
+  if (task.startedMs === null) return restoredMs;
+  const untilMs = task.exit === null ? atMs : Math.min(atMs, task.exit.atMs);
+  return restoredMs + Math.max(0, untilMs - task.startedMs);
+}
+
+/**
+ * Estimates the remaining computing time from the progress that the task reports, or else from the duration that its
+ * submitter expects. Returns null if neither is known.
+ */
+export function remainingWorkMs(task: OwnedTask, atMs: MonoMs): number | null {
+  const doneMs = workDoneMs(task, atMs);
+  const { progress } = task.saves;
+  if (progress !== null && progress > 0 && doneMs > 0) return Math.round((doneMs * (1 - progress)) / progress);
+  return task.spec.expectedMs === null ? null : task.spec.expectedMs - doneMs;
+}
+
+/** Returns when a checkpoint interval that starts now would end, or {@link NEVER} if the task has no interval. */
+export function nextPeriodicSaveMs(state: WorkerState, task: OwnedTask): MonoMs {
+  const intervalMs = task.spec.checkpoint?.intervalMs ?? null;
+  return intervalMs === null ? NEVER : after(state.nowMs, intervalMs);
+}
+
+export function handleProgramStarted(
+  state: WorkerState,
+  task: OwnedTask,
+  { origin, restart }: WorkerEvent & { readonly type: 'task-started' },
+): void {
+  // The event is a duplicate, or it arrived after the program's exit.
+  if (task.program !== 'starting') return;
+  task.program = 'running';
+  task.startedMs = state.nowMs;
+  task.origin = origin ?? null;
+  if (restart !== undefined) {
+    task.restoredFrom = restart.from;
+    task.restartReason = restart.reason;
+  }
+  // People read the newest log first.
+  const { end, restartReason } = task.leaseState.lease?.attempts.at(-2) ?? {};
+  if (end === 'failed' && restartReason !== undefined && task.restoredFrom === null) {
+    emit(state, { type: 'note-task', ...executionId(task), text: restartReason });
+  }
+  task.saves.dueMs = nextPeriodicSaveMs(state, task);
+  state.cachedData = addCachedData(state.cachedData, cacheableFolders(task.spec));
+  clearNodeProblem(state, task);
+}
+
+export function handleProgramEnded(
+  state: WorkerState,
+  task: OwnedTask,
+  event: WorkerEvent & { readonly type: 'task-ended' },
+): void {
+  // The event is a duplicate.
+  if (!isProgramActive(task)) return;
+  const { exitCode, signal, problem, isNodeProblem = false } = event;
+  const tail = truncateTail(problem === null ? event.tail : `${event.tail}${problem}\n`);
+  task.program = 'ended';
+  if (event.usage !== undefined) task.usage = event.usage;
+  task.exit = { atMs: state.nowMs, exitCode, signal, problem, isNodeProblem, tail, hasLongLog: event.longLog };
+  // Many programs react to a notification by saving and exiting, some with code 0. That does not mean they are done.
+  if (task.notification?.isDelivered === true) task.stopReason ??= 'drain';
+  if (task.stopReason === 'drain') logDrainReaction(state, task, task.exit);
+  if (isNodeProblem && task.stopReason === null) recordNodeProblem(state, task);
+}
+
+/** Logs how a program reacted to a drain. Rehearsals read this line to judge the task. */
+function logDrainReaction(state: WorkerState, task: OwnedTask, { atMs, exitCode, signal }: ProgramExit): void {
+  const { notification, termination, saves } = task;
+  const notified = notification?.isDelivered === true;
+  const askedToStopMs = notified ? notification.atMs : termination?.atMs;
+  if (task.startedMs === null || askedToStopMs === undefined) return;
+  const markedMs = saves.markerMs !== null && saves.markerMs >= askedToStopMs ? saves.markerMs : null;
+  const ranOutOfTime = termination !== null && atMs >= termination.killMs - KILL_TIMER_TOLERANCE_MS;
+  log(state, 'info', 'task-stopped', {
+    ...executionId(task),
+    notified,
+    marked: markedMs !== null,
+    saveMs: Math.round((markedMs ?? atMs) - askedToStopMs),
+    terminatedAfterMs: termination === null ? null : Math.round(termination.atMs - askedToStopMs),
+    allowedMs: termination === null ? null : Math.round(termination.killMs - askedToStopMs),
+    killed: ranOutOfTime && (signal === 'SIGKILL' || exitCode === SIGKILL_EXIT_CODE),
+    exitCode,
+    signal,
+  });
+}
+
+/**
+ * Describes the end of this execution for the lease's history. Any work beyond the lease's checkpoint is recorded as
+ * work that the next execution must redo.
+ */
+export function describeAttemptEnd(
+  state: WorkerState,
+  task: OwnedTask,
+  lease: Pick<Lease, 'checkpoint'>,
+  end: AttemptEnd['end'],
+): AttemptEnd {
+  const redoneMs = Math.max(0, Math.round(workDoneMs(task, state.nowMs) - committedWorkMs(lease, task.spec)));
+  return { end, exitCode: task.exit?.exitCode ?? null, redoneMs };
+}
+
+/**
+ * Classifies an execution that is over. Once the worker has asked a program to stop, exit code 0 means only that the
+ * program shut down cleanly, not that the task is done.
+ */
+export function executionOutcome({ exit, stopReason, output }: OwnedTask): 'done' | 'failed' | 'interrupted' {
+  if (stopReason === 'time-limit') return 'failed';
+  if (exit === null || stopReason !== null) return 'interrupted';
+  return exit.exitCode === 0 && output !== 'failed' ? 'done' : 'failed';
+}

@@ -1,0 +1,218 @@
+/**
+ * Decides when to save a task's checkpoint folder: at the task's interval, after the task replaces its checkpoint
+ * marker, and during a drain (drain.ts). A save has three steps:
+ *
+ *     upload     The host copies the folder to S3. The result is the task's `uncommitted` checkpoint.
+ *     commit     holding.ts writes that checkpoint to the lease. Only now would another execution resume from it.
+ *     prune      The host deletes older checkpoints.
+ */
+import { invariant } from '../../../invariant.js';
+import { after, earliest, type MonoMs, NEVER } from '../../../time.js';
+import { HOUR_MS } from '../../../units.js';
+import { manifestKey } from '../../queue/keys.js';
+import { withLine } from '../../queue/leases.js';
+import { type Lease, MAX_SAVE_PROBLEM } from '../../queue/task.js';
+import type { WorkerEvent } from '../port.js';
+import type { Drain, WorkerState } from '../state.js';
+import { emit, executionId, log, scheduleIfFuture } from '../step.js';
+import { isHolder } from './lease-writes.js';
+import { nextPeriodicSaveMs, workDoneMs } from './program.js';
+import { cpuOfImage } from './suspend.js';
+import type { CheckpointUpload, OwnedTask } from './task-state.js';
+
+/** How long an upload may take when the node is not draining. */
+export const MAX_SAVE_MS = HOUR_MS;
+/** The host enforces an upload's deadline. The worker waits this much longer before it gives up on the save itself. */
+const HOST_GRACE_MS = 2_000;
+/** A program that exits within this time after its last write is considered to have saved all of its work. */
+const EXIT_TOLERANCE_MS = 1_000;
+/** Without a pause, a final save that fails at once would be repeated in a tight loop. */
+const FINAL_RETRY_MS = 1_000;
+
+/** Times out an overdue upload, and starts the next regular save if it is due. */
+export function reconcileSaves(state: WorkerState, task: OwnedTask): void {
+  const { saves } = task;
+  if (saves.upload !== null && !scheduleIfFuture(state, after(saves.upload.deadlineMs, HOST_GRACE_MS))) {
+    handleSaveFailed(state, task, 'no response');
+  }
+  if (!canStartRegularSave(state, task) || scheduleIfFuture(state, saves.dueMs)) return;
+  if (hasUnsavedState(task)) beginSave(state, task, after(state.nowMs, MAX_SAVE_MS));
+  else saves.dueMs = NEVER;
+}
+
+const canStartRegularSave = (state: WorkerState, task: OwnedTask): boolean =>
+  task.spec.checkpoint !== null &&
+  task.program === 'running' &&
+  task.stopReason === null &&
+  // A task that has been notified of a drain is busy writing its state.
+  task.notification?.isDelivered !== true &&
+  task.saves.upload === null &&
+  task.saves.uncommitted === null &&
+  isHolder(state, task);
+
+/**
+ * Checks whether the folder may hold a state that is worth saving. Once a task has used its marker, in this execution
+ * or in an earlier one, only marked states count as consistent.
+ */
+export function hasUnsavedState({ spec, saves, origin, startedMs, output, exit, stopReason }: OwnedTask): boolean {
+  if (spec.checkpoint === null || startedMs === null || saves.isFinalSaveOver) return false;
+  // A program that has ended by itself has no image.
+  if (spec.suspend === true && exit !== null && stopReason === null) return false;
+  // A program that has succeeded has left a consistent folder, with or without a marker.
+  if (output !== null) return true;
+  return saves.markerMs === null ? origin?.isConfirmed !== true : !saves.isMarkerSaved;
+}
+
+/** Returns when a draining node stops waiting for uploads, because it needs the remaining time to write its leases. */
+export const uploadDeadlineMs = ({ deadlineMs, settleMs }: Drain): MonoMs => after(deadlineMs, -settleMs / 2);
+
+/** Checks whether the node is draining and has reached that time. If the time lies ahead, schedules a wake-up. */
+export const isPastUploadDeadline = (state: WorkerState): boolean =>
+  state.drain !== null && !scheduleIfFuture(state, uploadDeadlineMs(state.drain));
+
+/** Starts the save after the program's exit if that is due. Returns true once nothing is left to upload. */
+export function saveAfterExit(state: WorkerState, task: OwnedTask, byMs: MonoMs): boolean {
+  const { upload, lastFailedMs } = task.saves;
+  if (upload !== null) return false;
+  if (!hasUnsavedState(task)) return true;
+  if (lastFailedMs === null || !scheduleIfFuture(state, after(lastFailedMs, FINAL_RETRY_MS)))
+    beginSave(state, task, byMs);
+  return false;
+}
+
+/** Asks the host to upload the checkpoint folder by `byMs`, or by the end of the drain if that is earlier. */
+export function beginSave(state: WorkerState, task: OwnedTask, byMs: MonoMs): void {
+  const { saves } = task;
+  invariant(saves.upload === null, 'A task uploads one checkpoint at a time.');
+  invariant(task.startedMs !== null, 'Only a program that has run has a state to save.');
+  const seq = saves.nextSeq++;
+  const isFinal = task.program === 'ended';
+  const snapshotMs = isFinal || saves.markerMs === null ? state.nowMs : saves.markerMs;
+  const deadlineMs = state.drain === null ? byMs : earliest(byMs, state.drain.deadlineMs);
+  saves.upload = { seq, startedMs: state.nowMs, snapshotMs, deadlineMs, isFinal };
+  scheduleIfFuture(state, after(deadlineMs, HOST_GRACE_MS));
+  saves.isMarkerSaved = true;
+  saves.lastStartedMs = state.nowMs;
+  saves.dueMs = nextPeriodicSaveMs(state, task);
+  emit(state, { type: 'save-task', ...executionId(task), seq, byMs: deadlineMs });
+}
+
+/**
+ * Handles a new checkpoint marker by bringing the next save forward. Saves stay at least `minSaveIntervalMs` apart, and
+ * a task that has an interval saves at most twice per interval.
+ */
+export function handleMarker(state: WorkerState, task: OwnedTask, progress: number | null): void {
+  const { saves } = task;
+  saves.progress = progress ?? saves.progress;
+  const { checkpoint } = task.spec;
+  if (checkpoint === null) return;
+  saves.markerMs = state.nowMs;
+  saves.isMarkerSaved = false;
+  const spacingMs = Math.max(state.timings.minSaveIntervalMs, (checkpoint.intervalMs ?? 0) / 2);
+  const previousMs = saves.lastStartedMs ?? (checkpoint.intervalMs === null ? null : task.startedMs);
+  const allowedMs = previousMs === null ? state.nowMs : after(previousMs, Math.round(spacingMs));
+  saves.dueMs = earliest(saves.dueMs, allowedMs);
+}
+
+/** Handles a finished upload, whose checkpoint is now ready to be committed. */
+export function handleSaved(
+  state: WorkerState,
+  task: OwnedTask,
+  event: WorkerEvent & { readonly type: 'saved' },
+): void {
+  const { checkpoint, stateDoneMs, sentBytes = null } = event;
+  const { saves } = task;
+  const { upload } = saves;
+  // The worker may already have given up on the upload that this event reports.
+  if (upload === null || checkpoint.seq !== upload.seq || checkpoint.fencingToken !== task.fencingToken) return;
+  if (checkpoint.manifest !== manifestKey(task.spec, task.fencingToken, upload.seq)) {
+    handleSaveFailed(state, task, 'the manifest has an unexpected key');
+    return;
+  }
+  saves.upload = null;
+  saves.problem = null;
+  saves.lastSavedMs = upload.startedMs;
+  saves.changedSinceMs = null;
+  if (saves.reportDueMs !== null)
+    emit(state, { type: 'note-task', ...executionId(task), text: 'The checkpoint is saved.' });
+  saves.reportDueMs = null;
+  if (upload.isFinal) saves.isFinalSaveOver = true;
+  saves.lastUploadedBytes = sentBytes;
+  saves.uncommitted = {
+    ...checkpoint,
+    ...cpuOfImage(state, task),
+    progress: checkpoint.progress ?? saves.progress,
+    doneMs: Math.round(savedWorkMs(task, upload, stateDoneMs)),
+  };
+  saves.hasNewState ||= saves.uncommitted.doneMs > (task.restoredFrom?.doneMs ?? 0);
+  log(state, upload.isFinal || state.drain !== null ? 'info' : 'debug', 'checkpoint-saved', {
+    ...executionId(task),
+    seq: upload.seq,
+    last: upload.isFinal,
+    bytes: checkpoint.bytes,
+    sentBytes,
+    confirmed: saves.markerMs !== null,
+    uploadMs: Math.round(state.nowMs - upload.startedMs),
+  });
+}
+
+/**
+ * Returns the computing time that a checkpoint preserves. Work that was done after the files last changed is not in it.
+ * @param workAtLastChangeMs the computing time up to that change, if the host knows it
+ */
+function savedWorkMs(task: OwnedTask, upload: CheckpointUpload, workAtLastChangeMs: number | undefined): number {
+  const workAtSnapshotMs = workDoneMs(task, upload.snapshotMs);
+  if (workAtLastChangeMs === undefined) return workAtSnapshotMs;
+  const hasChanged = workAtLastChangeMs > (task.restoredFrom?.doneMs ?? 0);
+  // A program that saves on SIGTERM does no more work afterwards, however long it takes to exit.
+  const workAtStopMs = task.termination === null ? workAtSnapshotMs : workDoneMs(task, task.termination.atMs);
+  const savedOnExit =
+    upload.isFinal && hasChanged && workAtLastChangeMs >= Math.min(workAtStopMs, workAtSnapshotMs) - EXIT_TOLERANCE_MS;
+  return savedOnExit ? workAtSnapshotMs : Math.min(workAtSnapshotMs, workAtLastChangeMs);
+}
+
+/**
+ * Gives up on the upload in progress, and schedules another attempt. A final save is repeated only during a drain, whose
+ * deadline limits that, and not if the task's folder is to blame.
+ */
+export function handleSaveFailed(state: WorkerState, task: OwnedTask, reason: string, isBlocked = false): void {
+  const { saves } = task;
+  const { upload } = saves;
+  // The host can report a failure after the worker has already timed the upload out.
+  if (upload === null) return;
+  const problem = reason.slice(0, MAX_SAVE_PROBLEM);
+  log(state, 'warn', 'checkpoint-failed', {
+    ...executionId(task),
+    seq: upload.seq,
+    last: upload.isFinal,
+    why: problem,
+  });
+  if (upload.isFinal && (isBlocked || state.drain === null)) {
+    saves.isFinalSaveOver = true;
+    // The end of the output was read when the program exited, and only a longer log is uploaded from the disk.
+    const what = task.spec.suspend === true ? 'the program' : 'the checkpoint folder';
+    const text = `The last state of ${what} is not saved: ${problem}.`;
+    if (task.exit !== null) task.exit = { ...task.exit, tail: withLine(task.exit.tail, `synkti: ${text}`) };
+    emit(state, { type: 'note-task', ...executionId(task), text });
+  }
+  saves.upload = null;
+  saves.isMarkerSaved = false;
+  saves.lastFailedMs = state.nowMs;
+  saves.problem = problem;
+  const delayMs = Math.max(state.timings.minSaveIntervalMs, (task.spec.checkpoint?.intervalMs ?? 0) / 4);
+  saves.dueMs = after(state.nowMs, Math.round(delayMs));
+}
+
+/**
+ * If a lease that was just written refers to the uncommitted checkpoint, prunes the older ones. The previous checkpoint
+ * is kept, because the receiver of a handoff may still be restoring it.
+ */
+export function pruneIfCommitted(state: WorkerState, task: OwnedTask, { checkpoint }: Lease): void {
+  const { saves } = task;
+  if (checkpoint === null || checkpoint.manifest !== saves.uncommitted?.manifest) return;
+  saves.uncommitted = null;
+  state.counters.checkpoints++;
+  const keep = saves.lastCommitted === null ? [checkpoint] : [checkpoint, saves.lastCommitted];
+  saves.lastCommitted = checkpoint;
+  emit(state, { type: 'prune', ...executionId(task), keep });
+}

@@ -1,0 +1,43 @@
+/**
+ * What the worker does differently for a task with `suspend`. The checkpoints of such a task are images of its processes
+ * and files, which the host writes when the worker saves or stops the task. Uploads, leases, and handoffs stay the same.
+ */
+import { MINUTE_MS } from '../../../units.js';
+import type { CheckpointRef, Lease, TaskSpec } from '../../queue/task.js';
+import type { WorkerState } from '../state.js';
+import type { OwnedTask, ProgramExit } from './task-state.js';
+
+/** If a task fails within this time after resuming from an image or an unconfirmed checkpoint, that may be to blame. */
+export const EARLY_FAILURE_MS = 10 * MINUTE_MS;
+
+/** A node without a working CRIU leaves such tasks to others. */
+export const canSuspend = ({ options }: WorkerState, { suspend }: TaskSpec): boolean =>
+  suspend !== true || options.cpu !== undefined;
+
+/** Returns the field that says which CPU a task's next image needs. */
+export const cpuOfImage = ({ options: { cpu } }: WorkerState, { spec }: OwnedTask): { readonly cpu?: string } =>
+  spec.suspend === true && cpu !== undefined ? { cpu } : {};
+
+/** Returns how long this node leaves a claimable task to the nodes whose CPU matches its image. */
+export function cpuWaitMs({ options }: WorkerState, checkpoint: CheckpointRef | null): number {
+  const isForeign = checkpoint?.cpu !== undefined && checkpoint.cpu !== options.cpu;
+  return isForeign ? (options.workload.suspend?.cpuWaitMs ?? 0) : 0;
+}
+
+/**
+ * Decides whether a failed execution gives up its images. A restore gives all files new inodes, which some programs
+ * notice only at their end. So a late failure keeps the image only once, and only if the task has a retry for that.
+ */
+export function startsOver(
+  { spec, restoredFrom, startedMs, stopReason }: OwnedTask,
+  lease: Lease,
+  exit: ProgramExit,
+): boolean {
+  if (spec.suspend !== true || restoredFrom === null || stopReason !== null || exit.problem !== null) return false;
+  const isEarly = exit.atMs - (startedMs ?? 0) < EARLY_FAILURE_MS;
+  return isEarly || lease.failures > 0 || lease.failures >= spec.retries;
+}
+
+/** True until the task has had a failure that used no retry. */
+export const hasFreeRestart = ({ attempts, failures }: Lease): boolean =>
+  attempts.filter(({ end }) => end === 'failed').length <= failures;

@@ -1,0 +1,217 @@
+/** The state that the worker keeps for each task on this node. holding.ts describes the life cycle of such a task. */
+import type { MonoMs } from '../../../time.js';
+import type { CheckpointRef, Lease, OutputRef, TaskSpec, Usage } from '../../queue/task.js';
+import type { CheckpointOrigin } from '../port.js';
+
+/** One execution of a task on this node, from the claim or handoff until the node lets go of the task. */
+export interface OwnedTask {
+  /** The task key, `id.run`. */
+  readonly key: string;
+  readonly spec: TaskSpec;
+  /** The fencing token of this execution. The lease carries it once this node has become the holder. */
+  readonly fencingToken: number;
+  /** The indexes of the GPUs that the task may use. */
+  readonly devices: readonly number[];
+  readonly leaseState: LeaseState;
+
+  /** When this node sent the most recent request that showed the task's open object. */
+  openSeenMs: MonoMs;
+  /** The check that the task is still open, which must pass before it runs (claim.ts), or null if none is needed. */
+  openCheck: OpenCheck | null;
+
+  program: ProgramStatus;
+  /** When the program started running, or null if it has not. */
+  startedMs: MonoMs | null;
+  /** The checkpoint that the program resumed from, or null if it started from scratch. */
+  restoredFrom: CheckpointRef | null;
+  /** What the host found out about that checkpoint. It is null until the program runs, and if nothing was restored. */
+  origin: CheckpointOrigin | null;
+  /** Why this execution of a task with `suspend` gave up an image. Each write of the lease records it. */
+  restartReason?: string;
+  /** How the program ended, or null if it has not. */
+  exit: ProgramExit | null;
+  /** What the program has used. It is absent until the host reports it, and each write of the lease records it. */
+  usage?: Usage;
+  /** Why the worker stopped the program or decided not to start it, or null if it has done neither. */
+  stopReason: StopReason | null;
+  /**
+   * When the program was notified of a drain, or null if it was not. The notification counts as delivered unless the
+   * host reports that no handler received it.
+   */
+  notification: { readonly atMs: MonoMs; readonly isDelivered: boolean } | null;
+  /** When the program was sent SIGTERM and when SIGKILL follows, or null if no SIGTERM was sent. */
+  termination: { readonly atMs: MonoMs; readonly killMs: MonoMs } | null;
+
+  /** The progress or result of uploading the output folder, or null if the upload has not started. */
+  output: 'uploading' | 'failed' | OutputRef | null;
+  readonly saves: SaveState;
+
+  /** What the current drain plans to do with this task, or null if there is no plan for it. */
+  evacuation: TaskEvacuation | null;
+  /** The handoff that brought the task to this node, or null if this node claimed it from the queue. */
+  readonly incoming: IncomingHandoff | null;
+  readonly outgoing: OutgoingHandoff;
+}
+
+/** The status is `none` until the worker asks the host to run the program. */
+export type ProgramStatus = 'none' | 'starting' | 'running' | 'ended';
+
+export interface OpenCheck {
+  /** When to read the open object. It is `NEVER` before the claim has succeeded, and while a read is in flight. */
+  dueMs: MonoMs;
+  failures: number;
+}
+
+/** What this node knows about the lease of one of its tasks. lease-writes.ts keeps it in step with S3. */
+export interface LeaseState {
+  /** The last version that this node wrote or that a peer wrote for it, or null if there has been none yet. */
+  lease: Lease | null;
+  /** The ETag on which the next write is conditional. If it is null, that write must create the object. */
+  etag: string | null;
+  /** When the lease expires on this node's clock. This is never later than other nodes would see it expire. */
+  expiresMs: MonoMs;
+  pendingWrite: LeaseWrite | null;
+  /** What S3 held when this node learned that the lease is no longer its own, or null if that has not happened. */
+  lost: LostLease | null;
+}
+
+export interface LostLease {
+  /** The lease that was found, or null if the object is missing, invalid, or was not read. */
+  readonly lease: Lease | null;
+  /** Its ETag. It is null if the object is missing, and `UNKNOWN_ETAG` if it was not read. */
+  readonly etag: string | null;
+}
+
+/** A conditional write of a lease. It is retried unchanged until its result is known. */
+export interface LeaseWrite {
+  readonly next: Lease;
+  /** The ETag that the object must have, or null if the object must not exist. */
+  readonly expectedEtag: string | null;
+  readonly reason: WriteReason;
+  /** When the first attempt was sent. If the write succeeds, the lease's duration counts from here. */
+  readonly firstSentMs: MonoMs;
+  /** Whether the current request writes the lease, or reads it back to learn whether the write took effect. */
+  stage: 'put' | 'read-back';
+  /** When to send the next request. It is `NEVER` while a request is in flight. */
+  dueMs: MonoMs;
+  retries: number;
+}
+
+/**
+ * The purpose of a lease write. These words appear in the log.
+ *
+ * - claim: become the holder.
+ * - renew: extend the lease.
+ * - commit: record a new checkpoint, which also extends the lease.
+ * - done, failed: record the task's final result.
+ * - free: return the task to the queue.
+ * - give: transfer the lease to the receiver of a handoff.
+ */
+export type WriteReason = 'claim' | 'renew' | 'commit' | 'done' | 'failed' | 'free' | 'give';
+
+/**
+ * Why the worker stopped a program. The exit code of a stopped program does not tell whether the task succeeded.
+ * `kept-by-sender` means that the other node called off a handoff and continues to run the task itself.
+ */
+export type StopReason = 'drain' | 'lease-lost' | 'kept-by-sender' | 'time-limit';
+
+export interface ProgramExit {
+  readonly atMs: MonoMs;
+  readonly exitCode: number | null;
+  readonly signal: string | null;
+  /** What went wrong outside the program, such as a failed start or upload, or null if nothing did. */
+  readonly problem: string | null;
+  /** True if this node caused the problem. It then does not count against the task's retries. */
+  readonly isNodeProblem: boolean;
+  /** The end of the program's output. */
+  readonly tail: string;
+  /** True if the output is longer than the tail. */
+  readonly hasLongLog: boolean;
+}
+
+/** The checkpoints of one execution: see saves.ts. */
+export interface SaveState {
+  nextSeq: number;
+  /** When the next regular save is due. */
+  dueMs: MonoMs;
+  /** The upload in progress, or null if there is none. */
+  upload: CheckpointUpload | null;
+  /** A complete checkpoint in S3 that the lease does not refer to yet. */
+  uncommitted: CheckpointRef | null;
+  /** The checkpoint that the next commit will replace. That commit keeps it, since a receiver may be restoring it. */
+  lastCommitted: CheckpointRef | null;
+  /** When the program last replaced its checkpoint marker, or null if it has not done so in this execution. */
+  markerMs: MonoMs | null;
+  /** True if an upload has started since the last marker and has not failed. */
+  isMarkerSaved: boolean;
+  /** The completed share of the work, from 0 to 1, or null if the task has not reported it. */
+  progress: number | null;
+  lastStartedMs: MonoMs | null;
+  lastFailedMs: MonoMs | null;
+  /** When the last successful save began, or null if there has been none. */
+  lastSavedMs: MonoMs | null;
+  /** Since when the folder has had unsaved changes, or null if it has none. */
+  changedSinceMs: MonoMs | null;
+  /** When to send the report of a missed interval (unsaved.ts). It is null until then, and `NEVER` once it is sent. */
+  reportDueMs: MonoMs | null;
+  /** Why the last save failed, or null if it did not. Renewals copy this into the lease, where users can see it. */
+  problem: string | null;
+  /** The size of the checkpoint folder and of its unsaved changes, or null until the host has measured them. */
+  size: { readonly bytes: number; readonly changedBytes: number } | null;
+  /** True once this execution has saved a state that differs from the one it started from. */
+  hasNewState: boolean;
+  /** How many bytes the last save uploaded, or null if that is unknown. It serves as an estimate for the next save. */
+  lastUploadedBytes: number | null;
+  /** True once the save after the program's exit has succeeded, or has failed for the last time. */
+  isFinalSaveOver: boolean;
+}
+
+export interface CheckpointUpload {
+  readonly seq: number;
+  readonly startedMs: MonoMs;
+  /** The moment that the saved state represents, as far as the worker can tell. */
+  readonly snapshotMs: MonoMs;
+  readonly deadlineMs: MonoMs;
+  /** True if the program has exited, so that this is its final state. */
+  readonly isFinal: boolean;
+}
+
+/** A decision of `planEvacuation` in core/placement/evacuate.ts, with its times on this node's clock. */
+export interface TaskEvacuation {
+  readonly kind: 'finish' | 'full' | 'partial' | 'restart';
+  readonly startMs: MonoMs;
+  readonly stopByMs: MonoMs;
+}
+
+/** The sender's side of a handoff: see handoff.ts. */
+export interface OutgoingHandoff {
+  /**
+   * - none: no receiver has been chosen.
+   * - offered: `offer` was sent.
+   * - accepted: the receiver has reserved resources.
+   * - taking: `take` was sent.
+   * - waiting: the receiver is presumably starting the task, and the lease will be transferred to it.
+   */
+  stage: 'none' | 'offered' | 'accepted' | 'taking' | 'waiting';
+  /** The receiver's instance ID. It is null exactly when the stage is `none`. */
+  receiverId: string | null;
+  /** When the sender stops waiting for the receiver in the current stage. */
+  deadlineMs: MonoMs;
+  /** The peers that refused the task or did not respond to the offer. */
+  readonly refusedBy: Set<string>;
+  /** The connection on which the receiver waits for the lease, or null if it has not sent `running`. */
+  connection: number | null;
+}
+
+/** The receiver's side of a handoff: see receive.ts. */
+export interface IncomingHandoff {
+  readonly senderId: string;
+  readonly startedMs: MonoMs;
+  /** True once this node has tried to send `running`, which it does only once. */
+  hasReportedRunning: boolean;
+  /** When to read the lease from S3, in case the sender does not deliver it. */
+  nextReadMs: MonoMs;
+  isReading: boolean;
+  /** The ETag of the sender's lease and when this node first saw it. A lease that stays unchanged has expired. */
+  senderLease: { readonly etag: string; readonly sinceMs: MonoMs } | null;
+}

@@ -1,0 +1,20 @@
+/** Stops a task that has used up its time limit, so that a hung program does not keep costing money. */
+import { after } from '../../../time.js';
+import { MAX_STOP_MS } from '../drain/stop-times.js';
+import type { WorkerState } from '../state.js';
+import { executionId, log, scheduleIfFuture } from '../step.js';
+import { stopProgram, workDoneMs } from './program.js';
+import type { OwnedTask } from './task-state.js';
+
+export function reconcileTimeLimit(state: WorkerState, task: OwnedTask): void {
+  const { timeLimitMs, timeLimitFor, stopTimeoutMs, resume, suspend } = task.spec;
+  if (timeLimitMs === undefined || task.program !== 'running' || task.stopReason !== null) return;
+  // Work that earlier executions lost counts against the limit by default. Work from an earlier run does not, so
+  // that `synkti tasks retry` can continue a task that has reached the limit.
+  const lostWorkMs = (task.leaseState.lease?.attempts ?? []).reduce((sum, { redoneMs }) => sum + redoneMs, 0);
+  const usedMs =
+    workDoneMs(task, state.nowMs) - (resume?.doneMs ?? 0) + (timeLimitFor === 'kept-work' ? 0 : lostWorkMs);
+  if (scheduleIfFuture(state, after(state.nowMs, timeLimitMs - usedMs))) return;
+  log(state, 'warn', 'task-time-limit', { ...executionId(task), timeLimitMs });
+  stopProgram(state, task, 'time-limit', suspend === true ? MAX_STOP_MS : stopTimeoutMs);
+}

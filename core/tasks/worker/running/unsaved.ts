@@ -1,0 +1,69 @@
+/**
+ * Tells the user when a running task has missed a checkpoint interval: in the lease, which `synkti tasks show` reads,
+ * in the task's log, and in a report that the reconciler publishes as an event. It does so once until a save succeeds.
+ */
+import { showSpan } from '../../../text/format.js';
+import { after, type MonoMs, NEVER } from '../../../time.js';
+import { MINUTE_MS } from '../../../units.js';
+import { committedWorkMs } from '../../queue/leases.js';
+import { type UnsavedReport, unsavedKey, writeUnsavedReport } from '../../queue/unsaved.js';
+import { callStore } from '../requests.js';
+import type { WorkerState } from '../state.js';
+import { emit, executionId, log, scheduleIfFuture } from '../step.js';
+import { workDoneMs } from './program.js';
+import { hasUnsavedState } from './saves.js';
+import type { OwnedTask } from './task-state.js';
+
+/** This stands in for the interval of a task that has none. */
+const DEFAULT_PATIENCE_MS = 10 * MINUTE_MS;
+const REPORT_RETRY_MS = MINUTE_MS;
+
+export function reconcileUnsaved(state: WorkerState, task: OwnedTask): void {
+  const { saves } = task;
+  if (task.program !== 'running' || task.stopReason !== null || task.notification !== null) return;
+  if (saves.reportDueMs === null) {
+    const overdue = findOverdueSave(task);
+    if (overdue === null || scheduleIfFuture(state, overdue.atMs)) return;
+    saves.problem = overdue.problem;
+    saves.reportDueMs = state.nowMs;
+    log(state, 'warn', 'checkpoint-overdue', { ...executionId(task), why: overdue.problem });
+    emit(state, { type: 'note-task', ...executionId(task), text: `The checkpoint is not saved: ${overdue.problem}.` });
+  }
+  if (!scheduleIfFuture(state, saves.reportDueMs)) sendReport(state, task);
+}
+
+/** Returns what keeps the next checkpoint from being saved, and when it will have cost an interval. */
+function findOverdueSave(task: OwnedTask): { readonly atMs: MonoMs; readonly problem: string } | null {
+  const { saves, spec, startedMs } = task;
+  if (spec.checkpoint === null || startedMs === null) return null;
+  const { intervalMs } = spec.checkpoint;
+  if (saves.problem !== null) {
+    return { atMs: after(saves.lastSavedMs ?? startedMs, intervalMs ?? 0), problem: saves.problem };
+  }
+  if (saves.upload !== null) {
+    const patienceMs = intervalMs ?? DEFAULT_PATIENCE_MS;
+    const problem = `saving it takes longer than ${showSpan(patienceMs)}`;
+    return { atMs: after(saves.upload.startedMs, patienceMs), problem };
+  }
+  if (intervalMs === null || saves.changedSinceMs === null || hasUnsavedState(task)) return null;
+  const problem = `the task changed its files more than ${showSpan(intervalMs)} ago, but has not replaced its marker since`;
+  return { atMs: after(saves.changedSinceMs, intervalMs), problem };
+}
+
+function sendReport(state: WorkerState, task: OwnedTask): void {
+  const { saves, spec, fencingToken } = task;
+  const unsavedMs = workDoneMs(task, state.nowMs) - committedWorkMs(task.leaseState.lease, spec);
+  const report: UnsavedReport = {
+    id: spec.id,
+    run: spec.run,
+    fencingToken,
+    seq: saves.lastCommitted?.seq ?? 0,
+    unsavedMs: Math.max(0, Math.round(unsavedMs)),
+    problem: saves.problem ?? '',
+  };
+  saves.reportDueMs = NEVER;
+  const call = { op: 'put', key: unsavedKey(state.wallMs, report), body: writeUnsavedReport(report) } as const;
+  callStore(state, { kind: 'other', owner: task }, call, (outcome) => {
+    if (!outcome.ok && saves.reportDueMs !== null) saves.reportDueMs = after(state.nowMs, REPORT_RETRY_MS);
+  });
+}

@@ -1,0 +1,69 @@
+/** Tasks on a node whose disk is a small file system in memory. Only root can mount one. */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { TransferProcesses } from '../../../../agent/transfer/processes.js';
+import { transferProgram } from '../../../../scripts/transfer-program.js';
+import { type LiveCluster, openCluster } from '../live-cluster.js';
+import { BUCKET, newRoot, openPlace, saved } from '../world.js';
+
+const MIB = 1_048_576;
+const canMount = spawnSync('unshare', ['--mount', 'mount', '-t', 'tmpfs', 'none', '/mnt']).status === 0;
+
+describe.skipIf(!canMount)('a disk of 40 MiB', () => {
+  let cluster: LiveCluster;
+  let disk: string;
+  let jobs: TransferProcesses;
+  beforeEach(async () => {
+    cluster = await openCluster();
+    jobs = new TransferProcesses({ config: cluster.bucket.client, program: await transferProgram(), onFailed() {} });
+    disk = newRoot();
+    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=40m', 'none', disk]);
+  });
+  afterEach(async () => {
+    await cluster.close();
+    execFileSync('umount', ['--lazy', disk]);
+    rmSync(disk, { recursive: true });
+  });
+
+  it('loses its unused caches before a checkpoint is restored', async () => {
+    const cached = join(disk, 'data', `${'c'.repeat(32)}-1`);
+    mkdirSync(cached, { recursive: true });
+    writeFileSync(join(cached, 'rows'), Buffer.alloc(30 * MIB));
+    const place = openPlace({ bucket: cluster.bucket });
+    place.write('model', Buffer.alloc(15 * MIB, 1));
+    const resume = await saved(place, 1);
+    await place.close();
+    await cluster.submit({ id: 'train', command: ['true'], checkpoint: 'state' }, { run: 2, resume });
+    cluster.start(disk, { jobs });
+    await expect.poll(cluster.lease).toMatchObject({ state: 'done', attempts: [{ end: 'done' }] });
+    expect(existsSync(cached)).toBe(false);
+  });
+
+  it('is a problem of the node if data does not fit, and no task starts with a part of it', async () => {
+    writeFileSync(join(disk, 'other tasks'), Buffer.alloc(30 * MIB));
+    await cluster.bucket.transfer.put('set/rows', Buffer.alloc(15 * MIB, 1), { signal: AbortSignal.timeout(60_000) });
+    const command = ['sh', '-c', 'tr -d "\\000" < $SYNKTI_DATA_DIR/0/rows | wc -c'];
+    await cluster.submit({ command, data: `s3://${BUCKET}/set`, retries: 0 });
+    cluster.start(disk, { jobs });
+    await expect.poll(async () => (await cluster.lease())?.attempts[0]?.end).toBeTypeOf('string');
+    expect(await cluster.lease()).toMatchObject({ failures: 0, tail: expect.stringContaining('ENOSPC') });
+    rmSync(join(disk, 'other tasks'));
+    await expect.poll(cluster.lease).toMatchObject({ state: 'done', tail: `${15 * MIB}\n` });
+  });
+
+  it.each([
+    ['another task', 'head -c 100000 /dev/zero', { state: 'free', failures: 0 }, 'the disk of the node is full'],
+    ['the task', 'cat /dev/zero', { state: 'failed', failures: 1 }, 'the task filled the disk of the node with'],
+  ])('that %s fills is named as the cause of a failure', async (who, writer, lease, cause) => {
+    const script = `echo started >> $DIARY; until [ -e $DIARY.go ]; do sleep 0.1; done; ${writer} > result`;
+    await cluster.submit({ command: ['sh', '-c', script], retries: 0 });
+    cluster.start(disk, { jobs });
+    await expect.poll(cluster.diary).toContain('started');
+    const fill = () => writeFileSync(join(disk, 'tasks', 'neighbor'), Buffer.alloc(41 * MIB));
+    if (who === 'another task') expect(fill).toThrow(/ENOSPC/);
+    writeFileSync(`${cluster.diaryPath}.go`, '');
+    await expect.poll(cluster.lease).toMatchObject({ ...lease, tail: expect.stringContaining(cause) });
+  });
+});

@@ -1,0 +1,37 @@
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { createMeter } from '../../../../agent/tasks/bucket/bandwidth.js';
+import { createUploader } from '../../../../agent/tasks/bucket/upload.js';
+import { saveOutput } from '../../../../agent/tasks/output/output.js';
+import { createTransfer } from '../../../../aws/transfer.js';
+import { s3Error, startScriptedAws } from '../../../aws/scripted-aws.js';
+import { FAST_RETRIES } from '../../../aws/unfriendly-s3.js';
+import { newRoot } from '../world.js';
+
+it.each([
+  [503, 'SlowDown', true],
+  [400, 'RequestTimeout', true],
+  [403, 'AccessDenied', false],
+])('an output that fails with %d %s is a problem of the node: %s', async (status, code, isNodeProblem) => {
+  const aws = await startScriptedAws(() => s3Error(status, code));
+  const credentials = async () => ({ accessKeyId: 'AKIATEST', secretAccessKey: 'secret' });
+  const config = { region: 'us-east-1', endpoint: aws.endpoint, bucket: 'bucket', credentials };
+  const transfer = createTransfer(config, { ...FAST_RETRIES, stallMs: 60_000, giveUpMs: { read: 0, write: 0 } });
+  const workFolder = newRoot();
+  onTestFinished(async () => {
+    transfer.close();
+    await aws.close();
+    rmSync(workFolder, { recursive: true });
+  });
+  const outputFolder = join(workFolder, 'out');
+  mkdirSync(outputFolder);
+  writeFileSync(join(outputFolder, 'result'), 'text');
+  const uploader = createUploader(
+    transfer,
+    createMeter(Date.now, () => {}),
+  );
+  const { signal } = new AbortController();
+  const result = await saveOutput({ outputFolder, workFolder, prefix: 'out/', uploader, signal });
+  expect(result).toMatchObject({ ok: false, error: { reason: expect.stringContaining('as scripted'), isNodeProblem } });
+});

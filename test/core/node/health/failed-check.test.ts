@@ -1,0 +1,25 @@
+import { expect, it } from 'vitest';
+import { Host } from '../host.js';
+
+it('a node that cannot pull its image says so in the same tag', () => {
+  const host = new Host();
+  host.step();
+  host.answer('findNodes', { ok: true, value: [] });
+  for (const lastExit of ['the container exited with code 1', 'cannot pull the image shop:1: not found']) {
+    host.step({ type: 'workload', name: 'api', status: { health: 'unhealthy', inFlight: 0, exits: 1, lastExit } });
+  }
+  expect(host.tagValues('synkti:failed-check')).toEqual(['cannot pull the image shop:1: not found']);
+});
+
+it('a node that has never been healthy writes its failed check into a tag, and clears it when it serves', () => {
+  const host = new Host();
+  host.step();
+  host.answer('findNodes', { ok: true, value: [] });
+  const failedCheck = 'GET /health on port 8080: status 503';
+  host.step({ type: 'workload', name: 'api', status: { health: 'starting', inFlight: 0, failedCheck } });
+  expect(host.tagValues('synkti:failed-check')).toEqual([failedCheck]);
+  host.answer('tagNode', { ok: true, value: null });
+  host.health('healthy');
+  host.pass(5_000, ({ call }) => (['registerTarget', 'tagNode'].includes(call.op) ? { ok: true, value: null } : null));
+  expect(host.tagValues('synkti:failed-check')).toEqual([failedCheck, '']);
+});

@@ -1,0 +1,109 @@
+import { describe, expect, it } from 'vitest';
+import { releaseText } from '../../../../core/release/record.js';
+import { wantedRevision } from '../../../../core/spec/revision.js';
+import type { PolicySpec } from '../../../../core/spec/spec.js';
+import { policyOf, slotLaunchOf } from '../../fixtures.js';
+import { nextSpec, OLD, recordOf } from '../../release/fixtures.js';
+import { trialOf } from '../../release-fixtures.js';
+import { FAILS, Scene } from './health-scene.js';
+
+const SICK = { health: 'unhealthy' } as const;
+
+function serving(policy: Partial<PolicySpec> = {}): Scene {
+  const scene = new Scene({ ...OLD, policy: policyOf({ bootTimeoutMs: 30_000, ...policy }) }, recordOf(OLD));
+  scene.pass(1);
+  return scene;
+}
+
+const restarts = ({ host }: Scene): number => host.done('restart-workload').length;
+const lastTag = ({ host }: Scene): string | undefined => host.tagValues('synkti:repair').at(-1);
+
+describe('a workload that stays unhealthy', () => {
+  it('is restarted, gets the boot timeout to start, and is then replaced without a gap', () => {
+    const scene = serving();
+    scene.pass(4, SICK);
+    expect(restarts(scene)).toBe(0);
+    scene.pass(28, SICK);
+    expect([restarts(scene), scene.launches()]).toEqual([1, []]);
+    expect(lastTag(scene)).toMatch(/^restarted api 1 /);
+    scene.pass(6, SICK);
+    expect([scene.launches(), scene.host.state.leaving]).toEqual([['generation 5, template 3'], null]);
+    expect(lastTag(scene)).toMatch(/^replacing api 2 /);
+    scene.peers['i-9'] = { slotLaunch: slotLaunchOf(1, 5) };
+    scene.pass(4, SICK);
+    expect(scene.host.state.leaving?.cause).toBe('repair');
+  });
+
+  it('is replaced if it hangs a third time', () => {
+    const scene = serving();
+    for (const launches of [0, 0, 1]) {
+      scene.pass(7, SICK);
+      scene.pass(3);
+      expect(scene.launches()).toHaveLength(launches);
+    }
+  });
+
+  it('is replaced if it exits repeatedly', () => {
+    const scene = serving();
+    scene.pass(8, { ...SICK, exits: 5 });
+    expect([restarts(scene), scene.launches().length]).toEqual([0, 1]);
+  });
+
+  it('is restarted if only the load balancer checks it', () => {
+    const spec = { ...OLD, workloads: OLD.workloads.map((workload) => ({ ...workload, health: null })) };
+    const scene = new Scene(spec, recordOf(spec));
+    scene.pass(2);
+    scene.balancer = FAILS;
+    scene.pass(10);
+    expect([restarts(scene), scene.host.state.meta.workload]).toEqual([1, 'unhealthy']);
+  });
+
+  it('keeps its node and reports the shared cause if most nodes are unhealthy', () => {
+    const scene = serving();
+    scene.peers['i-1'] = { slotLaunch: slotLaunchOf(0), workload: 'unhealthy' };
+    scene.pass(80, SICK);
+    expect([restarts(scene), scene.launches()]).toEqual([3, []]);
+    expect(lastTag(scene)).toMatch(/^shared api /);
+  });
+
+  it('is replaced if no other node is healthy, but none is unhealthy either', () => {
+    const scene = serving();
+    for (const peer of Object.values(scene.peers)) Object.assign(peer, { workload: 'starting' });
+    scene.pass(8, { ...SICK, exits: 5 });
+    expect(scene.launches()).toHaveLength(1);
+  });
+
+  it('launches no replacement while its node has not taken the slot over', () => {
+    const scene = serving();
+    scene.peers['i-3'] = { slotLaunch: slotLaunchOf(1, 3), standby: 'keep' };
+    scene.pass(8, { ...SICK, exits: 5 });
+    expect(scene.launches()).toEqual([]);
+  });
+
+  it('is replaced with the former version beside a trial that has a problem', () => {
+    const scene = serving();
+    const next = { ...nextSpec('new'), policy: scene.host.state.spec.policy };
+    scene.pass(10, SICK);
+    scene.host.state.spec = next;
+    scene.pass(2, SICK);
+    scene.peers['i-9'] = { slotLaunch: slotLaunchOf(1, 5), revision: wantedRevision(next), workload: 'starting' };
+    scene.pass(28, SICK);
+    expect(scene.launches()).toEqual(['generation 5, template 4 on trial']);
+    scene.stored = releaseText({ ...recordOf(OLD), trial: trialOf(next, { hasFailed: false }) });
+    scene.pass(4, SICK);
+    expect(scene.launches().slice(1)).toEqual(['generation 6, template 3']);
+  });
+
+  it('is left alone if repairs are turned off', () => {
+    const scene = serving({ repair: false });
+    scene.pass(45, SICK);
+    expect([restarts(scene), scene.launches()]).toEqual([0, []]);
+  });
+});
+
+it('leaves a model alone that loads again after an exit', () => {
+  const scene = serving();
+  scene.pass(28, { ...SICK, exits: 1 });
+  scene.pass(5);
+  expect([restarts(scene), scene.launches()]).toEqual([0, []]);
+});

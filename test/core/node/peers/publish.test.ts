@@ -1,0 +1,109 @@
+/** The record that a node publishes about its tasks, and how often it changes. */
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { MAX_CACHED_DATA } from '../../../../core/gossip/member.js';
+import type { Publication } from '../../../../core/node/port.js';
+import { EPOCH_MS, memberOf, slotLaunchOf } from '../../fixtures.js';
+import { type Host, servingHost } from '../host.js';
+
+const publication = (change: Partial<Publication> = {}): Publication => ({
+  freeMemoryMiB: 1_000,
+  freeGpuMemoryMiB: 0,
+  cachedData: [],
+  work: 0,
+  onDemandRequested: false,
+  ...change,
+});
+const publish = (host: Host, change: Partial<Publication> = {}) =>
+  host.step({ type: 'publish', ...publication(change) });
+/** Increases with each change of the record. */
+const updatesOf = (host: Host): number => host.state.gossip.self.incarnation;
+
+describe('the published record of a node', () => {
+  it('contains the free memory, rounded down', () => {
+    const host = servingHost();
+    publish(host, {
+      freeMemoryMiB: 1_000,
+      freeGpuMemoryMiB: 130.5,
+      cachedData: ['a', 'b'],
+      work: 7,
+      onDemandRequested: true,
+    });
+    expect(host.state.gossip.self.meta).toMatchObject({
+      freeMemoryMiB: 960,
+      freeGpuMemoryMiB: 128,
+      cachedData: ['a', 'b'],
+      newestTaskAt: 7,
+      onDemandRequested: true,
+    });
+  });
+
+  it('does not change when the free memory changes by less than a step', () => {
+    const host = servingHost();
+    publish(host);
+    const before = updatesOf(host);
+    for (const freeMemoryMiB of [1_001, 961, 1_020, 960]) publish(host, { freeMemoryMiB });
+    host.pass(10_000);
+    expect(updatesOf(host)).toBe(before);
+  });
+
+  it('changes at most every two seconds, and ends with the latest value', () => {
+    const host = servingHost();
+    const before = updatesOf(host);
+    for (let i = 0; i < 100; i++) {
+      publish(host, { freeMemoryMiB: 64 * (i % 7) });
+      host.pass(100);
+    }
+    expect(updatesOf(host) - before).toBeLessThanOrEqual(6);
+    host.pass(2_000);
+    expect(host.state.gossip.self.meta.freeMemoryMiB).toBe(64);
+  });
+
+  it('immediately contains newer tasks and on-demand requests, and never an older task time', () => {
+    const host = servingHost();
+    publish(host, { freeMemoryMiB: 640 });
+    publish(host, { freeMemoryMiB: 128, work: 9 });
+    expect(host.state.gossip.self.meta).toMatchObject({ newestTaskAt: 9, freeMemoryMiB: 128 });
+    publish(host, { freeMemoryMiB: 128, work: 3, onDemandRequested: true });
+    expect(host.state.gossip.self.meta).toMatchObject({ newestTaskAt: 9, onDemandRequested: true });
+  });
+
+  it('stays within its limits for any report of the host', () => {
+    const any = fc.record({
+      freeMemoryMiB: fc.double(),
+      freeGpuMemoryMiB: fc.double(),
+      cachedData: fc.array(fc.string(), { maxLength: 20 }),
+      work: fc.double(),
+      onDemandRequested: fc.boolean(),
+    });
+    fc.assert(
+      fc.property(any, (publication) => {
+        const host = servingHost();
+        host.step({ type: 'publish', ...publication });
+        const { meta } = host.state.gossip.self;
+        expect(meta.cachedData.length).toBeLessThanOrEqual(MAX_CACHED_DATA);
+        expect(Number.isSafeInteger(meta.newestTaskAt) && meta.newestTaskAt >= 0).toBe(true);
+        expect(meta.freeMemoryMiB).toBeGreaterThanOrEqual(0);
+      }),
+      { numRuns: 60 },
+    );
+  });
+});
+
+describe('an on-demand request', () => {
+  it.each([
+    ['of this node', null],
+    ['of a peer', 'i-1'],
+  ] as const)('%s launches a required node on-demand', (_, peer) => {
+    const host = servingHost();
+    if (peer === null) publish(host, { onDemandRequested: true });
+    else
+      host.receive(
+        memberOf(peer, { slotLaunch: slotLaunchOf(0), onDemandRequested: true }, { incarnation: EPOCH_MS + 1 }),
+      );
+    host.interrupt(120_000);
+    host.answer('readSlotRecord', { ok: true, value: null });
+    host.step();
+    expect(host.calls('launch')).toMatchObject([{ request: { capacityType: 'on-demand' } }]);
+  });
+});

@@ -1,0 +1,143 @@
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { seededRng } from '../../../../../core/rng.js';
+import { fitsBeside, fitsOnEmptyNode, isStarvingAtRank } from '../../../../../core/tasks/worker/queue/starvation.js';
+import { WORKER_TIMINGS } from '../../../../../core/tasks/worker/timings.js';
+import { createWorker } from '../../../../../core/tasks/worker/worker.js';
+import { monoMs, wallMs } from '../../../../../core/time.js';
+import { LONG } from '../../../../campaign.js';
+import type { PlannedTask, TaskPlan } from '../../../../dst/tasks/plan.js';
+import { TaskWorld } from '../../../../dst/tasks/world.js';
+import { SPEC } from '../samples.js';
+
+const { starvationMs, maxQueueAgeMs } = WORKER_TIMINGS.local;
+const STREAM_MS = 90_000;
+const LARGE_AT_MS = 8_000;
+
+const taskOf = (id: string, atMs: number, memoryMiB: number, workMs: number): PlannedTask => ({
+  atMs,
+  id,
+  memoryMiB,
+  priority: 5,
+  retries: 0,
+  intervalMs: null,
+  checkpoints: false,
+  notify: 'none',
+  stopTimeoutMs: 0,
+  behavior: { workMs, markerMs: 0, exit: 0, deadly: false, graceful: true },
+});
+
+/** Runs an endless stream of small tasks that exceeds the nodes' capacity by half, with one large task in it. */
+function planOf(nodes: number, smallMs: number, largeMiB: number): TaskPlan {
+  const everyMs = smallMs / (nodes * 4 * 1.5);
+  const small = Array.from({ length: Math.floor(STREAM_MS / everyMs) }, (_, i) =>
+    taskOf(`small-${i}`, Math.floor(i * everyMs), 1_000, smallMs),
+  );
+  return {
+    nodes,
+    memoryMiB: 4_000,
+    maxTasks: 4,
+    leaseMs: 5_000,
+    preset: 'local',
+    stormMs: STREAM_MS,
+    tasks: [...small, taskOf('large', LARGE_AT_MS, largeMiB, 1_000)],
+    lostReply: 0,
+    lostCall: 0,
+    throttle: 0,
+    slow: 0,
+    slowMs: 1_000,
+    lostNote: 0,
+    uploadMs: 50,
+    uploadFails: 0,
+    events: [],
+  };
+}
+
+/** Returns how long the large task waits. Null: it does not start before the stream ends. */
+function waitMs(seed: number, plan: TaskPlan): number | null {
+  let startedMs: number | null = null;
+  const world: TaskWorld = new TaskWorld(seed, {
+    plan,
+    tamper: (_, effect) => {
+      if (effect.type === 'run-task' && effect.spec.id === 'large') startedMs ??= world.queue.nowMs;
+      return [effect];
+    },
+  });
+  world.begin();
+  world.runUntil(STREAM_MS);
+  return startedMs === null ? null : startedMs - LARGE_AT_MS;
+}
+
+describe('a large task in an endless stream of small tasks', () => {
+  it('starts within a limited time', { skip: !LONG }, () => {
+    fc.assert(
+      fc.property(
+        fc.nat(1_000_000),
+        fc.integer({ min: 1, max: 3 }),
+        fc.integer({ min: 2_000, max: 6_000 }),
+        fc.constantFrom(2_000, 3_000, 4_000),
+        (seed, nodes, smallMs, largeMiB) => {
+          // The task becomes the first one when earlier tasks have started. Then it waits for `starvationMs`, and then the
+          // node empties.
+          const aheadMs = LARGE_AT_MS;
+          const boundMs = aheadMs + starvationMs + 2 * maxQueueAgeMs + 2 * smallMs;
+          expect(waitMs(seed, planOf(nodes, smallMs, largeMiB)) ?? Number.POSITIVE_INFINITY).toBeLessThan(boundMs);
+        },
+      ),
+      { numRuns: 10 },
+    );
+  });
+
+  it('does not block other tasks when no node is large enough', () => {
+    const world = new TaskWorld(1, { plan: planOf(2, 3_000, 5_000) });
+    world.begin();
+    world.runUntil(STREAM_MS);
+    // The capacity of 8 places, less the time to find tasks.
+    expect(world.checkers.completed.size).toBeGreaterThan(0.8 * ((8 * STREAM_MS) / 3_000));
+  });
+});
+
+describe('reserved room', () => {
+  it('starts at the assigned node, and follows at few other nodes much later', () => {
+    const keepers = (forMs: number): number =>
+      Array.from({ length: 100 }, (_, rank) => rank).filter((rank) => isStarvingAtRank(rank, forMs, 300_000)).length;
+    expect([0, 299_999, 300_000, 600_000, 3_600_000, 36_000_000].map(keepers)).toEqual([0, 0, 1, 2, 4, 7]);
+  });
+
+  it('is kept only if the task fits on the empty node, and then the task can start', () => {
+    const workload = {
+      name: 'tasks',
+      kind: 'tasks' as const,
+      port: null,
+      environment: {},
+      health: null,
+      inFlightPath: null,
+      targetGroupArns: [],
+      stopTimeoutMs: 5_000,
+      memoryMiB: 4_000,
+      gpuMemoryMiB: 0,
+      maxTasks: 2,
+      leaseMs: 60_000,
+    };
+    const identity = { id: 'i-1', instanceType: 'm7g.large', zone: 'us-east-1a', lifecycle: 'spot' as const };
+    const ctx = { nowMs: monoMs(0), wallMs: wallMs(0), rng: seededRng(1) };
+    const capacity = { memoryMiB: 4_000, gpuMemoryMiB: 0 };
+    const options = { identity, workload, capacity, preset: 'lan' as const };
+    const needs = (memoryMiB: number) => ({ ...SPEC, memoryMiB, gpuMemoryMiB: 0 });
+    expect(fitsOnEmptyNode(createWorker(options, ctx), needs(4_000))).toBe(true);
+    expect(fitsOnEmptyNode(createWorker(options, ctx), needs(4_001))).toBe(false);
+    const unsafe = createWorker({ ...options, admit: () => 'unsafe' }, ctx);
+    expect(fitsOnEmptyNode(unsafe, needs(4_000))).toBe(false);
+  });
+
+  it('contains only what the task needs', () => {
+    const gpu = { ...SPEC, memoryMiB: 1_000, gpuMemoryMiB: 16_000 };
+    const free = { memoryMiB: 4_000, gpuMemoryMiB: 8_000, cpus: 4, gpus: 0, slots: 3 };
+    expect(fitsBeside({ ...SPEC, memoryMiB: 3_000, gpuMemoryMiB: 0 }, free, gpu)).toBe(true);
+    expect(fitsBeside({ ...SPEC, memoryMiB: 3_001, gpuMemoryMiB: 0 }, free, gpu)).toBe(false);
+    expect(fitsBeside({ ...SPEC, memoryMiB: 500, gpuMemoryMiB: 1 }, free, gpu)).toBe(false);
+    expect(fitsBeside({ ...SPEC, memoryMiB: 500, gpuMemoryMiB: 0 }, { ...free, cpus: 4, gpus: 0, slots: 1 }, gpu)).toBe(
+      false,
+    );
+  });
+});

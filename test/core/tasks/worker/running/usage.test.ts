@@ -1,0 +1,65 @@
+import { describe, expect, it } from 'vitest';
+import { idleDevices } from '../../../../../core/gpus.js';
+import { parseLease } from '../../../../../core/tasks/queue/parse.js';
+import type { TaskSpec } from '../../../../../core/tasks/queue/task.js';
+import { Scene } from '../scene.js';
+
+describe('the share of a node that a task pays for', () => {
+  const shareOf = (task: Partial<TaskSpec>, gpus: number) => {
+    const devices = idleDevices(Array<number>(gpus).fill(20_000));
+    const node = { cpus: 8, memoryMiB: 10_000, gpuMemoryMiB: gpus * 20_000, devices };
+    return new Scene({ memoryMiB: 1_000, gpuMemoryMiB: 0, ...task }, undefined, node).lease.attempts[0]?.share;
+  };
+  const work = { kind: 'process', command: ['train'], gpus: 1 } as const;
+
+  it('is that of its scarcest resource', () => {
+    expect(shareOf({}, 0)).toBe(0.1);
+    expect(shareOf({ cpus: 4 }, 0)).toBe(0.5);
+    expect(shareOf({ cpus: 4, memoryMiB: 9_000 }, 0)).toBe(0.9);
+    expect(shareOf({ work }, 1)).toBe(1);
+    expect(shareOf({ work }, 4)).toBe(0.25);
+    expect(shareOf({ work, gpuMemoryMiB: 5_000 }, 1)).toBe(0.25);
+  });
+});
+
+describe('the usage of an execution', () => {
+  it('stays in a lease that an update frees', () => {
+    const scene = new Scene({ checkpoint: null });
+    scene.send({ type: 'task-usage', ...scene.execution, usage: { peakMemoryMiB: 10, cpuMs: 500 } });
+    scene.pass(60_000);
+    scene.send({ type: 'leaving', deadlineMs: null, cause: 'update' });
+    scene.send({ type: 'stop', timeoutMs: 10_000 });
+    scene.pass(5_000);
+    const exit = { exitCode: null, signal: 'SIGTERM', problem: null, tail: '', longLog: false };
+    scene.send({ type: 'task-ended', ...scene.execution, ...exit });
+    scene.pass(1_000);
+    expect(scene.lease.state).toBe('free');
+    expect(scene.lease.attempts[0]?.usage).toEqual({ peakMemoryMiB: 10, cpuMs: 500 });
+  });
+
+  it('reaches the lease with each renewal, and with the end', () => {
+    const scene = new Scene({ checkpoint: null });
+    expect(scene.lease.attempts[0]).not.toHaveProperty('usage');
+    scene.send({ type: 'task-usage', ...scene.execution, usage: { peakMemoryMiB: 10, cpuMs: 500 } });
+    scene.pass(60_000);
+    expect(scene.lease.attempts[0]).toMatchObject({ end: null, usage: { peakMemoryMiB: 10, cpuMs: 500 } });
+
+    const usage = { peakMemoryMiB: 200, cpuMs: 2_000 };
+    const exit = { exitCode: 0, signal: null, problem: null, tail: '', longLog: false };
+    scene.send({ type: 'task-ended', ...scene.execution, ...exit, usage });
+    expect(parseLease(JSON.stringify(scene.lease))).toMatchObject({ value: { attempts: [{ end: 'done', usage }] } });
+  });
+});
+
+it('keeps the reason in the attempt if a failed save costs work', () => {
+  const scene = new Scene({ checkpoint: { folder: 'ck', intervalMs: null, notify: { by: 'none' } } });
+  scene.pass(60_000);
+  scene.send({ type: 'leaving', deadlineMs: null, cause: 'interruption' });
+  scene.send({ type: 'stop', timeoutMs: 30_000 });
+  scene.pass(5_000);
+  const exit = { exitCode: null, signal: 'SIGTERM', problem: null, tail: '', longLog: false };
+  scene.send({ type: 'task-ended', ...scene.execution, ...exit });
+  scene.send({ type: 'save-failed', ...scene.execution, why: 'S3 did not respond', isBlocked: true });
+  scene.pass(1_000);
+  expect(scene.lease).toMatchObject({ state: 'free', attempts: [{ saveProblem: 'S3 did not respond' }] });
+});

@@ -1,0 +1,63 @@
+import { describe, expect, it } from 'vitest';
+import type { Flags } from '../../../../tools/rehearsal/flags.js';
+import { comparisonText, outcomeOf } from '../../../../tools/rehearsal/report/compare.js';
+import { nextStepText } from '../../../../tools/rehearsal/report/next-step.js';
+import { openingText } from '../../../../tools/rehearsal/report/opening.js';
+import { ignoringNotices, readSettings } from '../../../../tools/rehearsal/settings.js';
+import { LONG } from '../../../campaign.js';
+import { Run } from '../../cli/spawn.js';
+import { CALM, goodEvents, silentEvents, timelineOf } from '../story.js';
+
+const PROGRAMS = { exampleService: '/s.mjs', exampleTask: '/t.mjs', exampleEngine: '/e.mjs', isolate: '/i.mjs' };
+const read = (flags: Flags) => readSettings({ seed: '7', ...flags }, PROGRAMS);
+
+describe('--compare', () => {
+  it('keeps the interruptions of the scenario, and leaves out the recommendations', async () => {
+    const settings = await read({ compare: true });
+    const { acts } = settings.scenario;
+    expect(acts.map(({ act }) => act.type)).toContain('rebalance');
+    expect(ignoringNotices(settings).scenario.acts).toEqual(acts.filter(({ act }) => act.type === 'interrupt'));
+  });
+
+  it.each([
+    [{ kill: ['1@1s'] }, 'needs an interruption with a notice'],
+    [{ keep: true }, 'Cannot combine --compare and --keep'],
+  ])('refuses %j', (flags, message) => expect(read({ compare: true, ...flags })).rejects.toThrow(message));
+
+  it('shows both results', () => {
+    const ignoring = outcomeOf(timelineOf(silentEvents(), { traffic: { ...CALM, failed: 41 } }));
+    const text = comparisonText({ reacting: outcomeOf(timelineOf(goodEvents())), ignoring });
+    expect(text).toMatch(
+      /^Nodes lost +1 +1\nFailed requests +0 of 1000 +41 of 1000\nThe second cluster does not react/m,
+    );
+  });
+
+  it('measures failed requests only in the cluster that ignores the notice', { skip: !LONG }, async () => {
+    const run = new Run(['rehearse', '--nodes', '2', '--notice', '12s', '--interrupt', '1@0s', '--compare']);
+    const { out } = await run.ended;
+    await run.cleanUp();
+    expect(out).toMatch(/^Nodes lost +1 +1\nFailed requests +0 of \d+ +[1-9]\d* of \d+$/m);
+  });
+});
+
+it('says at the start what will happen, and how long it takes', async () => {
+  const text = openingText(await read({ interrupt: ['0,1@5s'], kill: ['2@9s'] })).replaceAll('\n', ' ');
+  expect(text).toContain('6 nodes, sends 50 requests per second, interrupts 2 nodes, and lets 1 node fail.');
+  expect(text).toContain('It takes about 50 s. Times are shortened, and a notice lasts 20 s instead of 120 s.');
+  expect(openingText(await read({ realTime: true })).replaceAll('\n', ' ')).toContain(
+    'minutes. It uses the times of AWS.',
+  );
+});
+
+it.each([
+  [{ nodes: '3' }, true, '  synkti rehearse --nodes 3 --compare'],
+  [{ compare: true }, true, '  synkti rehearse --workload "node server.js" --health /health'],
+  [
+    { partition: ['0|1@1s+1s'] },
+    false,
+    "  synkti rehearse --partition '0|1@1s+1s' --seed 7 --verbose --keep-logs rehearsal-logs",
+  ],
+  [{ env: ['KEY=secret'] }, true, '  the same command with --compare'],
+])('suggests the next command after %j', async (flags, passed, command) => {
+  expect(nextStepText(flags, await read(flags), passed, true).split('\n')[1]).toBe(command);
+});

@@ -1,0 +1,44 @@
+/** Suggests the command that follows a rehearsal. Pure. */
+import { shellWord } from '../../../core/text/split-command.js';
+import { type FlagName, type Flags, optionOf } from '../flags.js';
+import type { Settings } from '../settings.js';
+import { isShortened } from '../timings.js';
+
+/** A longer command would fill the last screen. */
+const MAX_COMMAND = 150;
+
+const wordsOf = (flags: Flags): string[] =>
+  Object.entries(flags).flatMap(([name, given]) =>
+    [given ?? []].flat().flatMap((value) => {
+      const option = optionOf(name as FlagName);
+      return typeof value === 'string' ? [option, shellWord(value)] : [option];
+    }),
+  );
+
+/** @param hasInterruption true if `--compare` would show a difference */
+export function nextStepText(flags: Flags, settings: Settings, passed: boolean, hasInterruption: boolean): string {
+  const again = (purpose: string, more: Flags): string => {
+    const command = ['synkti rehearse', ...wordsOf({ ...flags, ...more })].join(' ');
+    // The value of a variable can be a secret, which must not appear in the log of a build.
+    const isShown = command.length <= MAX_COMMAND && !flags.env?.some((text) => text.includes('='));
+    return `Next, ${purpose}:\n  ${isShown ? command : `the same command with ${wordsOf(more).join(' ')}`}`;
+  };
+  const { stack, seed, workload, tasks, timings } = settings;
+  if (!passed && flags.keepLogs !== undefined)
+    return `Next, read the logs of the nodes:\n  ls ${shellWord(flags.keepLogs)}/*`;
+  if (!passed)
+    return again('repeat it with all details and the logs', { seed, verbose: true, keepLogs: 'rehearsal-logs' });
+  if (stack !== null) {
+    const stubbed = stack.imagesNotRun.length > 0 && flags.stub === undefined;
+    if (stubbed) return again('run your real containers', { docker: true });
+    if (isShortened(timings)) return again('use the times of AWS', { notice: undefined, realTime: true });
+    return 'Next, deploy the app:\n  npx cdk deploy';
+  }
+  if (hasInterruption && !settings.compares && !settings.ui)
+    return again('compare it with a cluster that does not react to notices', { compare: true });
+  if (workload.isOwn || tasks?.isOwn === true)
+    return 'Next, add a SynktiCluster to your CDK app, and rehearse the app:\n  synkti rehearse --app';
+  return tasks === null
+    ? 'Next, rehearse your own server:\n  synkti rehearse --workload "node server.js" --health /health'
+    : 'Next, rehearse your own tasks:\n  synkti rehearse --task-file tasks.jsonl';
+}

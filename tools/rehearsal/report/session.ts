@@ -1,0 +1,125 @@
+import { reasonText } from '../../../core/scaling/text.js';
+import type { Spec } from '../../../core/spec/spec.js';
+import { countText } from '../../../core/text/format.js';
+import type { AwsEmulator, EmulatorEvent } from '../../emulator/index.js';
+import { createLook, type Look } from '../answers.js';
+import type { Bundles } from '../bundles.js';
+import type { RehearsalTimeline } from '../checks/checks.js';
+import { Recorder } from '../checks/recorder.js';
+import { SizeWatch } from '../checks/size-watch.js';
+import { Player } from '../scenario/player.js';
+import type { Settings } from '../settings.js';
+import { defaultStack } from '../stack/default-stack.js';
+import type { DeployedStack } from '../stack/settings.js';
+import { openCloud } from '../stage.js';
+import { criuProblemIn } from '../tasks/criu.js';
+import { LivePage } from '../ui/live-page.js';
+import { describeEvent } from './describe.js';
+import { Display } from './display.js';
+import type { RunFigures } from './figures.js';
+import { exportLines, type Screen } from './screen.js';
+
+/** Data that `--keep` shows while the emulator runs. */
+export interface HeldOpen {
+  readonly cloud: AwsEmulator;
+  /** Null: no workload serves requests. */
+  readonly url: string | null;
+  readonly spec: Spec;
+}
+
+export interface RunOptions {
+  readonly settings: Settings;
+  readonly bundles: Bundles;
+  readonly screen: Screen;
+  /** Aborted by Ctrl-C. */
+  readonly signal: AbortSignal;
+  /** True if another run needs the synthesized files of the stack. */
+  readonly keepsStack?: boolean;
+  /** With `--keep`: called with the timeline before everything stops. */
+  readonly hold: (held: HeldOpen, timeline: RehearsalTimeline, figures: RunFigures) => Promise<void>;
+}
+
+/** What one ready node does, and what several do. */
+export const READY_TEXT = {
+  target: ['serves', 'serve'],
+  tasks: ['polls for tasks', 'poll for tasks'],
+  tag: ['is ready', 'are ready'],
+} as const;
+
+/** The emulator, and everything that observes a run or acts on it. */
+export interface Session extends RunOptions {
+  readonly stack: DeployedStack;
+  readonly cloud: AwsEmulator;
+  readonly recorder: Recorder;
+  readonly sizes: SizeWatch;
+  readonly look: Look;
+  readonly player: Player;
+  readonly display: Display;
+  /** Functions that receive the events of the emulator. */
+  readonly listeners: ((event: EmulatorEvent) => void)[];
+  /** One sentence for each node on which CRIU does not work. */
+  readonly criuProblems: readonly string[];
+  /** Adds a function that releases something at the end. The newest runs first. */
+  readonly atEnd: (close: () => unknown) => void;
+}
+
+export async function openSession(options: RunOptions, atEnd: Session['atEnd']): Promise<Session> {
+  const { settings, bundles } = options;
+  const stack = settings.stack ?? defaultStack(bundles.stack, settings);
+  const { cluster } = stack.cluster;
+  const display = new Display(options.screen);
+  const recorder = new Recorder(cluster, settings.readiness, settings.tasks !== null);
+  const hung = new Set<string>();
+  recorder.onEvent((event) => {
+    if (event.type === 'agent-dead') hung.add(event.instanceId);
+    const text = describeEvent(event, recorder.events, READY_TEXT[settings.readiness][0]);
+    if (text !== null) display.note(text, event.atMs);
+  });
+  recorder.onLaunchFailure(({ text }) => display.note(text));
+  const sizes = new SizeWatch(settings.nodes);
+  const criuProblems: string[] = [];
+  const listeners: Session['listeners'] = [
+    (event) => recorder.observe(event),
+    (event) => {
+      const problem = criuProblemIn(event);
+      if (problem === null) return;
+      criuProblems.push(problem);
+      display.note(problem);
+    },
+    (event) => {
+      const isEdit = event.type === 'call' && event.call.action === 'PutParameter';
+      if (isEdit && event.call.principal?.kind === 'user') display.stack?.readSpec(sizes.last);
+    },
+    (event) => {
+      if (!sizes.observe(event) || sizes.last === null) return;
+      display.stack?.resize(sizes.last);
+      const { change, desired: now } = sizes.last;
+      if (sizes.changes.at(-1) === sizes.last)
+        display.note(`the cluster scales from ${change.from} to ${countText(now, 'node')}, ${reasonText(change)}`);
+    },
+  ];
+  const cloud = await openCloud(settings, stack, bundles, (event) => {
+    for (const listener of listeners) listener(event);
+  });
+  atEnd(() => cloud.stop());
+  const read = createLook(cloud, cluster, hung, () => sizes.last);
+  const look: Look = () => {
+    const view = read();
+    recorder.see(view);
+    return view;
+  };
+  const player = new Player(cloud, look, recorder);
+  player.hidesNotices = settings.ignoresNotices;
+  display.follow(cloud, look);
+  atEnd(() => display.page?.end());
+  atEnd(() => display.stop());
+  if (settings.ui) {
+    const p99Ms = (): number | null => display.traffic?.recentP99Ms() ?? null;
+    display.page = await LivePage.open({ settings, cloud, look, recorder, player, p99Ms });
+    display.pin(`page: ${display.page.url}`);
+  }
+  if (settings.keep) display.pin(`AWS endpoint: ${cloud.endpoint}`);
+  // With a page, the report and its commands follow only when the user ends the rehearsal.
+  if (settings.keep && settings.ui) options.screen.print(exportLines(cloud).join('\n'));
+  return { ...options, stack, cloud, recorder, sizes, look, player, display, listeners, criuProblems, atEnd };
+}

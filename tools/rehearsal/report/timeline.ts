@@ -1,0 +1,37 @@
+import type { Evidence } from '../../client/checks/incidents.js';
+import type { Timeline } from '../../client/checks/timeline.js';
+import type { BrokenInvariant } from '../checks/invariants.js';
+import type { SpreadFacts } from '../checks/spread.js';
+import type { WorkloadFacts } from '../checks/stops.js';
+import type { LagFacts } from '../checks/waits.js';
+import type { JobFacts } from '../job/job-facts.js';
+import type { AnswerFacts } from '../llm/facts.js';
+import type { StackFacts } from '../stack/facts.js';
+import type { TaskFacts } from '../tasks/facts.js';
+import type { JobTaskFacts } from '../tasks/own/facts.js';
+
+/** A timeline with the data that only a rehearsal has. */
+export interface RehearsalTimeline extends Timeline {
+  /** Absent if the rehearsal has no stack. */
+  readonly stack?: StackFacts;
+  /** Absent if the rehearsal has no tasks. */
+  readonly tasks?: TaskFacts;
+  /** Absent if the rehearsal has no language model. */
+  readonly answers?: AnswerFacts;
+  /** Absent if the logs of the agents were not read. */
+  readonly workloads?: WorkloadFacts;
+  /** Absent if the cluster does not balance its zones, or ran an earlier release. */
+  readonly spread?: SpreadFacts;
+  /** Absent without `--run`. */
+  readonly job?: JobFacts;
+  /** Absent unless that job has submitted tasks. */
+  readonly jobTasks?: JobTaskFacts;
+  /** Absent if the logs were not read. */
+  readonly brokenInvariants?: readonly BrokenInvariant[];
+  /** Absent if the lag was not measured. */
+  readonly lag?: LagFacts;
+}
+
+export interface RehearsalEvidence extends Evidence {
+  readonly timeline: RehearsalTimeline;
+}

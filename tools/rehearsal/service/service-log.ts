@@ -1,0 +1,254 @@
+/** Reads from the logs of the nodes how the service started, exited, and what it printed. */
+import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
+import { join } from 'node:path';
+import { failedCheckText } from '../../../aws/failed-checks.js';
+import { countText } from '../../../core/text/format.js';
+import { isObject, jsonIn } from '../../../core/text/json.js';
+import { MIB } from '../../../core/units.js';
+import type { TimelineEvent } from '../../client/checks/timeline.js';
+import type { AwsEmulator } from '../../emulator/index.js';
+import type { WorkloadStop } from '../checks/stops.js';
+
+export interface ServiceState {
+  /** Longest time for which a service has run without a successful health check. Null: none runs. */
+  readonly runningMs: number | null;
+  /** Number of times that services exited by themselves. */
+  readonly exits: number;
+  /** The reason for the last exit. */
+  readonly exit: string | null;
+  /** The last failed health check of an agent or of the load balancer, with its port, path, and result. */
+  readonly problem: string | null;
+}
+
+interface LogEntry {
+  readonly atMs: number;
+  readonly code: string;
+  readonly workload: string;
+  readonly why: string;
+  readonly timeoutMs: number;
+  readonly sidecar: string | null;
+  /** The cause of a kill, or ''. */
+  readonly cause: string;
+  readonly exitCode: number | null;
+}
+
+const LOG_LINES = 12;
+const LOG_BYTES = 8_192;
+const MAX_LOG_BYTES = 4 * MIB;
+
+/** The exits of workloads on all nodes, as timeline events. */
+export const readExits = (cloud: AwsEmulator): TimelineEvent[] =>
+  cloud.instances().flatMap(({ instanceId }) =>
+    entriesOf(cloud, instanceId).flatMap(({ atMs, code, workload, why }, n, entries): TimelineEvent[] => {
+      if (code !== 'workload-exited') return [];
+      const restarted = entries.slice(n).some((later) => later.code === 'workload-started');
+      const logLine = causeIn(tail(workloadLog(cloud, instanceId, workload), MAX_LOG_BYTES), restarted);
+      return [{ atMs, type: 'workload-exit', instanceId, why, logLine }];
+    }),
+  );
+
+/** The stops of workloads on all nodes. */
+export const readStops = (cloud: AwsEmulator): WorkloadStop[] =>
+  idsOf(cloud).flatMap((instanceId) => stopsIn(entriesOf(cloud, instanceId), instanceId));
+
+function stopsIn(entries: readonly LogEntry[], instanceId: string): WorkloadStop[] {
+  const begun = new Map<string, LogEntry>();
+  const stops: WorkloadStop[] = [];
+  for (const entry of entries) {
+    const { code, workload, sidecar, atMs, cause, exitCode } = entry;
+    const key = `${workload}/${sidecar ?? ''}`;
+    const start = begun.get(key);
+    if (code === 'workload-stopping') begun.set(key, entry);
+    const isKilled = code === 'workload-killed';
+    if (!isKilled && (code !== 'workload-stopped' || start === undefined)) continue;
+    begun.delete(key);
+    const { timeoutMs } = isKilled ? entry : (start ?? entry);
+    const tookMs = start === undefined ? timeoutMs : atMs - start.atMs;
+    const why = entry.why === '' ? null : entry.why;
+    const hasHandler = isKilled ? cause !== 'no-handler' : why === null;
+    const stop = { instanceId, workload, sidecar, atMs, timeoutMs, tookMs, isKilled, hasHandler, why, exitCode };
+    stops.push(cause === 'no-docker' ? { ...stop, isDockerDown: true } : stop);
+  }
+  const open = { instanceId, tookMs: null, isKilled: false, hasHandler: true, why: null, exitCode: null };
+  const unfinished = [...begun.values()].map(({ workload, sidecar, atMs, timeoutMs }) => ({
+    ...open,
+    workload,
+    sidecar,
+    atMs,
+    timeoutMs,
+  }));
+  return [...stops, ...unfinished];
+}
+
+/** `TypeError: ...`, `psycopg2.OperationalError: ...`, `panic: ...`, `thread 'main' panicked at ...` */
+const ERROR = /^([\w.$]*(error|exception)\b|panic|fatal\b|thread .* panicked).*:/i;
+
+/**
+ * Returns the line that probably explains an exit, or ''. After a restart, the end of the log is the output of the next
+ * process. Exported for its tests.
+ */
+export const causeIn = (lines: readonly string[], restarted: boolean): string =>
+  lines.findLast((line) => ERROR.test(line)) ?? (restarted ? '' : (lines.at(-1) ?? ''));
+
+/** The state of the services that are not healthy. @param ids of their nodes */
+export function serviceState(cloud: AwsEmulator, ids = idsOf(cloud)): ServiceState {
+  const nowMs = Date.now();
+  let runningMs: number | null = null;
+  let exits = 0;
+  let exit: string | null = null;
+  const problems: (string | null)[] = [];
+  for (const instanceId of ids) {
+    const entries = entriesOf(cloud, instanceId);
+    const ended = entries.filter(({ code }) => code === 'workload-exited');
+    exits += ended.length;
+    exit = ended.at(-1)?.why ?? exit;
+    problems.push(failedCheckOf(cloud, instanceId, entries));
+    const last = entries.findLast(({ code }) => code === 'workload-started' || code === 'workload-exited');
+    if (last?.code === 'workload-started') runningMs = Math.max(runningMs ?? 0, nowMs - last.atMs);
+  }
+  // A node that has just started, or did so before it became healthy, explains less than one that answered.
+  const problem = problems.findLast((one) => one !== null && !isStarting(one)) ?? problems.findLast(Boolean) ?? null;
+  return { runningMs, exits, exit, problem };
+}
+
+/** A node registers when its agent's check passes. So if it is a target, the check of the load balancer decides. */
+function failedCheckOf(cloud: AwsEmulator, instanceId: string, entries: readonly LogEntry[]): string | null {
+  const targets = cloud.elb
+    .targetGroups()
+    .flatMap(({ healthCheck, targets }) =>
+      targets.filter(({ id }) => id === instanceId).map((one) => ({ ...one, healthCheck })),
+    );
+  const failing = targets.find(({ state }) => state === 'unhealthy');
+  if (failing !== undefined) return failedCheckText(failing.healthCheck, { ...failing, reason: failing.description });
+  if (targets.length > 0) return null;
+  return (
+    entries.findLast(({ code }) => code === 'workload-not-healthy' || code === 'workload-check-failed')?.why ?? null
+  );
+}
+
+/** A server may answer 404 for a moment, while it still registers its routes. */
+const STEADY_404_MS = 8_000;
+
+/** Returns a function that says whether the health path has answered 404 in all calls of the last seconds. */
+export function watchForMissingPage(): (service: Pick<ServiceState, 'problem'>, nowMs: number) => boolean {
+  let sinceMs: number | null = null;
+  return ({ problem }, nowMs) => {
+    sinceMs = problem?.endsWith('status 404') === true ? (sinceMs ?? nowMs) : null;
+    return sinceMs !== null && nowMs - sinceMs >= STEADY_404_MS;
+  };
+}
+
+/** True if nothing listened on the port. Only then can it help to wait. */
+const isStarting = (problem: string): boolean => /ECONNREFUSED|ECONNRESET|socket hang up/.test(problem);
+
+/** `service exited 3 times by itself, last: ...`. Null: it did not. */
+export const exitText = ({ exits, exit }: ServiceState): string | null =>
+  exits === 0
+    ? null
+    : `service exited ${exits === 1 ? 'once' : `${exits} times`} by itself${exit === null ? '' : `, last: ${exit}`}`;
+
+const MOST_PER_CORE = 6;
+
+/** Null: this machine has enough cores, or the service itself has failed. */
+export const crowdedHint = (
+  { exits, problem = null }: Pick<ServiceState, 'exits'> & Partial<ServiceState>,
+  nodes: number,
+  cores: number,
+): string | null =>
+  nodes <= MOST_PER_CORE * cores || exits > 0 || /status \d+$/.test(problem ?? '')
+    ? null
+    : ` This machine has only ${countText(cores, 'core')} for ${nodes} nodes. Use fewer --nodes, or a longer --wait.`;
+
+/** Explains whether the service exited, answers wrongly, or needs more time. */
+export function serviceHint(state: ServiceState, waitedMs: number): string {
+  const { runningMs, problem } = state;
+  const exits = exitText(state);
+  const exited = exits === null ? '' : ` The ${exits}.`;
+  if (runningMs === null) return exited;
+  // The health check has found the cause.
+  if (problem?.includes('Let it')) return ` ${problem}`;
+  const last = problem === null ? exited : `${exited} The last failed check was ${problem}.`;
+  const wait = `If it needs more time to start, use --wait ${Math.ceil((2 * waitedMs) / 1_000)}s.`;
+  if (problem === null || isStarting(problem))
+    return `${last} The server has taken ${Math.round(runningMs / 1_000)} s so far. ${wait}`;
+  if (problem.endsWith('status 404'))
+    return `${last} The server has no such page. Set healthCheck.path in your app, or without an app, for example --health /`;
+  if (/timed out|no answer/.test(problem))
+    return `${last} Let the page respond sooner, or raise healthCheck.timeout in your app.`;
+  // Servers answer 503 while they load a model or wait for a database.
+  return problem.endsWith('status 503') ? `${last} ${wait}` : last;
+}
+
+/** All nodes, the ones whose service exited or is not healthy first. */
+function failingFirst(cloud: AwsEmulator): string[] {
+  const ids = idsOf(cloud);
+  const failing = ids.filter((id) => entriesOf(cloud, id).some(({ code }) => FAILURES.has(code)));
+  return [...new Set([...failing, ...ids])];
+}
+const idsOf = (cloud: AwsEmulator): string[] => cloud.instances().map(({ instanceId }) => instanceId);
+const FAILURES = new Set(['workload-exited', 'workload-not-healthy', 'workload-unhealthy']);
+
+/** Returns the end of the workload log of a node, or of its agent log. @param ids in this order */
+export function lastLogLines(cloud: AwsEmulator, workload: string, ids = failingFirst(cloud)): string[] {
+  for (const instanceId of ids) {
+    for (const path of [workloadLog(cloud, instanceId, workload), agentLog(cloud, instanceId)]) {
+      const lines = tail(path).slice(-LOG_LINES);
+      if (lines.length > 0) return [`Last lines of ${path.slice(cloud.runDir.length + 1)}:`, ...lines];
+    }
+  }
+  return [];
+}
+
+/** Removes the agent's log from lines that end with those of {@link lastLogLines}. */
+export function withoutAgentLog(lines: readonly string[]): readonly string[] {
+  const start = lines.findIndex((line) => /^Last lines of .*\bagent\.log:$/.test(line));
+  return start < 0 ? lines : lines.slice(0, start);
+}
+
+/** True if an agent has stopped the rolling update since this time. */
+export const isUpdateHalted = (cloud: AwsEmulator, sinceMs: number): boolean =>
+  idsOf(cloud).some((id) => entriesOf(cloud, id, '"update-halted"').some(({ atMs }) => atMs >= sinceMs));
+
+const agentLog = ({ runDir }: AwsEmulator, instanceId: string): string => join(runDir, instanceId, 'agent.log');
+const workloadLog = ({ runDir }: AwsEmulator, instanceId: string, workload: string): string =>
+  join(runDir, instanceId, 'state', 'logs', `${workload}.log`);
+
+/** The lines of an agent with this text, by default about its workloads. Other lines are ignored. */
+const entriesOf = (cloud: AwsEmulator, instanceId: string, text = '"workload-'): LogEntry[] =>
+  tail(agentLog(cloud, instanceId), MAX_LOG_BYTES).flatMap((line) => {
+    const entry = line.includes(text) ? jsonIn(line) : null;
+    if (!isObject(entry)) return [];
+    const { time, code, workload, sidecar, why, unhandled, cause, timeoutMs } = entry;
+    return [
+      {
+        atMs: Date.parse(String(time)),
+        code: String(code),
+        workload: String(workload),
+        sidecar: typeof sidecar === 'string' ? sidecar : null,
+        why: String(why ?? unhandled ?? ''),
+        cause: String(cause ?? ''),
+        exitCode: typeof entry.exitCode === 'number' ? entry.exitCode : null,
+        timeoutMs: Number(timeoutMs ?? 0),
+      },
+    ];
+  });
+
+/** Returns the last lines of a file, or none if it does not exist. */
+function tail(path: string, bytes = LOG_BYTES): string[] {
+  try {
+    const file = openSync(path, 'r');
+    try {
+      const { size } = fstatSync(file);
+      const buffer = Buffer.alloc(Math.min(size, bytes));
+      readSync(file, buffer, 0, buffer.length, size - buffer.length);
+      return buffer
+        .toString('utf8')
+        .split(/\r*\n/)
+        .filter((line) => line.trim() !== '');
+    } finally {
+      closeSync(file);
+    }
+  } catch {
+    return [];
+  }
+}
