@@ -2,7 +2,7 @@ import type { FleetLaunchTemplateOverridesRequest } from '@aws-sdk/client-ec2';
 import type { Context } from '../../../../core/time.js';
 import { AwsError } from '../../wire/error.js';
 import { instanceTags, launch } from './launch.js';
-import { type Candidate, hasRoom, inUse, ranked, shortageMessage } from './pools.js';
+import { type Candidate, ranked, roomIn, shortageMessage } from './pools.js';
 import { bound, isEnded, newId, poolKey } from './state.js';
 import { checkTags, tagsFor, tagsIn } from './tags.js';
 import { resolveTemplate } from './templates.js';
@@ -278,8 +278,8 @@ function shortageOf(
   { pool, source, instanceType, zone }: Candidate,
   capacityType: CapacityType,
 ): PoolError | null {
-  const code = pool === null ? 'Unsupported' : hasRoom(model, pool, capacityType) ? null : pool.shortage[capacityType];
-  if (code !== null) return { code, message: shortageMessage(code, instanceType, zone, capacityType) };
+  const { count, code } = pool === null ? { count: 0, code: 'Unsupported' } : roomIn(model, pool, capacityType);
+  if (count === 0) return { code, message: shortageMessage(code, instanceType, zone, capacityType) };
   const maxPrice = Number(source.Overrides.MaxPrice ?? Number.POSITIVE_INFINITY);
   if (pool === null || capacityType !== 'spot' || maxPrice >= pool.spotPrice) return null;
   const message = `Your Spot request price of ${maxPrice} is lower than the minimum required Spot request fulfillment price of ${pool.spotPrice}.`;
@@ -287,12 +287,5 @@ function shortageOf(
 }
 
 function room(model: Ec2Model, candidates: readonly Candidate[], capacityType: CapacityType): number {
-  let sum = 0;
-  for (const { pool } of candidates) {
-    if (pool === null) continue;
-    const capacity = pool.capacity[capacityType];
-    if (capacity === null) return Number.POSITIVE_INFINITY;
-    sum += Math.max(0, capacity - inUse(model, pool, capacityType));
-  }
-  return sum;
+  return candidates.reduce((sum, { pool }) => sum + (pool === null ? 0 : roomIn(model, pool, capacityType).count), 0);
 }

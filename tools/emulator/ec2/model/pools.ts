@@ -6,6 +6,7 @@ import type {
 } from '@aws-sdk/client-ec2';
 import type { Context } from '../../../../core/time.js';
 import { AwsError } from '../../wire/error.js';
+import { QUOTA_CODE, quotaRoom } from './quotas.js';
 import { newPool, poolKey } from './state.js';
 import type { ResolvedTemplate } from './templates.js';
 import type { CapacityType, Ec2Model, Pool, PoolOptions } from './types.js';
@@ -42,9 +43,14 @@ export function inUse(model: Ec2Model, pool: Pool, capacityType: CapacityType): 
   return count;
 }
 
-export function hasRoom(model: Ec2Model, pool: Pool, capacityType: CapacityType): boolean {
+/** Returns how many further instances a pool can launch, and the error code of a launch beyond that. */
+export function roomIn(model: Ec2Model, pool: Pool, capacityType: CapacityType): { count: number; code: string } {
   const capacity = pool.capacity[capacityType];
-  return capacity === null || inUse(model, pool, capacityType) < capacity;
+  const free = capacity === null ? Number.POSITIVE_INFINITY : Math.max(0, capacity - inUse(model, pool, capacityType));
+  const allowed = quotaRoom(model, pool.options.instanceType, capacityType);
+  return allowed <= free
+    ? { count: allowed, code: QUOTA_CODE[capacityType] }
+    : { count: free, code: pool.shortage[capacityType] };
 }
 
 /**
@@ -116,6 +122,8 @@ export function addPool(model: Ec2Model, options: PoolOptions, ctx: Context): bo
 /** An absent member matches all pools, or both capacity types. */
 export interface PoolFilter {
   readonly instanceType?: string;
+  /** The part of a type's name after the dot, such as `8xlarge`. */
+  readonly size?: string;
   readonly zone?: string;
   readonly capacityType?: CapacityType;
 }
@@ -130,6 +138,7 @@ export function setCapacity(
   let matched = 0;
   for (const pool of model.pools.values()) {
     if (where.instanceType !== undefined && where.instanceType !== pool.options.instanceType) continue;
+    if (where.size !== undefined && !pool.options.instanceType.endsWith(`.${where.size}`)) continue;
     if (where.zone !== undefined && where.zone !== pool.options.zone) continue;
     matched++;
     for (const capacityType of where.capacityType === undefined

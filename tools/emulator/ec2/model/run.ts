@@ -3,7 +3,7 @@ import type { Context } from '../../../../core/time.js';
 import { AwsError } from '../../wire/error.js';
 import { placeOf, refuseEnded, refuseMismatch } from './fleet.js';
 import { instanceTags, type Launch, launch } from './launch.js';
-import { addPool, inUse, shortageMessage } from './pools.js';
+import { addPool, roomIn, shortageMessage } from './pools.js';
 import { bound, newId, poolKey } from './state.js';
 import { resolveTemplate } from './templates.js';
 import type { Ec2Model, InstanceRecord } from './types.js';
@@ -40,10 +40,8 @@ export function runInstances(model: Ec2Model, request: RunInstancesRequest, ctx:
   if (pool === undefined) {
     throw new AwsError('Unsupported', shortageMessage('Unsupported', instanceType, zone, capacityType));
   }
-  const capacity = pool.capacity[capacityType];
-  const room = capacity === null ? MaxCount : capacity - inUse(model, pool, capacityType);
+  const { count: room, code } = roomIn(model, pool, capacityType);
   if (room < MinCount) {
-    const code = pool.shortage[capacityType];
     throw new AwsError(
       code,
       shortageMessage(code, instanceType, zone, capacityType),

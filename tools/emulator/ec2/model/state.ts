@@ -35,6 +35,7 @@ export function createModel(options: Ec2Options, ctx: Context): Ec2Model {
     subnets: [...options.zones],
     instances: new Map(),
     pools: new Map(options.pools.map((pool) => [poolKey(pool.instanceType, pool.zone), newPool(pool, ctx)])),
+    quotas: { spot: { standard: null, other: null }, 'on-demand': { standard: null, other: null } },
     fleets: new Map(),
     templates: new Map(),
     tokens: new Map(),

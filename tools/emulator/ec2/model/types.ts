@@ -61,6 +61,14 @@ export interface PoolOptions {
 }
 
 export type CapacityType = 'spot' | 'on-demand';
+
+/** The most vCPUs that instances of one capacity type may have together; null for no limit. */
+export interface VCpuQuotas {
+  readonly standard: number | null;
+  /** Applies to each of the other groups of families, such as G or P. */
+  readonly other: number | null;
+}
+
 export type InterruptionAction = 'terminate' | 'stop' | 'hibernate';
 /** Where EC2 publishes a notice: in IMDS, in EventBridge, in both, or not at all. */
 export type Announce = 'both' | 'imds' | 'event' | 'none';
@@ -225,6 +233,7 @@ export interface Ec2Model {
   readonly subnets: Subnet[];
   readonly instances: Map<string, Instance>;
   readonly pools: Map<string, Pool>;
+  readonly quotas: Record<CapacityType, VCpuQuotas>;
   readonly fleets: Map<string, Fleet>;
   readonly templates: Map<string, LaunchTemplate>;
   readonly tokens: Map<string, TokenRecord>;
