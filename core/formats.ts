@@ -41,6 +41,8 @@ export const FORMAT = {
   checkpointDetails: 1,
   /** S3 `checkpoints/`, as one of the files: tasks/suspend/facts.ts. */
   imageFacts: 1,
+  /** The facts of an image that has the field `pausedPids`. A node that ignored it would leave those processes stopped. */
+  imageFactsWithPauses: 2,
   /** S3 `unsaved/`: tasks/queue/unsaved.ts. */
   unsavedReport: 1,
   /** S3 `index/`: tasks/queue/journal-index.ts. */

@@ -1,7 +1,9 @@
 /** A node that lacks a feature of a task must neither run the task nor destroy it. Other tasks are stored as before. */
+
 import { describe, expect, it } from 'vitest';
 import { seededRng } from '../../core/rng.js';
 import { arrayParts } from '../../core/tasks/queue/arrays.js';
+import { FEATURES } from '../../core/tasks/queue/features.js';
 import { leaseKey, openKey } from '../../core/tasks/queue/keys.js';
 import type { TaskSpec } from '../../core/tasks/queue/task.js';
 import type { WorkerEffect, WorkerEvent } from '../../core/tasks/worker/port.js';
@@ -81,8 +83,13 @@ it('leaves a task with the feature of a later release waiting, and logs why', ()
 });
 
 describe.each(RELEASES)('a node of release $version', NEEDS_HISTORY, (release) => {
-  it('neither runs nor changes a task with cpus, and runs the others', async () => {
-    expect(runBeside(await earlierRelease(release), WITH_CPUS)).toMatchObject({ ran: ['plain'], changed: [] });
+  it('neither runs nor changes a task with a later feature, and runs the others', async () => {
+    const earlier = await earlierRelease(release);
+    const later = Object.entries(FEATURES).flatMap(([name, since]) => (since > release.version ? name : []));
+    for (const feature of [...later, 'later']) {
+      const outcome = runBeside(earlier, { ...WITH_CPUS, requires: [feature] });
+      expect(outcome, feature).toMatchObject({ ran: ['plain'], changed: [] });
+    }
   });
 });
 

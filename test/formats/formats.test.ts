@@ -5,7 +5,11 @@ import { describe, expect, it } from 'vitest';
 import { s3Calls } from '../../aws/s3.js';
 import { parseRelease } from '../../core/release/record.js';
 import type { Result } from '../../core/result.js';
+import { parseGate } from '../../core/tasks/gates/gate.js';
 import { parseArrayPart } from '../../core/tasks/queue/arrays.js';
+import { parseDetails } from '../../core/tasks/queue/checkpoint-details.js';
+import { parseStates } from '../../core/tasks/queue/checkpoint-states.js';
+import { parseHead, parseShard, writeHead, writeShard } from '../../core/tasks/queue/journal-index.js';
 import { wallMs } from '../../core/time.js';
 import { parseLaunchRecord, parseReport } from '../../tools/client/incidents/record.js';
 import { anyMember, message } from '../core/gossip/arbitraries.js';
@@ -32,6 +36,11 @@ const wholeOf = <T>(parsed: Result<T>): T => {
 const READERS: Readonly<Record<string, (text: string) => unknown>> = {
   'tasks/open': (text) => ('task' in JSON.parse(text) ? parseArrayPart(text) : current.parseTaskSpec(text)),
   'tasks/lease': current.parseLease,
+  'tasks/blocked': parseGate,
+  'tasks/index/head': (text) => ({ ok: true, value: JSON.parse(writeHead(wholeOf(parseHead(text)))) }),
+  'tasks/index': (text) => ({ ok: true, value: JSON.parse(writeShard(wholeOf(parseShard(text)))) }),
+  'tasks/checkpoints/.*details': (text) => ({ ok: true, value: { format: 1, ...wholeOf(parseDetails(text)) } }),
+  'tasks/checkpoints/.*states': parseStates,
   'tasks/checkpoints': current.parseManifest,
   'tasks/failed': current.parseRecordLine,
   'tasks/ended': current.parseRecordLine,
@@ -45,7 +54,7 @@ const READERS: Readonly<Record<string, (text: string) => unknown>> = {
 describe.each(RELEASES)('data of release $version', ({ version }) => {
   const stored = storedBy(version);
   const objects = stored.flatMap(([key, text]) => {
-    const reader = Object.entries(READERS).find(([prefix]) => key.startsWith(prefix))?.[1];
+    const reader = Object.entries(READERS).find(([start]) => new RegExp(`^${start}`).test(key))?.[1];
     return reader === undefined ? [] : [[key, text, reader] as const];
   });
 
@@ -60,6 +69,17 @@ describe.each(RELEASES)('data of release $version', ({ version }) => {
     expect(parsed).toMatchObject({ ok: true, value: { desired, workloads } });
     expect(parsed.ok && current.wantedRevision(parsed.value)).toBe(textOf('revision', stored));
   });
+});
+
+it('reads the usage in the leases and records of release 0.4.0', () => {
+  const stored = storedBy('0.4.0');
+  const records = stored.filter(([key]) => /^tasks\/(ended|failed)/.test(key));
+  const leases = [
+    wholeOf(current.parseLease(textOf('tasks/lease/big-0.1', stored))),
+    ...records.map(([, text]) => wholeOf(current.parseRecordLine(text)).lease),
+  ];
+  const usages = leases.flatMap(({ attempts }) => attempts.map(({ usage }) => usage));
+  expect(usages).toEqual(Array(5).fill({ peakMemoryMiB: 2, cpuMs: 0 }));
 });
 
 describe('other data of release 0.1.0', () => {

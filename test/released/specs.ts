@@ -17,6 +17,7 @@ const CHANGES: Readonly<Record<Version, readonly string[]>> = {
     'workloads.*.stopTimeoutMs',
   ],
   '0.3.0': [],
+  '0.4.0': [],
 };
 
 /** Each release has another agent, and so another boot script. */

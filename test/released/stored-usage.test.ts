@@ -24,9 +24,10 @@ const note = { type: 'yours', task: 'a.1', lease, etag: '"1"' } as const;
 describe('the usage of executions', () => {
   it.for(RELEASES)('does not keep release $version from reading a task', NEEDS_HISTORY, async (release) => {
     const earlier = await earlierRelease(release);
-    expect(earlier.parseLease(serializeLease(lease))).toEqual({ ok: true, value: plain });
-    expect(earlier.parseRecordLine(recordLine({ spec, lease }))).toEqual({ ok: true, value: { spec, lease: plain } });
-    expect(earlier.parseNote(writeNote(note))).toEqual({ ok: true, value: { ...note, lease: plain } });
+    const read = release.version === '0.4.0' ? lease : plain;
+    expect(earlier.parseLease(serializeLease(lease))).toEqual({ ok: true, value: read });
+    expect(earlier.parseRecordLine(recordLine({ spec, lease }))).toEqual({ ok: true, value: { spec, lease: read } });
+    expect(earlier.parseNote(writeNote(note))).toEqual({ ok: true, value: { ...note, lease: read } });
   });
 
   it('is read back by this release', () => {
