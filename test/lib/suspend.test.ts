@@ -1,4 +1,4 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Duration } from 'aws-cdk-lib';
@@ -32,6 +32,13 @@ it('gives the agent its capabilities, and keeps the users of such tasks from the
   expect(template).toMatch(/AmbientCapabilities=CAP_SYS_ADMIN [A-Z_ ]*CAP_CHECKPOINT_RESTORE/);
   expect(template).toContain(BLOCK);
   expect(deploy({ suspend: {}, needsInstanceMetadata: true }).template).not.toContain(BLOCK);
+});
+
+it('gives the agent exactly the capabilities that SECURITY.md lists', () => {
+  const namesIn = (text: string): Set<string> => new Set(text.match(/CAP_[A-Z_]+/g));
+  const rows = readFileSync(join(import.meta.dirname, '../../SECURITY.md'), 'utf8').match(/^\| `CAP_\w+`/gm) ?? [];
+  expect(namesIn(deploy({ suspend: {} }).template)).toEqual(namesIn(rows.join()));
+  expect(namesIn(deploy({ processes: false }).template)).toEqual(new Set(['CAP_NET_BIND_SERVICE']));
 });
 
 it('brings the bundle to the nodes, and refuses another folder', () => {

@@ -12,7 +12,7 @@
  */
 import { type BigIntStats, closeSync, constants, existsSync, fstatSync, openSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
-import { basename, dirname } from 'node:path';
+import { basename, dirname, resolve } from 'node:path';
 
 const HAS_PROC = existsSync('/proc/self/fd');
 
@@ -89,12 +89,74 @@ export class FolderCursor {
   }
 }
 
-/** Opens a regular file for reading, and rejects anything else. It does not block on a FIFO that has no writer. */
-export async function openRegularFile(path: string | Buffer): Promise<FileHandle> {
-  const handle = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
-  if ((await handle.stat()).isFile()) return handle;
-  await handle.close();
-  throw new Error('not a regular file');
+/** How a task sees a path that it has named. */
+export interface TaskView {
+  /** The folder that is `/` for the task, such as /proc/<pid>/root. */
+  readonly root: string;
+  /** The task's user, which has only the group with the same ID. It is null if the task runs as the agent's user. */
+  readonly user: number | null;
+}
+
+const PERMISSION = { read: 4, search: 1 } as const;
+
+/**
+ * Opens a file that a task can influence, for reading. It rejects a link and anything else but a regular file, and does
+ * not block on a FIFO that has no writer.
+ *
+ * @param path without a view, the task must be unable to replace its folders, as with `OpenFolder.entryPath`
+ * @param view for a path that the task has chosen. No part of it may be a link, and the task must be able to read it.
+ */
+export async function openRegularFile(path: string | Buffer, view?: TaskView): Promise<FileHandle> {
+  const parent = view === undefined ? null : openParentAsTask(path.toString(), view);
+  const entry = parent === null ? path : `${parent.path}/${basename(path.toString())}`;
+  const flags = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK | constants.O_NOCTTY;
+  const handle = await open(entry, flags).finally(() => parent?.close());
+  try {
+    const stats = await handle.stat({ bigint: true });
+    if (!stats.isFile()) throw new Error('not a regular file');
+    if (view !== undefined) requirePermission(stats, view, PERMISSION.read);
+    return handle;
+  } catch (error) {
+    await handle.close();
+    throw error;
+  }
+}
+
+/** Returns at most the first `maxBytes` of a file that `openRegularFile` accepts. */
+export async function readRegularFile(path: string, maxBytes: number, view?: TaskView): Promise<Buffer> {
+  const handle = await openRegularFile(path, view);
+  try {
+    const buffer = Buffer.alloc(Math.min(maxBytes, (await handle.stat()).size));
+    return buffer.subarray(0, (await handle.read(buffer, 0, buffer.length, 0)).bytesRead);
+  } finally {
+    await handle.close();
+  }
+}
+
+function openParentAsTask(path: string, view: TaskView): OpenFolder {
+  // In these folders, Linux decides by the reader's capabilities, and not only by the modes.
+  if (/^\/(proc|sys|dev(?!\/shm\/))\//.test(path) || path !== resolve(path)) throw new Error('not a regular file');
+  let folder = new OpenFolder(`${view.root}/.`);
+  try {
+    requirePermission(folder.stat(), view, PERMISSION.search);
+    for (const name of path.split('/').slice(1, -1)) {
+      const parent = folder;
+      folder = new OpenFolder(`${parent.path}/${name}`);
+      parent.close();
+      requirePermission(folder.stat(), view, PERMISSION.search);
+    }
+    return folder;
+  } catch (error) {
+    folder.close();
+    throw error;
+  }
+}
+
+/** Node.js cannot open a file as another user, so this applies the rule of path_resolution(7). It ignores ACLs. */
+function requirePermission({ uid, gid, mode }: BigIntStats, { user }: TaskView, permission: number): void {
+  if (user === null) return;
+  const shift = Number(uid) === user ? 6 : Number(gid) === user ? 3 : 0;
+  if (((Number(mode) >> shift) & permission) === 0) throw new Error('the task may not read the file');
 }
 
 /** Returns a path that keeps referring to the open file even if another file takes its name. This requires /proc. */

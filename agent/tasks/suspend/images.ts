@@ -1,17 +1,41 @@
 /** Saves the images of a running task: it dumps the program, and uploads the result as an ordinary checkpoint. */
-import { writeFile } from 'node:fs/promises';
+import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { CheckpointRef } from '../../../core/tasks/queue/task.js';
-import { type ImageFacts, type ProcessFacts, writeImageFacts } from '../../../core/tasks/suspend/facts.js';
+import {
+  type ImageFacts,
+  MAX_FACTS_BYTES,
+  type ProcessFacts,
+  parseImageFacts,
+  writeImageFacts,
+} from '../../../core/tasks/suspend/facts.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import { showBytes } from '../../../core/text/format.js';
 import { blocked, type Checkpoints, type SaveResult } from '../checkpoint/checkpoint.js';
 import type { Saver } from '../checkpoint/saver.js';
 import { readDiskSpace } from '../files/disk-space.js';
+import { describeFileError, readRegularFile } from '../files/open-folder.js';
 import { IMAGE_FOLDER, type TaskFiles } from './files.js';
 import type { SuspendableProcess } from './process.js';
 
-export const FACTS_FILE = `${IMAGE_FOLDER}/facts.json`;
+const FACTS_FILE = `${IMAGE_FOLDER}/facts.json`;
+
+/** A task's author can forge a checkpoint, and so decides what a download puts at this path. */
+export async function readFacts(home: string): Promise<ImageFacts> {
+  const bytes = await readRegularFile(join(home, FACTS_FILE), MAX_FACTS_BYTES).catch((error) => {
+    throw new Error(`its facts.json is missing, or is not a regular file (${describeFileError(error)})`);
+  });
+  const facts = parseImageFacts(bytes.toString('utf8'));
+  if (!facts.ok) throw new Error(facts.error);
+  return facts.value;
+}
+
+/** The file is always a new one, because a downloaded one can have a second name in the task's folders. */
+export async function writeFacts(home: string, facts: ImageFacts): Promise<void> {
+  const path = join(home, FACTS_FILE);
+  await rm(path, { recursive: true, force: true });
+  await writeFile(path, writeImageFacts(facts), { flag: 'wx', mode: 0o600 });
+}
 
 interface ImagesOptions {
   readonly home: string;
@@ -73,6 +97,7 @@ export class Images implements Saver {
   async measure(): ReturnType<Saver['measure']> {
     const { files, process } = this.#options;
     const { memoryBytes } = process;
+    process.prepareDump();
     // The listing fails if the program deletes a folder at the same time.
     const sizes = await files.measure().catch(() => null);
     return sizes && { bytes: sizes.bytes + memoryBytes, changedBytes: sizes.changedBytes + memoryBytes };
@@ -97,7 +122,7 @@ export class Images implements Saver {
       }
       // A longer wait would be reported as a slow save, and not with its cause.
       const found = await process.dump(isFinal, signal, isFinal || intervalMs === null ? undefined : intervalMs / 2);
-      await writeFile(join(home, FACTS_FILE), writeImageFacts({ ...facts, ...found }), { mode: 0o600 });
+      await writeFacts(home, { ...facts, ...found });
       onDumped({ last: isFinal, dumpMs: Math.round(performance.now() - startMs) });
       return null;
     } catch (error) {

@@ -1,12 +1,12 @@
 /** Reads from /proc what the processes of a task hold outside its memory: files of the machine, and connections. */
 import { createHash } from 'node:crypto';
-import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
-import { realpath } from 'node:fs/promises';
+import { readdirSync, readFileSync, readlinkSync, realpathSync } from 'node:fs';
+import type { FileHandle } from 'node:fs/promises';
 import { countConnections } from '../../../core/tasks/suspend/connections.js';
 import type { OutsideFile } from '../../../core/tasks/suspend/facts.js';
 import { MIB } from '../../../core/units.js';
 import { readProcFile } from '../../drivers/process-group.js';
-import { descriptorPath, openRegularFile } from '../files/open-folder.js';
+import { openRegularFile } from '../files/open-folder.js';
 
 /** The image has these files itself, or they are not ordinary files. */
 const NOT_OUTSIDE = /^\/(srv\/task|tmp|var\/tmp|dev|proc|sys)\/|^\/etc\/(passwd|group)$| \(deleted\)$/;
@@ -42,45 +42,54 @@ export function connectionsOf(pids: readonly number[]): ReturnType<typeof countC
 }
 
 /** Lists the open and the mapped files outside the task's folders, such as its programs and their libraries. */
-export async function outsideFilesOf(pids: readonly number[], logPath: string): Promise<OutsideFile[]> {
+export function outsidePathsOf(pids: readonly number[], logPath: string): string[] {
   const maps = pids.map((pid) => orEmpty(() => readFileSync(`/proc/${pid}/maps`, 'utf8'))).join('');
   const mapped = [...maps.matchAll(/^(?:\S+ +){5}(\/.*)$/gm)].map(([, path = '']) => path);
   const paths = new Set([...mapped, ...descriptorTargets(pids)]);
-  const log = await realpath(logPath);
-  const outside = [...paths].filter((path) => path.startsWith('/') && path !== log && !NOT_OUTSIDE.test(path));
+  const log = orEmpty(() => realpathSync(logPath));
+  return [...paths].filter((path) => path.startsWith('/') && path !== log && !NOT_OUTSIDE.test(path)).sort();
+}
+
+export async function stampFiles(paths: readonly string[], user: number | null): Promise<OutsideFile[]> {
   const files: OutsideFile[] = [];
-  for (const path of outside.sort()) files.push({ path, stamp: await stampOf(path) });
+  for (const path of paths) files.push({ path, stamp: await stampOf(path, user) });
   return files;
 }
 
 /** Returns the path of the first file that differs on this node, or null if none does. */
-export async function findChangedFile(files: readonly OutsideFile[]): Promise<string | null> {
-  for (const { path, stamp } of files) if ((await stampOf(path)) !== stamp) return path;
+export async function findChangedFile(files: readonly OutsideFile[], user: number | null): Promise<string | null> {
+  for (const { path, stamp } of files) if ((await stampOf(path, user)) !== stamp) return path;
   return null;
 }
 
-/** The latest digest of each file, with the inode and the change time for which it holds. */
-const digests = new Map<string, { readonly version: string; readonly digest: string }>();
+/** The latest digest of each file, with the inode and the change time for which it holds. Tasks share its computation. */
+const digests = new Map<string, { readonly version: string; readonly digest: Promise<string> }>();
 
-async function stampOf(path: string): Promise<string> {
-  const handle = await openRegularFile(path).catch(() => null);
+/** An image can name any path. With the agent's rights, a task could test guesses about a file that it cannot read. */
+async function stampOf(path: string, user: number | null): Promise<string> {
+  const handle = await openRegularFile(path, { root: '/', user }).catch(() => null);
   if (handle === null) return 'no-file';
   try {
-    // Through a link in a shared folder, a task could test guesses about a file that only the agent can read.
-    if ((await realpath(descriptorPath(handle, path))) !== path) return 'link';
     const { ino, size, mtimeNs, ctimeNs } = await handle.stat({ bigint: true });
     if (size > MAX_HASHED_BYTES) return `${size}@${mtimeNs}`;
     const version = `${ino} ${ctimeNs}`;
     const known = digests.get(path);
-    if (known?.version === version) return known.digest;
-    const hash = createHash('sha256');
-    for await (const chunk of handle.createReadStream({ autoClose: false, highWaterMark: MIB })) hash.update(chunk);
-    const digest = hash.digest('hex');
+    const digest = known?.version === version ? known.digest : digestOf(handle);
     digests.set(path, { version, digest });
-    return digest;
+    return await digest;
+  } catch (error) {
+    digests.delete(path);
+    throw error;
   } finally {
     await handle.close();
   }
+}
+
+async function digestOf(handle: FileHandle): Promise<string> {
+  const hash = createHash('sha256');
+  const chunks = handle.createReadStream({ autoClose: false, highWaterMark: MIB, end: MAX_HASHED_BYTES });
+  for await (const chunk of chunks) hash.update(chunk);
+  return hash.digest('hex');
 }
 
 /** Estimates the size of the processes' image. Pages that they share count once for each of them. */

@@ -1,9 +1,10 @@
 /** Finds the open files and folders of a task that a move would disturb: see core/tasks/suspend/open-files.ts. */
-import { closeSync, constants, openSync, readlinkSync, readSync, statfsSync, statSync } from 'node:fs';
+import { constants, readlinkSync, statfsSync, statSync } from 'node:fs';
 import type { ListedFolder } from '../../../core/tasks/suspend/facts.js';
 import { listingState, SQLITE_HEADER_BYTES, usesRollbackJournal } from '../../../core/tasks/suspend/open-files.js';
 import { printable } from '../../../core/text/printable.js';
 import { readProcFile } from '../../drivers/process-group.js';
+import { readRegularFile } from '../files/open-folder.js';
 import { capture } from './command.js';
 import { descriptorsOf } from './inspect.js';
 import type { Sandbox } from './sandbox.js';
@@ -15,25 +16,26 @@ const MAX_SHOWN_PATH = 80;
 export class Obstacle extends Error {}
 
 /** Returns the folders that a restore must check. @throws Obstacle */
-export function checkOpenFiles(pids: readonly number[]): ListedFolder[] {
-  return descriptorsOf(pids).flatMap(({ pid, fd }) => {
+export async function checkOpenFiles(pids: readonly number[], user: number | null): Promise<ListedFolder[]> {
+  const folders: ListedFolder[] = [];
+  for (const { pid, fd } of descriptorsOf(pids)) {
     try {
-      return checkDescriptor(pid, fd);
+      folders.push(...(await checkDescriptor(pid, fd, user)));
     } catch (error) {
       // The descriptor has just been closed, or its process has ended.
-      if (['ENOENT', 'ESRCH'].includes((error as NodeJS.ErrnoException).code ?? '')) return [];
-      throw error;
+      if (!['ENOENT', 'ESRCH'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
     }
-  });
+  }
+  return folders;
 }
 
-function checkDescriptor(pid: number, fd: string): ListedFolder[] {
+async function checkDescriptor(pid: number, fd: string, user: number | null): Promise<ListedFolder[]> {
   const link = `/proc/${pid}/fd/${fd}`;
   const [stats, path] = [statSync(link), readlinkSync(link)];
   const [, position = '0', flags = '0'] = /^pos:\s*(\d+)\nflags:\s*(\d+)/.exec(readProcFile(pid, `fdinfo/${fd}`)) ?? [];
   const shown = printable(path.slice(-MAX_SHOWN_PATH));
   const isReadAndWritten = (Number.parseInt(flags, 8) & constants.O_RDWR) !== 0;
-  if (stats.isFile() && isReadAndWritten && usesRollbackJournal(readHeader(link))) {
+  if (stats.isFile() && isReadAndWritten && usesRollbackJournal(await readHeader(pid, path, user))) {
     throw new Obstacle(
       `SQLite could not write to ${shown} after a move. Use "PRAGMA journal_mode=WAL", or open it read-only`,
     );
@@ -48,16 +50,12 @@ function checkDescriptor(pid: number, fd: string): ListedFolder[] {
   return state === 'safe' ? [] : [{ path, ...state }];
 }
 
-function readHeader(path: string): string {
-  // A running task can put a FIFO in place of the file.
-  const fd = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
-  try {
-    const header = Buffer.alloc(SQLITE_HEADER_BYTES);
-    return header.toString('latin1', 0, readSync(fd, header, 0, header.length, 0));
-  } finally {
-    closeSync(fd);
-  }
-}
+/** Returns '' for a file that the task could not open by this path. */
+const readHeader = (pid: number, path: string, user: number | null): Promise<string> =>
+  readRegularFile(path, SQLITE_HEADER_BYTES, { root: `/proc/${pid}/root`, user }).then(
+    (bytes) => bytes.toString('latin1'),
+    () => '',
+  );
 
 const FOLDERS_SCRIPT = `while [ $# -gt 0 ]; do
   [ "$(stat -f -c %T "$1")" = xfs ] && [ "$(stat -c %s "$1")" -le "$2" ] || { echo "the listing of $1 cannot continue" >&2; exit 1; }

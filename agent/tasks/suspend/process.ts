@@ -10,13 +10,13 @@ import type { LogFile } from '../../drivers/log-file.js';
 import { type Invocation, withoutPrivileges } from '../../drivers/privileges.js';
 import { hasExited, processStat, sendSignal } from '../../drivers/process-group.js';
 import { processGroupTarget, type SignalTarget } from '../../drivers/program-signals.js';
-import { openRegularFile } from '../files/open-folder.js';
+import { readRegularFile } from '../files/open-folder.js';
 import { countOutOfMemoryKills } from '../program/out-of-memory.js';
 import { adoptProcess, openTaskLog, type Program, type ProgramExit } from '../program/program.js';
 import { SYSTEM_ENVIRONMENT } from './command.js';
 import { dumpProcesses, reserveLowPids, restoreProcesses } from './criu.js';
 import type { TaskFiles } from './files.js';
-import { connectionsOf, innerPid, memoryBytesOf, outsideFilesOf } from './inspect.js';
+import { connectionsOf, innerPid, memoryBytesOf, outsidePathsOf, stampFiles } from './inspect.js';
 import { checkListedFolders, checkOpenFiles, Obstacle } from './open-files.js';
 import { type Place, ROOT_PID, Sandbox, VISIBLE_HOME } from './sandbox.js';
 
@@ -61,6 +61,7 @@ export class SuspendableProcess {
   readonly #target: SignalTarget;
   /** True once a stop has sent a signal. An image with that signal would end its program on the next node. */
   #wasSignaled = false;
+  readonly #preparedPaths = new Set<string>();
 
   private constructor(place: Place, files: TaskFiles, [sandbox, log]: readonly [Sandbox, LogFile], oomKills: number) {
     this.#place = place;
@@ -117,6 +118,14 @@ export class SuspendableProcess {
     return memoryBytesOf(this.#pids());
   }
 
+  /** Starts to hash the libraries that the program has loaded since the last call, for which a notice has no time. */
+  prepareDump(): void {
+    const paths = outsidePathsOf(this.#pids(), this.#place.logPath).filter((path) => !this.#preparedPaths.has(path));
+    for (const path of paths) this.#preparedPaths.add(path);
+    // The dump tries again, and reports the error.
+    stampFiles(paths, this.#place.user).catch(() => {});
+  }
+
   /**
    * Freezes the processes, and puts them and their files into the task's image folder.
    * @param isFinal if true, the processes stay frozen after a success
@@ -127,7 +136,7 @@ export class SuspendableProcess {
       try {
         // Both checks count only when the task is frozen, but this saves the dump.
         this.#rejectObstacles();
-        checkOpenFiles(this.#pids());
+        await checkOpenFiles(this.#pids(), this.#place.user);
         return await this.#dumpOnce(isFinal, signal);
       } catch (error) {
         if (!(error instanceof Obstacle) || performance.now() >= untilMs) throw error;
@@ -145,12 +154,12 @@ export class SuspendableProcess {
       const pids = this.#pids();
       const connections = connectionsOf(pids).idle;
       const [outsideFiles] = await settleAll(
-        outsideFilesOf(pids, this.#place.logPath),
+        stampFiles(outsidePathsOf(pids, this.#place.logPath), this.#place.user),
         this.#files.pack(this.program.writers.mappedInodes(), isFinal, signal),
         sleep(connections === 0 ? 0 : TRAFFIC_WAIT_MS),
       );
       this.#rejectObstacles();
-      const listedFolders = checkOpenFiles(pids);
+      const listedFolders = await checkOpenFiles(pids, this.#place.user);
       staysFrozen = isFinal;
       return { clocks, lastPid, logId: this.#logId, outsideFiles, listedFolders, connections };
     } finally {
@@ -202,8 +211,6 @@ async function waitForExit(root: number | undefined, home: string): Promise<Prog
 }
 
 async function readStatus(path: string): Promise<number | undefined> {
-  const handle = await openRegularFile(path);
-  const { buffer, bytesRead } = await handle.read(Buffer.alloc(8)).finally(() => handle.close());
-  const code = /^(\d{1,3})\n$/.exec(buffer.toString('latin1', 0, bytesRead))?.[1];
+  const code = /^(\d{1,3})\n$/.exec((await readRegularFile(path, 8)).toString('latin1'))?.[1];
   return code === undefined ? undefined : Number(code);
 }

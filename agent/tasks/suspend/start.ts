@@ -2,10 +2,9 @@
  * Starts the program of a task with `suspend`. It continues the newest image, or else the one before it, or else starts
  * over. The last two happen within the same execution, so they use none of the task's retries.
  */
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { taskKey } from '../../../core/tasks/queue/task.js';
-import { type ImageFacts, parseImageFacts } from '../../../core/tasks/suspend/facts.js';
+import type { ImageFacts } from '../../../core/tasks/suspend/facts.js';
 import type { Restart } from '../../../core/tasks/worker/port.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import { countText } from '../../../core/text/format.js';
@@ -25,7 +24,7 @@ import { type Program, processEnvironment } from '../program/program.js';
 import { changeOwner } from '../program/task-users.js';
 import { type CredentialsRelay, openCredentialsRelay } from './credentials.js';
 import { IMAGE_FOLDER, TaskFiles } from './files.js';
-import { FACTS_FILE, Images } from './images.js';
+import { Images, readFacts } from './images.js';
 import { findChangedFile } from './inspect.js';
 import { FENCING_TOKEN_FILE, writeNodeFiles } from './node-files.js';
 import { SuspendableProcess } from './process.js';
@@ -135,13 +134,12 @@ async function continueImage(context: Context, { checkpoint, manifest }: StoredC
   await restoreFiles(options.downloader, manifest, download, signal);
   await files.adoptImage(download);
   const downloadedMs = performance.now();
-  const facts = parseImageFacts(await readFile(join(place.home, FACTS_FILE), 'utf8'));
-  if (!facts.ok) throw new Error(facts.error);
-  await rejectDifferences(context, facts.value);
+  const facts = await readFacts(place.home);
+  await rejectDifferences(context, facts);
   const restoredFiles = await describeRestored(manifest, join(place.home, IMAGE_FOLDER));
-  const { connections, credentials } = facts.value;
+  const { connections, credentials } = facts;
   const relay = await openCredentialsRelay(context.access, credentials);
-  const process = await SuspendableProcess.restore(place, files, facts.value, signal).catch((error) => {
+  const process = await SuspendableProcess.restore(place, files, facts, signal).catch((error) => {
     relay.close();
     throw error;
   });
@@ -155,11 +153,11 @@ async function continueImage(context: Context, { checkpoint, manifest }: StoredC
   return { process, relay, image: { checkpoint, manifest, files: restoredFiles } };
 }
 
-async function rejectDifferences({ options, cpu, data }: Context, facts: ImageFacts): Promise<void> {
+async function rejectDifferences({ options, cpu, data, user }: Context, facts: ImageFacts): Promise<void> {
   if (facts.cpu !== cpu) throw new Error('it needs another CPU');
   const changedUrl = options.spec.data.find((_, index) => facts.dataVersions[index] !== data[index]?.version);
   if (changedUrl !== undefined) throw new Error(`the data ${changedUrl} has changed`);
-  const changedFile = await findChangedFile(facts.outsideFiles);
+  const changedFile = await findChangedFile(facts.outsideFiles, user);
   if (changedFile !== null) throw new Error(`the program uses ${changedFile}, which differs on this node`);
 }
 

@@ -7,7 +7,7 @@ import { BOUNDS, readBounded } from '../queue/fields.js';
 /** A task with a role gets its credentials from one of these ports. Linux assigns only lower ones by itself. */
 export const CREDENTIALS_PORTS = { first: 61_000, last: 65_535 } as const;
 const MAX_FILES = 20_000;
-const MAX_TEXT = 16_000_000;
+export const MAX_FACTS_BYTES = 16_000_000;
 
 const count = (field: Field): number => field.integer(0, Number.MAX_SAFE_INTEGER);
 const word = (field: Field): string => field.text(/^[\x21-\x7e]{1,200}$/, 'a word');
@@ -69,7 +69,7 @@ export interface ImageFacts extends ReadBy<typeof FACTS> {}
 export const writeImageFacts = (facts: ImageFacts): string => JSON.stringify({ format: FORMAT.imageFacts, ...facts });
 
 export const parseImageFacts = (text: string): Result<ImageFacts> =>
-  readBounded('image', text, MAX_TEXT, (field) => {
+  readBounded('image', text, MAX_FACTS_BYTES, (field) => {
     field.format(FORMAT.imageFacts);
     return field.fields(FACTS);
   });
