@@ -50,6 +50,8 @@ export type WorkerEvent =
       readonly problem: string | null;
       /** True if the node caused the problem, for example with a full disk. By default, the task is blamed. */
       readonly isNodeProblem?: boolean;
+      /** True if the program is known to have ended without a signal of the agent, even if a stop had been requested. */
+      readonly endedByItself?: boolean;
       readonly tail: string;
       /** True if the output is longer than the tail. The full log is then on this node. */
       readonly longLog: boolean;
