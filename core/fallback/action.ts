@@ -2,7 +2,9 @@
  * The input and output of the fallback's decisions. decisions.ts and reconcile.ts turn the state of a cluster into
  * actions, and carry-out.ts executes them.
  */
+
 import type { NodeView } from '../cloud.js';
+import type { ReplacementReason } from '../slots/replacement-reasons.js';
 import type { SlotLaunch } from '../slots/slot-generation.js';
 import type { Spec } from '../spec/spec.js';
 import type { WallMs } from '../time.js';
@@ -31,6 +33,8 @@ export type FallbackAction =
       readonly kind: 'required' | 'best-effort' | 'return' | 'move' | 'renew';
       /** If set, the node gets the newest version, even though that version has not proved itself yet. */
       readonly isTrial?: true;
+      /** Why the slot's node is replaced while it still runs. The launch record stores it. */
+      readonly reason?: ReplacementReason;
     }
   /** Asks the node's agent to drain, through SSM. */
   | { readonly type: 'drain'; readonly instanceId: string }

@@ -5,9 +5,7 @@
  *     1. Deregister targets whose nodes are gone.
  *     2. Terminate nodes that are broken or no longer needed (terminations.ts).
  *     3. Fill the slots that have no working node.
- *     4. Replace one node in a zone that an operator avoids (rebalance.ts).
- *     5. Otherwise, if the cluster is stable, replace one node that is outdated (outdated.ts), on-demand
- *        (return-to-spot.ts), too old (node-age.ts), or in a zone with too many nodes (rebalance.ts).
+ *     4. If no slot is empty, start one voluntary replacement (voluntary.ts).
  *
  * The reconciler remembers nothing between runs. All its timeouts count from times that AWS reports: launches, spec
  * changes, and failed status checks. They are longer than the agents' timeouts, so it acts only if no agent did.
@@ -18,13 +16,11 @@ import { bootPauseMs, bySlot, isHolder, isLiveNode, nextSlotLaunch, partitionedN
 import { slotsOf } from '../spec/spec.js';
 import { MINUTE_MS } from '../units.js';
 import type { ClusterState, FallbackAction } from './action.js';
+import type { ZoneFacts } from './candidates.js';
 import { hasCrashLoop, hasSharedFailure, hasStoppedUpdate, wasDeniedLaunch } from './cluster-events.js';
-import { replaceAged } from './node-age.js';
-import { replaceOutdated } from './outdated.js';
 import type { Orphan } from './port.js';
-import { leaveAvoidedZone, rebalanceZones, type ZoneFacts } from './rebalance.js';
-import { NO_RETURN, type ReturnDecision, returnToSpot } from './return-to-spot.js';
 import { findBrokenNodes, type HealthFacts, planTerminations } from './terminations.js';
+import { planVoluntaryReplacement } from './voluntary.js';
 
 /** The limit on launches in one run. The next run fills the remaining slots. */
 const MAX_FILLS = 50;
@@ -88,7 +84,7 @@ export function planReconciliation(facts: ReconciliationFacts): ReconciliationPl
   const allSlotsServe = serving === spec.desired;
   const terminations = planTerminations({ ...facts, broken, workingNodesIn, allSlotsServe });
   const isComplete = emptySlots.length === 0 && terminations.length === 0;
-  const voluntary = isComplete ? planVoluntaryReplacement(facts, allSlotsServe) : NO_RETURN;
+  const voluntary = isComplete ? planVoluntaryReplacement(facts, allSlotsServe) : null;
   return {
     actions: [
       ...deregisterStaleTargets(facts),
@@ -97,20 +93,11 @@ export function planReconciliation(facts: ReconciliationFacts): ReconciliationPl
         termination,
       ]),
       ...fills,
-      ...(voluntary.action === null ? [] : [voluntary.action]),
+      ...(voluntary?.action ? [voluntary.action] : []),
     ],
-    returnBlocked: voluntary.blockedReason,
+    returnBlocked: voluntary?.blocked['return-to-spot'] ?? null,
     counts: countNodes(facts, { empty: emptySlots.length, serving, surplus }),
   };
-}
-
-/** An outdated node goes first, because its replacement can bring the slot back to spot capacity as well. */
-function planVoluntaryReplacement(cluster: ZoneFacts, allSlotsServe: boolean): ReturnDecision {
-  // The nodes of an avoided zone may be unable to serve.
-  const action = leaveAvoidedZone(cluster) ?? (allSlotsServe ? replaceOutdated(cluster) : null);
-  if (action !== null || !allSlotsServe) return { action, blockedReason: null };
-  const toSpot = returnToSpot(cluster);
-  return { ...toSpot, action: toSpot.action ?? replaceAged(cluster) ?? rebalanceZones(cluster) };
 }
 
 function countNodes(

@@ -91,6 +91,8 @@ export function isInMinority(reachable: ReadonlySet<string>, nodes: readonly Nod
 /** Matches the reasons with which EC2 takes an instance back. They do not indicate a problem with the node. */
 const RECLAIMED = /^Server\.(Spot|InsufficientInstanceCapacity)/;
 
+export const isReclaimed = ({ endReason }: Pick<NodeView, 'endReason'>): boolean => RECLAIMED.test(endReason ?? '');
+
 /**
  * Returns the slot's most recent nodes that failed to boot, newest first. The list stops at the first node that
  * reported a phase or ended for another reason. Nodes that are still booting are skipped.
@@ -104,7 +106,7 @@ export function failedBoots(slotNodes: readonly NodeView[]): readonly NodeView[]
 const isBooting = ({ state, phase = null }: NodeView): boolean => isLiveNode({ state }) && phase === null;
 
 export const hasFailedToBoot = ({ state, phase = null, endReason = null }: NodeView): boolean =>
-  !isLiveNode({ state }) && phase === null && endReason !== null && !RECLAIMED.test(endReason);
+  !isLiveNode({ state }) && phase === null && endReason !== null && !isReclaimed({ endReason });
 
 /** The pause after the second failed boot, as a share of the boot timeout. Each further failure doubles it. */
 const FIRST_BOOT_PAUSE_SHARE = 0.1;

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { replaceOutdated } from '../../../core/fallback/outdated.js';
+import { planVoluntaryReplacement } from '../../../core/fallback/voluntary.js';
 import { DEFAULT_POLICY } from '../../../core/spec/policy.js';
 import { wallMs } from '../../../core/time.js';
 import { specOf } from '../fixtures.js';
@@ -11,7 +11,8 @@ const current = { templateVersion: 2, templateDigest: 'b' };
 const CHANGED = { specChangedMs: wallMs(ago(200_000)) };
 
 const actions = (nodes: Parameters<typeof scene>[0], change = {}, spec = {}): string[] => {
-  const action = replaceOutdated({ ...scene(nodes, { desired: 3, launch, ...spec }), ...CHANGED, ...change });
+  const cluster = { ...scene(nodes, { desired: 3, launch, ...spec }), ...CHANGED, ...change };
+  const { action } = planVoluntaryReplacement(cluster, true);
   return inShort(action === null ? [] : [action]);
 };
 

@@ -3,7 +3,7 @@
  * because CloudFormation runs one at a time.
  */
 
-import { ON_DEMAND_AT_LEAST_MS } from '../../../core/fallback/return-to-spot.js';
+import { ON_DEMAND_AT_LEAST_MS } from '../../../core/fallback/candidates.js';
 import { type SizeRecord, sizedSpec } from '../../../core/scaling/size.js';
 import { parseSpec } from '../../../core/spec/parse.js';
 import { type Spec, specParameterName } from '../../../core/spec/spec.js';

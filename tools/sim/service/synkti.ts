@@ -3,8 +3,7 @@
  * size come from the functions in core/ that agents and the reconciler call. This file plays EC2 and keeps the slots.
  */
 import type { NodeView } from '../../../core/cloud.js';
-import { rebalanceZones } from '../../../core/fallback/rebalance.js';
-import { returnToSpot } from '../../../core/fallback/return-to-spot.js';
+import { planVoluntaryReplacement } from '../../../core/fallback/voluntary.js';
 import { NODE_TIMINGS } from '../../../core/node/timings.js';
 import { createScaler, stepScaler } from '../../../core/scaling/scaler.js';
 import { resized } from '../../../core/scaling/size.js';
@@ -131,9 +130,8 @@ export class SynktiFleet implements Fleet {
     if (this.#nodes.some(({ readyMs, noticeAtMs }) => readyMs > nowMs || noticeAtMs <= nowMs)) return;
     const nodes = this.#views(nowMs);
     const cluster = { spec: this.#spec, nodes, wallMs: wallMs(nowMs), specChangedMs: wallMs(0), release: null };
-    const action = returnToSpot(cluster).action ?? rebalanceZones(cluster);
-    if (action?.type === 'fill')
-      this.#launch(action.slotLaunch.slot, action.kind === 'move' ? 'move' : 'fill', false, nowMs);
+    const { action } = planVoluntaryReplacement(cluster, true);
+    if (action !== null) this.#launch(action.slotLaunch.slot, action.kind === 'move' ? 'move' : 'fill', false, nowMs);
   }
 
   /** EC2 takes the cheapest pool of a request that has capacity. On-demand capacity is always available. */

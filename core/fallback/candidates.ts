@@ -1,0 +1,103 @@
+/** Finds the nodes that each kind of voluntary replacement wants to replace. voluntary.ts decides whether it may. */
+import type { NodeView } from '../cloud.js';
+import { isMachineCurrent } from '../release/drift.js';
+import type { ReleaseRecord } from '../release/record.js';
+import { provenSpec } from '../release/versions.js';
+import { findFailedZones } from '../slots/pool-facts.js';
+import { balancesZones, zonesOf } from '../slots/pools.js';
+import { isTemplateCurrent, workloadsDigest } from '../spec/revision.js';
+import type { Spec } from '../spec/spec.js';
+import { MINUTE_MS } from '../units.js';
+import type { ClusterState } from './action.js';
+
+/** The cluster, and its release record. That is null if there is none, and absent if it could not be read. */
+export interface ZoneFacts extends ClusterState {
+  readonly release?: ReleaseRecord | null | undefined;
+}
+
+export interface CandidateFacts extends ZoneFacts {
+  /** The nodes that are pending or running. */
+  readonly live: readonly NodeView[];
+}
+
+export interface Candidate {
+  readonly node: NodeView;
+  /** Since when the node is due for its replacement. */
+  readonly dueMs: number;
+}
+
+/** How long to leave an update to the agents. Those that can read the spec start within a minute of its change. */
+const AGENT_HEAD_START_MS = 3 * MINUTE_MS;
+/**
+ * How long a node stays on-demand before the first attempt to return to spot. A higher value means fewer futile
+ * attempts, but the higher price is paid for longer.
+ */
+export const ON_DEMAND_AT_LEAST_MS = 30 * MINUTE_MS;
+
+const slotOf = ({ slotLaunch }: NodeView): number => slotLaunch?.slot ?? -1;
+/** The agents start with the lowest slot too, so both replace the same node. */
+const lowestSlotFirst = (a: NodeView, b: NodeView): number => slotOf(a) - slotOf(b);
+/** Ties are broken by the slot, so that the choice does not depend on the order of EC2's listing. */
+const oldestFirst = (a: NodeView, b: NodeView): number => a.launchTimeMs - b.launchTimeMs || lowestSlotFirst(a, b);
+/** The slots below the on-demand base are meant to stay on-demand. */
+const isInBase = (node: NodeView, { launch }: Spec): boolean => slotOf(node) < (launch.onDemandBase ?? 0);
+
+const olderThan = (ageMs: number, nodes: readonly NodeView[], wallMs: number): Candidate[] =>
+  nodes.map((node) => ({ node, dueMs: node.launchTimeMs + ageMs })).filter(({ dueMs }) => dueMs <= wallMs);
+
+/** The agents leave an avoided zone by themselves, unless they have failed or are of an earlier release. */
+export function nodesInAvoidedZones({ spec, live, release, specChangedMs }: CandidateFacts): Candidate[] {
+  const usable = zonesOf(provenSpec(spec, release ?? null).launch.pools);
+  const avoided = live.filter(({ zone }) => release?.avoidedZones?.includes(zone) && !usable.includes(zone));
+  return avoided.sort(lowestSlotFirst).map((node) => ({ node, dueMs: specChangedMs }));
+}
+
+/**
+ * Agents that are too old to parse the spec of a newer Synkti release cannot update themselves. Agents of every release
+ * drain as soon as a newer node serves in their slot, so the reconciler only has to launch that node.
+ */
+export function outdatedNodes({ spec, live, wallMs, specChangedMs }: CandidateFacts): Candidate[] {
+  const dueMs = specChangedMs + AGENT_HEAD_START_MS;
+  const hasOldTemplate = ({ templateVersion = null, templateDigest }: NodeView): boolean =>
+    templateVersion !== null && !isTemplateCurrent({ templateVersion, templateDigest }, spec.launch);
+  const outdated = wallMs < dueMs ? [] : live.filter(hasOldTemplate);
+  return outdated.sort(lowestSlotFirst).map((node) => ({ node, dueMs }));
+}
+
+export function onDemandNodes({ spec, live, wallMs }: CandidateFacts): Candidate[] {
+  // This cluster is configured never to use spot capacity.
+  if (spec.launch.onDemandAfter === 0) return [];
+  const onDemand = live.filter((node) => node.lifecycle === 'on-demand' && !isInBase(node, spec));
+  return olderThan(ON_DEMAND_AT_LEAST_MS, onDemand.sort(oldestFirst), wallMs);
+}
+
+export function agedNodes({ spec, live, wallMs }: CandidateFacts): Candidate[] {
+  const { maxNodeAgeMs } = spec.launch;
+  return maxNodeAgeMs === undefined ? [] : olderThan(maxNodeAgeMs, [...live].sort(oldestFirst), wallMs);
+}
+
+/** Restores the balance of the zones after a shortage. The newest nodes of the fullest zone move first. */
+export function nodesInFullestZone({ spec, nodes, live, release, wallMs }: CandidateFacts): Candidate[] {
+  if (!balancesZones(spec)) return [];
+  const zones = zonesOf(provenSpec(spec, release ?? null).launch.pools);
+  const nodesIn = (zone: string): NodeView[] => live.filter((node) => node.zone === zone);
+  const bySize = (names: readonly string[]): NodeView[][] => names.map(nodesIn).sort((a, b) => a.length - b.length);
+  const failedZones = findFailedZones(nodes, spec, wallMs);
+  const [emptiest] = bySize(zones.filter((zone) => !failedZones.includes(zone)));
+  if (emptiest === undefined) return [];
+  const fullest = (bySize(zones).at(-1) ?? []).sort((a, b) => b.launchTimeMs - a.launchTimeMs);
+
+  // Waits until the shortage is likely to be over: the zone must have had too many nodes for a while.
+  const settled = olderThan(spec.policy.atRiskMs, fullest, wallMs);
+  if (settled.length - emptiest.length < 2) return [];
+
+  // The slots that are always on-demand need a balance of their own.
+  const countBase = (some: readonly NodeView[]): number => some.filter((node) => isInBase(node, spec)).length;
+  const movesBase = countBase(fullest) - countBase(emptiest) > 1;
+  const preferred = settled.filter(({ node }) => isInBase(node, spec) === movesBase);
+  return preferred.length > 0 ? preferred : settled;
+}
+
+export const isOutdated = (node: NodeView, spec: Spec, release: ReleaseRecord | null): boolean =>
+  (node.templateVersion != null && !isMachineCurrent(node, spec, release)) ||
+  (node.workloads != null && node.workloads !== workloadsDigest(spec));

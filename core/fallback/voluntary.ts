@@ -1,0 +1,148 @@
+/**
+ * The voluntary replacements that the reconciler starts. It launches at most one per run, and the old node leaves by
+ * itself once its replacement serves. Each row of {@link REPLACEMENTS} names the nodes that it wants to replace, and
+ * {@link planVoluntaryReplacement} applies the same checks to all rows.
+ *
+ * To add a kind, add a row here, its name in slots/replacement-reasons.ts, and a line in docs/fallback.md.
+ */
+import type { NodeView } from '../cloud.js';
+import { checkSafety, poolName, type SafetyView } from '../safety/check.js';
+import { generationOf, inSlot, isLiveNode, isReclaimed, nextSlotLaunch } from '../slots/nodes.js';
+import { REPLACEMENT_REASONS, type ReplacementReason } from '../slots/replacement-reasons.js';
+import { isPaused, type Spec } from '../spec/spec.js';
+import type { ActionOfType } from './action.js';
+import {
+  agedNodes,
+  type Candidate,
+  type CandidateFacts,
+  isOutdated,
+  nodesInAvoidedZones,
+  nodesInFullestZone,
+  onDemandNodes,
+  outdatedNodes,
+  type ZoneFacts,
+} from './candidates.js';
+
+interface Replacement {
+  readonly reason: ReplacementReason;
+  /** Returns the nodes to replace, in order. */
+  readonly candidates: (facts: CandidateFacts) => readonly Candidate[];
+  readonly launch: ActionOfType<'fill'>['kind'];
+  readonly exemptFrom: readonly Check[];
+}
+
+/** The first row with a candidate that passes its checks gets the launch. */
+const REPLACEMENTS: readonly Replacement[] = [
+  // An operator has asked for this, and the nodes of the zone may be unable to serve.
+  {
+    reason: 'avoided-zone',
+    candidates: nodesInAvoidedZones,
+    launch: 'required',
+    exemptFrom: ['serving', 'update', 'pause', 'blocked', 'failure', 'safety'],
+  },
+  // This comes before the return, because its replacement can bring the slot back to spot capacity as well.
+  { reason: 'update', candidates: outdatedNodes, launch: 'best-effort', exemptFrom: ['update', 'safety'] },
+  // An update that has stopped must not keep the cluster on expensive capacity.
+  { reason: 'return-to-spot', candidates: onDemandNodes, launch: 'return', exemptFrom: ['update'] },
+  { reason: 'node-age', candidates: agedNodes, launch: 'renew', exemptFrom: [] },
+  // A move avoids the zone in which the last one failed, so it need not wait.
+  { reason: 'zone-balance', candidates: nodesInFullestZone, launch: 'move', exemptFrom: ['failure'] },
+];
+
+interface Facts extends CandidateFacts {
+  readonly allSlotsServe: boolean;
+}
+
+type Check = 'serving' | 'update' | 'pause' | 'blocked' | 'failure' | 'safety';
+
+/** Each check returns why the replacement must not start, or null if it may. */
+const CHECKS: Readonly<Record<Check, (node: NodeView, row: Replacement, facts: Facts) => string | null>> = {
+  serving: (_, { reason }, { allSlotsServe }) => (allSlotsServe ? null : blockedText(reason, 'not every slot serves')),
+  // A rolling update replaces the old nodes anyway, and would compete for their slots.
+  update: (_, { reason }, { spec, live, release }) =>
+    release === undefined || live.some((node) => isOutdated(node, spec, release))
+      ? blockedText(reason, 'a rolling update may be in progress')
+      : null,
+  pause: (_, { reason }, { spec, wallMs }) =>
+    isPaused(spec.policy, wallMs) ? blockedText(reason, 'voluntary disruptions are paused') : null,
+  // If an agent is holding back a disruption of its own, the cluster is not stable enough for another one.
+  blocked: (_, __, { live }) => {
+    const waiting = live.find(({ blockedDisruption = null }) => blockedDisruption !== null);
+    return waiting ? `Node ${waiting.instanceId} has a blocked disruption: ${waiting.blockedDisruption}` : null;
+  },
+  // The next try comes when EC2 stops listing the failed node, after about an hour.
+  failure: (node, { reason }, { nodes }) => {
+    const isFailure = (other: NodeView): boolean => generationOf(other) > generationOf(node) && !isReclaimed(other);
+    const failed = inSlot(node.slotLaunch?.slot ?? -1, nodes).find(isFailure);
+    return failed ? blockedText(reason, `the last replacement, ${failed.instanceId}, did not take over`) : null;
+  },
+  safety: ({ instanceId }, { launch }, { spec, live }) => {
+    const type = launch === 'return' ? 'return' : 'replace';
+    const result = checkSafety({ type, node: instanceId }, safetyView(spec, live));
+    return result.safe ? null : result.reason;
+  },
+};
+
+const blockedText = (reason: ReplacementReason, cause: string): string =>
+  `The ${REPLACEMENT_REASONS[reason].title} is blocked because ${cause}.`;
+
+export interface VoluntaryPlan {
+  /** The launch to attempt, or null if there is none. */
+  readonly action: ActionOfType<'fill'> | null;
+  /** Why each kind of replacement that is due cannot start. */
+  readonly blocked: Partial<Record<ReplacementReason, string>>;
+}
+
+/** The caller has checked that no slot is empty. */
+export function planVoluntaryReplacement(cluster: ZoneFacts, allSlotsServe: boolean): VoluntaryPlan {
+  const facts = { ...cluster, live: cluster.nodes.filter(isLiveNode), allSlotsServe };
+  const blocked: VoluntaryPlan['blocked'] = {};
+  // An extra node means that some replacement is already in progress.
+  if (facts.live.length !== cluster.spec.desired) return { action: null, blocked };
+  for (const row of REPLACEMENTS) {
+    const { reason, launch } = row;
+    const node = row.candidates(facts)[0]?.node;
+    if (!node?.slotLaunch) continue;
+    const obstacle = findObstacle(node, row, facts);
+    if (obstacle === null) {
+      const slotLaunch = nextSlotLaunch(node.slotLaunch.slot, cluster.nodes);
+      return { action: { type: 'fill', slotLaunch, kind: launch, reason }, blocked };
+    }
+    blocked[reason] = obstacle;
+  }
+  return { action: null, blocked };
+}
+
+function findObstacle(node: NodeView, row: Replacement, facts: Facts): string | null {
+  for (const [name, check] of Object.entries(CHECKS)) {
+    const obstacle = row.exemptFrom.includes(name as Check) ? null : check(node, row, facts);
+    if (obstacle !== null) return obstacle;
+  }
+  return null;
+}
+
+/**
+ * Builds the input for the safety check from EC2's data. EC2 knows nothing about memory use or tasks, so those are left
+ * empty. The node's agent checks them before it leaves.
+ */
+function safetyView(spec: Spec, live: readonly NodeView[]): SafetyView {
+  return {
+    desired: spec.desired,
+    onDemandBase: spec.launch.onDemandBase ?? 0,
+    pools: spec.launch.pools.map(poolName),
+    admission: spec.policy.admission,
+    tasks: [],
+    nodes: live.map((node) => ({
+      id: node.instanceId,
+      slot: node.slotLaunch?.slot ?? -1,
+      pool: poolName(node),
+      lifecycle: node.lifecycle,
+      serves: node.phase === 'serving',
+      leaving: node.phase === 'draining' || node.phase === 'drained',
+      freeMemoryMiB: 0,
+      freeGpuMemoryMiB: 0,
+      memoryMiB: 0,
+      gpuMemoryMiB: 0,
+    })),
+  };
+}
