@@ -11,6 +11,7 @@ interface Connection {
   readonly to: string;
   readonly near: Socket;
   far: Socket | null;
+  isSuspended: boolean;
 }
 
 /**
@@ -62,7 +63,7 @@ export class StreamRelay {
       near.destroy();
       return;
     }
-    const connection: Connection = { from: from.instanceId, to: to.instanceId, near, far: null };
+    const connection: Connection = { from: from.instanceId, to: to.instanceId, near, far: null, isSuspended: false };
     this.#connections.add(connection);
     near.once('close', () => this.#end(connection));
     if (!this.#reach.connected(from.instanceId, to.instanceId)) {
@@ -79,7 +80,11 @@ export class StreamRelay {
     far.pipe(near);
   }
 
-  #suspend({ near, far }: Connection): void {
+  #suspend(connection: Connection): void {
+    // Each further call would add a listener, and start the timeout again.
+    if (connection.isSuspended) return;
+    connection.isSuspended = true;
+    const { near, far } = connection;
     near.unpipe();
     far?.unpipe();
     near.pause();

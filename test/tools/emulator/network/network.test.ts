@@ -1,7 +1,7 @@
 import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
-import { connect, createServer, type Server } from 'node:net';
-import { afterEach, describe, expect, it } from 'vitest';
+import { connect, createServer, type Server, Socket as Stream } from 'node:net';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { seededRng } from '../../../../core/rng.js';
 import { type AddressBlock, allocateAddresses } from '../../../../tools/emulator/address.js';
 import { faultOptions, type NetworkFaults } from '../../../../tools/emulator/faults/options.js';
@@ -195,6 +195,19 @@ describe('connections', () => {
     expect(late.text()).toBe('');
     expect([call.socket.destroyed, late.socket.destroyed]).toEqual([false, false]);
     for (const one of [call, late, control]) one.socket.destroy();
+  });
+
+  it('start their timeout once, however often the network changes during a partition', async () => {
+    const rig = await newRig();
+    const [a, b] = [await rig.add('i-a'), await rig.add('i-b')];
+    const call = dial(a, b);
+    await eventually('greeting', () => call.text().includes('\n'));
+    const setTimeout = vi.spyOn(Stream.prototype, 'setTimeout');
+    for (let change = 0; change < 12; change++) rig.network.partition([['i-a'], ['i-b']]);
+    const starts = setTimeout.mock.calls.length;
+    setTimeout.mockRestore();
+    call.socket.destroy();
+    expect(starts).toBe(1);
   });
 
   it('of unknown callers are closed', async () => {
