@@ -134,6 +134,12 @@ export interface CloudError {
 export const isNotOffered = ({ code }: Pick<CloudError, 'code'>): boolean =>
   code === 'InvalidFleetConfiguration' || code === 'Unsupported';
 
+/**
+ * True for the entry that a failed fleet has for the pools that EC2 did not try. It stands beside the real error, which
+ * can be a throttled call, a quota, or a missing role. Only where it stands alone does it mean a lack of capacity.
+ */
+export const isUnfulfillable = ({ code }: Pick<CloudError, 'code'>): boolean => code === 'UnfulfillableCapacity';
+
 /** True if the caller lacks a permission, whether for the whole call or for one pool of a fleet. */
 export const isDenied = ({ code }: Pick<CloudError, 'code'>): boolean =>
   /^(UnauthorizedOperation|AccessDenied)/.test(code);

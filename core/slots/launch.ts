@@ -7,6 +7,7 @@ import {
   type CloudError,
   isDenied,
   isNotOffered,
+  isUnfulfillable,
   type LaunchRequest,
   type LaunchResponse,
   type PoolChoice,
@@ -129,23 +130,31 @@ export function compareSlotLaunches(
   return a.generation - b.generation || a.attempt - b.attempt;
 }
 
+/** False for the entries that a response has whatever made its launch fail. */
+export const namesCause = (error: CloudError): boolean => !isNotOffered(error) && !isUnfulfillable(error);
+
 /**
  * Selects the error to act on when EC2 responds with status 200 but without an instance. In order of precedence:
  *
  * 1. A denial, because another caller may have the permission that this one lacks.
  * 2. A lack of capacity, because the next attempt can succeed in that pool, whatever is wrong with the others.
  * 3. A quota error, and then any other error.
- * 4. A type that a zone does not offer. Most requests include such a pool, so this error says the least.
+ * 4. `UnfulfillableCapacity`, which accompanies any other error, unless its own pool is not offered.
+ * 5. A type that a zone does not offer. Most requests include such a pool, so this error says the least.
  *
  * A response without any errors is EC2's replay for a token that has launched a node, so it counts as a mismatch.
  */
 export function decisiveError({ errors }: LaunchResponse): CloudError {
-  const relevant = errors.filter((error) => !isNotOffered(error));
+  const relevant = errors.filter(namesCause);
+  const isOfferedPool = ({ instanceType, zone }: (typeof errors)[number]): boolean =>
+    !errors.some((other) => isNotOffered(other) && other.instanceType === instanceType && other.zone === zone);
   const chosen =
     errors.find(isDenied) ??
     relevant.find(({ kind }) => kind === 'capacity') ??
     relevant.find(({ kind }) => kind === 'quota') ??
     relevant[0] ??
+    errors.find(isOfferedPool) ??
+    errors.find(isNotOffered) ??
     errors[0];
   return chosen ?? { kind: 'mismatch', code: 'EmptyAnswer', message: 'EC2 returned neither instances nor errors.' };
 }

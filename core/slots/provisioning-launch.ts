@@ -19,7 +19,7 @@ import { type CloudError, isDenied, type LaunchResponse, type Outcome } from '..
 import { invariant } from '../invariant.js';
 import type { Spec } from '../spec/spec.js';
 import { after, type Context } from '../time.js';
-import { decisiveError, nextAttempt, nextAttemptOfSameType, regularCapacityType } from './launch.js';
+import { decisiveError, namesCause, nextAttempt, nextAttemptOfSameType, regularCapacityType } from './launch.js';
 import { planFor, widen } from './plan.js';
 import { advanceGeneration, CLAIM_TIMEOUT_MS, type Provisioning, resetAttempt } from './provisioning-state.js';
 import { refusalOf } from './refusal.js';
@@ -105,7 +105,7 @@ function recordNode(state: Provisioning, instanceId: string, ctx: Context): Prov
 function withFreshToken(state: Provisioning, { errors }: LaunchResponse, spec: Spec): Provisioning {
   const { onDemandAfter } = spec.launch;
   const attempt =
-    !isNarrow(state) && errors.some(({ kind }) => kind === 'capacity')
+    !isNarrow(state) && errors.some((error) => error.kind === 'capacity' && namesCause(error))
       ? nextAttempt(state.slotLaunch.attempt, onDemandAfter, 'capacity')
       : nextAttemptOfSameType(state.slotLaunch.attempt, onDemandAfter);
   return { ...state, slotLaunch: { ...state.slotLaunch, attempt }, capacityType: null, mayHaveLaunched: false };

@@ -115,6 +115,21 @@ describe('worstOf', () => {
     expect(decisiveError(refused(['capacity', 'UnfulfillableCapacity'], denied)).code).toBe('UnauthorizedOperation');
   });
 
+  const filler: [CloudErrorKind, string] = ['capacity', 'UnfulfillableCapacity'];
+  it.each<[CloudErrorKind, string]>([
+    ['throttle', 'RequestLimitExceeded'],
+    ['quota', 'VcpuLimitExceeded'],
+    ['configuration', 'PendingVerification'],
+    notOffered,
+  ])('reports the %s error %s beside UnfulfillableCapacity', (...real) => {
+    expect(decisiveError(refused(filler, real, filler)).code).toBe(real[1]);
+  });
+
+  it('takes UnfulfillableCapacity for a shortage if the other errors only name pools that do not exist', () => {
+    const errors = refused(notOffered, filler).errors.map((error, index) => ({ ...error, zone: `zone ${index}` }));
+    expect(decisiveError({ instanceIds: [], errors }).code).toBe(filler[1]);
+  });
+
   it('continues with the next attempt if no zone offers a type as spot capacity', () => {
     expect(decisiveError(refused(notOffered, notOffered)).kind).toBe('capacity');
   });

@@ -12,7 +12,7 @@ import type { QueryAction } from '../wire/query-service.js';
 import { type Principal, sessionOf } from '../wire/service.js';
 import type { Ec2Host } from './host.js';
 import { named, page } from './model/describe.js';
-import { createFleet } from './model/fleet.js';
+import { createFleet, UNFULFILLABLE } from './model/fleet.js';
 import { checkTagSpecifications } from './model/tags.js';
 import { templateOf } from './model/templates.js';
 import type { Caller, Ec2Model, Fleet, FleetRequest } from './model/types.js';
@@ -29,7 +29,8 @@ export function fleetActions(host: Ec2Host): [string, QueryAction][] {
         const caller = { ...callerOf(principal, host), ...(launchDenial && { launchDenial }) };
         const answer = createFleet(model, request, host.context(), caller);
         host.changed();
-        const error = answer.Instances.length === 0 ? answer.Errors.at(-1) : undefined;
+        const cause = answer.Errors.findLast(({ ErrorCode }) => ErrorCode !== UNFULFILLABLE.code);
+        const error = answer.Instances.length === 0 ? (cause ?? answer.Errors.at(-1)) : undefined;
         if (error !== undefined) host.launchFailed?.(error.ErrorCode ?? '', error.ErrorMessage ?? '');
         return answer;
       };

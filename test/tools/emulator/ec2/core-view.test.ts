@@ -84,8 +84,8 @@ test('reports every pool without capacity', async () => {
   setCapacity(at.model, { capacityType: 'spot' }, 0, 'MaxSpotInstanceCountExceeded');
   const { instanceIds, errors } = await ec2.launch({ request: request(3, 'spot') }, options);
   expect(instanceIds).toEqual([]);
-  expect(errors).toHaveLength(3);
-  expect(new Set(errors.map(({ kind }) => kind))).toEqual(new Set(['quota']));
+  expect(errors).toHaveLength(4);
+  expect(errors.map(({ kind }) => kind)).toEqual(['quota', 'quota', 'quota', 'capacity']);
   const direct = launchAnswerOf(
     request(3, 'spot'),
     createFleet(at.model, fleetRequestOf(request(3, 'spot')), at.ctx()),

@@ -52,7 +52,7 @@ describe('client tokens', () => {
   test.each(['used', 'unused'] as const)('are %s after a failed attempt', (fleetTokenAfterFailure) => {
     const at = playing({ fleetTokenAfterFailure });
     setCapacity(at.model, {}, 0);
-    expect(launch(at, 't')).toMatchObject({ Instances: [], Errors: { length: 3 } });
+    expect(launch(at, 't')).toMatchObject({ Instances: [], Errors: { length: 4 } });
     setCapacity(at.model, {}, null);
     expect(launch(at, 't').Instances).toHaveLength(fleetTokenAfterFailure === 'used' ? 0 : 1);
   });
@@ -228,7 +228,9 @@ describe('pools', () => {
         canCreateRole: () => allowed,
       });
     const codes = by(false).Errors.map(({ ErrorCode }) => ErrorCode);
-    expect(new Set(codes)).toEqual(new Set(['AuthFailure.ServiceLinkedRoleCreationNotPermitted']));
+    expect(new Set(codes)).toEqual(
+      new Set(['AuthFailure.ServiceLinkedRoleCreationNotPermitted', 'UnfulfillableCapacity']),
+    );
     expect(by(true).Instances).toHaveLength(1);
     expect(by(false).Instances).toHaveLength(1);
   });
@@ -240,7 +242,7 @@ describe('pools', () => {
     const [config] = fleetRequest(other, undefined).LaunchTemplateConfigs ?? [];
     const Overrides = [{ InstanceType: 'x9.huge' as 'm5.large', SubnetId: 'subnet-a' }];
     const { Errors } = launch(other, undefined, { LaunchTemplateConfigs: [{ ...config, Overrides }] });
-    expect(Errors.map(({ ErrorCode }) => ErrorCode)).toEqual(['Unsupported']);
+    expect(Errors.map(({ ErrorCode }) => ErrorCode)).toEqual(['Unsupported', 'UnfulfillableCapacity']);
   });
 
   test.each([
@@ -259,7 +261,9 @@ describe('pools', () => {
     const { Errors } = launch(at, undefined, {
       LaunchTemplateConfigs: [{ LaunchTemplateSpecification, Overrides: [{ InstanceType: 'm5.large' }] }],
     });
-    expect([...new Set(Errors.map(({ ErrorCode }) => ErrorCode))]).toEqual(codes);
+    expect([...new Set(Errors.map(({ ErrorCode }) => ErrorCode))]).toEqual(
+      codes.length === 0 ? [] : [...codes, 'UnfulfillableCapacity'],
+    );
   });
 });
 

@@ -100,7 +100,7 @@ describe("EC2's API", () => {
       }),
     );
     expect(Instances ?? []).toEqual([]);
-    expect(Errors?.map(({ ErrorCode }) => ErrorCode)).toEqual(['SpotMaxPriceTooLow']);
+    expect(Errors?.map(({ ErrorCode }) => ErrorCode)).toEqual(['SpotMaxPriceTooLow', 'UnfulfillableCapacity']);
   });
 
   test('launches, describes, and terminates a fleet', async () => {
@@ -164,7 +164,7 @@ describe("EC2's API", () => {
     setCapacity(at.model, {}, 0);
     const none = await ec2.send(fleet('t3'));
     expect(none.Instances).toEqual([]);
-    expect(none.Errors).toHaveLength(3);
+    expect(none.Errors).toHaveLength(4);
     const run = new RunInstancesCommand({ MinCount: 1, MaxCount: 1, InstanceType: 'm5.large', SubnetId: 'subnet-a' });
     await expect(ec2.send(run)).rejects.toMatchObject({
       name: 'InsufficientInstanceCapacity',

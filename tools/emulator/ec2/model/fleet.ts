@@ -196,6 +196,15 @@ export function placeOf(
   throw new AwsError('InvalidParameterValue', `Invalid availability zone: [${AvailabilityZone ?? ''}]`);
 }
 
+/**
+ * EC2 lists this error for the pools that a failed fleet did not try, beside the real error. Public responses show it
+ * beside throttling and beside a missing role for spot. The emulator tries all pools, and adds it to every failure.
+ */
+export const UNFULFILLABLE: PoolError = {
+  code: 'UnfulfillableCapacity',
+  message: 'The fleet could not be fulfilled with the configuration of its request.',
+};
+
 /** Launches the instances of one capacity type. */
 function fill(
   model: Ec2Model,
@@ -238,13 +247,17 @@ function fill(
       errors.set(best, error);
     }
   }
+  const [first] = errors;
+  const isPadded = launched.size === 0 && first !== undefined && first[1].code !== UNFULFILLABLE.code;
   return {
-    Errors: [...errors].map(([{ source }, { code, message }]) => ({
-      LaunchTemplateAndOverrides: source,
-      Lifecycle: capacityType,
-      ErrorCode: code,
-      ErrorMessage: message,
-    })),
+    Errors: [...errors, ...(isPadded ? [[first[0], UNFULFILLABLE] as const] : [])].map(
+      ([{ source }, { code, message }]) => ({
+        LaunchTemplateAndOverrides: source,
+        Lifecycle: capacityType,
+        ErrorCode: code,
+        ErrorMessage: message,
+      }),
+    ),
     Instances: [...launched].map(([{ source, instanceType }, InstanceIds]) => ({
       LaunchTemplateAndOverrides: source,
       Lifecycle: capacityType,
@@ -269,7 +282,7 @@ function refusals(
   }
   if (minimum === undefined || room(model, candidates, capacityType) >= minimum) return [];
   const message = `There is no capacity for the minimum of ${minimum}`;
-  return candidates.map((one) => [one, { code: 'UnfulfillableCapacity', message }]);
+  return candidates.map((one) => [one, { ...UNFULFILLABLE, message }]);
 }
 
 /** Returns why a pool cannot launch another instance; null when it can. */
