@@ -12,6 +12,7 @@ import { cloudwatchService } from './cloudwatch/service.js';
 import { ServiceMetrics } from './cloudwatch/service-metrics.js';
 import { type Ec2Controls, ec2Controls } from './ec2/controls.js';
 import { setCapacity } from './ec2/model/pools.js';
+import { NEW_ACCOUNT } from './ec2/model/quotas.js';
 import { createModel, DEFAULT_EC2 } from './ec2/model/state.js';
 import type { Ec2Model } from './ec2/model/types.js';
 import { ec2Service } from './ec2/service.js';
@@ -103,6 +104,7 @@ async function openRun(options: EmulatorOptions, cleanups: CleanUp[]): Promise<R
     context(),
   );
   for (const { capacity, code, ...where } of faults.shortages) setCapacity(model, where, capacity, code);
+  if (faults.isNewAccount) Object.assign(model.quotas, NEW_ACCOUNT);
   const network = new Network(rngs.network, faults.network);
   cleanups.push(() => network.close());
   const report: Run['report'] = (what, atMs = clock.wall()) => options.onEvent?.({ atMs, ...what });

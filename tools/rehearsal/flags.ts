@@ -86,9 +86,10 @@ export const FLAGS = {
   imdsErrors: ['--imds-errors <share>', 'Return 503 from IMDS for this share of the time.', share(0.9)],
   noCapacity: [
     '--no-capacity <pool>',
-    'Return no capacity for a type, a zone, type/zone, or spot. Use spot@10s+20s to limit the time (repeatable).',
+    'Return no capacity for a type, a zone, type/zone, spot, or a size such as 8xlarge. Use spot@10s+20s to limit the time (repeatable).',
     LIST,
   ],
+  newAccount: ['--new-account', 'Apply the quotas of a new AWS account: 5 Spot vCPUs, 5 On-Demand vCPUs, and no GPUs.'],
   awsBehavior: [
     '--aws-behavior <name=value>',
     'Set an unverified AWS answer, for example fleetLaunchTemplateKeys=absent, or load a report of verify-aws (repeatable).',

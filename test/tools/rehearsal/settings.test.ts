@@ -36,14 +36,16 @@ describe('settings', () => {
       throttle: '3',
       describeLag: '2s',
       imdsErrors: '5%',
-      noCapacity: ['b'],
+      noCapacity: ['b', 'large'],
+      newAccount: true,
     });
     expect(faults.faults).toMatchObject({
       network: { lossRate: 0.1 },
       throttles: [{ burst: 3, perSecond: 3 }],
       describeLagMs: 2_000,
       imds: { burstRate: 0.05 },
-      shortages: [{ zone: 'us-east-1b', capacityType: 'spot' }],
+      shortages: [{ zone: 'us-east-1b', capacityType: 'spot' }, { size: 'large' }],
+      isNewAccount: true,
     });
     const own = await read({ workload: 'node scripts/build.ts', port: '3000', health: '/up' });
     expect(own.workload).toMatchObject({ port: 3_000, healthPath: '/up', workingDirectory: process.cwd() });

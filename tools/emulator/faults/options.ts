@@ -18,6 +18,7 @@ const call = { service: z.string().exactOptional(), action: z.string().exactOpti
 /** Selects capacity pools. An absent field matches all pools and both capacity types. */
 const shortage = z.object({
   instanceType: z.string().exactOptional(),
+  size: z.string().exactOptional(),
   zone: z.string().exactOptional(),
   capacityType: z.enum(['spot', 'on-demand']).exactOptional(),
   capacity: atLeast(0).default(0),
@@ -47,6 +48,8 @@ const FAULTS = z.object({
   describeLagMs: ms,
   /** Capacity of pools at the start. */
   shortages: z.array(shortage).readonly().default([]),
+  /** The account has the default vCPU quotas. Otherwise it has no limit. */
+  isNewAccount: z.boolean().default(false),
   /** Faults of EventBridge, which does not guarantee delivery, uniqueness, or order. The delay is random. */
   events: z.object({ lossRate: rate, duplicateRate: rate, minDelayMs: ms, maxDelayMs: ms }).prefault({}),
   /** Rates of interruptions without a notice and with a shorter notice, and the range of its duration. */

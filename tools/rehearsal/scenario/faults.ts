@@ -23,6 +23,7 @@ export function readFaults(flags: Flags, location: Location, usualLagMs: number)
     ...(rate === undefined ? {} : { lostReplies: [{ rate }] }),
     ...(flags.uploadRate === undefined ? {} : { uploads: { bytesPerSecond: readRate(flags.uploadRate) } }),
     ...(burstRate === undefined ? {} : { imds: { burstRate, burstMs: 1_000 } }),
+    ...(flags.newAccount === true && { isNewAccount: true }),
     ...(always.length === 0 ? {} : { shortages: always.map((text) => readPool(text, location)) }),
   };
 }

@@ -35,7 +35,7 @@ export type Action =
 export type DeployedApp = 'current' | 'former';
 
 /** Missing fields match all pools. */
-export type PoolFilter = Pick<Shortage, 'instanceType' | 'zone' | 'capacityType'>;
+export type PoolFilter = Pick<Shortage, 'instanceType' | 'size' | 'zone' | 'capacityType'>;
 
 export interface PlannedAction {
   /** Milliseconds after the start of the scenario. */

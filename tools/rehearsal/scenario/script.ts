@@ -162,7 +162,8 @@ export function readPool(text: string, { zones, pools }: Pick<Location, 'zones' 
   }
   const zone = zones.find((name) => name === text || (text.length === 1 && name.endsWith(text)));
   if (zone !== undefined) return { zone, capacityType: 'spot' };
+  if (types.some((type) => type.endsWith(`.${text}`))) return { size: text };
   throw new UserError(
-    `Invalid --no-capacity "${text}". Use a type (${types.join(', ')}), a zone (${zones.join(', ')}), type/zone, or spot.`,
+    `Invalid --no-capacity "${text}". Use a type (${types.join(', ')}), a zone (${zones.join(', ')}), type/zone, spot, or the size of one of the types.`,
   );
 }
