@@ -3,12 +3,15 @@
  * from zero. In this order, a run:
  *
  *     1. deletes a temporary cluster whose lease has expired (core/fallback/lease.ts)
- *     2. releases the blocked tasks that no node has released (aws/tasks/gates.ts), and starts a cluster that has scaled
- *        to zero, if work is waiting (core/fallback/start.ts)
- *     3. repairs the cluster's slots (core/fallback/reconcile.ts)
- *     4. looks for missing container images (core/fallback/images.ts), and writes the cluster's metrics
- *     5. publishes events, and renews the working folders of open tasks
- *     6. adds the tasks that have ended to their index (aws/tasks/index-update.ts)
+ *     2. starts a cluster that has scaled to zero, if work is waiting (core/fallback/start.ts)
+ *     3. repairs the cluster's slots (core/fallback/reconcile.ts), and writes the cluster's metrics
+ *     4. releases the blocked tasks that no node has released (aws/tasks/gates.ts), and starts the cluster for them
+ *     5. looks for missing container images (core/fallback/images.ts)
+ *     6. publishes events, and renews the working folders of open tasks
+ *     7. adds the tasks that have ended to their index (aws/tasks/index-update.ts)
+ *
+ * Whoever may submit tasks can write gates and journals, and enough of them use up the function's time or memory. So they
+ * are read only after the repair.
  */
 
 import { endingAt, runScript } from '../aws/fallback/run.js';
@@ -64,28 +67,25 @@ export const createReconcilerHandler =
       throw new Error(`Cannot read the cluster: ${cluster.error.code}: ${cluster.error.message}`);
     }
 
-    // A submission looks after its own tasks, and its first node should not wait for this.
-    const hasNewTasks = isSubmission(event) || (await releaseTasks(parts, cluster.value.spec));
-    const { spec, resize, queueError } = await runScript(startFromZero(cluster.value.spec, hasNewTasks), parts);
-    if (resize !== null) telemetry.log('info', 'resized', { from: 0, ...resize });
-    if (queueError !== undefined) telemetry.log('error', 'sqs-queue-not-read', { ...queueError });
-
-    const snapshot = { ...cluster.value, spec };
     const untilMs = callDeadline(context, start);
-    const options = { untilMs, configRetryMs: 0, drainDocument: null, launchedBy: 'reconciler' } as const;
-    const reconciliation = await runScript(reconcile(snapshot, options), parts);
+    const { snapshot, isStartFromZero } = await startIfNeeded(parts, cluster.value, isSubmission(event));
+    const reconciliation = await repair(parts, snapshot, untilMs);
+    const { spec } = snapshot;
 
     // The remaining calls are not essential. They must neither fail the function nor take the time that the log needs.
     const cutoffMs = callDeadline(context, clock(), LOG_RESERVE_MS);
     const partsWithCutoff = { ...parts, ...endingAt(parts, cutoffMs) };
     const spotUsdPerHour = await runScript(readCost(snapshot.nodes), partsWithCutoff);
-    reportRun(telemetry, snapshot, reconciliation, spotUsdPerHour, resize !== null);
+    reportRun(telemetry, snapshot, reconciliation, spotUsdPerHour, isStartFromZero);
+    // A submission looks after its own tasks.
+    const hasNewTasks = !isSubmission(event) && (await releaseTasks(parts, spec, untilMs));
+    const started = hasNewTasks ? await startForReleasedTasks(parts, snapshot, untilMs) : [];
     const missing = await runScript(findMissingImages(spec), partsWithCutoff);
     if (missing.length > 0) {
       telemetry.count({ MissingImages: missing.length });
       telemetry.log('error', 'images-missing', { workloads: missing });
     }
-    const events = [...reconciliation.events, ...imagesMissing(missing, clock().wallMs)];
+    const events = [...reconciliation.events, ...started, ...imagesMissing(missing, clock().wallMs)];
     await runHousekeeping(partsWithCutoff, spec, events, cutoffMs);
     await indexTasks(parts, spec, cutoffMs);
 
@@ -93,6 +93,31 @@ export const createReconcilerHandler =
     const { retryError } = assess(reconciliation.results);
     if (retryError?.kind === 'configuration') throw new Error(`${retryError.code}: ${retryError.message}`);
   };
+
+/** Returns the cluster with its new size, and whether that has changed. */
+async function startIfNeeded(parts: HandlerParts, cluster: ClusterSnapshot, hasNewTasks: boolean) {
+  const { spec, resize, queueError } = await runScript(startFromZero(cluster.spec, hasNewTasks), parts);
+  if (resize !== null) parts.telemetry.log('info', 'resized', { from: 0, ...resize });
+  if (queueError !== undefined) parts.telemetry.log('error', 'sqs-queue-not-read', { ...queueError });
+  return { snapshot: { ...cluster, spec }, isStartFromZero: resize !== null };
+}
+
+const repair = (parts: HandlerParts, snapshot: ClusterSnapshot, untilMs: MonoMs): Promise<ReconciliationResult> =>
+  runScript(reconcile(snapshot, { untilMs, configRetryMs: 0, drainDocument: null, launchedBy: 'reconciler' }), parts);
+
+/** Launches the first nodes of a cluster that had no slots until tasks were released. Returns the events to publish. */
+async function startForReleasedTasks(
+  parts: HandlerParts,
+  cluster: ClusterSnapshot,
+  untilMs: MonoMs,
+): Promise<readonly ClusterEvent[]> {
+  const { snapshot, isStartFromZero } = await startIfNeeded(parts, cluster, true);
+  if (!isStartFromZero) return [];
+  const { results, events } = await repair(parts, snapshot, untilMs);
+  countActionResults(parts.telemetry, assess(results));
+  parts.telemetry.log('info', 'started', { filled: results.filled, failures: results.failures });
+  return events;
+}
 
 /** S3 sends this event after each task submission. All other events come from a schedule. */
 const isSubmission = (event: unknown): boolean =>
@@ -193,17 +218,22 @@ async function runHousekeeping(
   if (renewalError !== null) telemetry.log('warn', 'workdirs-not-renewed', { error: renewalError });
 }
 
-/** The repair of the slots comes afterwards, and needs most of the function's time. */
+/** The launch of the first nodes and the index come afterwards. */
 const RELEASE_MS = 25 * SECOND_MS;
 
 /** Returns true if it may have added tasks to the queue. An error is only logged, because the next run continues. */
-async function releaseTasks({ openQueue, clock, telemetry }: ReconcilerParts, spec: Spec): Promise<boolean> {
+async function releaseTasks(
+  { openQueue, clock, telemetry }: ReconcilerParts,
+  spec: Spec,
+  untilMs: MonoMs,
+): Promise<boolean> {
   const workload = spec.workloads.find((one) => one.kind === 'tasks');
-  if (openQueue === undefined || workload === undefined) return false;
-  const store = openQueue(spec.bucket);
   const { nowMs, rng } = clock();
-  const options = { hasTime: () => clock().nowMs - nowMs < RELEASE_MS / 2, startAt: rng.next() };
-  const result = await within(RELEASE_MS, sweepGates(store, queueReader(store, workload.leaseMs), options));
+  const limitMs = Math.min(RELEASE_MS, untilMs - nowMs);
+  if (openQueue === undefined || workload === undefined || limitMs <= 0) return false;
+  const store = openQueue(spec.bucket);
+  const options = { hasTime: () => clock().nowMs - nowMs < limitMs / 2, startAt: rng.next() };
+  const result = await within(limitMs, sweepGates(store, queueReader(store, workload.leaseMs), options));
   if (!result.ok) telemetry.log('warn', 'tasks-not-released', { error: result.error });
   else if (result.value > 0) telemetry.log('warn', 'tasks-released', { objects: result.value });
   return !result.ok || result.value > 0;

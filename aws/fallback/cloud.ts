@@ -9,7 +9,7 @@ import {
   SendCommandCommand,
 } from '@aws-sdk/client-ssm';
 import type { FallbackCalls } from '../../core/fallback/port.js';
-import { expandOpenKey } from '../../core/tasks/queue/arrays.js';
+import { countInOpenKey } from '../../core/tasks/queue/arrays.js';
 import { OPEN } from '../../core/tasks/queue/keys.js';
 import { wallMs } from '../../core/time.js';
 import { callerOf, type Handlers } from '../calls.js';
@@ -141,7 +141,7 @@ const fallbackS3Calls = (client: () => S3Client) =>
 
     async countOpenTasks({ bucket: Bucket }, options) {
       const { objects } = await listPage(client(), { Bucket, Prefix: OPEN }, options);
-      return objects.flatMap(({ key }) => expandOpenKey(key)).length;
+      return objects.reduce((sum, { key }) => sum + countInOpenKey(key), 0);
     },
 
     findVersions: ({ bucket }, options) => listSomeVersions(client(), bucket, options),

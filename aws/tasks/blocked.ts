@@ -1,16 +1,18 @@
 /** Shows the tasks in gates (core/tasks/gates/gate.ts) as users see them. */
+
 import { type Blockage, blockagesOf, type ObstacleState } from '../../core/tasks/gates/blockage.js';
 import {
   type Batch,
   type Gate,
   type GateEntry,
   idAt,
+  openKeyAt,
   parseGate,
   specAt,
-  splitMemberId,
 } from '../../core/tasks/gates/gate.js';
-import { indexesIn } from '../../core/tasks/gates/ranges.js';
-import { BLOCKED, openKey } from '../../core/tasks/queue/keys.js';
+import { hasIndex, indexesIn } from '../../core/tasks/gates/ranges.js';
+import { BLOCKED } from '../../core/tasks/queue/keys.js';
+import { withoutIndex } from '../../core/tasks/queue/member-id.js';
 import type { Run } from '../../core/tasks/queue/task.js';
 import { MINUTE_MS } from '../../core/units.js';
 import { inParallel } from '../parallel.js';
@@ -41,7 +43,7 @@ export function gatesBehind(gates: readonly GateEntry[], ids: Iterable<string>):
   const names = new Set(ids);
   // The iteration also visits the names that it adds.
   for (const name of names) {
-    for (const gate of [...(byId.get(name) ?? []), ...(byId.get(splitMemberId(name)?.array ?? '') ?? [])]) {
+    for (const gate of [...(byId.get(name) ?? []), ...(byId.get(withoutIndex(name)) ?? [])]) {
       if (gate.awaited === null) return gates;
       found.add(gate);
       for (const id of gate.awaited) names.add(id);
@@ -65,7 +67,7 @@ export async function explainBatches(
   const stateOf: ObstacleState = (id) => {
     const state = states.get(id);
     if (state !== undefined) return state === 'failed' || state === 'canceled' ? state : null;
-    return expected.has(id) || expected.has(splitMemberId(id)?.array ?? id) ? null : 'unknown';
+    return expected.has(id) || expected.has(withoutIndex(id)) ? null : 'unknown';
   };
   return blockagesOf(batches, stateOf);
 }
@@ -80,10 +82,18 @@ export function gateViews(
   return batches.flatMap((batch) => {
     const viewsOf = (indexes: readonly number[], blocked: Blockage | undefined): TaskView[] =>
       indexes.flatMap((index) => {
-        if (!isWanted({ id: idAt(batch, index), run: batch.task.run })) return [];
-        const spec = specAt(key, batch, index);
-        const view = { ...openView({ ...spec, key: openKey(spec) }, null, 0, 0), spec };
-        return blocked === undefined ? view : { ...view, blocked };
+        const { run, priority, submittedMs } = batch.task;
+        const entry = { id: idAt(batch, index), run, priority, submittedMs };
+        if (!isWanted(entry)) return [];
+        const hadDuplicate = hasIndex(batch.refused ?? [], index);
+        return {
+          ...openView({ ...entry, key: openKeyAt(batch, index) }, null, 0, 0),
+          // Each member has its own copy of the variables, and the copies of a whole array can take gigabytes.
+          get spec() {
+            return specAt(key, batch, index);
+          },
+          ...(blocked && { blocked: hadDuplicate ? { ...blocked, hadDuplicate } : blocked }),
+        };
       });
     return [
       ...viewsOf(indexesIn(batch.blocked), blockages.get(batch)),

@@ -19,11 +19,13 @@ import { leaseJson } from '../../core/tasks/queue/attempt-extras.js';
 import { journalKey, leaseKey, openKey, parseArrayKey } from '../../core/tasks/queue/keys.js';
 import { closeAttempt, unclaimedLease } from '../../core/tasks/queue/leases.js';
 import { parseLease, parseTaskSpec } from '../../core/tasks/queue/parse.js';
+import { update } from '../../core/tasks/queue/store-script.js';
 import type { Lease, Run, TaskRecord, TaskSpec } from '../../core/tasks/queue/task.js';
 import { wallMs } from '../../core/time.js';
 import { AwsFailure } from '../explain.js';
 import { inParallel } from '../parallel.js';
 import { tellGates } from './gates.js';
+import { runStoreScript, updateObject } from './run-script.js';
 import type { QueueStore } from './store.js';
 import { finalLease, type State, type TaskView } from './view.js';
 
@@ -34,8 +36,6 @@ export type CancelEnd =
   /** The task is archived or was withdrawn. */
   | { readonly type: 'gone' };
 
-/** A node renews its lease at most every few seconds, so more conflicts than this are unlikely. */
-const TRIES = 10;
 /** A journal of this length has a few MB. */
 const JOURNAL_TASKS = 500;
 
@@ -117,22 +117,14 @@ export async function endTask(
   nowMs: number,
 ): Promise<{ readonly lease: Lease; readonly wasRunning: boolean }> {
   const key = leaseKey(spec);
-  for (let n = 0; n < TRIES; n++) {
-    const stored = await store.get(key);
-    if (stored === null) {
-      const lease = canceledLease(spec, null, nowMs);
-      if (await store.create(key, leaseJson(lease))) return { lease, wasRunning: false };
-      continue;
-    }
-    const parsed = parseLease(stored.body);
-    if (!parsed.ok) throw new AwsFailure(`Cannot read s3://${store.bucket}/${key}: ${parsed.error}`);
-    if (finalLease(parsed.value)) return { lease: parsed.value, wasRunning: false };
-    const lease = canceledLease(spec, parsed.value, nowMs);
-    if (await store.replace(key, leaseJson(lease), stored.etag)) {
-      return { lease, wasRunning: parsed.value.state === 'held' };
-    }
-  }
-  throw new AwsFailure(`Cannot cancel ${spec.id}, because its lease changed ${TRIES} times. Try again.`);
+  return updateObject(store, key, (stored) => {
+    const parsed = stored === null ? null : parseLease(stored.body);
+    if (parsed?.ok === false) throw new AwsFailure(`Cannot read s3://${store.bucket}/${key}: ${parsed.error}`);
+    const before = parsed?.value ?? null;
+    if (before !== null && finalLease(before)) return { result: { lease: before, wasRunning: false } };
+    const lease = canceledLease(spec, before, nowMs);
+    return { body: leaseJson(lease), result: { lease, wasRunning: before?.state === 'held' } };
+  });
 }
 
 function canceledLease(run: Run, before: Lease | null, nowMs: number): Lease {
@@ -168,17 +160,12 @@ async function archive(store: QueueStore, records: readonly TaskRecord[], nowMs:
   }
 }
 
-/** Nodes change the part of an array at the same time. */
-async function removeMembers(store: QueueStore, key: string, ids: ReadonlySet<string>): Promise<void> {
-  for (let n = 0; n < TRIES; n++) {
-    const stored = await store.get(key);
-    if (stored === null) return;
-    const body = withoutMembers(stored.body, ids);
-    if (body === null) return await store.remove([key]);
-    if (body === stored.body || (await store.replace(key, body, stored.etag))) return;
-  }
-  // Nodes find the leases and remove the tasks.
-}
+/** Nodes change the part of an array at the same time. If they keep doing so, they find the leases and remove the tasks. */
+const removeMembers = (store: QueueStore, key: string, ids: ReadonlySet<string>): Promise<unknown> =>
+  runStoreScript(
+    store,
+    update(key, (stored) => ({ body: stored && withoutMembers(stored.body, ids), result: null })),
+  );
 
 /**
  * Withdraws a task that was just submitted. Returns false if a node has already claimed it. The canceled lease

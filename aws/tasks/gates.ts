@@ -1,43 +1,20 @@
 /** Changes gates (core/tasks/gates/gate.ts) for the client and the reconciler. It throws the errors of the SDK. */
-import type { CloudError } from '../../core/cloud.js';
-import { failure, success } from '../../core/result.js';
-import { advanceGates, listGates, namesInGates, type StoreScript } from '../../core/tasks/gates/advance.js';
+import { advanceGates, namesIn, readGates, readGatesOf, type StoredGate } from '../../core/tasks/gates/advance.js';
 import { type Ending, endingsIn, indexEndings } from '../../core/tasks/gates/decide.js';
-import type { StoreCall, StoreOutcome } from '../../core/tasks/worker/port.js';
+import { namesOfLaterRuns, withoutExpiredRuns } from '../../core/tasks/gates/expired.js';
+import { MAX_GATE_BYTES, parseGateKey } from '../../core/tasks/gates/gate.js';
+import { BLOCKED } from '../../core/tasks/queue/keys.js';
 import { AwsFailure } from '../explain.js';
 import { inParallel } from '../parallel.js';
 import type { QueueReader } from './reader.js';
+import { runStoreScript } from './run-script.js';
 import type { QueueStore } from './store.js';
 
-const CONFLICT: CloudError = { kind: 'conflict', code: 'PreconditionFailed', message: 'The object has changed.' };
 /** Each round already tries several times. */
 const ROUNDS = 5;
-/** A sweep reads the outcomes once for this many gates. */
+/** A sweep reads the outcomes once for this many gates, or for as many as have this size together. */
 const GATES_PER_STEP = 500;
-
-export async function runStoreScript<T>(store: QueueStore, script: StoreScript<T>): Promise<T> {
-  let step = script.next();
-  while (!step.done) step = script.next(await inParallel(step.value, (call) => carryOut(store, call)));
-  return step.value;
-}
-
-async function carryOut(store: QueueStore, call: StoreCall): Promise<StoreOutcome> {
-  switch (call.op) {
-    case 'list':
-      return success(await store.listSome(call.prefix, { pages: 1, after: call.after ?? undefined }));
-    case 'get':
-      return success(await store.get(call.key));
-    case 'put': {
-      const { key, body, etag } = call;
-      const isWritten = await (etag == null ? store.create(key, body) : store.replace(key, body, etag));
-      // No script uses the new ETag.
-      return isWritten ? success({ etag: '' }) : failure(CONFLICT);
-    }
-    case 'delete':
-      await store.remove(call.keys);
-      return success(null);
-  }
-}
+const BYTES_PER_STEP = 2 * MAX_GATE_BYTES;
 
 /**
  * Tells gates about endings, and returns the number of open objects that it created. It always repairs, because the SDK
@@ -62,9 +39,20 @@ export async function catchUp(
   reader: Pick<QueueReader, 'outcomes'>,
   keys: readonly string[],
 ): Promise<number> {
-  const names = await runStoreScript(store, namesInGates(keys));
-  const outcomes = names.length === 0 ? [] : [...(await reader.outcomes(names)).values()].flat();
-  return tellGates(store, keys, endingsIn(outcomes));
+  const gates = (await runStoreScript(store, readGates(keys))) ?? [];
+  const names = namesIn(gates);
+  const later = [...new Set(gates.flatMap(({ gate }) => namesOfLaterRuns(gate)))];
+  const holders = await inParallel(later, async (id) => (await runStoreScript(store, readGatesOf(id))) ?? []);
+  const outcomes = names.length === 0 ? null : await reader.outcomes(names, { skipsGates: true });
+  const existing = new Map(
+    later.map((id, i) => [id, { gates: (holders[i] ?? []).map(({ gate }) => gate), runs: outcomes?.get(id) ?? [] }]),
+  );
+  // The decision holds only for the version that was read. If the gate has changed since, the next sweep decides again.
+  await inParallel(gates, async ({ key, gate, etag }: StoredGate) => {
+    const body = JSON.stringify(withoutExpiredRuns(gate, existing));
+    if (body !== JSON.stringify(gate)) await store.replace(key, body, etag);
+  });
+  return tellGates(store, keys, endingsIn([...(outcomes?.values() ?? [])].flat()));
 }
 
 interface SweepOptions {
@@ -79,12 +67,20 @@ export async function sweepGates(
   reader: Pick<QueueReader, 'outcomes'>,
   { hasTime, startAt }: SweepOptions,
 ): Promise<number> {
-  const listed = ((await runStoreScript(store, listGates())) ?? []).map(({ key }) => key);
+  const { entries } = await store.list(BLOCKED);
+  const listed = entries.filter(({ key, bytes }) => parseGateKey(key) !== null && bytes <= MAX_GATE_BYTES);
   const first = Math.floor(startAt * listed.length);
-  const keys = [...listed.slice(first), ...listed.slice(0, first)];
-  let opened = 0;
-  for (let at = 0; at < keys.length && hasTime(); at += GATES_PER_STEP) {
-    opened += await catchUp(store, reader, keys.slice(at, at + GATES_PER_STEP));
+  const steps: { readonly keys: string[]; bytes: number }[] = [];
+  for (const { key, bytes } of [...listed.slice(first), ...listed.slice(0, first)]) {
+    const step = steps.at(-1);
+    if (step === undefined || step.keys.length === GATES_PER_STEP || step.bytes + bytes > BYTES_PER_STEP) {
+      steps.push({ keys: [key], bytes });
+      continue;
+    }
+    step.keys.push(key);
+    step.bytes += bytes;
   }
+  let opened = 0;
+  for (const { keys } of steps) if (hasTime()) opened += await catchUp(store, reader, keys);
   return opened;
 }

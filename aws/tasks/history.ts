@@ -84,7 +84,7 @@ export class TaskHistory {
   async #locate(ids: ReadonlySet<string>, sinceMs: number) {
     const { head, shards } = await this.#readIndex(ids);
     const indexed = new Map<string, IndexedRun[]>();
-    for (const [key, runs] of shards.flatMap((shard) => [...shard])) {
+    for (const [key, { runs }] of shards.flatMap((shard) => [...shard])) {
       const named = runs.filter((run) => isNamed(run, ids));
       if (named.length > 0) indexed.set(key, [...(indexed.get(key) ?? []), ...named]);
     }

@@ -1,6 +1,6 @@
 /** Generates task IDs, rejects IDs that are in use, and finds the tasks that a command names. */
 import { randomBytes } from 'node:crypto';
-import { memberId } from '../../core/tasks/queue/arrays.js';
+import { memberId, withoutIndex } from '../../core/tasks/queue/member-id.js';
 import type { TaskSpec } from '../../core/tasks/queue/task.js';
 import { several } from '../../core/text/format.js';
 import { suggestion } from '../../core/text/nearest.js';
@@ -61,7 +61,7 @@ export function missingMembers(
 export function freshRuns(tasks: readonly TaskSpec[], leftovers: ReadonlyMap<string, number>): readonly TaskSpec[] {
   const runs = new Map(leftovers);
   for (const [id, run] of leftovers) {
-    const array = id.replace(/-[0-9]+$/, '');
+    const array = withoutIndex(id);
     runs.set(array, Math.max(run, runs.get(array) ?? 0));
   }
   return tasks.map((task) => ({ ...task, run: Math.max(task.run, (runs.get(task.id) ?? 0) + 1) }));

@@ -6,13 +6,13 @@
 import {
   EMPTY_HEAD,
   HEAD_KEY,
+  type IndexedJournal,
   type IndexedRun,
   type IndexHead,
   journalsAfter,
   MAX_LATEST,
   parseHead,
   parseShard,
-  SHARDS,
   type Shard,
   shardKey,
   shardOf,
@@ -22,8 +22,8 @@ import {
 import { ENDED } from '../../core/tasks/queue/keys.js';
 import type { StoreEntry, StoreListing } from '../../core/tasks/worker/port.js';
 import { HOUR_MS, SECOND_MS } from '../../core/units.js';
-import { AwsFailure } from '../explain.js';
 import { inParallel } from '../parallel.js';
+import { updateObject } from './run-script.js';
 import type { QueueStore, Stored } from './store.js';
 import { readJournal, type TaskView } from './view.js';
 
@@ -45,7 +45,6 @@ const SETTLED_MS = 15 * SECOND_MS;
 const CHECK_INTERVAL_MS = HOUR_MS;
 /** The number of journals between two looks at the time. */
 const BATCH_JOURNALS = 200;
-const TRIES = 10;
 
 export const isSettled = ({ modifiedMs }: StoreEntry, nowMs: number): boolean => modifiedMs < nowMs - SETTLED_MS;
 
@@ -71,16 +70,16 @@ export async function updateIndex(store: QueueStore, options: IndexOptions = {})
   if (recent.entries.length === 0 && !checks) return 0;
 
   // The shards are read before the listing, so a journal that only they have has expired.
-  const indexed = checks ? await readIndexed(store, head) : new Set<string>();
+  const indexed = checks ? await readIndexed(store, head) : new Map<string, boolean>();
   // Readers must stop trusting the shards before a damaged one is written again with only a part of its journals.
   const rebuild = async (): Promise<number> =>
     (await write(store, HEAD_KEY, writeHead(EMPTY_HEAD), stored)) ? updateIndex(store, options) : 0;
   if (indexed === null) return rebuild();
   const { entries } = checks && head.untilMs > 0 ? await listJournals(store, ENDED) : recent;
   const listed = new Set(entries.map(({ key }) => key));
-  const expired = new Set([...indexed].filter((key) => !listed.has(key)));
+  const expired = new Set([...indexed.keys()].filter((key) => !listed.has(key)));
   const isNew = ({ key, modifiedMs }: StoreEntry): boolean =>
-    modifiedMs >= head.untilMs || (checks && !indexed.has(key));
+    modifiedMs >= head.untilMs || (checks && indexed.get(key) !== true);
   const due = entries.filter(isNew).sort((a, b) => a.modifiedMs - b.modifiedMs);
 
   const journals = await readRuns(store, due, options);
@@ -108,17 +107,31 @@ export async function updateIndex(store: QueueStore, options: IndexOptions = {})
   return journals.size;
 }
 
-/** Returns the keys of the journals in the index, or null if a shard is missing or unreadable. */
-async function readIndexed(store: QueueStore, { shards }: IndexHead): Promise<ReadonlySet<string> | null> {
-  const keys = await inParallel(shards, async (number) => {
+/**
+ * Returns for each journal in the index whether all of its shards have it, because an update can stop between two shards.
+ * Returns null if a shard is missing or unreadable.
+ */
+async function readIndexed(store: QueueStore, { shards }: IndexHead): Promise<ReadonlyMap<string, boolean> | null> {
+  const counts = new Map<string, { readonly found: number; readonly wanted: number | undefined }>();
+  const areSound = await inParallel(shards, async (number) => {
     const shard = parseShard((await store.get(shardKey(number)))?.body ?? '');
-    return shard.ok ? [...shard.value.keys()] : null;
+    for (const [key, journal] of shard.ok ? shard.value : []) {
+      const { found = 0, wanted = journal.shards } = counts.get(key) ?? {};
+      counts.set(key, { found: found + 1, wanted });
+    }
+    return shard.ok;
   });
-  return keys.includes(null) ? null : new Set(keys.flatMap((some) => some ?? []));
+  return areSound.includes(false) ? null : new Map([...counts].map(([key, one]) => [key, one.found === one.wanted]));
 }
 
+type RunsByJournal = ReadonlyMap<string, readonly IndexedRun[]>;
+
 /** Reads the first journals, as many as the time allows. */
-async function readRuns(store: QueueStore, entries: readonly StoreEntry[], options: IndexOptions): Promise<Shard> {
+async function readRuns(
+  store: QueueStore,
+  entries: readonly StoreEntry[],
+  options: IndexOptions,
+): Promise<RunsByJournal> {
   const { read = async (key) => readJournal((await store.get(key))?.body ?? ''), hasTime = () => true } = options;
   const journals = new Map<string, readonly IndexedRun[]>();
   for (let at = 0; at < entries.length && hasTime(); at += BATCH_JOURNALS) {
@@ -129,15 +142,16 @@ async function readRuns(store: QueueStore, entries: readonly StoreEntry[], optio
   return journals;
 }
 
-function byShard(journals: Shard): ReadonlyMap<number, Shard> {
-  const shards = Array.from({ length: SHARDS }, () => new Map<string, IndexedRun[]>());
-  for (const [key, runs] of journals) {
-    for (const run of runs) {
-      const shard = shards[shardOf(run)];
-      shard?.set(key, [...(shard.get(key) ?? []), run]);
+function byShard(journals: RunsByJournal): ReadonlyMap<number, Shard> {
+  const shards = new Map<number, Map<string, IndexedJournal>>();
+  for (const [key, all] of journals) {
+    const groups = new Map<number, IndexedRun[]>();
+    for (const run of all) groups.get(shardOf(run))?.push(run) ?? groups.set(shardOf(run), [run]);
+    for (const [number, runs] of groups) {
+      shards.set(number, (shards.get(number) ?? new Map()).set(key, { runs, shards: groups.size }));
     }
   }
-  return new Map([...shards.entries()].filter(([, shard]) => shard.size > 0));
+  return shards;
 }
 
 interface ShardChange {
@@ -150,15 +164,12 @@ interface ShardChange {
 /** Returns false if the shard is damaged. */
 async function changeShard(store: QueueStore, key: string, change: ShardChange): Promise<boolean> {
   const { added = [], expired, mustExist } = change;
-  for (let n = 0; n < TRIES; n++) {
-    const stored = await store.get(key);
+  return updateObject(store, key, (stored) => {
     const parsed = parseShard(stored?.body ?? '');
-    if (!parsed.ok && mustExist) return false;
+    if (!parsed.ok && mustExist) return { result: false };
     const kept = parsed.ok ? [...parsed.value].filter(([journal]) => !expired.has(journal)) : [];
-    const body = writeShard(new Map([...kept, ...added]));
-    if (body === stored?.body || (await write(store, key, body, stored))) return true;
-  }
-  throw new AwsFailure(`Cannot write s3://${store.bucket}/${key}, because it changed ${TRIES} times.`);
+    return { body: writeShard(new Map([...kept, ...added])), result: true };
+  });
 }
 
 /** Returns false if the object has changed since it was read. */

@@ -6,7 +6,6 @@
 import type { Result } from '../../core/result.js';
 import { type Batch, parseGate, parseGateKey } from '../../core/tasks/gates/gate.js';
 import { expandOpenKey, parseArrayPart } from '../../core/tasks/queue/arrays.js';
-import { withoutIndex } from '../../core/tasks/queue/journal-index.js';
 import {
   BLOCKED,
   ENDED,
@@ -19,6 +18,7 @@ import {
   parseArrayKey,
   parseLeaseKey,
 } from '../../core/tasks/queue/keys.js';
+import { withoutIndex } from '../../core/tasks/queue/member-id.js';
 import { parseLease } from '../../core/tasks/queue/parse.js';
 import { type Run, taskKey } from '../../core/tasks/queue/task.js';
 import type { StoreEntry } from '../../core/tasks/worker/port.js';
@@ -52,14 +52,19 @@ export interface QueueReader {
   readOpen(): Promise<Omit<Snapshot, 'leftovers'>>;
   /**
    * Returns the last run of each task that a name stands for, which is none if the name is unknown. It needs the same
-   * few requests for an archived array of any size.
+   * few requests for an archived array of any size. `skipsGates` leaves out the tasks that only a gate has, of which
+   * none has ended.
    */
-  outcomes(names: readonly string[]): Promise<ReadonlyMap<string, readonly Outcome[]>>;
+  outcomes(
+    names: readonly string[],
+    options?: { readonly skipsGates: boolean },
+  ): Promise<ReadonlyMap<string, readonly Outcome[]>>;
   /** Returns the blocked tasks with these names, and at least all that they wait for, directly or through others. */
   batchesBehind(names: readonly string[]): Promise<readonly Batch[]>;
 }
 
 const MAX_PROBLEMS = 20;
+const NO_GATES = { gates: [], gatedIds: [], nowMs: 0 };
 
 export function queueReader(store: QueueStore, leaseMs: number, options: HistoryOptions = {}): QueueReader {
   // A reader keeps only what its last call has read, so the tasks that blocked ones wait for get one of their own.
@@ -112,9 +117,9 @@ export function queueReader(store: QueueStore, leaseMs: number, options: History
       return gates.flatMap(({ gate }) => gate.batches);
     },
 
-    async outcomes(names) {
+    async outcomes(names, options) {
       const ids = idsIn(names);
-      const { views } = await readQueue(ids, false);
+      const { views } = await readQueue(ids, options?.skipsGates === true ? 'none' : 'own');
       const ended = (await history.outcomes(ids)).map((run) => ({ ...run, key: taskKey(run), lease: run }));
       const find = byName(merged<Mergeable>([...views, ...ended]));
       return new Map(
@@ -162,12 +167,14 @@ function openReader(
 ) {
   const parts = cacheOf(store, valid(parseArrayPart));
   const leases = cacheOf(store, valid(parseLease));
-  return async (ids: ReadonlySet<string> | null, findsObstacles = true) => {
+  /** @param depth which gates to read: with `deep`, also those that explain why the tasks wait */
+  return async (ids: ReadonlySet<string> | null, depth: 'none' | 'own' | 'deep' = 'deep') => {
+    const findsObstacles = depth === 'deep';
     const problems: string[] = [];
     // A task of an array that was retried alone has an open object of its own, and only its ID shows the array.
     const isWanted = ({ id }: Run): boolean => ids === null || ids.has(id) || ids.has(withoutIndex(id));
     const arrayIds = new Set([...(ids ?? [])].flatMap((id) => [id, withoutIndex(id)]));
-    const { gates, gatedIds, nowMs } = await readGates(ids, findsObstacles, problems);
+    const { gates, gatedIds, nowMs } = depth === 'none' ? NO_GATES : await readGates(ids, findsObstacles, problems);
     const open = await store.list(OPEN);
     const arrays = open.entries.filter(({ key }) => {
       const array = parseArrayKey(key);

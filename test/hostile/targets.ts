@@ -1,4 +1,5 @@
 /** Parts of Synkti that process external input. A target throws when its part does not meet a guarantee. */
+
 import { isDeepStrictEqual } from 'node:util';
 import { readTypeRequirements, type TypeRequirements } from '../../core/fallback/allowed-types.js';
 import { readEvent } from '../../core/fallback/event.js';
@@ -31,6 +32,7 @@ import { CHECKPOINT, LEASE, FULL_SPEC as SPEC, USER } from '../core/tasks/worker
 import { reportOf } from '../tools/client/page/ui-scene.js';
 import { awsAnswers } from './aws-answers.js';
 import { datagrams } from './datagrams.js';
+import { EXPANDING, takeExpanding } from './expanding.js';
 
 export interface Target {
   readonly name: string;
@@ -112,7 +114,7 @@ const PARSERS = [
 const INDEXED = { id: 'a-1', run: 1, state: 'done', fencingToken: 1, array: 'a' } as const;
 const INDEX_AND_LOG = [
   writeHead({ untilMs: NOW, checkedMs: NOW, shards: [3], latest: ['a'] }),
-  writeShard(new Map([[journalKey(NOW, 'cli', 1), [INDEXED]]])),
+  writeShard(new Map([[journalKey(NOW, 'cli', 1), { runs: [INDEXED], shards: 1 }]])),
   liveLogHeader({ part: 0, endByte: 5 }),
 ].map((text) => Buffer.from(text));
 const IMAGE_FACTS = writeImageFacts({
@@ -142,6 +144,13 @@ const manifests: Target = {
     );
     return results.some(({ ok }) => ok);
   },
+};
+
+const expanding: Target = {
+  name: 'gates and parts of arrays',
+  samples: EXPANDING.accepted.map((text) => Buffer.from(text)),
+  share: 1,
+  take: (input) => takeExpanding(input.toString('utf8')),
 };
 
 const taskFiles: Target = {
@@ -305,6 +314,7 @@ function parsedJson(text: string): unknown {
 export const openTargets = async (): Promise<readonly Target[]> => [
   datagrams(),
   manifests,
+  expanding,
   specs,
   releases,
   taskFiles,

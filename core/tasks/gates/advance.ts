@@ -1,51 +1,38 @@
 /**
- * The requests that apply the decisions about gates. They are generators, so that three hosts run the same code: a node
- * after its tasks have ended (worker/release.ts), and the client and the reconciler (aws/tasks/gates.ts). Any number of
- * them can run at once, and each may stop after any request.
+ * The requests that apply the decisions about gates. Three hosts run them: a node after its tasks have ended
+ * (worker/queue/gates.ts), and the client and the reconciler (aws/tasks/gates.ts). Any number of them can run at once.
  */
 import { BLOCKED, openKey } from '../queue/keys.js';
-import type { StoreCall, StoreEntry, StoreOutcome } from '../worker/port.js';
+import { withoutIndex } from '../queue/member-id.js';
+import {
+  type Change,
+  CONCURRENT_CALLS,
+  listAll,
+  type StoreScript,
+  send,
+  together,
+  update,
+} from '../queue/store-script.js';
+import type { StoreCall, StoredObject } from '../worker/port.js';
 import { decideGate, type Endings, type GateDecision } from './decide.js';
-import { type Batch, type Gate, type GateEntry, MAX_GATE_BYTES, openObjects, parseGate, parseGateKey } from './gate.js';
+import {
+  type Batch,
+  type Gate,
+  type GateEntry,
+  hasTooManyTasks,
+  MAX_GATE_BYTES,
+  openObjects,
+  parseGate,
+  parseGateKey,
+} from './gate.js';
 import { indexesIn } from './ranges.js';
 
-/** Yields requests that can be sent concurrently, and is resumed with their outcomes in the same order. */
-export type StoreScript<T> = Generator<readonly StoreCall[], T, readonly StoreOutcome[]>;
+export type { StoreScript };
 
-const CONCURRENT_CALLS = 16;
-/** After this many conflicts on one gate, the host waits before it tries again. */
-const MAX_CONFLICTS = 4;
-
-function* send<Op extends StoreCall['op']>(call: Extract<StoreCall, { op: Op }>): StoreScript<StoreOutcome<Op>> {
-  return (yield [call])[0] as StoreOutcome<Op>;
-}
-
-/** Runs scripts side by side, and returns their results in the same order. */
-function* together<T>(scripts: readonly StoreScript<T>[]): StoreScript<T[]> {
-  const results: T[] = [];
-  for (let at = 0; at < scripts.length; at += CONCURRENT_CALLS) {
-    const running = scripts.slice(at, at + CONCURRENT_CALLS).map((script) => ({ script, step: script.next() }));
-    while (running.some(({ step }) => !step.done)) {
-      const outcomes = [...(yield running.flatMap(({ step }) => (step.done ? [] : step.value)))];
-      for (const one of running) {
-        if (!one.step.done) one.step = one.script.next(outcomes.splice(0, one.step.value.length));
-      }
-    }
-    results.push(...running.map(({ step }) => step.value as T));
-  }
-  return results;
-}
-
-/** Returns null if a request failed. */
-function* listAll(prefix: string): StoreScript<StoreEntry[] | null> {
-  const entries: StoreEntry[] = [];
-  for (;;) {
-    const page = yield* send<'list'>({ op: 'list', prefix, after: entries.at(-1)?.key ?? null });
-    if (!page.ok) return null;
-    entries.push(...page.value.entries);
-    if (!page.value.more) return entries;
-  }
-}
+/** Many nodes can write one gate. After this many conflicts, the host waits before it tries again. */
+const TRIES = 4;
+/** Nodes write the gate of a throttled array whenever one of its tasks ends, and a user is waiting. */
+const JOIN_TRIES = 40;
 
 /** Lists all gates, or those of one task or array. Returns null if a request failed. */
 export function* listGates(id?: string): StoreScript<GateEntry[] | null> {
@@ -53,22 +40,70 @@ export function* listGates(id?: string): StoreScript<GateEntry[] | null> {
   return entries?.flatMap(({ key }) => parseGateKey(key) ?? []) ?? null;
 }
 
-type GateRead = { readonly gate: Gate; readonly body: string; readonly etag: string } | 'none' | 'failed';
-
 /** An invalid gate counts as none, because reading it again would not help. `synkti tasks` reports it. */
-function* readGate(key: string): StoreScript<GateRead> {
+function gateIn(stored: StoredObject | null): Gate | null {
+  const parsed = stored === null ? null : parseGate(stored.body);
+  return parsed?.ok === true ? parsed.value : null;
+}
+
+export interface StoredGate {
+  readonly key: string;
+  readonly gate: Gate;
+  readonly etag: string;
+}
+
+function* readGate(key: string): StoreScript<StoredGate | 'none' | 'failed'> {
   const stored = yield* send<'get'>({ op: 'get', key });
   if (!stored.ok) return 'failed';
-  const parsed = stored.value === null ? null : parseGate(stored.value.body);
-  return stored.value !== null && parsed?.ok === true ? { ...stored.value, gate: parsed.value } : 'none';
+  const gate = gateIn(stored.value);
+  return stored.value === null || gate === null ? 'none' : { key, gate, etag: stored.value.etag };
+}
+
+/** Leaves out the gates that are gone. Returns null if a request failed. */
+export function* readGates(keys: readonly string[]): StoreScript<StoredGate[] | null> {
+  const reads = yield* together(keys.map(readGate));
+  return reads.includes('failed') ? null : reads.flatMap((read) => (typeof read === 'string' ? [] : read));
+}
+
+/** Reads the gates that can hold the task or the array with this ID. Returns null if a request failed. */
+export function* readGatesOf(id: string): StoreScript<StoredGate[] | null> {
+  const lists = yield* together([...new Set([id, withoutIndex(id)])].map((name) => listGates(name)));
+  return lists.includes(null) ? null : yield* readGates(lists.flatMap((list) => list ?? []).map(({ key }) => key));
 }
 
 /** Returns the IDs of the tasks and arrays whose endings can change these gates. */
 export function* namesInGates(keys: readonly string[]): StoreScript<string[]> {
-  const batches = (yield* together(keys.map(readGate))).flatMap((read) =>
-    typeof read === 'string' ? [] : read.gate.batches,
-  );
+  return namesIn((yield* together(keys.map(readGate))).flatMap((read) => (typeof read === 'string' ? [] : read)));
+}
+
+export function namesIn(gates: readonly StoredGate[]): string[] {
+  const batches = gates.flatMap(({ gate }) => gate.batches);
   return [...new Set(batches.flatMap(({ task, awaited }) => [task.id, ...awaited.map(({ id }) => id)]))];
+}
+
+/**
+ * Changes a gate, and deletes it once it has no tasks. Returns null if that did not succeed.
+ * @param ifNone the result if the gate does not exist
+ */
+export function* updateGate<T>(
+  key: string,
+  changer: (gate: Gate) => { readonly gate: Gate; readonly result: T },
+  ifNone: T,
+  tries?: number,
+): StoreScript<Change<T> | null> {
+  let isClosed = false;
+  const change = (stored: StoredObject | null): Change<T> => {
+    const before = gateIn(stored);
+    isClosed = false;
+    if (before === null) return { result: ifNone };
+    const { gate, result } = changer(before);
+    const body = JSON.stringify(gate);
+    isClosed = gate.batches.length === 0;
+    return body === JSON.stringify(before) ? { result } : { body, result };
+  };
+  // The write of the empty gate comes first, because it fails if somebody has added tasks.
+  const changed = yield* update(key, change, tries);
+  return changed !== null && isClosed && !(yield* send<'delete'>({ op: 'delete', keys: [key] })).ok ? null : changed;
 }
 
 export interface Advance {
@@ -96,37 +131,34 @@ interface GateResult {
 }
 
 function* advanceGate(key: string, endings: Endings, repairs: boolean): StoreScript<GateResult> {
-  for (let conflicts = 0; conflicts < MAX_CONFLICTS; conflicts++) {
-    const read = yield* readGate(key);
-    if (typeof read === 'string') return { opened: 0, isFinished: read === 'none' };
-    const decision = decideGate(read.gate, endings);
-    const body = JSON.stringify(decision.gate);
-    if (body !== JSON.stringify(read.gate)) {
-      const written = yield* send<'put'>({ op: 'put', key, body, etag: read.etag });
-      if (!written.ok && written.error.kind === 'conflict') continue;
-      if (!written.ok) break;
-    }
-    if (decision.gate.batches.length > 0) return yield* openReleased(key, decision, repairs);
-    return { opened: 0, isFinished: (yield* send<'delete'>({ op: 'delete', keys: [key] })).ok };
-  }
-  return { opened: 0, isFinished: false };
+  const decide = (before: Gate) => {
+    const decision = decideGate(before, endings);
+    return { gate: decision.gate, result: decision };
+  };
+  const changed = yield* updateGate<GateDecision | null>(key, decide, null, TRIES);
+  if (changed?.result == null) return { opened: 0, isFinished: changed !== null };
+  return yield* openReleased(key, changed.result, repairs);
 }
 
 function* openReleased(key: string, { gate, released }: GateDecision, repairs: boolean): StoreScript<GateResult> {
+  // S3 also reports a conflict while another write to the key is under way, and that one can fail. A repair finds out.
+  const result = { opened: 0, isFinished: true };
   const calls: StoreCall[] = [];
-  for (const [i, batch] of gate.batches.entries()) {
-    const objects = openObjects(key, batch, repairs ? indexesIn(batch.released) : (released[i] ?? []));
-    const existing = repairs && objects.size > 0 ? yield* listAll(openKey(batch.task)) : [];
-    if (existing === null) return { opened: 0, isFinished: false };
-    for (const entry of existing) objects.delete(entry.key);
-    for (const [objectKey, body] of objects) calls.push({ op: 'put', key: objectKey, body, etag: null });
+  function* sendCalls(): StoreScript<void> {
+    const outcomes = calls.length === 0 ? [] : yield calls.splice(0);
+    result.opened += outcomes.filter(({ ok }) => ok).length;
+    result.isFinished &&= outcomes.every(({ ok }) => ok);
   }
-  const outcomes = yield* together(calls.map((call) => send(call)));
-  return {
-    opened: outcomes.filter(({ ok }) => ok).length,
-    // S3 also reports a conflict while another write to the key is under way, and that one can fail. A repair finds out.
-    isFinished: outcomes.every(({ ok }) => ok),
-  };
+  for (const [i, batch] of gate.batches.entries()) {
+    const indexes = repairs ? indexesIn(batch.released) : (released[i] ?? []);
+    const existing = repairs && indexes.length > 0 ? yield* listAll(openKey(batch.task)) : [];
+    if (existing === null) return { ...result, isFinished: false };
+    for (const object of openObjects(key, batch, indexes, new Set(existing.map((entry) => entry.key)))) {
+      if (calls.push({ op: 'put', ...object, etag: null }) === CONCURRENT_CALLS) yield* sendCalls();
+    }
+  }
+  yield* sendCalls();
+  return result;
 }
 
 /** The result of {@link joinGate}. `none` means that the array has no gate with tasks, so it needs a new one. */
@@ -144,23 +176,16 @@ export function* joinGate(id: string, batches: readonly Batch[]): StoreScript<Jo
 }
 
 function* addBatches(key: string, batches: readonly Batch[]): StoreScript<Joined> {
-  for (let conflicts = 0; conflicts < MAX_CONFLICTS; conflicts++) {
-    const read = yield* readGate(key);
-    if (typeof read === 'string') return read;
-    const { gate, etag } = read;
-    if (!gate.batches.some(({ task }) => task.maxRunning !== undefined)) return 'none';
+  const add = (gate: Gate): { readonly gate: Gate; readonly result: Joined } => {
+    if (!gate.batches.some(({ task }) => task.maxRunning !== undefined)) return { gate, result: 'none' };
     const present = new Set(gate.batches.map(({ task }) => openKey(task)));
     const added = batches.filter(({ task }) => !present.has(openKey(task)));
-    if (added.length === 0) return { key };
     const next = { ...gate, batches: [...gate.batches, ...added] };
-    if (!hasRoom(next)) return 'full';
-    const written = yield* send<'put'>({ op: 'put', key, body: JSON.stringify(next), etag });
-    if (written.ok) return { key };
-    if (written.error.kind !== 'conflict') break;
-  }
-  return 'failed';
+    return added.length === 0 || hasRoom(next) ? { gate: next, result: { key } } : { gate, result: 'full' };
+  };
+  return (yield* updateGate(key, add, 'none', JOIN_TRIES))?.result ?? 'failed';
 }
 
 /** A new gate may take half of the limit, because its ranges split while tasks end out of order. */
 export const hasRoom = (gate: Gate): boolean =>
-  new TextEncoder().encode(JSON.stringify(gate)).length <= MAX_GATE_BYTES / 2;
+  !hasTooManyTasks(gate) && new TextEncoder().encode(JSON.stringify(gate)).length <= MAX_GATE_BYTES / 2;

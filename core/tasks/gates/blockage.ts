@@ -1,9 +1,9 @@
 /** Explains what blocked tasks wait for, and finds those that cannot start until somebody acts. */
 import { countText, several } from '../../text/format.js';
 import { memberId } from '../queue/arrays.js';
-import type { Batch } from './gate.js';
+import { type Batch, countAwaited } from './gate.js';
 import { blockersAmong } from './plan.js';
-import { countIndexes, indexesIn } from './ranges.js';
+import { indexesIn } from './ranges.js';
 
 /** A task that has ended without success. `unknown` means that the cluster has no record of it. */
 export interface Obstacle {
@@ -21,6 +21,8 @@ export interface Blockage {
   readonly maxRunning: number | null;
   /** A task that it waits for, directly or through others, and that will not be done without a retry. */
   readonly obstacle: Obstacle | null;
+  /** This is present if a node has refused another task with the same ID: see duplicates.ts. */
+  readonly hadDuplicate?: boolean;
 }
 
 /** Returns the state of a task's latest run if that is an obstacle, and otherwise null. */
@@ -45,7 +47,7 @@ export function blockagesOf(all: readonly Batch[], stateOf: ObstacleState): Read
     batches.map((batch) => {
       const { awaited, task } = batch;
       const after = [...new Set(awaited.map(({ id }) => id))];
-      const count = awaited.reduce((sum, { indexes }) => sum + (indexes === undefined ? 1 : countIndexes(indexes)), 0);
+      const count = countAwaited(batch);
       return [batch, { after, count, maxRunning: task.maxRunning ?? null, obstacle: obstacles.get(batch) ?? null }];
     }),
   );
@@ -72,7 +74,13 @@ export function blockageNote({ after, obstacle, maxRunning }: Blockage): string 
 }
 
 /** One or two sentences, with the way out if the task needs one. */
-export function blockageText({ after, count, obstacle, maxRunning }: Blockage): string {
+export const blockageText = (blockage: Blockage): string =>
+  `${blockage.hadDuplicate === true ? `${DUPLICATE_TEXT} ` : ''}${waitText(blockage)}`;
+
+const DUPLICATE_TEXT =
+  'Another task was submitted with the same ID, probably by a command line before 0.4.0, which does not see tasks that wait for others. The cluster has removed that task without running it. Submit that task again with another ID. The first task still waits.';
+
+function waitText({ after, count, obstacle, maxRunning }: Blockage): string {
   if (after.length === 0) return `Its array runs at most ${countText(maxRunning ?? 0, 'task')} at once.`;
   const left = count > after.length ? ` (${countText(count, 'task')} left)` : '';
   const waits = `It starts after ${several(after, 3)}${left}`;

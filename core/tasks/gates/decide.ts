@@ -1,6 +1,7 @@
 /** Decides which tasks a gate releases. Every fact that it uses stays true forever, so an outdated caller only waits. */
+import { splitMemberId } from '../queue/member-id.js';
 import type { Run } from '../queue/task.js';
-import { type Awaited, type Batch, type Gate, type GateEntry, splitMemberId } from './gate.js';
+import type { Awaited, Batch, Gate, GateEntry } from './gate.js';
 import { countIndexes, hasIndex, indexesIn, rangesOf, withoutIndexes } from './ranges.js';
 
 /** A run that has ended. */
@@ -96,14 +97,25 @@ function matches(endings: Endings, id: string, isArray: boolean, test: (ending: 
   return (endings.ofArray.get(id) ?? []).filter(test).map(({ index }) => index);
 }
 
-/** Returns null if the gate does not list the run, which means that it has ended. */
-export function stateInGate({ batches }: Gate, { id, run }: Run): 'blocked' | 'released' | null {
-  const member = splitMemberId(id);
-  for (const { task, range, blocked, released } of batches) {
-    const [name, index] = range === undefined ? [id, 0] : [member?.array, member?.index ?? 0];
-    if (task.run !== run || task.id !== name) continue;
-    if (hasIndex(blocked, index)) return 'blocked';
-    if (hasIndex(released, index)) return 'released';
-  }
-  return null;
+/** Where a gate lists a task. */
+export interface Place {
+  readonly batch: Batch;
+  readonly index: number;
+  readonly state: 'blocked' | 'released';
 }
+
+/** Returns the places of all runs of a task that the gate lists. */
+export function placesInGate({ batches }: Gate, id: string): Place[] {
+  const member = splitMemberId(id);
+  return batches.flatMap((batch): Place[] => {
+    const [name, index] = batch.range === undefined ? [id, 0] : [member?.array, member?.index ?? 0];
+    const state = batch.task.id === name ? STATES.find((one) => hasIndex(batch[one], index)) : undefined;
+    return state === undefined ? [] : [{ batch, index, state }];
+  });
+}
+
+const STATES = ['blocked', 'released'] as const;
+
+/** Returns null if the gate does not list the run, which means that it has ended. */
+export const stateInGate = (gate: Gate, { id, run }: Run): Place['state'] | null =>
+  placesInGate(gate, id).find(({ batch }) => batch.task.run === run)?.state ?? null;

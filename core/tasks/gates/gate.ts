@@ -15,7 +15,7 @@
  */
 import { FORMAT } from '../../formats.js';
 import type { Result } from '../../result.js';
-import { type Field, optional, type ReadBy, type Readers } from '../../spec/field.js';
+import { type Field, optional, Problem, type ReadBy, type Readers } from '../../spec/field.js';
 import { arrayMemberSpec, MAX_TASKS_PER_PART, memberId } from '../queue/arrays.js';
 import { BOUNDS, GATE_KEY, readBounded, taskId } from '../queue/fields.js';
 import { arrayKey, BLOCKED, openKey, timeDigits } from '../queue/keys.js';
@@ -25,6 +25,12 @@ import { countIndexes, indexesIn, type Range, readRange, readRanges } from './ra
 /** Nodes read objects of at most 1 MiB. */
 export const MAX_GATE_BYTES = 1024 * 1024;
 const MAX_ENTRIES = 100_000;
+/**
+ * A range of twelve characters stands for 100,000 tasks, so the size of a gate does not limit the work that it causes.
+ * A gate holds one array, and a retried member can be in it with two runs.
+ */
+const MAX_TASKS = 2 * (BOUNDS.arrayIndex + 1);
+const MAX_AWAITED_TASKS = 10_000_000;
 
 const AWAITED = {
   /** The ID of a task or an array. */
@@ -33,6 +39,8 @@ const AWAITED = {
   run: (field) => field.integer(1, BOUNDS.run),
   /** The members of an array that are not done yet. */
   indexes: optional(readRanges),
+  /** True once the cluster has been seen to have this run, if it is not the first: see expired.ts. */
+  isSeen: optional((field) => field.boolean(false)),
 } satisfies Readers;
 
 export interface Awaited extends ReadBy<typeof AWAITED> {}
@@ -48,6 +56,8 @@ const BATCH = {
   awaited: (field) => field.list(0, MAX_ENTRIES).map((entry): Awaited => entry.kept(AWAITED)),
   blocked: readRanges,
   released: readRanges,
+  /** The tasks whose IDs another submission has tried to take: see duplicates.ts. */
+  refused: optional(readRanges),
   /** The checkpoints from which retried members start. */
   resumes: optional((field) => field.list(0, MAX_ENTRIES).map((entry) => entry.kept(RESUME))),
 } satisfies Readers;
@@ -62,10 +72,21 @@ export interface Gate {
 }
 
 export const parseGate = (text: string): Result<Gate> =>
-  readBounded('gate', text, MAX_GATE_BYTES, (field: Field) => ({
-    format: field.format(FORMAT.gate),
-    ...field.kept({ batches: (list) => list.list(0, MAX_ENTRIES).map((batch): Batch => batch.kept(BATCH)) }),
-  }));
+  readBounded('gate', text, MAX_GATE_BYTES, (field: Field) => {
+    const gate = {
+      format: field.format(FORMAT.gate),
+      ...field.kept({ batches: (list) => list.list(0, MAX_ENTRIES).map((batch): Batch => batch.kept(BATCH)) }),
+    };
+    if (!hasTooManyTasks(gate)) return gate;
+    throw new Problem(`The gate holds more than ${MAX_TASKS} tasks, or waits for more than ${MAX_AWAITED_TASKS}.`);
+  });
+
+export const countAwaited = ({ awaited }: Batch): number =>
+  awaited.reduce((sum, { indexes }) => sum + (indexes === undefined ? 1 : countIndexes(indexes)), 0);
+
+export const hasTooManyTasks = ({ batches }: Gate): boolean =>
+  batches.reduce((sum, { blocked, released }) => sum + countIndexes(blocked) + countIndexes(released), 0) > MAX_TASKS ||
+  batches.reduce((sum, batch) => sum + countAwaited(batch), 0) > MAX_AWAITED_TASKS;
 
 /** What the key of a gate says. With it, a listing is enough to find the gates that the end of a task affects. */
 export interface GateEntry extends Run {
@@ -90,12 +111,6 @@ export function parseGateKey(key: string): GateEntry | null {
   return { key, id, run: Number(run), awaited: names === '' ? null : names.slice(1).split('.') };
 }
 
-/** Splits an ID that a member of an array could have. Returns null for all other IDs. */
-export function splitMemberId(id: string): { readonly array: string; readonly index: number } | null {
-  const [, array, index] = /^(.+)-(0|[1-9][0-9]{0,4})$/.exec(id) ?? [];
-  return array === undefined ? null : { array, index: Number(index) };
-}
-
 export const idAt = ({ task, range }: Batch, index: number): string =>
   range === undefined ? task.id : memberId(task.id, index);
 
@@ -118,28 +133,38 @@ const templateAt = (key: string, { task, resumes }: Batch, index: number): TaskS
   resume: resumes?.find((resume) => resume.index === index)?.from ?? task.resume,
 });
 
+/** Returns the key of the open object that a task of a batch has once it is released. */
+export const openKeyAt = (batch: Batch, index: number): string =>
+  batch.range === undefined ? openKey(batch.task) : arrayKey(batch.task, ...partRange(batch, batch.range, index));
+
 /** Returns the spec that a task of the gate with this key has once it is released. */
 export function specAt(key: string, batch: Batch, index: number): TaskSpec {
   const task = templateAt(key, batch, index);
-  if (batch.range === undefined) return task;
-  const partKey = arrayKey(task, ...partRange(batch, batch.range, index));
-  return arrayMemberSpec({ task }, idAt(batch, index), partKey);
+  return batch.range === undefined ? task : arrayMemberSpec({ task }, idAt(batch, index), openKeyAt(batch, index));
 }
 
-/** Returns the bodies of the open objects for these tasks of a batch, by key. */
-export function openObjects(key: string, batch: Batch, indexes: readonly number[]): Map<string, string> {
-  const { task, range } = batch;
-  if (range === undefined) return new Map(indexes.map(() => [openKey(task), JSON.stringify(specAt(key, batch, 0))]));
-  const parts = new Map<string, { format: number; task: TaskSpec; open: number[] }>();
-  for (const index of indexes) {
-    const partKey = arrayKey(task, ...partRange(batch, range, index));
-    const part = parts.get(partKey) ?? {
-      format: FORMAT.taskWithFeatures,
-      task: templateAt(key, batch, index),
-      open: [],
-    };
-    part.open.push(index);
-    parts.set(partKey, part);
+/**
+ * Yields the open objects for these tasks of a batch. Each repeats the spec, so all of them may not fit into memory.
+ * @param indexes in ascending order
+ * @param existing the keys to leave out
+ */
+export function* openObjects(
+  key: string,
+  batch: Batch,
+  indexes: readonly number[],
+  existing: ReadonlySet<string>,
+): Generator<{ readonly key: string; readonly body: string }> {
+  let open: number[] = [];
+  for (const [at, index] of indexes.entries()) {
+    open.push(index);
+    const objectKey = openKeyAt(batch, index);
+    const next = indexes[at + 1];
+    if (next !== undefined && openKeyAt(batch, next) === objectKey) continue;
+    if (!existing.has(objectKey)) {
+      const task = templateAt(key, batch, index);
+      const object = batch.range === undefined ? task : { format: FORMAT.taskWithFeatures, task, open };
+      yield { key: objectKey, body: JSON.stringify(object) };
+    }
+    open = [];
   }
-  return new Map([...parts].map(([partKey, part]) => [partKey, JSON.stringify(part)]));
 }

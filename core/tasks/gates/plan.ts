@@ -1,12 +1,14 @@
 /** Decides at a submission or a retry which tasks need a gate, and what they wait for. */
+
 import { FORMAT } from '../../formats.js';
 import { failure, type Result, success } from '../../result.js';
 import { wallMs } from '../../time.js';
 import { ARRAY_INDEX_VARIABLE, memberId, parentArrayId } from '../queue/arrays.js';
 import { producerOf } from '../queue/fields.js';
+import { splitMemberId, withoutIndex } from '../queue/member-id.js';
 import type { Run, TaskSpec } from '../queue/task.js';
 import { hasRoom } from './advance.js';
-import { type Awaited, type Batch, type Gate, splitMemberId } from './gate.js';
+import type { Awaited, Batch, Gate } from './gate.js';
 import type { InputArray } from './input-arrays.js';
 import { overlap, type Ranges, rangesOf } from './ranges.js';
 
@@ -47,8 +49,7 @@ export function planGates(tasks: readonly TaskSpec[], facts: PlanFacts): Result<
   const named = resolveNames(tasks, facts);
   const outputs = new Map(tasks.map(({ id, output }) => [id, output !== undefined]));
   const lacksOutput = (name: string): boolean =>
-    facts.withoutOutput?.has(name) === true ||
-    (outputs.get(name) ?? outputs.get(splitMemberId(name)?.array ?? name)) === false;
+    facts.withoutOutput?.has(name) === true || (outputs.get(name) ?? outputs.get(withoutIndex(name))) === false;
   const open: TaskSpec[] = [];
   const held: Held[] = [];
   for (const [index, given] of tasks.entries()) {
@@ -130,10 +131,18 @@ function resolveNames(tasks: readonly TaskSpec[], { arrays, known }: PlanFacts):
     ]);
     const unfinished = [...runs.values()].filter(({ state }) => state !== 'done');
     const indexes = runs.has(name) ? [] : [...runs.keys()].flatMap((id) => splitMemberId(id)?.index ?? []);
-    if (runs.size > 0) resolved.set(name, { awaited: toAwaited(name, unfinished), indexes: rangesOf(indexes) });
+    if (runs.size > 0)
+      resolved.set(name, {
+        awaited: markSeen(toAwaited(name, unfinished), submitted.has(name)),
+        indexes: rangesOf(indexes),
+      });
   }
   return resolved;
 }
+
+/** The runs that are submitted together with a gate do not exist yet: see expired.ts. */
+const markSeen = (all: readonly Awaited[], isSubmitted: boolean): Awaited[] =>
+  all.map((awaited) => (awaited.run === 1 || isSubmitted ? awaited : { ...awaited, isSeen: true }));
 
 function toAwaited(name: string, runs: readonly KnownRun[]): Awaited[] {
   const members = runs.filter(({ id }) => id !== name);

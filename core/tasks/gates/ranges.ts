@@ -42,11 +42,24 @@ export const countIndexes = (ranges: Ranges): number => ranges.reduce((sum, [fro
 export const hasIndex = (ranges: Ranges, index: number): boolean =>
   ranges.some(([from, to]) => from <= index && index <= to);
 
-export function withoutIndexes(ranges: Ranges, indexes: readonly number[]): Ranges {
-  if (indexes.length === 0) return ranges;
-  const removed = new Set(indexes);
-  return rangesOf(indexesIn(ranges).filter((index) => !removed.has(index)));
+/** Its time and memory depend on the number of ranges, and not on their lengths. */
+export function subtract(ranges: Ranges, removed: Ranges): Ranges {
+  const rest: Range[] = [];
+  let next = 0;
+  for (const [first, to] of ranges) {
+    let from = first;
+    for (let cut = removed[next]; cut !== undefined && cut[0] <= to; cut = removed[++next]) {
+      if (cut[0] > from) rest.push([from, cut[0] - 1]);
+      from = Math.max(from, cut[1] + 1);
+      if (cut[1] > to) break;
+    }
+    if (from <= to) rest.push([from, to]);
+  }
+  return rest;
 }
+
+export const withoutIndexes = (ranges: Ranges, indexes: readonly number[]): Ranges =>
+  indexes.length === 0 ? ranges : subtract(ranges, rangesOf(indexes));
 
 export const overlap = (a: Ranges, b: Ranges): boolean =>
   a.some(([from, to]) => b.some((other) => from <= other[1] && other[0] <= to));

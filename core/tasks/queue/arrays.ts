@@ -13,8 +13,11 @@ import type { ReadBy, Readers } from '../../spec/field.js';
 import { leaseJson } from './attempt-extras.js';
 import { BOUNDS, readBounded } from './fields.js';
 import { type ArrayEntry, arrayKey, type OpenEntry, parseArrayKey, parseOpenKey } from './keys.js';
+import { memberId, splitMemberId } from './member-id.js';
 import { MAX_SPEC_TEXT } from './parse.js';
 import { type Run, type TaskRecord, type TaskSpec, taskSpec } from './task.js';
+
+export { memberId };
 
 export const MAX_TASKS_PER_PART = 500;
 export const ARRAY_INDEX_VARIABLE = 'SYNKTI_ARRAY_INDEX';
@@ -49,8 +52,6 @@ export function arrayParts(task: TaskSpec, indexes: readonly number[]): Readonly
   return parts;
 }
 
-export const memberId = (arrayId: string, index: number): string => `${arrayId}-${index}`;
-
 /** Builds the spec of the member with this ID from the part's template. */
 export function arrayMemberSpec({ task }: Pick<ArrayPart, 'task'>, id: string, partKey: string): TaskSpec {
   const environment = { ...task.environment, [ARRAY_INDEX_VARIABLE]: id.slice(task.id.length + 1) };
@@ -60,8 +61,8 @@ export function arrayMemberSpec({ task }: Pick<ArrayPart, 'task'>, id: string, p
 /**
  * Lists the tasks that the key of an open object stands for: one for a single task, several for an array part, and none
  * for an invalid key.
- * @param openIndexes the part's `open` field. Without it, the result covers the key's whole range, and may include
- *   members that are already archived.
+ * @param openIndexes the part's `open` field. Without it, the result covers the start of the key's range, as far as a
+ *   part can reach, and may include members that are already archived.
  */
 export function expandOpenKey(key: string, openIndexes?: readonly number[]): readonly OpenEntry[] {
   const array = parseArrayKey(key);
@@ -69,8 +70,18 @@ export function expandOpenKey(key: string, openIndexes?: readonly number[]): rea
     const entry = parseOpenKey(key);
     return entry === null ? [] : [entry];
   }
-  const indexes = openIndexes ?? Array.from({ length: array.to - array.from + 1 }, (_, i) => array.from + i);
+  const indexes = openIndexes ?? Array.from({ length: mostMembers(array) }, (_, i) => array.from + i);
   return indexes.map((index) => ({ ...array, id: memberId(array.id, index) }));
+}
+
+/** The key of a part with gaps between its indexes names a range of up to 100,000, but no part has that many members. */
+export const mostMembers = ({ from, to }: ArrayEntry): number =>
+  Math.max(0, Math.min(MAX_TASKS_PER_PART, to - from + 1));
+
+/** Returns the most tasks that the open object with this key can have. */
+export function countInOpenKey(key: string): number {
+  const array = parseArrayKey(key);
+  return array === null ? Number(parseOpenKey(key) !== null) : mostMembers(array);
 }
 
 /** Returns the ID of the task's array, or null if it was submitted alone. This also works for a retried member. */
@@ -85,9 +96,8 @@ export const recordLine = ({ spec, lease }: TaskRecord): string =>
 
 /** True if the task is a member of this array, with an index in the range that the part's key names. */
 export function coversTask({ id, run, from, to }: ArrayEntry, task: Run): boolean {
-  if (task.run !== run || !task.id.startsWith(`${id}-`)) return false;
-  const index = Number(task.id.slice(id.length + 1));
-  return index >= from && index <= to;
+  const member = task.run === run ? splitMemberId(task.id) : null;
+  return member?.array === id && member.index >= from && member.index <= to;
 }
 
 /** True if the open object with this body still contains the task. A single task's own object always does. */

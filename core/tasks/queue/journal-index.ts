@@ -8,12 +8,14 @@
  * be rebuilt at any time. A writer changes the shards first and the head last. A reader reads the head first, and then
  * the shards and the journals that are newer than the head. So it misses nothing, however far behind the index is.
  */
+
 import { FORMAT } from '../../formats.js';
 import type { Result } from '../../result.js';
-import { type Field, Problem, type ReadBy, type Readers } from '../../spec/field.js';
+import { type Field, optional, Problem, type ReadBy, type Readers } from '../../spec/field.js';
 import { MIB, MINUTE_MS } from '../../units.js';
 import { BOUNDS, readBounded, taskId } from './fields.js';
 import { ENDED, INDEX, timeDigits } from './keys.js';
+import { withoutIndex } from './member-id.js';
 
 /** This is part of the format. With a million ended tasks, a shard has about a megabyte. */
 export const SHARDS = 64;
@@ -71,8 +73,15 @@ export interface IndexedRun {
   readonly array: string | null;
 }
 
-/** The runs of one shard, by the key of their journal. */
-export type Shard = ReadonlyMap<string, readonly IndexedRun[]>;
+/** What one shard has of a journal. */
+export interface IndexedJournal {
+  readonly runs: readonly IndexedRun[];
+  /** How many shards have runs of the journal once it is complete in the index. Release 0.4.0 does not write this. */
+  readonly shards?: number | undefined;
+}
+
+/** The journals of one shard, by their keys. */
+export type Shard = ReadonlyMap<string, IndexedJournal>;
 
 /** A run is one short text, because an array can put 100,000 of them into one shard. A `+` marks an array's index. */
 const RUN_TEXT = /^([a-z0-9-]{1,63})(?:\+([a-z0-9-]{1,61}))?\.([1-9][0-9]{0,5}) (done|failed|canceled) ([0-9]{1,10})$/;
@@ -93,9 +102,18 @@ function indexedRun(field: Field): IndexedRun {
 }
 
 export function writeShard(shard: Shard): string {
-  const journals = [...shard].map(([key, runs]) => ({ key: key.slice(ENDED.length), runs: runs.map(runText) }));
+  const journals = [...shard].map(([key, { runs, shards }]) => ({
+    key: key.slice(ENDED.length),
+    runs: runs.map(runText),
+    shards,
+  }));
   return JSON.stringify({ format: FORMAT.journalIndex, journals });
 }
+
+const JOURNAL = {
+  runs: (field) => field.list(1, BOUNDS.fencingToken).map(indexedRun),
+  shards: optional((field) => field.integer(1, SHARDS)),
+} satisfies Readers;
 
 export const parseShard = (text: string): Result<Shard> =>
   readBounded('index', text, 64 * MIB, (field) => {
@@ -104,7 +122,7 @@ export const parseShard = (text: string): Result<Shard> =>
     return new Map(
       journals.map((journal) => [
         `${ENDED}${journal.at('key').text(/^[\s\S]{1,1024}$/, 'the name of a journal')}`,
-        journal.at('runs').list(1, BOUNDS.fencingToken).map(indexedRun),
+        journal.fields(JOURNAL),
       ]),
     );
   });
@@ -118,9 +136,6 @@ function hashedShard(name: string): number {
 
 /** All tasks of an array share a shard, so that one request tells how they ended. */
 export const shardOf = ({ id, array }: Pick<IndexedRun, 'id' | 'array'>): number => hashedShard(array ?? id);
-
-/** Returns the array to which a task with this ID could belong, or the ID itself if it ends with no index. */
-export const withoutIndex = (id: string): string => id.replace(/-[0-9]+$/, '');
 
 /** Returns the shards that can have the task or the array with this ID. */
 export const shardsFor = (id: string): readonly number[] => [hashedShard(id), hashedShard(withoutIndex(id))];

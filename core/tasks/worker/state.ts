@@ -2,12 +2,14 @@
  * The options and the state of a node's worker. Two large parts of the state have their own files: task-state.ts
  * describes each task on this node, and queue-state.ts describes what the node knows about the queue.
  */
+
 import type { DeadlinePolicy } from '../../deadline/policy.js';
 import type { Device } from '../../gpus.js';
 import type { Resources } from '../../resources.js';
 import type { TasksWorkload } from '../../spec/spec.js';
 import type { MonoMs, Rng, WallMs } from '../../time.js';
 import type { Ending } from '../gates/decide.js';
+import type { GateEntry } from '../gates/gate.js';
 import type { Lease, TaskRecord, TaskSpec } from '../queue/task.js';
 import type { PeerMessage, PeerView, StoreOutcome, WorkerEffect, WorkerRole } from './port.js';
 import type { QueueView, Survey } from './queue/queue-state.js';
@@ -86,6 +88,7 @@ export interface WorkerState {
   readonly survey: Survey;
   readonly archive: Archive;
   readonly release: ReleaseState;
+  readonly duplicates: DuplicateCheck;
   readonly onDemand: OnDemandState;
   /** The problem that has recently kept tasks from starting on this node, or null if there is none. */
   nodeProblem: NodeProblem | null;
@@ -164,6 +167,7 @@ export interface RequestPurpose {
     | 'poll'
     | 'read-spec'
     | 'read-lease'
+    | 'read-gates'
     | 'write-lease'
     | 'report-running'
     | 'archive'
@@ -204,6 +208,17 @@ export interface ReleaseState {
   failures: number;
 }
 
+/** What this node knows about the IDs of blocked tasks: see duplicates.ts. */
+export interface DuplicateCheck {
+  /** The latest listing of the gates. `cleared` has the keys of the tasks that a related gate turned out not to hold. */
+  listing: { readonly sentMs: MonoMs; readonly gates: readonly GateEntry[]; readonly cleared: Set<string> } | null;
+  isRunning: boolean;
+  /** The earliest time for the next request. */
+  nextMs: MonoMs;
+  /** How many checks in a row have failed. */
+  failures: number;
+}
+
 /** The finished tasks that this node still has to archive: see archive.ts. */
 interface Archive {
   items: ArchiveItem[];
@@ -218,6 +233,8 @@ export interface ArchiveItem {
   readonly taskKey: string;
   /** The record for the journal. It is null for an orphaned lease, where only leftover objects must be deleted. */
   readonly record: TaskRecord | null;
+  /** True if only a gate has the task's spec. The gate learns of the end once the record is in a journal. */
+  readonly isOnlyInGate?: boolean;
   /** The key prefixes of the checkpoints that have yet to be deleted. */
   readonly checkpointPrefixes: string[];
   /** The next step for this task. */

@@ -15,6 +15,7 @@
  *     draining the node      drain.ts, handoff.ts, receive.ts
  *     informing peers        publish.ts, on-demand-request.ts, survey.ts
  */
+
 import { mustExist } from '../../invariant.js';
 import { success } from '../../result.js';
 import { randomInt } from '../../rng.js';
@@ -34,6 +35,7 @@ import type { PeerMessage, PeerView, StoreOutcome, WorkerEffect, WorkerEvent } f
 import { reconcilePublish } from './publish.js';
 import { countUnarchived, reconcileArchive, reconcileOrphans } from './queue/archive.js';
 import { reconcileSelection } from './queue/choose.js';
+import { emptyDuplicateCheck } from './queue/duplicates.js';
 import { emptyReleaseState, reconcileRelease } from './queue/gates.js';
 import { reconcileOnDemandRequest } from './queue/on-demand-request.js';
 import { pollSoon, reconcilePoll } from './queue/poll.js';
@@ -78,6 +80,7 @@ export function createWorker(options: WorkerOptions, { nowMs, wallMs, rng }: Con
     survey: { result: null, holders: new Map(), dueMs: nowMs },
     archive: { items: [], nextJournal: 1 },
     release: emptyReleaseState(nowMs),
+    duplicates: emptyDuplicateCheck(nowMs),
     onDemand: { policies: new Map(), nextCheckMs: nowMs, requestedUntilMs: monoMs(0), isRequested: false },
     nodeProblem: null,
     cachedData: options.cachedData ?? [],

@@ -3,11 +3,11 @@
 import { AwsFailure } from '../../../aws/explain.js';
 import { inParallel } from '../../../aws/parallel.js';
 import { specOf } from '../../../aws/tasks/end.js';
-import { runStoreScript } from '../../../aws/tasks/gates.js';
 import { byName } from '../../../aws/tasks/ids.js';
 import type { QueueReader } from '../../../aws/tasks/reader.js';
+import { runStoreScript } from '../../../aws/tasks/run-script.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
-import { joinGate, listGates } from '../../../core/tasks/gates/advance.js';
+import { joinGate, listGates, updateGate } from '../../../core/tasks/gates/advance.js';
 import { type Batch, countBlocked, type Gate, gateKey, parseGate } from '../../../core/tasks/gates/gate.js';
 import { type GatePlan, type PlanFacts, planGates, TOO_LARGE } from '../../../core/tasks/gates/plan.js';
 import { producerOf } from '../../../core/tasks/queue/fields.js';
@@ -49,20 +49,14 @@ export interface PutGate {
   readonly batches: readonly [Batch, ...Batch[]];
 }
 
-/** Nodes write the gate of a throttled array whenever one of its tasks ends. */
-const TRIES = 10;
-
 /** @param written receives the gate before its write, whose response may be lost */
 export async function putGate(store: QueueStore, gate: Gate, written: PutGate[]): Promise<void> {
   const batches = gate.batches as PutGate['batches'];
   const { task } = batches[0];
-  for (let n = 0; task.maxRunning !== undefined; n++) {
-    const joined = await runStoreScript(store, joinGate(task.id, batches));
-    if (joined === 'none') break;
-    if (joined === 'full') throw new UserError(`${task.id} ${TOO_LARGE}`);
-    if (joined !== 'failed') return void written.push({ key: joined.key, batches });
-    if (n === TRIES) throw new AwsFailure(`Cannot add tasks to the array ${task.id}, because it keeps changing.`);
-  }
+  const joined = task.maxRunning === undefined ? 'none' : await runStoreScript(store, joinGate(task.id, batches));
+  if (joined === 'full') throw new UserError(`${task.id} ${TOO_LARGE}`);
+  if (joined === 'failed') throw new AwsFailure(`Cannot add tasks to the array ${task.id}, because it keeps changing.`);
+  if (joined !== 'none') return void written.push({ key: joined.key, batches });
   const key = gateKey(batches[0]);
   written.push({ key, batches });
   await store.create(key, JSON.stringify(gate));
@@ -71,18 +65,12 @@ export async function putGate(store: QueueStore, gate: Gate, written: PutGate[])
 /** Removes the batches of a submission from their gate. Returns false if a task of them has already been released. */
 export async function withdrawGate(store: QueueStore, { key, batches }: PutGate): Promise<boolean> {
   const own = new Map(batches.map((batch) => [openKey(batch.task), batch]));
-  for (let n = 0; n < TRIES; n++) {
-    const stored = await store.get(key);
-    const gate = stored === null ? null : parseGate(stored.body);
-    if (stored === null || !gate?.ok) return true;
-    const mine = gate.value.batches.filter(({ task }) => own.has(openKey(task)));
-    if (countBlocked({ batches: mine }) < countBlocked({ batches })) return false;
-    const others = gate.value.batches.filter((batch) => !mine.includes(batch));
-    if (!(await store.replace(key, JSON.stringify({ ...gate.value, batches: others }), stored.etag))) continue;
-    if (others.length === 0) await store.remove([key]);
-    return true;
-  }
-  return false;
+  const withdraw = (gate: Gate): { readonly gate: Gate; readonly result: boolean } => {
+    const mine = gate.batches.filter(({ task }) => own.has(openKey(task)));
+    if (countBlocked({ batches: mine }) < countBlocked({ batches })) return { gate, result: false };
+    return { gate: { ...gate, batches: gate.batches.filter((batch) => !mine.includes(batch)) }, result: true };
+  };
+  return (await runStoreScript(store, updateGate(key, withdraw, true)))?.result ?? false;
 }
 
 /** Finds the IDs for which another submission has written a gate at the same time. */

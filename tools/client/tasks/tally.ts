@@ -4,10 +4,10 @@
  */
 
 import type { State } from '../../../aws/tasks/view.js';
-import { expandOpenKey } from '../../../core/tasks/queue/arrays.js';
-import { leaseKey, parseLeaseKey } from '../../../core/tasks/queue/keys.js';
+import { coversTask, expandOpenKey } from '../../../core/tasks/queue/arrays.js';
+import { leaseKey, parseArrayKey, parseLeaseKey } from '../../../core/tasks/queue/keys.js';
 import { isApparentlyFree } from '../../../core/tasks/queue/leases.js';
-import { taskKey } from '../../../core/tasks/queue/task.js';
+import { parseTaskKey, taskKey } from '../../../core/tasks/queue/task.js';
 import type { StoreListing } from '../../../core/tasks/worker/port.js';
 
 export interface Tally extends Readonly<Record<State, number>> {
@@ -37,7 +37,10 @@ export function tallyOf({ open, leases, ended, endedMore }: Listed, leaseMs: num
   }
   const lastLease = leases.more ? (leases.entries.at(-1)?.key ?? '') : null;
   const seen = new Set<string>();
-  for (const entry of open.entries.flatMap(({ key }) => expandOpenKey(key))) {
+  // A part with gaps between its indexes can have members beyond those that its key suggests.
+  const parts = open.entries.flatMap(({ key }) => parseArrayKey(key) ?? []);
+  const members = [...renewed].map(parseTaskKey).filter((run) => parts.some((part) => coversTask(part, run)));
+  for (const entry of [...open.entries.flatMap(({ key }) => expandOpenKey(key)), ...members]) {
     const task = taskKey(entry);
     if (seen.has(task) || ended.has(task)) continue;
     seen.add(task);

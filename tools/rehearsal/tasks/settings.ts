@@ -1,10 +1,10 @@
 import { basename } from 'node:path';
 import { misfit, type Room } from '../../../aws/tasks/room.js';
 import { DEFAULT_TASKS } from '../../../core/spec/workloads.js';
-import { splitMemberId } from '../../../core/tasks/gates/gate.js';
 import { type GatePlan, planGates } from '../../../core/tasks/gates/plan.js';
 import { namedTypes } from '../../../core/tasks/node-types.js';
 import { memberId } from '../../../core/tasks/queue/arrays.js';
+import { splitMemberId } from '../../../core/tasks/queue/member-id.js';
 import { parseSubmissions, type SubmissionContext, taskFrom } from '../../../core/tasks/queue/submission.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { taskKey } from '../../../core/tasks/queue/task.js';

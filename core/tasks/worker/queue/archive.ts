@@ -11,20 +11,34 @@
  * The lease goes last, because it lets other nodes find the remaining objects if this node fails halfway. Every stage
  * is idempotent. Two nodes can archive the same task, so readers of the journals use a task's last record.
  */
+
 import type { CloudError } from '../../../cloud.js';
 import { invariant, mustExist } from '../../../invariant.js';
 import { after, type MonoMs } from '../../../time.js';
+import { readGatesOf } from '../../gates/advance.js';
+import { placesInGate } from '../../gates/decide.js';
+import { specAt } from '../../gates/gate.js';
 import { recordLine, withoutMembers } from '../../queue/arrays.js';
 import { CHECKPOINTS, checkpointPrefix, failedKey, journalKey, leaseKey, openKey } from '../../queue/keys.js';
 import { keepsCheckpoints } from '../../queue/leases.js';
 import { parseLease } from '../../queue/parse.js';
-import { EXECUTION_VARIABLE, parseTaskKey, type TaskRecord, taskKey } from '../../queue/task.js';
+import type { StoreScript } from '../../queue/store-script.js';
+import {
+  EXECUTION_VARIABLE,
+  type Lease,
+  parseTaskKey,
+  type Run,
+  type TaskRecord,
+  type TaskSpec,
+  taskKey,
+} from '../../queue/task.js';
 import type { StoreCall, StoredObject, StoreListing, StoreOutcome } from '../port.js';
 import { callStore } from '../requests.js';
+import { runScript } from '../run-script.js';
 import type { ArchiveItem, ArchiveStage, WorkerState } from '../state.js';
 import { log, scheduleIfFuture } from '../step.js';
 import { orphanGraceMs, retryDelayMs } from '../timings.js';
-import { isInGate, noteCanceledOrphan, noteEnding } from './gates.js';
+import { isInGate, noteEnding } from './gates.js';
 import { isWatcher } from './ranking.js';
 
 const STAGES: readonly ArchiveStage[] = ['failed', 'journal', 'open', 'checkpoints', 'lease'];
@@ -44,15 +58,19 @@ interface Batch {
   readonly partKey?: string;
 }
 
-/** Queues a finished task for archiving. */
-export function archiveTask(state: WorkerState, record: TaskRecord): void {
+/**
+ * Queues a finished task for archiving.
+ * @param isOnlyInGate true if the task has no open object. Its gate then must not forget it before it is in a journal.
+ */
+export function archiveTask(state: WorkerState, record: TaskRecord, isOnlyInGate = false): void {
   const key = taskKey(record.spec);
   if (state.archive.items.length >= MAX_WAITING_TASKS || isQueued(state, key)) return;
-  noteEnding(state, record);
+  if (!isOnlyInGate) noteEnding(state, record);
   const stage = record.lease.state === 'failed' ? 'failed' : 'journal';
   state.archive.items.push({
     taskKey: key,
     record,
+    isOnlyInGate,
     checkpointPrefixes: obsoleteCheckpoints(record),
     stage,
     dueMs: stage === 'failed' ? state.nowMs : journalDueMs(state, record),
@@ -94,7 +112,8 @@ function obsoleteCheckpoints({ spec, lease }: TaskRecord): string[] {
 
 /**
  * Cleans up leases that polls have found without an open task for a long time. Such an orphan is left when an archiver
- * fails halfway, or when a claim arrives after the archiving. Either way, the task is already in a journal.
+ * fails halfway, or when a claim arrives after the archiving. Either way, the task is already in a journal. Only
+ * a blocked task that was canceled may still need its record.
  */
 export function reconcileOrphans(state: WorkerState): void {
   const { queue, timings } = state;
@@ -116,7 +135,31 @@ function archiveOrphan(state: WorkerState, key: string, found: StoredObject): vo
   const parsed = parseLease(found.body);
   const lease = parsed.ok ? parsed.value : null;
   log(state, 'info', 'lease-orphaned', { task: key, state: lease?.state ?? null });
-  if (lease?.state === 'canceled') noteCanceledOrphan(state, parseTaskKey(key));
+  if (lease?.state !== 'canceled') {
+    removeOrphan(state, key, lease);
+    return;
+  }
+  // The client writes the lease of a blocked task long before its record, and may have been stopped in between.
+  const onEnd = (spec: TaskSpec | 'none' | null): void => {
+    // After a failed read, a later scan finds the orphan again.
+    if (spec === null || isQueued(state, key)) return;
+    if (spec === 'none') removeOrphan(state, key, lease);
+    else archiveTask(state, { spec, lease }, true);
+  };
+  runScript(state, specInGates(parseTaskKey(key)), onEnd, 'orphan');
+}
+
+/** Returns null if a request failed. */
+function* specInGates({ id, run }: Run): StoreScript<TaskSpec | 'none' | null> {
+  const gates = yield* readGatesOf(id);
+  for (const { key, gate } of gates ?? []) {
+    const place = placesInGate(gate, id).find(({ batch }) => batch.task.run === run);
+    if (place !== undefined) return specAt(key, place.batch, place.index);
+  }
+  return gates === null ? null : 'none';
+}
+
+function removeOrphan(state: WorkerState, key: string, lease: Lease | null): void {
   const areCheckpointsObsolete = lease?.state === 'done' && !keepsCheckpoints(lease.output);
   state.archive.items.push({
     taskKey: key,
@@ -291,6 +334,7 @@ function advanceItem(state: WorkerState, item: ArchiveItem, response: unknown): 
       item.dueMs = journalDueMs(state, item.record);
       return;
     case 'journal':
+      if (item.isOnlyInGate === true && item.record !== null) noteEnding(state, item.record);
       item.stage = 'open';
       return;
     case 'open':

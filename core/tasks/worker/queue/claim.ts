@@ -18,6 +18,7 @@
  * The open object of a task that a gate has released proves nothing, because a late request can create it again. After
  * each claim of such a task, the open check reads the gate instead, which forgets the task before its lease is deleted.
  */
+
 import { invariant } from '../../../invariant.js';
 import { after, type MonoMs, NEVER } from '../../../time.js';
 import { stateInGate } from '../../gates/decide.js';
@@ -35,6 +36,7 @@ import type { WorkerState } from '../state.js';
 import { log, scheduleIfFuture } from '../step.js';
 import { retryDelayMs } from '../timings.js';
 import { removeRevivedTask } from './archive.js';
+import { hasOwnId } from './duplicates.js';
 import { forgetQueuedTask, lastSeenOpenMs, leaseAgeMs, recordObservedLease } from './observed.js';
 import type { ObservedLease } from './queue-state.js';
 
@@ -92,8 +94,10 @@ export function addTask(
   return task;
 }
 
+/** A first claim may have to wait for a look at the gates. The task then stays a candidate. */
 export function claimTask(state: WorkerState, spec: TaskSpec): void {
   const observed = state.queue.leases.get(taskKey(spec));
+  if (observed === undefined && !hasOwnId(state, spec)) return;
   const previous = observed?.lease === 'invalid' ? null : (observed?.lease ?? null);
   const task = addTaskFromQueue(state, spec, observed, previous);
   // Only a claim that creates the lease can revive an archived task.

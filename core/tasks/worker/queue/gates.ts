@@ -4,14 +4,15 @@
  */
 import { randomBetween } from '../../../rng.js';
 import { after, type MonoMs } from '../../../time.js';
-import { type Advance, advanceGates, listGates, type StoreScript } from '../../gates/advance.js';
+import { type Advance, advanceGates, listGates } from '../../gates/advance.js';
 import { type Ending, indexEndings, mayAffect } from '../../gates/decide.js';
 import { SUBMITTED } from '../../queue/keys.js';
-import { type Run, type TaskRecord, taskKey } from '../../queue/task.js';
-import type { StoreOutcome } from '../port.js';
+import type { StoreScript } from '../../queue/store-script.js';
+import { type TaskRecord, taskKey } from '../../queue/task.js';
 import { announceTask } from '../publish.js';
 import { callStore, hasPendingRequest } from '../requests.js';
 import { acceptsTasks, freeResources, hasSpareCapacity } from '../resources.js';
+import { runScript } from '../run-script.js';
 import type { ReleaseState, WorkerState } from '../state.js';
 import { log, scheduleIfFuture } from '../step.js';
 import { retryDelayMs } from '../timings.js';
@@ -33,11 +34,6 @@ export function noteEnding(state: WorkerState, { spec, lease }: TaskRecord): voi
     state.release.endings.set(taskKey(spec), { id, run, isDone, mayBeInGate: gate !== undefined });
 }
 
-/** The lease of a blocked task that was canceled looks like an orphan. Its client may have failed to tell the gate. */
-export function noteCanceledOrphan(state: WorkerState, { id, run }: Run): void {
-  state.release.endings.set(taskKey({ id, run }), { id, run, isDone: false, mayBeInGate: true });
-}
-
 /** True if the task's gate may still list it. Its open object and its lease must then stay. */
 export const isInGate = (state: WorkerState, key: string): boolean =>
   state.release.endings.get(key)?.mayBeInGate === true;
@@ -52,7 +48,7 @@ export function reconcileRelease(state: WorkerState): void {
   release.isRunning = true;
   release.startedMs = state.nowMs;
   // A failed write may have released tasks all the same, so the pass after it looks for their open objects.
-  runScript(state, pass([...endings.values()], release.failures > 0), [], (result) => {
+  runScript(state, pass([...endings.values()], release.failures > 0), (result) => {
     release.isRunning = false;
     release.foundNoGates = result?.hasGates === false;
     if (result !== null && (result.opened > 0 || (release.failures > 0 && result.hasGates))) announceRelease(state);
@@ -76,7 +72,7 @@ export function reconcileRelease(state: WorkerState): void {
 function canWait(state: WorkerState): boolean {
   const { foundNoGates, endings } = state.release;
   if (!foundNoGates || !acceptsTasks(state)) return false;
-  const isChoosing = hasPendingRequest(state, ({ kind }) => kind === 'read-spec');
+  const isChoosing = hasPendingRequest(state, ({ kind }) => kind === 'read-spec' || kind === 'read-gates');
   if (!isChoosing && hasSpareCapacity(freeResources(state))) return false;
   return [...endings.values()].every(({ mayBeInGate }) => !mayBeInGate);
 }
@@ -96,25 +92,4 @@ function announceRelease(state: WorkerState): void {
   queue.isOutdated = true;
   // This may be the last node of a cluster that scales to zero.
   if (state.drain !== null) callStore(state, { kind: 'other' }, { op: 'put', key: SUBMITTED, body: '{}' }, () => {});
-}
-
-function runScript<T>(
-  state: WorkerState,
-  script: StoreScript<T>,
-  previous: readonly StoreOutcome[],
-  onEnd: (result: T) => void,
-): void {
-  const step = script.next(previous);
-  if (step.done) {
-    onEnd(step.value);
-    return;
-  }
-  const outcomes: StoreOutcome[] = [];
-  let pending = step.value.length;
-  for (const [i, call] of step.value.entries()) {
-    callStore(state, { kind: 'other' }, call, (outcome) => {
-      outcomes[i] = outcome;
-      if (--pending === 0) runScript(state, script, outcomes, onEnd);
-    });
-  }
 }

@@ -12,7 +12,7 @@ import type { CloudError } from '../../../cloud.js';
 import { invariant } from '../../../invariant.js';
 import { randomBetween } from '../../../rng.js';
 import { after, earliest, type MonoMs, NEVER } from '../../../time.js';
-import { coversTask, expandOpenKey, MAX_TASKS_PER_PART, parseArrayPart } from '../../queue/arrays.js';
+import { coversTask, expandOpenKey, mostMembers, parseArrayPart } from '../../queue/arrays.js';
 import { type ArrayEntry, LEASES, OPEN, parseArrayKey, parseLeaseKey, parseOpenKey } from '../../queue/keys.js';
 import { isApparentlyFree } from '../../queue/leases.js';
 import { taskKey } from '../../queue/task.js';
@@ -204,11 +204,9 @@ function leadingParts(queue: QueueView, parts: readonly ListedPart[]): ListedPar
 }
 
 /** Counts the open tasks in a part. If the part has not been read, the range in its key gives an upper bound. */
-function countOpenTasks(queue: QueueView, { key, from, to }: ArrayEntry): number {
-  const observed = queue.parts.get(key);
-  return observed === undefined
-    ? Math.max(0, Math.min(MAX_TASKS_PER_PART, to - from + 1))
-    : (observed.part?.open.length ?? 0);
+function countOpenTasks(queue: QueueView, entry: ArrayEntry): number {
+  const observed = queue.parts.get(entry.key);
+  return observed === undefined ? mostMembers(entry) : (observed.part?.open.length ?? 0);
 }
 
 function handlePart(state: WorkerState, key: string, sentMs: MonoMs, outcome: StoreOutcome<'get'>): void {

@@ -1,0 +1,73 @@
+/**
+ * Keeps a node from claiming a task that has the ID of a blocked one (gates/duplicates.ts). The gate is older than such a
+ * task, so one listing of the gates after a poll is enough for all tasks of that poll.
+ */
+import { after, earliest, type MonoMs } from '../../../time.js';
+import { listGates } from '../../gates/advance.js';
+import { mayBeDuplicate, removeDuplicates } from '../../gates/duplicates.js';
+import type { GateEntry } from '../../gates/gate.js';
+import { openKey } from '../../queue/keys.js';
+import { withoutIndex } from '../../queue/member-id.js';
+import type { StoreScript } from '../../queue/store-script.js';
+import { type TaskSpec, taskKey } from '../../queue/task.js';
+import { runScript } from '../run-script.js';
+import type { DuplicateCheck, WorkerState } from '../state.js';
+import { log, scheduleIfFuture } from '../step.js';
+import { retryDelayMs } from '../timings.js';
+import { forgetQueuedTask } from './observed.js';
+
+export const emptyDuplicateCheck = (nowMs: MonoMs): DuplicateCheck => ({
+  listing: null,
+  isRunning: false,
+  nextMs: nowMs,
+  failures: 0,
+});
+
+/** Returns false until the node knows that no gate has the task's ID. The selection then runs again. */
+export function hasOwnId(state: WorkerState, spec: TaskSpec): boolean {
+  if (!mayBeDuplicate(spec)) return true;
+  const { queue, duplicates } = state;
+  const { listing } = duplicates;
+  if (listing === null || listing.sentMs < queue.lastPollEndMs) {
+    const sentMs = state.nowMs;
+    check(state, listGates(), (gates) => {
+      duplicates.listing = { sentMs, gates, cleared: new Set() };
+    });
+    return false;
+  }
+  const isRelated = ({ id }: GateEntry): boolean => id === spec.id || id === withoutIndex(spec.id);
+  const keys = listing.gates.filter(isRelated).map(({ key }) => key);
+  if (keys.length === 0 || listing.cleared.has(taskKey(spec))) return true;
+  const ids = [...new Set([spec.id, ...queue.entries.flatMap(({ key, id }) => (key === openKey(spec) ? id : []))])];
+  check(state, removeDuplicates(keys, spec, ids), (removed) => {
+    if (removed.size > 0) log(state, 'warn', 'task-id-in-use', { task: taskKey(spec), removed: removed.size });
+    for (const id of ids) {
+      if (removed.has(id)) forgetQueuedTask(queue, taskKey({ id, run: spec.run }));
+      else listing.cleared.add(taskKey({ id, run: spec.run }));
+    }
+  });
+  return false;
+}
+
+/** Runs one script at a time, and waits after a failure. */
+function check<T>(state: WorkerState, script: StoreScript<T | null>, onResult: (result: T) => void): void {
+  const { queue, duplicates, timings } = state;
+  if (duplicates.isRunning) return;
+  if (scheduleIfFuture(state, duplicates.nextMs)) {
+    queue.nextSelectionMs = earliest(queue.nextSelectionMs, duplicates.nextMs);
+    return;
+  }
+  duplicates.isRunning = true;
+  const onEnd = (result: T | null): void => {
+    duplicates.isRunning = false;
+    queue.needsSelection = true;
+    if (result === null) {
+      if (duplicates.failures === 1) log(state, 'warn', 'gates-not-read', {});
+      duplicates.nextMs = after(state.nowMs, retryDelayMs(timings, duplicates.failures++));
+      return;
+    }
+    duplicates.failures = 0;
+    onResult(result);
+  };
+  runScript(state, script, onEnd, 'read-gates');
+}

@@ -1,0 +1,29 @@
+/** Runs the scripts of queue/store-script.ts in a worker. */
+import type { StoreScript } from '../queue/store-script.js';
+import type { StoreOutcome } from './port.js';
+import { callStore } from './requests.js';
+import type { RequestPurpose, WorkerState } from './state.js';
+
+export function runScript<T>(
+  state: WorkerState,
+  script: StoreScript<T>,
+  onEnd: (result: T) => void,
+  kind: RequestPurpose['kind'] = 'other',
+): void {
+  const resume = (previous: readonly StoreOutcome[]): void => {
+    const step = script.next(previous);
+    if (step.done) {
+      onEnd(step.value);
+      return;
+    }
+    const outcomes: StoreOutcome[] = [];
+    let pending = step.value.length;
+    for (const [i, call] of step.value.entries()) {
+      callStore(state, { kind }, call, (outcome) => {
+        outcomes[i] = outcome;
+        if (--pending === 0) resume(outcomes);
+      });
+    }
+  };
+  resume([]);
+}

@@ -1,0 +1,39 @@
+import { expect, it } from 'vitest';
+import { sweepGates } from '../../aws/tasks/gates.js';
+import { queueReader } from '../../aws/tasks/reader.js';
+import { MAX_GATE_BYTES } from '../../core/tasks/gates/gate.js';
+import { BLOCKED } from '../../core/tasks/queue/keys.js';
+import { SPEC } from '../core/tasks/worker/samples.js';
+import { FakeQueue } from '../tools/client/tasks/fake-queue.js';
+import { EXPANDING, gateText, takeExpanding } from './expanding.js';
+
+const keyOf = (id: string): string => `${BLOCKED}${id}.1.000000000`;
+
+it('accepts the largest arrays, and refuses objects that stand for more tasks', () => {
+  expect(EXPANDING.accepted.map(takeExpanding)).toEqual([true, true, true]);
+  expect(EXPANDING.refused.map(takeExpanding)).toEqual([false, false, false]);
+});
+
+it('does not copy the variables of a blocked array for each member', async () => {
+  const store = new FakeQueue();
+  store.put(keyOf(SPEC.id), gateText(1, 1));
+  const [view] = (await queueReader(store, 60_000).read([`${SPEC.id}-5`])).tasks;
+  expect(view?.spec?.environment).toEqual({ SEED: '7', SYNKTI_ARRAY_INDEX: '5' });
+  expect(Object.getOwnPropertyDescriptor(view, 'spec')).not.toHaveProperty('value');
+});
+
+it('sweeps the gates without a view of each blocked task, and reads none that is too long', async () => {
+  const store = new FakeQueue();
+  store.put(keyOf(SPEC.id), gateText(1, 1));
+  store.put(keyOf('long'), ' '.repeat(MAX_GATE_BYTES + 1));
+  const reader = queueReader(store, 60_000);
+  const views: number[] = [];
+  const outcomes: typeof reader.outcomes = async (...request) => {
+    const found = await reader.outcomes(...request);
+    views.push([...found.values()].flat().length);
+    return found;
+  };
+  await sweepGates(store, { outcomes }, { hasTime: () => true, startAt: 0 });
+  expect(views).toEqual([0]);
+  expect(store.calls).not.toContain(`get ${keyOf('long')}`);
+});
