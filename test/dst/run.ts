@@ -1,29 +1,18 @@
-/**
- * Runs campaigns of seeded fault schedules, for example `npm run dst -- --seeds 1000 --from 1`. To debug one seed, add
- * `--from 7 --seeds 1 --trace`.
- */
+/** Plays random stories or story files, for example `npm run dst -- --seeds 1000 --from 1`. See README.md. */
+import { readFileSync, writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import '../strict.js';
+import type { Story } from './story/play.js';
 
-const USAGE = `Usage: npm run dst -- [options]
+const USAGE = `Usage: npm run dst -- [options] [story files]
 
-  --seeds <number>  number of schedules (default: 200)
+  --seeds <number>  number of seeds (default: 200, and for files the seed of each story)
   --from <number>   first seed (default: 1)
-  --tasks           test tasks, their leases, and their checkpoints
-  --graphs          test tasks that wait for each other, and throttled arrays
-  --sizes           size the nodes for tasks of mixed sizes, within limits
-  --scaling         scale the cluster with a changing load
-  --replicas        use workloads with a number of replicas
-  --stops           stop agents in every phase
-  --health          deploy bad releases, hang workloads, and delete records
-  --workers         use a singleton, and a worker that waits for its replacement
-  --zones           empty, break, and avoid a zone, and check the balance at the end
-  --combined        let deployments, rollbacks, repairs, losses, and singletons meet
-  --drift           change instance types, subnets, and machine images, and let nodes age
-  --unshared        scope the client tokens of EC2 to the caller
-  --gossip <preset> lan or local (default: chosen by the seed)
-  --unclaimed       launch without claims, for comparison
-  --trace           print the events of each schedule
+  --only <text>     play only the stories whose title contains this text
+  --show            print each story and its timeline, also if it passes
+  --trace           the same, with the logs of nodes and functions
+  --brief           print one line for each failed seed, and do not shorten its story
+  --rewrite         correct the values of the lines "expect FACT = VALUE" in the files
   --help            show this text
 `;
 
@@ -31,27 +20,18 @@ function parseFlags(args: readonly string[]) {
   try {
     return parseArgs({
       args: [...args],
+      allowPositionals: true,
       options: {
-        seeds: { type: 'string', default: '200' },
-        from: { type: 'string', default: '1' },
+        seeds: { type: 'string' },
+        from: { type: 'string' },
+        only: { type: 'string', default: '' },
+        show: { type: 'boolean', default: false },
         trace: { type: 'boolean', default: false },
-        tasks: { type: 'boolean', default: false },
-        graphs: { type: 'boolean', default: false },
-        sizes: { type: 'boolean', default: false },
-        scaling: { type: 'boolean', default: false },
-        replicas: { type: 'boolean', default: false },
-        stops: { type: 'boolean', default: false },
-        health: { type: 'boolean', default: false },
-        workers: { type: 'boolean', default: false },
-        zones: { type: 'boolean', default: false },
-        combined: { type: 'boolean', default: false },
-        drift: { type: 'boolean', default: false },
-        unshared: { type: 'boolean', default: false },
-        gossip: { type: 'string' },
-        unclaimed: { type: 'boolean', default: false },
+        brief: { type: 'boolean', default: false },
+        rewrite: { type: 'boolean', default: false },
         help: { type: 'boolean', default: false },
       },
-    }).values;
+    });
   } catch (error) {
     return refuse(error instanceof Error ? (error.message.split('. ')[0] ?? '').replace(/\.$/, '') : String(error));
   }
@@ -62,100 +42,69 @@ function refuse(problem: string): never {
   process.exit(2);
 }
 
-const values = parseFlags(process.argv.slice(2));
+const say = (text: string): boolean => process.stdout.write(`${text}\n`);
+const { values, positionals: files } = parseFlags(process.argv.slice(2));
 if (values.help) {
   process.stdout.write(USAGE);
   process.exit(0);
 }
-if (values.tasks && values.replicas) refuse('--tasks and --replicas exclude each other');
-const { gossip } = values;
-if (gossip !== undefined && gossip !== 'lan' && gossip !== 'local') refuse('--gossip must be lan or local');
-const [seeds, from] = [Number(values.seeds), Number(values.from)];
-if (!Number.isSafeInteger(seeds) || seeds < 1 || !Number.isSafeInteger(from)) {
+const [count, from] = [Number(values.seeds ?? (files.length === 0 ? 200 : 1)), Number(values.from ?? 1)];
+if (!Number.isSafeInteger(count) || count < 1 || !Number.isSafeInteger(from)) {
   refuse('--seeds must be a positive integer, and --from an integer');
 }
 
-function replayCommand(seed: number): string {
-  const kinds = [
-    'tasks',
-    'graphs',
-    'sizes',
-    'scaling',
-    'replicas',
-    'stops',
-    'health',
-    'workers',
-    'zones',
-    'combined',
-    'drift',
-  ] as const;
-  const flags = kinds.filter((kind) => values[kind]).map((kind) => `--${kind}`);
-  if (gossip !== undefined) flags.push(`--gossip ${gossip}`);
-  return ['npm run dst --', ...flags, `--from ${seed} --seeds 1 --trace`].join(' ');
+const { play, StoryFailure, storiesIn, storyText } = await import('./story/play.js');
+const { generate } = await import('./story/generate.js');
+const { shrink } = await import('./story/shrink.js');
+const totals = { passed: 0, failed: 0, steps: 0, minutes: 0 };
+/** Only the first failure of each kind is shortened and printed in full. */
+const kinds = new Map<string, number>();
+
+async function run(story: Story, options: Parameters<typeof play>[1]): Promise<void> {
+  try {
+    const { queue, timeline } = await play(story, { ...options, trace: values.trace });
+    totals.passed++;
+    totals.steps += queue.steps;
+    totals.minutes += queue.nowMs / 60_000;
+    if (values.show || values.trace) say(`${storyText(story)}\n\n${timeline.map((line) => `# ${line}\n`).join('')}`);
+  } catch (error) {
+    if (!(error instanceof StoryFailure)) throw error;
+    totals.failed++;
+    const isKnown = files.length === 0 && kinds.has(error.kind);
+    kinds.set(error.kind, (kinds.get(error.kind) ?? 0) + 1);
+    const name = options?.seed === undefined ? story.title : `${story.title}, seed ${options.seed}`;
+    if (values.brief || isKnown) say(`${name}: ${error.problem}`);
+    else
+      say(
+        `${name}: ${(files.length > 0 || values.trace || values.show ? error : await shrink(story, error)).message}\n`,
+      );
+    if (values.trace && error.cause instanceof Error) say(`${error.cause.stack}`);
+  }
 }
 
-const { TaskWorld } = await import('./tasks/world.js');
-const { GraphWorld } = await import('./tasks/graphs.js');
-const { SizedWorld } = await import('./sizes/world.js');
-const { World } = await import('./world.js');
-const { Fallback, REQUESTS_ONLY } = await import('../lambda/race.js');
-const { healthSchedule } = await import('./health.js');
-const { workerSchedule } = await import('./workers.js');
-const { zoneSchedule } = await import('./zones.js');
-const { stageStory } = await import('./stage.js');
-const { COMBINED } = await import('./combined.js');
-const { DRIFT } = await import('./drift.js');
-const STORIES = [
-  [values.graphs, (seed: number, trace: boolean) => new GraphWorld(seed, { trace })],
-  [values.sizes, (seed: number, trace: boolean) => new SizedWorld(seed, { trace })],
-  [values.health, healthSchedule],
-  [values.workers, workerSchedule],
-  [values.zones, zoneSchedule],
-  [values.combined, (seed: number, trace: boolean) => stageStory(COMBINED, seed, trace)],
-  [values.drift, (seed: number, trace: boolean) => stageStory(DRIFT, seed, trace)],
-] as const;
-const story = STORIES.find(([isChosen]) => isChosen)?.[1] ?? null;
-const startedMs = performance.now();
-let failed = 0;
-let steps = 0;
-const counted = new Map<string, number>();
-const count = (what: string, n: number): void => {
-  counted.set(what, (counted.get(what) ?? 0) + n);
-};
-for (let seed = from; seed < from + seeds; seed++) {
-  const world = values.tasks
-    ? new TaskWorld(seed, { trace: values.trace })
-    : story !== null
-      ? story(seed, values.trace)
-      : new World(seed, {
-          trace: values.trace,
-          agentsOnly: true,
-          scaling: values.scaling,
-          replicas: values.replicas,
-          stops: values.stops,
-          claims: !values.unclaimed,
-          ...(gossip === undefined ? {} : { gossip }),
-          ...(values.unshared ? { behavior: { fleetTokenScope: 'none' } } : {}),
-        });
-  if (world instanceof World && story === null) new Fallback(world, REQUESTS_ONLY);
-  try {
-    const report = world.run();
-    steps += report.steps;
-    if ('launched' in report) {
-      count('launches', report.launched);
-      count('needed launches', report.needed);
-    } else for (const [what, n] of Object.entries({ ...report.ended, ...report.counters })) count(what, n);
-  } catch (error) {
-    failed++;
-    process.stdout.write(`seed ${seed}: ${error instanceof Error ? error.message : String(error)}\n`);
-    if (values.trace && error instanceof Error) process.stdout.write(`${error.stack}\n`);
-    process.stdout.write(`  replay: ${replayCommand(seed)}\n`);
-  }
-  if (values.trace) process.stdout.write(`${JSON.stringify(world.plan)}\n${world.trace.join('\n')}\n`);
+/** Equal lines can occur in several stories of a file. */
+function rewriteIn(file: string, { title }: Story, line: string, corrected: string): void {
+  const text = readFileSync(file, 'utf8');
+  const start = Math.max(0, text.indexOf(`story ${title}\n`));
+  writeFileSync(file, text.slice(0, start) + text.slice(start).replace(line, () => corrected));
 }
-const seconds = (performance.now() - startedMs) / 1000;
-process.stdout.write(
-  `${seeds} schedules from seed ${from}: ${seeds - failed} passed, ${failed} failed; ` +
-    `${[`${steps} steps`, ...[...counted].map(([what, n]) => `${n} ${what}`)].join(', ')}, ${seconds.toFixed(1)} s\n`,
+
+const cpuBefore = process.cpuUsage();
+for (let seed = from; seed < from + count; seed++) {
+  if (files.length === 0) await run(generate(seed), {});
+  for (const file of files) {
+    for (const story of storiesIn(readFileSync(file, 'utf8')).filter(({ title }) => title.includes(values.only))) {
+      await run(story, {
+        ...((values.seeds ?? values.from) !== undefined && { seed }),
+        ...(values.rewrite && { rewrite: (line, corrected) => rewriteIn(file, story, line, corrected) }),
+      });
+    }
+  }
+}
+const { user, system } = process.cpuUsage(cpuBefore);
+for (const [kind, times] of kinds) say(`${String(times).padStart(6)}  ${kind}`);
+say(
+  `${totals.passed} passed, ${totals.failed} failed; ${totals.steps} events in ${Math.round(totals.minutes)} virtual ` +
+    `minutes, ${((user + system) / 1e6).toFixed(1)} s of CPU time`,
 );
-process.exit(failed === 0 ? 0 : 1);
+process.exit(totals.failed === 0 ? 0 : 1);

@@ -1,0 +1,69 @@
+/**
+ * How long each kind of trouble may last after the last command or passing fault. Each bound is the sum of the documented
+ * timeouts on the slowest way out. None is fitted to what runs have shown.
+ */
+import { NODE_TIMINGS } from '../../../core/node/timings.js';
+
+import { orphanGraceMs, WORKER_TIMINGS } from '../../../core/tasks/worker/timings.js';
+import { MINUTE_MS } from '../../../core/units.js';
+import type { Setup } from '../world/setup.js';
+
+/** The time that the reconciler leaves to the agents, beyond their own timeouts. */
+const AGENT_GRACE_MS = 5 * MINUTE_MS;
+/** The longest pause after a failed request. */
+const RETRY_MS = MINUTE_MS;
+/** The longest `stop-timeout` that the task of a story may have. */
+const TASK_STOP_MS = 10 * MINUTE_MS;
+
+export type Bounds = ReturnType<typeof boundsOf>;
+
+export function boundsOf(setup: Setup) {
+  const { reconcileMs, cooldownMs, leaseMs, policy } = setup;
+  const { bootTimeoutMs, unresponsiveTimeoutMs } = policy;
+  const node = NODE_TIMINGS[setup.preset];
+  const worker = WORKER_TIMINGS[setup.preset];
+  const startMs = RETRY_MS + setup.launchDelayMs + setup.describeLagMs;
+  const idleDrainMs = policy.drainMs + RETRY_MS;
+  const drainMs = idleDrainMs + (setup.maxTasks > 0 ? TASK_STOP_MS : 0);
+  /** A node that never serves is given up by the next run of the reconciler. */
+  const failedNodeMs = bootTimeoutMs + 3 * node.provingMs + reconcileMs;
+  /** A sick node is restarted and gets the boot timeout. Each other zone fails once. Then the slot pauses. */
+  const fillMs =
+    node.restartAfterMs +
+    bootTimeoutMs +
+    (setup.zones.length - 1) * failedNodeMs +
+    bootTimeoutMs +
+    reconcileMs +
+    startMs;
+  const handoverMs = failedNodeMs + AGENT_GRACE_MS + drainMs;
+  return {
+    /** Agents give up a node that hangs, and then a replacement that never joins. */
+    lossMs: unresponsiveTimeoutMs + bootTimeoutMs + setup.launchDelayMs,
+    fillMs,
+    /** Two nodes share a slot until the newer one has served or failed, and one of them has drained. */
+    handoverMs,
+    /** From the end of one voluntary replacement to the end of the next. */
+    replacementMs: node.specPollMs + reconcileMs + handoverMs + startMs,
+    /** The size follows the spec, the schedule, or the load. */
+    resizeMs: node.specPollMs + reconcileMs + cooldownMs + node.queueKnownMs,
+    /** An idle node outlasts the cooldown, perhaps again under another deciding node, and then drains. */
+    idleMs: 2 * cooldownMs + node.queueKnownMs + reconcileMs + AGENT_GRACE_MS + idleDrainMs,
+    /** A lease expires, the task backs off and waits for its turn, an idle node makes way, and a new one serves. */
+    taskStartMs: leaseMs + worker.maxBackoffMs + worker.starvationMs + cooldownMs + drainMs + fillMs,
+    /** In addition to the work itself: a restore, the uploads, and their retries. */
+    taskEndMs: drainMs + worker.maxBackoffMs + 5 * RETRY_MS,
+    /** A task that has ended is archived by its holder, or by another node after the lease has expired. */
+    archiveMs: leaseMs + 2 * orphanGraceMs(worker) + worker.maxQueueAgeMs + reconcileMs + 5 * RETRY_MS,
+    /** A node that has been given up runs beside the one that takes its place. */
+    overLimitMs: 2 * MINUTE_MS,
+    /** A zone counts as broken while EC2 lists its failed node. Then the reconciler moves one node per run. */
+    balanceMs: setup.visibleMs + 4 * reconcileMs + failedNodeMs,
+  };
+}
+
+/** Pauses that double from a tenth of the boot timeout, and one launch in each run of the reconciler. */
+export const launchesPerSlotAndHour = ({ policy, reconcileMs }: Setup): number =>
+  4 + Math.ceil((60 * MINUTE_MS) / policy.bootTimeoutMs) + Math.ceil((60 * MINUTE_MS) / reconcileMs);
+
+/** For each node, slot, and running task. No documented interval is shorter than five seconds, and a few can coincide. */
+export const callsPerMinute = ({ preset }: Setup): number => (preset === 'lan' ? 60 : 600);

@@ -1,0 +1,185 @@
+/**
+ * The checks of every run. Besides the safety of nodes (nodes.ts) and tasks (leases.ts), they are:
+ *
+ *     Progress     Tasks start, slots serve, and what a user has asked for completes, if EC2 and a version allow it.
+ *     No waste     No node stays idle, cordoned, or double. Launches and calls are bounded, and the limits hold.
+ *     No harm      Synkti never ends a healthy node in favor of one that is not.
+ *     No silence   If work waits or a service is degraded for good, `synkti status` names a cause.
+ *
+ * Every ten seconds, they list what is not as it should be. A run ends when that list is empty, or explained by the status.
+ */
+import type { SizeRecord } from '../../../core/scaling/size.js';
+import { type Spec, slotsOf } from '../../../core/spec/spec.js';
+import { HOUR_MS, MINUTE_MS } from '../../../core/units.js';
+import type { Issue } from '../../../tools/client/view/view.js';
+import { timeText } from '../story/words.js';
+import { readStatus } from '../world/client.js';
+import type { Node } from '../world/node.js';
+import type { World } from '../world/world.js';
+import { type Bounds, boundsOf, callsPerMinute, launchesPerSlotAndHour } from './bounds.js';
+import type { Concern } from './concern.js';
+import { LeaseChecks } from './leases.js';
+import { NodeChecks } from './nodes.js';
+import { serviceConcerns } from './service-concerns.js';
+import { workingPools } from './supply.js';
+import { taskConcerns } from './task-concerns.js';
+import { Violation } from './violation.js';
+
+const INTERVAL_MS = 10_000;
+const STATUS_INTERVAL_MS = 2 * MINUTE_MS;
+/** Calls are counted over this time. */
+const WINDOW_MS = 10 * MINUTE_MS;
+/** Each agent has read the last spec by then, and each task and drain has reached a function. */
+const CALM_MS = 150_000;
+/** A cluster that keeps changing for this long without tasks to run never comes to rest. */
+const RESTLESS_MS = 6 * HOUR_MS;
+
+export class Checks {
+  readonly nodes: NodeChecks;
+  readonly leases: LeaseChecks;
+  /** False after any fault but a lost node, message, or call. Recovery from those alone has a tighter bound. */
+  hasOnlyLosses = true;
+  /** False after someone has deleted the records, so that a writer may not know the last size. */
+  hasKeptRecords = true;
+  /** The number of commands so far. Each can cost every slot a node. */
+  commands = 0;
+  /** The highest `max` that the spec has had. A lower one applies only after the drains. */
+  largestMax = 0;
+  readonly #world: World;
+  readonly #bounds: Bounds;
+  /** When each concern began, or was last explained. */
+  #sinceMs = new Map<string, number>();
+  #lastTroubleMs = 0;
+  #lastStartMs = 0;
+  #starts = 0;
+  #statusMs = 0;
+  #issues: readonly Issue[] = [];
+  #proven: Spec | null = null;
+  #nextMs = INTERVAL_MS;
+  #window = { startMs: 0, calls: 0, allowed: 0 };
+
+  constructor(world: World) {
+    this.#world = world;
+    this.#bounds = boundsOf(world.setup);
+    this.nodes = new NodeChecks(world);
+    this.leases = new LeaseChecks(world);
+  }
+
+  async runUntil(untilMs: number): Promise<void> {
+    const { queue } = this.#world;
+    for (; this.#nextMs <= untilMs; this.#nextMs += INTERVAL_MS) {
+      await queue.runUntil(this.#nextMs);
+      this.#world.summarize();
+      this.#checkCalls();
+      await this.#checkConcerns();
+    }
+    await queue.runUntil(untilMs);
+  }
+
+  /** Runs until nothing is left to do, and makes the last checks. */
+  async settle(): Promise<void> {
+    const world = this.#world;
+    const { queue, functions, tasks } = world;
+    const isSettled = (): boolean =>
+      queue.nowMs >= world.calmFromMs + CALM_MS &&
+      queue.nowMs >= this.#lastTroubleMs + 3 * INTERVAL_MS &&
+      functions.running + tasks.pendingCommands === 0;
+    do {
+      await this.runUntil(this.#nextMs);
+      if (tasks.open.size === 0 && queue.nowMs > Math.max(world.calmFromMs, this.#lastStartMs) + RESTLESS_MS) {
+        throw new Violation('No waste', `the cluster never comes to rest (${[...this.#sinceMs.keys()].join('; ')})`);
+      }
+      if (queue.nowMs > world.calmFromMs + 8 * RESTLESS_MS) throw new Violation('Progress', 'the tasks never end');
+    } while (!isSettled());
+    this.leases.checkJournals();
+    this.#checkOscillation();
+  }
+
+  onLaunch({ slot, launchedMs }: Node): void {
+    const { nodes, setup } = this.#world;
+    const isFutile = (node: Node): boolean => node.launchedMs > launchedMs - HOUR_MS && !node.hasRunTask;
+    const count = [...nodes.values()].filter((node) => node.slot === slot && isFutile(node)).length;
+    if (count > launchesPerSlotAndHour(setup) + this.commands) {
+      throw new Violation('No waste', `slot ${slot} has launched ${count} nodes within an hour`);
+    }
+  }
+
+  /** No write of the size record may be lost, and no record may exceed the limit of vCPUs. */
+  onSize(size: SizeRecord): void {
+    const { sizes, setup } = this.#world;
+    const before = sizes.at(-1);
+    // A record that an agent restores, or that only changes the sizes of slots, repeats the last change.
+    const isRepeated = size.desired === before?.desired && size.change.atMs === before.change.atMs;
+    const continues = isRepeated || size.change.from === before?.desired;
+    if (before !== undefined && this.hasKeptRecords && (size.revision <= before.revision || !continues)) {
+      throw new Violation('Safety', `size ${size.revision} does not continue from size ${before.revision}`);
+    }
+    const vCpus = [...slotsOf(size)].reduce((sum, slot) => sum + (size.sizes?.[slot]?.vCpus ?? 2), 0);
+    if (vCpus > (setup.totalVCpuMax ?? vCpus)) throw new Violation('No waste', `the slots have ${vCpus} vCPUs`);
+  }
+
+  #checkOscillation(): void {
+    const { sizes, setup, epochMs, calmFromMs } = this.#world;
+    if (setup.scale !== 'load' || setup.schedule.length > 0 || !this.hasOnlyLosses) return;
+    const late = sizes.filter(({ change }) => change.atMs - epochMs > calmFromMs);
+    const directions = late.map(({ desired, change }) => Math.sign(desired - change.from));
+    if (directions.filter((direction, i) => direction * (directions[i + 1] ?? 0) < 0).length > 1) {
+      throw new Violation('No waste', `the size oscillates (${late.map(({ desired }) => desired).join(', ')})`);
+    }
+  }
+
+  #checkCalls(): void {
+    const { cloud, s3, queue, live, slots, setup, tasks } = this.#world;
+    const running = live.reduce((sum, { machine }) => sum + (machine?.bridge?.worker.state.tasks.size ?? 0), 0);
+    const window = this.#window;
+    window.allowed += ((1 + live.length + slots.size + running) * callsPerMinute(setup) * INTERVAL_MS) / MINUTE_MS;
+    if (queue.nowMs - window.startMs < WINDOW_MS) return;
+    const calls = [...cloud.calls.values(), ...s3.requests.values()].reduce((sum, count) => sum + count, 0);
+    // A survey reads each waiting task, and each task needs some requests from its claim to its record.
+    if (calls - window.calls > window.allowed + 20 * tasks.all.size) {
+      const counts = JSON.stringify(Object.fromEntries([...cloud.calls, ...s3.requests]));
+      throw new Violation('No waste', `${calls - window.calls} calls within ten minutes (so far: ${counts})`);
+    }
+    this.#window = { startMs: queue.nowMs, calls, allowed: 0 };
+  }
+
+  async #checkConcerns(): Promise<void> {
+    const world = this.#world;
+    const { nowMs } = world.queue;
+    if (world.verdict === 'proven') this.#proven = world.spec;
+    this.largestMax = Math.max(this.largestMax, world.spec.scaling?.max ?? 0);
+    if (this.leases.starts > this.#starts) [this.#starts, this.#lastStartMs] = [this.leases.starts, nowMs];
+    const situation = {
+      world,
+      bounds: this.#bounds,
+      pools: workingPools(world, this.#proven),
+      hasOnlyLosses: this.hasOnlyLosses,
+    };
+    const concerns = [...serviceConcerns(situation), ...taskConcerns(situation)];
+    const keyOf = ({ check, text, progress }: Concern): string => `${check}: ${text} ${progress ?? ''}`;
+    const sinceMs = new Map(concerns.map((one) => [keyOf(one), this.#sinceMs.get(keyOf(one)) ?? nowMs]));
+    this.#sinceMs = sinceMs;
+    const ageOf = (concern: Concern): number => nowMs - Math.max(sinceMs.get(keyOf(concern)) ?? 0, world.calmFromMs);
+    const isStale = nowMs - this.#statusMs >= STATUS_INTERVAL_MS;
+    const needsStatus = (one: Concern): boolean =>
+      one.isExplainedBy !== undefined && ageOf(one) > (isStale ? MINUTE_MS : one.boundMs);
+    if (world.cloud.parameter !== null && concerns.some(needsStatus)) {
+      this.#issues = (await readStatus(world)).issues;
+      this.#statusMs = nowMs;
+    }
+    for (const concern of concerns) {
+      const key = keyOf(concern);
+      // An explanation counts only if it was read during this concern, and after the last command.
+      const isKnown = this.#statusMs >= nowMs - ageOf(concern);
+      if (isKnown && concern.isExplainedBy !== undefined && this.#issues.some(concern.isExplainedBy)) {
+        sinceMs.set(key, this.#statusMs);
+        continue;
+      }
+      this.#lastTroubleMs = nowMs;
+      if (ageOf(concern) <= concern.boundMs) continue;
+      const { issues } = await readStatus(world);
+      const status = issues.map(({ text }) => text).join(' ') || 'No issues found.';
+      throw new Violation(concern.check, `${concern.text} (for over ${timeText(concern.boundMs)}; status: ${status})`);
+    }
+  }
+}

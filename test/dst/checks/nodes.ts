@@ -1,0 +1,165 @@
+/** What no node may ever do. These checks run before each effect, and once per second. */
+import { planDrain } from '../../../core/drain/plan.js';
+import type { NodeEffect } from '../../../core/node/port.js';
+import { MAX_STOP_MS } from '../../../core/tasks/worker/drain/stop-times.js';
+import { MINUTE_MS } from '../../../core/units.js';
+import type { Machine } from '../world/machine.js';
+import type { Node } from '../world/node.js';
+import { MEMORY_MIB, targetGroupArn, WORKER_STOP_MS } from '../world/setup.js';
+import type { World } from '../world/world.js';
+import { names } from './service-concerns.js';
+import { Violation } from './violation.js';
+
+/**
+ * How long two nodes may hold one slot by mistake. Gossip must carry one node's record to the other, and the surplus
+ * node must drain. Nodes that do not know each other must also wait until EC2 shows them.
+ */
+const SURPLUS_WINDOW_MS = 45_000;
+/** How long after the end or the illness of a node its peers may still believe that it serves. */
+const STALE_VIEW_MS = 90_000;
+/** The causes of a drain that do not depend on another node of the slot. */
+const OUTSIDE_CAUSES = ['interruption', 'stop', 'scale-in'];
+
+const unsafe = (problem: string): Violation => new Violation('Safety', problem);
+
+/** True if the node serves, and has no reason to share its slot with another one that does. */
+function holdsSlot(machine: Machine | null): boolean {
+  if (!machine?.isWorking || !machine.isResponsive || machine.isLeaving) return false;
+  // Older releases lack some of these fields.
+  const { release, standby, targets, blockedDisruption, replicas, meta, taskWait } = machine.controller;
+  // A node on trial runs beside the older node until its version has proved itself. So does a standby node, on purpose.
+  if (release?.isOnTrial || standby !== 'none') return false;
+  // A node serves until its replacement is a target, which takes long if AWS loses the calls.
+  if (targets.some(({ state }) => state !== 'registered')) return false;
+  // A node stays during an on-demand request, and for its tasks. The bound of a handover applies to the latter.
+  if (blockedDisruption?.cause === 'on-demand-request' || taskWait != null) return false;
+  // A node stays beside its replacement while a singleton moves, and until that has proved its version.
+  return !(replicas.singletons?.size > 0 && (blockedDisruption?.cause === 'service' || meta.workload === 'starting'));
+}
+
+export class NodeChecks {
+  readonly #world: World;
+  /** When each slot began to have more than one holder. */
+  readonly #doubledSince = new Map<number, number>();
+  readonly #onceRemoved = new Set<number>();
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  everySecond(): void {
+    const { live, slots, queue, spec, setup } = this.#world;
+    // The `TimeoutStopSec` of the agent's systemd unit.
+    const stopTimeoutMs = spec.policy.drainMs + MINUTE_MS + (setup.maxTasks > 0 ? MAX_STOP_MS : 0);
+    let hasSharedSlot = false;
+    for (const node of live) {
+      const { machine, slot } = node;
+      if (!slots.has(slot)) this.#onceRemoved.add(slot);
+      hasSharedSlot ||= live.some((other) => other !== node && other.slot === slot);
+      if (machine?.isResponsive && queue.nowMs - (machine.stopRequestedMs ?? queue.nowMs) > stopTimeoutMs) {
+        throw unsafe(`systemd kills the agent of ${node.name}, which stays in phase ${machine.controller.phase}`);
+      }
+    }
+    if (hasSharedSlot) this.#checkHolders();
+    else this.#doubledSince.clear();
+  }
+
+  onEffect(machine: Machine, effect: NodeEffect): void {
+    const { node } = machine;
+    if (effect.type === 'start-workload') this.#onStart(machine, effect.name);
+    else if (effect.type === 'stop-workload') {
+      if (effect.name === 'worker') this.#onWorkerStop(machine, effect.timeoutMs);
+      const { cloud } = this.#world;
+      // During an outage, no call can deregister the target.
+      if (cloud.targetsIn(targetGroupArn(effect.name)).has(node.id) && !cloud.outages.has('elb')) {
+        throw unsafe(`${node.name} stops its workload while its target is registered`);
+      }
+    } else if (effect.type === 'call' && effect.call.op === 'terminate') {
+      if (effect.call.instanceId !== node.id) throw unsafe(`${node.name} terminates another node`);
+      if (machine.controller.interruption.interruption !== null) {
+        throw unsafe(`${node.name} terminates itself after an interruption notice`);
+      }
+    } else if (effect.type === 'log' && effect.code === 'leaving') this.#onLeaving(node, String(effect.fields.cause));
+  }
+
+  onTermination(instanceId: string, by: string): void {
+    const node = this.#world.nodes.get(instanceId);
+    if (node?.isStaying && by !== instanceId) this.#checkHarm(node, `the ${by} terminates`);
+  }
+
+  #checkHolders(): void {
+    const { live, network, queue, setup, cloud, machines } = this.#world;
+    // Nodes that reach neither each other nor AWS cannot resolve this. The window starts when they do again.
+    const isParted = network.partitioned || machines.some(({ skewMs }) => Math.abs(skewMs) > MINUTE_MS);
+    const holders = isParted || cloud.outages.size > 0 ? [] : live.filter(({ machine }) => holdsSlot(machine));
+    for (const slot of new Set([...this.#doubledSince.keys(), ...holders.map((node) => node.slot)])) {
+      const inSlot = holders.filter((node) => node.slot === slot);
+      const sinceMs = this.#doubledSince.get(slot) ?? queue.nowMs;
+      if (inSlot.length < 2) this.#doubledSince.delete(slot);
+      else if (queue.nowMs - sinceMs <= SURPLUS_WINDOW_MS + setup.describeLagMs) this.#doubledSince.set(slot, sinceMs);
+      else throw unsafe(`slot ${slot} is held by ${names(inSlot)}`);
+    }
+  }
+
+  #onStart(machine: Machine, name: string): void {
+    const { machines, setup } = this.#world;
+    const other = name === 'solo' ? machines.find(({ services }) => services.runs('solo')) : undefined;
+    if (other !== undefined) throw unsafe(`${machine.node.name} starts the singleton while ${other.node.name} runs it`);
+    const replicas = ['alpha', 'beta'].filter((one) => one === name || machine.services.runs(one));
+    if (replicas.length * setup.replicaMiB > MEMORY_MIB) throw unsafe(`${machine.node.name} has no memory for ${name}`);
+  }
+
+  #onWorkerStop(machine: Machine, timeoutMs: number): void {
+    const { node } = machine;
+    const { drain, leaving, spec } = machine.controller;
+    if (drain === null || leaving === null) throw unsafe(`${node.name} stops its worker without a drain`);
+    const { deadlineMs } = drain.drainSteps;
+    if (deadlineMs === null && timeoutMs !== WORKER_STOP_MS)
+      throw unsafe(`the worker has only ${timeoutMs} ms to stop`);
+    if (this.#wasRemoved(node.slot) || leaving.cause === 'surplus' || leaving.cause === 'superseded') return;
+    const reserveMs = 120_000 - planDrain(120_000, spec.policy, 0).stoppedBy;
+    const { wallMs, nowMs } = machine.context();
+    const isLate =
+      deadlineMs === null
+        ? nowMs - drain.startedMs >= spec.policy.drainMs
+        : deadlineMs - wallMs <= WORKER_STOP_MS + reserveMs;
+    // Gossip can be out of date, so it is enough that the worker of a replacement has been healthy.
+    const isReplaced = this.#othersInSlot(node).some((other) => other.machine?.services.served.has('worker'));
+    if (!isLate && !isReplaced) throw unsafe(`${node.name} stops its worker before its replacement is ready`);
+  }
+
+  /** A node may drain only for a cause that is true. */
+  #onLeaving(node: Node, cause: string): void {
+    const { nowMs } = this.#world.queue;
+    if (cause === 'scale-in' && !this.#wasRemoved(node.slot)) {
+      throw unsafe(`${node.name} leaves a slot that the spec always required`);
+    }
+    const isHeld = this.#othersInSlot(node).some(({ endedMs }) => nowMs - (endedMs ?? nowMs) < STALE_VIEW_MS);
+    if ((cause === 'surplus' || cause === 'superseded') && !isHeld) {
+      throw unsafe(`${node.name} leaves its slot as ${cause}, but no other node holds it`);
+    }
+    if (!OUTSIDE_CAUSES.includes(cause)) this.#checkHarm(node, `the cause ${cause} drains`);
+  }
+
+  #checkHarm(node: Node, action: string): void {
+    const { slots, queue } = this.#world;
+    const { machine } = node;
+    if (!machine?.isServing || !machine.isResponsive || !slots.has(node.slot) || node.record.interruption !== null)
+      return;
+    const others = this.#othersInSlot(node);
+    // A successor that has just been launched, or a duplicate, has not shown yet that it is unhealthy.
+    const isTrusted = ({ lastServedMs, runningMs, endedMs }: Node): boolean =>
+      queue.nowMs - (lastServedMs ?? runningMs ?? endedMs ?? queue.nowMs) < STALE_VIEW_MS;
+    if (others.some(isTrusted) || (this.#wasRemoved(node.slot) && others.every(({ endedMs }) => endedMs !== null)))
+      return;
+    throw new Violation('No harm', `${action} the healthy ${node.name}, and no other node of its slot is healthy`);
+  }
+
+  #wasRemoved(slot: number): boolean {
+    return this.#onceRemoved.has(slot) || !this.#world.slots.has(slot);
+  }
+
+  #othersInSlot(node: Node): Node[] {
+    return [...this.#world.nodes.values()].filter((other) => other !== node && other.slot === node.slot);
+  }
+}

@@ -1,0 +1,170 @@
+/** Progress, waste, and silence of slots: each one serves, with the version and in the place that the user has asked for. */
+import { slotRange } from '../../../core/scaling/scaler.js';
+import { isCurrent } from '../../../core/spec/revision.js';
+import type { PoolSpec } from '../../../core/spec/spec.js';
+import type { Node } from '../world/node.js';
+import { IN_FLIGHT_PER_NODE, MEMORY_MIB, targetGroupArn } from '../world/setup.js';
+import type { World } from '../world/world.js';
+import type { Bounds } from './bounds.js';
+import { type Concern, namesCause } from './concern.js';
+import { isPausedNow, wouldLaunch } from './supply.js';
+
+export interface Situation {
+  readonly world: World;
+  readonly bounds: Bounds;
+  /** See `workingPools`. */
+  readonly pools: readonly PoolSpec[];
+  /** True if the only faults so far were lost nodes, messages, and calls. */
+  readonly hasOnlyLosses: boolean;
+}
+
+export const names = (nodes: readonly Node[]): string => nodes.map(({ name }) => name).join(' and ');
+
+/** Only the reconciler ends a node that hangs. */
+const nodesOf = ({ live, setup }: World): readonly Node[] =>
+  setup.functions === 'all' ? live : live.filter(({ failedMs }) => failedMs === null);
+
+export function* serviceConcerns(situation: Situation): Iterable<Concern> {
+  const { world } = situation;
+  // Only the functions can recover from the loss of all nodes.
+  if (world.setup.functions !== 'all' && nodesOf(world).length === 0) return;
+  if (world.setup.hasWeb || world.setup.scale !== 'tasks') yield* emptySlots(situation);
+  yield* extraNodes(situation);
+  yield* replacements(situation);
+  yield* size(situation);
+  if (world.setup.hasWeb && world.servingSlots === world.slots.size && world.slots.size > 0)
+    yield* placement(situation);
+}
+
+function* emptySlots({ world, bounds, pools, hasOnlyLosses }: Situation): Iterable<Concern> {
+  const serving = world.live.filter(({ machine }) => machine?.isServing);
+  const empty = [...world.slots].filter((slot) => !serving.some((node) => node.slot === slot));
+  if (empty.length === 0) return;
+  const isPossible = !world.isDatabaseDown && pools.some((pool) => wouldLaunch(world, pool, world.live));
+  const lossMs = bounds.lossMs + (serving.length === 0 ? world.setup.reconcileMs : 0);
+  for (const slot of empty) {
+    yield {
+      check: isPossible ? 'Progress' : 'No silence',
+      text: `slot ${slot} does not serve`,
+      boundMs: hasOnlyLosses ? lossMs : bounds.fillMs,
+      // If most nodes are sick, new ones would probably be sick too, so Synkti only reports that.
+      isExplainedBy: isPossible ? ({ kind }) => kind === 'shared-failure' : namesCause,
+    };
+  }
+}
+
+function* extraNodes({ world, bounds }: Situation): Iterable<Concern> {
+  const nodes = nodesOf(world);
+  const boundMs = bounds.handoverMs;
+  for (const slot of new Set(nodes.map((node) => node.slot))) {
+    const inSlot = nodes.filter((node) => node.slot === slot);
+    const states = inSlot.flatMap(({ machine }) => (machine?.isRunning ? machine.controller : []));
+    if (isPausedNow(world) && states.length === inSlot.length && !world.slots.has(slot)) continue;
+    // A standby node, and an on-demand node for a task with a deadline, stay on purpose.
+    if (states.some((one) => one.standby === 'keep' || one.blockedDisruption?.cause === 'on-demand-request')) continue;
+    if (inSlot.length > 1) {
+      const serves = inSlot.some(({ machine }) => machine?.isServing);
+      const text = `${names(inSlot)} share a slot`;
+      yield { check: 'No waste', text, boundMs, ...(!serves && { isExplainedBy: namesCause }) };
+    } else if (!world.slots.has(slot) && !states.some(({ immovableTasks }) => immovableTasks > 0)) {
+      // A node may stay in place of one that another slot lacks.
+      const isNeeded = world.servingSlots < world.slots.size;
+      const text = `${names(inSlot)} has no slot`;
+      yield { check: 'No waste', text, boundMs, ...(isNeeded && { isExplainedBy: namesCause }) };
+    }
+  }
+}
+
+/** An update, a renewal, or the move out of a zone completes, or is reported as stuck. */
+function* replacements({ world, bounds }: Situation): Iterable<Concern> {
+  const { spec, setup, releaseRecord, machines } = world;
+  // A replacement waits for the tasks that would lose their work.
+  if (machines.some(({ controller }) => controller.immovableTasks > 0)) return;
+  const nodes = machines.filter(({ node }) => world.slots.has(node.slot)).map(({ node }) => node);
+  const avoided = releaseRecord?.avoidedZones ?? [];
+  const hasOtherZone = spec.launch.pools.some(({ zone }) => !avoided.includes(zone));
+  const isPaused = isPausedNow(world);
+  // Nodes keep reaching their age, so only those count that have done so by the last command.
+  const oldestLaunchMs =
+    Math.min(world.calmFromMs, world.queue.nowMs) - (setup.maxNodeAgeMs ?? Number.POSITIVE_INFINITY);
+  const due = {
+    'the update does not replace': nodes.filter(
+      (n) => !isPaused && !isCurrent(n.machine?.controller.revision ?? '', spec),
+    ),
+    'the avoided zone keeps': nodes.filter(({ record }) => hasOtherZone && avoided.includes(record.zone)),
+    'no renewal replaces': nodes.filter(({ launchedMs }) => !isPaused && launchedMs <= oldestLaunchMs),
+  };
+  // One replacement can wait for those of another kind.
+  const progress = Object.values(due).flat().length;
+  for (const [what, waiting] of Object.entries(due)) {
+    if (waiting.length === 0) continue;
+    const text = `${what} ${names(waiting)}`;
+    yield { check: 'Progress', text, progress, boundMs: bounds.replacementMs, isExplainedBy: namesCause };
+  }
+}
+
+function* size({ world, bounds }: Situation): Iterable<Concern> {
+  const { spec, slots, setup } = world;
+  if (spec.scaling === undefined) return;
+  const { min, max } = slotRange(spec.scaling, world.context().wallMs);
+  const boundMs = bounds.resizeMs;
+  const explained = { boundMs, isExplainedBy: namesCause };
+  if (slots.size < min) yield { check: 'Progress', text: `the cluster has fewer slots than ${min}`, ...explained };
+  // Without a node, nothing measures the load.
+  if (setup.scale !== 'load' || world.servingSlots < Math.max(1, slots.size)) return;
+  const needed = world.load / IN_FLIGHT_PER_NODE;
+  // A node reports whole requests, so the sum can differ from the load.
+  const [least, most] = [Math.floor(needed / 1.2), needed === 0 ? 0 : Math.ceil(1.3 * needed) + 1];
+  const text = `the cluster has ${slots.size} slots for the load of ${needed.toFixed(1)} nodes`;
+  if (slots.size < Math.min(least, max)) yield { check: 'Progress', text, ...explained };
+  if (slots.size > Math.max(Math.min(most, max), min) && !isPausedNow(world))
+    yield { check: 'No waste', text, boundMs };
+}
+
+/** Where the replicas, the singleton, and the nodes are, once every slot serves. */
+function* placement({ world, bounds, pools, hasOnlyLosses }: Situation): Iterable<Concern> {
+  const { spec, setup, machines, slots } = world;
+  const boundMs = hasOnlyLosses ? bounds.lossMs + bounds.overLimitMs : bounds.fillMs;
+  // The lock of a node that hangs is free only when EC2 has ended that node.
+  const mayBeLocked = nodesOf(world).length < world.live.length;
+  if (setup.singleton !== null && !mayBeLocked && !machines.some(({ services }) => services.serves('solo'))) {
+    yield { check: 'Progress', text: 'no node runs the singleton', boundMs: bounds.fillMs, isExplainedBy: namesCause };
+  }
+  if (nodesOf(world).length !== slots.size) return;
+  const problem = setup.replicas.length === 0 ? null : replicaProblem(world);
+  if (problem !== null) yield { check: 'Progress', text: problem, boundMs };
+
+  const zones = [...new Set(spec.launch.pools.map(({ zone }) => zone))];
+  const counts = zones.map((zone) => world.live.filter(({ record }) => record.zone === zone).length);
+  const isFree = pools.length === spec.launch.pools.length && pools.every((one) => wouldLaunch(world, one, world.live));
+  const hasAllSpot = [...world.cloud.ec2.pools.values()].every(({ capacity }) => capacity.spot !== 0);
+  const mayMove = isFree && hasAllSpot && setup.functions === 'all' && !isPausedNow(world);
+  if (
+    mayMove &&
+    Math.max(...counts) - Math.min(...counts) > 1 &&
+    !machines.some((m) => m.controller.immovableTasks > 0)
+  ) {
+    const text = `the zones have ${counts} nodes`;
+    yield { check: 'Progress', text, boundMs: bounds.balanceMs, isExplainedBy: namesCause };
+  }
+}
+
+/** Each workload has its number of replicas as far as they fit, and exactly these are targets. */
+function replicaProblem({ spec, machines, cloud, slots, setup }: World): string | null {
+  let [total, wanted] = [0, 0];
+  for (const workload of spec.workloads) {
+    if (workload.kind === 'tasks' || workload.replicas === undefined || workload.name === 'solo') continue;
+    const { name, replicas } = workload;
+    const targets = cloud.targetsIn(targetGroupArn(name));
+    const serving = machines.filter(({ services }) => services.serves(name));
+    const stray = machines.find((machine) => !serving.includes(machine) && targets.has(machine.id));
+    if (stray !== undefined) return `${stray.node.name} is a target of ${name}, which does not run there`;
+    const hidden = serving.find(({ id }) => !targets.has(id));
+    if (hidden !== undefined) return `${hidden.node.name} serves ${name}, but is not a target`;
+    if (serving.length > replicas) return `${name} has ${serving.length} replicas instead of ${replicas}`;
+    total += serving.length;
+    wanted += Math.min(replicas, slots.size);
+  }
+  const fitting = Math.min(wanted, slots.size * Math.floor(MEMORY_MIB / setup.replicaMiB));
+  return total === fitting ? null : `${total} replicas serve instead of ${fitting}`;
+}

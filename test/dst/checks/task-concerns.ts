@@ -1,0 +1,161 @@
+/** Progress, waste, and silence of tasks: each one starts if it can, and no node stays without work. */
+import { assignDevices, needsGpu } from '../../../core/gpus.js';
+import { isCordoned } from '../../../core/node/drain/tasks.js';
+import { slotRange } from '../../../core/scaling/scaler.js';
+import { BLOCKED, LEASES, OPEN } from '../../../core/tasks/queue/keys.js';
+import { type TaskSpec, taskGpuRequest } from '../../../core/tasks/queue/task.js';
+import type { Node } from '../world/node.js';
+import { behaviorOf } from '../world/program.js';
+import { sizeOf } from '../world/setup.js';
+import { hasEnded, type Task } from '../world/tasks.js';
+import { capacityOf } from '../world/worker.js';
+import type { World } from '../world/world.js';
+import { type Concern, explainsWait, namesCause } from './concern.js';
+import { names, type Situation } from './service-concerns.js';
+import { isPausedNow, wouldLaunch } from './supply.js';
+
+const isBusy = ({ machine }: Node): boolean => (machine?.bridge?.worker.state.tasks.size ?? 0) > 0;
+const vCpusOf = (nodes: readonly Node[]): number => nodes.reduce((sum, { vCpus }) => sum + vCpus, 0);
+const leastVCpus = ({ spec }: World): number =>
+  Math.min(...spec.launch.pools.map(({ instanceType }) => sizeOf(instanceType).vCpus));
+
+export function* taskConcerns(situation: Situation): Iterable<Concern> {
+  if (situation.world.setup.maxTasks === 0) return;
+  yield* openTasks(situation);
+  yield* leftovers(situation);
+  if (situation.world.setup.scale !== 'tasks') return;
+  yield* limits(situation);
+  if (!isPausedNow(situation.world)) yield* idleNodes(situation);
+}
+
+function fits(spec: TaskSpec, instanceType: string, { setup }: World): boolean {
+  const { cpus, memoryMiB, devices } = capacityOf(instanceType, setup);
+  const request = taskGpuRequest(spec);
+  const hasGpus = !needsGpu(request) || (devices.length > 0 && assignDevices(request, devices) !== null);
+  const canSuspend = spec.suspend !== true || setup.criu === 'works';
+  return (spec.cpus ?? 0) <= cpus && spec.memoryMiB <= memoryMiB && hasGpus && canSuspend;
+}
+
+/** True if the task could start while the nodes in `busy` keep their tasks. */
+function hasRoom(spec: TaskSpec, busy: readonly Node[], { world, pools }: Situation): boolean {
+  const { scaling } = world.spec;
+  const isPaused = isPausedNow(world);
+  const isTaking = (node: Node): boolean =>
+    node.machine?.isWorking === true && node.isStaying && world.slots.has(node.slot) && !busy.includes(node);
+  const isOpen = ({ machine }: Node): boolean => machine !== null && !isCordoned(machine.controller);
+  if (world.live.some((node) => isTaking(node) && isOpen(node) && fits(spec, node.record.instanceType, world)))
+    return true;
+  if (world.setup.scale !== 'tasks' || scaling === undefined) return false;
+  const { min, max } = slotRange(scaling, world.context().wallMs);
+  // A paused cluster gives up no node and no slot.
+  const kept = isPaused ? world.live : busy;
+  const keptSlots = isPaused ? Math.max(world.slots.size, kept.length) : kept.length;
+  const sizes = world.sizes.at(-1)?.sizes ?? {};
+  const emptySlots = isPaused ? [...world.slots].filter((slot) => !kept.some((node) => node.slot === slot)) : [];
+  const keptVCpus =
+    emptySlots.reduce((sum, slot) => sum + (sizes[slot]?.vCpus ?? leastVCpus(world)), vCpusOf(kept)) +
+    leastVCpus(world) * Math.max(0, min - keptSlots - 1);
+  // The nodes of the minimum hold their share of the quota until a successor runs.
+  const inQuota = min > 0 ? world.live : kept;
+  return pools.some(
+    (pool) =>
+      keptSlots < max &&
+      keptVCpus + sizeOf(pool.instanceType).vCpus <= (scaling.totalVCpuMax ?? Number.POSITIVE_INFINITY) &&
+      fits(spec, pool.instanceType, world) &&
+      wouldLaunch(world, pool, inQuota),
+  );
+}
+
+function* openTasks(situation: Situation): Iterable<Concern> {
+  const { world, bounds } = situation;
+  const { tasks } = world;
+  /** One waiting task of each array. */
+  const waiting = new Map<string, Task>();
+  const active = new Map<string, number>();
+  for (const task of tasks.open) {
+    const { id, group, lease, spec } = task;
+    const holder = world.nodes.get(lease?.holder ?? '');
+    if (lease !== null) active.set(group, (active.get(group) ?? 0) + 1);
+    if (lease?.state === 'held' && holder !== undefined && isBusy(holder)) {
+      const boundMs = behaviorOf(spec).workMs + bounds.taskEndMs;
+      yield { check: 'Progress', text: `task ${id} does not end on ${holder.name}`, boundMs };
+    } else if (lease !== null || !waiting.has(group)) waiting.set(group, task);
+  }
+  const ready: Task[] = [];
+  for (const [group, task] of waiting) {
+    const predecessors = tasks.predecessorsOf(task).filter(({ doneMs }) => doneMs === null);
+    const hasTurn =
+      task.lease !== null || (active.get(group) ?? 0) < (task.spec.maxRunning ?? Number.POSITIVE_INFINITY);
+    if (predecessors.length === 0 && hasTurn) ready.push(task);
+    if (!predecessors.some(hasEnded)) continue;
+    const text = `task ${group} waits for one that has failed`;
+    yield {
+      check: 'No silence',
+      text,
+      boundMs: bounds.archiveMs,
+      isExplainedBy: ({ kind }) => kind === 'tasks-blocked',
+    };
+  }
+  if (ready.length === 0) return;
+
+  const busy = world.live.filter(isBusy);
+  const rooms = new Map<string, boolean>();
+  const canStart = ({ spec }: Task, beside: readonly Node[]): boolean => {
+    const need = [spec.cpus, spec.memoryMiB, spec.gpuMemoryMiB, spec.work.gpus, spec.suspend, beside.length].join();
+    if (!rooms.has(need)) rooms.set(need, hasRoom(spec, beside, situation));
+    return rooms.get(need) === true;
+  };
+  // Small tasks may be held back, so that a large one gets the room that running tasks leave.
+  if (busy.length > 0 && ready.some((task) => !canStart(task, busy) && canStart(task, []))) return;
+  const lasting = { progress: world.checks.leases.starts, boundMs: bounds.taskStartMs };
+  for (const task of ready) {
+    const text = `task ${task.group} does not start`;
+    if (canStart(task, busy)) yield { check: 'Progress', text, ...lasting };
+    else if (busy.length === 0) yield { check: 'No silence', text, ...lasting, isExplainedBy: explainsWait };
+  }
+}
+
+function* leftovers({ world, bounds }: Situation): Iterable<Concern> {
+  const { s3, tasks, live } = world;
+  // Without a node, the leases stay until the bucket's rules delete them.
+  if (tasks.open.size > 0 || !live.some(({ machine }) => machine?.isWorking)) return;
+  const left = [OPEN, LEASES, BLOCKED].filter((prefix) => s3.under(prefix).length > 0);
+  if (left.length > 0) yield { check: 'No waste', text: `not deleted: ${left.join(', ')}`, boundMs: bounds.archiveMs };
+}
+
+/** Two nodes in one slot count once here, because the bound of a handover applies to them. */
+function* limits({ world, bounds }: Situation): Iterable<Concern> {
+  const { totalVCpuMax = Number.POSITIVE_INFINITY } = world.setup;
+  const staying = [...new Map(world.live.filter((node) => node.isStaying).map((node) => [node.slot, node])).values()];
+  const boundMs = bounds.overLimitMs;
+  if (vCpusOf(staying) > totalVCpuMax)
+    yield { check: 'No waste', text: `the nodes exceed ${totalVCpuMax} vCPUs`, boundMs };
+  const max = world.checks.largestMax;
+  if (staying.length > max) yield { check: 'No waste', text: `the cluster exceeds ${max} nodes`, boundMs };
+}
+
+function* idleNodes({ world, bounds, pools }: Situation): Iterable<Concern> {
+  const { spec, slots, tasks, live, setup } = world;
+  if (spec.scaling === undefined) return;
+  const { min } = slotRange(spec.scaling, world.context().wallMs);
+  const boundMs = bounds.idleMs;
+  const working = live.filter(({ machine }) => machine?.isWorking);
+  const isAboveMinimum = new Set(working.map(({ slot }) => slot)).size > min;
+  // A service may keep a node in place of one that another slot lacks.
+  const excuse = setup.hasWeb && world.servingSlots < slots.size ? { isExplainedBy: namesCause } : {};
+  for (const node of working.filter((one) => !isBusy(one))) {
+    const progress = node.machine?.bridge?.worker.state.counters.claims ?? 0;
+    const lasting = { check: 'No waste', progress, boundMs, ...excuse } as const;
+    if (isAboveMinimum) yield { text: `${node.name} is idle`, ...lasting };
+    else if (node.machine !== null && isCordoned(node.machine.controller)) {
+      yield { text: `${node.name} is idle and cordoned`, ...lasting };
+    }
+  }
+  if (tasks.open.size > 0) return;
+  // A node that cannot boot decides nothing, so the slot may wait for the reconciler to give that node up.
+  if (slots.size > min) yield { check: 'No waste', text: 'slots stay without tasks', boundMs: boundMs + bounds.fillMs };
+  const isFree = pools.length === spec.launch.pools.length && pools.every((pool) => wouldLaunch(world, pool, live));
+  if (isFree && vCpusOf(working) > min * leastVCpus(world) && !isAboveMinimum) {
+    yield { check: 'No waste', text: `the idle minimum keeps the large ${names(working)}`, boundMs };
+  }
+}

@@ -1,0 +1,77 @@
+import { shuffled } from '../../../core/rng.js';
+import type { Rng } from '../../../core/time.js';
+import type { Node } from '../world/node.js';
+import { REGION } from '../world/setup.js';
+import type { World } from '../world/world.js';
+import type { Words } from './words.js';
+
+export interface Call {
+  readonly world: World;
+  readonly words: Words;
+  /** Each line has its own, so that removing a line changes the others as little as possible. */
+  readonly rng: Rng;
+  /** The node of the moment for which the line has waited. */
+  readonly it?: Node | undefined;
+}
+
+export type Commands = Readonly<Record<string, (call: Call) => void>>;
+
+export function zoneIn(words: Words): string | undefined {
+  const letter = words.text('zone');
+  return letter === undefined ? undefined : REGION + letter;
+}
+
+/** Ends a fault after the time in `for=`. Without that, the fault lasts forever. */
+export function endLater({ world, words }: Call, end: () => void): void {
+  const forMs = words.time('for');
+  if (forMs === undefined) return;
+  world.calmFromMs = Math.max(world.calmFromMs, world.queue.nowMs + forMs);
+  world.queue.after(forMs, () => {
+    world.note('(a fault or a pause ends)');
+    end();
+  });
+}
+
+/** Keeps the nodes that match all given words. */
+export function matching(nodes: readonly Node[], words: Words, it?: Node): Node[] {
+  const [slot, zone, type, size] = [words.number('slot'), zoneIn(words), words.text('type'), words.text('size')];
+  const [sinceMs, cause] = [words.time('since'), words.text('cause')];
+  const tests: Readonly<Record<string, (node: Node) => unknown>> = {
+    it: (node) => node === it,
+    spot: ({ record }) => record.lifecycle === 'spot',
+    'on-demand': ({ record }) => record.lifecycle === 'on-demand',
+    serving: ({ machine }) => machine?.isServing,
+    draining: ({ machine }) => machine?.isLeaving,
+    staying: ({ isStaying }) => isStaying,
+    busy: ({ machine }) => machine?.bridge?.worker.state.tasks.size,
+    singleton: ({ machine }) => machine?.services.runs('solo'),
+    defective: ({ machine }) => machine?.workloads.some(({ name }) => machine.defectOf(name) !== undefined),
+    sound: ({ machine }) => machine?.workloads.every(({ name }) => machine.defectOf(name) === undefined),
+  };
+  const wanted = Object.entries(tests).filter(([name]) => words.has(name));
+  return nodes.filter(
+    (node) =>
+      (slot ?? node.slot) === node.slot &&
+      (zone ?? node.record.zone) === node.record.zone &&
+      (type ?? node.record.instanceType) === node.record.instanceType &&
+      (size === undefined || node.record.instanceType.endsWith(`.${size}`)) &&
+      (cause ?? node.cause) === node.cause &&
+      node.launchedMs >= (sinceMs ?? 0) &&
+      wanted.every(([, test]) => test(node)),
+  );
+}
+
+/** One random node of those that match, or `count=` of them, or `all`, or all in the `pool` of one. */
+export function targets({ world, words, rng, it }: Call): Node[] {
+  const running = world.live.filter(({ failedMs, runningMs }) => failedMs === null && runningMs !== null);
+  const found = shuffled(rng, matching(it === undefined ? running : world.live, words, it));
+  const [count, isAll, isPool] = [words.number('count') ?? 1, words.has('all'), words.has('pool')];
+  const poolOf = (node?: Node): string => `${node?.record.instanceType} ${node?.record.zone}`;
+  const chosen = isPool
+    ? found.filter((node) => poolOf(node) === poolOf(found[0]))
+    : isAll
+      ? found
+      : found.slice(0, count);
+  world.note(`(that is ${chosen.map(({ name }) => name).join(' and ') || 'no node'})`);
+  return chosen;
+}

@@ -1,0 +1,38 @@
+import { chance, randomInt, seededRng } from '../../../core/rng.js';
+import type { Rng } from '../../../core/time.js';
+
+/** Joins the words of a line that are switched on. */
+export const words = (...parts: readonly (string | false)[]): string => parts.filter(Boolean).join(' ');
+
+/** The random choices of the generator. */
+export class Dice {
+  readonly seed: number;
+  readonly #rng: Rng;
+
+  constructor(seed: number) {
+    this.seed = seed;
+    this.#rng = seededRng(`story ${seed}`);
+  }
+
+  chance(probability: number): boolean {
+    return chance(this.#rng, probability);
+  }
+
+  pick<const T>(...choices: readonly T[]): T {
+    return choices[randomInt(this.#rng, choices.length)] as T;
+  }
+
+  /** Both ends are included. */
+  integer(least: number, most: number): number {
+    return least + randomInt(this.#rng, most - least + 1);
+  }
+
+  /** Returns milliseconds, in steps of a tenth of a second. */
+  ms(leastSeconds: number, mostSeconds: number): number {
+    return 100 * this.integer(10 * leastSeconds, 10 * mostSeconds);
+  }
+
+  share(most: number): number {
+    return this.integer(1, 100 * most) / 100;
+  }
+}

@@ -1,0 +1,80 @@
+/** What a story can expect. Words after the name select nodes as in command.ts, or tasks with `id=`. */
+import { slotLabel } from '../../../core/slots/slot-generation.js';
+import { readStatus } from '../world/client.js';
+import type { Task } from '../world/tasks.js';
+import type { World } from '../world/world.js';
+import { matching } from './command.js';
+import type { Words } from './words.js';
+
+type Fact = (world: World, words: Words) => number | string | Promise<string>;
+
+const sum = (values: readonly number[]): number => values.reduce((all, value) => all + value, 0);
+const everyNode = (world: World, words: Words) => matching([...world.nodes.values()], words);
+
+function tasksOf({ tasks }: World, words: Words): Task[] {
+  const name = words.text('id');
+  return [...tasks.all.values()].filter(({ id }) => name === undefined || id === name || id.startsWith(`${name}-`));
+}
+
+/** A time in ms. It never comes if no task is selected, or if one of them has not got that far. */
+const latest = (times: readonly (number | null | undefined)[]): number =>
+  times.length === 0 ? Number.POSITIVE_INFINITY : Math.max(...times.map((ms) => ms ?? Number.POSITIVE_INFINITY));
+
+export const FACTS: Readonly<Record<string, Fact>> = {
+  slots: (world) => world.slots.size,
+  /** The slots that have a serving node. */
+  serving: (world) => world.servingSlots,
+  /** The time in which a slot did not serve, since all of them first did. */
+  outage: (world) => 1_000 * (world.outageSeconds ?? 0),
+  /** `proven`, `pending`, or `failed`. */
+  version: (world) => world.verdict,
+  /** The instances that are pending or running. */
+  nodes: (world, words) => matching(world.live, words).length,
+  vcpus: (world, words) => sum(matching(world.live, words).map(({ vCpus }) => vCpus)),
+  /** All instances so far, including those of the deployment. `since=` leaves out the earlier ones. */
+  launches: (world, words) => everyNode(world, words).length,
+  /** The launches beyond the first of each generation of a slot. */
+  duplicates: ({ nodes }) => nodes.size - new Set([...nodes.values()].map((node) => slotLabel(node.slotLaunch))).size,
+  /** The launches of a type and zone in which an earlier node was interrupted. */
+  'launches-into-reclaimed-pools': ({ nodes }, words) => {
+    const lost = [...nodes.values()].filter(({ record }) => record.interruption !== null);
+    const pools = lost.map(({ record }) => record.instanceType + record.zone);
+    return matching([...nodes.values()], words).filter(({ record }) =>
+      pools.includes(record.instanceType + record.zone),
+    ).length;
+  },
+  /** The difference between the fullest and the emptiest zone of the spec. */
+  imbalance: ({ spec, live }) => {
+    const counts = spec.launch.pools.map(({ zone }) => live.filter(({ record }) => record.zone === zone).length);
+    return Math.max(...counts) - Math.min(...counts);
+  },
+  /** How often agents have restarted a service. */
+  restarts: (world, words) => sum(everyNode(world, words).map(({ machine }) => machine?.services.restarts ?? 0)),
+  /** When the last instance ended. */
+  'last-node-end': (world, words) => latest(everyNode(world, words).map(({ endedMs }) => endedMs)),
+  /** What the instances have cost, in dollars. */
+  cost: (world, words) => sum(everyNode(world, words).map((node) => node.costUntil(world.queue.nowMs))),
+  /** The keys in `slots/`. */
+  records: ({ s3 }) => s3.under('slots/').join(' '),
+
+  /** The tasks that have started at least once. */
+  started: (world, words) => tasksOf(world, words).filter(({ starts }) => starts.length > 0).length,
+  starts: (world, words) => sum(tasksOf(world, words).map(({ starts }) => starts.length)),
+  /** The types of the nodes on which the tasks have started, in order. */
+  'started-on': (world, words) =>
+    tasksOf(world, words)
+      .flatMap(({ starts }) => starts.map(({ node }) => node.record.instanceType))
+      .join(' '),
+  done: (world, words) => tasksOf(world, words).filter(({ doneMs }) => doneMs !== null).length,
+  failed: (world, words) => tasksOf(world, words).filter(({ lease }) => lease?.state === 'failed').length,
+  /** When the last task first started, and when the last one was done. */
+  'last-start': (world, words) => latest(tasksOf(world, words).map(({ starts }) => starts[0]?.atMs)),
+  'last-end': (world, words) => latest(tasksOf(world, words).map(({ doneMs }) => doneMs)),
+
+  /** The issues of `synkti status`, each as `kind: text`. */
+  status: async (world) => (await readStatus(world)).issues.map(({ kind, text }) => `${kind}: ${text}`).join(' '),
+  /** The IDs of the published events. */
+  events: (world) => world.functions.published.join(' '),
+  /** The last value of the reconciler's metric `name=`, or 0. */
+  metric: (world, words) => world.functions.metrics.get(words.text('name') ?? '') ?? 0,
+};

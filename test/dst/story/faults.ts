@@ -1,0 +1,170 @@
+/** The faults of a story. Those with `for=` end after that time, and last forever without it. */
+import { fail, interrupt, recommendRebalance } from '../../../tools/emulator/ec2/model/life.js';
+import { setCapacity } from '../../../tools/emulator/ec2/model/pools.js';
+import { NEW_ACCOUNT, setQuota } from '../../../tools/emulator/ec2/model/quotas.js';
+import type { Machine } from '../world/machine.js';
+import { CLEAR_WEATHER } from '../world/network.js';
+import type { World } from '../world/world.js';
+import { type Call, type Commands, endLater, targets, zoneIn } from './command.js';
+
+const machinesOf = (call: Call): Machine[] =>
+  targets(call).flatMap(({ machine }) => (machine?.isRunning ? machine : []));
+
+function lastsFor({ world, words }: Call): number {
+  const forMs = words.time('for');
+  if (forMs === undefined) throw new Error('This fault needs a time, such as for=30s.');
+  world.calmFromMs = Math.max(world.calmFromMs, world.queue.nowMs + forMs);
+  return forMs;
+}
+
+/** Shortages can overlap, so the end of one applies the others again. */
+const shortages = new WeakMap<World, Set<() => void>>();
+
+/** Faults that only lose nodes, messages, and calls. */
+export const LOSSES: Commands = {
+  interrupt(call) {
+    const { world, words } = call;
+    const noticeMs = words.time('notice') ?? 120_000;
+    const how = { action: 'terminate', noticeMs, announce: words.has('silent') ? 'none' : 'both' } as const;
+    world.calmFromMs = Math.max(world.calmFromMs, world.queue.nowMs + noticeMs);
+    for (const { id, record } of targets(call)) {
+      const isAlive = record.state === 'running' || record.state === 'pending';
+      if (record.lifecycle === 'spot' && isAlive) world.changeEc2((ec2, ctx) => interrupt(ec2, id, how, ctx));
+    }
+  },
+  /** With `hangs`, EC2 never ends the instance. */
+  crash(call) {
+    const [seenAfterMs, hangs] = [call.words.time('seen') ?? 5_000, call.words.has('hangs')];
+    for (const { id } of targets(call))
+      call.world.changeEc2((ec2, ctx) => fail(ec2, id, hangs ? null : seenAfterMs, ctx));
+  },
+  /** Suspends the agent. */
+  freeze(call) {
+    const forMs = lastsFor(call);
+    for (const machine of machinesOf(call)) machine.freeze(forMs);
+  },
+  restart(call) {
+    for (const machine of machinesOf(call)) machine.restart();
+  },
+  /** A rebalance recommendation. */
+  warn(call) {
+    for (const { id } of targets(call)) call.world.changeEc2((ec2, ctx) => recommendRebalance(ec2, id, ctx));
+  },
+  /** The node asks for on-demand capacity, as it does for a task that would miss its deadline. */
+  press(call) {
+    const forMs = lastsFor(call);
+    const report = { freeMemoryMiB: 1_024, freeGpuMemoryMiB: 0, cachedData: [], work: 0 };
+    for (const machine of machinesOf(call)) {
+      machine.deliver({ type: 'publish', ...report, onDemandRequested: true });
+      machine.after(forMs, () => machine.deliver({ type: 'publish', ...report, onDemandRequested: false }));
+    }
+  },
+  /** The chosen nodes reach only each other. */
+  partition(call) {
+    const { network } = call.world;
+    network.partition(new Map(machinesOf(call).map(({ host }) => [host, 1])));
+    endLater(call, () => network.partition(null));
+  },
+  /** See `CLEAR_WEATHER`. `lost-calls=0.1` sets `lostCalls`, and `slowest=40s` sets `slowMs`. */
+  weather(call) {
+    const { world, words } = call;
+    for (const name of Object.keys(CLEAR_WEATHER) as (keyof typeof CLEAR_WEATHER)[]) {
+      const word = name.replace(/[A-Z]/, (letter) => `-${letter.toLowerCase()}`);
+      world.weather[name] = (name === 'slowMs' ? words.time('slowest') : words.number(word)) ?? 0;
+    }
+    world.queue.after(lastsFor(call), () => Object.assign(world.weather, CLEAR_WEATHER));
+  },
+};
+
+export const DEFECTS: Commands = {
+  /** EC2 has no capacity in the pools that match, or only none for `spot`. */
+  shortage(call) {
+    const { world, words } = call;
+    const [zone, size, instanceType, code] = [
+      zoneIn(words),
+      words.text('size'),
+      words.text('type'),
+      words.text('code'),
+    ];
+    const where = { ...(zone && { zone }), ...(size && { size }), ...(instanceType && { instanceType }) };
+    const filter = words.has('spot') ? { ...where, capacityType: 'spot' as const } : where;
+    const apply = (): void => void setCapacity(world.cloud.ec2, filter, 0, code);
+    const active = shortages.get(world) ?? new Set();
+    shortages.set(world, active.add(apply));
+    apply();
+    endLater(call, () => {
+      active.delete(apply);
+      setCapacity(world.cloud.ec2, {}, null);
+      for (const other of active) other();
+    });
+  },
+  /** In vCPUs. */
+  quota(call) {
+    const { ec2 } = call.world.cloud;
+    const none = { standard: null, other: null };
+    if (call.words.has('new-account')) Object.assign(ec2.quotas, NEW_ACCOUNT);
+    for (const kind of ['spot', 'on-demand'] as const) {
+      const vCpus = call.words.number(kind);
+      if (vCpus !== undefined) setQuota(ec2, kind, vCpus);
+    }
+    endLater(call, () => Object.assign(ec2.quotas, { spot: none, 'on-demand': none }));
+  },
+  /** New nodes in a zone, or of a type, get a defect. */
+  break(call) {
+    const { world, words } = call;
+    const defect = words.choice('how', 'exits', 'stalls', 'boot');
+    const breakage = { zone: zoneIn(words), instanceType: words.text('type'), defect };
+    world.breakages.add(breakage);
+    endLater(call, () => world.breakages.delete(breakage));
+  },
+  /** The service fails its checks on the chosen nodes. A restart cures it only if it is `hung`. */
+  sicken(call) {
+    const illness = call.words.has('hung') ? 'hung' : 'lasting';
+    const machines = machinesOf(call);
+    for (const machine of machines) machine.illness = illness;
+    endLater(call, () => {
+      for (const machine of machines) machine.illness = null;
+    });
+  },
+  'database-down'(call) {
+    call.world.isDatabaseDown = true;
+    endLater(call, () => {
+      call.world.isDatabaseDown = false;
+    });
+  },
+  outage(call) {
+    const { outages } = call.world.cloud;
+    const service = call.words.choice('of', 's3', 'ssm', 'ec2', 'elb');
+    outages.add(service);
+    call.world.queue.after(lastsFor(call), () => outages.delete(service));
+  },
+  /** The task workers of the chosen nodes cannot reach S3. */
+  'cut-off'(call) {
+    const { cutOff, queue } = call.world;
+    const forMs = lastsFor(call);
+    for (const { id } of targets(call)) {
+      cutOff.add(id);
+      queue.after(forMs, () => cutOff.delete(id));
+    }
+  },
+  /** Sets the clock of the chosen nodes ahead. */
+  skew(call) {
+    const [machines, byMs] = [machinesOf(call), call.words.time('by') ?? 0];
+    for (const machine of machines) machine.skewMs = byMs;
+    endLater(call, () => {
+      for (const machine of machines) machine.skewMs = 0;
+    });
+  },
+  /** Deletes the records in `slots/`. */
+  'delete-records'({ world }) {
+    world.checks.hasKeptRecords = false;
+    for (const key of world.s3.under('slots/')) world.s3.remove('someone', key);
+  },
+  /** The parameter is restored with its old text, and SSM counts its versions from 1 again. */
+  'delete-spec'(call) {
+    const { world } = call;
+    const forMs = lastsFor(call);
+    world.cloud.parameter = null;
+    world.queue.after(forMs, () => world.publish({}));
+  },
+};

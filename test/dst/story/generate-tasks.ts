@@ -1,0 +1,52 @@
+/** Writes the submissions of a seed. Like the faults, the options of its tasks are a random subset of all. */
+import { type Dice, words } from './dice.js';
+import type { Shape } from './generate.js';
+
+export function taskLines(dice: Dice, { types, hasCriu, stormMs }: Shape): [atMs: number, line: string][] {
+  const on = (probability: number): ((share: number) => boolean) => {
+    const isOn = dice.chance(probability);
+    return (share) => isOn && dice.chance(share);
+  };
+  const [large, long, arrays, gates, checkpoints] = [on(0.8), on(0.2), on(0.4), on(0.35), on(0.6)];
+  const [failures, reactions, priorities] = [on(0.3), on(0.3), on(0.3)];
+  const lines: [number, string][] = [];
+  const earlier: string[] = [];
+  let atMs = 1_000;
+  for (let i = 0, total = dice.integer(1, 7); i < total; i++) {
+    if (i > 0 && dice.chance(0.6)) atMs += dice.ms(0, (2 * stormMs) / 1_000 / total);
+    const isLong = long(0.4);
+    const count = !isLong && arrays(0.5) ? dice.pick(2, 3, 5, 8, 20) : null;
+    const isLarge = types === 'mixed' && large(0.5) && (count ?? 0) < 8;
+    const isSuspended = hasCriu && dice.chance(0.5);
+    const saves = !isSuspended && checkpoints(0.6);
+    const after = earlier.filter(() => gates(0.4));
+    const line = words(
+      `submit id=t${i}`,
+      count !== null && words(`count=${count}`, gates(0.6) && `max-running=${dice.integer(1, 3)}`),
+      `work=${isLong ? dice.pick('20m', '90m') : (count ?? 0) > 5 ? dice.pick('100ms', '10s', '30s') : dice.pick('100ms', '10s', '1m', '4m')}`,
+      isLarge ? `cpus=${dice.pick(2, 4, 8, 15, 32, 32)}` : dice.chance(0.8) && 'cpus=1',
+      isLarge && dice.chance(0.4) ? `memory=${dice.pick(4, 16, 100)}GiB` : dice.chance(0.5) && 'memory=1GiB',
+      types === 'gpus' && dice.pick('', 'gpus=1', 'gpus=1', 'gpus=2', 'gpu-memory=4GiB', 'gpu-memory=16GiB'),
+      isSuspended && 'suspend',
+      saves && `checkpoint=${isLong ? '10m' : dice.pick('20s', '1m', '10m', 'none')}`,
+      saves && dice.chance(0.3) && 'notify=none',
+      saves && dice.chance(0.4) && `marker=${isLong ? '5m' : dice.pick('6s', '40s')}`,
+      saves && reactions(0.7)
+        ? words(
+            `saves-on=${dice.pick('notification', 'termination', 'nothing')}`,
+            dice.chance(0.4) && 'ignores',
+            `save=${dice.pick('100ms', '20s', '40s', '200s')} then=${dice.pick('continues', 'exits', 'fails', 'dies')}`,
+            `stop-timeout=${dice.pick('5s', '30s', '10m')}`,
+          )
+        : !isSuspended && dice.chance(0.4) && 'abrupt',
+      dice.chance(0.2) && 'output',
+      failures(0.4) && `fails=${dice.integer(1, 2)} retries=${dice.integer(0, 2)}`,
+      priorities(0.7) && `priority=${dice.integer(0, 9)}`,
+      after.length > 0 && `after=${after}`,
+      gates(0.2) && 'dies',
+    );
+    lines.push([atMs, line]);
+    earlier.push(count !== null && dice.chance(0.3) ? `t${i}-${dice.integer(0, count - 1)}` : `t${i}`);
+  }
+  return lines;
+}

@@ -1,0 +1,203 @@
+/**
+ * Writes the story of a seed. Each seed switches on a random subset of all features and faults, and uses only those.
+ * With everything on at once, faults would hide each other: see Groce et al., "Swarm Testing" (ISSTA 2012).
+ */
+import { UNVERIFIED_BEHAVIOR } from '../../../aws/behavior.js';
+import { MINUTE_MS } from '../../../core/units.js';
+import { Dice, words } from './dice.js';
+import { taskLines } from './generate-tasks.js';
+import type { Story } from './play.js';
+import { timeText } from './words.js';
+
+/** What the first lines have decided. */
+export interface Shape {
+  readonly scale: 'never' | 'load' | 'tasks';
+  readonly hasWeb: boolean;
+  readonly hasTasks: boolean;
+  readonly types: 'two' | 'mixed' | 'gpus';
+  readonly hasSingleton: boolean;
+  readonly hasReplicas: boolean;
+  readonly hasCriu: boolean;
+  /** Commands come until this time. */
+  readonly stormMs: number;
+}
+
+export function generate(seed: number): Story {
+  const dice = new Dice(seed);
+  const hasTasks = dice.chance(0.5);
+  const scale = hasTasks ? dice.pick('tasks', 'tasks', 'tasks', 'never') : dice.pick('never', 'never', 'load');
+  const hasSchedule = scale !== 'never' && dice.chance(scale === 'load' ? 0.5 : 0.1);
+  const shape: Shape = {
+    scale,
+    hasTasks,
+    hasWeb: !hasTasks || dice.chance(scale === 'never' ? 0.4 : 0.1),
+    types: !hasTasks
+      ? 'two'
+      : scale === 'never'
+        ? dice.pick('two', 'two', 'gpus')
+        : dice.pick('mixed', 'mixed', 'mixed', 'mixed', 'two', 'gpus'),
+    hasSingleton: !hasTasks && dice.chance(0.25),
+    hasReplicas: !hasTasks && dice.chance(0.2),
+    hasCriu: hasTasks && dice.chance(0.2),
+    stormMs: (hasSchedule ? 25 : dice.pick(3, 5, 8, 8, 15)) * MINUTE_MS,
+  };
+  const setup = [clusterLine(dice, shape, hasSchedule), awsLine(dice, shape)];
+  const kinds = Object.values(eventsOf(dice, shape)).filter((event) => event !== false);
+  const share = dice.pick(0.1, 0.2, 0.4);
+  const enabled = kinds.filter(() => dice.chance(share));
+  const timed: [number, string][] = hasTasks ? taskLines(dice, shape) : [];
+  for (
+    let left = enabled.length === 0 ? 0 : dice.integer(1, 2 + 2 * enabled.length);
+    left > 0 && timed.length < 30;
+    left--
+  ) {
+    // Faults that are there from the start, and faults that come close together, are the most telling ones.
+    const nearMs = timed.length > 0 && dice.chance(0.4) ? dice.pick(...timed)[0] + dice.ms(0, 90) : null;
+    const atMs = nearMs ?? (dice.chance(0.1) ? 0 : dice.ms(20, shape.stormMs / 1_000));
+    timed.push([atMs, dice.pick(...enabled)()]);
+  }
+  if (scale === 'load' && (!hasSchedule || dice.chance(0.3))) timed.push([0, `load requests=${dice.integer(5, 40)}`]);
+  // Some mistakes show only after a long time, for example in the reconciler.
+  timed.push([shape.stormMs + (dice.chance(0.1) ? dice.ms(600, 2_700) : 0), 'wait']);
+  const lines = timed.sort(([a], [b]) => a - b).map(([atMs, line]) => `${timeText(atMs)} ${line}`);
+  return { title: `seed ${seed}`, lines: [...setup, ...lines] };
+}
+
+function clusterLine(dice: Dice, shape: Shape, hasSchedule: boolean): string {
+  const { scale, hasTasks, hasWeb, types } = shape;
+  const min = hasSchedule ? 0 : scale === 'load' || hasWeb ? 1 : dice.pick(0, 0, 0, 1);
+  const nodes = dice.pick(1, 1, 2, 2, 3, 3, 4, 6);
+  const scheduled = dice.integer(1, 2);
+  return words(
+    'cluster',
+    scale === 'never' ? `nodes=${nodes}` : `scale=${scale} min=${min} max=${dice.pick(2, 3, 5, 10)}`,
+    scale === 'load' && `nodes=${dice.integer(1, 2)}`,
+    scale !== 'never' && `idle=${dice.pick('20s', '1m', '1m', '5m')}`,
+    hasSchedule && `schedule=0m-${dice.integer(4, 8)}m:${scheduled},${dice.integer(16, 24)}m-23h:${scheduled}`,
+    types !== 'two' && `types=${types}`,
+    types === 'mixed' && dice.chance(0.6) && `vcpus=${dice.pick(32, 32, 34, 48, 96)}`,
+    hasTasks && `tasks=${dice.pick(1, 4, 32, 32)}`,
+    hasTasks && hasWeb && 'web',
+    shape.hasCriu && `criu=${dice.pick('works', 'works', 'fails')}`,
+    shape.hasSingleton && `singleton=${dice.pick('plain', 'served')}`,
+    !hasTasks && dice.chance(0.2) && 'worker',
+    shape.hasReplicas &&
+      `replicas=${dice.integer(1, 4)},${dice.integer(1, 4)} replica-memory=${dice.pick(300, 300, 600)}`,
+    dice.chance(0.2) && `zones=${dice.pick('a', 'a,b', 'a,b')}`,
+    dice.chance(0.15) && `age=${dice.integer(8, 30)}m`,
+    dice.chance(0.5) && dice.pick('spot-only', 'on-demand-after=1', 'on-demand-after=2'),
+    dice.chance(0.5) && `rebalance=${dice.pick('ignore', 'replace')}`,
+    !hasTasks && dice.chance(0.25) && 'timeouts=short',
+  );
+}
+
+function awsLine(dice: Dice, { types, stormMs, hasTasks }: Shape): string {
+  const checksPermissions = types === 'two' && dice.chance(0.3);
+  const behavior = Object.entries(UNVERIFIED_BEHAVIOR)
+    .filter(([name]) => checksPermissions || /^fleet(Token|Pool)/.test(name))
+    .flatMap(([name, values]) => (dice.chance(0.3) ? `${name}=${dice.pick<string>(...values)}` : []));
+  return words(
+    `aws seed=${dice.seed}`,
+    `boot=${dice.integer(1, hasTasks ? 90 : 16)}s`,
+    // Some of AWS's own tests wait longer than a minute until a new instance is visible.
+    dice.chance(0.4) && `lag=${dice.integer(0, 60)}s`,
+    dice.chance(0.4) && 'event-delay=20s lost-events=0.1 doubled-events=0.2',
+    types === 'mixed' && dice.chance(0.3) && 'prices=by-name',
+    hasTasks && dice.chance(0.5) && `s3-skew=7.3s upload=${dice.pick('50ms', '3s')}`,
+    stormMs <= 3 * MINUTE_MS && !hasTasks && dice.chance(0.3) && 'timers=exact',
+    checksPermissions && 'iam',
+    ...behavior,
+  );
+}
+
+/** Each kind of event that suits the cluster, as a function that writes one line. */
+function eventsOf(dice: Dice, shape: Shape): Record<string, false | (() => string)> {
+  const { scale, hasWeb, hasTasks, types } = shape;
+  const zone = (): string => `zone=${dice.pick('a', 'a', 'b', 'c')}`;
+  const briefly = (seconds: number): string => `for=${timeText(dice.ms(1, seconds))}`;
+  /** Half of the seeds have faults that last forever. */
+  const hasLastingFaults = dice.chance(0.5);
+  const lasting = (): string => (hasLastingFaults && dice.chance(0.7) ? '' : briefly(dice.pick(60, 300, 600)));
+  /** A fault hits any node, or the one that has just changed. */
+  const aimed = (command: string, ...rest: (string | false)[]): string => {
+    if (dice.chance(0.35)) {
+      const moment = dice.pick('launch', 'serving', 'serving', 'draining', hasTasks ? 'task-start' : 'serving');
+      return words(`when ${moment} +${timeText(dice.ms(0, dice.pick(5, 30, 90)))}`, command, 'it', ...rest);
+    }
+    return words(command, dice.pick('', '', '', '', 'count=2', 'all', 'pool', hasTasks ? 'busy' : ''), ...rest);
+  };
+  const rate = (name: string, most: number): string | false => dice.chance(0.5) && `${name}=${dice.share(most)}`;
+  const first = hasWeb ? 'web' : 'tasks';
+  const defect = (): string => dice.pick('exits', 'exits', 'stalls', hasWeb ? 'pages' : 'stalls');
+  const otherTypes = {
+    two: ['m7g.large', 'c7g.large', 'm7g.large,c7g.large'],
+    mixed: ['c7g.large,m7g.xlarge', 'mixed'],
+    gpus: ['gpus'],
+  };
+  return {
+    interrupt: () =>
+      aimed('interrupt', dice.chance(0.5) && `notice=${dice.pick(60, 20, 5, 0)}s`, dice.chance(0.1) && 'silent'),
+    crash: () => aimed('crash', dice.chance(0.2) ? 'hangs' : `seen=${dice.integer(0, 60)}s`),
+    freeze: () => aimed('freeze', briefly(hasTasks ? 120 : 20)),
+    restart: () => aimed('restart'),
+    warn: () => aimed('warn'),
+    press: !hasTasks && (() => aimed('press', briefly(60))),
+    partition: () => words('partition', `count=${dice.integer(1, 3)}`, briefly(dice.pick(40, 40, 240))),
+    weather: () =>
+      words(
+        'weather',
+        ...[rate('loss', 0.2), rate('duplicate', 0.1), rate('slow', 0.1), rate('throttle', 0.5)],
+        ...[rate('lost-replies', 0.3), rate('lost-calls', 0.2)],
+        ...(hasTasks ? [rate('lost-notes', 0.4), rate('lost-uploads', 0.3), `slowest=${dice.pick(3, 15, 40)}s`] : []),
+        briefly(150),
+      ),
+    'no spot': () => words('shortage spot', dice.chance(0.2) && 'code=MaxSpotInstanceCountExceeded', lasting()),
+    'empty zone': () => words('shortage', dice.chance(0.8) && zone(), dice.chance(0.4) && 'spot', lasting()),
+    'empty size':
+      types === 'mixed' &&
+      (() =>
+        words(
+          `shortage size=${dice.pick('8xlarge', '8xlarge', '4xlarge', 'large')}`,
+          dice.chance(0.2) && 'spot',
+          lasting(),
+        )),
+    quota: () =>
+      words(
+        'quota',
+        dice.pick('new-account', `spot=${dice.pick(0, 4, 8, 32)} on-demand=${dice.pick(0, 8, 32)}`),
+        lasting(),
+      ),
+    'broken subnet': () => words('break', zone(), `how=${dice.pick('exits', 'stalls', 'boot')}`, lasting()),
+    sicken: hasWeb && (() => aimed('sicken', dice.chance(0.3) && 'hung', dice.chance(0.2) && briefly(300))),
+    database: hasWeb && (() => words('database-down', lasting())),
+    outage: () => `outage of=${dice.pick('s3', 'ssm', 'ec2', 'elb')} ${briefly(dice.pick(60, 400))}`,
+    'cut-off': hasTasks && (() => aimed('cut-off', briefly(180))),
+
+    'good release': () =>
+      `deploy ${dice.pick(first, first, 'template', 'image', shape.hasSingleton ? 'solo' : first)}=good`,
+    'bad release': () =>
+      `deploy ${dice.pick(`${first}=${defect()}`, `${first}=${defect()}`, `${dice.pick('template', 'image')}=${dice.pick('exits', 'boot')}`, shape.hasSingleton ? 'solo=stalls' : `${first}=exits`)}`,
+    rollback: () => dice.pick('rollback', `when version-failed +${timeText(dice.ms(10, 120))} rollback`),
+    pools: () =>
+      words(
+        'deploy',
+        dice.pick(`types=${dice.pick(...otherTypes[types])}`, `zones=${dice.pick('a,b', 'b,c', 'c', 'a,b,c')}`),
+      ),
+    replicas: shape.hasReplicas && (() => `deploy replicas=${dice.integer(1, 4)},${dice.integer(1, 4)}`),
+    scale: () =>
+      scale === 'never'
+        ? `scale nodes=${dice.integer(1, 5)}`
+        : dice.pick(
+            `scale nodes=${dice.integer(0, 3)} ${briefly(400)}`,
+            `scale max=${dice.integer(2, 6)}`,
+            `scale min=${dice.integer(1, 2)}`,
+          ),
+    load: scale === 'load' && (() => `load requests=${dice.integer(5, 60)}`),
+    pause: () => words('pause', lasting()),
+    'avoid-zone': () => words('avoid-zone', zone(), dice.chance(0.3) && briefly(600)),
+    drain: () => aimed('drain'),
+    replace: () => 'replace',
+    cancel: hasTasks && (() => words('cancel', dice.chance(0.2) && 'dies')),
+    retry: hasTasks && (() => 'retry'),
+  };
+}

@@ -1,0 +1,187 @@
+/** What the users of a cluster do in a story: deployments, the commands of `synkti`, requests, and tasks. */
+import { runScript } from '../../../aws/fallback/run.js';
+import { readCluster } from '../../../core/fallback/cluster-snapshot.js';
+import { fillSlots } from '../../../core/fallback/fill.js';
+import { EMPTY_RECORD, RELEASE_KEY, releaseText } from '../../../core/release/record.js';
+import { pick } from '../../../core/rng.js';
+import { nextSlotLaunch } from '../../../core/slots/nodes.js';
+import { type Spec, specParameterName } from '../../../core/spec/spec.js';
+import { after } from '../../../core/time.js';
+import { MINUTE_MS } from '../../../core/units.js';
+import { type Behavior, commandOf } from '../world/program.js';
+import { CLUSTER, poolsOf, typesIn, zonesIn } from '../world/setup.js';
+import type { World } from '../world/world.js';
+import { type Commands, endLater, targets, zoneIn } from './command.js';
+import type { Words } from './words.js';
+
+const distinct = <T>(values: readonly T[]): T[] => [...new Set(values)];
+
+/** CloudFormation creates a version of the launch template for each change, also in a rollback. */
+function deploy(
+  world: World,
+  { workloads, launch }: Pick<Spec, 'workloads' | 'launch'>,
+  hasNewTemplate: boolean,
+): void {
+  const templateVersion = hasNewTemplate ? world.cloud.newTemplateVersion() : world.spec.launch.templateVersion;
+  world.publish({ workloads, launch: { ...launch, templateVersion } });
+  world.deployments.push(world.spec);
+  if (!world.isSound(world.spec)) world.checks.hasOnlyLosses = false;
+}
+
+function setPause(world: World, paused: boolean): void {
+  world.publish({ policy: { ...world.spec.policy, paused } });
+}
+
+export const OPERATOR: Commands = {
+  /**
+   * `web=good`, or a defect of services.ts, gives a workload a new version. `template=` and `image=` change the launch
+   * template or only its machine image, with a defect that can also be `boot`. `types=`, `zones=`, and `replicas=` change those.
+   */
+  deploy({ world, words }) {
+    const { spec } = world;
+    const version = String(world.deployments.length + 1);
+    const replicas = words.list('replicas')?.map(Number);
+    const workloads = spec.workloads.map((workload) => {
+      const count = replicas?.[['alpha', 'beta'].indexOf(workload.name)];
+      if (count !== undefined) return { ...workload, replicas: count };
+      if (!words.has(workload.name)) return workload;
+      const DEFECT = words.choice(workload.name, 'good', 'exits', 'stalls', 'pages');
+      return { ...workload, environment: { VERSION: version, ...(DEFECT !== 'good' && { DEFECT }) } };
+    });
+    const { pools, templateDigest: before = 't1-ami-1' } = spec.launch;
+    const types = typesIn(words) ?? distinct(pools.map(({ instanceType }) => instanceType));
+    const zones = zonesIn(words) ?? distinct(pools.map(({ zone }) => zone));
+    const part = ['template', 'image'].find((name) => words.has(name));
+    const templateDigest = part === undefined ? before : before.replace(part === 'image' ? /\d+$/ : /\d+/, version);
+    const defect = part === undefined ? 'good' : words.choice(part, 'good', 'exits', 'stalls', 'boot');
+    if (defect !== 'good') world.breakages.add({ templateDigest, defect });
+    deploy(
+      world,
+      { workloads, launch: { ...spec.launch, templateDigest, pools: poolsOf(types, zones) } },
+      part !== undefined,
+    );
+  },
+  /** Returns to the last earlier deployment without a defect. */
+  rollback({ world }) {
+    const former = world.deployments.slice(0, -1).findLast((spec) => world.isSound(spec));
+    if (former !== undefined) deploy(world, former, former.launch.templateDigest !== world.spec.launch.templateDigest);
+  },
+  /** `nodes=` sets the size, for a cluster that scales only with `for=`. `min=` and `max=` set its limits. */
+  scale(call) {
+    const { world, words } = call;
+    const { scaling } = world.spec;
+    const desired = words.number('nodes');
+    if (scaling === undefined) {
+      world.publish({ desired: desired ?? world.spec.desired });
+      return;
+    }
+    const max = words.number('max') ?? scaling.max;
+    const min = Math.min(max, words.number('min') ?? scaling.min);
+    const untilMs = after(world.context().wallMs, words.time('for') ?? 0);
+    const pin = desired === undefined ? {} : { pin: { desired: Math.max(min, Math.min(max, desired)), untilMs } };
+    world.publish({ scaling: { ...scaling, min, max, ...pin } });
+    endLater(call, () => {});
+  },
+  pause(call) {
+    setPause(call.world, true);
+    endLater(call, () => setPause(call.world, false));
+  },
+  /** Like the command, it writes the release record and then the same spec, and refuses to avoid the last zone. */
+  'avoid-zone'(call) {
+    const { world } = call;
+    const zone = zoneIn(call.words) ?? '';
+    const write = (isAvoided: boolean): void => {
+      const record = world.releaseRecord ?? EMPTY_RECORD;
+      const avoidedZones = [
+        ...(record.avoidedZones ?? []).filter((other) => other !== zone),
+        ...(isAvoided ? [zone] : []),
+      ];
+      if (isAvoided && world.spec.launch.pools.every((pool) => avoidedZones.includes(pool.zone))) return;
+      world.s3.put('operator', RELEASE_KEY, releaseText({ ...record, avoidedZones }));
+      world.publish({});
+    };
+    write(true);
+    endLater(call, () => write(false));
+  },
+  drain(call) {
+    for (const { machine } of targets(call)) machine?.stop();
+  },
+  /** Launches the next node of `slot=` once, unless the slot already has two. */
+  replace({ world, words, rng }) {
+    const slot = words.number('slot') ?? pick(rng, [...world.slots]);
+    if (slot === undefined || !world.slots.has(slot) || world.live.filter((node) => node.slot === slot).length > 1)
+      return;
+    const parts = world.functions.partsOf('operator');
+    const untilMs = after(world.context().nowMs, MINUTE_MS);
+    const launch = async (): Promise<void> => {
+      const cluster = await runScript(readCluster({ name: CLUSTER, parameter: specParameterName(CLUSTER) }), parts);
+      if (!cluster.ok) return;
+      const { spec, nodes } = cluster.value;
+      const action = { type: 'fill', slotLaunch: nextSlotLaunch(slot, nodes), kind: 'best-effort' } as const;
+      await runScript(fillSlots([action], spec, { untilMs, configRetryMs: 0, launchedBy: 'operator', nodes }), parts);
+    };
+    world.queue.spawn(launch());
+  },
+  /** The requests in flight in the whole cluster. */
+  load({ world, words }) {
+    world.load = words.number('requests') ?? 0;
+  },
+
+  /** `count=` submits an array, or with `singles` as many separate tasks. With `dies`, the client is turned off early. */
+  submit({ world, words }) {
+    const id = words.text('id') ?? `t${world.checks.commands}`;
+    const [count, maxRunning] = [words.number('count'), words.number('max-running')];
+    const line = taskLine(words);
+    const array = count === undefined ? undefined : `0-${count - 1}${maxRunning === undefined ? '' : `%${maxRunning}`}`;
+    const singles = Array.from({ length: words.has('singles') ? (count ?? 1) : 0 }, (_, i) => ({
+      ...line,
+      id: `${id}-${i}`,
+    }));
+    world.tasks.submit(singles.length > 0 ? singles : [{ ...line, id, array }], words.has('dies'));
+  },
+  /** Cancels the task or array `id=`, or a random task. With `dies`, the client is turned off after its first write. */
+  cancel({ world, words, rng }) {
+    const name = words.text('id') ?? pick(rng, [...world.tasks.open])?.id ?? '';
+    const ids = world.tasks.named(name).map(({ id }) => id);
+    world.tasks.cancel(ids, words.has('dies') ? 1 : undefined);
+  },
+  retry({ world }) {
+    world.tasks.retry();
+  },
+};
+
+/** The options of a task, and the behavior of its program: see world/program.ts. */
+function taskLine(words: Words): object {
+  const seconds = (ms: number | undefined): string | undefined => (ms === undefined ? undefined : `${ms / 1_000}s`);
+  const reaction = words.has('saves-on') && {
+    savesOn: words.choice('saves-on', 'notification', 'termination', 'nothing'),
+    ignores: words.has('ignores'),
+    saveMs: words.time('save') ?? 100,
+    afterwards: words.choice('then', 'exits', 'continues', 'fails', 'dies'),
+  };
+  const behavior: Behavior = {
+    workMs: words.time('work') ?? MINUTE_MS,
+    markerMs: words.time('marker') ?? 0,
+    exit: words.number('fails') ?? 0,
+    deadly: words.has('deadly'),
+    graceful: !words.has('abrupt'),
+    ...(reaction && { reaction }),
+  };
+  const interval = words.text('checkpoint');
+  const checkpoint = { folder: 'state', interval: interval || undefined, notify: words.text('notify') };
+  const line = {
+    command: commandOf(behavior),
+    cpus: words.number('cpus'),
+    memory: words.text('memory'),
+    gpus: words.number('gpus'),
+    gpuMemory: words.text('gpu-memory'),
+    checkpoint: interval === undefined ? undefined : checkpoint,
+    suspend: words.has('suspend') || undefined,
+    output: words.has('output') ? 'out' : undefined,
+    after: words.list('after'),
+    priority: words.number('priority'),
+    retries: words.number('retries'),
+    stopTimeout: seconds(words.time('stop-timeout')),
+  };
+  return JSON.parse(JSON.stringify(line));
+}

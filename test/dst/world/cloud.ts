@@ -1,0 +1,286 @@
+/**
+ * AWS in virtual time: the emulator's model of EC2, and a minimal model of the other services. Each call takes effect
+ * when it arrives. Its response may be late or lost.
+ */
+import { kindOfCode } from '../../../aws/errors.js';
+import { type CloudErrorKind, type LaunchRequest, lockKey, type NodeCall } from '../../../core/cloud.js';
+import type { AnyCall, AnyOutcome } from '../../../core/fallback/port.js';
+import { FORMAT } from '../../../core/formats.js';
+import { RELEASE_KEY } from '../../../core/release/record.js';
+import { failure, success } from '../../../core/result.js';
+import { chance, randomBetween } from '../../../core/rng.js';
+import { SIZE_KEY } from '../../../core/scaling/size.js';
+import type { SlotLaunch } from '../../../core/slots/slot-generation.js';
+import { TAG } from '../../../core/slots/tags.js';
+import { countedSpec } from '../../../core/spec/spec.js';
+import { expandOpenKey } from '../../../core/tasks/queue/arrays.js';
+import { OPEN } from '../../../core/tasks/queue/keys.js';
+import { type WallMs, wallMs } from '../../../core/time.js';
+import { describe, describeStatus } from '../../../tools/emulator/ec2/model/describe.js';
+import { createFleet } from '../../../tools/emulator/ec2/model/fleet.js';
+import { terminate } from '../../../tools/emulator/ec2/model/life.js';
+import { createModel, DEFAULT_EC2 } from '../../../tools/emulator/ec2/model/state.js';
+import { createTags } from '../../../tools/emulator/ec2/model/tags.js';
+import { createTemplate, createTemplateVersion } from '../../../tools/emulator/ec2/model/templates.js';
+import type { Ec2Model } from '../../../tools/emulator/ec2/model/types.js';
+import { AwsError } from '../../../tools/emulator/wire/error.js';
+import { fleetRequestOf, launchAnswerOf, nodeViewOf } from '../core-view.js';
+import { findMissingPermission, type NodeRights } from '../permissions.js';
+import { priceOf, REGION, ZONES } from './setup.js';
+import type { World } from './world.js';
+
+type Call = NodeCall | AnyCall;
+export type Service = 's3' | 'ssm' | 'ec2' | 'elb';
+
+const SERVICES: readonly (readonly [Service, RegExp])[] = [
+  ['ssm', /Spec|Drain/],
+  ['elb', /Target/],
+  ['ec2', /^(launch|terminate|findNodes|describeNode|tagNode|findImpaired|findSpotPrices)$|Orphan/],
+  ['s3', /SlotRecord|Release|Lock|Size|Object|Marker|Report|OpenTasks/],
+];
+const TEMPLATE = { description: null, data: { ImageId: 'ami-0123456789abcdef0' } };
+const NO_RESPONSE = failure({ kind: 'unknown', code: 'TimeoutError', message: 'No answer.' } as const);
+
+const refused = (kind: CloudErrorKind, code: string, message = code): AnyOutcome => failure({ kind, code, message });
+const slotKey = (slot: number): string => `slots/${slot}.json`;
+
+export class Cloud {
+  readonly ec2: Ec2Model;
+  readonly templateId: string;
+  readonly calls = new Map<string, number>();
+  /** The services that refuse all calls. */
+  readonly outages = new Set<Service>();
+  /** The SSM parameter with the spec, or null while it is deleted. */
+  parameter: { readonly text: string; readonly version: number; readonly changedMs: WallMs } | null = null;
+  /** The policy with which EC2 authorizes the launches of nodes. While it is null, EC2 allows them all. */
+  rights: NodeRights | null = null;
+  readonly #targets = new Map<string, Set<string>>();
+  readonly #denials = new Map<string, ReturnType<typeof findMissingPermission>>();
+  readonly #world: World;
+  #addresses = 10;
+
+  /** @param types all instance types that EC2 offers */
+  constructor(world: World, types: readonly string[]) {
+    const { behavior, describeLagMs, launchDelayMs, visibleMs, prices } = world.setup;
+    const pools = ZONES.flatMap((zone) =>
+      types.map((instanceType, i) => ({
+        instanceType,
+        zone,
+        spotPrice: prices === 'by-size' ? priceOf(instanceType, 'spot') : 0.03 + i * 0.01,
+        onDemandPrice: prices === 'by-size' ? priceOf(instanceType, 'on-demand') : 0.1,
+        capacity: null,
+      })),
+    );
+    const zones = ZONES.map((name, i) => ({ name, subnetId: `subnet-${i}` }));
+    const nextAddress = (): string => `10.0.${++this.#addresses >> 8}.${this.#addresses & 255}`;
+    const times = { describeLagMs, launchDelayMs, visibleMs, shutdownMs: 3_000 };
+    this.#world = world;
+    const options = { ...DEFAULT_EC2, ...times, behavior, region: REGION, zones, pools, nextAddress };
+    this.ec2 = createModel(options, world.context());
+    this.templateId = createTemplate(this.ec2, { name: 'synkti', tags: {}, ...TEMPLATE }, world.context()).templateId;
+  }
+
+  newTemplateVersion(): number {
+    const template = this.ec2.templates.get(this.templateId);
+    if (template === undefined) throw new Error('The template is gone.');
+    return createTemplateVersion(template, TEMPLATE, this.#world.context()).version;
+  }
+
+  /** The instances that receive requests from a target group. */
+  targetsIn(arn: string): Set<string> {
+    const targets = this.#targets.get(arn) ?? new Set();
+    this.#targets.set(arn, targets);
+    return targets;
+  }
+
+  /** A call in flight takes effect even if its caller has failed since then. */
+  send(call: Call, by: string, timeoutMs: number, respond: (outcome: AnyOutcome) => void): void {
+    const { queue, rng, weather } = this.#world;
+    const arrives = !chance(rng, weather.lostCalls);
+    const isAnswered = arrives && !chance(rng, weather.lostReplies);
+    queue.after(randomBetween(rng, 5, 60), () => {
+      const outcome = arrives ? this.carryOut(call, by) : NO_RESPONSE;
+      const returnMs = call.op === 'launch' ? randomBetween(rng, 500, 2_500) : randomBetween(rng, 5, 100);
+      queue.after(isAnswered ? returnMs : timeoutMs, () => respond(isAnswered ? outcome : NO_RESPONSE));
+    });
+  }
+
+  /** @param by the ID of the calling instance, or the name of another caller */
+  carryOut(call: Call, by: string): AnyOutcome {
+    const world = this.#world;
+    this.calls.set(call.op, (this.calls.get(call.op) ?? 0) + 1);
+    const service = this.outages.size === 0 ? undefined : SERVICES.find(([, ops]) => ops.test(call.op))?.[0];
+    if (service !== undefined && this.outages.has(service)) return refused('throttle', 'ServiceUnavailable');
+    if (chance(world.rng, world.weather.throttle)) return refused('throttle', 'RequestLimitExceeded');
+    try {
+      return this.#execute(call, by);
+    } catch (error) {
+      if (!(error instanceof AwsError)) throw error;
+      return refused(kindOfCode(error.code) ?? 'configuration', error.code, error.message);
+    } finally {
+      if (this.ec2.outbox.length > 0) world.queue.after(0, () => world.advanceEc2());
+    }
+  }
+
+  #execute(call: Call, by: string): AnyOutcome {
+    const world = this.#world;
+    const { ec2, parameter } = this;
+    const ctx = world.context();
+    switch (call.op) {
+      case 'launch': {
+        const launchDenial = by.startsWith('i-') ? this.#launchDenial(call.request) : null;
+        const caller = { role: 'node', session: by, ...(launchDenial && { launchDenial }) };
+        const response = createFleet(ec2, fleetRequestOf(call.request), ctx, caller);
+        return success(launchAnswerOf(call.request, response, (code) => kindOfCode(code) ?? 'configuration'));
+      }
+      case 'findNodes': {
+        const Filters = call.slot === null ? [] : [{ Name: `tag:${TAG.slot}`, Values: [String(call.slot)] }];
+        return success(describe(ec2, { Filters }, ctx).items.map((item) => nodeViewOf(item, ctx.wallMs)));
+      }
+      case 'describeNode': {
+        const [item] = describeStatus(ec2, { InstanceIds: [call.instanceId], IncludeAllInstances: true }, ctx).items;
+        return success(item === undefined ? null : nodeViewOf(item, ctx.wallMs, item.status !== 'impaired'));
+      }
+      case 'findImpaired': {
+        const impaired = describeStatus(ec2, {}, ctx).items.filter(({ status }) => status === 'impaired');
+        const ids = impaired.map(({ instanceId }) => instanceId).filter((id) => call.instanceIds.includes(id));
+        const sinceMs = (id: string): number => world.epochMs + (world.nodes.get(id)?.failedMs ?? 0);
+        return success(ids.map((instanceId) => ({ instanceId, sinceMs: sinceMs(instanceId) })));
+      }
+      case 'terminate':
+        world.checks.nodes.onTermination(call.instanceId, by);
+        terminate(ec2, [call.instanceId], ctx);
+        return success(null);
+      case 'tagNode':
+        createTags(ec2, [call.instanceId], call.tags, ctx);
+        return success(null);
+      case 'registerTarget':
+        this.targetsIn(call.targetGroupArn).add(call.instanceId);
+        return success(null);
+      case 'deregisterTarget':
+        this.targetsIn(call.targetGroupArn).delete(call.instanceId);
+        return success(null);
+      case 'readTargetHealth': {
+        const state = this.passesCheck(call.instanceId) ? 'healthy' : 'unhealthy';
+        return success({ state, reason: null, description: null });
+      }
+      case 'findTargets': {
+        const targets = [...this.targetsIn(call.targetGroupArn)];
+        return success(targets.map((id) => ({ instanceId: id, port: 8080, healthy: this.passesCheck(id) })));
+      }
+      case 'readSpec':
+      case 'readSpecParameter':
+        if (parameter === null) return refused('not-found', 'ParameterNotFound');
+        return success(call.op === 'readSpec' ? countedSpec(parameter.text, parameter.version) : parameter);
+      case 'requestNode':
+        world.functions.requestNode(call.slot);
+        return success(null);
+      case 'sendDrain':
+        world.nodes.get(call.instanceId)?.machine?.stop();
+        return success(call.instanceId);
+      case 'findDrain':
+        return success(world.nodes.get(call.instanceId)?.machine?.isResponsive ? 'done' : 'pending');
+      case 'publish':
+        world.functions.published.push(...call.events.map(({ id }) => id));
+        return success(null);
+      case 'findOrphans':
+      case 'findSpotPrices':
+        return success([]);
+      default:
+        return this.#executeInBucket(call, by);
+    }
+  }
+
+  #executeInBucket(call: Call, by: string): AnyOutcome {
+    const { s3, setup } = this.#world;
+    const read = (key: string): AnyOutcome => {
+      const found = s3.objects.get(key);
+      const awsNowMs = this.#world.context(setup.s3SkewMs).wallMs;
+      return success(
+        found === undefined ? null : { text: found.body, etag: found.etag, changedMs: found.atMs, awsNowMs },
+      );
+    };
+    const write = (key: string, body: string, etag: string | null): AnyOutcome =>
+      (s3.objects.get(key)?.etag ?? null) === etag
+        ? success({ etag: s3.put(by, key, body).etag })
+        : refused('conflict', 'PreconditionFailed');
+    switch (call.op) {
+      case 'readSlotRecord': {
+        const found = s3.objects.get(slotKey(call.slot));
+        if (found === undefined) return success(null);
+        const { format: _, slot, generation, attempt, ...state } = JSON.parse(found.body);
+        const slotLaunch = { slot, generation, attempt };
+        // In 0.1.0, the name of `slotLaunch` was `position`.
+        return success({ slotLaunch, position: slotLaunch, ...(!setup.hidesClaims && state), etag: found.etag });
+      }
+      case 'writeSlotRecord': {
+        const { op: _, bucket: __, etag, position, slotLaunch = position, ...state } = call as SlotWrite;
+        return write(slotKey(call.slot), JSON.stringify({ format: FORMAT.slotRecord, ...slotLaunch, ...state }), etag);
+      }
+      case 'readLock':
+        return read(lockKey(call.workload));
+      case 'writeLock':
+        return write(lockKey(call.workload), call.body, call.etag);
+      case 'readRelease':
+        return read(RELEASE_KEY);
+      case 'writeRelease':
+        return write(RELEASE_KEY, call.body, call.etag);
+      case 'readSize':
+        return read(SIZE_KEY);
+      case 'writeSize':
+        return write(SIZE_KEY, call.body, call.etag);
+      case 'putObject':
+        s3.put(by, call.key, call.body);
+        return success(null);
+      case 'readObject':
+        return success(s3.objects.get(call.key)?.body ?? null);
+      case 'findObjects': {
+        const { entries, more } = s3.list(call.prefix, call.after);
+        const objects = entries.map(({ key, bytes, modifiedMs }) => ({ key, bytes, writtenMs: modifiedMs }));
+        return success({ objects: objects.slice(0, call.limit), more: more || objects.length > call.limit });
+      }
+      case 'countOpenTasks':
+        return success(s3.list(OPEN, null).entries.flatMap(({ key }) => expandOpenKey(key)).length);
+      case 'createMarker':
+        return write(call.key, '', null);
+      case 'readMarker': {
+        const found = s3.objects.get(call.key);
+        return found === undefined ? refused('not-found', 'NotFound') : success(wallMs(found.atMs));
+      }
+      case 'findReport':
+        return success(s3.under(`incidents/${call.instanceId}`).length > 0);
+      case 'readReport':
+        return success(s3.objects.get(s3.under(`incidents/${call.instanceId}`)[0] ?? '')?.body ?? null);
+      default:
+        throw new Error(`The simulation lacks the call ${call.op}. Add it to test/dst/world/cloud.ts.`);
+    }
+  }
+
+  /** The result of the load balancer's check of a registered instance. */
+  passesCheck(instanceId: string): boolean {
+    return this.#world.nodes.get(instanceId)?.machine?.isWorking ?? false;
+  }
+
+  /** @throws AwsError if EC2 would reject the whole call */
+  #launchDenial(request: LaunchRequest): AwsError | null {
+    if (this.rights === null) return null;
+    const { behavior } = this.ec2.options;
+    const { capacityType } = request;
+    if (!this.#denials.has(capacityType)) {
+      this.#denials.set(capacityType, findMissingPermission(request, this.rights, behavior));
+    }
+    const missing = this.#denials.get(capacityType) ?? null;
+    if (missing === null) return null;
+    const denial = new AwsError('UnauthorizedOperation', `Not authorized to perform: ${missing.action}`, 403);
+    if (missing.action === 'ec2:CreateFleet' || behavior.fleetLaunchDenial === 'error') throw denial;
+    return denial;
+  }
+}
+
+interface SlotWrite {
+  readonly op: string;
+  readonly bucket: string;
+  readonly etag: string | null;
+  readonly slotLaunch?: SlotLaunch;
+  readonly position?: SlotLaunch;
+}

@@ -1,0 +1,148 @@
+/**
+ * Runs the fallback functions: the real handler of the reconciler, and the real scripts of the others. Their events come
+ * from the model of EC2, and are delayed, repeated, and lost.
+ */
+import { runScript, type ScriptParts } from '../../../aws/fallback/run.js';
+import type { ClusterSnapshot } from '../../../core/fallback/action.js';
+import type { ActionOptions } from '../../../core/fallback/carry-out.js';
+import { readCluster } from '../../../core/fallback/cluster-snapshot.js';
+import {
+  type FallbackResult,
+  fillRequestedSlot,
+  handleInterruption,
+  handleStart,
+  handleTermination,
+} from '../../../core/fallback/functions.js';
+import { publishEvents } from '../../../core/fallback/publish.js';
+import type { Script } from '../../../core/fallback/script.js';
+import { chance, randomBetween } from '../../../core/rng.js';
+import { specParameterName } from '../../../core/spec/spec.js';
+import { after } from '../../../core/time.js';
+import { MINUTE_MS } from '../../../core/units.js';
+import { createReconcilerHandler } from '../../../lambda/reconciler.js';
+import type { Telemetry } from '../../../lambda/telemetry.js';
+import type { Transition } from '../../../tools/emulator/ec2/model/types.js';
+import { queueStoreOf } from './client.js';
+import { CLUSTER, REGION } from './setup.js';
+import type { World } from './world.js';
+
+const BUDGET_MS = MINUTE_MS;
+const RECONCILER_TIMEOUT_MS = 2 * MINUTE_MS;
+const REDELIVERY_MS = 160_000;
+const LOCATION = { name: CLUSTER, parameter: specParameterName(CLUSTER) };
+
+type Handle = (snapshot: ClusterSnapshot, options: ActionOptions) => Script<FallbackResult>;
+
+export class Functions {
+  /** The IDs of the published events, in order. */
+  readonly published: string[] = [];
+  /** The last value of each metric that the reconciler has written. */
+  readonly metrics = new Map<string, number>();
+  /** How often each decision was made about an event, and each reason for which the reconciler ended a node. */
+  readonly decisions = new Map<string, number>();
+  /** The number of invocations in progress. */
+  running = 0;
+  readonly #world: World;
+
+  constructor(world: World) {
+    this.#world = world;
+    if (world.setup.functions === 'all') world.queue.every(world.setup.reconcileMs, () => this.#reconcile({}));
+  }
+
+  onTransition(transition: Transition): void {
+    const { instanceId: id, wallMs } = transition;
+    if (transition.type === 'interruption-notice' && transition.interruption.announce !== 'none') {
+      this.#emit(() => this.#handle((...args) => handleInterruption('interruption', id, wallMs, ...args)));
+    } else if (transition.type === 'state' && transition.to === 'running') {
+      this.#emit(() => this.#handle((snapshot) => handleStart(id, snapshot)));
+    } else if (transition.type === 'state' && transition.to !== 'pending') {
+      const isOver = transition.to === 'terminated';
+      this.#emit(() => this.#handle((snapshot, options) => handleTermination(id, wallMs, snapshot, options, isOver)));
+    }
+  }
+
+  /** Only a cluster that can start from zero listens to submissions. */
+  onSubmission(): void {
+    if (this.#world.setup.scale === 'tasks') this.#emit(() => this.#reconcile({ source: 'aws.s3' }));
+  }
+
+  requestNode(slot: number): void {
+    const { queue, rng } = this.#world;
+    queue.after(randomBetween(rng, 100, 1_500), () => this.#handle((...args) => fillRequestedSlot(slot, ...args)));
+  }
+
+  /** What a caller needs to run a script. */
+  partsOf(by: string): ScriptParts {
+    const world = this.#world;
+    return {
+      callAws: (call, timeoutMs) => world.queue.promise((resolve) => world.cloud.send(call, by, timeoutMs, resolve)),
+      clock: () => world.context(),
+      pause: (ms) => world.queue.sleep(Math.ceil(ms)),
+    };
+  }
+
+  #emit(invoke: () => void): void {
+    const { queue, rng, setup } = this.#world;
+    if (setup.functions !== 'all' || chance(rng, setup.lostEvents)) return;
+    const copies = chance(rng, setup.doubledEvents) ? 2 : 1;
+    for (let i = 0; i < copies; i++) queue.after(randomBetween(rng, 0, setup.eventDelayMs), invoke);
+  }
+
+  #invoke(run: () => Promise<void>): void {
+    this.running++;
+    this.#world.queue.spawn(run().finally(() => this.running--));
+  }
+
+  #count(decision: string): void {
+    this.decisions.set(decision, (this.decisions.get(decision) ?? 0) + 1);
+  }
+
+  #handle(handle: Handle): void {
+    const parts = this.partsOf('function');
+    const options = { untilMs: after(parts.clock().nowMs, BUDGET_MS), configRetryMs: 0, drainDocument: 'drain' };
+    this.#invoke(async () => {
+      const snapshot = await runScript(readCluster(LOCATION), parts);
+      if (!snapshot.ok) return;
+      const { decision, events = [] } = await runScript(handle(snapshot.value, options), parts);
+      this.#count(decision.reason);
+      if (decision.needed) this.#world.log('function', decision.reason, {});
+      // SQS delivers an event again if its function has failed.
+      while ((await runScript(publishEvents(events, snapshot.value.spec), parts)) !== null) {
+        await parts.pause(REDELIVERY_MS);
+      }
+    });
+  }
+
+  #reconcile(event: object): void {
+    const world = this.#world;
+    const telemetry: Telemetry = {
+      log: (level, code, fields) => {
+        if (level !== 'info' || code === 'resized') world.log('reconciler', code, fields);
+        for (const { why } of (fields.ended ?? []) as { why: string }[]) this.#count(`end-${why}`);
+      },
+      count: (values) => {
+        for (const [name, value] of Object.entries(values)) if (value != null) this.metrics.set(name, value);
+      },
+    };
+    const handler = createReconcilerHandler({
+      ...this.partsOf('reconciler'),
+      telemetry,
+      settings: {
+        cluster: CLUSTER,
+        specParameter: LOCATION.parameter,
+        drainDocument: null,
+        region: REGION,
+        lease: null,
+      },
+      openQueue: () => queueStoreOf(world, 'reconciler', { givesUp: true }),
+    });
+    const endMs = world.queue.nowMs + RECONCILER_TIMEOUT_MS;
+    this.#invoke(() =>
+      handler(event, { getRemainingTimeInMillis: () => endMs - world.queue.nowMs }).catch((error: unknown) => {
+        // The handler reports a refusal of AWS by failing, with the error code in its message.
+        if (!(error instanceof Error && /^(Cannot read the cluster|[A-Z][\w.]+): /.test(error.message))) throw error;
+        world.log('reconciler', 'failed', { error: error.message });
+      }),
+    );
+  }
+}

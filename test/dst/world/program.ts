@@ -1,0 +1,139 @@
+/**
+ * A task's program and its host, in virtual time. The program computes for a given time, keeps a digest, and writes a checkpoint
+ * from time to time. The checkpoint folder holds the state in two files, one file that never changes, and one file whose few
+ * contents repeat. A restore reports an inconsistent checkpoint if the two files do not match.
+ */
+import { hash32 } from '../../../core/rng.js';
+import { manifestKey } from '../../../core/tasks/queue/keys.js';
+import type { Manifest } from '../../../core/tasks/queue/manifest.js';
+import { parseManifest } from '../../../core/tasks/queue/parse.js';
+import type { CheckpointRef, TaskSpec } from '../../../core/tasks/queue/task.js';
+import { taskKey } from '../../../core/tasks/queue/task.js';
+import { type Contents, findUploadedKey, keyForSave } from '../../../core/tasks/worker/running/contents.js';
+import type { ModelS3 } from './s3.js';
+
+/** The behavior of a program, encoded in its command line. */
+export interface Behavior {
+  /** Computing time in ms. */
+  readonly workMs: number;
+  /** Time between two checkpoints; 0: none. */
+  readonly markerMs: number;
+  /** The number of executions that fail at the start. The program counts its attempts. */
+  readonly exit: number;
+  /** The program crashes the agent when it starts. */
+  readonly deadly: boolean;
+  /** If true, the program saves its state and exits with 0 on SIGTERM. Otherwise it is killed. */
+  readonly graceful: boolean;
+  /** How a real program reacts to a drain. It replaces `graceful`. */
+  readonly reaction?: Reaction;
+}
+
+export interface Reaction {
+  /** The signal that starts a save. The other one ends the program, unless the program `ignores` it. */
+  readonly savesOn: 'notification' | 'termination' | 'nothing';
+  readonly ignores: boolean;
+  readonly saveMs: number;
+  /** `dies`: the program crashes halfway through its save. `fails`: it exits with 1 after its marker. */
+  readonly afterwards: 'continues' | 'exits' | 'fails' | 'dies';
+}
+
+export const commandOf = (b: Behavior): readonly string[] => ['model', JSON.stringify(b)];
+
+export function behaviorOf(spec: TaskSpec): Behavior {
+  const { work } = spec;
+  return JSON.parse(work.kind === 'process' ? (work.command[1] ?? '{}') : '{}') as Behavior;
+}
+
+/** What the program has computed after this number of steps. Each step is 100 ms of work. */
+const digestAt = (steps: number): string => hash32(`after ${steps}`).toString(16);
+export const STEP_MS = 100;
+
+/** The files of a state. The second one contains the expected content of the first one. */
+const filesOf = (steps: number): readonly { readonly path: string; readonly body: string }[] => [
+  { path: 'state', body: `${steps}:${digestAt(steps)}` },
+  { path: 'check', body: `of ${steps}:${digestAt(steps)}` },
+  { path: 'phase', body: phaseOf(steps) },
+  { path: 'same', body: 'same' },
+];
+
+const phaseOf = (steps: number): string => `phase ${Math.floor(steps / 10) % 2}`;
+
+/** 64 hexadecimal digits that replace SHA-256 here. */
+const sha = (body: string): string => {
+  const half = (salt: string): string =>
+    hash32(salt + body)
+      .toString(16)
+      .padStart(8, '0');
+  return (half('a') + half('b')).repeat(4);
+};
+
+interface UploadedFile {
+  readonly path: string;
+  readonly body: string;
+  readonly sha256: string;
+  readonly key: string;
+}
+
+export interface Upload {
+  readonly files: readonly UploadedFile[];
+  /** The files that are not in the bucket yet. */
+  readonly fresh: readonly UploadedFile[];
+  readonly manifest: string;
+  readonly ref: CheckpointRef;
+}
+
+/** The objects of save `seq`: the contents, then the manifest. */
+export function uploadOf(spec: TaskSpec, contents: Contents, seq: number, steps: number, workMs: number): Upload {
+  const { fencingToken } = contents;
+  const files = filesOf(steps).map(({ path, body }) => {
+    const sha256 = sha(body);
+    return { path, body, sha256, key: keyForSave(contents, seq, sha256) };
+  });
+  const manifest: Manifest = {
+    format: 1,
+    task: taskKey(spec),
+    fencingToken,
+    seq,
+    files: files.map(({ body, ...file }) => ({ ...file, bytes: body.length, mode: 0o644 })),
+    emptyFolders: [],
+  };
+  return {
+    files,
+    fresh: files.filter(({ sha256 }) => findUploadedKey(contents, sha256) === null),
+    manifest: JSON.stringify(manifest),
+    ref: {
+      fencingToken,
+      seq,
+      manifest: manifestKey(spec, fencingToken, seq),
+      bytes: files.reduce((sum, { body }) => sum + body.length, 0),
+      progress: Math.min(1, (steps * STEP_MS) / workMs),
+      doneMs: 0,
+    },
+  };
+}
+
+/** Returns the number of steps in a checkpoint, or a text with the problem. */
+export function restoredSteps(s3: ModelS3, ref: CheckpointRef): number | string {
+  const object = s3.objects.get(ref.manifest);
+  if (object === undefined) return `its manifest ${ref.manifest} is missing`;
+  const manifest = parseManifest(object.body);
+  if (!manifest.ok) return manifest.error;
+  const bodies = new Map<string, string>();
+  for (const file of manifest.value.files) {
+    const content = s3.objects.get(file.key);
+    if (content === undefined) return `its content ${file.key} is missing`;
+    if (sha(content.body) !== file.sha256) return `its content ${file.key} has another digest`;
+    bodies.set(file.path, content.body);
+  }
+  const state = bodies.get('state') ?? '';
+  if (bodies.get('check') !== `of ${state}`) return 'its files are of two states';
+  const [steps = '', digest] = state.split(':');
+  if (bodies.get('phase') !== phaseOf(Number(steps))) return 'its phase is of another state';
+  return digestAt(Number(steps)) === digest ? Number(steps) : 'its digest is wrong';
+}
+
+/** The contents of a complete checkpoint by digest. Its holder does not need to upload them again. */
+export function inheritedFrom(s3: ModelS3, ref: CheckpointRef | null): Map<string, string> {
+  const parsed = ref === null ? null : parseManifest(s3.objects.get(ref.manifest)?.body ?? '');
+  return new Map(parsed?.ok === true ? parsed.value.files.map(({ sha256, key }) => [sha256, key]) : []);
+}

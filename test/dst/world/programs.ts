@@ -1,0 +1,331 @@
+/** The programs of one machine and the work of their host, in virtual time: starts, checkpoints, uploads, and exits. */
+import { chance, randomInt } from '../../../core/rng.js';
+import { type CheckpointRef, type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
+import type { WorkerEffect, WorkerEvent } from '../../../core/tasks/worker/port.js';
+import {
+  type Contents,
+  newContents,
+  prune,
+  recordDeletions,
+  recordManifestKeys,
+  recordUpload,
+} from '../../../core/tasks/worker/running/contents.js';
+import type { MonoMs } from '../../../core/time.js';
+import {
+  type Behavior,
+  behaviorOf,
+  inheritedFrom,
+  type Reaction,
+  restoredSteps,
+  STEP_MS,
+  uploadOf,
+} from './program.js';
+import type { World } from './world.js';
+
+/** The machine that runs the programs. */
+export interface Below {
+  readonly id: string;
+  readonly world: World;
+  deliver(event: WorkerEvent): void;
+  /** Runs the function, but not during a pause, and never after the agent restarted. */
+  after(delayMs: number, run: () => void): void;
+  nowMs(): number;
+  isDraining(): boolean;
+  /** The program crashes the machine. */
+  deadly(): void;
+}
+
+/** The timeout of a deletion and of an upload. */
+const GIVE_UP_MS = 2_000;
+/** Attempts per save. */
+const MAX_TRIES = 3;
+
+interface Program {
+  readonly spec: TaskSpec;
+  readonly fencingToken: number;
+  contents: Contents;
+  readonly behavior: Behavior;
+  firstStep: number;
+  startedMs: number | null;
+  markedSteps: number | null;
+  endedSteps: number | null;
+  stopped: boolean;
+  /** The step that a save in progress writes. The program does not compute meanwhile. */
+  savingSteps: number | null;
+  /** Saves and prunes run one after another. */
+  readonly queue: ((done: () => void) => void)[];
+}
+
+export class Programs {
+  readonly #programs = new Map<string, Program>();
+  readonly #host: Below;
+
+  constructor(host: Below) {
+    this.#host = host;
+  }
+
+  clear(): void {
+    this.#programs.clear();
+  }
+
+  drop(task: string, fencingToken: number): void {
+    if (this.#program(task, fencingToken) !== null) this.#programs.delete(task);
+  }
+
+  tell(task: string, fencingToken: number): void {
+    const program = this.#program(task, fencingToken);
+    if (program === null) return;
+    const { graceful, reaction } = program.behavior;
+    if (reaction?.savesOn === 'notification') this.#react(program, reaction);
+    else if (reaction === undefined && graceful) this.#host.after(100, () => this.#mark(program));
+    else if (reaction?.ignores !== true) {
+      this.#host.after(5, () => this.#host.deliver({ type: 'task-not-notified', task, fencingToken }));
+    }
+  }
+
+  #react(program: Program, { saveMs, afterwards }: Reaction): void {
+    program.savingSteps = this.#steps(program);
+    this.#host.after(afterwards === 'dies' ? saveMs / 2 : saveMs, () => {
+      if (afterwards !== 'dies') this.#mark(program);
+      if (afterwards !== 'continues') this.#ended(program, afterwards === 'exits' ? 0 : 1, null, null);
+    });
+  }
+
+  saveOutput(task: string, fencingToken: number, prefix: string): void {
+    const { s3, setup } = this.#host.world;
+    const upload = () =>
+      this.#request(
+        () => s3.put(`${this.#host.id} output`, `${prefix}model`, 'trained'),
+        (answered) => {
+          if (!answered) upload();
+          else this.#host.deliver({ type: 'output-saved', task, fencingToken, files: 1, bytes: 7, note: null });
+        },
+      );
+    this.#host.after(setup.uploadMs, upload);
+  }
+
+  prune({ task, fencingToken, keep }: Extract<WorkerEffect, { type: 'prune' }>): void {
+    const program = this.#program(task, fencingToken);
+    if (program === null) return;
+    this.#inTurn(program, (done) => {
+      const keys = prune(program.contents, keep);
+      // A machine may be suspended between the decision and the request.
+      this.#host.after(randomInt(this.#host.world.rng, 500), () =>
+        this.#request(
+          () => this.#host.world.s3.carryOut(`${this.#host.id} prune`, { op: 'delete', keys }),
+          (answered) => {
+            if (answered) recordDeletions(program.contents, keys);
+            done();
+          },
+        ),
+      );
+    });
+  }
+
+  /** S3 may carry out the request although its sender has given up, is suspended, or is gone by then. */
+  #request(carryOut: () => void, then: (answered: boolean) => void): void {
+    const { queue, rng, weather } = this.#host.world;
+    const lost = this.#host.world.isCutOffFromS3(this.#host.id) || chance(rng, weather.lostUploads);
+    const wayMs = randomInt(rng, 100) + (chance(rng, weather.slow) ? randomInt(rng, weather.slowMs) : 0);
+    const answered = !lost && wayMs < GIVE_UP_MS && !chance(rng, weather.lostReplies);
+    if (!lost) queue.after(wayMs, carryOut);
+    this.#host.after(answered ? wayMs + 5 : GIVE_UP_MS, () => then(answered));
+  }
+
+  #program(task: string, fencingToken: number): Program | null {
+    const program = this.#programs.get(task);
+    return program !== undefined && program.fencingToken === fencingToken ? program : null;
+  }
+
+  run(spec: TaskSpec, fencingToken: number, restore: CheckpointRef | null): void {
+    const { s3, setup, rng } = this.#host.world;
+    const task = taskKey(spec);
+    const behavior = behaviorOf(spec);
+    const program: Program = {
+      spec,
+      fencingToken,
+      behavior,
+      firstStep: 0,
+      startedMs: null,
+      markedSteps: null,
+      endedSteps: null,
+      stopped: false,
+      savingSteps: null,
+      queue: [],
+      contents: newContents(spec, fencingToken, new Map()),
+    };
+    this.#programs.set(task, program);
+    this.#host.after(restore === null ? 20 : 20 + setup.uploadMs + randomInt(rng, 500), () => {
+      if (this.#program(task, fencingToken) !== program || program.stopped) return;
+      if (restore !== null) {
+        const steps = restoredSteps(s3, restore);
+        if (typeof steps === 'string') {
+          this.#host.world.checks.leases.onTorn(this.#host.id, task, steps);
+          this.#ended(program, null, null, `The checkpoint can't be restored: ${steps}.`);
+          return;
+        }
+        program.firstStep = steps;
+        program.contents = newContents(spec, fencingToken, inheritedFrom(s3, restore));
+      }
+      this.#begin(program);
+    });
+  }
+
+  #begin(program: Program): void {
+    const { queue } = this.#host.world;
+    const { spec, fencingToken, behavior } = program;
+    const task = taskKey(spec);
+    program.startedMs = queue.nowMs;
+    const time = this.#host.world.tasks.countBeginning(task);
+    this.#host.deliver({ type: 'task-started', task, fencingToken });
+    if (behavior.deadly) {
+      this.#host.after(300, () => this.#host.deadly());
+      return;
+    }
+    const leftMs = behavior.workMs - program.firstStep * STEP_MS;
+    if (time <= behavior.exit) this.#host.after(Math.min(1_000, leftMs / 2), () => this.#ended(program, 7, null, null));
+    this.#host.after(leftMs, () => {
+      if (program.savingSteps !== null || program.endedSteps !== null) return;
+      this.#host.world.checks.leases.onFinished(task, fencingToken);
+      this.#ended(program, 0, null, null);
+    });
+    if (spec.checkpoint === null) return;
+    const every = (ms: () => number, act: () => void): void =>
+      this.#host.after(ms(), () => {
+        if (this.#program(task, fencingToken) !== program || program.endedSteps !== null) return;
+        act();
+        every(ms, act);
+      });
+    const mark = (): unknown => program.savingSteps === null && this.#mark(program);
+    if (behavior.markerMs > 0) every(() => behavior.markerMs, mark);
+    const reportSize = (): void =>
+      this.#host.deliver({ type: 'task-size', task, fencingToken, changedBytes: 30, bytes: 40 });
+    // These are the longest intervals that the worker's port allows.
+    this.#host.after(1_000, () => program.endedSteps === null && reportSize());
+    every(() => (this.#host.isDraining() ? 1_000 : 10_000), reportSize);
+  }
+
+  #steps(program: Program): number {
+    if (program.endedSteps !== null) return program.endedSteps;
+    if (program.startedMs === null) return program.firstStep;
+    if (program.savingSteps !== null) return program.savingSteps;
+    const done = Math.floor((this.#host.world.queue.nowMs - program.startedMs) / STEP_MS);
+    return Math.min(program.behavior.workMs / STEP_MS, program.firstStep + done);
+  }
+
+  #mark(program: Program): void {
+    if (program.endedSteps !== null || program.startedMs === null) return;
+    program.markedSteps = this.#steps(program);
+    const progress = Math.min(1, (program.markedSteps * STEP_MS) / program.behavior.workMs);
+    this.#host.deliver({
+      type: 'task-marked',
+      task: taskKey(program.spec),
+      fencingToken: program.fencingToken,
+      progress,
+    });
+  }
+
+  #ended(program: Program, exitCode: number | null, signal: string | null, problem: string | null): void {
+    const task = taskKey(program.spec);
+    if (this.#program(task, program.fencingToken) !== program || program.endedSteps !== null) return;
+    // A program that is killed while it computes leaves its last checkpoint.
+    const killed = (signal !== null && program.behavior.markerMs > 0) || program.behavior.reaction !== undefined;
+    program.endedSteps = killed ? (program.markedSteps ?? program.firstStep) : this.#steps(program);
+    this.#host.deliver({
+      type: 'task-ended',
+      task,
+      fencingToken: program.fencingToken,
+      exitCode,
+      signal,
+      problem,
+      tail: `${exitCode}\n`,
+      longLog: false,
+    });
+  }
+
+  stop(task: string, fencingToken: number, timeoutMs: number): void {
+    const program = this.#program(task, fencingToken);
+    if (program === null) return;
+    const wasStopped = program.stopped;
+    program.stopped = true;
+    if (program.startedMs === null) {
+      this.#host.after(10, () => this.#ended(program, null, 'SIGTERM', null));
+      return;
+    }
+    const { graceful, reaction, markerMs } = program.behavior;
+    this.#host.after(timeoutMs, () => this.#ended(program, null, 'SIGKILL', null));
+    if (wasStopped) return;
+    if (reaction?.savesOn === 'termination') this.#react(program, reaction);
+    else if (reaction?.ignores === false) this.#host.after(5, () => this.#ended(program, null, 'SIGTERM', null));
+    if (reaction !== undefined || !graceful) return;
+    this.#host.after(randomInt(this.#host.world.rng, 600), () => {
+      if (markerMs > 0 || program.markedSteps !== null) this.#mark(program);
+      this.#ended(program, 0, null, null);
+    });
+  }
+
+  #inTurn(program: Program, act: (done: () => void) => void): void {
+    program.queue.push(act);
+    if (program.queue.length === 1) this.#next(program);
+  }
+
+  #next(program: Program): void {
+    program.queue[0]?.(() => {
+      program.queue.shift();
+      this.#next(program);
+    });
+  }
+
+  save(task: string, fencingToken: number, seq: number, byMs: MonoMs): void {
+    const program = this.#program(task, fencingToken);
+    if (program !== null) this.#inTurn(program, (done) => this.#upload(program, seq, byMs, 1, done));
+  }
+
+  #upload(program: Program, seq: number, byMs: MonoMs, tries: number, done: () => void): void {
+    const { fencingToken, contents } = program;
+    const task = taskKey(program.spec);
+    const { behavior, markedSteps } = program;
+    const marks = behavior.markerMs > 0 || behavior.reaction !== undefined;
+    const steps = marks ? (markedSteps ?? program.firstStep) : this.#steps(program);
+    const { files, fresh, manifest, ref } = uploadOf(program.spec, contents, seq, steps, behavior.workMs);
+    const { s3, rng, setup } = this.#host.world;
+    const failed = (): void => {
+      const late = this.#host.nowMs() > byMs;
+      if (!late && tries < MAX_TRIES) {
+        this.#upload(program, seq, byMs, tries + 1, done);
+        return;
+      }
+      this.#host.deliver({ type: 'save-failed', task, fencingToken, why: late ? 'too late' : 'no answer' });
+      done();
+    };
+    const put = (key: string, body: string, then: () => void): void =>
+      this.#host.after(randomInt(rng, 2 * setup.uploadMs), () => {
+        if (this.#host.nowMs() > byMs) failed();
+        else
+          this.#request(
+            () => s3.put(`${this.#host.id} save`, key, body),
+            (answered) => (answered ? then() : failed()),
+          );
+      });
+    const next = (i: number): void => {
+      const file = fresh[i];
+      if (file !== undefined) {
+        put(file.key, file.body, () => {
+          recordUpload(contents, seq, file.sha256);
+          next(i + 1);
+        });
+        return;
+      }
+      recordManifestKeys(
+        contents,
+        seq,
+        files.map(({ key }) => key),
+      );
+      put(ref.manifest, manifest, () => {
+        this.#host.deliver({ type: 'saved', task, fencingToken, checkpoint: ref });
+        done();
+      });
+    };
+    next(0);
+  }
+}

@@ -1,0 +1,95 @@
+/** The programs of a machine's services, and the agent's health checks of them. */
+import type { WorkloadHealth } from '../../../core/gossip/member.js';
+import type { NodeEffect, WorkloadStatus } from '../../../core/node/port.js';
+import { randomBetween } from '../../../core/rng.js';
+import type { WorkloadSpec } from '../../../core/spec/spec.js';
+import type { Machine } from './machine.js';
+import { targetGroupArn } from './setup.js';
+import type { World } from './world.js';
+
+/** The agent delays restarts more and more, so further exits change nothing. */
+const MAX_EXITS = 8;
+
+interface Program {
+  health: WorkloadHealth;
+  exits: number;
+}
+
+export class Services {
+  restarts = 0;
+  /** The workloads that have been healthy on this machine. */
+  readonly served = new Set<string>();
+  readonly #programs = new Map<string, Program>();
+  readonly #machine: Machine;
+  readonly #world: World;
+
+  constructor(world: World, machine: Machine) {
+    this.#world = world;
+    this.#machine = machine;
+  }
+
+  /** True if a process of the workload may be running. */
+  runs(name: string): boolean {
+    return this.#programs.has(name);
+  }
+
+  serves(name: string): boolean {
+    return this.#programs.get(name)?.health === 'healthy';
+  }
+
+  clear(): void {
+    this.#programs.clear();
+  }
+
+  carryOut(effect: NodeEffect & { readonly name: string }): void {
+    const { rng } = this.#world;
+    const machine = this.#machine;
+    const { name } = effect;
+    if (effect.type === 'start-workload') {
+      const program: Program = { health: 'starting', exits: 0 };
+      this.#programs.set(name, program);
+      if (machine.defectOf(name) === 'stalls') return;
+      machine.after(randomBetween(rng, 300, 3_000), () => {
+        program.health = 'healthy';
+        if (this.#programs.get(name) === program) this.served.add(name);
+        this.report();
+      });
+    } else if (effect.type === 'stop-workload') {
+      // A singleton stops slowly, so that a second one would overlap with it.
+      machine.after(Math.min(effect.timeoutMs, randomBetween(rng, 10, name === 'solo' ? 15_000 : 400)), () => {
+        this.#programs.delete(name);
+        machine.reportWorkload(name, { health: 'stopped', inFlight: 0 });
+      });
+    } else if (effect.type === 'restart-workload') {
+      this.restarts++;
+      if (machine.illness === 'hung') machine.illness = null;
+    } else if (effect.type === 'read-output') {
+      machine.after(10, () => machine.deliver({ type: 'output', name, text: `defect: ${machine.defectOf(name)}\n` }));
+    }
+  }
+
+  report(): void {
+    for (const [name, program] of this.#programs) this.#machine.reportWorkload(name, this.#check(name, program));
+  }
+
+  #check(name: string, program: Program): WorkloadStatus {
+    if (program.health !== 'healthy') return { health: program.health, inFlight: 0 };
+    const machine = this.#machine;
+    if (machine.defectOf(name) === 'exits') program.exits = Math.min(MAX_EXITS, program.exits + 1);
+    const { exits } = program;
+    const isWeb = name === 'web';
+    const isTarget = isWeb ? machine.isTarget : this.#world.cloud.targetsIn(targetGroupArn(name)).has(machine.id);
+    const inFlight = !isTarget ? 0 : isWeb ? this.#world.inFlightPerNode() : 2;
+    return { health: exits > 0 || (isWeb && machine.isSick) ? 'unhealthy' : 'healthy', inFlight, exits };
+  }
+}
+
+/**
+ * - exits: the program exits at its start
+ * - stalls: the program never becomes healthy
+ * - pages: the agent's check passes, but the load balancer's does not
+ */
+export type Defect = 'exits' | 'stalls' | 'pages';
+
+export const defectIn = (workload: WorkloadSpec | undefined): Defect | undefined =>
+  workload?.environment.DEFECT as Defect | undefined;

@@ -1,0 +1,179 @@
+/** The `cluster` and `aws` lines of a story: what is deployed, and how AWS behaves. The defaults are a deployment's. */
+import { type AwsBehavior, DEFAULT_BEHAVIOR, UNVERIFIED_BEHAVIOR } from '../../../aws/behavior.js';
+import { estimatedPrice, type InstanceSize, instanceSize } from '../../../core/scaling/instance-sizes.js';
+import { DEFAULT_POLICY } from '../../../core/spec/policy.js';
+import type { PoolSpec } from '../../../core/spec/spec.js';
+import { HOUR_MS, MINUTE_MS, SECOND_MS } from '../../../core/units.js';
+import { vCpusOf } from '../../../tools/emulator/ec2/model/quotas.js';
+import { timeIn, type Words } from '../story/words.js';
+
+export const BUCKET = 'synkti-dst';
+export const CLUSTER = 'dst';
+export const REGION = 'us-east-1';
+export const ZONES = ['a', 'b', 'c'].map((letter) => REGION + letter);
+export const TWO_TYPES = ['m7g.large', 'c7g.large'];
+/** The memory that a node has for replicas. */
+export const MEMORY_MIB = 1024;
+/** The requests in flight that a node should have, if the cluster scales with its load. */
+export const IN_FLIGHT_PER_NODE = 10;
+export const WORKER_STOP_MS = 20 * SECOND_MS;
+
+const TYPE_LISTS: Readonly<Record<string, readonly string[]>> = {
+  mixed: ['c7g', 'm7g', 'r7g'].flatMap((family) =>
+    ['large', 'xlarge', '2xlarge', '4xlarge', '8xlarge'].map((size) => `${family}.${size}`),
+  ),
+  gpus: ['g5.xlarge', 'g5.2xlarge', 'g5.12xlarge'],
+};
+
+/** With these, a loss heals in a few minutes. The boot timeout is still longer than the lag of Describe calls. */
+const SHORT_TIMEOUTS = {
+  atRiskMs: 60_000,
+  keepServingMs: 5_000,
+  drainMs: 20_000,
+  unresponsiveTimeoutMs: 60_000,
+  bootTimeoutMs: 80_000,
+};
+
+export const typesIn = (words: Words): string[] | undefined =>
+  words.list('types')?.flatMap((name) => TYPE_LISTS[name] ?? name);
+export const zonesIn = (words: Words): string[] | undefined => words.list('zones')?.map((letter) => REGION + letter);
+
+export const poolsOf = (types: readonly string[], zones: readonly string[]): PoolSpec[] =>
+  zones.flatMap((zone) =>
+    types.map((instanceType) => ({ instanceType, zone, subnetId: `subnet-${ZONES.indexOf(zone)}` })),
+  );
+
+/** A machine knows its size even if the name of its type does not tell it. */
+export const sizeOf = (type: string): InstanceSize =>
+  instanceSize(type) ?? { vCpus: vCpusOf(type), memoryMiB: 4096 * vCpusOf(type), gpus: 0, gpuMemoryMiB: 0 };
+
+/** In dollars per hour. Spot costs 40% of On-Demand. */
+export const priceOf = (type: string, lifecycle: string): number =>
+  estimatedPrice(sizeOf(type)) * (lifecycle === 'spot' ? 0.4 : 1);
+
+export const targetGroupArn = (workload: string): string =>
+  `arn:aws:elasticloadbalancing:${REGION}:123456789012:targetgroup/${workload}/0123456789abcdef`;
+
+export type Setup = ReturnType<typeof readSetup>;
+
+export function readSetup(words: Words) {
+  const scale = words.choice('scale', 'never', 'load', 'tasks');
+  const min = words.number('min') ?? 0;
+  const maxTasks = words.number('tasks') ?? (scale === 'tasks' ? 32 : 0);
+  const hasShortTimeouts = words.choice('timeouts', 'default', 'short') === 'short';
+  const policy = { ...DEFAULT_POLICY, ...(hasShortTimeouts && SHORT_TIMEOUTS) };
+  const behavior = Object.entries(UNVERIFIED_BEHAVIOR).flatMap(([name, [first, ...others]]) =>
+    words.has(name) ? [[name, words.choice(name, first, ...others)]] : [],
+  );
+  const setup = {
+    seed: words.number('seed') ?? 1,
+    /** The first number of slots. */
+    nodes: words.number('nodes') ?? (scale === 'never' ? 3 : min),
+    scale,
+    min,
+    max: words.number('max') ?? 10,
+    totalVCpuMax: words.number('vcpus'),
+    cooldownMs: words.time('idle') ?? 5 * MINUTE_MS,
+    /** `schedule=0m-10m:2,25m-10h:2` asks for two nodes in these times after midnight. */
+    schedule: (words.list('schedule') ?? []).map((entry) => {
+      const [from = '', to = '', nodes] = entry.split(/[-:]/);
+      return { fromMinute: timeIn(from) / MINUTE_MS, toMinute: timeIn(to) / MINUTE_MS, min: Number(nodes) };
+    }),
+    /** The time of day at which the story starts. */
+    startMs: words.time('start') ?? 0,
+    types: typesIn(words) ?? TWO_TYPES,
+    zones: zonesIn(words) ?? ZONES,
+    maxNodeAgeMs: words.time('age'),
+    onDemandAfter: words.has('spot-only') ? null : (words.number('on-demand-after') ?? 3),
+    policy: {
+      ...policy,
+      rebalance: words.choice('rebalance', 'standby', 'ignore', 'replace'),
+      bootTimeoutMs: words.time('boot-timeout') ?? policy.bootTimeoutMs,
+    },
+    preset: words.choice('preset', 'lan', 'local'),
+
+    /** A cluster with tasks has the service `web` only on request. */
+    hasWeb: words.has('web') || maxTasks === 0,
+    singleton: words.has('singleton') ? words.choice('singleton', 'plain', 'served') : null,
+    /** A workload that stops when its replacement is ready. */
+    hasWorker: words.has('worker'),
+    /** The numbers of replicas of the workloads `alpha` and `beta`. */
+    replicas: (words.list('replicas') ?? []).map(Number),
+    replicaMiB: words.number('replica-memory') ?? 300,
+    maxTasks,
+    taskMiB: words.number('task-memory'),
+    leaseMs: words.time('lease') ?? MINUTE_MS,
+    criu: words.has('criu') ? words.choice('criu', 'works', 'fails') : null,
+
+    /** From a launch to the start of the agent. */
+    launchDelayMs: words.time('boot') ?? 16 * SECOND_MS,
+    describeLagMs: words.time('lag') ?? 2 * SECOND_MS,
+    /** How long EC2 lists an instance that has ended. */
+    visibleMs: words.time('listed') ?? HOUR_MS,
+    /** With `by-name`, EC2 often chooses a larger type of a request than the cheapest one. */
+    prices: words.choice('prices', 'by-size', 'by-name'),
+    behavior: { ...DEFAULT_BEHAVIOR, ...Object.fromEntries(behavior) } as AwsBehavior,
+    /** Evaluates the nodes' real IAM policy for each launch, which needs a synthesis. */
+    checksPermissions: words.has('iam'),
+    /** No caller sees the claims and results of other callers. This shows which duplicates the claims prevent. */
+    hidesClaims: words.has('unclaimed'),
+    /** How far S3's clock is ahead. */
+    s3SkewMs: words.time('s3-skew') ?? 0,
+    /** The time that one file of a checkpoint takes. */
+    uploadMs: words.time('upload') ?? 500,
+    /** With `requests`, a function only launches nodes for agents that may not. */
+    functions: words.choice('functions', 'all', 'requests'),
+    reconcileMs: words.time('reconcile') ?? 5 * MINUTE_MS,
+    /** The longest time from an event to its function, and the shares of events that are lost or come twice. */
+    eventDelayMs: words.time('event-delay') ?? 3 * SECOND_MS,
+    lostEvents: words.number('lost-events') ?? 0,
+    doubledEvents: words.number('doubled-events') ?? 0,
+    /** See machine.ts. */
+    timers: words.choice('timers', 'coarse', 'exact'),
+  };
+  words.rejectUnread();
+  return setup;
+}
+
+function workloadsOf(setup: Setup): object[] {
+  const { singleton, maxTasks, leaseMs, taskMiB, criu } = setup;
+  const program = (name: string, more: object): object => ({ name, kind: 'process', command: [name], ...more });
+  const served = (name: string, port: number): object => ({ port, targetGroupArns: [targetGroupArn(name)] });
+  const gpuMemoryMiB = Math.max(...setup.types.map((type) => sizeOf(type).gpuMemoryMiB));
+  const tasks = { maxTasks, leaseMs, gpuMemoryMiB, memoryMiB: taskMiB, ...(criu !== null && { suspend: {} }) };
+  const solo = { replicas: 1, singleton: true, ...(singleton === 'served' && served('solo', 8090)) };
+  return [
+    setup.hasWeb && program('web', { ...served('web', 8080), health: { path: '/health' }, inFlightPath: '/in-flight' }),
+    maxTasks > 0 && { name: 'tasks', kind: 'tasks', ...tasks },
+    singleton !== null && program('solo', solo),
+    setup.hasWorker && program('worker', { stopWhen: 'replacement-is-ready', stopTimeoutMs: WORKER_STOP_MS }),
+    ...setup.replicas.map((replicas, i) => {
+      const name = i === 0 ? 'alpha' : 'beta';
+      return program(name, { ...served(name, 8081 + i), replicas, memoryMiB: setup.replicaMiB });
+    }),
+  ].filter((workload) => workload !== false);
+}
+
+/** The JSON of the first deployment. */
+export function firstSpec(setup: Setup, templateId: string): object {
+  const { scale, min, max, totalVCpuMax, schedule, onDemandAfter, maxNodeAgeMs } = setup;
+  const target =
+    scale === 'tasks'
+      ? { metric: 'tasks', perNode: setup.maxTasks }
+      : { metric: 'concurrency', perNode: IN_FLIGHT_PER_NODE };
+  const scaling = { min, max, totalVCpuMax, schedule, targets: [target], scaleInCooldownMs: setup.cooldownMs };
+  const pools = poolsOf(setup.types, setup.zones);
+  return {
+    format: 1,
+    version: 1,
+    cluster: CLUSTER,
+    clusterUid: 'e1',
+    desired: setup.nodes,
+    ...(scale !== 'never' && { scaling }),
+    launch: { templateId, templateVersion: 1, templateDigest: 't1-ami-1', pools, onDemandAfter, maxNodeAgeMs },
+    workloads: workloadsOf(setup),
+    policy: setup.policy,
+    gossip: { preset: setup.preset, port: 7946, secretId: 'synkti/dst' },
+    bucket: BUCKET,
+  };
+}

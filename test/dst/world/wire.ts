@@ -1,0 +1,16 @@
+import type { Exchange, Message } from '../../../core/gossip/member.js';
+import type { Release } from '../../formats/release.js';
+
+/**
+ * Returns the messages as the receiver reads them, or null if it drops them. They pass through the wire format only
+ * between two different releases, which keeps the schedules fast.
+ */
+export function readMessages(from: Release, to: Release, messages: readonly Message[]): readonly Message[] | null {
+  const decoded = from === to ? null : to.decodeMessages(from.encodeMessages(messages));
+  return decoded === null ? messages : decoded.ok ? decoded.value : null;
+}
+
+export function readExchange(from: Release, to: Release, exchange: Exchange): Exchange | null {
+  const decoded = from === to ? null : to.decodeExchange(from.encodeExchange(exchange));
+  return decoded === null ? exchange : decoded.ok ? decoded.value : null;
+}

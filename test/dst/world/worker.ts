@@ -1,0 +1,175 @@
+/** The host of one task worker. It carries out the worker's requests to S3 and to its peers, and runs its programs. */
+import { idleDevices } from '../../../core/gpus.js';
+import { chance, randomInt } from '../../../core/rng.js';
+import { taskCapacity } from '../../../core/scaling/instance-sizes.js';
+import type { TasksWorkload } from '../../../core/spec/spec.js';
+import { CRIU_PROBLEMS } from '../../../core/tasks/queue/keys.js';
+import { parseNote, writeNote } from '../../../core/tasks/worker/drain/note.js';
+import type { PeerMessage, StoreOutcome, WorkerEffect, WorkerEvent } from '../../../core/tasks/worker/port.js';
+import { createWorker, stepWorker, type WorkerState } from '../../../core/tasks/worker/worker.js';
+import { fail } from '../../../tools/emulator/ec2/model/life.js';
+import type { Bridge } from './bridge.js';
+import type { Machine } from './machine.js';
+import { Programs } from './programs.js';
+import { failure } from './s3.js';
+import { type Setup, sizeOf } from './setup.js';
+import type { World } from './world.js';
+
+type Effect<Type> = Extract<WorkerEffect, { readonly type: Type }>;
+
+/** What a machine of this type offers to tasks. */
+export function capacityOf(instanceType: string, { taskMiB }: Setup) {
+  const { cpus, memoryMiB, gpus, gpuMemoryMiB } = taskCapacity(sizeOf(instanceType));
+  const devices = idleDevices(Array<number>(gpus).fill(gpuMemoryMiB / gpus));
+  return { cpus, memoryMiB: taskMiB ?? memoryMiB, gpuMemoryMiB, devices };
+}
+
+/** Sends a message through the wire format. */
+function received(note: PeerMessage): PeerMessage {
+  const parsed = parseNote(writeNote(note));
+  if (!parsed.ok) throw new Error(`Cannot read a note: ${parsed.error}`);
+  return parsed.value;
+}
+
+export class Worker {
+  readonly state: WorkerState;
+  readonly #world: World;
+  readonly #machine: Machine;
+  readonly #bridge: Bridge;
+  readonly #programs: Programs;
+  readonly #connections = new Map<number, (note: PeerMessage) => void>();
+  #nextConnection = 1;
+  #timerMs = Number.POSITIVE_INFINITY;
+
+  constructor(world: World, machine: Machine, bridge: Bridge) {
+    const { id } = machine;
+    const { instanceType, zone, lifecycle } = machine.node.record;
+    const { preset, criu } = world.setup;
+    this.#world = world;
+    this.#machine = machine;
+    this.#bridge = bridge;
+    this.#programs = new Programs({
+      id,
+      world,
+      deliver: (event) => this.deliver(event),
+      after: (delayMs, run) => machine.after(delayMs, run),
+      nowMs: () => world.queue.nowMs,
+      isDraining: () => machine.isLeaving,
+      deadly: () => world.changeEc2((ec2, ctx) => fail(ec2, id, 5_000, ctx)),
+    });
+    const options = {
+      identity: { id, instanceType, zone, lifecycle },
+      workload: machine.workloads.find(({ kind }) => kind === 'tasks') as TasksWorkload,
+      capacity: capacityOf(instanceType, world.setup),
+      preset,
+      cpu: criu === 'works' ? 'graviton3' : undefined,
+    };
+    this.state = createWorker(options, machine.context());
+    if (criu === 'fails') world.s3.put(id, `${CRIU_PROBLEMS}${id}`, 'the self-test of CRIU failed');
+  }
+
+  /** The machine must be awake. */
+  deliver(event: WorkerEvent): void {
+    const { effects } = stepWorker(this.state, event, this.#machine.context());
+    for (const original of effects) {
+      for (const effect of this.#world.onWorkerEffect(this.#machine, original)) this.#carryOut(effect);
+    }
+    const { nowMs } = this.#world.queue;
+    const dueMs = Math.max(Math.ceil(this.state.wakeMs), nowMs + 1);
+    if (dueMs === this.#timerMs || dueMs === Number.POSITIVE_INFINITY) return;
+    this.#timerMs = dueMs;
+    this.#machine.after(dueMs - nowMs, () => {
+      if (this.#timerMs !== dueMs) return;
+      this.#timerMs = Number.POSITIVE_INFINITY;
+      this.deliver({ type: 'tick' });
+    });
+  }
+
+  #carryOut(effect: WorkerEffect): void {
+    const programs = this.#programs;
+    switch (effect.type) {
+      case 'store':
+        this.#store(effect);
+        return;
+      case 'ask':
+        this.#ask(effect);
+        return;
+      case 'answer':
+        this.#connections.get(effect.connection)?.(effect.note);
+        this.#connections.delete(effect.connection);
+        return;
+      case 'run-task':
+        programs.run(effect.spec, effect.fencingToken, effect.restore);
+        return;
+      case 'notify-task':
+        programs.tell(effect.task, effect.fencingToken);
+        return;
+      case 'stop-task':
+        programs.stop(effect.task, effect.fencingToken, effect.timeoutMs);
+        return;
+      case 'save-task':
+        programs.save(effect.task, effect.fencingToken, effect.seq, effect.byMs);
+        return;
+      case 'save-output':
+        programs.saveOutput(effect.task, effect.fencingToken, effect.prefix);
+        return;
+      case 'prune':
+        programs.prune(effect);
+        return;
+      case 'drop-task':
+        programs.drop(effect.task, effect.fencingToken);
+        return;
+      default:
+        this.#bridge.onWorkerEffect(effect);
+    }
+  }
+
+  /** The request arrives even if its sender is frozen or gone by then. */
+  #store({ id, call, timeoutMs }: Effect<'store'>): void {
+    const world = this.#world;
+    const { queue, s3, rng, weather } = world;
+    const machine = this.#machine;
+    const respond = (outcome: StoreOutcome, delayMs: number): void => {
+      if (machine.bridge !== this.#bridge) return;
+      machine.after(delayMs, () => {
+        if (call.op === 'list') this.#bridge.onListing(outcome.ok);
+        this.deliver({ type: 'stored', id, outcome });
+      });
+    };
+    if (world.isCutOffFromS3(machine.id) || chance(rng, weather.lostCalls)) {
+      respond(failure('unknown', 'Timeout'), timeoutMs);
+      return;
+    }
+    const wayMs = 5 + randomInt(rng, 60) + (chance(rng, weather.slow) ? randomInt(rng, weather.slowMs + 1) : 0);
+    const isAnswered = wayMs < timeoutMs && !chance(rng, weather.lostReplies);
+    const isRefused = chance(rng, weather.throttle);
+    if (!isAnswered) respond(failure('unknown', 'Timeout'), timeoutMs);
+    queue.after(wayMs, () => {
+      const outcome = isRefused ? failure('throttle', 'SlowDown') : s3.carryOut(machine.id, call);
+      if (isAnswered) respond(outcome, 5 + randomInt(rng, 40));
+    });
+  }
+
+  #ask({ id, to, note, timeoutMs }: Effect<'ask'>): void {
+    const world = this.#world;
+    const { rng, weather } = world;
+    const machine = this.#machine;
+    const arrives = (): boolean => !chance(rng, weather.lostNotes) && world.network.reachable(machine.host, to.host);
+    let isAnswered = false;
+    const answerAfter = (delayMs: number, answer: PeerMessage | null): void => {
+      if (machine.bridge !== this.#bridge) return;
+      machine.after(delayMs, () => {
+        if (!isAnswered) this.deliver({ type: 'answered', id, note: answer });
+        isAnswered = true;
+      });
+    };
+    answerAfter(timeoutMs, null);
+    const peer = world.peerOf(machine, to.host);
+    const worker = peer?.bridge?.worker;
+    if (worker === undefined || !arrives()) return;
+    const connection = worker.#nextConnection++;
+    worker.#connections.set(connection, (answer) => arrives() && answerAfter(5 + randomInt(rng, 60), received(answer)));
+    const event = { type: 'asked', connection, from: machine.id, note: received(note) } as const;
+    peer?.after(5 + randomInt(rng, 60), () => worker.deliver(event));
+  }
+}

@@ -1,0 +1,362 @@
+/**
+ * One cluster in virtual time: the real nodes, task workers, fallback functions, and command line, on models of AWS and
+ * of the machines. The commands of a story (story/) change it, and the checks (checks/) watch it.
+ */
+import type { Outcome } from '../../../core/cloud.js';
+import type { NodeEffect } from '../../../core/node/port.js';
+import { RELEASE_KEY, type ReleaseRecord, releaseIn, releaseState } from '../../../core/release/record.js';
+import { forkRng, seededRng } from '../../../core/rng.js';
+import { parseSize, SIZE_KEY, type SizeRecord, sizedSpec } from '../../../core/scaling/size.js';
+import { launchRequest, regularCapacityType } from '../../../core/slots/launch.js';
+import { choosePools } from '../../../core/slots/pools.js';
+import { launchFromTags, TAG } from '../../../core/slots/tags.js';
+import { parseSpec } from '../../../core/spec/parse.js';
+import { type Spec, slotsOf } from '../../../core/spec/spec.js';
+import type { WorkerEffect } from '../../../core/tasks/worker/port.js';
+import { type Context, monoMs, type Rng, wallMs } from '../../../core/time.js';
+import { MINUTE_MS, SECOND_MS } from '../../../core/units.js';
+import { advance, shutDownFromInside } from '../../../tools/emulator/ec2/model/life.js';
+import type { Ec2Model, Transition } from '../../../tools/emulator/ec2/model/types.js';
+import * as current from '../../formats/core.js';
+import type { Release } from '../../formats/release.js';
+import { Checks } from '../checks/checks.js';
+import { timeText } from '../story/words.js';
+import { Cloud } from './cloud.js';
+import { Functions } from './functions.js';
+import { Machine } from './machine.js';
+import { CLEAR_WEATHER, Network } from './network.js';
+import { Node } from './node.js';
+import { EventQueue } from './queue.js';
+import { ModelS3, type StoredObject } from './s3.js';
+import { type Defect, defectIn } from './services.js';
+import { BUCKET, firstSpec, type Setup } from './setup.js';
+import { Tasks } from './tasks.js';
+
+export interface WorldOptions {
+  /** Adds the logs of nodes and functions to the timeline. */
+  readonly trace?: boolean;
+  /** The releases of the template versions 1, 2, and so on, in turn. By default, all nodes run this release. */
+  readonly releases?: readonly Release[];
+  /** These change the effects of the controllers, to test that the checks notice. */
+  readonly tamper?: (effect: NodeEffect, machine: Machine, world: World) => readonly NodeEffect[];
+  readonly tamperWithWorker?: (effect: WorkerEffect, machine: Machine, world: World) => readonly WorkerEffect[];
+}
+
+/** New nodes that match all given fields have the defect. With `boot`, they power off before their agent starts. */
+export interface Breakage {
+  readonly zone?: string | undefined;
+  readonly instanceType?: string | undefined;
+  readonly templateDigest?: string | undefined;
+  readonly defect: Defect | 'boot';
+}
+
+export type Moment = 'launch' | 'serving' | 'draining' | 'task-start' | 'version-failed';
+
+/** Nodes reject datagrams from a clock that differs by more. */
+const MAX_SKEW_MS = 2 * MINUTE_MS;
+/** Agents of 0.1.0 refuse fields that they do not know. A deployment writes these only if the app sets them. */
+const NEWER_FIELDS = ['repair', 'taskWaitMs', 'deregistrationDelayMs'];
+
+export class World {
+  readonly setup: Setup;
+  readonly rng: Rng;
+  readonly queue = new EventQueue();
+  /** The wall time at virtual time 0. */
+  readonly epochMs: number;
+  readonly weather = { ...CLEAR_WEATHER };
+  readonly network: Network;
+  readonly s3: ModelS3;
+  readonly cloud: Cloud;
+  readonly functions: Functions;
+  readonly tasks = new Tasks(this);
+  readonly checks: Checks;
+  /** All instances that were ever launched, and those that are pending or running. */
+  readonly nodes = new Map<string, Node>();
+  live: readonly Node[] = [];
+  spec: Spec;
+  /** The deployments so far, without the changes of operators. */
+  readonly deployments: Spec[] = [];
+  /** The size records, in order. */
+  readonly sizes: SizeRecord[] = [];
+  releaseRecord: ReleaseRecord | null = null;
+  /** What has happened, for a person to read. */
+  readonly timeline: string[] = [];
+  /** The seconds in which a slot did not serve, since all of them first did. */
+  outageSeconds: number | null = null;
+
+  readonly breakages = new Set<Breakage>();
+  /** The instances that cannot reach S3. */
+  readonly cutOff = new Set<string>();
+  /** While it is true, `web` fails its checks on old and new nodes. */
+  isDatabaseDown = false;
+  /** The requests in flight in the whole cluster. */
+  load = 0;
+  /** The time of the last command, or the end of the last fault that ends. The bounds of the checks count from it. */
+  calmFromMs = 0;
+
+  readonly #options: WorldOptions;
+  readonly #byHost = new Map<string, Machine>();
+  #waiters: { readonly moment: Moment; readonly run: (node: Node | undefined) => void }[] = [];
+  #ec2DueMs = Number.POSITIVE_INFINITY;
+  #sized: { readonly spec: Spec; readonly sizes: number; readonly slots: ReadonlySet<number> } | null = null;
+  #summary = '';
+
+  /** @param types all instance types that EC2 offers */
+  constructor(setup: Setup, types: readonly string[], options: WorldOptions = {}) {
+    const rng = seededRng(setup.seed);
+    this.setup = setup;
+    this.#options = options;
+    this.rng = forkRng(rng, 'run');
+    this.epochMs = Date.UTC(2026, 0, 1) + setup.startMs;
+    this.network = new Network(forkRng(rng, 'network'), this.weather);
+    const changed = this.#onObject.bind(this);
+    this.s3 = new ModelS3({ changed }, () => this.epochMs + setup.s3SkewMs + this.queue.nowMs);
+    this.cloud = new Cloud(this, types);
+    this.functions = new Functions(this);
+    this.checks = new Checks(this);
+    this.spec = this.#writeSpec(firstSpec(setup, this.cloud.templateId));
+    this.deployments.push(this.spec);
+    for (const slot of this.slots) this.#launchFirstNode(slot);
+    this.queue.every(SECOND_MS, () => this.#everySecond());
+  }
+
+  /** The slots that the cluster should have now. */
+  get slots(): ReadonlySet<number> {
+    const { spec, sizes } = this;
+    if (this.#sized?.spec !== spec || this.#sized.sizes !== sizes.length) {
+      this.#sized = { spec, sizes: sizes.length, slots: slotsOf(sizedSpec(spec, sizes.at(-1) ?? null)) };
+    }
+    return this.#sized.slots;
+  }
+
+  /** The machines whose agents run. */
+  get machines(): Machine[] {
+    return this.live.flatMap(({ machine }) => (machine?.isRunning ? machine : []));
+  }
+
+  get servingSlots(): number {
+    return [...this.slots].filter((slot) => this.live.some((n) => n.slot === slot && n.machine?.isServing)).length;
+  }
+
+  /** The state of the spec's version according to the release record. */
+  get verdict(): string {
+    return releaseState(this.spec, this.releaseRecord).state;
+  }
+
+  context(skewMs = 0): Context {
+    const { nowMs } = this.queue;
+    return { nowMs: monoMs(nowMs), wallMs: wallMs(this.epochMs + nowMs + skewMs), rng: this.rng };
+  }
+
+  releaseOf(templateVersion: number): Release {
+    const { releases } = this.#options;
+    return releases?.[(templateVersion - 1) % releases.length] ?? current;
+  }
+
+  peerOf(sender: Machine, host: string): Machine | undefined {
+    const peer = this.#byHost.get(host);
+    return peer?.isRunning && Math.abs(peer.skewMs - sender.skewMs) <= MAX_SKEW_MS ? peer : undefined;
+  }
+
+  isCutOffFromS3(instanceId: string): boolean {
+    return this.cutOff.has(instanceId) || this.cloud.outages.has('s3');
+  }
+
+  inFlightPerNode(): number {
+    if (this.setup.scale !== 'load') return 2;
+    return Math.round(this.load / Math.max(1, this.live.filter(({ machine }) => machine?.isServing).length));
+  }
+
+  /** The defect that a new node would get from its place or its template. */
+  defectAt(zone: string, instanceType: string, digest: string | undefined): Breakage['defect'] | undefined {
+    const matches = (one: Breakage): boolean =>
+      (one.zone ?? zone) === zone &&
+      (one.instanceType ?? instanceType) === instanceType &&
+      (one.templateDigest ?? digest) === digest;
+    // The boot script downloads the agent from S3.
+    return this.cloud.outages.has('s3') ? 'boot' : [...this.breakages].find(matches)?.defect;
+  }
+
+  /** True if neither the workloads nor the template of a deployment have a defect. */
+  isSound({ workloads, launch }: Spec): boolean {
+    const hasBadTemplate = [...this.breakages].some(({ templateDigest }) => templateDigest === launch.templateDigest);
+    return !hasBadTemplate && workloads.every((workload) => defectIn(workload) === undefined);
+  }
+
+  publish(change: Partial<Spec>): void {
+    this.spec = this.#writeSpec({ ...this.spec, ...change, version: (this.cloud.parameter?.version ?? 0) + 1 });
+  }
+
+  /** Changes the model of EC2 from outside, and lets the machines and functions see the result. */
+  changeEc2(change: (ec2: Ec2Model, ctx: Context) => void): void {
+    change(this.cloud.ec2, this.context());
+    this.queue.after(0, () => this.advanceEc2());
+  }
+
+  advanceEc2(): void {
+    const { ec2 } = this.cloud;
+    for (const transition of advance(ec2, this.context())) this.#onTransition(transition);
+    let dueMs = Number.POSITIVE_INFINITY;
+    for (const { due } of ec2.instances.values()) for (const { atMs } of due) dueMs = Math.min(dueMs, Math.ceil(atMs));
+    if (dueMs === this.#ec2DueMs) return;
+    this.#ec2DueMs = dueMs;
+    this.queue.at(dueMs, () => dueMs === this.#ec2DueMs && this.advanceEc2());
+  }
+
+  /** Runs the function once, at the next such moment. */
+  when(moment: Moment, run: (node: Node | undefined) => void): void {
+    this.#waiters.push({ moment, run });
+  }
+
+  onNodeEffect(machine: Machine, original: NodeEffect): readonly NodeEffect[] {
+    const effects = this.#options.tamper?.(original, machine, this) ?? [original];
+    for (const effect of effects) {
+      if (effect.type === 'log') this.log(machine.node.name, effect.code, effect.fields);
+      if (effect.type === 'log' && effect.code === 'leaving') {
+        machine.node.cause = String(effect.fields.cause);
+        this.#announce('draining', machine.node);
+      }
+      this.checks.nodes.onEffect(machine, effect);
+    }
+    return effects;
+  }
+
+  onWorkerEffect(machine: Machine, original: WorkerEffect): readonly WorkerEffect[] {
+    const effects = this.#options.tamperWithWorker?.(original, machine, this) ?? [original];
+    for (const effect of effects) {
+      if (effect.type === 'log') this.log(machine.node.name, effect.code, effect.fields);
+      if (effect.type !== 'run-task') continue;
+      const { node } = machine;
+      node.hasRunTask = true;
+      this.tasks.all.get(effect.spec.id)?.starts.push({ atMs: this.queue.nowMs, node });
+      this.checks.leases.onStart(machine, effect.spec);
+      this.#announce('task-start', node);
+    }
+    return effects;
+  }
+
+  note(text: string): void {
+    this.timeline.push(`${timeText(this.queue.nowMs).padStart(10)}  ${text}`);
+  }
+
+  log(source: string, code: string, fields: object): void {
+    if (this.#options.trace) this.note(`    ${source} ${code} ${JSON.stringify(fields).slice(0, 400)}`);
+  }
+
+  #announce(moment: Moment, node?: Node): void {
+    const due = this.#waiters.filter((waiter) => waiter.moment === moment);
+    this.#waiters = this.#waiters.filter((waiter) => waiter.moment !== moment);
+    for (const { run } of due) run(node);
+  }
+
+  #writeSpec(json: object): Spec {
+    const parsed = parseSpec(JSON.stringify(json));
+    if (!parsed.ok) throw new Error(parsed.error);
+    const omitted = this.#options.releases === undefined ? [] : [...NEWER_FIELDS, 'templateDigest'];
+    const text = JSON.stringify(parsed.value, (key, value) => (omitted.includes(key) ? undefined : value));
+    this.cloud.parameter = { text, version: parsed.value.version, changedMs: this.context().wallMs };
+    const stored = parseSpec(text);
+    return stored.ok ? stored.value : parsed.value;
+  }
+
+  /** Does the work of a deployment: the first launch of a slot, and its slot record. */
+  #launchFirstNode(slot: number): void {
+    const { spec, cloud } = this;
+    const slotLaunch = { slot, generation: 1, attempt: 0 };
+    const capacityType = regularCapacityType(spec, slotLaunch);
+    const wanted = { slot, capacityType, isLastResort: false };
+    const [choice] = choosePools(spec, wanted, { nodes: [], failedZones: [], purpose: 'fill' });
+    const request = launchRequest(spec, slotLaunch, capacityType, choice);
+    const outcome = cloud.carryOut({ op: 'launch', request }, 'deployment') as Outcome<'launch'>;
+    const launched = { instanceId: (outcome.ok && outcome.value.instanceIds[0]) || '', atMs: this.context().wallMs };
+    cloud.carryOut({ op: 'writeSlotRecord', bucket: BUCKET, slot, slotLaunch, etag: null, launched }, 'deployment');
+  }
+
+  #onTransition(transition: Transition): void {
+    const { instanceId: id } = transition;
+    const { nowMs } = this.queue;
+    const change = transition.type === 'state' ? transition.to : transition.type;
+    const instance = this.cloud.ec2.instances.get(id);
+    const slotLaunch = instance && launchFromTags(instance.record.tags);
+    if (change === 'pending' && instance && slotLaunch) this.nodes.set(id, new Node(instance, slotLaunch, nowMs));
+    const node = this.nodes.get(id);
+    if (node === undefined) throw new Error(`${id} has no slot.`);
+    this.log('ec2', change, { node: node.name, id, type: node.record.instanceType });
+    this.functions.onTransition(transition);
+    if (change === 'pending') {
+      this.live = [...this.live, node];
+      this.checks.onLaunch(node);
+      this.#announce('launch', node);
+    } else if (change === 'running') this.#boot(node);
+    else if (change === 'failed') {
+      node.failedMs ??= nowMs;
+      node.machine?.end();
+    } else if (change === 'reclaimed' || change === 'shutting-down') {
+      node.endedMs ??= nowMs;
+      node.machine?.end();
+      this.live = this.live.filter((other) => other !== node);
+    }
+  }
+
+  #boot(node: Node): void {
+    const { zone, instanceType, tags } = node.record;
+    const defect = this.defectAt(zone, instanceType, tags[TAG.templateDigest] ?? '');
+    node.runningMs = this.queue.nowMs;
+    if (node.failedMs !== null || node.endedMs !== null) return;
+    if (defect === 'boot' || this.cloud.parameter === null) {
+      const powerOff = (): void => this.changeEc2((ec2, ctx) => shutDownFromInside(ec2, node.id, ctx));
+      this.queue.after(MINUTE_MS, powerOff);
+      return;
+    }
+    node.machine = new Machine(this, node, defect);
+    this.#byHost.set(node.machine.host, node.machine);
+    node.machine.deliver({ type: 'tick' });
+  }
+
+  #onObject(by: string, key: string, before: StoredObject | null, after: StoredObject | null): void {
+    if (key.startsWith('tasks/')) this.checks.leases.onChange(by, key, before, after);
+    else if (key === SIZE_KEY && after !== null) {
+      const size = parseSize(after.body);
+      if (!size.ok) throw new Error(size.error);
+      this.log(by, 'size', size.value);
+      this.checks.onSize(size.value);
+      this.sizes.push(size.value);
+    } else if (key === RELEASE_KEY) {
+      this.releaseRecord = releaseIn(after && { text: after.body });
+      this.log(by, 'release', { state: this.verdict, reason: this.releaseRecord?.trial?.reason });
+      if (this.verdict === 'failed') this.#announce('version-failed');
+    }
+  }
+
+  #everySecond(): void {
+    const { nowMs } = this.queue;
+    let serving = 0;
+    for (const node of this.live) {
+      node.machine?.poll();
+      if (!node.machine?.isServing) continue;
+      serving++;
+      node.lastServedMs = nowMs;
+      if (node.firstServedMs === null) this.#announce('serving', node);
+      node.firstServedMs ??= nowMs;
+    }
+    const isComplete = serving >= this.slots.size && this.servingSlots === this.slots.size;
+    if (this.outageSeconds !== null || isComplete) this.outageSeconds = (this.outageSeconds ?? 0) + Number(!isComplete);
+    this.checks.nodes.everySecond();
+  }
+
+  /** Adds a line to the timeline if the cluster has changed. */
+  summarize(): void {
+    const label = ({ name, record, machine }: Node): string => {
+      const size = this.setup.scale === 'tasks' ? `:${record.instanceType}` : '';
+      const state = machine?.isLeaving ? '(drains)' : machine?.isServing ? '' : '(down)';
+      return `${name}${size}${record.lifecycle === 'spot' ? '' : '$'}${state}`;
+    };
+    const { open, all } = this.tasks;
+    const running = [...open].filter(({ lease }) => lease?.state === 'held').length;
+    const tasks = all.size === 0 ? '' : `, ${running} of ${open.size} tasks run`;
+    const nodes = this.live.map(label).sort().join(' ');
+    const summary = `  ${this.servingSlots} of ${this.slots.size} slots serve${tasks}, version ${this.verdict}: ${nodes}`;
+    if (summary !== this.#summary) this.note(summary);
+    this.#summary = summary;
+  }
+}
