@@ -29,7 +29,8 @@ export class ExecutionInputs {
     const { spec, environment, workload, processPath } = this.#options;
     return {
       // Python buffers its output unless that goes to a terminal, so the log would stay empty for hours.
-      PYTHONUNBUFFERED: '1',
+      // Without a buffer, it loses piped output when it is stopped: see core/tasks/suspend/pipe-writes.ts.
+      ...(spec.suspend === true ? {} : { PYTHONUNBUFFERED: '1' }),
       ...environment,
       ...withConsistentRegion(workload.environment),
       ...(spec.work.kind === 'process' && processPath !== undefined ? { PATH: processPath } : {}),

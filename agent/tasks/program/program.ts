@@ -50,6 +50,8 @@ export interface ProgramExit {
   readonly problem: string | null;
   /** True if the node caused the problem. By default, the task is to blame. */
   readonly isNodeProblem?: boolean;
+  /** True if the program is known to have ended without a signal of the agent, even if a stop had been requested. */
+  readonly endedByItself?: boolean;
 }
 
 /** Replaces the exit status of a shell whose program was interrupted, because that program's own status is unknown. */

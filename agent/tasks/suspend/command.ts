@@ -17,6 +17,15 @@ const MAX_OUTPUT_BYTES = 64 * MIB;
 export const MAX_ERROR_TEXT = 8_192;
 const MAX_MESSAGE = 160;
 
+export class CommandError extends Error {
+  /** The start of what the command has written to its standard error. */
+  readonly output: string;
+  constructor(message: string, output: string) {
+    super(message);
+    this.output = output;
+  }
+}
+
 /** Resolves to the output, with one character for each byte. Rejects with the first error that the command reports. */
 export function capture(
   command: readonly string[],
@@ -42,7 +51,10 @@ export function capture(
     child.on('close', (code, killedBy) => {
       signal?.removeEventListener('abort', kill);
       if (code === 0) resolve(output);
-      else reject(new Error(firstError(errors) ?? `${program} ended with ${killedBy ?? `exit code ${code}`}`));
+      else
+        reject(
+          new CommandError(firstError(errors) ?? `${program} ended with ${killedBy ?? `exit code ${code}`}`, errors),
+        );
     });
   });
 }

@@ -4,8 +4,9 @@
  */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { explainCriuError } from '../../../core/tasks/suspend/criu-errors.js';
 import type { ProcessFacts } from '../../../core/tasks/suspend/facts.js';
-import { capture } from './command.js';
+import { CommandError, capture } from './command.js';
 import { MEMORY_FOLDER } from './files.js';
 import { CAPABILITY, type Place, ROOT_PID, type Sandbox, VISIBLE_CRIU, VISIBLE_HOME } from './sandbox.js';
 
@@ -14,6 +15,18 @@ const LAST_PID_FILE = '/proc/sys/kernel/ns_last_pid';
 const OPTIONS = `--unprivileged --no-default-config -v1 --images-dir ${MEMORY} --cpu-cap=fpu,ins --file-locks --tcp-close --manage-cgroups=ignore`;
 
 const programOf = ({ bundle }: Place): string => (bundle === null ? 'criu' : `${VISIBLE_CRIU}/criu`);
+
+/** The message of CRIU becomes the cause of an error in our own words. */
+const explain =
+  (action: 'dump' | 'restore') =>
+  (error: unknown): never => {
+    if (!(error instanceof CommandError) || !error.message.startsWith('CRIU: ')) throw error;
+    throw new Error(explainCriuError(action, error.output), { cause: error });
+  };
+
+/** Returns what CRIU itself has reported, for the agent's log. Returns undefined for other errors. */
+export const criuMessageOf = (error: unknown): string | undefined =>
+  error instanceof Error && error.cause instanceof CommandError ? error.cause.message : undefined;
 
 /** Each table of System V objects has a line with its headings. */
 const DUMP_SCRIPT = `rm -rf ${MEMORY}
@@ -31,20 +44,20 @@ export async function dumpProcesses(
 ): Promise<number> {
   const capabilities = [CAPABILITY.checkpointRestore, CAPABILITY.ptrace];
   const command = sandbox.enter(DUMP_SCRIPT, [programOf(place), logId], capabilities);
-  const lastPid = await capture(command, { signal }).catch((error: Error) => {
-    // linkat(2) would need CAP_DAC_READ_SEARCH, with which a dump could read the files of others.
-    if (!error.message.includes('link_remap')) throw error;
-    throw new Error(
-      'CRIU cannot link a file that the program uses under a deleted name. Semaphores need Linux 6.10 for that',
-    );
-  });
-  return Number(lastPid);
+  return Number(await capture(command, { signal }).catch(explain('dump')));
 }
 
 const HOOK = 'node/before-resume';
 
-/** The restored processes would keep a pipe for CRIU's messages open, so these go through a file. */
-const RESTORE_SCRIPT = `"$1" restore ${OPTIONS} --restore-detached --inherit-fd "fd[3]:$2" --action-script ${VISIBLE_HOME}/${HOOK} \\
+/**
+ * The restored processes would keep a pipe for CRIU's messages open, so these go through a file.
+ *
+ * For the log's ID, CRIU opens the new log again, and refuses it if the program had opened /dev/stderr without appending,
+ * because the size differs. For the ID without its first character, which CRIU 4 takes for the log's path, it hands our
+ * descriptor over as it is, so that the program appends.
+ */
+const RESTORE_SCRIPT = `"$1" restore ${OPTIONS} --restore-detached --action-script ${VISIBLE_HOME}/${HOOK} \\
+  --inherit-fd "fd[3]:$2" --inherit-fd "fd[4]:\${2#?}" 4>&3 \\
   </dev/null >${MEMORY}/restore.log 2>&1 || { cat ${MEMORY}/restore.log >&2; exit 1; }`;
 
 /** Resolves once the processes run. The descriptor is that of the task's log on this node. */
@@ -57,7 +70,10 @@ export async function restoreProcesses(
   // New processes would otherwise get low IDs, which the next restore needs for CRIU, or IDs that name earlier files.
   const hook = `#!/bin/sh\n[ "$CRTOOLS_SCRIPT_ACTION" != pre-resume ] || echo ${lastPid} > ${LAST_PID_FILE}\n`;
   await writeFile(join(place.home, HOOK), hook, { mode: 0o755 });
-  await capture(sandbox.enter(RESTORE_SCRIPT, [programOf(place), logId], [CAPABILITY.checkpointRestore]), options);
+  await capture(
+    sandbox.enter(RESTORE_SCRIPT, [programOf(place), logId], [CAPABILITY.checkpointRestore]),
+    options,
+  ).catch(explain('restore'));
 }
 
 /** Makes the next two processes of a new sandbox get the ID of the image's root and the one before it. */

@@ -49,6 +49,7 @@ interface ImagesOptions {
   readonly intervalMs: number | null;
   readonly freeUpSpace: (bytes: number) => Promise<void>;
   readonly onDumped: (dump: { readonly last: boolean; readonly dumpMs: number }) => void;
+  readonly onFailed: (error: unknown) => void;
   /** Cancels a dump. */
   readonly signal: AbortSignal;
 }
@@ -126,6 +127,7 @@ export class Images implements Saver {
       onDumped({ last: isFinal, dumpMs: Math.round(performance.now() - startMs) });
       return null;
     } catch (error) {
+      this.#options.onFailed(error);
       await files.removeImage().catch(() => {});
       return messageOf(error);
     }

@@ -14,7 +14,7 @@ const NOT_OUTSIDE = /^\/(srv\/task|tmp|var\/tmp|dev|proc|sys)\/|^\/etc\/(passwd|
 const MAX_HASHED_BYTES = 256 * MIB;
 
 /** Returns '' if the process, or the file, is gone. */
-function orEmpty(read: () => string): string {
+export function orEmpty(read: () => string): string {
   try {
     return read();
   } catch {

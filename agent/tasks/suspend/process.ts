@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { fstatSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { ProcessFacts } from '../../../core/tasks/suspend/facts.js';
+import { type FileIdentity, MAX_HDF5_FILES, type ProcessFacts } from '../../../core/tasks/suspend/facts.js';
 import { SECOND_MS } from '../../../core/units.js';
 import type { LogFile } from '../../drivers/log-file.js';
 import { type Invocation, withoutPrivileges } from '../../drivers/privileges.js';
@@ -17,7 +17,8 @@ import { SYSTEM_ENVIRONMENT } from './command.js';
 import { dumpProcesses, reserveLowPids, restoreProcesses } from './criu.js';
 import type { TaskFiles } from './files.js';
 import { connectionsOf, innerPid, memoryBytesOf, outsidePathsOf, stampFiles } from './inspect.js';
-import { checkListedFolders, checkOpenFiles, Obstacle } from './open-files.js';
+import { checkHdf5Files, checkListedFolders, checkOpenFiles, Obstacle } from './open-files.js';
+import { isAnyInLongWrite, LostOutput, pausePipeWriters, rejectLongWrites } from './pipe-writes.js';
 import { type Place, ROOT_PID, Sandbox, VISIBLE_HOME } from './sandbox.js';
 
 const STATUS_FILE = 'exit/status';
@@ -61,6 +62,10 @@ export class SuspendableProcess {
   readonly #target: SignalTarget;
   /** True once a stop has sent a signal. An image with that signal would end its program on the next node. */
   #wasSignaled = false;
+  /** Why the agent has ended the program in a dump, or null if it has not. */
+  #damage: string | null = null;
+  /** The program may still know its open files by the identities that they had on earlier nodes. */
+  #earlierHdf5Files: readonly FileIdentity[] = [];
   readonly #preparedPaths = new Set<string>();
 
   private constructor(place: Place, files: TaskFiles, [sandbox, log]: readonly [Sandbox, LogFile], oomKills: number) {
@@ -73,16 +78,38 @@ export class SuspendableProcess {
     // A short program may have ended already.
     const target = processGroupTarget(root ?? sandbox.firstPid);
     this.#target = target;
-    const send: SignalTarget['send'] = (pid, signal) => {
-      this.#wasSignaled = true;
-      return target.send(pid, signal);
+    const hasEnded = watchExit(root);
+    const interrupt = (): void => {
+      this.#wasSignaled ||= !hasEnded();
     };
-    this.program = adoptProcess({
-      target: { ...target, send, dump: () => this.onStop() },
-      exited: waitForExit(root, place.home),
+    let ownExit: ProgramExit | null = null;
+    const program = adoptProcess({
+      target: {
+        ...target,
+        send(pid, signal) {
+          interrupt();
+          return target.send(pid, signal);
+        },
+        kill() {
+          interrupt();
+          target.kill();
+        },
+        dump: () => this.onStop(),
+      },
+      exited: waitForExit(hasEnded, place.home).then((exit) => {
+        if (exit.exitCode !== null && !this.#wasSignaled) ownExit = exit;
+        return exit;
+      }),
       oomKillsAtStart: oomKills,
       cleanUp: () => sandbox.close().finally(() => log.close()),
     });
+    const ended = program.ended.then((exit): ProgramExit => {
+      if (this.#damage !== null)
+        return { exitCode: null, signal: 'SIGKILL', problem: this.#damage, isNodeProblem: true };
+      // A stop waits for an image, and the program can finish in that time.
+      return ownExit === null ? exit : { ...ownExit, problem: exit.problem, endedByItself: true };
+    });
+    this.program = { ...program, ended };
   }
 
   static async start(place: Place, files: TaskFiles, invocation: Invocation): Promise<SuspendableProcess> {
@@ -109,9 +136,15 @@ export class SuspendableProcess {
     await files.unpack(signal);
     const opened = await inSandbox(place, facts, async (sandbox, { fd }) => {
       await checkListedFolders(sandbox, facts.listedFolders);
+      await checkHdf5Files(sandbox, facts.hdf5Files ?? [], place.user);
       await restoreProcesses(sandbox, place, facts, { fd, signal });
     });
-    return new SuspendableProcess(place, files, opened, oomKills);
+    const restored = new SuspendableProcess(place, files, opened, oomKills);
+    restored.#earlierHdf5Files = facts.hdf5Files ?? [];
+    const byInnerPid = new Map(restored.#pids().map((pid) => [innerPid(pid), pid]));
+    for (const pid of facts.pausedPids?.flatMap((paused) => byInnerPid.get(paused) ?? []) ?? [])
+      sendSignal(pid, 'SIGCONT', false);
+    return restored;
   }
 
   get memoryBytes(): number {
@@ -134,9 +167,10 @@ export class SuspendableProcess {
   async dump(isFinal: boolean, signal: AbortSignal, maxWaitMs = OBSTACLE_WAIT_MS): Promise<ProcessFacts> {
     for (const untilMs = performance.now() + Math.min(maxWaitMs, OBSTACLE_WAIT_MS); ; ) {
       try {
-        // Both checks count only when the task is frozen, but this saves the dump.
+        // These checks count only when the task is frozen, but this saves the dump.
         this.#rejectObstacles();
-        await checkOpenFiles(this.#pids(), this.#place.user);
+        rejectLongWrites(this.#pids());
+        await checkOpenFiles(this.#target.list(), this.#place.user);
         return await this.#dumpOnce(isFinal, signal);
       } catch (error) {
         if (!(error instanceof Obstacle) || performance.now() >= untilMs) throw error;
@@ -149,7 +183,11 @@ export class SuspendableProcess {
     const stoppedByTask = new Set(this.#pids().filter((pid) => processStat(pid)?.state === 'T'));
     let staysFrozen = false;
     try {
+      const paused = await pausePipeWriters(this.#target.list().filter(({ pid }) => !stoppedByTask.has(pid)));
       const lastPid = await dumpProcesses(this.#sandbox, this.#place, this.#logId, signal);
+      // Python can also have started just before CRIU froze the task.
+      if (isAnyInLongWrite(this.#pids().filter((pid) => !paused.includes(pid) && !stoppedByTask.has(pid))))
+        throw new LostOutput();
       const clocks = this.#sandbox.clocks();
       const pids = this.#pids();
       const connections = connectionsOf(pids).idle;
@@ -159,9 +197,22 @@ export class SuspendableProcess {
         sleep(connections === 0 ? 0 : TRAFFIC_WAIT_MS),
       );
       this.#rejectObstacles();
-      const listedFolders = await checkOpenFiles(pids, this.#place.user);
+      const open = await checkOpenFiles(this.#target.list(), this.#place.user);
+      const hdf5Files =
+        open.hdf5Files.length === 0 ? [] : withoutRepeats([...this.#earlierHdf5Files, ...open.hdf5Files]);
+      if (hdf5Files.length > MAX_HDF5_FILES) throw new Obstacle('the program has too many files of HDF5 open');
       staysFrozen = isFinal;
-      return { clocks, lastPid, logId: this.#logId, outsideFiles, listedFolders, connections };
+      return {
+        ...{ clocks, lastPid, logId: this.#logId, outsideFiles, listedFolders: open.listedFolders, connections },
+        ...(hdf5Files.length > 0 && { hdf5Files }),
+        ...(paused.length > 0 && { pausedPids: paused.map(innerPid) }),
+      };
+    } catch (error) {
+      if (error instanceof LostOutput) {
+        this.#damage = error.message;
+        this.#target.kill();
+      }
+      throw error;
     } finally {
       if (!staysFrozen) {
         await this.#files.resume().catch(() => {});
@@ -180,7 +231,13 @@ export class SuspendableProcess {
         'a background process has outlived its parent, and an image would lack it. Let its script wait for it',
       );
     }
-    if (connectionsOf(list().map(({ pid }) => pid)).inUse > 0) {
+    const { internal, inUse } = connectionsOf(list().map(({ pid }) => pid));
+    if (internal > 0) {
+      throw new Obstacle(
+        'processes of the task are connected to each other over TCP, and a move would close that connection. Use Unix sockets, or write checkpoints',
+      );
+    }
+    if (inUse > 0) {
       throw new Obstacle('the program is transferring data over TCP, which cannot continue on another node');
     }
   }
@@ -196,14 +253,21 @@ async function settleAll<T extends readonly Promise<unknown>[]>(...promises: T) 
   return Promise.all(promises);
 }
 
-/** The root is not the agent's child, so the agent has to poll. */
-async function waitForExit(root: number | undefined, home: string): Promise<ProgramExit> {
+const withoutRepeats = (files: readonly FileIdentity[]): FileIdentity[] => [
+  ...new Map(files.map((file) => [`${file.id} ${file.path}`, file])).values(),
+];
+
+/** Returns a function that tells whether the root has ended. It is not the agent's child, so the agent has to poll. */
+function watchExit(root: number | undefined): () => boolean {
   const startedTicks = root === undefined ? undefined : processStat(root)?.startedTicks;
-  while (root !== undefined) {
-    const stat = processStat(root);
-    if (stat === null || stat.startedTicks !== startedTicks || hasExited(stat)) break;
-    await sleep(EXIT_POLL_MS);
-  }
+  return () => {
+    const stat = root === undefined ? null : processStat(root);
+    return stat === null || stat.startedTicks !== startedTicks || hasExited(stat);
+  };
+}
+
+async function waitForExit(hasEnded: () => boolean, home: string): Promise<ProgramExit> {
+  while (!hasEnded()) await sleep(EXIT_POLL_MS);
   const code = await readStatus(join(home, STATUS_FILE)).catch(() => undefined);
   return code === undefined
     ? { exitCode: null, signal: 'SIGKILL', problem: null }

@@ -13,6 +13,7 @@ import { MINUTE_MS } from '../../../core/units.js';
 import { runningDir } from '../program/stable-paths.js';
 import { suspendUserOf } from '../program/task-users.js';
 import { SYSTEM_ENVIRONMENT } from './command.js';
+import { criuMessageOf } from './criu.js';
 import { TaskFiles } from './files.js';
 import { writeNodeFiles } from './node-files.js';
 import { SuspendableProcess } from './process.js';
@@ -53,7 +54,7 @@ export async function findSuspension(options: SelfTestOptions): Promise<Result<S
       const cpu = cpuFingerprint(readFileSync('/proc/cpuinfo', 'latin1'));
       return success({ bundle, cpu: emulatedType === undefined ? cpu : `${cpu}-${cpuGeneration(emulatedType)}` });
     } catch (error) {
-      problem = `a test with the CRIU of the ${bundle === null ? 'AMI' : 'bundle'} failed: ${messageOf(error)}`;
+      problem = `a test with the CRIU of the ${bundle === null ? 'AMI' : 'bundle'} failed: ${criuMessageOf(error) ?? messageOf(error)}`;
     } finally {
       await rm(home, { recursive: true, force: true });
     }

@@ -23,6 +23,7 @@ import { CREATE_VENV_SCRIPT, venvVariables } from '../inputs/workdir.js';
 import { type Program, processEnvironment } from '../program/program.js';
 import { changeOwner } from '../program/task-users.js';
 import { type CredentialsRelay, openCredentialsRelay } from './credentials.js';
+import { criuMessageOf } from './criu.js';
 import { IMAGE_FOLDER, TaskFiles } from './files.js';
 import { Images, readFacts } from './images.js';
 import { findChangedFile } from './inspect.js';
@@ -113,6 +114,7 @@ async function continueAnImage(context: Context): Promise<{ running: Running | n
   let problem: string | null = null;
   const orProblem = (error: unknown): null => {
     if (signal.aborted || error instanceof Unavailable || isDiskFullError(error)) throw error;
+    logCriuError(options, error);
     problem ??= messageOf(error);
     return null;
   };
@@ -123,6 +125,11 @@ async function continueAnImage(context: Context): Promise<{ running: Running | n
     if (running !== null) return { running, problem };
   }
   return { running: null, problem: problem ?? 'it is empty' };
+}
+
+function logCriuError({ spec, fencingToken, log }: ExecutionOptions, error: unknown): void {
+  const why = criuMessageOf(error);
+  if (why !== undefined) log('info', 'criu-failed', { task: taskKey(spec), fencingToken, why });
 }
 
 async function continueImage(context: Context, { checkpoint, manifest }: StoredCheckpoint): Promise<Running> {
@@ -224,6 +231,7 @@ function createImages(context: Context, { process, relay, image }: Running): Ima
     intervalMs: spec.checkpoint?.intervalMs ?? null,
     freeUpSpace: cache.freeUpSpace,
     onDumped: (dump) => log('info', 'task-dumped', { task: taskKey(spec), fencingToken, ...dump }),
+    onFailed: (error) => logCriuError(options, error),
     signal,
   });
 }

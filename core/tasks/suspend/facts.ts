@@ -1,7 +1,7 @@
 /** The stored format of what a node must know to continue an image. The agent writes it beside the files of CRIU. */
 import { FORMAT } from '../../formats.js';
 import type { Result } from '../../result.js';
-import { type Field, orNull, type ReadBy, type Readers } from '../../spec/field.js';
+import { type Field, optional, orNull, type ReadBy, type Readers } from '../../spec/field.js';
 import { BOUNDS, readBounded } from '../queue/fields.js';
 
 /** A task with a role gets its credentials from one of these ports. Linux assigns only lower ones by itself. */
@@ -31,6 +31,16 @@ const LISTED_FOLDER = { path, maxBytes: count } satisfies Readers;
 /** A folder on XFS that the task has listed to its end, and still has open: see open-files.ts. */
 export interface ListedFolder extends ReadBy<typeof LISTED_FOLDER> {}
 
+/** So many identities fit into one argument of a command. */
+export const MAX_HDF5_FILES = 4_000;
+const FILE_IDENTITY = {
+  path,
+  id: (field) => field.text(/^\d{1,20}:\d{1,20}$/, 'a device and an inode'),
+} satisfies Readers;
+
+/** A file with the device and the inode that it had on an earlier node. */
+export interface FileIdentity extends ReadBy<typeof FILE_IDENTITY> {}
+
 const CREDENTIALS = {
   port: (field) => field.integer(CREDENTIALS_PORTS.first, CREDENTIALS_PORTS.last),
   token: word,
@@ -49,6 +59,10 @@ const PROCESS_FACTS = {
   listedFolders: (field) => field.list(0, MAX_FILES).map((folder): ListedFolder => folder.fields(LISTED_FOLDER)),
   /** The number of idle TCP connections, which a restore closes. */
   connections: count,
+  /** The open files of HDF5, once for each node on which the program may have opened them: see open-files.ts. */
+  hdf5Files: optional((field) => field.list(0, MAX_HDF5_FILES).map((file): FileIdentity => file.fields(FILE_IDENTITY))),
+  /** The processes that the agent has stopped for the dump, in the order in which a restore continues them. */
+  pausedPids: optional((field) => field.list(0, MAX_FILES).map(count)),
 } satisfies Readers;
 
 /** The facts that a dump finds out. */
@@ -66,10 +80,14 @@ const FACTS = {
 
 export interface ImageFacts extends ReadBy<typeof FACTS> {}
 
-export const writeImageFacts = (facts: ImageFacts): string => JSON.stringify({ format: FORMAT.imageFacts, ...facts });
+export const writeImageFacts = (facts: ImageFacts): string =>
+  JSON.stringify({
+    format: facts.pausedPids === undefined ? FORMAT.imageFacts : FORMAT.imageFactsWithPauses,
+    ...facts,
+  });
 
 export const parseImageFacts = (text: string): Result<ImageFacts> =>
   readBounded('image', text, MAX_FACTS_BYTES, (field) => {
-    field.format(FORMAT.imageFacts);
+    field.format(FORMAT.imageFacts, FORMAT.imageFactsWithPauses);
     return field.fields(FACTS);
   });

@@ -28,7 +28,11 @@ export function listingState({
 
 const SQLITE_MAGIC = 'SQLite format 3\0';
 const WRITE_VERSION_OFFSET = 18;
-export const SQLITE_HEADER_BYTES = WRITE_VERSION_OFFSET + 1;
+const HDF5_MAGIC = '\x89HDF\r\n\x1a\n';
+/** The magic can follow a block of the user, as in MATLAB's files. */
+const HDF5_OFFSETS = [0, 512, 1_024, 2_048];
+/** The start of a file that tells its format. */
+export const HEADER_BYTES = 4_096;
 
 /**
  * With a rollback journal, SQLite refuses each write once its file has another inode, and many programs skip that error.
@@ -36,3 +40,26 @@ export const SQLITE_HEADER_BYTES = WRITE_VERSION_OFFSET + 1;
  */
 export const usesRollbackJournal = (header: string): boolean =>
   header.startsWith(SQLITE_MAGIC) && header.charCodeAt(WRITE_VERSION_OFFSET) === 1;
+
+/** HDF5 takes a file for one that it has open if the device and the inode are equal, and a move changes both. */
+export const isHdf5 = (header: string): boolean => HDF5_OFFSETS.some((offset) => header.startsWith(HDF5_MAGIC, offset));
+
+/**
+ * These GNU programs remember the inode of each folder that they are in, and end early if it has changed. A loop that
+ * reads their output takes that for the end of the list.
+ */
+export const remembersFolders = (program: string): boolean => /^(find|du|rm|chmod|chown|chgrp|grep)$/.test(program);
+
+/**
+ * Says why CRIU cannot move a process with this descriptor. Returns null if no reason is known.
+ * @param target what the descriptor's link in /proc refers to
+ * @param info the content of its file in `fdinfo`
+ */
+export function whyUnsavable(target: string, info: string): string | null {
+  if (target === 'anon_inode:[io_uring]') {
+    return 'uses io_uring, which an image cannot hold. Node.js 24 always does, so use Node.js 20, or write checkpoints';
+  }
+  return /^inotify wd:/m.test(info)
+    ? 'watches files with inotify, which an image cannot hold. Let it poll, as "tail ---disable-inotify -f" does'
+    : null;
+}

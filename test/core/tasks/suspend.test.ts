@@ -8,8 +8,10 @@ import { optionFacts } from '../../../core/tasks/queue/task-options.js';
 import { violatedRule } from '../../../core/tasks/rules.js';
 import { countConnections } from '../../../core/tasks/suspend/connections.js';
 import { cpuFingerprint, cpuGeneration } from '../../../core/tasks/suspend/cpu.js';
+import { explainCriuError } from '../../../core/tasks/suspend/criu-errors.js';
 import { parseImageFacts, writeImageFacts } from '../../../core/tasks/suspend/facts.js';
-import { listingState, usesRollbackJournal } from '../../../core/tasks/suspend/open-files.js';
+import { isHdf5, listingState, usesRollbackJournal } from '../../../core/tasks/suspend/open-files.js';
+import { canStop, isUnbuffered, longWriteBytes, mayHaveLostBytes } from '../../../core/tasks/suspend/pipe-writes.js';
 import { whyWaiting } from '../../../core/tasks/waiting.js';
 import { wallMs } from '../../../core/time.js';
 import { at, slotLaunchOf, specOf } from '../fixtures.js';
@@ -122,7 +124,12 @@ it.each([
   const line = (inode: number): string =>
     `   0: 0100007F:9C40 0100007F:${hex(port, 4)} ${state} ${hex(unsent, 8)}:${hex(unread, 8)} 00:00000000 00000000  1000        0 ${inode} 1`;
   const table = ['  sl  local_address rem_address   st tx_queue rx_queue', line(77), line(78), ''].join('\n');
-  expect(countConnections(table, new Set(['77']))).toEqual({ idle: 0, inUse: 0, ...(kind && { [kind]: 1 }) });
+  expect(countConnections(table, new Set(['77']))).toEqual({
+    idle: 0,
+    inUse: 0,
+    internal: 0,
+    ...(kind && { [kind]: 1 }),
+  });
 });
 
 it.each([
@@ -135,6 +142,84 @@ it.each([
   ['9215', 73_728, true, 'unsafe'],
 ])('judges the position %s in a folder of %i bytes', (position, bytes, isOnXfs, state) => {
   expect(listingState({ position, bytes, isOnXfs })).toEqual(state);
+});
+
+it.each([
+  ['both ends', '0100007F', 78, { internal: 2 }],
+  ['an end that listens on IPv6', '0000000000000000FFFF00000100007F', 78, { internal: 2 }],
+  ['an end that it has yet to accept', '0100007F', 0, { internal: 1 }],
+  ['only one end', '0100007F', 99, { idle: 1 }],
+])('counts a connection of which a task has %s', (_, host, inode, counts) => {
+  const table = [
+    '0: 00000000:0050 00000000:0000 0A 0:0 0:0 0 1000 0 76',
+    '1: 0100007F:9C40 0100007F:0050 01 0:0 0:0 0 1000 0 77',
+    `2: ${host}:0050 ${host}:9C40 01 0:0 0:0 0 1000 0 ${inode}`,
+  ].join('\n');
+  expect(countConnections(table, new Set(['76', '77', '78']))).toEqual({ idle: 0, inUse: 0, internal: 0, ...counts });
+});
+
+describe('piped output', () => {
+  it.each([
+    ['python -u a.py', '', true],
+    ['python -Bum a', '', true],
+    ['python -W ignore -X dev -u a.py', '', true],
+    ['python a.py', 'PYTHONUNBUFFERED=x', true],
+    ['python a.py -u', 'PYTHONUNBUFFERED=', false],
+    ['python -m a -u', 'PYTHONUNBUFFERED=0', false],
+    ['python -Wdefault -munittest -u', '', false],
+  ])('of "%s" with "%s" is unbuffered: %s', (command, variable, expected) => {
+    expect(isUnbuffered(command.split(' '), ['A=1', variable])).toBe(expected);
+  });
+
+  it.each([
+    ['1 0x1 0x7f00 0x1001 0x0', 'x64', 4_097],
+    ['64 0x1 0x7f00 0x1001 0x0', 'arm64', 4_097],
+    ['1 0x1 0x7f00 0x1000 0x0', 'x64', 0],
+    ['1 0x3 0x7f00 0x1001 0x0', 'x64', 0],
+    ['0 0x1 0x7f00 0x1001 0x0', 'x64', 0],
+  ])('in the call %s on %s is at risk with %i bytes', (call, architecture, bytes) => {
+    expect(longWriteBytes(call, architecture, [1])).toBe(bytes);
+  });
+
+  const BEFORE = { isRunning: true, waitsForCpuInWrite: false, longWriteBytes: 0, userTicks: 5, sleeps: 5, writes: 5, writtenBytes: 5 };
+
+  it.each([
+    ['sleeps elsewhere', { isRunning: false }, true],
+    ['sleeps in a long write', { isRunning: false, longWriteBytes: 9_000, userTicks: 6 }, false],
+    ['may have been in the kernel all the time', {}, false],
+    ['has computed, and waits for a CPU in a write', { userTicks: 6, waitsForCpuInWrite: true }, false],
+    ['computes, and prints short lines', { userTicks: 6, writes: 7, writtenBytes: 8_197, sleeps: 6 }, true],
+    ['writes much without waiting', { userTicks: 6, writes: 6, writtenBytes: 9_005 }, true],
+    ['writes much, and waits', { userTicks: 6, writes: 6, writtenBytes: 9_005, sleeps: 6 }, false],
+  ])('allows the stop of a thread that %s: %j, %s', (_, change, expected) => {
+    expect(canStop(BEFORE, { ...BEFORE, ...change })).toBe(expected);
+  });
+
+  it.each([
+    [1, 0, false],
+    [1, 9_000, false],
+    [1, 4_096, true],
+    [2, 9_000, true],
+  ])('may be lost after %i writes with %i bytes, of which the last had 9,000: %s', (writes, bytes, expected) => {
+    const stopped = { ...BEFORE, longWriteBytes: 9_000, writes: 5 + writes, writtenBytes: 5 + bytes };
+    expect(mayHaveLostBytes(BEFORE, stopped)).toBe(expected);
+  });
+});
+
+it.each([
+  ['Error (criu/proc_parse.c:502): Unknown thing 600 (x)', /^CRIU cannot save something that the program uses\./],
+  ["Error (criu/sk-inet.c:9): inet: Can't bind inet socket (id 1): Address already in use", /^a port on which/],
+  [
+    'Warn  (criu/sk-inet.c:1): x\nError (criu/page-xfer.c:2): Unable: No space left on device',
+    /disk of the node is full/,
+  ],
+])('explains %j in its own words', (output, reason) => {
+  expect(explainCriuError('dump', output)).toMatch(reason);
+});
+
+it('recognizes a file of HDF5, also after a block of its user', () => {
+  const headers = [0, 512, 3].map((offset) => `${'x'.repeat(offset)}\x89HDF\r\n\x1a\n`);
+  expect(headers.map(isHdf5)).toEqual([true, true, false]);
 });
 
 it('recognizes an SQLite database with a rollback journal', () => {
@@ -155,11 +240,15 @@ it("reads an image's facts, and refuses those that would reach a shell or a port
     credentials: { port: 61_000, token: 't' },
   };
   expect(parseImageFacts(writeImageFacts(facts))).toEqual({ ok: true, value: facts });
+  // A node of 0.4.0 would leave these processes stopped, so it must refuse the image.
+  expect(JSON.parse(writeImageFacts({ ...facts, pausedPids: [402] })).format).toBe(2);
+  expect(JSON.parse(writeImageFacts(facts)).format).toBe(1);
   for (const change of [
     { lastPid: '1; id' },
     { logId: 'a' },
     { credentials: { port: 7946, token: 't' } },
-    { format: 2 },
+    { format: 3 },
+    { hdf5Files: [{ path: '/a', id: '1:2\n' }] },
   ]) {
     expect(parseImageFacts(JSON.stringify({ format: 1, ...facts, ...change })).ok).toBe(false);
   }

@@ -16,6 +16,7 @@ import {
   taskResources,
 } from '../../queue/task.js';
 import type { WorkerOptions, WorkerState } from '../state.js';
+import { withAbandonedWork } from './suspend.js';
 
 /** When a lease has too many attempts, this many of the oldest are kept along with the newest. */
 const OLDEST_ATTEMPTS_KEPT = 10;
@@ -75,14 +76,17 @@ export function changedLease(state: WorkerState, lease: Lease, change: LeaseChan
 
 /** The next holder clears the lease's `saveProblem`, so an attempt that loses work keeps its own. */
 function withOwnExtras(state: WorkerState, lease: Lease, end: AttemptEnd | null): readonly Attempt[] {
-  const { usage, fencingToken, saves, restartReason } = state.tasks.get(taskKey(lease)) ?? {};
+  const task = state.tasks.get(taskKey(lease));
+  const { usage, fencingToken, saves, restartReason } = task ?? {};
   const saveProblem = end !== null && end.redoneMs > 0 ? saves?.problem : null;
   const extras = {
     ...(usage && { usage }),
     ...(saveProblem && { saveProblem }),
     ...(restartReason && { restartReason: restartReason.slice(0, MAX_RESTART_REASON) }),
   };
-  return lease.attempts.map((attempt) => (attempt.fencingToken === fencingToken ? { ...attempt, ...extras } : attempt));
+  return withAbandonedWork(lease.attempts, task).map((attempt) =>
+    attempt.fencingToken === fencingToken ? { ...attempt, ...extras } : attempt,
+  );
 }
 
 /** Adds this node's attempt if the lease lacks it, which is the case when a peer has just transferred the lease. */

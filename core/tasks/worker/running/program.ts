@@ -10,6 +10,7 @@ import type { WorkerState } from '../state.js';
 import { emit, executionId, log } from '../step.js';
 import { hasValidLease } from './lease-writes.js';
 import { clearNodeProblem, recordNodeProblem } from './node-problem.js';
+import { stopsWithImage } from './suspend.js';
 import type { OwnedTask, ProgramExit, StopReason } from './task-state.js';
 
 /** The agent's timer for SIGKILL can fire slightly early by the worker's clock. */
@@ -47,7 +48,7 @@ export function stopProgram(state: WorkerState, task: OwnedTask, reason: StopRea
   const killMs = after(state.nowMs, graceMs);
   if (task.termination !== null && task.termination.killMs <= killMs) return;
   task.termination = { atMs: task.termination?.atMs ?? state.nowMs, killMs };
-  const suspends = task.spec.suspend === true && (task.stopReason === 'drain' || task.stopReason === 'time-limit');
+  const suspends = stopsWithImage(task);
   emit(state, { type: 'stop-task', ...executionId(task), timeoutMs: graceMs, ...(suspends && { suspends }) });
 }
 
@@ -99,6 +100,7 @@ export function handleProgramStarted(
   task.startedMs = state.nowMs;
   task.origin = origin ?? null;
   if (restart !== undefined) {
+    task.abandonedImage = task.restoredFrom;
     task.restoredFrom = restart.from;
     task.restartReason = restart.reason;
   }
@@ -124,6 +126,8 @@ export function handleProgramEnded(
   task.program = 'ended';
   if (event.usage !== undefined) task.usage = event.usage;
   task.exit = { atMs: state.nowMs, exitCode, signal, problem, isNodeProblem, tail, hasLongLog: event.longLog };
+  // A program that succeeds while its stop waits for an image has done all of its work.
+  if (event.endedByItself === true && exitCode === 0 && stopsWithImage(task)) task.stopReason = null;
   // Many programs react to a notification by saving and exiting, some with code 0. That does not mean they are done.
   if (task.notification?.isDelivered === true) task.stopReason ??= 'drain';
   if (task.stopReason === 'drain') logDrainReaction(state, task, task.exit);
@@ -161,7 +165,10 @@ export function describeAttemptEnd(
   lease: Pick<Lease, 'checkpoint'>,
   end: AttemptEnd['end'],
 ): AttemptEnd {
-  const redoneMs = Math.max(0, Math.round(workDoneMs(task, state.nowMs) - committedWorkMs(lease, task.spec)));
+  // Until its first image, an execution that has started over has saved nothing of its own work.
+  const isAbandoned = task.abandonedImage != null && task.abandonedImage.manifest === lease.checkpoint?.manifest;
+  const savedMs = isAbandoned ? (task.restoredFrom?.doneMs ?? 0) : committedWorkMs(lease, task.spec);
+  const redoneMs = Math.max(0, Math.round(workDoneMs(task, state.nowMs) - savedMs));
   return { end, exitCode: task.exit?.exitCode ?? null, redoneMs };
 }
 

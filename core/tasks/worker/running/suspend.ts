@@ -3,7 +3,7 @@
  * and files, which the host writes when the worker saves or stops the task. Uploads, leases, and handoffs stay the same.
  */
 import { MINUTE_MS } from '../../../units.js';
-import type { CheckpointRef, Lease, TaskSpec } from '../../queue/task.js';
+import type { Attempt, CheckpointRef, Lease, TaskSpec } from '../../queue/task.js';
 import type { WorkerState } from '../state.js';
 import type { OwnedTask, ProgramExit } from './task-state.js';
 
@@ -13,6 +13,10 @@ export const EARLY_FAILURE_MS = 10 * MINUTE_MS;
 /** A node without a working CRIU leaves such tasks to others. */
 export const canSuspend = ({ options }: WorkerState, { suspend }: TaskSpec): boolean =>
   suspend !== true || options.cpu !== undefined;
+
+/** True if the task is being stopped in a way that first writes an image. */
+export const stopsWithImage = ({ spec, stopReason }: OwnedTask): boolean =>
+  spec.suspend === true && (stopReason === 'drain' || stopReason === 'time-limit');
 
 /** Returns the field that says which CPU a task's next image needs. */
 export const cpuOfImage = ({ options: { cpu } }: WorkerState, { spec }: OwnedTask): { readonly cpu?: string } =>
@@ -36,6 +40,25 @@ export function startsOver(
   if (spec.suspend !== true || restoredFrom === null || stopReason !== null || exit.problem !== null) return false;
   const isEarly = exit.atMs - (startedMs ?? 0) < EARLY_FAILURE_MS;
   return isEarly || lease.failures > 0 || lease.failures >= spec.retries;
+}
+
+/**
+ * Counts the work in an image that an execution could not continue as redone, for the attempts that did this work. It
+ * happens once, in the write that also records the execution's `restartReason`.
+ */
+export function withAbandonedWork(attempts: readonly Attempt[], task: OwnedTask | undefined): readonly Attempt[] {
+  const image = task?.abandonedImage;
+  const own = attempts.find(({ fencingToken }) => fencingToken === task?.fencingToken);
+  if (image == null || own === undefined || own.restartReason !== undefined) return attempts;
+  let lostMs = Math.max(0, Math.round(image.doneMs - (task?.restoredFrom?.doneMs ?? 0)));
+  const charge = (attempt: Attempt): Attempt => {
+    const { fencingToken, startedMs, endedMs, redoneMs } = attempt;
+    if (endedMs === null || fencingToken > image.fencingToken) return attempt;
+    const addedMs = Math.min(lostMs, Math.max(0, endedMs - startedMs - redoneMs));
+    lostMs -= addedMs;
+    return { ...attempt, redoneMs: redoneMs + addedMs };
+  };
+  return [...attempts].reverse().map(charge).reverse();
 }
 
 /** True until the task has had a failure that used no retry. */

@@ -28,6 +28,8 @@ export interface OwnedTask {
   origin: CheckpointOrigin | null;
   /** Why this execution of a task with `suspend` gave up an image. Each write of the lease records it. */
   restartReason?: string;
+  /** The image that the program should have continued, if it started from an older one or from scratch instead. */
+  abandonedImage?: CheckpointRef | null;
   /** How the program ended, or null if it has not. */
   exit: ProgramExit | null;
   /** What the program has used. It is absent until the host reports it, and each write of the lease records it. */

@@ -12,7 +12,8 @@ const NOTE = /synkti: .*\n/g;
 
 /** These let a program wait for `TestNode.allow`. */
 const SHELL_PRELUDE = 'await() { echo "awaits $1"; until [ -e "/srv/task/work/$1" ]; do sleep 0.05; done; }\n';
-const PYTHON_PRELUDE = `import os, time
+const PYTHON_PRELUDE = `import os, sys, time
+sys.stdout.reconfigure(line_buffering=True)
 def wait(name):
     print("awaits", name)
     while not os.path.exists("/srv/task/work/" + name): time.sleep(0.05)

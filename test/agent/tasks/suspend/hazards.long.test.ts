@@ -93,7 +93,7 @@ describe('a task with suspend starts over, and says why,', NEEDS_CRIU, () => {
     };
     const node = await cluster.node();
     const { restart } = await node.run(spec, await damaged(await cluster.runUntil(spec, 'first')));
-    expect(restart).toEqual(startsOver('CRIU: '));
+    expect(restart).toEqual(startsOver('CRIU cannot restore its processes'));
     node.allow('first');
     await node.prints('awaits go');
     const older = await node.saved();
@@ -155,7 +155,7 @@ threading.Thread(target=source.makefile().read, daemon=True).start(); wait("go")
           'import socket; corked = socket.socket(type=socket.SOCK_DGRAM); corked.setsockopt(17, 1, 1); wait("go")',
         ),
       ),
-      'CRIU: ',
+      'a socket in a state, that cannot move',
     );
   });
 });

@@ -2,8 +2,11 @@
 import { describe, expect, it } from 'vitest';
 import { leaseKey, manifestKey } from '../../../../../core/tasks/queue/keys.js';
 import { serializeLease } from '../../../../../core/tasks/queue/leases.js';
-import type { Lease, TaskSpec } from '../../../../../core/tasks/queue/task.js';
+import type { Attempt, Lease, TaskSpec } from '../../../../../core/tasks/queue/task.js';
 import { parseNote, writeNote } from '../../../../../core/tasks/worker/drain/note.js';
+import { describeAttemptEnd } from '../../../../../core/tasks/worker/running/program.js';
+import type { OwnedTask } from '../../../../../core/tasks/worker/running/task-state.js';
+import { wallMs } from '../../../../../core/time.js';
 import { task } from '../bench.js';
 import { LEASE } from '../samples.js';
 import { Scene } from '../scene.js';
@@ -50,6 +53,18 @@ describe('a drain', () => {
     expect(scene.effects('note-task')).toMatchObject([
       { text: 'The last state of the program is not saved: no CRIU.' },
     ]);
+  });
+
+  it.each([
+    ['is done if its program has succeeded without a signal', 0, true, 'done'],
+    ['runs again if its program has exited after a signal', 0, false, 'free'],
+    ['runs again if its program has failed', 1, true, 'free'],
+  ])('%s', (_, exitCode, endedByItself, state) => {
+    const scene = sceneOf();
+    scene.leave();
+    scene.exit(exitCode, { endedByItself });
+    if (state === 'free') scene.send({ type: 'save-failed', ...scene.execution, why: 'it has ended', isBlocked: true });
+    expect(scene.lease).toMatchObject({ state, failures: 0 });
   });
 
   it('waits for the task if it can, because the next node may have other libraries', () => {
@@ -180,6 +195,26 @@ describe('the next node', () => {
     );
     expect(attempts).toMatchObject([{ restartReason: 'x'.repeat(400) }]);
     expect(scene.bench.state.tasks.get('b.1')?.restoredFrom).toBeNull();
+  });
+
+  it.each([
+    ['from scratch', null, [300_000, 200_000]],
+    ['from an older image', { ...imageOf('b', 'here'), doneMs: 400_000 }, [0, 100_000]],
+  ])('counts the work of the image as redone, once, if it starts %s', (_, from, expected) => {
+    const attempts = [300_000, 200_000].map((endedMs, index) => ({
+      ...(LEASE.attempts[0] as Attempt),
+      ...{ fencingToken: index + 1, startedMs: wallMs(0), endedMs: wallMs(endedMs), redoneMs: 0 },
+      end: 'interrupted' as const,
+    }));
+    const checkpoint = { ...imageOf('b', 'here'), fencingToken: 2, manifest: manifestKey({ id: 'b', run: 1 }, 2, 1) };
+    const scene = besideImage('here', { ...FREE, fencingToken: 2, attempts, checkpoint });
+    scene.restart = { from, reason: 'It differs.' };
+    scene.pass(200_000);
+    const task = scene.bench.state.tasks.get('b.1') as OwnedTask;
+    const lease = task.leaseState.lease as Lease;
+    expect(lease.attempts.map(({ redoneMs }) => redoneMs)).toEqual([...expected, 0]);
+    const ownWorkMs = scene.bench.state.nowMs - (task.startedMs ?? 0);
+    expect(describeAttemptEnd(scene.bench.state, task, lease, 'interrupted').redoneMs).toBe(Math.round(ownWorkMs));
   });
 
   it('takes no such task if CRIU does not work on it', () => {
