@@ -59,6 +59,7 @@ export async function startProgram(
       user: prepared.user,
       mount: prepared.mount,
       logPath: folders.logPath,
+      memoryMiB: spec.memoryMiB,
       stateDir: folders.root,
     });
   }

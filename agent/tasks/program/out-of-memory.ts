@@ -1,8 +1,17 @@
 /**
- * Recognizes a process that the kernel's OOM killer ended. Its SIGKILL looks like any other, so the agent also checks
- * whether the kernel's count of such kills rose while the process was running.
+ * Makes the kernel end the right task when the node runs out of memory, and says so in that task's log. The decision is
+ * in core/tasks/memory-scores.ts.
+ *
+ * The kernel's SIGKILL looks like any other, so the agent checks whether the kernel's count of such kills has risen.
  */
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { totalmem } from 'node:os';
+import { furthestAbove, type MemoryUse, outOfMemoryScore } from '../../../core/tasks/memory-scores.js';
+import { showBytes } from '../../../core/text/format.js';
+import { MIB, SECOND_MS } from '../../../core/units.js';
+import { hasExited, processStat } from '../../drivers/process-group.js';
+import { asUser, runCommand } from './task-users.js';
+import type { MemorySample } from './usage.js';
 
 interface ExitStatus {
   readonly exitCode: number | null;
@@ -12,25 +21,138 @@ interface ExitStatus {
 
 /** A shell exits with this code if its command was ended by SIGKILL. */
 const SIGKILL_EXIT_CODE = 137;
+/** A score is written again only if it is off by this much, which stands for 0.5% of the node's memory. */
+const SCORE_TOLERANCE = 5;
+const WRITE_TIMEOUT_MS = 5 * SECOND_MS;
+const WRITE_SCRIPT = 'for pid; do echo "$0" > "/proc/$pid/oom_score_adj"; done';
 
-/**
- * Returns how many processes the OOM killer has ended since the machine booted, or 0 if the kernel does not report it.
- */
-export function countOutOfMemoryKills(): number {
+/** The tasks that share the memory of one machine. */
+export interface SharedMemory {
+  readonly totalMiB: number;
+  readonly uses: Map<object, MemoryUse>;
+  /** Returns how many processes the kernel has ended for a lack of memory since the boot. */
+  countKills(): number;
+}
+
+/** Returns '' if the kernel has no such file. */
+function readText(path: string): string {
   try {
-    return Number(/^oom_kill (\d+)$/m.exec(readFileSync('/proc/vmstat', 'latin1'))?.[1] ?? 0);
+    return readFileSync(path, 'latin1');
   } catch {
-    return 0;
+    return '';
   }
 }
 
-/**
- * Adds an explanation to the exit status if the OOM killer probably ended the program.
- *
- * @param hasKernelKilled whether the OOM killer ended any process while the program was running
- */
-export function withMemoryProblem(exit: ExitStatus, hasKernelKilled: boolean): ExitStatus {
-  const wasKilled = exit.signal === 'SIGKILL' || exit.exitCode === SIGKILL_EXIT_CODE;
-  if (!hasKernelKilled || !wasKilled) return exit;
-  return { ...exit, problem: 'the node ran out of memory, and the kernel ended the task with SIGKILL' };
+const THIS_MACHINE: SharedMemory = {
+  totalMiB: totalmem() / MIB,
+  uses: new Map(),
+  countKills: () => Number(/^oom_kill (\d+)$/m.exec(readText('/proc/vmstat'))?.[1] ?? 0),
+};
+
+interface MemoryWatchOptions {
+  /** What the task has requested. Without it, as for a setup, the processes keep their scores. */
+  readonly requestMiB: number | undefined;
+  readonly user: number | null;
+  /** Adds a line to the task's log. */
+  readonly note: (text: string) => Promise<void>;
 }
+
+/** Follows the memory of one program. Create it before the program starts. */
+export class MemoryWatch {
+  readonly #options: MemoryWatchOptions;
+  readonly #machine: SharedMemory;
+  readonly #killsAtStart: number;
+  #kills: number;
+  #pids: readonly number[] = [];
+  /** The score that each process was last given. A process that refuses it does not get it again. */
+  #written = new Map<number, number>();
+  /** Resolves when all scores and notes so far are written. */
+  #writing: Promise<unknown> = Promise.resolve();
+  #isClosed = false;
+
+  constructor(options: MemoryWatchOptions, machine = THIS_MACHINE) {
+    this.#options = options;
+    this.#machine = machine;
+    this.#killsAtStart = machine.countKills();
+    this.#kills = this.#killsAtStart;
+  }
+
+  /** Updates the scores of the processes, and resolves when they are written. It never rejects. */
+  async onSample({ pids, usedMiB, largestMiB }: MemorySample): Promise<void> {
+    const { requestMiB } = this.#options;
+    const { uses, totalMiB } = this.#machine;
+    if (requestMiB === undefined || this.#isClosed) return;
+    this.#noteKill();
+    const use = { requestMiB, usedMiB, largestMiB };
+    uses.set(this, use);
+    this.#pids = pids;
+    this.#track(this.#write(outOfMemoryScore(use, [...uses.values()], totalMiB)));
+    await this.#writing;
+  }
+
+  /** Call this when the program has ended. It adds an explanation if the kernel probably ended the program. */
+  async close<Exit extends ExitStatus>(exit: Exit): Promise<Exit> {
+    const use = this.#machine.uses.get(this);
+    const wasKilled = exit.signal === 'SIGKILL' || exit.exitCode === SIGKILL_EXIT_CODE;
+    if (exit.exitCode !== 0) this.#noteKill();
+    this.#isClosed = true;
+    this.#machine.uses.delete(this);
+    await this.#writing;
+    if (!wasKilled || this.#machine.countKills() === this.#killsAtStart) return exit;
+    const advice = use === undefined || use.usedMiB <= use.requestMiB ? '' : `. ${describeExcess(use)}`;
+    return { ...exit, problem: `the node ran out of memory, and the kernel ended the task with SIGKILL${advice}` };
+  }
+
+  /** A program that has lost a worker can fail with an error of its own, or wait for good. */
+  #noteKill(): void {
+    const { uses } = this.#machine;
+    const [killsBefore, use] = [this.#kills, uses.get(this)];
+    this.#kills = this.#machine.countKills();
+    if (this.#kills === killsBefore || use === undefined || use !== furthestAbove([...uses.values()])) return;
+    const isGone = (pid: number): boolean => {
+      const stat = processStat(pid);
+      return stat === null || hasExited(stat);
+    };
+    if (!this.#pids.some(isGone)) return;
+    const text = `Memory ran out, and the kernel has ended a process, probably of this task. ${describeExcess(use)}.`;
+    this.#track(this.#options.note(text));
+  }
+
+  #track(write: Promise<void>): void {
+    this.#writing = this.#writing.then(() => write);
+  }
+
+  async #write(score: number): Promise<void> {
+    const { user } = this.#options;
+    const isClose = (value: number | undefined): boolean => Math.abs((value ?? Number.NaN) - score) < SCORE_TOLERANCE;
+    // A new process inherits the score of its parent.
+    const outdated = this.#pids.filter(
+      (pid) => !isClose(this.#written.get(pid)) && !isClose(Number.parseInt(readText(scorePath(pid)), 10)),
+    );
+    const kept = this.#pids.map(
+      (pid) => [pid, outdated.includes(pid) ? score : (this.#written.get(pid) ?? Number.NaN)] as const,
+    );
+    this.#written = new Map(kept);
+    if (outdated.length === 0) return;
+    // The file belongs to the task's user, who needs no privilege for any score from 0 up.
+    if (user === null) for (const pid of outdated) writeScore(pid, score);
+    else
+      await runCommand(
+        asUser(user, ['sh', '-c', WRITE_SCRIPT, String(score), ...outdated.map(String)]),
+        WRITE_TIMEOUT_MS,
+      );
+  }
+}
+
+const scorePath = (pid: number): string => `/proc/${pid}/oom_score_adj`;
+
+function writeScore(pid: number, score: number): void {
+  try {
+    writeFileSync(scorePath(pid), String(score));
+  } catch {
+    // The process has ended.
+  }
+}
+
+const describeExcess = ({ usedMiB, requestMiB }: MemoryUse): string =>
+  `The task last used ${showBytes(usedMiB * MIB)}, but its memory is ${showBytes(requestMiB * MIB)}. Raise it with --memory`;

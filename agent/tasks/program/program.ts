@@ -4,6 +4,7 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { fchmodSync, fchownSync } from 'node:fs';
+import { appendFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { failure, type Result, success } from '../../../core/result.js';
 import { MIB } from '../../../core/units.js';
@@ -11,7 +12,7 @@ import { type LogFile, openLogFile } from '../../drivers/log-file.js';
 import { type Environment, type Invocation, loginVariables, withoutPrivileges } from '../../drivers/privileges.js';
 import { isGroupRunning, workloadPidFile } from '../../drivers/process-group.js';
 import { ProgramSignals, processGroupTarget, type SignalTarget } from '../../drivers/program-signals.js';
-import { countOutOfMemoryKills, withMemoryProblem } from './out-of-memory.js';
+import { MemoryWatch } from './out-of-memory.js';
 import { type Writers, withPauses } from './pause.js';
 import { type CommandWrapper, isRunnable } from './stable-paths.js';
 import { asUser, killUserProcesses, processesOfUser } from './task-users.js';
@@ -75,6 +76,8 @@ interface ProcessOptions {
   /** Starts the program in a mount namespace. It applies only if `user` is null. */
   readonly mount?: CommandWrapper | null;
   readonly logPath: string;
+  /** The memory that the task has requested. */
+  readonly memoryMiB?: number;
   /** The folder in which the process ID is recorded, so that a restarted agent can kill the orphaned process. */
   readonly stateDir: string;
 }
@@ -103,7 +106,7 @@ export async function startProcess(options: ProcessOptions): Promise<StartResult
   const [executable = '', ...args] = command;
   const logFile = openTaskLog(options.logPath, user);
   const pidRecord = workloadPidFile(options.stateDir, 'task');
-  const oomKillsAtStart = countOutOfMemoryKills();
+  const memory = watchMemory(options);
   let child: ChildProcess;
   try {
     child = spawn(executable, args, {
@@ -134,14 +137,14 @@ export async function startProcess(options: ProcessOptions): Promise<StartResult
     logFile.close();
   }
   const listOthers = (): number[] => (user === null ? [] : processesOfUser(user));
-  return success(adoptProcess({ target: processGroupTarget(pid), exited, oomKillsAtStart, listOthers, cleanUp }));
+  return success(adoptProcess({ target: processGroupTarget(pid), exited, memory, listOthers, cleanUp }));
 }
 
 interface RunningProcess {
   readonly target: SignalTarget;
   /** Resolves when the target's root has exited. */
   readonly exited: Promise<ProgramExit>;
-  readonly oomKillsAtStart: number;
+  readonly memory: MemoryWatch;
   /** Lists the processes of the task that have left its process tree. */
   readonly listOthers?: () => readonly number[];
   /** Ends those processes too, and resolves when none is left. */
@@ -154,10 +157,11 @@ export function adoptProcess(running: RunningProcess): Program {
   const signals = new ProgramSignals(target);
   const ended = running.exited.then(async (exit) => {
     const wasInterrupted = await signals.afterRootEnded();
+    const explained = await running.memory.close(exit);
     // Child processes that outlive the leader would keep using memory and GPUs.
     target.kill();
     await running.cleanUp();
-    return wasInterrupted ? INTERRUPTED : withMemoryProblem(exit, countOutOfMemoryKills() > running.oomKillsAtStart);
+    return wasInterrupted ? INTERRUPTED : explained;
   });
   return {
     ended,
@@ -166,8 +170,20 @@ export function adoptProcess(running: RunningProcess): Program {
     expectNotification: () => signals.expectNotification(),
     stop: (timeoutMs, suspends) => signals.stop(timeoutMs, suspends),
     host: async () => '127.0.0.1',
-    sampleUsage: meterUsage(target.root),
+    sampleUsage: meterUsage(target.root, undefined, undefined, (sample) => void running.memory.onSample(sample)),
   };
+}
+
+export function watchMemory({
+  memoryMiB,
+  user,
+  logPath,
+}: Pick<ProcessOptions, 'memoryMiB' | 'user' | 'logPath'>): MemoryWatch {
+  return new MemoryWatch({
+    requestMiB: memoryMiB,
+    user,
+    note: (text) => appendFile(logPath, `synkti: ${text}\n`).catch(() => {}),
+  });
 }
 
 export function openTaskLog(path: string, user: number | null): LogFile {

@@ -12,6 +12,13 @@ import { type ProcessStat, processIds, processStat, readProcFile } from '../../d
 /** Takes a sample, and returns the usage so far. Returns null if no process has been seen yet, as without /proc. */
 export type UsageMeter = () => Usage | null;
 
+/** The processes of a task at one moment, and the memory that Linux cannot take back from them. */
+export interface MemorySample {
+  readonly pids: readonly number[];
+  readonly usedMiB: number;
+  readonly largestMiB: number;
+}
+
 /** The part of /proc that a meter reads. */
 export interface ProcessSource {
   /** All processes by their IDs. The table may be a moment old. */
@@ -52,7 +59,12 @@ const PROC: ProcessSource = {
  * Follows a process, its process group, and all their descendants.
  * @param limitMiB the memory limit that Linux enforces. A sum can exceed it only by counting shared pages twice.
  */
-export function meterUsage(root: number, limitMiB = Number.POSITIVE_INFINITY, source = PROC): UsageMeter {
+export function meterUsage(
+  root: number,
+  limitMiB = Number.POSITIVE_INFINITY,
+  source = PROC,
+  onSample?: (sample: MemorySample) => void,
+): UsageMeter {
   const first = source.stat(root);
   let members = new Map(first === null ? [] : [[root, first]]);
   let departedTicks = 0;
@@ -67,7 +79,10 @@ export function meterUsage(root: number, limitMiB = Number.POSITIVE_INFINITY, so
     }
     if (members.size === 0) return usage;
     const ticks = [...members.values()].reduce((sum, { cpuTicks }) => sum + cpuTicks, departedTicks);
-    const memoryMiB = Math.ceil(peakKiB([...members.keys()].map(source.status)) / 1_024);
+    const pids = [...members.keys()];
+    const statuses = pids.map(source.status);
+    onSample?.({ pids, ...currentMemory(statuses) });
+    const memoryMiB = Math.ceil(peakKiB(statuses) / 1_024);
     usage = {
       peakMemoryMiB: Math.max(usage?.peakMemoryMiB ?? 0, Math.min(limitMiB, memoryMiB)),
       cpuMs: Math.max(usage?.cpuMs ?? 0, ticks * TICK_MS),
@@ -96,6 +111,21 @@ function findMembers(
   return members;
 }
 
+const kiBOf = (status: string, name: string): number =>
+  Number(new RegExp(`^${name}:\\s*(\\d+)`, 'm').exec(status)?.[1] ?? 0);
+
+/** Mapped files do not count, because Linux drops their pages before it ends a process. */
+function currentMemory(statuses: readonly string[]): Omit<MemorySample, 'pids'> {
+  let [own, shared, largest] = [0, 0, 0];
+  for (const status of statuses) {
+    const [anonymous, inShared] = [kiBOf(status, 'RssAnon') + kiBOf(status, 'VmSwap'), kiBOf(status, 'RssShmem')];
+    own += anonymous;
+    shared = Math.max(shared, inShared);
+    largest = Math.max(largest, anonymous + inShared);
+  }
+  return { usedMiB: Math.ceil((own + shared) / 1_024), largestMiB: Math.ceil(largest / 1_024) };
+}
+
 /**
  * Returns the memory that the processes hold together, or the peak of a single one if that is higher. Mapped files and
  * shared memory count only for the process with the most, because workers usually map the same libraries and data.
@@ -103,7 +133,7 @@ function findMembers(
 function peakKiB(statuses: readonly string[]): number {
   let [own, mapped, highest] = [0, 0, 0];
   for (const status of statuses) {
-    const kiB = (name: string): number => Number(new RegExp(`^${name}:\\s*(\\d+)`, 'm').exec(status)?.[1] ?? 0);
+    const kiB = (name: string): number => kiBOf(status, name);
     own += kiB('RssAnon');
     mapped = Math.max(mapped, kiB('RssFile') + kiB('RssShmem'));
     highest = Math.max(highest, kiB('VmHWM'));

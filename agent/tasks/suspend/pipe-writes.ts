@@ -115,7 +115,8 @@ async function pauseBetweenWrites(pid: number, pipes: readonly number[]): Promis
     last = sampleThreads(pid, pipes);
   }
   sendSignal(pid, 'SIGSTOP', false);
-  const isActive = (thread: string): boolean => /[RSD]/.test(parseStat(read(`${pid}/task/${thread}/stat`))?.state ?? '');
+  const isActive = (thread: string): boolean =>
+    /[RSD]/.test(parseStat(read(`${pid}/task/${thread}/stat`))?.state ?? '');
   // A second SIGSTOP would stay pending, and make CRIU fail. The limit is for a task that has continued the process.
   const stoppedByMs = performance.now() + MAX_STOP_MS;
   while (threadsOf(pid).some(isActive) && performance.now() < stoppedByMs) await sleep(1);

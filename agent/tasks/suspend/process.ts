@@ -11,8 +11,8 @@ import { type Invocation, withoutPrivileges } from '../../drivers/privileges.js'
 import { hasExited, processStat, sendSignal } from '../../drivers/process-group.js';
 import { processGroupTarget, type SignalTarget } from '../../drivers/program-signals.js';
 import { readRegularFile } from '../files/open-folder.js';
-import { countOutOfMemoryKills } from '../program/out-of-memory.js';
-import { adoptProcess, openTaskLog, type Program, type ProgramExit } from '../program/program.js';
+import type { MemoryWatch } from '../program/out-of-memory.js';
+import { adoptProcess, openTaskLog, type Program, type ProgramExit, watchMemory } from '../program/program.js';
 import { SYSTEM_ENVIRONMENT } from './command.js';
 import { dumpProcesses, reserveLowPids, restoreProcesses } from './criu.js';
 import type { TaskFiles } from './files.js';
@@ -68,7 +68,12 @@ export class SuspendableProcess {
   #earlierHdf5Files: readonly FileIdentity[] = [];
   readonly #preparedPaths = new Set<string>();
 
-  private constructor(place: Place, files: TaskFiles, [sandbox, log]: readonly [Sandbox, LogFile], oomKills: number) {
+  private constructor(
+    place: Place,
+    files: TaskFiles,
+    [sandbox, log]: readonly [Sandbox, LogFile],
+    memory: MemoryWatch,
+  ) {
     this.#place = place;
     this.#files = files;
     this.#sandbox = sandbox;
@@ -100,7 +105,7 @@ export class SuspendableProcess {
         if (exit.exitCode !== null && !this.#wasSignaled) ownExit = exit;
         return exit;
       }),
-      oomKillsAtStart: oomKills,
+      memory,
       cleanUp: () => sandbox.close().finally(() => log.close()),
     });
     const ended = program.ended.then((exit): ProgramExit => {
@@ -113,7 +118,7 @@ export class SuspendableProcess {
   }
 
   static async start(place: Place, files: TaskFiles, invocation: Invocation): Promise<SuspendableProcess> {
-    const oomKills = countOutOfMemoryKills();
+    const memory = watchMemory(place);
     const opened = await inSandbox(place, null, async (sandbox, { fd }) => {
       await reserveLowPids(sandbox);
       const { command, environment } = withoutPrivileges((words) => sandbox.enter(START_SCRIPT, words, []), invocation);
@@ -122,7 +127,7 @@ export class SuspendableProcess {
       const [code] = await once(spawn(program, args, { cwd: '/', env, stdio: ['ignore', fd, fd] }), 'exit');
       if (code !== 0) throw new Error("cannot start the program in the task's namespaces");
     });
-    return new SuspendableProcess(place, files, opened, oomKills);
+    return new SuspendableProcess(place, files, opened, memory);
   }
 
   /** Continues the image in the task's home, whose folders must be empty. */
@@ -132,14 +137,14 @@ export class SuspendableProcess {
     facts: ProcessFacts,
     signal: AbortSignal,
   ): Promise<SuspendableProcess> {
-    const oomKills = countOutOfMemoryKills();
+    const memory = watchMemory(place);
     await files.unpack(signal);
     const opened = await inSandbox(place, facts, async (sandbox, { fd }) => {
       await checkListedFolders(sandbox, facts.listedFolders);
       await checkHdf5Files(sandbox, facts.hdf5Files ?? [], place.user);
       await restoreProcesses(sandbox, place, facts, { fd, signal });
     });
-    const restored = new SuspendableProcess(place, files, opened, oomKills);
+    const restored = new SuspendableProcess(place, files, opened, memory);
     restored.#earlierHdf5Files = facts.hdf5Files ?? [];
     const byInnerPid = new Map(restored.#pids().map((pid) => [innerPid(pid), pid]));
     for (const pid of facts.pausedPids?.flatMap((paused) => byInnerPid.get(paused) ?? []) ?? [])

@@ -39,6 +39,8 @@ export interface Place {
   /** The folder with the bundle of CRIU, or null for the CRIU of the machine. */
   readonly bundle: string | null;
   readonly logPath: string;
+  /** The memory that the task has requested. */
+  readonly memoryMiB?: number;
 }
 
 /** By their numbers, because the names need a recent libcap-ng. */

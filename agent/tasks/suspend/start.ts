@@ -83,7 +83,14 @@ export async function startSuspendable(
   prepared: SuspendablePreparation,
 ): Promise<SuspendableStart> {
   const { folders, user, data, note } = prepared;
-  const place = { home: folders.home, user, data: data.map(({ folder }) => folder), bundle, logPath: folders.logPath };
+  const place = {
+    home: folders.home,
+    user,
+    data: data.map(({ folder }) => folder),
+    bundle,
+    logPath: folders.logPath,
+    memoryMiB: options.spec.memoryMiB,
+  };
   const context = { ...prepared, options, cpu, place, files: new TaskFiles(place) };
   const path = await writeNodeFiles(place, options.fencingToken, options.processPath);
   const { running: restored, problem } = await continueAnImage(context);

@@ -181,7 +181,15 @@ describe('piped output', () => {
     expect(longWriteBytes(call, architecture, [1])).toBe(bytes);
   });
 
-  const BEFORE = { isRunning: true, waitsForCpuInWrite: false, longWriteBytes: 0, userTicks: 5, sleeps: 5, writes: 5, writtenBytes: 5 };
+  const BEFORE = {
+    isRunning: true,
+    waitsForCpuInWrite: false,
+    longWriteBytes: 0,
+    userTicks: 5,
+    sleeps: 5,
+    writes: 5,
+    writtenBytes: 5,
+  };
 
   it.each([
     ['sleeps elsewhere', { isRunning: false }, true],
