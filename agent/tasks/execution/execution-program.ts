@@ -55,7 +55,12 @@ export async function startProgram(
     return startProcess({
       command: spec.work.command,
       cwd: folders.workFolder,
-      environment: { ...buildEnvironment(options, prepared), ...deviceVariables(devices) },
+      environment: {
+        // In a mount namespace, the program knows its working folder under another path.
+        PWD: prepared.visibleFolders.workFolder,
+        ...buildEnvironment(options, prepared),
+        ...deviceVariables(devices),
+      },
       user: prepared.user,
       mount: prepared.mount,
       logPath: folders.logPath,

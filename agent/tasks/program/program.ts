@@ -98,6 +98,18 @@ const WITHOUT_CREDENTIALS = {
   AWS_SECRET_ACCESS_KEY: undefined,
   AWS_SESSION_TOKEN: undefined,
 };
+/**
+ * Unsets what systemd and the agent's unit tell the agent about itself. With JOURNAL_STREAM, for example, a program could
+ * take the journal for its log.
+ */
+const WITHOUT_UNIT_VARIABLES = Object.fromEntries(
+  [
+    ...['INVOCATION_ID', 'JOURNAL_STREAM', 'SYSTEMD_EXEC_PID', 'STATE_DIRECTORY'],
+    ...['MEMORY_PRESSURE_WATCH', 'MEMORY_PRESSURE_WRITE'],
+    ...['SYNKTI_STATE_DIR', 'SYNKTI_PREPARED_FILE', 'SYNKTI_INTERRUPTION_FUNCTION', 'SYNKTI_DEREGISTRATION_DELAY_MS'],
+    ...['SYNKTI_KEEP_INSTANCE', 'SYNKTI_TASK_USERS', 'SYNKTI_SERVICE_USERS', 'SYNKTI_CREDENTIALS_PORT'],
+  ].map((name) => [name, undefined]),
+);
 
 /** Starts a program in its own process group, without a shell. Resolves once it is running or has failed to start. */
 export async function startProcess(options: ProcessOptions): Promise<StartResult> {
@@ -201,8 +213,12 @@ export function processEnvironment(
   cwd: string,
   variables: ProcessOptions['environment'],
 ): Environment {
-  const account = user === null ? {} : { ...loginVariables(user, cwd), TMPDIR: TEMPORARY_FOLDER };
-  return { ...process.env, ...WITHOUT_CREDENTIALS, ...account, ...variables };
+  // The agent's SHELL is nologin, but programs such as `script` and `flock -c` run their commands with SHELL.
+  const account =
+    user === null
+      ? {}
+      : { ...WITHOUT_UNIT_VARIABLES, ...loginVariables(user, cwd), SHELL: '/bin/sh', TMPDIR: TEMPORARY_FOLDER };
+  return { ...process.env, ...WITHOUT_CREDENTIALS, ...account, PWD: cwd, ...variables };
 }
 
 /** Builds the environment, and wraps the command so that it runs as the task's user or in its mount namespace. */
