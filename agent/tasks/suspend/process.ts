@@ -208,7 +208,12 @@ export class SuspendableProcess {
       if (hdf5Files.length > MAX_HDF5_FILES) throw new Obstacle('the program has too many files of HDF5 open');
       staysFrozen = isFinal;
       return {
-        ...{ clocks, lastPid, logId: this.#logId, outsideFiles, listedFolders: open.listedFolders, connections },
+        clocks,
+        lastPid,
+        logId: this.#logId,
+        outsideFiles,
+        listedFolders: open.listedFolders,
+        connections,
         ...(hdf5Files.length > 0 && { hdf5Files }),
         ...(paused.length > 0 && { pausedPids: paused.map(innerPid) }),
       };

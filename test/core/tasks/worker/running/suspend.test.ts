@@ -203,7 +203,10 @@ describe('the next node', () => {
   ])('counts the work of the image as redone, once, if it starts %s', (_, from, expected) => {
     const attempts = [300_000, 200_000].map((endedMs, index) => ({
       ...(LEASE.attempts[0] as Attempt),
-      ...{ fencingToken: index + 1, startedMs: wallMs(0), endedMs: wallMs(endedMs), redoneMs: 0 },
+      fencingToken: index + 1,
+      startedMs: wallMs(0),
+      endedMs: wallMs(endedMs),
+      redoneMs: 0,
       end: 'interrupted' as const,
     }));
     const checkpoint = { ...imageOf('b', 'here'), fencingToken: 2, manifest: manifestKey({ id: 'b', run: 1 }, 2, 1) };
