@@ -1,8 +1,8 @@
 /**
- * Pauses a task's processes with SIGSTOP while the agent takes a snapshot, and finds the files that they have mapped.
+ * Pauses a task with `checkpoint.pause` while the agent takes a snapshot, and finds the files that a task has mapped.
  *
- * A pause ends after `MAX_PAUSE_MS` at the latest. It also ends if the agent dies, because a shell waits for the end of
- * a pipe from the agent, and then sends SIGCONT.
+ * A pause ends after `MAX_PAUSE_MS` at the latest. SIGCONT is repeated for as long as a process stays stopped. A pause
+ * also ends if the agent dies, because a shell waits for the end of a pipe from the agent, and then sends SIGCONT.
  */
 import { spawn } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -26,6 +26,9 @@ export interface Pause {
   resume(): Promise<void>;
 }
 
+/** The start time of each stopped process, which tells it from a later one with the same ID. */
+type Stopped = ReadonlyMap<number, number | undefined>;
+
 /** Stands for a program whose processes the agent cannot see, as with Docker Desktop. */
 export const HIDDEN_WRITERS: Writers = {
   pause: async () => ({ isOver: false, resume: async () => {} }),
@@ -37,6 +40,8 @@ export const MAX_PAUSE_MS = 10 * SECOND_MS;
 const MAX_STOP_WAIT_MS = 500;
 /** A process can start another just before it stops, so the list is read until it has no new ones. */
 const MAX_ROUNDS = 10;
+const FIRST_RETRY_MS = 10;
+const MAX_RETRY_MS = SECOND_MS;
 const GUARD_SCRIPT = 'while read -r more; do pids="$pids $more"; done; kill -CONT $pids';
 
 /**
@@ -53,6 +58,31 @@ export function withPauses(
   let resumed: Promise<void> = Promise.resolve();
   const listProcesses = (): number[] => [...new Set([...target.list().map(({ pid }) => pid), ...listOthers()])];
 
+  /** Sends SIGCONT, and returns the processes that it may not have reached. */
+  async function wake(processes: Stopped): Promise<Stopped> {
+    const isOurs = ([pid, startedTicks]: readonly [number, number | undefined]): boolean =>
+      !stoppedByOthers.has(pid) && processStat(pid)?.startedTicks === startedTicks;
+    // Children continue first and stop last, so that a shell with job control rarely sees one of them stopped.
+    const entries = [...processes].filter(isOurs).reverse();
+    const areSent = await Promise.all(entries.map(([pid]) => target.send(pid, 'SIGCONT')));
+    // Docker reports one result for all processes of a user, so the state counts too.
+    const isLeft = (pid: number, index: number): boolean => {
+      const state = processStat(pid)?.state;
+      return state === 'T' || (areSent[index] === false && state !== undefined && state !== 'Z');
+    };
+    return new Map(entries.filter(([pid], index) => isLeft(pid, index)).reverse());
+  }
+
+  async function keepWaking(processes: Stopped): Promise<void> {
+    let left = processes;
+    for (let delayMs = FIRST_RETRY_MS; left.size > 0; delayMs = Math.min(2 * delayMs, MAX_RETRY_MS)) {
+      await sleep(delayMs);
+      // A retry must not end a later pause.
+      await resumed;
+      left = await wake(left);
+    }
+  }
+
   async function pause(): Promise<Pause> {
     let onResumed = (): void => {};
     resumed = new Promise((resolve) => {
@@ -60,14 +90,17 @@ export function withPauses(
     });
     const guard = spawn('/bin/sh', ['-c', GUARD_SCRIPT], { detached: true, stdio: ['pipe', 'ignore', 'ignore'] });
     guard.on('error', () => {}).stdin?.on('error', () => {});
-    const stopped = new Set<number>();
+    const stopped = new Map<number, number | undefined>();
+    /** The round of SIGSTOP that is on its way, or null. Through Docker, a signal can arrive after its SIGCONT. */
+    let stopping: Promise<unknown> | null = null;
     let resuming: Promise<void> | null = null;
     const resume = (): Promise<void> => {
       clearTimeout(timer);
-      // Children continue first and stop last, so a shell with job control never sees one of them stopped.
-      resuming ??= Promise.all([...stopped].reverse().map((pid) => target.send(pid, 'SIGCONT'))).then(() => {
-        guard.kill('SIGKILL');
+      const lateStop = stopping;
+      resuming ??= wake(stopped).then((left) => {
         onResumed();
+        const rest = lateStop === null ? keepWaking(left) : lateStop.then(() => keepWaking(stopped));
+        void rest.then(() => guard.kill('SIGKILL'));
       });
       return resuming;
     };
@@ -78,8 +111,10 @@ export function withPauses(
       );
       if (running.length === 0) break;
       guard.stdin?.write(`${running.join(' ')}\n`);
-      for (const pid of running) stopped.add(pid);
-      await Promise.all(running.map((pid) => target.send(pid, 'SIGSTOP')));
+      for (const pid of running) stopped.set(pid, processStat(pid)?.startedTicks);
+      stopping = Promise.all(running.map((pid) => target.send(pid, 'SIGSTOP')));
+      await stopping;
+      stopping = null;
       const untilMs = performance.now() + MAX_STOP_WAIT_MS;
       while (running.some(hasActiveThread) && performance.now() < untilMs) await sleep(1);
     }

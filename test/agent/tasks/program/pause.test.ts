@@ -40,6 +40,21 @@ describe.skipIf(process.platform !== 'linux')('a pause', () => {
     expect(areStopped(pids)).toEqual([false, true]);
   });
 
+  it.for([
+    ['fails', false],
+    ['reaches only some processes', true],
+  ] as const)('ends although SIGCONT first %s', async ([, answer]) => {
+    const pids = await startTask();
+    const real = processGroupTarget(pids[0]);
+    let losses = 3;
+    const send: typeof real.send = async (pid, signal) =>
+      signal === 'SIGCONT' && pid === pids[1] && losses-- > 0 ? answer : real.send(pid, signal);
+    const pause = await withPauses({ ...real, send }).writers.pause();
+    await expect.poll(() => areStopped(pids)).toEqual([true, true]);
+    await pause.resume();
+    await expect.poll(() => areStopped(pids)).toEqual([false, false]);
+  });
+
   it('ends when the agent is killed', async () => {
     const pids = await startTask();
     const source = (path: string): string => JSON.stringify(new URL(`../../../../agent/${path}`, import.meta.url).href);
