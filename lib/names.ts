@@ -36,7 +36,14 @@ export const LEASE_KEY = 'owner/lease.json';
 export const attributesParameterName = (cluster: string): string => `/synkti/${cluster}/attributes`;
 
 /** The features that tasks can require of this release's nodes: see core/tasks/queue/features.ts. */
-export const TASK_FEATURES: readonly string[] = ['cpus', 'timeLimitFor', 'after', 'throttle', 'suspend'];
+export const TASK_FEATURES: readonly string[] = [
+  'cpus',
+  'timeLimitFor',
+  'after',
+  'throttle',
+  'suspend',
+  'checkpointPause',
+];
 
 /**
  * `Stack/Web` becomes `stack-web`. A long name keeps only the end of the path, which can be the same in `Staging` and

@@ -51,6 +51,12 @@ export interface BatchTask {
   /** Time from the start of the state, such as `12h`. */
   readonly deadline?: string;
   readonly checkpoint?: string;
+  /**
+   * Stop the task briefly for each checkpoint. That saves files that never rest, but harms some programs.
+   *
+   * @default false
+   */
+  readonly checkpointPause?: boolean;
   /** Experimental: continue the command on another node from its memory. The cluster needs the option `suspend`. */
   readonly suspend?: boolean;
   /** Time between two saves of its memory, such as `1h`, or `none`. The default is 30 minutes. */
@@ -101,7 +107,7 @@ export class SynktiSubmitTask extends sfnTasks.LambdaInvoke {
       ...state,
       lambdaFunction: handler,
       payload: sfn.TaskInput.fromObject({
-        task: { ...written(task), ...workdir(scope, `${id}Workdir`, task, policy) },
+        task: { ...written(withPause(task)), ...workdir(scope, `${id}Workdir`, task, policy) },
         ...(waits ? { token: context('Task.Token') } : {}),
         execution: context('Execution.Id'),
         state: context('State.Name'),
@@ -126,8 +132,12 @@ function context(path: string): string {
   return text;
 }
 
+/** A task file has `pause` inside `checkpoint`. */
+const withPause = ({ checkpointPause, ...task }: BatchTask): object =>
+  checkpointPause === true ? { ...task, checkpoint: { folder: task.checkpoint, pause: true } } : task;
+
 /** Only a function of Step Functions can create a list with values from the input. */
-const written = (task: BatchTask): object =>
+const written = (task: object): object =>
   Object.fromEntries(
     Object.entries(task).map(([key, value]) =>
       Array.isArray(value) && value.some(sfn.JsonPath.isEncodedJsonPath)
@@ -186,6 +196,9 @@ function* problems({ cluster, task }: SynktiSubmitTaskProps): Generator<string> 
     yield 'The task runs a command, but the cluster runs only containers. Set image, or processes of Workload.tasks.';
   } else if (image !== undefined && tasks.containers === false) {
     yield 'The task has an image, but the cluster runs no containers. Set command, or containers of Workload.tasks.';
+  }
+  if (task.checkpointPause === true && task.checkpoint === undefined) {
+    yield 'checkpointPause requires a folder. Set checkpoint of the task.';
   }
   const most = tasks.memory?.toMebibytes(WHOLE) ?? Number.POSITIVE_INFINITY;
   if (mebibytesIn(memory) > most) {

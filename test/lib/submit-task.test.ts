@@ -37,6 +37,11 @@ function stateOf(task: BatchTask, more: Partial<SynktiSubmitTaskProps> = {}, que
 }
 
 describe('a state that runs a task', () => {
+  it('sends checkpointPause as a task file has it', () => {
+    const { task } = stateOf({ command: ['a'], checkpoint: 'ck', checkpointPause: true }).Parameters.Payload;
+    expect(task).toEqual({ command: ['a'], checkpoint: { folder: 'ck', pause: true } });
+  });
+
   it('sends the task, its token, and what identifies the attempt', () => {
     const command = ['python3', 'train.py', JsonPath.stringAt('$.rate')];
     const state = stateOf(
@@ -110,6 +115,7 @@ it.each([
   [{ command: ['a'], memory: '8GiB' }, Workload.tasks({ memory: Size.gibibytes(4) }), 'The task needs 8GiB of memory'],
   [{ command: ['a'], memory: '8GB' }, Workload.tasks({ memory: Size.gibibytes(4) }), 'The task needs 8GB of memory'],
   [{ image: 'a', gpuMemory: '16GiB' }, Workload.tasks(), 'The task needs 16GiB of GPU memory'],
+  [{ image: 'a', checkpointPause: true }, Workload.tasks(), 'checkpointPause requires a folder'],
   [{ image: 'a', gpus: 1 }, Workload.tasks(), 'The task needs a GPU'],
   [{ image: 'a' }, Workload.tasks({ containers: false }), 'the cluster runs no containers'],
   [{ command: ['a'] }, Workload.tasks({ processes: false }), 'the cluster runs only containers'],

@@ -63,7 +63,10 @@ export interface TaskOptions {
   /** With `kept-work`, the time limit does not count work that an interruption or a failure has lost. */
   readonly timeLimitFor?: 'all-work' | 'kept-work';
   readonly deadline?: string | { readonly at: string; readonly policy?: 'uniform-progress' | 'adaptive' };
-  readonly checkpoint?: string | { readonly folder: string; readonly interval?: string; readonly notify?: string };
+  /** With `pause`, the task is stopped briefly for each checkpoint. That saves files that never rest, but harms some programs. */
+  readonly checkpoint?:
+    | string
+    | { readonly folder: string; readonly interval?: string; readonly notify?: string; readonly pause?: boolean };
   /** Experimental: continue the command on another node from its memory. The cluster needs the option `suspend`. */
   readonly suspend?: boolean;
   /** Time between two saves of its memory, such as `1h`, or `none`. The default is 30 minutes. */

@@ -41,7 +41,7 @@ import type { Writers } from '../program/pause.js';
 import type { CheckpointOrigin } from './origin.js';
 import { QuietStates } from './quiet.js';
 import type { RestoredFile } from './restore.js';
-import { type Snapshot, type SnapshotPaths, Snapshots } from './snapshot.js';
+import { type Snapshot, type SnapshotOptions, Snapshots } from './snapshot.js';
 import { SnapshotKeeper } from './snapshot-keeper.js';
 import { SMALL_FILE_BYTES, type StagedFile } from './staging.js';
 import { detailsOf, initialStates, isSameState, type StoredState, type StoredStates } from './stored-state.js';
@@ -59,7 +59,7 @@ export type SaveResult = Result<CompletedSave> & { readonly isBlocked?: true };
 
 export const blocked = (reason: string): SaveResult => ({ ...failure(reason), isBlocked: true });
 
-export interface CheckpointsOptions extends SnapshotPaths {
+export interface CheckpointsOptions extends SnapshotOptions {
   readonly task: { readonly id: string; readonly run: number };
   readonly fencingToken: number;
   readonly restored: readonly RestoredFile[];
@@ -67,7 +67,7 @@ export interface CheckpointsOptions extends SnapshotPaths {
   readonly origin?: CheckpointOrigin | null;
   /** When the folder was ready, in ms since 1970. Later changes were made by the program. The default is now. */
   readonly preparedMs?: number;
-  /** The task's processes. Without them, the task is not paused. */
+  /** The task's processes. Without them, the agent cannot see which files are mapped. */
   readonly writers?: Writers;
   readonly uploader: Uploader;
   readonly transfer: Pick<Transfer, 'remove'>;

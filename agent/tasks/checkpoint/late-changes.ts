@@ -12,7 +12,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { isDraft, isTemporaryFile, type LateChange } from '../../../core/tasks/marked-state.js';
 import { storedName, toRaw } from '../../../core/tasks/queue/file-names.js';
 import { type FileInfo, NS_PER_MS } from '../files/file-info.js';
-import { childPath, type FolderScan, openTaskFolder } from '../files/scan.js';
+import { childPath, type FolderScan, openTaskFolder, parentOf } from '../files/scan.js';
 import type { HeldVersions } from './held-versions.js';
 import { LoneDatabase } from './lone-database.js';
 import type { Marker } from './marker.js';
@@ -195,8 +195,6 @@ function tryToWatch(path: string | Buffer, onEvent: (type: string, rawName: stri
     return null;
   }
 }
-
-const parentOf = (path: string): string => path.slice(0, Math.max(0, path.lastIndexOf('/')));
 
 const hasEntry = ({ files, folders, symlinks }: FolderScan, path: string): boolean =>
   files.has(path) || folders.has(path) || symlinks.has(path);

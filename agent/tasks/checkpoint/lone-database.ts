@@ -6,9 +6,7 @@ import { isTemporaryFile } from '../../../core/tasks/marked-state.js';
 import type { FileInfo } from '../files/file-info.js';
 import { FolderCursor, openRegularFile } from '../files/open-folder.js';
 import { type FolderScan, openTaskFolder } from '../files/scan.js';
-
-/** Each database starts with these bytes (https://www.sqlite.org/fileformat.html). */
-const HEADER = Buffer.from('SQLite format 3\0');
+import { SQLITE_HEADER } from './live-database.js';
 
 interface FolderPaths {
   readonly checkpointFolder: string;
@@ -41,9 +39,9 @@ export class LoneDatabase {
     try {
       const handle = await openRegularFile(cursor.pathTo(rawPath));
       const { buffer } = await handle
-        .read(Buffer.alloc(HEADER.length), 0, HEADER.length, 0)
+        .read(Buffer.alloc(SQLITE_HEADER.length), 0, SQLITE_HEADER.length, 0)
         .finally(() => handle.close());
-      return buffer.equals(HEADER);
+      return buffer.equals(SQLITE_HEADER);
     } catch {
       return false;
     } finally {

@@ -2,12 +2,13 @@
  * Takes snapshots of a checkpoint folder. Each one is the state of the whole folder at one moment.
  *
  *     1. Scan the folder. With a marker, check that it still holds the marked state (late-changes.ts).
- *     2. Hard-link each file that the bucket does not have (staging.ts), and verify that it is as the scan saw it.
- *     3. Copy the files that the task is writing.
- *     4. Copy other files as far as that is cheap, because the task may write into them before they are uploaded.
+ *     2. Hard-link each resting file that the bucket does not have (staging.ts).
+ *     3. Copy the files that the task is changing, at one moment (busy-files.ts, moment.ts).
+ *     4. Verify that the other files and folders are still as the scan saw them (unchanged.ts).
+ *     5. Copy linked files as far as that is cheap, because the task may write into them before they are uploaded.
  *
- * Most tasks leave their folder alone meanwhile, and are never disturbed. Once a task has interfered, or if it has
- * mapped one of the files, it is paused for the first three steps (pause.ts).
+ * A task can notice a stop, so it keeps running, and the snapshot fails if it cannot be shown to be of one moment. Only
+ * a task with `checkpoint.pause` is paused for the first four steps, once it has interfered (pause.ts).
  */
 import { mkdir, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -21,26 +22,32 @@ import {
   type LateChange,
   type MarkerHistory,
 } from '../../../core/tasks/marked-state.js';
-import { MIB, SECOND_MS } from '../../../core/units.js';
-import { readDiskSpace } from '../files/disk-space.js';
-import { type FileInfo, hasSameMetadata, identityOf, isUnchanged, NS_PER_MS, totalBytes } from '../files/file-info.js';
-import { FolderCursor, isGone, openRegularFile } from '../files/open-folder.js';
+import { SECOND_MS } from '../../../core/units.js';
+import { type FileInfo, isUnchanged, NS_PER_MS, totalBytes } from '../files/file-info.js';
+import { FolderCursor, isGone, type OpenFolder } from '../files/open-folder.js';
 import { OwnLinks } from '../files/own-links.js';
 import {
   editScan,
   type FolderScan,
   openTaskFolder,
-  quote,
   type ScanError,
   type ScanOptions,
   scanFolder,
+  withFiles,
 } from '../files/scan.js';
 import { HIDDEN_WRITERS, MAX_PAUSE_MS, type Pause, type Writers } from '../program/pause.js';
+import { BusyFiles, describeInterference, NO_PLAN } from './busy-files.js';
+import { flush, hasReflinks } from './copies.js';
 import { GrowingFiles } from './growing-files.js';
 import { HeldVersions, type MarkedVersion } from './held-versions.js';
 import { LateChanges } from './late-changes.js';
+import { describeOvertaking, laterStateOf } from './later-state.js';
+import { isWalIndex } from './live-database.js';
 import { type Marker, readMarker } from './marker.js';
-import { CLOCK_TICK_MS, FileOvertaken, SMALL_FILE_BYTES, type StagedFile, Staging, wasJustChanged } from './staging.js';
+import { atOneMoment, type Mapping, withSymlinks } from './moment.js';
+import { copyAsPrecaution } from './precaution.js';
+import { CLOCK_TICK_MS, Interference, type StagedFile, Staging, wasJustChanged } from './staging.js';
+import { verifyUnchanged } from './unchanged.js';
 
 export interface Snapshot {
   readonly scan: FolderScan;
@@ -73,6 +80,13 @@ export interface SnapshotPaths extends Pick<ScanOptions, 'visibleFolder'> {
   readonly stagingFolder: string;
 }
 
+export interface SnapshotOptions extends SnapshotPaths {
+  /** True if the task has asked for pauses. */
+  readonly mayPause?: boolean;
+  /** Is called once if a snapshot fails that a file system with reflinks might have allowed. */
+  readonly onNoReflinks?: () => void;
+}
+
 export interface SnapshotRequest {
   /** The files whose content is already in the bucket, by path. They are staged only if they have changed. */
   readonly uploadedFiles: ReadonlyMap<string, FileInfo>;
@@ -87,33 +101,25 @@ interface SelectedState extends Pick<Snapshot, 'lateChanges'> {
   readonly changes: readonly LateChange[];
 }
 
-const MAX_ATTEMPTS = 3;
-/** In a pause, step 3 also copies this much of the small files. Each counts as at least the second amount. */
-const PAUSE_BUDGET_BYTES = 16 * MIB;
-const MIN_COST_BYTES = MIB / 16;
-/** Step 4 copies at most this much, apart from files that the task is known to write in place. */
-const COPY_BUDGET_BYTES = 256 * MIB;
-/** Copies occupy disk space that the task may need, so one is made only if this multiple of its size is free. */
-const FREE_SPACE_FACTOR = 3;
+const MAX_ATTEMPTS = 5;
 const TMPFS_MAGIC = 0x01021994;
 const FIRST_MARKER: MarkerHistory = { sincePreviousMs: Number.POSITIVE_INFINITY, misses: 0 };
 const NO_WRITERS: Writers = { ...HIDDEN_WRITERS, mappedInodes: () => new Set() };
 
-/** The task interfered, or could have done so unnoticed. Another attempt can succeed if the task is paused. */
-class Interference extends Error {}
-
 export class Snapshots {
-  readonly #paths: SnapshotPaths;
+  readonly #paths: SnapshotOptions;
   readonly #ownLinks = new OwnLinks();
   readonly #growingFiles: GrowingFiles;
   readonly #heldVersions: HeldVersions;
   readonly #lateChanges: LateChanges;
   #writers: Writers;
-  #needsPause = false;
   #isDraining = false;
   #skipsOutsideLinks = false;
-  /** The identities of the files that the task has written while the agent needed them unchanged. */
-  readonly #busyFiles = new Set<string>();
+  readonly #busyFiles = new BusyFiles();
+  /** It is null until the first snapshot that needs to know. */
+  #hasReflinks: boolean | null = null;
+  /** The last marker whose snapshot the task has prevented by its writes. */
+  #prevented: { readonly markerId: string | undefined; readonly reason: string } | null = null;
   /** The files of the last snapshot, by path. Their staged contents may have been deleted. */
   #previous: ReadonlyMap<string, StagedFile> = new Map();
   #count = 0;
@@ -121,7 +127,7 @@ export class Snapshots {
   /** How long all pauses together have lasted. */
   pausedMs = 0;
 
-  constructor(paths: SnapshotPaths, writers = HIDDEN_WRITERS) {
+  constructor(paths: SnapshotOptions, writers = HIDDEN_WRITERS) {
     this.#paths = paths;
     this.#writers = writers;
     this.#growingFiles = new GrowingFiles(paths);
@@ -152,8 +158,7 @@ export class Snapshots {
       try {
         staging.verifyLink(file);
       } catch {
-        this.#busyFiles.add(identityOf(file));
-        this.#needsPause = true;
+        this.#busyFiles.record({ file, isOverwritten: false });
         isIntact = false;
       }
     }
@@ -196,20 +201,29 @@ export class Snapshots {
         return result;
       } catch (error) {
         await staging.remove();
-        const { message } = error as Error;
-        if (!(error instanceof Interference || error instanceof FileOvertaken || isGone(error))) {
-          return failure({ reason: `cannot create a snapshot: ${message}`, isTransient: false });
+        if (!(error instanceof Interference || isGone(error))) {
+          return failure({ reason: `cannot create a snapshot: ${(error as Error).message}`, isTransient: false });
         }
-        if (error instanceof FileOvertaken) this.#busyFiles.add(identityOf(error.file));
-        if (request.isQuiet || attempt >= MAX_ATTEMPTS) return failure({ reason: message, isTransient: true });
-        this.#needsPause = true;
+        const interference = error instanceof Interference ? error : new Interference('/');
+        if (request.isQuiet) return failure({ reason: interference.message, isTransient: true });
+        this.#busyFiles.record(interference);
+        if (attempt >= MAX_ATTEMPTS) return this.#giveUp(interference);
       }
     }
   }
 
+  async #giveUp(interference: Interference): Promise<SnapshotResult> {
+    const { mayPause = false, markerPath, onNoReflinks } = this.#paths;
+    const reason = describeInterference(interference, mayPause);
+    if (this.#hasReflinks === false && !mayPause && this.#prevented === null) onNoReflinks?.();
+    this.#prevented = { markerId: (await readMarker(markerPath).catch(() => null))?.id, reason };
+    return failure({ reason, isTransient: true });
+  }
+
   async #attempt(request: SnapshotRequest, staging: Staging): Promise<SnapshotResult> {
     const startMs = performance.now();
-    const pause = this.#needsPause && !request.isQuiet ? await this.#writers.pause() : null;
+    const { hasInterfered } = this.#busyFiles;
+    const pause = this.#paths.mayPause && hasInterfered && !request.isQuiet ? await this.#writers.pause() : null;
     let result: SnapshotResult;
     try {
       result = await this.#capture(request, staging, pause);
@@ -218,19 +232,23 @@ export class Snapshots {
       if (pause !== null) this.pausedMs += performance.now() - startMs;
     }
     if (!result.ok) return result;
-    const isAtRisk = result.value.marker !== null || request.isQuiet === true || pause !== null;
-    const files = isAtRisk ? await this.#copyAsPrecaution(result.value, request) : result.value.files;
+    const isAtRisk = result.value.marker !== null || request.isQuiet === true || hasInterfered;
+    const history = { ...request, previous: this.#previous, isDraining: this.#isDraining };
+    const files =
+      isAtRisk && this.#writers !== NO_WRITERS
+        ? await copyAsPrecaution(result.value, this.#paths.workFolder, history)
+        : result.value.files;
     // The upload must not read a linked file while another write could still get the same times.
     if (files.some((file) => file.copy === undefined && wasJustChanged(file))) await sleep(CLOCK_TICK_MS);
     this.#previous = new Map(files.map((file) => [file.path, file]));
     return success({ ...result.value, files });
   }
 
-  /** Performs the first three steps. */
+  /** Performs the first four steps. */
   async #capture(request: SnapshotRequest, staging: Staging, pause: Pause | null): Promise<SnapshotResult> {
     const marker = request.ignoresMarker ? null : await readMarker(this.#paths.markerPath);
     const scanned = await this.#scan();
-    if (!scanned.ok && scanned.error.isTransient) throw new Interference(scanned.error.reason);
+    if (!scanned.ok && scanned.error.isTransient) throw new Interference('/');
     if (!scanned.ok) return scanned;
     const scan = scanned.value;
     this.#ownLinks.keepOnly(new Set([...scan.files.values()].map(({ inode }) => inode)));
@@ -239,33 +257,68 @@ export class Snapshots {
     const isMapped = ({ inode }: FileInfo): boolean => mapped?.has(inode) === true;
     const state = await this.#selectState(marker, scan, request, [...scan.files.values()].some(isMapped));
     if (!state.ok) return state;
-    const { changes, lateChanges, content } = state.value;
-
-    const changedPaths = new Set(changes.map(({ path }) => path));
-    const kept = [...content.files.values()];
-    const hasMappedFile = kept.some(isMapped);
-    const isWriting = changes.some(({ kind }) => kind !== 'appended');
-    if (pause === null && (hasMappedFile || isWriting)) throw new Interference('the task is writing its files');
+    const { changes, lateChanges } = state.value;
 
     const isInMemory = (await statfs(this.#paths.workFolder)).type === TMPFS_MAGIC;
-    const flagged = kept.map((file) => (isInMemory || isMapped(file) ? { ...file, isVolatile: true } : file));
-    const files = await this.#linkFiles(flagged, request, staging, mapped === null);
-    // With an intact marker, each file only has to be as it was then. A pause can miss a process, so it proves nothing.
-    if (marker === null || pause !== null) await this.#verifyFolder(scan, pause !== null && mapped !== null);
-    let budgetBytes = pause === null ? 0 : PAUSE_BUDGET_BYTES;
-    for (const [index, file] of this.#writers === NO_WRITERS ? [] : files.entries()) {
-      if (file.source === null || file.copy !== undefined) continue;
-      const isBusy = isMapped(file) || changedPaths.has(file.path) || this.#busyFiles.has(identityOf(file));
-      const costBytes = Math.max(file.bytes, MIN_COST_BYTES);
-      const isCheap = file.bytes <= SMALL_FILE_BYTES && costBytes <= budgetBytes;
-      if (isCheap) budgetBytes -= costBytes;
-      if (isBusy || isCheap) files[index] = await staging.copy(file);
+    const isRunning = this.#writers !== NO_WRITERS;
+    const isOpenIndex = (file: FileInfo): boolean =>
+      (mapped === null ? isRunning : isMapped(file)) && isWalIndex(file, scan);
+    const kept = [...state.value.content.files.values()]
+      .filter((file) => !isOpenIndex(file))
+      .map((file) => (isInMemory || isMapped(file) ? { ...file, isVolatile: true } : file));
+    const content = withFiles(state.value.content, kept);
+    const hasMappedFile = kept.some(isMapped);
+    const isWriting = changes.some(({ kind }) => kind !== 'appended');
+    const wantsPause = this.#paths.mayPause === true && pause === null && (hasMappedFile || isWriting);
+    if (wantsPause || (request.isQuiet && hasMappedFile)) throw new Interference('/');
+
+    const written = new Set(
+      changes.filter(({ kind }) => kind === 'appended' || kind === 'written').map(({ path }) => path),
+    );
+    const mustCopy = (file: FileInfo): boolean => isMapped(file) || written.has(file.path);
+    const unsaved = kept.filter(
+      (file) => !isUnchanged(request.uploadedFiles.get(file.path), file) && !('link' in file),
+    );
+    const mayCopy = isRunning && !request.isQuiet;
+    const busy = mayCopy ? this.#busyFiles.select(content, unsaved, mustCopy, marker === null) : [];
+    const folders = this.#busyFiles.foldersFor(content, busy, mayCopy && marker === null);
+    const busyInodes = new Set(busy.map(({ inode }) => inode));
+    const resting = kept.filter(({ inode }) => !busyInodes.has(inode));
+    const isIgnored = (file: FileInfo): boolean =>
+      isOpenIndex(file) || (isDraft(file.path) && !content.files.has(file.path));
+    const unverified = new Set([...busy, ...[...scan.files.values()].filter(isIgnored)].map(({ path }) => path));
+    const isStopped = pause !== null && mapped !== null;
+    function mappingOf(file: FileInfo): Mapping {
+      if (isStopped || (mapped !== null && !isMapped(file))) return 'none';
+      return mapped === null || isInMemory ? 'hidden' : 'exposed';
     }
-    if (hasMappedFile && pause?.isOver) {
-      throw new Error(`its memory-mapped files cannot be copied within a pause of ${MAX_PAUSE_MS / SECOND_MS} s`);
+
+    const root = openTaskFolder(this.#paths.checkpointFolder, this.#paths.workFolder);
+    try {
+      const linked = await this.#linkFiles(root, resting, request, staging, mapped === null);
+      if (marker === null && !isStopped && resting.some(wasJustChanged)) await sleep(CLOCK_TICK_MS);
+      if (busy.length > 0) this.#hasReflinks ??= await hasReflinks(this.#paths.stagingFolder);
+      const plan = isStopped ? NO_PLAN : this.#busyFiles.plan(content, busy, isMapped, this.#hasReflinks === true);
+      const moment = { ...plan, root, scan, files: busy, folders, staging, mappingOf, ownLinks: this.#ownLinks };
+      const files = await atOneMoment(moment, async ({ files: copies, confirm }) => {
+        const judged = marker && { ...state.value, marker, scan, busy, isMapped };
+        const later = judged && laterStateOf(judged, copies, this.#growingFiles);
+        // With an intact marker, each file only has to be as it was then. A pause can miss a process, so it proves nothing.
+        if (later === null || later.hasMovedOn || isWriting || pause !== null) {
+          await verifyUnchanged(root, scan, { files: unverified, folders }, this.#ownLinks);
+        }
+        await confirm();
+        return withSymlinks(content, [...linked, ...(later?.files ?? copies)]);
+      });
+      if (hasMappedFile && pause?.isOver) {
+        throw new Error(`its memory-mapped files cannot be copied within a pause of ${MAX_PAUSE_MS / SECOND_MS} s`);
+      }
+      const final = withFiles(content, files);
+      const changedNs = marker?.changedNs ?? (hasMappedFile ? BigInt(Date.now()) * NS_PER_MS : final.changedNs);
+      return success({ scan: final, files, bytes: totalBytes(files), marker, lateChanges, changedNs, staging });
+    } finally {
+      root.close();
     }
-    const changedNs = marker?.changedNs ?? (hasMappedFile ? BigInt(Date.now()) * NS_PER_MS : scan.changedNs);
-    return success({ scan: content, files, bytes: totalBytes(files), marker, lateChanges, changedNs, staging });
   }
 
   /** Decides what the snapshot contains. `changes` are those after the marker that it includes. */
@@ -286,7 +339,7 @@ export class Snapshots {
     for (const file of replaced) if (!scan.symlinks.has(file.path)) this.#lateChanges.hold(file);
     if (marker === null) return success({ content: scan, changes: [], lateChanges: [] });
     const current = await readMarker(this.#paths.markerPath);
-    if (current?.id !== marker.id) throw new Interference('the marker changed during the snapshot');
+    if (current?.id !== marker.id) throw new Interference('/');
 
     const history = request.historyOf?.(marker) ?? FIRST_MARKER;
     const sincePreviousMs = Math.min(history.sincePreviousMs, this.#lateChanges.markerSpacingMs);
@@ -296,7 +349,9 @@ export class Snapshots {
     }));
     const verdict = judgeState(changes, { ...history, sincePreviousMs }, hasMappedFile);
     if (verdict.kind === 'overtaken') {
-      return failure({ reason: describeOvertaking(verdict.change), isTransient: true, missedMarker: marker });
+      const reason =
+        this.#prevented?.markerId === marker.id ? this.#prevented.reason : describeOvertaking(verdict.change);
+      return failure({ reason, isTransient: true, missedMarker: marker });
     }
     const isExact = verdict.kind === 'exact';
     const isLeftOut = (change: LateChange): boolean => isNewDraft(change) || (isExact && isCreation(change));
@@ -313,12 +368,12 @@ export class Snapshots {
    *   written the page to the disk, so the next write through any mapping updates the file's times.
    */
   async #linkFiles(
+    root: OpenFolder,
     files: readonly (FileInfo | MarkedVersion)[],
     { uploadedFiles }: SnapshotRequest,
     staging: Staging,
     mustFlush: boolean,
   ): Promise<StagedFile[]> {
-    const root = openTaskFolder(this.#paths.checkpointFolder, this.#paths.workFolder);
     const cursor = new FolderCursor(root);
     const stage = async (file: FileInfo | MarkedVersion): Promise<StagedFile> => {
       if (isUnchanged(uploadedFiles.get(file.path), file)) return { ...file, source: null };
@@ -335,62 +390,6 @@ export class Snapshots {
       return staged;
     } finally {
       cursor.close();
-      root.close();
     }
   }
-
-  /** Scans the folder again. @throws Interference unless it still matches the earlier scan */
-  async #verifyFolder(before: FolderScan, isPaused: boolean): Promise<void> {
-    if (!isPaused && [...before.files.values()].some(wasJustChanged)) await sleep(CLOCK_TICK_MS);
-    const rescanned = await this.#scan();
-    const after = rescanned.ok ? rescanned.value : null;
-    const changed = [...before.files.values()].filter((file) => !hasSameMetadata(after?.files.get(file.path), file));
-    if (after !== null) for (const file of changed) this.#busyFiles.add(identityOf(file));
-    if (after === null || changed.length > 0 || describeStructure(after) !== describeStructure(before)) {
-      throw new Interference('files changed during the snapshot');
-    }
-  }
-
-  /** Performs step 4. Small files come first, and among them those that changed last. */
-  async #copyAsPrecaution({ files, staging }: Snapshot, request: SnapshotRequest): Promise<readonly StagedFile[]> {
-    if (this.#writers === NO_WRITERS) return files;
-    const isSmall = ({ bytes }: FileInfo): number => Number(bytes <= SMALL_FILE_BYTES);
-    const linked = files.filter(({ source, copy }) => source !== null && copy === undefined);
-    linked.sort((a, b) => isSmall(b) - isSmall(a) || Number(b.changedNs - a.changedNs));
-    const copies = new Map<StagedFile, StagedFile>();
-    let budgetBytes = COPY_BUDGET_BYTES;
-    let spareBytes = (await readDiskSpace(this.#paths.workFolder)).freeBytes / FREE_SPACE_FACTOR;
-    for (const file of linked) {
-      const earlier = this.#previous.get(file.path) ?? request.uploadedFiles.get(file.path);
-      const isRewritten = earlier !== undefined && identityOf(earlier) === identityOf(file);
-      const isCheap = file.bytes <= budgetBytes;
-      const isWanted = isCheap || (isRewritten && !this.#isDraining && !hasSameMetadata(earlier, file));
-      if (!isWanted && !request.isQuiet) continue;
-      try {
-        copies.set(file, await staging.copy(file, !isWanted || file.bytes > spareBytes));
-        if (isCheap) budgetBytes -= file.bytes;
-        spareBytes -= file.bytes;
-      } catch (error) {
-        // After an error of the file system, the link may still be enough.
-        if (error instanceof FileOvertaken) throw error;
-      }
-    }
-    return files.map((file) => copies.get(file) ?? file);
-  }
 }
-
-function describeOvertaking({ path, kind }: LateChange): string {
-  const subject = path.endsWith('/') ? `an entry of ${quote(`.${path === '/' ? '' : '/'}${path}`)}` : quote(path);
-  return `${subject} was ${kind} after the checkpoint marker, before the agent had taken its snapshot`;
-}
-
-async function flush(path: Buffer): Promise<void> {
-  const handle = await openRegularFile(path).catch(() => null);
-  await handle?.datasync().finally(() => handle.close());
-}
-
-/** Joins everything but the contents of the files into one string for comparison. */
-const describeStructure = ({ files, folders, symlinks }: FolderScan): string =>
-  [files.size, ...folders.keys(), ...[...symlinks].map(([path, link]) => `${path}\0${link.rawTarget}`).sort()].join(
-    '\0',
-  );

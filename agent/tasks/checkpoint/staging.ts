@@ -2,17 +2,18 @@
  * Holds the contents of a snapshot's files in a folder of the agent.
  *
  * Each file starts as a hard link. That copies no data, and it preserves the content if the task later renames another
- * file over it. Only a copy survives a write into the file itself, so a link can be replaced with one. On XFS, which
- * nodes use, a large copy shares the original's disk blocks, but Linux first writes these to the disk.
+ * file over it. Only a copy survives a write into the file itself, so a link can be replaced with one (copies.ts). Such
+ * a copy counts only if the file's times are the same before and after it.
  */
-import { constants, linkSync, lstatSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
-import { copyFile, rm } from 'node:fs/promises';
+import { linkSync, lstatSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { MIB } from '../../../core/units.js';
 import { type FileInfo, hasSameMetadata, NS_PER_MS, toFileInfo } from '../files/file-info.js';
 import { describeFileError, descriptorPath, isGone, openRegularFile } from '../files/open-folder.js';
 import type { OwnLinks } from '../files/own-links.js';
+import { copyPlainly, reflink, startsWithCopy } from './copies.js';
 
 export interface StagedFile extends FileInfo {
   /** The path of the staged content, or null if the file was not staged because the bucket already has it. */
@@ -21,12 +22,17 @@ export interface StagedFile extends FileInfo {
   readonly copy?: FileInfo;
 }
 
-/** The task changed a file after the scan. */
-export class FileOvertaken extends Error {
-  readonly file: FileInfo;
-  constructor(file: FileInfo) {
-    super(`${file.path} changed during the snapshot`);
-    this.file = file;
+/** The task changed a file or folder that a snapshot needed unchanged. Another attempt can succeed. */
+export class Interference extends Error {
+  /** The stored path, which ends with a slash for a folder. */
+  readonly path: string;
+  readonly file: FileInfo | null;
+  /** True if the task wrote into the file, as opposed to appending to it or replacing it. */
+  readonly isOverwritten: boolean;
+
+  constructor(path: string, file: FileInfo | null = null, isOverwritten = false) {
+    super(`${path} changed during the snapshot`);
+    [this.path, this.file, this.isOverwritten] = [path, file, isOverwritten];
   }
 }
 
@@ -35,10 +41,10 @@ export const SMALL_FILE_BYTES = MIB;
 /** The longest tick of the file system's clock is 10 ms, and the time of a file can lag by one more. */
 export const CLOCK_TICK_MS = 20;
 /** The number of files to handle synchronously before yielding. Asynchronous calls would take ten times as long. */
-const BATCH_SIZE = 64;
+export const BATCH_SIZE = 64;
 
 /** Returns true if another write to the file could still get the same times. */
-export const wasJustChanged = ({ changedNs }: FileInfo): boolean =>
+export const wasJustChanged = ({ changedNs }: Pick<FileInfo, 'changedNs'>): boolean =>
   changedNs > BigInt(Date.now() - CLOCK_TICK_MS) * NS_PER_MS;
 
 export class Staging {
@@ -59,21 +65,21 @@ export class Staging {
    * Stages a file as a hard link. Linux prohibits that for other users' files unless the agent has CAP_FOWNER
    * (fs.protected_hardlinks), so it falls back to a copy.
    *
-   * @throws FileOvertaken
+   * @throws Interference
    */
   async link(file: FileInfo, original: Buffer): Promise<StagedFile> {
     await this.#yieldSometimes();
-    const source = this.#nextPath();
+    const source = this.nextPath();
     let stats: ReturnType<OwnLinks['link']>;
     try {
       stats = this.#ownLinks.link(original, source);
     } catch (error) {
-      if (isGone(error)) throw new FileOvertaken(file);
+      if (isGone(error)) throw new Interference(file.path, file);
       return this.#copyWithoutLink(file, original, source);
     }
     this.#linkCounts.set(source, stats.nlink);
     const linked = { ...toFileInfo(file.path, stats), changedNs: this.#ownLinks.changedNs(stats) };
-    if (!stats.isFile() || !hasSameMetadata(linked, file)) throw new FileOvertaken(file);
+    if (!stats.isFile() || !hasSameMetadata(linked, file)) throw new Interference(file.path, file);
     return { ...file, source };
   }
 
@@ -81,7 +87,7 @@ export class Staging {
   async reuse(file: FileInfo, { source: earlier, copy }: StagedFile): Promise<StagedFile | null> {
     if (earlier === null || copy === undefined) return null;
     await this.#yieldSometimes();
-    const source = this.#nextPath();
+    const source = this.nextPath();
     try {
       linkSync(earlier, source);
       return { ...file, source, copy };
@@ -94,18 +100,16 @@ export class Staging {
    * Replaces a hard link with a copy. If that fails, the link stays.
    *
    * @param mustShareBlocks if true, a large file is copied only if that needs no disk space
-   * @throws FileOvertaken, and errors of the file system
+   * @throws Interference, and errors of the file system
    */
   async copy(file: StagedFile, mustShareBlocks = false): Promise<StagedFile> {
     if (file.source === null || file.copy !== undefined) return file;
     await this.#yieldSometimes();
     const isVolatile = file.isVolatile === true || wasJustChanged(file);
-    const source = this.#nextPath();
+    const source = this.nextPath();
     try {
       this.verifyLink(file);
-      const mode = mustShareBlocks ? constants.COPYFILE_FICLONE_FORCE : constants.COPYFILE_FICLONE;
-      if (file.bytes > SMALL_FILE_BYTES) await copyFile(file.source, `${source}.new`, mode);
-      else writeFileSync(`${source}.new`, readFileSync(file.source));
+      await copyContent(file, file.source, `${source}.new`, mustShareBlocks);
       this.verifyLink(file);
       renameSync(`${source}.new`, source);
     } catch (error) {
@@ -117,14 +121,19 @@ export class Staging {
     return { ...file, isVolatile, source, copy: toFileInfo(file.path, lstatSync(source, { bigint: true })) };
   }
 
-  /** @throws FileOvertaken if the task has written into a hard-linked file */
+  /** @throws Interference if the task has written into a hard-linked file */
   verifyLink(file: StagedFile): void {
     if (file.source === null || file.copy !== undefined) return;
     const stats = lstatSync(file.source, { bigint: true });
     // If the task has deleted or replaced the file, that has updated its change time but not its content.
     const hasLostName = stats.nlink < (this.#linkCounts.get(file.source) ?? 0n);
     const changedNs = hasLostName ? file.changedNs : this.#ownLinks.changedNs(stats);
-    if (!hasSameMetadata({ ...toFileInfo(file.path, stats), changedNs }, file)) throw new FileOvertaken(file);
+    if (!hasSameMetadata({ ...toFileInfo(file.path, stats), changedNs }, file)) throw new Interference(file.path, file);
+  }
+
+  /** Returns an unused path in the folder. */
+  nextPath(): string {
+    return join(this.#folder, String(this.#fileCount++));
   }
 
   /** Deletes the folder. It never rejects. */
@@ -140,17 +149,17 @@ export class Staging {
   async #copyWithoutLink(file: FileInfo, original: Buffer, source: string): Promise<StagedFile> {
     const handle = await openRegularFile(original).catch((error) => {
       throw isGone(error)
-        ? new FileOvertaken(file)
+        ? new Interference(file.path, file)
         : new Error(`cannot read ${file.path}: ${describeFileError(error)}`);
     });
     try {
       const verify = async (): Promise<void> => {
         const current = toFileInfo(file.path, await handle.stat({ bigint: true }));
-        if (!hasSameMetadata(current, file)) throw new FileOvertaken(file);
+        if (!hasSameMetadata(current, file)) throw new Interference(file.path, file);
       };
       const isVolatile = file.isVolatile === true || wasJustChanged(file);
       await verify();
-      await copyFile(descriptorPath(handle, original), source, constants.COPYFILE_FICLONE);
+      if (!(await reflink(descriptorPath(handle, original), source))) await copyAndCompare(file, handle.fd, source);
       await verify();
       return { ...file, isVolatile, source, copy: toFileInfo(file.path, lstatSync(source, { bigint: true })) };
     } finally {
@@ -158,11 +167,27 @@ export class Staging {
     }
   }
 
-  #nextPath(): string {
-    return join(this.#folder, String(this.#fileCount++));
-  }
-
   async #yieldSometimes(): Promise<void> {
     if (++this.#operationCount % BATCH_SIZE === 0) await nextTurn();
   }
+}
+
+async function copyContent(file: FileInfo, link: string, target: string, mustShareBlocks: boolean): Promise<void> {
+  if (file.bytes <= SMALL_FILE_BYTES) {
+    const mustCompare = wasJustChanged(file);
+    const content = readFileSync(link);
+    if (mustCompare && !content.equals(readFileSync(link))) throw new Interference(file.path, file);
+    writeFileSync(target, content);
+  } else if (!(await reflink(link, target))) {
+    if (mustShareBlocks) throw new Error('the file system has no reflinks');
+    const handle = await openRegularFile(link);
+    await copyAndCompare(file, handle.fd, target).finally(() => handle.close());
+  }
+}
+
+/** A write in the same tick as the last one would tear a plain copy, and leave the file's times as they are. */
+async function copyAndCompare(file: FileInfo, fd: number, target: string): Promise<void> {
+  const mustCompare = wasJustChanged(file);
+  await copyPlainly(fd, target);
+  if (mustCompare && !(await startsWithCopy(fd, target, file.bytes))) throw new Interference(file.path, file);
 }

@@ -361,6 +361,8 @@ export class Execution {
       ...initial,
       task: spec,
       writers,
+      mayPause: spec.checkpoint?.pause === true,
+      onNoReflinks: () => this.#warn('checkpoint-no-reflinks', 'the file system has no reflinks'),
       onNote: (text) => this.note(text),
       visibleFolder: this.#visibleFolders.checkpointFolder,
       onSkipped: (paths) =>

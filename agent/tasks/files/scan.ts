@@ -22,6 +22,8 @@ import type { OwnLinks } from './own-links.js';
 
 export interface FolderInfo {
   readonly rawPath: string;
+  /** The sorted raw names of all its entries. */
+  readonly rawNames: readonly string[];
   readonly inode: bigint;
   readonly modifiedNs: bigint;
   /** The change time, which every new, renamed, or deleted entry updates. */
@@ -124,6 +126,22 @@ export function editScan(scan: FolderScan, removed: ReadonlySet<string>, version
   };
 }
 
+/** Returns a scan with other files, and with the empty folders that follow from them. */
+export function withFiles(scan: FolderScan, list: readonly FileInfo[]): FolderScan {
+  const files = new Map(list.map((file) => [file.path, file]));
+  const isRemoved = (path: string): boolean => scan.files.has(path) && !files.has(path);
+  let { changedNs } = scan;
+  for (const file of list) if (file.changedNs > changedNs) changedNs = file.changedNs;
+  const filled = new Set(['', ...[...files.keys(), ...scan.folders.keys()].map(parentOf)]);
+  return {
+    ...scan,
+    files,
+    escapedNames: new Map([...scan.escapedNames].filter(([path]) => !isRemoved(path))),
+    emptyFolders: [...scan.folders.keys()].filter((path) => !filled.has(path)).sort(),
+    changedNs,
+  };
+}
+
 /** The stored path and the raw path of an entry. */
 interface Location {
   readonly path: string;
@@ -193,6 +211,7 @@ class Scanner {
     const { ino, mtimeNs, ctimeNs } = folder.stat();
     this.#folders.set(location.path, {
       rawPath: location.rawPath,
+      rawNames,
       inode: ino,
       modifiedNs: mtimeNs,
       changedNs: ctimeNs,
@@ -259,6 +278,8 @@ class Scanner {
 
 export const childPath = (folderPath: string, name: string): string =>
   folderPath === '' ? name : `${folderPath}/${name}`;
+
+export const parentOf = (path: string): string => path.slice(0, Math.max(0, path.lastIndexOf('/')));
 
 const overLimit = (limit: number, items: string): InvalidFolder =>
   new InvalidFolder(`the checkpoint folder has more than ${limit} ${items}`);

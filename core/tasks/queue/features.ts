@@ -12,6 +12,7 @@ export const FEATURES = {
   after: '0.4.0',
   throttle: '0.4.0',
   suspend: '0.4.0',
+  checkpointPause: '0.5.0',
 } as const;
 export type Feature = keyof typeof FEATURES;
 

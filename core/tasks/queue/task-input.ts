@@ -108,13 +108,14 @@ const CHECKPOINT = {
     const expected = '"signal", "none", or a URL of the task such as "http://localhost:8080/save"';
     return { by: 'http', url: field.text(HOOK_URL, expected) };
   },
+  pause: (field) => field.boolean(false),
 } satisfies Readers;
 
 /** Accepts a folder, or an object with a folder and more settings. */
 export function readCheckpoint(field: Field): CheckpointSpec {
   const settings = typeof field.json === 'object' ? field : new Field(field.name, { folder: field.json });
-  const { folder, interval, notify } = readStrictly(settings, CHECKPOINT);
-  return { folder, intervalMs: interval, notify };
+  const { folder, interval, notify, pause } = readStrictly(settings, CHECKPOINT);
+  return { folder, intervalMs: interval, notify, ...(pause && { pause }) };
 }
 
 /** Reads a folder inside the task's working folder, and removes a leading `./` and a trailing `/`. */

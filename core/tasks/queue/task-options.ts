@@ -50,7 +50,8 @@ function deadlineText({ deadline }: TaskSpec, nowMs: number): string | null {
 function checkpointText({ checkpoint, suspend }: TaskSpec): string | null {
   if (checkpoint === null) return null;
   const when = checkpoint.intervalMs === null ? 'on request' : `every ${showSpan(checkpoint.intervalMs)}`;
-  if (suspend !== true) return `${checkpoint.folder}, ${when} and after an interruption notice`;
+  const pauses = checkpoint.pause === true ? ', with pauses' : '';
+  if (suspend !== true) return `${checkpoint.folder}, ${when} and after an interruption notice${pauses}`;
   return `its memory and files, ${checkpoint.intervalMs === null ? '' : `${when} and `}after an interruption notice`;
 }
 
@@ -118,6 +119,11 @@ const OPTIONS = {
       notify: [
         '--notify <how>',
         'Notification of an interruption: signal, none, or a URL of the task (default: signal).',
+      ],
+      pause: [
+        '--checkpoint-pause',
+        'Stop the task briefly for each checkpoint, if its files never rest. Some programs fail then.',
+        'switch',
       ],
     },
     stored: 'checkpoint',
@@ -242,6 +248,7 @@ export const storedOptions = (task: TaskInput): object =>
 export function requiredFeatures(task: TaskInput): readonly Feature[] | undefined {
   const features = TASK_OPTIONS.flatMap(([name, { feature }]) => (task[name] === undefined ? [] : (feature ?? [])));
   if (task.array?.maxRunning !== undefined) features.push('throttle');
+  if (task.checkpoint?.pause === true) features.push('checkpointPause');
   return features.length === 0 ? undefined : [...new Set(features)];
 }
 

@@ -125,6 +125,8 @@ const CHECKPOINT = {
     const url = by === 'http' ? { url: field.at('url').text(HOOK_URL, 'a URL on localhost') } : {};
     return { ...field.rest(), by, ...url } as Notify;
   },
+  /** If true, the agent may stop the task's processes while it takes a snapshot. */
+  pause: optional((field) => field.boolean(false)),
 } satisfies Readers;
 
 export interface CheckpointSpec extends ReadBy<typeof CHECKPOINT> {}

@@ -32,3 +32,11 @@ export const parseUnsavedReport = (text: string): Result<UnsavedReport> =>
     field.format(FORMAT.unsavedReport);
     return field.fields(REPORT);
   });
+
+const RESTLESS = 'changes too often for a copy of the folder at one moment';
+
+/** Returns the reason for a save that the task has prevented by its writes, with the way out. */
+export const describeRestless = (name: string, isPaused: boolean): string =>
+  `${name} ${RESTLESS}. ${isPaused ? 'The pause does not stop its writer' : 'Set checkpoint.pause (--checkpoint-pause), or rest for a second after each marker'}`;
+
+export const isRestless = (reason: string): boolean => reason.includes(RESTLESS);

@@ -100,6 +100,7 @@ interface PlaceOptions {
   readonly jobs?: JobRunner;
   readonly nowMs?: () => number;
   readonly writers?: Writers;
+  readonly mayPause?: boolean;
 }
 
 export const newRoot = (parent = tmpdir()): string => mkdtempSync(join(parent, 'synkti-task-'));
@@ -112,6 +113,7 @@ export function openPlace({
   jobs,
   nowMs = () => performance.now(),
   writers = HIDDEN_WRITERS,
+  mayPause = false,
 }: PlaceOptions): Place {
   const root = restored?.root ?? newRoot();
   const folder = join(root, 'work', 'state');
@@ -138,6 +140,7 @@ export function openPlace({
     transfer,
     nowMs,
     writers,
+    mayPause,
     onNote: (text) => notes.push(text),
     onSkipped: (paths) => skipped.push(...paths),
   });

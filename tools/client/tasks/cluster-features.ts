@@ -8,6 +8,12 @@ import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 /** The stack writes this parameter, so a rollback also takes the features back: see lib/imported-cluster.ts. */
 const attributesParameterName = (cluster: string): string => `/synkti/${cluster}/attributes`;
 
+/** How users write the features that are not named after a field of the task. */
+const OPTION_TEXTS: Readonly<Record<string, string>> = {
+  throttle: 'a limit after % in "array"',
+  checkpointPause: '"checkpoint.pause"',
+};
+
 /** Returns the first such task, with the end of a sentence about it. It makes no call unless a task requires a feature. */
 export async function findUnsupported(
   session: { client(name: 'ssm'): Promise<SSMClient> },
@@ -21,7 +27,7 @@ export async function findUnsupported(
     const missing = requires.find((name) => !offered?.includes(name));
     if (missing === undefined) continue;
     const release = Object.hasOwn(FEATURES, missing) ? `Synkti ${FEATURES[missing as Feature]}` : 'a newer Synkti';
-    const option = missing === 'throttle' ? 'a limit after % in "array"' : `"${missing}"`;
+    const option = OPTION_TEXTS[missing] ?? `"${missing}"`;
     // Older releases do not grant the permission, so a denial most likely means an older cluster.
     const problem =
       offered === null

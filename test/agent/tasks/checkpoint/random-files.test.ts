@@ -2,7 +2,7 @@
  * A real program changes its checkpoint folder at random, while the agent saves it and kills it at random moments. Each
  * restored folder must be a state from the program's diary that the guarantee in docs/task-reference.md allows.
  */
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, rmSync, watch } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -11,9 +11,11 @@ import { startProcess } from '../../../../agent/tasks/program/program.js';
 import { seededRng } from '../../../../core/rng.js';
 import { MAX_ENTRY_DELAY_MS, MAX_WRITE_DELAY_MS } from '../../../../core/tasks/marked-state.js';
 import type { CheckpointRef } from '../../../../core/tasks/queue/task.js';
+import { isRestless } from '../../../../core/tasks/queue/unsaved.js';
 import { LONG, runs } from '../../../campaign.js';
 import { MKFS_XFS, PYTHON } from '../../../programs.js';
 import { type Bucket, newRoot, openBucket, openPlace, restored } from '../world.js';
+import { mountXfs } from './xfs.js';
 
 const PROGRAM = join(import.meta.dirname, 'random-files.py');
 const FIRST_SEED = Number(process.env.SYNKTI_SEED ?? 1);
@@ -66,7 +68,12 @@ function isMarkedState(steps: readonly Step[], state: string): boolean {
 }
 
 /** Runs the program until it is killed, and returns the checkpoints with the times at which their saves began. */
-async function execute(start: Parameters<typeof openPlace>[0]['restored'] & {}, seed: string, marks: boolean) {
+async function execute(
+  start: Parameters<typeof openPlace>[0]['restored'] & {},
+  seed: string,
+  marks: boolean,
+  mayPause: boolean,
+) {
   const rng = seededRng(seed);
   const { root } = start;
   const [folder, markerPath, diary] = [join(root, 'work/state'), join(root, 'marker/consistent'), join(root, 'diary')];
@@ -81,7 +88,13 @@ async function execute(start: Parameters<typeof openPlace>[0]['restored'] & {}, 
   });
   if (!started.ok) throw new Error(started.error.reason);
   const program = started.value;
-  const place = openPlace({ bucket, fencingToken: ++fencingTokens, restored: start, writers: program.writers });
+  const place = openPlace({
+    bucket,
+    fencingToken: ++fencingTokens,
+    restored: start,
+    writers: program.writers,
+    mayPause,
+  });
   const { checkpoints } = place;
   const watcher = watch(join(root, 'marker'), () => existsSync(markerPath) && void checkpoints.onMarkerReplaced());
   const saves: { ref: CheckpointRef; beganMs: number }[] = [];
@@ -89,8 +102,8 @@ async function execute(start: Parameters<typeof openPlace>[0]['restored'] & {}, 
     const beganMs = Date.now();
     const result = await checkpoints.save(saves.length + 1, performance.now() + 120_000);
     if (result.ok) saves.push({ ref: { ...result.value.checkpoint, doneMs: 0 }, beganMs });
-    // Without a marker, nothing may keep a save from succeeding.
-    else if (!marks) throw new Error(result.error);
+    // Without a marker, only a task that never rests may keep a save from succeeding.
+    else if (!marks && (mayPause || !isRestless(result.error))) throw new Error(result.error);
   };
   try {
     await expect.poll(() => existsSync(marks ? markerPath : diary)).toBe(true);
@@ -118,7 +131,7 @@ async function play(parent: string | undefined, seed: number): Promise<void> {
   const marks = seed % 2 === 0;
   let start: Parameters<typeof execute>[0] = { root: newRoot(parent), files: [] };
   for (let round = 1; round <= ROUNDS; round++) {
-    const { saves, steps } = await execute(start, `${seed}-${round}`, marks);
+    const { saves, steps } = await execute(start, `${seed}-${round}`, marks, seed % 4 === 0 || seed % 4 === 3);
     const copies = await Promise.all(
       saves.map(({ ref }) => restored(bucket, ref, undefined, undefined, newRoot(parent))),
     );
@@ -163,19 +176,7 @@ describe.skipIf(PYTHON === null)('a folder that changes at random', { tags: 'pyt
     await playAll('/dev/shm');
   });
 
-  it.skipIf(!LONG || MKFS_XFS === null)('is restored in an allowed state on XFS', { tags: 'xfs' }, async ({ skip }) => {
-    const root = newRoot();
-    const [image, disk] = [join(root, 'image'), join(root, 'disk')];
-    mkdirSync(disk);
-    execFileSync('truncate', ['--size=512M', image]);
-    execFileSync(MKFS_XFS ?? '', ['-q', '-m', 'reflink=1', image]);
-    const isMounted = spawnSync('mount', ['-o', 'loop', image, disk]).status === 0;
-    try {
-      skip(!isMounted, 'There is no loop device.');
-      await playAll(disk);
-    } finally {
-      if (isMounted) execFileSync('umount', ['--lazy', disk]);
-      rmSync(root, { recursive: true });
-    }
+  it.skipIf(!LONG || MKFS_XFS === null)('is restored in an allowed state on XFS', { tags: 'xfs' }, async (context) => {
+    await playAll(mountXfs(context));
   });
 });

@@ -102,7 +102,8 @@ while True:
     with db: db.executemany("insert into moves values (?, randomblob(300))", [(7,), (-7,)])
     if time.time() > due: due = time.time() + 0.4; ${mark}; say("ready")
     time.sleep(0.001)`;
-    const checkpoint = { folder: 'state', interval: '1s' };
+    // Without fsync, the transactions of a rollback journal are shorter than a copy of the growing database.
+    const checkpoint = { folder: 'state', interval: '1s', pause: mode === 'DELETE' };
     context.expect(await afterInterruption(context, script, checkpoint)).toBe('ok 0 True');
   });
 
@@ -148,6 +149,18 @@ say("ready")
 for item in range(10**9):
     put(f"result-{item}", item); ${record}; time.sleep(0.6); mark()`;
     context.expect(await afterInterruption(context, script, EACH_MARKER)).toBe('True');
+  });
+
+  it.for([
+    [false, 'False'],
+    [true, 'True'],
+  ] as const)('stops a task that writes all the time only on request: %s', async ([pause, wasStopped], context) => {
+    const script = `if N > 1: say(os.path.exists("stopped")); sys.exit()
+signal.signal(signal.SIGCONT, lambda *_: os.path.exists("stopped") or put("stopped", ""))
+log = open("log", "a", buffering=1); say("ready")
+while True: print("line", file=log); time.sleep(0.001)`;
+    const checkpoint = { folder: 'state', interval: '1s', notify: 'none', pause };
+    context.expect(await afterInterruption(context, script, checkpoint)).toBe(wasStopped);
   });
 
   it('has a growing file whose name is that of a draft', async (context) => {

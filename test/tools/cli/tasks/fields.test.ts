@@ -35,7 +35,9 @@ describe('the fields of a task file', () => {
   });
 
   it('are those of a state, which runs one task, chooses its ID, and follows other states', () => {
-    expect(propertiesOf('lib/submit-task.ts', 'BatchTask')).toEqual(without('id', 'count', 'array', 'after'));
+    expect(propertiesOf('lib/submit-task.ts', 'BatchTask')).toEqual(
+      [...without('id', 'count', 'array', 'after'), 'checkpointPause'].sort(),
+    );
   });
 
   it('are the flags of synkti submit, which all reach the task', () => {
@@ -43,7 +45,7 @@ describe('the fields of a task file', () => {
     register(program);
     const options = program.commands[0]?.options.filter((one) => one.helpGroupHeading?.includes('after --')) ?? [];
     const flags = options.map((one) => one.attributeName());
-    const parts = ['checkpointInterval', 'notify', 'secret', 'setupFile'];
+    const parts = ['checkpointInterval', 'checkpointPause', 'notify', 'secret', 'setupFile'];
     expect([...flags].sort()).toEqual(
       [...without('command', 'args', 'count', 'secrets', 'setupFiles'), ...parts].sort(),
     );

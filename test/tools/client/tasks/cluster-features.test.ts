@@ -29,6 +29,14 @@ it.each([
   expect(await check(answer)).toEqual({ index: 1, problem: expect.stringContaining(wayOut) });
 });
 
+it('refuses checkpoint.pause on a cluster of 0.4.0, unless it is false', async () => {
+  const withPause = (pause: boolean) => submissionOf([{ command: ['a'], checkpoint: { folder: 'ck', pause } }]).tasks;
+  const older = 'b,r,s,features=cpus timeLimitFor after throttle suspend';
+  expect((await check(older, withPause(true)))?.problem).toMatch(/0\.5\.0 or later, or leave out "checkpoint\.pause"/);
+  expect(await check(older, withPause(false))).toBeNull();
+  expect(await check(`${older} checkpointPause`, withPause(true))).toBeNull();
+});
+
 it('reads the parameter only for tasks that require a feature, and does not hide other failures', async () => {
   expect(await check(new Error('down'), tasks.slice(0, 1))).toBeNull();
   await expect(check(new Error('down'))).rejects.toThrow('down');

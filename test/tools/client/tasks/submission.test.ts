@@ -98,6 +98,13 @@ describe('a command line', () => {
     ]);
   });
 
+  it('asks for pauses, which older nodes must not ignore', () => {
+    expect(command({ checkpoint: 'ck', checkpointPause: true }).tasks).toMatchObject([
+      { format: 2, requires: ['checkpointPause'], checkpoint: { folder: 'ck', pause: true } },
+    ]);
+    expect(() => command({ checkpointPause: true })).toThrow('--checkpoint-pause requires --checkpoint');
+  });
+
   it('creates a container task with an image and no arguments', () => {
     expect(command({ image: 'trainer:3', gpus: '2' }, null).tasks[0]).toMatchObject({
       id: expect.stringMatching(/^trainer-/),

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { describeRestless } from '../../../../core/tasks/queue/unsaved.js';
 import { evaluateRehearsal } from '../../../../tools/rehearsal/checks/checks.js';
 import { type OwnTaskCheckId, ownTaskFindings } from '../../../../tools/rehearsal/tasks/own/checks.js';
 import type { OwnTaskFacts } from '../../../../tools/rehearsal/tasks/own/facts.js';
@@ -43,6 +44,21 @@ describe("the checks of the user's tasks", () => {
     expect(ownTaskFindings(factsWith(starting))['saves-complete']).toBeNull();
     expect(text(starting)).toContain('during their start, so their checkpoints are untested: one.1');
     expect(text({ startedMs: starting.startedMs })).not.toContain('untested');
+  });
+
+  it('fail if a node failure follows a missed save, and say what a disk without reflinks cannot show', () => {
+    const missed = event(5_000, 1, 'checkpoint-failed', { why: describeRestless('"db"', false) });
+    const noReflinks = event(4_000, 1, 'checkpoint-no-reflinks');
+    const onXfs = failures({ ...NODE_FAILURE, events: [missed] });
+    expect(onXfs).toEqual({ 'saves-complete': says(/last save was missed.*"db".*--checkpoint-pause[^.]*\.$/) });
+    expect(failures({ ...NODE_FAILURE, events: [noReflinks, missed] })).toEqual({
+      'saves-complete': says('no reflinks.*cannot show'),
+    });
+    // The save after a notice has lost nothing, but the next node may get no notice.
+    const recovered = { events: [noReflinks, missed, event(12_500, 1, 'checkpoint-saved', { seq: 1, last: true })] };
+    expect(failures(recovered)).toEqual({});
+    expect(text(recovered)).toMatch(/Regular saves were missed.*one\.1.*no reflinks/);
+    expect(text({})).not.toMatch(/missed|reflinks/);
   });
 
   it('fail for a failed task, and with them the rehearsal', () => {

@@ -1,5 +1,6 @@
 /** Checks for the user's own tasks. Each reason names the cause and the fix. Pure. */
 
+import { isRestless } from '../../../../core/tasks/queue/unsaved.js';
 import { countText, showBytes, showPercent } from '../../../../core/text/format.js';
 import { showDuration } from '../../../../core/text/values.js';
 import { type Finding, seconds } from '../../../client/checks/checks.js';
@@ -9,7 +10,9 @@ import {
   executionsOf,
   hasSameFiles,
   isEmpty,
+  lackedReflinks,
   MIN_WORK_MS,
+  NO_REFLINKS,
   type OwnExecution,
   wasCutShort,
   wasDrained,
@@ -78,19 +81,27 @@ function failureOf({ key, lease, suspend }: OwnTask): string | null {
 
 function savesComplete(histories: readonly History[], noticeMs: number): Finding {
   const problems = histories.flatMap(({ task, executions }) =>
-    executions
-      .filter((execution) => wasInterrupted(execution) && wasDrained(execution))
-      .flatMap((execution) => {
-        const problem = execution.lostLease
-          ? lostLeaseText(noticeMs)
-          : task.suspend
-            ? lostImage(execution, noticeMs)
-            : (cutShort(task, execution, noticeMs) ?? lostUpload(execution, noticeMs));
-        if (problem !== null) return [`${nameOf(task, execution)}: ${problem}`];
-        return wasStarting(execution) ? [] : [null];
-      }),
+    executions.filter(wasInterrupted).flatMap((execution) => {
+      const missed = missedSave(task, execution);
+      if (missed !== null) return [`${nameOf(task, execution)}: ${missed}`];
+      if (!wasDrained(execution)) return [];
+      const problem = execution.lostLease
+        ? lostLeaseText(noticeMs)
+        : task.suspend
+          ? lostImage(execution, noticeMs)
+          : (cutShort(task, execution, noticeMs) ?? lostUpload(execution, noticeMs));
+      if (problem !== null) return [`${nameOf(task, execution)}: ${problem}`];
+      return wasStarting(execution) ? [] : [null];
+    }),
   );
   return findingOf(problems, 'stop');
+}
+
+/** Explains why an execution lost work because its files did not rest for its last save. Null: it did not. */
+function missedSave(task: OwnTask, { uploadProblem, redoneMs }: OwnExecution): string | null {
+  if (uploadProblem === null || !isRestless(uploadProblem)) return null;
+  const lost = `its last save was missed, so ${seconds(redoneMs)} of work were lost: ${uploadProblem}.`;
+  return lackedReflinks(task) ? `${lost} ${NO_REFLINKS}` : lost;
 }
 
 /** Explains why the program ended before it had saved. Null: it did not. */
@@ -152,6 +163,7 @@ function whyEmpty({ checkpoint }: OwnTask, before: OwnExecution): string {
   const folder = `"${checkpoint?.folder}"`;
   if (before.end === 'failed') return `${start} The program failed with its only checkpoint. Use the marker.`;
   if (!isEmpty(before.saved ?? before.restored)) return `${start} The node did not restore the checkpoint.`;
+  if (before.uploadProblem !== null && isRestless(before.uploadProblem)) return `${start} Its saves were missed.`;
   if (!wasDrained(before)) {
     const intervalMs = checkpoint?.intervalMs ?? null;
     const interval = intervalMs === null ? 'none' : showDuration(intervalMs);

@@ -88,6 +88,13 @@ export const MIN_WORK_MS = 2_000;
 export const wasStarting = ({ workedMs, stop }: OwnExecution): boolean =>
   workedMs < MIN_WORK_MS && stop?.notified !== true && stop?.marked !== true;
 
+/** True if a snapshot of the task failed on a disk without reflinks. */
+export const lackedReflinks = ({ events }: OwnTask): boolean =>
+  events.some(({ code }) => code === 'checkpoint-no-reflinks');
+
+export const NO_REFLINKS =
+  'This disk has no reflinks, with which real nodes also save one file that never rests, so the rehearsal cannot show whether they would miss these saves. To find out, set TMPDIR to a folder on XFS.';
+
 export const isEmpty = (checkpoint: StoredCheckpoint | null): boolean =>
   checkpoint === null || checkpoint.contents?.files === 0;
 

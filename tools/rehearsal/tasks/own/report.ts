@@ -1,6 +1,7 @@
 /** Describes how each of the user's tasks was stopped and continued, and what would be different in AWS. Pure. */
 
 import { DEFAULT_TASKS } from '../../../../core/spec/workloads.js';
+import { isRestless } from '../../../../core/tasks/queue/unsaved.js';
 import { countText, several, showBytes, wrap } from '../../../../core/text/format.js';
 import { MIB } from '../../../../core/units.js';
 import { seconds } from '../../../client/checks/checks.js';
@@ -8,7 +9,9 @@ import { REAL_NOTICE_MS } from '../../timings.js';
 import {
   executionsOf,
   isEmpty,
+  lackedReflinks,
   MIN_WORK_MS,
+  NO_REFLINKS,
   type OwnExecution,
   type Stop,
   wasDrained,
@@ -41,6 +44,7 @@ export function ownTasksText(facts: OwnTaskFacts, leaseMs: number): string[] {
     .filter(({ task, stops }) => task.checkpoint !== null && stops.length > 0 && stops.every(wasStarting))
     .map(({ task }) => task.key);
   const notes = [
+    ...missedSavesTexts(facts),
     hidden > 0 ? `For the executions of ${countText(hidden, 'more task')}, add --json.` : null,
     untested.length === 0
       ? null
@@ -121,6 +125,19 @@ function saveText({ marked, endedBy, saveMs, endedAfterMs }: Stop): string {
 function fitText({ fitsRealNotice, neededBytesPerSecond: rate }: Timing): string {
   if (!fitsRealNotice) return 'This does not fit a real notice.';
   return `This fits a real notice${rate < TRIVIAL_RATE ? '' : `, if the node uploads at least ${showBytes(rate)}/s`}.`;
+}
+
+/** A task can pass all checks although a node failure at another time would have cost its work. */
+function missedSavesTexts({ tasks }: OwnTaskFacts): string[] {
+  const missed = tasks.flatMap((task) => {
+    const reasons = task.events.flatMap(({ code, fields }) => (code === 'checkpoint-failed' ? String(fields.why) : []));
+    const reason = reasons.findLast(isRestless);
+    return reason === undefined ? [] : [{ task, reason }];
+  });
+  const [first] = missed;
+  if (first === undefined) return [];
+  const text = `Regular saves were missed, so a node failure can cost more than one interval of work: ${several(missed.map(({ task }) => task.key))}. ${first.reason}.`;
+  return missed.some(({ task }) => lackedReflinks(task)) ? [text, NO_REFLINKS] : [text];
 }
 
 function pathsText({ tasks }: OwnTaskFacts): string | null {

@@ -1,0 +1,22 @@
+import { execFileSync, spawnSync } from 'node:child_process';
+import { mkdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import type { TestContext } from 'vitest';
+import { MKFS_XFS } from '../../../programs.js';
+import { newRoot } from '../world.js';
+
+/** Mounts a file system like that of the nodes until the test ends, and returns its folder. */
+export function mountXfs({ skip, onTestFinished }: TestContext): string {
+  const root = newRoot();
+  const [image, disk] = [join(root, 'image'), join(root, 'disk')];
+  mkdirSync(disk);
+  execFileSync('truncate', ['--size=1G', image]);
+  execFileSync(MKFS_XFS ?? '', ['-q', '-m', 'reflink=1', image]);
+  const isMounted = spawnSync('mount', ['-o', 'loop', image, disk]).status === 0;
+  onTestFinished(() => {
+    if (isMounted) execFileSync('umount', ['--lazy', disk]);
+    rmSync(root, { recursive: true });
+  });
+  skip(!isMounted, 'There is no loop device.');
+  return disk;
+}
