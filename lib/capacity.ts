@@ -1,6 +1,6 @@
 import { type Duration, aws_ec2 as ec2, Size } from 'aws-cdk-lib';
 import { type InstanceRequirements, requireGpu } from './instance-requirements.js';
-import { type TaskSize, taskLimit, typesUpTo, vCpusFor } from './instance-sizes.js';
+import { architectureOf, type TaskSize, taskLimit, typesUpTo, vCpusFor } from './instance-sizes.js';
 import type { Workload } from './workload.js';
 
 /** A minimum number of nodes for a known peak. */
@@ -245,7 +245,8 @@ export function resolveCapacity(options: CapacityOptions, workload: Workload, zo
     types,
     requirements,
     gpu: requirements === undefined ? types.every(hasGpu) : requireGpu(requirements),
-    architecture: options.architecture ?? types[0]?.architecture ?? ec2.InstanceArchitecture.X86_64,
+    architecture:
+      options.architecture ?? (types[0] === undefined ? ec2.InstanceArchitecture.X86_64 : architectureOf(types[0])),
   };
 }
 

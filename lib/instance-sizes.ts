@@ -30,6 +30,16 @@ export function vCpusOf(instanceType: string): number | undefined {
   return match === null ? undefined : 4 * Number(match[1] ?? match[2] ?? 1);
 }
 
+/** Matches names such as `p6-b200.48xlarge` and `u-3tb1.56xlarge`, for which the CDK cannot tell the architecture. */
+const WITH_MODEL = /^[a-z][a-z0-9]*-[a-z]*\d[a-z0-9-]*\.[a-z0-9-]+$/;
+
+export function architectureOf(type: ec2.InstanceType): ec2.InstanceArchitecture {
+  const name = type.toString();
+  if (!WITH_MODEL.test(name)) return type.architecture;
+  // NVIDIA's GB models have a Grace CPU, and the M models of Macs are Arm too.
+  return /-gb\d|^mac\d*-m\d/.test(name) ? ec2.InstanceArchitecture.ARM_64 : ec2.InstanceArchitecture.X86_64;
+}
+
 /**
  * Three generations with 2, 4, and 8 GiB for each vCPU. All Regions that are enabled by default offer them in all of these
  * sizes: EC2 can reject a whole launch request if one of its types does not exist in the Region.

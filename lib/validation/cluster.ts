@@ -8,7 +8,7 @@ import { hasGpu } from '../capacity.js';
 import type { SynktiClusterProps } from '../cluster-props.js';
 import { isReconcileInterval, reconcileInterval } from '../failover.js';
 import { DEFAULT_MAX_TYPES } from '../instance-requirements.js';
-import { MAX_POOLS } from '../instance-sizes.js';
+import { architectureOf, MAX_POOLS } from '../instance-sizes.js';
 import { IOPS_PER_MIB, maxIops } from '../machine.js';
 import { CLUSTER_NAME } from '../names.js';
 import type { OwnCluster } from '../own-cluster.js';
@@ -91,7 +91,7 @@ function* capacityProblems(cluster: OwnCluster, { props, capacity, subnets, work
   if (capacity.maxNodeAge?.isUnresolved() === false && capacity.maxNodeAge.toMilliseconds() < 60_000) {
     yield `capacity.maxNodeAge is ${capacity.maxNodeAge.toHumanString()}. Use at least one minute, such as Duration.days(14).`;
   }
-  const architectures = new Set([...types.map((type) => type.architecture), capacity.architecture]);
+  const architectures = new Set([...types.map(architectureOf), capacity.architecture]);
   if (architectures.size > 1) {
     yield 'The instance types and capacity.architecture mix x86-64 and arm64, but all nodes use the same machine image. Use one architecture.';
   }

@@ -12,6 +12,7 @@ export function* sizeProblems(facts: Facts): Generator<Finding> {
   yield* largestTaskProblems(facts);
   yield* totalProblems(facts);
   yield* mixProblems(facts);
+  yield* unknownSizeProblems(facts);
 }
 
 const scalesWithQueue = ({ scaling }: Facts): boolean => scaling.some(({ _metric }) => _metric === 'tasks');
@@ -75,6 +76,18 @@ function* totalProblems(facts: Facts): Generator<Finding> {
   } else if (tooLarge.length > 0) {
     yield `${is} one node of ${tooLarge.join(', ')} has more vCPUs, so it can never start. Use at least ${Math.max(...sizes)}, or remove these types.`;
   }
+}
+
+function* unknownSizeProblems(facts: Facts): Generator<Finding> {
+  const names = facts.capacity.types.map(String).filter((name) => !Token.isUnresolved(name));
+  const unknown = names.filter((name) => vCpusOf(name) === undefined && !name.endsWith('.metal'));
+  const isMixed = new Set(names.map((name) => name.split('.')[1])).size > 1;
+  if (!scalesWithQueue(facts) || facts.capacity.totalVCpuMax !== undefined || unknown.length === 0 || !isMixed) return;
+  const effect =
+    unknown.length === names.length
+      ? 'so it cannot select a type for a task, and assumes that all nodes are alike. Use types of one size.'
+      : 'so it launches such a type only for a task that fits none of the others.';
+  yield ['synkti:unknownSizes', `Synkti does not know the size of ${unknown.join(', ')}, ${effect}`];
 }
 
 /** If a workload requires GPUs, the types without any are an error already. */

@@ -6,7 +6,7 @@ import { fits } from '../../core/resources.js';
 import { instanceSize, taskCapacity } from '../../core/scaling/instance-sizes.js';
 import { parseSpec } from '../../core/spec/parse.js';
 import { type CapacityOptions, Scaling, SynktiCluster, type SynktiClusterProps, Workload } from '../../lib/index.js';
-import { taskLimit, typesUpTo, vCpusFor, vCpusOf } from '../../lib/instance-sizes.js';
+import { architectureOf, taskLimit, typesUpTo, vCpusFor, vCpusOf } from '../../lib/instance-sizes.js';
 import { CATALOGUE } from '../../tools/emulator/index.js';
 import { earlierRelease } from '../formats/release.js';
 import { NEEDS_HISTORY, RELEASES } from '../released/releases.js';
@@ -54,6 +54,25 @@ const holds = (type: string, cpus: number, memoryMiB: number): boolean => {
   const size = instanceSize(type);
   return size !== null && fits({ cpus, memoryMiB }, taskCapacity(size));
 };
+
+describe('a type of unknown size', () => {
+  it.each([
+    ['p6-b200.48xlarge', X86_64],
+    ['u-3tb1.56xlarge', X86_64],
+    ['u7in-16tb.224xlarge', X86_64],
+    ['p6e-gb200.36xlarge', ARM_64],
+    ['c7i-flex.large', X86_64],
+  ])('%s has the architecture %s', (name, architecture) => {
+    expect(architectureOf(new ec2.InstanceType(name))).toBe(architecture);
+  });
+
+  it('synthesizes, and gets a note on when it is launched', () => {
+    const stack = stackOf({ instanceTypes: named('u-3tb1.56xlarge', 'c7a.large', 'c7a.8xlarge') });
+    expect(complaints(stack)).toEqual([]);
+    expect(messages(stack).join()).toContain('does not know the size of u-3tb1.56xlarge, so it launches');
+    expect(specText(stack)).toContain('u-3tb1.56xlarge');
+  });
+});
 
 describe('the sizes of the construct', () => {
   it('are those of the nodes, for every type that the SDK names', () => {
