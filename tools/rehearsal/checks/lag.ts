@@ -173,6 +173,26 @@ function lostTimeToLag(
   return isStarved(nodeLagMs(endedMs, notice.deadlineMs), notice.deadlineMs - endedMs);
 }
 
+/**
+ * An example task works by the clock, but its checkpoints wait for the agent and the emulator. So on a busy machine, an
+ * execution that is cut short loses as much more work as its node has waited.
+ */
+const withoutLaggedSaves: Correction = (evidence, lagMs) => {
+  const { timeline } = evidence;
+  const { tasks: facts } = timeline;
+  if (facts === undefined) return evidence;
+  const executions = facts.executions.map((execution) => {
+    const { task, startedMs, endedMs, from, to, state } = execution;
+    const { steps, lengthMs } = facts.tasks.find(({ key }) => key === task) ?? {};
+    const attempts = facts.records.find((record) => record.task === task)?.lease.attempts ?? [];
+    const instanceId = attempts.findLast((attempt) => attempt.startedMs <= startedMs)?.instanceId ?? '';
+    const lostMs = lagMs(startedMs, endedMs, REHEARSAL, agentOf(instanceId));
+    if (state === 'done' || !steps || !lengthMs || !isStarved(lostMs, endedMs - startedMs)) return execution;
+    return { ...execution, to: Math.max(from, to - Math.round((steps * lostMs) / lengthMs)) };
+  });
+  return { ...evidence, timeline: { ...timeline, tasks: { ...facts, executions } } };
+};
+
 /** The checks whose results depend on the speed of the machine. No lag explains a failure of any other. */
 const CORRECTIONS: Readonly<Record<string, Correction>> = {
   'no-failed-request': withoutLaggedRequests,
@@ -184,6 +204,7 @@ const CORRECTIONS: Readonly<Record<string, Correction>> = {
   'fallback-acts': earlier('replacementRequestedMs', nobody),
   'answers-flow': withShorterSilences,
   'stops-in-time': withoutStarvedStops,
+  'redone-bounded': withoutLaggedSaves,
   'saves-complete': withoutStarvedTasks,
   'tasks-resume': withoutStarvedTasks,
   'leases-kept': withoutStarvedTasks,

@@ -78,6 +78,7 @@ const CASES: readonly (readonly [id: string, timeline: RehearsalTimeline, enough
   ['no-failed-request', request('timeout', 5_000), wait(REHEARSAL, 12_000, 14_500), wait(REHEARSAL, 11_000, 14_400)],
   ['no-failed-request', request('502', 100), wait(REHEARSAL, 10_000, 12_000), wait(REHEARSAL, 10_100, 12_000)],
   ['leases-kept', sabotaged('leases-kept'), wait(REHEARSAL, 14_000, 17_000), wait(REHEARSAL, 14_000, 16_900)],
+  ['redone-bounded', sabotaged('redone-bounded'), wait(REHEARSAL, 1_000, 8_000), wait(REHEARSAL, 1_000, 2_500)],
   ['answers-flow', sabotaged('answers-flow'), wait(REHEARSAL, 12_000, 13_000), wait(REHEARSAL, 12_000, 12_900)],
   [
     'stops-in-time',
