@@ -9,10 +9,10 @@ import {
   PutObjectCommand,
   S3Client,
 } from '@aws-sdk/client-s3';
-import type { CloudCalls, CloudErrorKind, StoredText } from '../core/cloud.js';
+import type { CloudCalls, StoredText } from '../core/cloud.js';
 import { FORMAT } from '../core/formats.js';
 import { RELEASE_KEY } from '../core/release/record.js';
-import { SIZE_KEY } from '../core/scaling/size.js';
+import { INSTANCE_SIZE, REFUSAL_CAUSE, SIZE_KEY } from '../core/scaling/size.js';
 import { type Field, optional, type Readers, read } from '../core/spec/field.js';
 import { type WallMs, wallMs } from '../core/time.js';
 import type { Handlers, SendOptions } from './calls.js';
@@ -276,6 +276,13 @@ const PLAN = {
   isNarrow: (field) => field.boolean(false),
 } satisfies Readers;
 
+const SIZE_REFUSAL = {
+  size: (field) => field.fields(INSTANCE_SIZE),
+  atMs: time,
+  spot: optional((field) => field.fields(REFUSAL_CAUSE)),
+  onDemand: optional((field) => field.fields(REFUSAL_CAUSE)),
+} satisfies Readers;
+
 const SLOT_RECORD = {
   isTrial: optional((field) => field.boolean(false)),
   slot: count,
@@ -285,7 +292,7 @@ const SLOT_RECORD = {
   launched: optional((field) => field.fields({ instanceId: text, atMs: time })),
   plan: optional((field) => field.fields(PLAN)),
   refusal: optional((field) =>
-    field.fields({ generation: count, kind: (kind) => kind.word<CloudErrorKind>(), code: text }),
+    field.fields({ generation: count, ...REFUSAL_CAUSE, sized: optional((sized) => sized.fields(SIZE_REFUSAL)) }),
   ),
 } satisfies Readers;
 

@@ -5,6 +5,7 @@
  */
 
 import type { Result } from './result.js';
+import type { InstanceSize } from './scaling/instance-sizes.js';
 import type { SlotLaunch } from './slots/slot-generation.js';
 import type { NodeTags } from './slots/tags.js';
 import type { WallMs } from './time.js';
@@ -215,8 +216,21 @@ export interface SlotRecord<ETag = string> {
 }
 
 /** See slots/refusal.ts. */
-export interface LaunchRefusal extends Pick<CloudError, 'kind' | 'code'> {
+export interface LaunchRefusal extends RefusalCause {
   readonly generation: number;
+  /** This is present only for a slot that has a size. */
+  readonly sized?: SizeRefusal;
+}
+
+export interface RefusalCause extends Pick<CloudError, 'kind' | 'code'> {}
+
+/** Why the widest requests for one size have failed. */
+export interface SizeRefusal {
+  readonly size: InstanceSize;
+  /** When EC2 last refused one of them. */
+  readonly atMs: WallMs;
+  readonly spot?: RefusalCause;
+  readonly onDemand?: RefusalCause;
 }
 
 /** The pools of one request: those of some zones, with exceptions. */

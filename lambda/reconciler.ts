@@ -96,7 +96,7 @@ export const createReconcilerHandler =
 
 /** Returns the cluster with its new size, and whether that has changed. */
 async function startIfNeeded(parts: HandlerParts, cluster: ClusterSnapshot, hasNewTasks: boolean) {
-  const { spec, resize, queueError } = await runScript(startFromZero(cluster.spec, hasNewTasks), parts);
+  const { spec, resize, queueError } = await runScript(startFromZero(cluster.spec, hasNewTasks, cluster.nodes), parts);
   if (resize !== null) parts.telemetry.log('info', 'resized', { from: 0, ...resize });
   if (queueError !== undefined) parts.telemetry.log('error', 'sqs-queue-not-read', { ...queueError });
   return { snapshot: { ...cluster, spec }, isStartFromZero: resize !== null };

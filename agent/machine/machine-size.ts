@@ -1,7 +1,8 @@
 /** The vCPUs and the memory on which a node bases its decisions. */
 import { availableParallelism, freemem } from 'node:os';
-import { instanceSize, taskCapacity } from '../../core/scaling/instance-sizes.js';
+import { instanceSize } from '../../core/scaling/instance-sizes.js';
 import type { Spec, TasksWorkload } from '../../core/spec/spec.js';
+import { offerOf } from '../../core/tasks/fit.js';
 import { MIB } from '../../core/units.js';
 import type { RehearsalFolders } from './config.js';
 
@@ -32,6 +33,6 @@ export function memoryForTasks(
   if (workload.memoryMiB !== null) return workload.memoryMiB;
   const size = instanceSize(instanceType);
   // A node is launched for tasks that fit its type. If it refused them, they would wait, or cause one launch after another.
-  const promisedMiB = size !== null && workloads.length === 1 ? taskCapacity(size).memoryMiB : 0;
+  const promisedMiB = size !== null && workloads.length === 1 ? offerOf(size, workloads).memoryMiB : 0;
   return Math.max(promisedMiB, freeMemoryMiB - RESERVED_MIB);
 }

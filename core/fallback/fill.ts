@@ -13,6 +13,7 @@ import { findFailedZones, placedNodes } from '../slots/pool-facts.js';
 import type { PoolFacts } from '../slots/pools.js';
 import { dueCall, handleResponse, markSent } from '../slots/provisioning.js';
 import { type Provisioning, startProvisioning } from '../slots/provisioning-state.js';
+import { finalRefusal } from '../slots/refusal.js';
 import type { SlotLaunch } from '../slots/slot-generation.js';
 import type { Spec } from '../spec/spec.js';
 import { type Context, type MonoMs, NEVER } from '../time.js';
@@ -30,6 +31,8 @@ export interface FillOptions extends RetryOptions {
   readonly nodes?: readonly NodeView[];
   /** The IDs of the nodes that have a notice or a rebalance recommendation. */
   readonly warned?: ReadonlySet<string>;
+  /** If true, a fill ends when EC2 has refused its slot's size, because the caller can plan another. */
+  readonly stopsAtRefusedSize?: boolean;
 }
 
 /** The outcome of one `fill` action. It is logged as it is, so its field names are part of the log format. */
@@ -42,6 +45,8 @@ export interface FillResult {
   readonly error: CloudError | null;
   /** True if the action was only meant to try once, so that its failure does not leave a slot empty. */
   readonly optional: boolean;
+  /** This is present if the fill has stopped, because EC2 refuses the slot's size. */
+  readonly isSizeRefused?: true;
 }
 
 /** The progress of one `fill` action. */
@@ -55,6 +60,7 @@ interface SlotFill {
   isDone: boolean;
   /** The launch failed and will not be retried. The fill is done once it has written that to the slot record. */
   isGivingUp: boolean;
+  isSizeRefused?: true;
   /** The node that this caller launched. It is null if there is none yet, or if another caller launched the node. */
   ownLaunch: { readonly slotLaunch: SlotLaunch; readonly instanceId: string } | null;
 }
@@ -88,6 +94,10 @@ export function* fillSlots(
       if (!mustExist(response, 'Every provisioning call of a function gets a response.')) continue;
       const next = handleResponse(fill.provisioning, tagOutcome(response.call, response.outcome), spec, responded);
       advance(fill, next, retriesConfigErrors, responded.nowMs);
+      const hasFailed = next.event === 'nothing-launched' || fill.isGivingUp;
+      if (options.stopsAtRefusedSize && hasFailed && finalRefusal(fill.spec, next, responded.wallMs) !== null) {
+        Object.assign(fill, { isGivingUp: true, isSizeRefused: true });
+      }
     }
   }
   // Nothing depends on the launch records, so they come last.
@@ -122,7 +132,7 @@ function takeDueCalls(
   return fills.flatMap((fill) => {
     if (fill.isDone) return [];
     if (fill.action.kind === 'return' || fill.action.kind === 'move') skipOnDemandAttempt(fill);
-    fill.provisioning = planAttempt(fill.provisioning, fill.spec, () => poolFacts(fill, warned, ctx));
+    fill.provisioning = planAttempt(fill.provisioning, fill.spec, () => poolFacts(fill, warned, ctx), ctx.wallMs);
     fill.isDone = fill.provisioning.stage === 'over';
     const call = dueCall(fill.provisioning, fill.spec, ctx);
     if (call === null) return [];
@@ -225,11 +235,12 @@ function* writeLaunchRecords(
   yield* callAll(calls);
 }
 
-function toResult({ action, provisioning }: SlotFill): FillResult {
+function toResult({ action, provisioning, isSizeRefused }: SlotFill): FillResult {
   return {
     slotLaunch: provisioning.slotLaunch,
     optional: action.kind !== 'required',
     instanceId: provisioning.launched?.instanceId ?? null,
     error: provisioning.launched === null ? provisioning.lastError : null,
+    ...(isSizeRefused && provisioning.launched === null && { isSizeRefused }),
   };
 }

@@ -1,20 +1,34 @@
-/** Sizes the first nodes of a cluster that starts from zero, from the tasks at the head of its queue. */
+/** Runs the sizer for a cluster in which no node decides, from the tasks at the head of its queue. */
+import type { NodeView, SlotRecord } from '../cloud.js';
+import type { Resources } from '../resources.js';
 import { MAX_PLANNED_TASKS, taskNeed } from '../scaling/demand.js';
+import { type EmptySlots, hasRecentLaunch } from '../scaling/empty-slots.js';
 import { catalogOf, scaledTasks } from '../scaling/node-sizes.js';
-import { slotRange } from '../scaling/scaler.js';
+import { DISTRUST_MS, findRefusal } from '../scaling/refused-sizes.js';
 import { createSizer, stepSizer } from '../scaling/sizer.js';
+import { sizerTerms } from '../scaling/sizer-terms.js';
 import type { SlotPlan } from '../scaling/slot-plan.js';
-import type { Spec } from '../spec/spec.js';
+import { isHolder } from '../slots/nodes.js';
+import { type Spec, slotsOf } from '../spec/spec.js';
+import { holds } from '../tasks/fit.js';
 import { namedTypes, whyNoType } from '../tasks/node-types.js';
 import { parseArrayPart } from '../tasks/queue/arrays.js';
 import { OPEN, parseArrayKey } from '../tasks/queue/keys.js';
 import { parseTaskSpec } from '../tasks/queue/parse.js';
 import type { TaskSpec } from '../tasks/queue/task.js';
+import { lacksCriu } from '../tasks/suspend/failure.js';
+import type { WallMs } from '../time.js';
 import { call, callAll, now, type Script } from './script.js';
+import { readReleaseRecord } from './versions.js';
 
 /** The first agent reads the rest of the queue, so this only has to be quick. */
-const MAX_READS = 50;
+const READS_PER_PAGE = 50;
+/** Further pages are read only while no task so far can get a node, and only up to these limits. */
+const MAX_PAGES = 20;
+const MAX_BYTES = 16 * 1024 * 1024;
 const MAX_OBJECT_BYTES = 1024 * 1024;
+/** This many records show whether a size is refused. The next plan reads others, once these slots are gone. */
+const MAX_RECORD_READS = 200;
 
 /** The first open tasks. */
 export interface QueueHead {
@@ -24,44 +38,102 @@ export interface QueueHead {
 }
 
 export const UNREAD_QUEUE: QueueHead = { tasks: [], isComplete: false };
+export const EMPTY_QUEUE: QueueHead = { tasks: [], isComplete: true };
 
-/** True if no allowed type holds any task of the queue, so that a node would only cost money. */
-export function isHopeless(spec: Spec, { tasks, isComplete }: QueueHead): boolean {
+/** Returns a test for the tasks that no node of the cluster would run, so that a node would only cost money. */
+export function hopelessIn(spec: Spec, wallMs: WallMs): (task: TaskSpec) => boolean {
   const types = namedTypes([...new Set(spec.launch.pools.map(({ instanceType }) => instanceType))]);
-  if (!isComplete || types === null) return false;
-  const allowed = { types, memoryMiB: scaledTasks(spec)?.memoryMiB ?? null, totalVCpuMax: spec.scaling?.totalVCpuMax };
-  return [...new Set(tasks)].every((task) => whyNoType(task, allowed, spec.cluster) !== null);
+  const limits = { memoryMiB: scaledTasks(spec)?.memoryMiB ?? null, totalVCpuMax: spec.scaling?.totalVCpuMax };
+  const isCriuBroken = lacksCriu(spec, wallMs);
+  return (task) =>
+    (isCriuBroken && task.suspend === true) ||
+    (types !== null && whyNoType(task, { types, ...limits }, spec.cluster) !== null);
 }
 
-/** Returns null if the sizes of the cluster's types are unknown. Tasks that cannot be read count only by their number. */
-export function* planFirstSlots(spec: Spec, scalerSlots: number, head: QueueHead): Script<SlotPlan | null> {
-  const catalog = catalogOf(spec);
-  if (catalog === null || spec.scaling === undefined) return null;
-  const demand = { waiting: head.tasks.slice(0, MAX_PLANNED_TASKS).map(taskNeed), running: [] };
+/** True if EC2 has lately refused every size that holds the task. */
+const isRefused = (spec: Spec, need: Resources, wallMs: WallMs): boolean =>
+  spec.refusedSizes !== undefined &&
+  (catalogOf(spec)?.sizes ?? []).every(
+    ({ instance, capacity }) =>
+      !holds(capacity, need) || findRefusal(spec, instance, DISTRUST_MS, wallMs) !== undefined,
+  );
+
+/**
+ * Returns null if the sizes of the cluster's types are unknown. Tasks that cannot be read count only by their number.
+ * @param nodes none of them serves
+ */
+export function* planSlots(
+  spec: Spec,
+  scalerSlots: number,
+  head: QueueHead,
+  nodes: readonly NodeView[],
+): Script<SlotPlan | null> {
+  if (catalogOf(spec) === null) return null;
+  const booting = nodes.flatMap((node) =>
+    isHolder(node) && node.slotLaunch !== null
+      ? { id: node.instanceId, slot: node.slotLaunch.slot, instanceType: node.instanceType, isLeaving: false }
+      : [],
+  );
+  const emptySlots = yield* readEmptySlots(spec, new Set(booting.map(({ slot }) => slot)), head.isComplete);
+  const release = (yield* readReleaseRecord(spec)) ?? null;
   const { nowMs, wallMs } = yield* now();
-  const range = slotRange(spec.scaling, wallMs);
+  // Tasks of a refused size must not use up the places of those that can start.
+  const needs = new Map([...new Set(head.tasks)].map((task) => [task, taskNeed(task)]));
+  const stuck = new Set([...needs.values()].filter((need) => isRefused(spec, need, wallMs)));
+  const all = head.tasks.flatMap((task) => needs.get(task) ?? []);
+  const first = (isStuck: boolean): Resources[] =>
+    all.filter((need) => stuck.has(need) === isStuck).slice(0, MAX_PLANNED_TASKS);
+  const waiting = [...first(false), ...first(true)];
+  const terms = sizerTerms(spec, release, waiting, wallMs);
+  if (terms === null) return null;
   // A task that cannot be read here still needs a node, whose agent then reads it.
-  const limits = { scalerSlots, slotRange: { ...range, min: Math.max(head.isComplete ? 0 : 1, range.min) } };
-  return stepSizer(
-    createSizer(),
-    { spec, catalog, nodes: [], demand, demandSeenMs: nowMs, ...limits, removable: [] },
-    nowMs,
-  );
+  const slotRange = { ...terms.slotRange, min: Math.max(head.isComplete ? 0 : 1, terms.slotRange.min) };
+  const view = { ...terms, spec, nodes: booting, slotRange, scalerSlots, emptySlots, removable: [] };
+  return stepSizer(createSizer(), { ...view, demand: { waiting, running: [] }, demandSeenMs: nowMs }, nowMs);
 }
 
-export function* readQueueHead(bucket: string): Script<QueueHead> {
-  const page = yield* call({ op: 'findObjects', bucket, prefix: OPEN, after: OPEN, limit: MAX_READS });
-  if (!page.ok) return UNREAD_QUEUE;
-  const reads = page.value.objects.map(
-    ({ key }) => ({ op: 'readObject', bucket, key, maxBytes: MAX_OBJECT_BYTES }) as const,
-  );
-  const responses = yield* callAll(reads);
-  const found = responses.map(({ call: { key }, outcome }) =>
-    outcome.ok && outcome.value !== null ? tasksIn(key, outcome.value) : null,
-  );
-  const tasks = found.flatMap((some) => some ?? []);
-  const isRead = !page.value.more && !found.includes(null);
-  return { tasks, isComplete: isRead && tasks.length > 0 && tasks.length <= MAX_PLANNED_TASKS };
+/** @param knowsDemand false if a slot may be needed by a task that was not read */
+function* readEmptySlots(spec: Spec, held: ReadonlySet<number>, knowsDemand: boolean): Script<EmptySlots> {
+  const slots = [...slotsOf(spec)].filter((slot) => !held.has(slot)).slice(0, MAX_RECORD_READS);
+  const responses = yield* callAll(slots.map((slot) => ({ op: 'readSlotRecord', bucket: spec.bucket, slot }) as const));
+  const { wallMs } = yield* now();
+  const records = new Map<number, SlotRecord>();
+  const vacant = new Set<number>();
+  for (const { call: read, outcome } of responses) {
+    if (!outcome.ok) continue;
+    if (outcome.value !== null) records.set(read.slot, outcome.value);
+    // EC2 lists a new node some seconds after its slot record names it.
+    if (knowsDemand && !hasRecentLaunch(outcome.value, spec, wallMs)) vacant.add(read.slot);
+  }
+  return { wallMs, records, vacant };
+}
+
+export function* readQueueHead(spec: Spec, wallMs: WallMs): Script<QueueHead> {
+  const { bucket } = spec;
+  const isHopeless = hopelessIn(spec, wallMs);
+  const isBlocked = (task: TaskSpec): boolean => isHopeless(task) || isRefused(spec, taskNeed(task), wallMs);
+  const tasks: TaskSpec[] = [];
+  let after = OPEN;
+  let bytes = 0;
+  for (let pages = 0; pages < MAX_PAGES && bytes < MAX_BYTES; pages++) {
+    const page = yield* call({ op: 'findObjects', bucket, prefix: OPEN, after, limit: READS_PER_PAGE });
+    if (!page.ok) break;
+    const { objects, more } = page.value;
+    const responses = yield* callAll(
+      objects.map(({ key }) => ({ op: 'readObject', bucket, key, maxBytes: MAX_OBJECT_BYTES }) as const),
+    );
+    const found = responses.map(({ call: { key }, outcome }) =>
+      outcome.ok && outcome.value !== null ? tasksIn(key, outcome.value) : null,
+    );
+    const read = found.flatMap((some) => some ?? []);
+    for (const task of read) tasks.push(task);
+    if (found.includes(null)) break;
+    if (!more) return { tasks, isComplete: tasks.length > 0 };
+    if (![...new Set(read)].every(isBlocked)) break;
+    after = objects.at(-1)?.key ?? after;
+    bytes += objects.reduce((sum, object) => sum + object.bytes, 0);
+  }
+  return { tasks, isComplete: false };
 }
 
 /** Returns null if the object is invalid, or needs a feature that this release lacks. */

@@ -19,7 +19,9 @@ import { evaluateInterruption, evaluateTermination } from './decisions.js';
 import type { FillAction } from './fill.js';
 import type { ClusterEvent } from './port.js';
 import { orphanActions, planReconciliation, type ReconciliationPlan } from './reconcile.js';
+import { refillRefused } from './refill.js';
 import { call, now, type Script } from './script.js';
+import { isUnattended } from './start.js';
 import { parseTerminationMetrics, spotCost, type TerminationMetrics } from './termination-metrics.js';
 import { readReleaseRecord } from './versions.js';
 
@@ -150,13 +152,14 @@ export function* reconcile(snapshot: ClusterSnapshot, options: ActionOptions): S
   const release = yield* readReleaseRecord(spec);
   const plan = planReconciliation({ ...snapshot, wallMs, impaired, targets, release });
   const repairUntilMs = after(options.untilMs, -CLEANUP_RESERVE_MS);
-  const repairs = yield* carryOut(plan.actions, spec, { ...options, nodes, untilMs: repairUntilMs });
+  const repairOptions = { ...options, nodes, untilMs: repairUntilMs, stopsAtRefusedSize: isUnattended(spec, nodes) };
+  const repairs = yield* carryOut(plan.actions, spec, repairOptions);
+  const filled = yield* refillRefused(repairs.filled, spec, repairOptions);
 
   const orphans = yield* call({ op: 'findOrphans', cluster: spec.cluster, clusterUid: spec.clusterUid });
   const deletions = orphans.ok ? orphanActions(orphans.value, { ...snapshot, wallMs: (yield* now()).wallMs }) : [];
   const cleanup = yield* carryOut(deletions, spec, options);
 
-  const { filled } = repairs;
   const failures = [...repairs.failures, ...cleanup.failures];
   if (statusChecks?.ok === false) failures.push({ op: 'findImpaired', error: statusChecks.error });
   return {

@@ -12,6 +12,7 @@
  */
 import { invariant } from '../invariant.js';
 import { addAnswers, type RecentAnswers } from '../relay/recent.js';
+import { withAwaitedSlots } from '../scaling/empty-slots.js';
 import { bootPauseMs, bySlot, isHolder, isLiveNode, nextSlotLaunch, partitionedNodes } from '../slots/nodes.js';
 import { slotsOf } from '../spec/spec.js';
 import { MINUTE_MS } from '../units.js';
@@ -81,10 +82,11 @@ export function planReconciliation(facts: ReconciliationFacts): ReconciliationPl
     .map(
       (slot): FallbackAction => ({ type: 'fill', slotLaunch: nextSlotLaunch(slot, nodesIn(slot)), kind: 'required' }),
     );
-  const allSlotsServe = serving === spec.desired;
+  const awaited = withAwaitedSlots(spec, (slot) => !emptySlots.includes(slot));
+  const allSlotsServe = serving === awaited.desired;
   const terminations = planTerminations({ ...facts, broken, workingNodesIn, allSlotsServe });
-  const isComplete = emptySlots.length === 0 && terminations.length === 0;
-  const voluntary = isComplete ? planVoluntaryReplacement(facts, allSlotsServe) : null;
+  const isComplete = occupied === awaited.desired && terminations.length === 0;
+  const voluntary = isComplete ? planVoluntaryReplacement({ ...facts, spec: awaited }, allSlotsServe) : null;
   return {
     actions: [
       ...deregisterStaleTargets(facts),

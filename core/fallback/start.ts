@@ -1,23 +1,25 @@
 /**
  * Starts a cluster that has scaled to zero. Such a cluster has no agent that could scale it out, so the reconciler does
  * it, both after a task submission and on its schedule. SQS does not notify anyone about new messages, so only a
- * scheduled run finds those.
+ * scheduled run finds those. For as long as no node serves, the reconciler also plans the empty slots again: EC2 may
+ * refuse their sizes, and their tasks may be canceled.
  *
  * Tasks can also arrive just as the last nodes are about to leave. To close that race, every submission rewrites the
  * size record, even in a running cluster. The conditional write of the node that wanted to scale to zero then fails,
  * and that node has to read the record and the queue again.
  */
-import type { CloudError, CloudResult } from '../cloud.js';
+import type { CloudError, CloudResult, NodeView } from '../cloud.js';
 import { invariant } from '../invariant.js';
 import { success } from '../result.js';
 import { catalogOf } from '../scaling/node-sizes.js';
 import { type Resize, sizeFromZero } from '../scaling/scaler.js';
 import { resized, sizedSpec, sizeText } from '../scaling/size.js';
-import { withoutPlan } from '../scaling/slot-plan.js';
-import type { Spec } from '../spec/spec.js';
+import { isSamePlan, type SlotPlan, withoutPlan } from '../scaling/slot-plan.js';
+import { inSlot, isHolder, isServing } from '../slots/nodes.js';
+import { type SizeReason, type Spec, slotsOf } from '../spec/spec.js';
 import type { WallMs } from '../time.js';
 import { readSize } from './cluster-snapshot.js';
-import { isHopeless, planFirstSlots, readQueueHead, UNREAD_QUEUE } from './first-slots.js';
+import { EMPTY_QUEUE, hopelessIn, planSlots, readQueueHead, UNREAD_QUEUE } from './first-slots.js';
 import { call, now, type Script } from './script.js';
 
 /** Concurrent writers are rare, so if the write keeps conflicting, something else is wrong. */
@@ -32,33 +34,43 @@ export interface StartResult {
   readonly queueError?: CloudError;
 }
 
-/** @param isSubmission whether a task submission triggered this run, rather than the schedule */
-export function* startFromZero(spec: Spec, isSubmission: boolean): Script<StartResult> {
+/** True if the cluster sizes its slots, some are empty, and no node serves that could plan them. */
+export function isUnattended(spec: Spec, nodes: readonly NodeView[]): boolean {
+  const holders = nodes.filter(isHolder);
+  const isEmpty = (slot: number): boolean => inSlot(slot, holders).length === 0;
+  return catalogOf(spec) !== null && !holders.some(isServing) && [...slotsOf(spec)].some(isEmpty);
+}
+
+/**
+ * @param isSubmission whether a task submission triggered this run, rather than the schedule
+ * @param nodes the cluster's nodes. Without them, only a cluster without slots is planned.
+ */
+export function* startFromZero(spec: Spec, isSubmission: boolean, nodes?: readonly NodeView[]): Script<StartResult> {
   const { scaling, bucket } = spec;
-  const unchanged: StartResult = { spec, resize: null };
-  if (scaling === undefined || (spec.desired > 0 && !isSubmission)) return unchanged;
+  const needsPlan = (sized: Spec): boolean =>
+    sized.desired === 0 || (nodes !== undefined && isUnattended(sized, nodes));
+  let unchanged: StartResult = { spec, resize: null };
+  if (scaling === undefined || (!needsPlan(spec) && !isSubmission)) return unchanged;
   for (let attempt = 0; attempt < MAX_WRITE_ATTEMPTS; attempt++) {
     const stored = yield* readSize(spec);
     if (!stored.ok) return unchanged;
     const { record, etag } = stored.value;
-    const { wallMs } = yield* now();
     const current = sizedSpec(spec, record);
+    // Another run may have dropped the slots that this one was about to fill.
+    if (record !== null && nodes !== undefined && isUnattended(spec, nodes))
+      unchanged = { spec: current, resize: null };
     let next = record;
     let resize: Resize | null = null;
-    if (current.desired === 0) {
-      const count = yield* countTasks(scaling, bucket);
-      const head = count > 0 && catalogOf(current) !== null ? yield* readQueueHead(bucket) : UNREAD_QUEUE;
-      const needed = yield* sizeForBacklog(scaling, isHopeless(current, head) ? 0 : count, wallMs);
-      if (!needed.ok) return { ...unchanged, queueError: needed.error };
-      if (needed.value === null) return unchanged;
-      const { desired, ...reason } = needed.value;
-      invariant(desired > 0, 'A cluster that starts from zero gets at least one slot.');
-      const plan = (yield* planFirstSlots(current, desired, head)) ?? resized(current, desired, []);
-      if (plan.desired === 0) return unchanged;
-      resize = { ...reason, desired: plan.desired };
-      const change = { ...reason, from: 0, atMs: wallMs, by: 'reconciler' };
+    const decision = needsPlan(current) ? yield* decide(current, scaling, nodes ?? []) : success(null);
+    if (!decision.ok) return { ...unchanged, queueError: decision.error };
+    if (decision.value !== null && (record === null || !isSamePlan(decision.value.plan, record))) {
+      const { plan, reason } = decision.value;
+      const { wallMs } = yield* now();
+      const isResized = record === null || plan.desired !== current.desired;
+      const change = isResized ? { ...reason, from: current.desired, atMs: wallMs, by: 'reconciler' } : record.change;
+      if (current.desired === 0) resize = { ...reason, desired: plan.desired };
       next = { ...withoutPlan(record), revision: record?.revision ?? 0, ...plan, specVersion: spec.version, change };
-    }
+    } else if (current.desired === 0 || !isSubmission) return unchanged;
     // The cluster is running at its initial size and has no record to rewrite.
     if (next === null) return unchanged;
     // A new revision changes the ETag even if the size is the same.
@@ -68,6 +80,35 @@ export function* startFromZero(spec: Spec, isSubmission: boolean): Script<StartR
     if (written.error.kind !== 'conflict') return unchanged;
   }
   return unchanged;
+}
+
+/** Returns the slots that the cluster should have, or null if they stay as they are. */
+function* decide(
+  spec: Spec,
+  scaling: NonNullable<Spec['scaling']>,
+  nodes: readonly NodeView[],
+): Script<CloudResult<{ readonly plan: SlotPlan; readonly reason: SizeReason } | null>> {
+  const { wallMs } = yield* now();
+  const isAtZero = spec.desired === 0;
+  const count = yield* countTasks(scaling, spec.bucket);
+  const isRead = count !== null && (catalogOf(spec) !== null || spec.criuFailure !== undefined);
+  const all = !isRead ? UNREAD_QUEUE : count === 0 ? EMPTY_QUEUE : yield* readQueueHead(spec, wallMs);
+  const hopeless = new Set([...new Set(all.tasks)].filter(hopelessIn(spec, wallMs)));
+  const head = { ...all, tasks: all.tasks.filter((task) => !hopeless.has(task)) };
+  const others = Math.max(Math.min(1, count ?? 0), (count ?? 0) - (all.tasks.length - head.tasks.length));
+  const needed = yield* sizeForBacklog(scaling, head.isComplete ? head.tasks.length : others, wallMs);
+  if (!needed.ok) return isAtZero ? needed : success(null);
+  if (isAtZero && needed.value === null) return success(null);
+  const { desired, ...reason }: Resize = needed.value ?? { desired: 0, cause: 'tasks', load: 0, headroom: 0 };
+  invariant(desired > 0 || !isAtZero, 'A cluster that starts from zero gets at least one slot.');
+  // Without nodes, only queues can be measured. The slots that another load has asked for stay.
+  const knowsLoad = isAtZero || (head.isComplete && scaling.targets.every(({ metric }) => metric === 'tasks'));
+  const planned = yield* planSlots(spec, knowsLoad ? desired : Math.max(desired, spec.desired), head, nodes);
+  const plan = planned ?? resized(spec, desired, []);
+  const { criuFailure } = spec;
+  return success(
+    isAtZero && plan.desired === 0 ? null : { plan: { ...plan, ...(criuFailure && { criuFailure }) }, reason },
+  );
 }
 
 /**
@@ -86,7 +127,8 @@ function* sizeForBacklog(
   return resize === null && messages?.ok === false ? messages : success(resize);
 }
 
-function* countTasks({ targets }: NonNullable<Spec['scaling']>, bucket: string): Script<number> {
+/** Returns null if the queue cannot be read. */
+function* countTasks({ targets }: NonNullable<Spec['scaling']>, bucket: string): Script<number | null> {
   const tasks = targets.some(({ metric }) => metric === 'tasks') ? yield* call({ op: 'countOpenTasks', bucket }) : null;
-  return tasks?.ok ? tasks.value : 0;
+  return tasks === null ? 0 : tasks.ok ? tasks.value : null;
 }

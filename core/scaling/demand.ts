@@ -1,13 +1,16 @@
 /** What the open tasks need. The worker of the deciding node surveys it, and the sizer plans nodes for it. */
 import type { Resources } from '../resources.js';
-import { type TaskSpec, taskResources } from '../tasks/queue/task.js';
+import type { Offer } from '../tasks/fit.js';
+import type { TaskSpec } from '../tasks/queue/task.js';
 
 export interface TaskDemand {
   /** The needs of the first waiting tasks, in queue order. */
   readonly waiting: readonly Resources[];
   readonly running: readonly PlacedTask[];
   /** What the surveying node offers to tasks. It stands for all nodes if the sizes of their types are unknown. */
-  readonly nodeCapacity?: Resources;
+  readonly nodeCapacity?: Offer;
+  /** The number of tasks with `suspend` that are left out, because CRIU works on no node. Absent: there are none. */
+  readonly withoutCriu?: number;
 }
 
 export interface PlacedTask {
@@ -21,8 +24,10 @@ export interface PlacedTask {
 /** The most waiting tasks for which nodes are planned at once. The others count only by their number. */
 export const MAX_PLANNED_TASKS = 1_000;
 
-/** A task can share a single GPU with others, but one that names several needs a node with that many. */
-export function taskNeed(spec: TaskSpec): Resources {
-  const { gpus = 0 } = spec.work;
-  return { ...taskResources(spec), ...(gpus > 1 && { gpus }) };
-}
+/** What a task asks for. tasks/fit.ts compares it with what a node offers. */
+export const taskNeed = ({ cpus = 0, memoryMiB, gpuMemoryMiB, work }: TaskSpec): Resources => ({
+  cpus,
+  memoryMiB,
+  gpus: work.gpus ?? 0,
+  gpuMemoryMiB,
+});

@@ -92,6 +92,19 @@ export function instanceSize(instanceType: string): InstanceSize | null {
   return { vCpus, memoryMiB: gib * 1024, gpus, gpuMemoryMiB: gpus * gpuMiB };
 }
 
+/** The largest bare-metal types have about this many vCPUs. */
+const MOST_VCPUS = 192;
+
+/** Stands for a type that the tables lack. It has no memory, and the vCPUs that its name suggests. */
+export const unknownSize = (instanceType: string): InstanceSize => ({
+  vCpus: vCpusOf(instanceType.slice(instanceType.indexOf('.') + 1)) || MOST_VCPUS,
+  memoryMiB: 0,
+  gpus: 0,
+  gpuMemoryMiB: 0,
+});
+
+export const isKnown = ({ memoryMiB }: InstanceSize): boolean => memoryMiB > 0;
+
 /** Returns no vCPUs for an unknown size. */
 function regularSize(family: string, size: string, gibPerVCpu: number): readonly [vCpus: number, gib: number] {
   const burstableGiB = family.startsWith('t') ? BURSTABLE_GIB.get(size) : undefined;

@@ -1,9 +1,8 @@
 /** Describes each slot of a cluster as a bin with the tasks that run in it, for the sizer. */
-import { add, fits, NO_RESOURCES, type Resources } from '../resources.js';
 import { type Spec, slotsOf } from '../spec/spec.js';
 import type { TaskDemand } from './demand.js';
 import { type NodeSize, sizeOfSlot } from './node-sizes.js';
-import { Bin, type Item, type Packer } from './packing.js';
+import { Bin, type Item, largestFirst, type Packer } from './packing.js';
 
 export interface LiveNode {
   readonly id: string;
@@ -54,7 +53,7 @@ export function layOut(spec: Spec, nodes: readonly LiveNode[], demand: TaskDeman
     const bin = new Bin(catalog.byType.get(holder?.instanceType ?? '') ?? recorded, maxTasks);
     for (const task of tasks) bin.add(task);
     // EC2 may have launched a larger type than the slot asked for, and tasks may have come to depend on that.
-    const isOutgrown = holder !== undefined && !holdsAll(recorded.capacity, tasks);
+    const isOutgrown = holder !== undefined && new Bin(recorded, tasks.length).fill(largestFirst(tasks)).length > 0;
     const nextSize = isOutgrown ? (packer.sizeFor(tasks, bin.size.instance.vCpus) ?? bin.size) : recorded;
     return { slot, bin, nextSize, hasNode: holder !== undefined, running: tasks.length };
   });
@@ -63,9 +62,6 @@ export function layOut(spec: Spec, nodes: readonly LiveNode[], demand: TaskDeman
   const lingeringVCpus = [...lingering].reduce((sum, node) => sum + vCpusOf(node), 0);
   return { slots, unplaced: [...displaced, ...waiting], lingeringVCpus };
 }
-
-const holdsAll = (capacity: Resources, tasks: readonly Item[]): boolean =>
-  fits(tasks.map(({ need }) => need).reduce(add, NO_RESOURCES), capacity);
 
 /** A slot counts toward `totalVCpuMax` with its node or its next node, whichever is larger. */
 export const vCpusOfSlot = ({ bin, nextSize }: SlotBin): number =>

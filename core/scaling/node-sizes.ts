@@ -2,14 +2,15 @@
  * Groups the instance types of a cluster that scales with its tasks into sizes, and selects the types of a slot. A slot
  * has a size, not a type, so that EC2 still has several pools to choose from.
  */
-import { fits, type Resources } from '../resources.js';
+import { fits } from '../resources.js';
 import type { Spec, TasksWorkload } from '../spec/spec.js';
-import { estimatedPrice, type InstanceSize, instanceSize, taskCapacity } from './instance-sizes.js';
+import { devicesOf, type Offer, offerOf } from '../tasks/fit.js';
+import { estimatedPrice, type InstanceSize, instanceSize, isKnown, unknownSize } from './instance-sizes.js';
 
 export interface NodeSize {
   readonly instance: InstanceSize;
   /** What a node of this size offers to tasks. */
-  readonly capacity: Resources;
+  readonly capacity: Offer;
   readonly price: number;
 }
 
@@ -26,7 +27,7 @@ const SIMILAR_PRICE = 1.15;
 /** With fewer types than this, there is often no spot capacity. */
 const ENOUGH_TYPES = 3;
 /** A slot never gets a type that costs more than this multiple of its size. */
-const MAX_PRICE = 3;
+export const MAX_PRICE = 3;
 
 type SizesSpec = Pick<Spec, 'scaling' | 'workloads' | 'slotSizes'> & { readonly launch: Pick<Spec['launch'], 'pools'> };
 
@@ -38,44 +39,60 @@ export function scaledTasks({ scaling, workloads }: SizesSpec): TasksWorkload | 
 
 const catalogs = new WeakMap<SizesSpec, Catalog | null>();
 
-/** Returns null if the cluster does not scale with its tasks, or if the size of one of its types is unknown. */
+/** Returns null if the cluster does not scale with its tasks, or if all of its nodes must count as alike. */
 export function catalogOf(spec: SizesSpec): Catalog | null {
   if (!catalogs.has(spec)) catalogs.set(spec, buildCatalog(spec));
   return catalogs.get(spec) ?? null;
 }
 
 function buildCatalog(spec: SizesSpec): Catalog | null {
-  const tasks = scaledTasks(spec);
-  if (tasks === null) return null;
-  const services = spec.workloads.filter(({ kind }) => kind !== 'tasks');
-  const servicesMiB = services.reduce((sum, { memoryMiB }) => sum + (memoryMiB ?? 0), 0);
+  if (scaledTasks(spec) === null) return null;
   const sizes: NodeSize[] = [];
   const byType = new Map<string, NodeSize>();
   for (const { instanceType } of spec.launch.pools) {
-    const instance = instanceSize(instanceType);
-    if (instance === null) return null;
-    const offered = taskCapacity(instance);
-    const memoryMiB = tasks.memoryMiB ?? Math.max(0, offered.memoryMiB - servicesMiB);
-    const capacity = { ...offered, memoryMiB, gpuMemoryMiB: tasks.gpuMemoryMiB };
-    const known = sizes.find((size) => isSameSize(size.instance, instance));
-    const size = known ?? { instance, capacity, price: estimatedPrice(instance) };
-    if (known === undefined) sizes.push(size);
+    const instance = instanceSize(instanceType) ?? unknownSize(instanceType);
+    const listed = sizes.find((size) => isSameSize(size.instance, instance));
+    const size = listed ?? nodeSize(instance, spec);
+    if (listed === undefined) sizes.push(size);
     byType.set(instanceType, size);
   }
   sizes.sort((a, b) => a.price - b.price);
-  const isMixed = new Set(sizes.map(({ instance }) => `${instance.vCpus} ${instance.gpus}`)).size > 1;
-  return sizes.length === 0 ? null : { sizes, byType, isMixed };
+  const known = sizes.filter(({ instance }) => isKnown(instance));
+  const kinds = (some: readonly NodeSize[], kindOf: (size: InstanceSize) => unknown): number =>
+    new Set(some.map(({ instance }) => kindOf(instance))).size;
+  const isMixed = kinds(known, ({ gpus }) => gpus) > 1 || kinds(sizes, ({ vCpus }) => vCpus) > 1;
+  // Types whose names have the same size are meant to replace each other, even if some of them are unknown.
+  return known.length === 0 || (known.length < sizes.length && !isMixed) ? null : { sizes, byType, isMixed };
+}
+
+/** A type of unknown size ranks behind all others. Only its name limits what it may hold. */
+const UNKNOWN_PRICE = 1_000;
+
+function nodeSize(instance: InstanceSize, { workloads }: SizesSpec): NodeSize {
+  const price = estimatedPrice(instance);
+  if (isKnown(instance)) return { instance, capacity: offerOf(instance, workloads), price };
+  const unlimited = { ...instance, memoryMiB: Number.POSITIVE_INFINITY, gpus: Number.POSITIVE_INFINITY };
+  return { instance, capacity: offerOf(unlimited, workloads), price: UNKNOWN_PRICE + price };
 }
 
 /** The catalog of a cluster whose sizes are unknown. All nodes are assumed to have this capacity. */
-export function uniformCatalog(capacity: Resources): Catalog {
-  const instance = { vCpus: 0, memoryMiB: capacity.memoryMiB, gpus: 0, gpuMemoryMiB: 0 };
+export function uniformCatalog(offer: Offer): Catalog {
+  const instance = { vCpus: 0, memoryMiB: offer.memoryMiB, gpus: 0, gpuMemoryMiB: 0 };
+  const capacity = { devices: devicesOf(offer), ...offer };
   return { sizes: [{ instance, capacity, price: 1 }], byType: new Map(), isMixed: false };
 }
 
-const isSameSize = (a: InstanceSize, b: InstanceSize): boolean => isAtLeast(a, b) && isAtLeast(b, a);
+export const isSameSize = (a: InstanceSize, b: InstanceSize): boolean => isAtLeast(a, b) && isAtLeast(b, a);
 
-const isAtLeast = (size: InstanceSize, least: InstanceSize): boolean => least.vCpus <= size.vCpus && fits(least, size);
+const isAtLeast = (size: InstanceSize, least: InstanceSize): boolean =>
+  least.vCpus <= size.vCpus && fits(least, size) && isKnown(size) === isKnown(least);
+
+/** True if the launch for a slot of the wanted size asks for this size too. */
+export const mayStandIn = (size: InstanceSize, wanted: InstanceSize, scaling: SizesSpec['scaling']): boolean =>
+  isAtLeast(size, wanted) &&
+  // The limit counts the slot's size, so its node must have no further vCPUs.
+  (scaling?.totalVCpuMax === undefined || size.vCpus === wanted.vCpus) &&
+  estimatedPrice(size) <= MAX_PRICE * estimatedPrice(wanted);
 
 export const cheapestSize = ({ sizes }: Catalog): NodeSize => sizes[0] as NodeSize;
 
@@ -94,16 +111,15 @@ export function typesOfSlot(spec: SizesSpec, slot: number): readonly (readonly s
   const catalog = catalogOf(spec);
   if (catalog === null || catalog.sizes.length === 1) return null;
   const wanted = sizeOfSlot(catalog, spec, slot);
-  // The limit counts the slot's size, so its node must have no further vCPUs.
-  const maxVCpus = spec.scaling?.totalVCpuMax === undefined ? Number.POSITIVE_INFINITY : wanted.instance.vCpus;
   const allowed = [...catalog.byType]
-    .filter(([, { instance }]) => isAtLeast(instance, wanted.instance) && instance.vCpus <= maxVCpus)
+    .filter(([, { instance }]) =>
+      catalog.isMixed ? mayStandIn(instance, wanted.instance, spec.scaling) : isAtLeast(instance, wanted.instance),
+    )
     .sort(([, a], [, b]) => a.price - b.price);
   const upTo = (price: number): string[] => allowed.flatMap(([type, size]) => (size.price <= price ? type : [])).sort();
   const all = upTo(Number.POSITIVE_INFINITY);
   if (!catalog.isMixed) return all.length === catalog.byType.size ? null : [all];
   const enoughPrice = allowed[Math.min(ENOUGH_TYPES, allowed.length) - 1]?.[1].price ?? 0;
-  const preferred = upTo(Math.min(MAX_PRICE * wanted.price, Math.max(SIMILAR_PRICE * wanted.price, enoughPrice)));
-  const affordable = upTo(MAX_PRICE * wanted.price);
-  return preferred.length < affordable.length ? [preferred, affordable] : [preferred];
+  const preferred = upTo(Math.max(SIMILAR_PRICE * wanted.price, enoughPrice));
+  return preferred.length < all.length ? [preferred, all] : [preferred];
 }

@@ -2,7 +2,9 @@
  * Packs tasks into nodes, largest task first. Workers claim tasks in the same order (tasks/worker/by-size.ts), so the
  * nodes fill as planned without being told to.
  */
-import { dominantShare, fits, type Resources, subtract } from '../resources.js';
+import type { Resources } from '../resources.js';
+import { holds, type Offer, shareOf, without } from '../tasks/fit.js';
+import { isKnown } from './instance-sizes.js';
 import type { Catalog, NodeSize } from './node-sizes.js';
 
 export interface Item {
@@ -16,7 +18,7 @@ export interface Item {
 export class Bin {
   readonly size: NodeSize;
   readonly items: Item[] = [];
-  free: Resources;
+  free: Offer;
   freeSlots: number;
   /** The sum of the values of its tasks. */
   value = 0;
@@ -28,12 +30,12 @@ export class Bin {
   }
 
   hasRoomFor({ need }: Item): boolean {
-    return this.freeSlots > 0 && fits(need, this.free);
+    return this.freeSlots > 0 && holds(this.free, need);
   }
 
   add(item: Item): void {
     this.items.push(item);
-    this.free = subtract(this.free, item.need);
+    this.free = without(this.free, item.need);
     this.freeSlots--;
     this.value += item.value;
   }
@@ -64,7 +66,7 @@ export interface Allowance {
 
 export interface Packing {
   readonly bins: readonly Bin[];
-  /** The tasks for which the allowance was too small. */
+  /** The tasks for which the allowance was too small, or no size may be planned. */
   readonly rest: readonly Item[];
 }
 
@@ -80,14 +82,51 @@ const SCARCE_GAIN = 0.75;
 
 export const largestFirst = (items: readonly Item[]): Item[] => items.toSorted((a, b) => b.value - a.value);
 
+const keyOf = ({ cpus, memoryMiB, gpus, gpuMemoryMiB }: Resources): string =>
+  `${cpus} ${memoryMiB} ${gpus} ${gpuMemoryMiB}`;
+
 export class Packer {
   readonly catalog: Catalog;
   readonly maxTasks: number;
+  readonly #allows: (bin: Bin) => boolean;
   readonly #values = new Map<string, number | null>();
+  readonly #ownSizes = new Map<string, readonly NodeSize[]>();
 
-  constructor(catalog: Catalog, maxTasks: number) {
+  /** @param allows returns false for a new node that must not be planned */
+  constructor(catalog: Catalog, maxTasks: number, allows: (bin: Bin) => boolean = () => true) {
     this.catalog = catalog;
     this.maxTasks = maxTasks;
+    this.#allows = allows;
+  }
+
+  restrictedTo(allows: (bin: Bin) => boolean): Packer {
+    return new Packer(this.catalog, this.maxTasks, allows);
+  }
+
+  /** Returns the cheapest size that may be planned without any task, if there is one. */
+  get emptySize(): NodeSize | undefined {
+    return this.catalog.sizes.find((size) => isKnown(size.instance) && this.#allows(new Bin(size, this.maxTasks)));
+  }
+
+  /** Returns the sizes that may be planned for this task alone, the cheapest first. */
+  ownSizes(item: Item): readonly NodeSize[] {
+    const key = keyOf(item.need);
+    const sizes =
+      this.#ownSizes.get(key) ??
+      this.#sizesHolding(item.need).filter((size) => {
+        const bin = new Bin(size, this.maxTasks);
+        bin.add(item);
+        return this.#allows(bin);
+      });
+    this.#ownSizes.set(key, sizes);
+    return sizes;
+  }
+
+  /** A type of unknown size is only for the tasks that no known size holds. */
+  #sizesHolding(need: Resources): readonly NodeSize[] {
+    const sizes = this.catalog.sizes.filter(({ capacity }) => holds(capacity, need));
+    const known = sizes.filter(({ instance }) => isKnown(instance));
+    return known.length > 0 ? known : sizes;
   }
 
   /** Returns null if no size holds the task. */
@@ -102,12 +141,12 @@ export class Packer {
   }
 
   #valueOf(need: Resources): number | null {
-    const key = `${need.cpus} ${need.memoryMiB} ${need.gpus} ${need.gpuMemoryMiB}`;
+    const key = keyOf(need);
     const known = this.#values.get(key);
     if (known !== undefined) return known;
-    const costs = this.catalog.sizes
-      .filter(({ capacity }) => fits(need, capacity))
-      .map(({ capacity, price }) => price * Math.max(1 / this.maxTasks, dominantShare(need, capacity)));
+    const costs = this.#sizesHolding(need).map(
+      ({ capacity, price }) => price * Math.max(1 / this.maxTasks, shareOf(need, capacity)),
+    );
     const value = costs.length === 0 ? null : Math.min(...costs);
     this.#values.set(key, value);
     return value;
@@ -123,28 +162,34 @@ export class Packer {
   /** Plans new nodes for tasks that are sorted from large to small. */
   pack(items: readonly Item[], allowance: Allowance = UNLIMITED): Packing {
     const small = this.#pack(items, allowance, false);
-    const needsLarger = this.catalog.isMixed && small.rest.length > 0 && small.bins.length >= allowance.nodes;
+    const needsLarger =
+      this.catalog.isMixed &&
+      small.bins.length >= allowance.nodes &&
+      small.rest.some((item) => this.ownSizes(item).length > 0);
     return needsLarger ? this.#pack(items, allowance, true) : small;
   }
 
   #pack(items: readonly Item[], allowance: Allowance, areNodesScarce: boolean): Packing {
     const bins: Bin[] = [];
     const skipped: Item[] = [];
+    const homeless = new Set<string>();
     let { vCpus } = allowance;
     let rest = items;
     for (let first = rest[0]; first !== undefined && bins.length < allowance.nodes; first = rest[0]) {
       const { need } = first;
-      const options = this.catalog.sizes
-        .filter(({ instance, capacity }) => instance.vCpus <= vCpus && fits(need, capacity))
+      const options = (homeless.has(keyOf(need)) ? [] : this.#sizesHolding(need))
+        .filter(({ instance }) => instance.vCpus <= vCpus)
         .map((size) => {
           const bin = new Bin(size, this.maxTasks);
           return { bin, rest: bin.fill(rest), use: bin.value / size.price };
-        });
+        })
+        .filter(({ bin }) => this.#allows(bin));
       const bestUse = Math.max(...options.map(({ use }) => use));
       const [chosen] = areNodesScarce
         ? options.filter(({ use }) => use >= SCARCE_GAIN * bestUse).sort((a, b) => b.bin.value - a.bin.value)
         : options.filter(({ use }) => use * LARGER_GAIN >= bestUse);
       if (chosen === undefined) {
+        homeless.add(keyOf(need));
         skipped.push(first);
         rest = rest.slice(1);
         continue;

@@ -3,6 +3,8 @@
  * spec. One node at a time writes the record, on condition that it has not changed since the node read it. So two
  * writers cannot overwrite each other, and no node can exceed the limits of the spec.
  */
+
+import type { CloudErrorKind } from '../cloud.js';
 import { FORMAT } from '../formats.js';
 import type { Result } from '../result.js';
 import { type Field, read } from '../spec/field.js';
@@ -14,14 +16,21 @@ import {
   type Spec,
   slotsOf,
 } from '../spec/spec.js';
-import { wallMs } from '../time.js';
+import { type WallMs, wallMs } from '../time.js';
 import type { InstanceSize } from './instance-sizes.js';
+import type { RefusedSize } from './refused-sizes.js';
 
 /** The key is in the folder of the slot records, which have the same writers. */
 export const SIZE_KEY = 'slots/size.json';
 
 export type SlotSizes = Readonly<Record<number, InstanceSize>>;
 export type SizeLimit = 'max' | 'totalVCpuMax';
+
+export interface CriuFailure {
+  /** The revision of the node on which CRIU failed. */
+  readonly revision: string;
+  readonly atMs: WallMs;
+}
 
 export interface SizeRecord {
   /** Increases with each write. The highest revision is valid. */
@@ -34,6 +43,10 @@ export interface SizeRecord {
   readonly closedSlots?: readonly number[];
   /** The limit that keeps the cluster from adding a node for a waiting task, if there is one. */
   readonly limitedBy?: SizeLimit;
+  /** The sizes that EC2 has refused lately. */
+  readonly refused?: readonly RefusedSize[];
+  /** This is present if tasks with `suspend` wait, because CRIU works on no node. They then get no nodes. */
+  readonly criuFailure?: CriuFailure;
   /** The version of the spec that the writer knew. */
   readonly specVersion: number;
   /** The last change of `desired`. */
@@ -70,6 +83,8 @@ function sizeOf(field: Field): SizeRecord {
   const sizes = field.at('sizes');
   const closedSlots = field.at('closedSlots');
   const limitedBy = field.at('limitedBy');
+  const refused = field.at('refused');
+  const criuFailure = field.at('criuFailure');
   return {
     ...field.rest('format'),
     revision: field.at('revision').integer(1, MAX_REVISION),
@@ -78,6 +93,8 @@ function sizeOf(field: Field): SizeRecord {
     ...(!sizes.absent && { sizes: slotSizes(sizes) }),
     ...(!closedSlots.absent && { closedSlots: slotNumbers(closedSlots) }),
     ...(!limitedBy.absent && { limitedBy: limitedBy.text(/^\w{1,64}$/, 'the name of a limit') as SizeLimit }),
+    ...(!refused.absent && { refused: refused.list(0, MAX_SLOTS).map((one) => one.fields(REFUSED_SIZE)) }),
+    ...(!criuFailure.absent && { criuFailure: criuFailure.fields(CRIU_FAILURE) }),
     specVersion: field.at('specVersion').integer(0, Number.MAX_SAFE_INTEGER),
     change: {
       ...change.rest(),
@@ -85,7 +102,7 @@ function sizeOf(field: Field): SizeRecord {
       load: load.absent ? null : load.number(0, 1e15),
       headroom: change.at('headroom').integer(0, MAX_SLOTS),
       from: change.at('from').integer(0, MAX_SLOTS),
-      atMs: wallMs(change.at('atMs').integer(0, 8_640_000_000_000_000)),
+      atMs: time(change.at('atMs')),
       by: change.at('by').text(/^[\w.-]{1,64}$/, 'the ID of a node or a function'),
     },
   };
@@ -94,7 +111,17 @@ function sizeOf(field: Field): SizeRecord {
 const slotNumbers = (field: Field): number[] => field.list(0, MAX_SLOTS).map((slot) => slot.integer(0, 2 * MAX_SLOTS));
 
 const amount = (field: Field): number => field.integer(0, Number.MAX_SAFE_INTEGER);
-const INSTANCE_SIZE = { vCpus: amount, memoryMiB: amount, gpus: amount, gpuMemoryMiB: amount };
+const time = (field: Field): WallMs => wallMs(field.integer(0, 8_640_000_000_000_000));
+const word = (field: Field): string => field.text(/^.{0,200}$/s, 'a short text');
+export const INSTANCE_SIZE = { vCpus: amount, memoryMiB: amount, gpus: amount, gpuMemoryMiB: amount };
+export const REFUSAL_CAUSE = { kind: (field: Field) => field.word<CloudErrorKind>(), code: word };
+const REFUSED_SIZE = {
+  ...REFUSAL_CAUSE,
+  size: (field: Field) => field.fields(INSTANCE_SIZE),
+  sinceMs: time,
+  atMs: time,
+};
+const CRIU_FAILURE = { revision: word, atMs: time };
 
 function slotSizes(field: Field): SlotSizes {
   const groups = field
@@ -112,7 +139,7 @@ export function sizedSpec(
   if (scaling === undefined) return spec;
   const desired = Math.min(scaling.max, Math.max(scaling.min, record?.desired ?? spec.desired));
   const removedSlots = record?.removedSlots ?? spec.removedSlots ?? [];
-  const { slotSizes: _, sizeLimit: __, closedSlots: ___, ...deployed } = spec;
+  const { slotSizes, sizeLimit, closedSlots, refusedSizes, criuFailure, ...deployed } = spec;
   return {
     ...deployed,
     desired,
@@ -121,6 +148,8 @@ export function sizedSpec(
     ...(record?.sizes !== undefined && { slotSizes: record.sizes }),
     ...(record?.closedSlots !== undefined && { closedSlots: record.closedSlots }),
     ...(record?.limitedBy !== undefined && { sizeLimit: record.limitedBy }),
+    ...(record?.refused !== undefined && { refusedSizes: record.refused }),
+    ...(record?.criuFailure !== undefined && { criuFailure: record.criuFailure }),
   };
 }
 

@@ -1,23 +1,27 @@
 /**
  * Decides which slots a cluster has, and their sizes, from what its tasks need. Each step plans anew:
  *
- *     1. The waiting tasks fill the nodes that run or are being launched.
- *     2. A slot is given up if, for the whole scale-in cooldown, its tasks would have fitted into the other slots and
+ *     1. The slots that EC2 refuses to fill are dropped, and their sizes are avoided for a while (refused-sizes.ts).
+ *     2. The waiting tasks fill the nodes that run or are being launched.
+ *     3. A slot is given up if, for the whole scale-in cooldown, its tasks would have fitted into the other slots and
  *        into new nodes that cost much less.
- *     3. If the limits leave no room for a task that no present node can hold, other slots are given up for it.
- *     4. The tasks without a place get new slots (packing.ts).
+ *     4. If the limits leave no room for a task that no present node can hold, other slots are given up for it.
+ *     5. The tasks without a place get new slots (packing.ts).
+ *     6. If all sizes for a task are refused, and the limits leave room, one slot keeps asking for the cheapest.
  *
  * A slot that is given up is closed first: its node takes no new tasks, and the slot is removed once its tasks without
  * checkpoints have ended. The deciding node, the reconciler, and the benchmark use this function.
  */
 import { fits } from '../resources.js';
 import type { Spec } from '../spec/spec.js';
-import type { MonoMs } from '../time.js';
-import { Change, isHomeless } from './change.js';
+import { type MonoMs, wallMs } from '../time.js';
+import { Change, isHomeless, type Packers } from './change.js';
 import type { TaskDemand } from './demand.js';
+import { type EmptySlots, hasRecentLaunch, withoutRefusedSlots } from './empty-slots.js';
 import { hasImmovableTasks, type LiveNode, layOut, type SlotBin } from './layout.js';
-import { type Catalog, cheapestSize, scaledTasks } from './node-sizes.js';
+import { type Catalog, scaledTasks } from './node-sizes.js';
 import { type Bin, type Item, largestFirst, Packer, priceOf } from './packing.js';
+import { AVOID_MS, avoidingRefused, DISTRUST_MS } from './refused-sizes.js';
 import { numberSlots, type SlotPlan } from './slot-plan.js';
 
 export interface SizerView {
@@ -33,6 +37,10 @@ export interface SizerView {
   readonly slotRange: { readonly min: number; readonly max: number };
   /** The slots in the order in which to give them up, if their tasks and prices do not decide. */
   readonly removable: readonly number[];
+  /** A paused cluster grows, but gives up no node. */
+  readonly isPaused?: boolean;
+  /** If this is absent, all launches are expected to succeed. */
+  readonly emptySlots?: EmptySlots;
 }
 
 /** The memory of the deciding node. A new one gives up slots only after the cooldown. */
@@ -61,13 +69,23 @@ const WORTH_OPENING = 0.85;
 /** A node learns within this time that its slot is closed. */
 const CLOSING_MS = 3_000;
 
+const NO_EMPTY_SLOTS: EmptySlots = { wallMs: wallMs(0), records: new Map(), vacant: new Set() };
+
 export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPlan {
-  const { spec, catalog, demand } = view;
+  const { catalog, demand, isPaused = false, emptySlots = NO_EMPTY_SLOTS } = view;
+  const refusals = withoutRefusedSlots(view.spec, catalog, view.nodes, emptySlots);
+  const { spec } = refusals;
   const { scaleOutCooldownMs = 0, scaleInCooldownMs = 0, targets = [], totalVCpuMax } = spec.scaling ?? {};
   const maxTasks = scaledTasks(spec)?.maxTasks ?? 1;
   const perNode = targets.find(({ metric }) => metric === 'tasks')?.perNode ?? maxTasks;
   const packer = new Packer(catalog, Math.min(maxTasks, Math.ceil(perNode)));
+  const packers: Packers = {
+    all: packer,
+    available: avoidingRefused(packer, spec, AVOID_MS, emptySlots.wallMs),
+    trusted: avoidingRefused(packer, spec, DISTRUST_MS, emptySlots.wallMs),
+  };
   const { slots, unplaced, lingeringVCpus } = layOut(spec, view.nodes, demand, packer);
+  for (const { slot, bin } of slots) if (refusals.slots.has(slot)) bin.freeSlots = 0;
   const limits = { nodes: view.slotRange.max, vCpus: (totalVCpuMax ?? Number.POSITIVE_INFINITY) - lingeringVCpus };
   const affordable = unplaced.filter((item) => packer.sizeFor([item], totalVCpuMax) !== null);
   const wanted = withoutBacklog(affordable, demand.running.length, maxTasks / perNode, slots);
@@ -79,7 +97,7 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
   );
   const isStuck = ({ slot }: SlotBin): boolean =>
     nowMs - (sizer.emptySince.get(slot) ?? nowMs) > spec.policy.bootTimeoutMs;
-  const closed = new Set(slots.filter(({ slot }) => spec.closedSlots?.includes(slot)));
+  const closed = new Set(slots.filter(({ slot }) => !isPaused && spec.closedSlots?.includes(slot)));
   sizer.closedSince = since(sizer.closedSince, [...closed], nowMs);
   let rest = fillSlots(
     slots.filter((slot) => !closed.has(slot)),
@@ -89,11 +107,15 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
   );
   rest = reopen(closed, rest, packer);
 
-  const unneeded = findUnneeded(inOrderOfRemoval(slots, sizer, view), closed, packer);
+  const isUnused = ({ slot, hasNode, bin }: SlotBin): boolean =>
+    !hasNode && bin.items.length === 0 && emptySlots.vacant.has(slot);
+  const unneeded = isPaused
+    ? slots.filter(isUnused)
+    : findUnneeded(inOrderOfRemoval(slots, sizer, view), closed, packers.trusted);
   sizer.unneededSince = since(sizer.unneededSince, unneeded, nowMs);
   sizer.shortSinceMs = rest.length === 0 ? null : (sizer.shortSinceMs ?? nowMs);
   const isDue = (slot: SlotBin): boolean =>
-    closed.has(slot) || nowMs - (sizer.unneededSince.get(slot.slot) ?? nowMs) >= scaleInCooldownMs;
+    closed.has(slot) || isUnused(slot) || nowMs - (sizer.unneededSince.get(slot.slot) ?? nowMs) >= scaleInCooldownMs;
 
   // A node can claim a task at any time, so only a survey from after it was closed shows all of them.
   const isSurveyed = ({ slot, hasNode }: SlotBin): boolean =>
@@ -103,13 +125,14 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
     (!catalog.isMixed && totalVCpuMax === undefined) || (isSurveyed(slot) && !hasImmovableTasks(slot));
 
   // The scaler's count lags behind the tasks, and would keep launching small nodes that nothing needs.
-  const followsOnlyTasks = catalog.isMixed && targets.length === 1 && spec.scaling?.overprovision === 0;
-  const minSlots = followsOnlyTasks ? view.slotRange.min : view.scalerSlots;
-  const change = new Change(slots, rest, limits, packer, isRemovable);
-  const order = inOrderOfRemoval(slots, sizer, view);
+  const followsOnlyTasks = targets.length === 1 && spec.scaling?.overprovision === 0;
+  const minSlots = Math.max(view.slotRange.min, followsOnlyTasks && catalog.isMixed ? 0 : view.scalerSlots);
+  const change = new Change(slots, rest, limits, packers, isRemovable);
+  const order = inOrderOfRemoval(slots, sizer, view).filter((slot) => !isPaused || isUnused(slot));
+  const leastPrice = packers.trusted.emptySize?.price ?? Number.POSITIVE_INFINITY;
   for (const slot of unneeded.filter(isDue)) {
     // A slot that the minimum requires is only exchanged for a much cheaper one.
-    const isOversized = catalog.isMixed && cheapestSize(catalog).price <= WORTH_MOVING * slot.nextSize.price;
+    const isOversized = catalog.isMixed && leastPrice <= WORTH_MOVING * slot.nextSize.price;
     const isBase = slot.slot < (spec.launch.onDemandBase ?? 0);
     if (change.kept.size - change.closed.size > minSlots || (isOversized && !isBase)) change.giveUp(slot);
   }
@@ -120,12 +143,22 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
     change.remove(slot);
   }
 
-  const isChanging = minSlots > slots.length || change.kept.size < slots.length || spec.sizeLimit !== undefined;
-  // Without a slot, no running task can end and make room, so there is nothing to wait for.
-  const mayGrow = isChanging || slots.length === 0 || nowMs - (sizer.shortSinceMs ?? nowMs) >= scaleOutCooldownMs;
+  const isShort = minSlots > slots.length || refusals.slots.size > 0 || spec.sizeLimit !== undefined;
+  const isChanging = isShort || change.kept.size < slots.length;
+  // Without a node, no running task can end and make room, so there is nothing to wait for.
+  const mayGrow =
+    isChanging ||
+    view.nodes.length === 0 ||
+    slots.length === 0 ||
+    nowMs - (sizer.shortSinceMs ?? nowMs) >= scaleOutCooldownMs;
   const limitedBy = mayGrow ? change.grow(wanted, order) : null;
+  // A slot that only retries serves nobody, so it counts toward the scaler's number only if that number counts tasks.
+  change.pad(followsOnlyTasks ? view.slotRange.min : minSlots);
+  const isLaunching = ({ slot, hasNode }: SlotBin): boolean =>
+    !hasNode && !refusals.slots.has(slot) && !hasRecentLaunch(emptySlots.records.get(slot), spec, emptySlots.wallMs);
+  change.retryRefused(isLaunching);
   change.pad(minSlots);
-  return numberSlots(change, limitedBy, view);
+  return numberSlots(change, limitedBy, view, refusals);
 }
 
 /**
@@ -222,7 +255,8 @@ function findUnneeded(order: readonly SlotBin[], closed: ReadonlySet<SlotBin>, p
       receivers.set(other, fuller);
     }
     if (rest.length > 0 && !packer.catalog.isMixed) continue;
-    if (priceOf(packer.pack(rest).bins) > WORTH_MOVING * priceToKeep(slot)) continue;
+    const elsewhere = packer.pack(rest);
+    if (elsewhere.rest.length > 0 || priceOf(elsewhere.bins) > WORTH_MOVING * priceToKeep(slot)) continue;
     unneeded.push(slot);
     staying.delete(slot);
     for (const [other, bin] of receivers) staying.set(other, bin);

@@ -1,18 +1,23 @@
 /** Turns the sizer's decision into the fields of the size record. */
 import { type Spec, slotsOf } from '../spec/spec.js';
 import type { Change } from './change.js';
+import type { Refusals } from './empty-slots.js';
 import type { InstanceSize } from './instance-sizes.js';
 import type { LiveNode } from './layout.js';
-import { type Catalog, cheapestSize, type NodeSize } from './node-sizes.js';
+import { type Catalog, cheapestSize, isSameSize, type NodeSize, sizeOfSlot } from './node-sizes.js';
 import { type SizeLimit, type SizeRecord, withSlots } from './size.js';
 
-export type SlotPlan = Pick<SizeRecord, 'desired' | 'removedSlots' | 'sizes' | 'closedSlots' | 'limitedBy'>;
+export type SlotPlan = Pick<
+  SizeRecord,
+  'desired' | 'removedSlots' | 'sizes' | 'closedSlots' | 'limitedBy' | 'refused' | 'criuFailure'
+>;
 
 /** Gives the new nodes the lowest free slots. A slot that still has a node is free only if that node has the right size. */
 export function numberSlots(
   { kept, closed, added }: Change,
   limitedBy: SizeLimit | null,
   { catalog, nodes, spec }: { readonly catalog: Catalog; readonly nodes: readonly LiveNode[]; readonly spec: Spec },
+  refusals: Refusals,
 ): SlotPlan {
   const sizeBySlot = new Map([...kept].map(({ slot, nextSize }) => [slot, nextSize]));
   const holders = new Map(nodes.map((node) => [node.slot, node]));
@@ -22,14 +27,23 @@ export function numberSlots(
     // The launch for a slot that was just removed may be in progress, with the former size.
     if (holder === undefined) return !sizeBySlot.has(slot) && !previous.has(slot);
     const held = catalog.byType.get(holder.instanceType) ?? size;
-    const suits = catalog.isMixed ? held === size && !holder.isLeaving : held.price >= size.price;
+    const suits = catalog.isMixed
+      ? isSameSize(held.instance, size.instance) && !holder.isLeaving
+      : held.price >= size.price;
     return !sizeBySlot.has(slot) && suits;
   };
-  for (const { size } of added) {
+  // A refused slot that is planned again keeps its number, so that its launch continues with its backoff.
+  const unnumbered = added.filter(({ size }) => {
+    const same = [...refusals.slots].find((slot) => !sizeBySlot.has(slot) && sizeOfSlot(catalog, spec, slot) === size);
+    if (same !== undefined) sizeBySlot.set(same, size);
+    return same === undefined;
+  });
+  for (const { size } of unnumbered) {
     let slot = 0;
     while (!isFreeFor(slot, size)) slot++;
     sizeBySlot.set(slot, size);
   }
+  const { refusedSizes: refused = [] } = refusals.spec;
   const sizes: Record<number, InstanceSize> = {};
   for (const [slot, size] of sizeBySlot) if (size !== cheapestSize(catalog)) sizes[slot] = size.instance;
   return {
@@ -37,16 +51,17 @@ export function numberSlots(
     ...(Object.keys(sizes).length > 0 && { sizes }),
     ...(closed.size > 0 && { closedSlots: [...closed].map(({ slot }) => slot).sort((a, b) => a - b) }),
     ...(limitedBy !== null && { limitedBy }),
+    ...(refused.length > 0 && { refused }),
   };
 }
 
-const planText = ({ desired, removedSlots, sizes, closedSlots, limitedBy }: SlotPlan): string =>
-  JSON.stringify([desired, removedSlots, sizes, closedSlots, limitedBy]);
+const planText = ({ desired, removedSlots, sizes, closedSlots, limitedBy, refused, criuFailure }: SlotPlan): string =>
+  JSON.stringify([desired, removedSlots, sizes, closedSlots, limitedBy, refused, criuFailure]);
 
 export const isSamePlan = (a: SlotPlan, b: SlotPlan): boolean => planText(a) === planText(b);
 
 /** Returns the fields of a record that a new plan leaves as they are, including those of later releases. */
 export function withoutPlan(record: SizeRecord | null): Partial<SizeRecord> {
-  const { sizes: _, closedSlots: __, limitedBy: ___, ...rest }: Partial<SizeRecord> = record ?? {};
+  const { sizes, closedSlots, limitedBy, refused, criuFailure, ...rest }: Partial<SizeRecord> = record ?? {};
   return rest;
 }

@@ -7,12 +7,15 @@
  * meets a planned request under the same token, EC2 reports a mismatch, and the caller searches for the node.
  */
 import type { LaunchPlan, PoolChoice } from '../cloud.js';
-import { typesOfSlot } from '../scaling/node-sizes.js';
+import type { InstanceSize } from '../scaling/instance-sizes.js';
+import { catalogOf, isSameSize, sizeOfSlot, typesOfSlot } from '../scaling/node-sizes.js';
 import type { Spec } from '../spec/spec.js';
 import { cpuGeneration } from '../tasks/suspend/cpu.js';
+import type { WallMs } from '../time.js';
 import { type CapacityType, regularCapacityType } from './launch.js';
 import { choosePools, ofTypes, type PoolFacts, type WantedNode } from './pools.js';
 import type { Provisioning } from './provisioning-state.js';
+import { currentAnswers, refusalFor } from './refusal.js';
 import type { SlotLaunch } from './slot-generation.js';
 
 /** A plan counts only for the attempt that it names, because release 0.3.0 copies it into later records. */
@@ -32,15 +35,19 @@ export function chooseCapacityType(state: Provisioning, spec: Spec, onDemandRequ
  * @param readFacts called only when a new sequence of requests begins
  */
 export function planAttempt(
-  state: Provisioning,
+  before: Provisioning,
   spec: Spec,
   readFacts: () => PoolFacts,
+  wallMs: WallMs,
   onDemandRequested = false,
 ): Provisioning {
-  if (state.stage !== 'claim' || state.isCallOpen || planFor(state.plan, state.slotLaunch) !== null) return state;
+  if (before.stage !== 'claim' || before.isCallOpen || planFor(before.plan, before.slotLaunch) !== null) return before;
   // Some caller may have sent this attempt without a plan.
-  if (state.capacityType !== null || state.mayHaveLaunched) return state;
+  if (before.capacityType !== null || before.mayHaveLaunched) return before;
 
+  const catalog = catalogOf(spec);
+  const size = catalog === null ? undefined : sizeOfSlot(catalog, spec, before.slot).instance;
+  const state = size === undefined ? before : forSize(before, spec, size, wallMs);
   const { slot, generation, attempt } = state.slotLaunch;
   const capacityType = chooseCapacityType(state, spec, onDemandRequested);
   const previous = state.round?.generation === generation ? state.round : null;
@@ -48,13 +55,28 @@ export function planAttempt(
     const isLastResort = capacityType === 'on-demand' || spec.launch.onDemandAfter === null || previous !== null;
     const facts = readFacts();
     const choices = chooseSizedPools(spec, { slot, capacityType, isLastResort }, facts);
-    return { generation, capacityType, choices, isMove: facts.purpose === 'move' };
+    return { generation, capacityType, choices, isMove: facts.purpose === 'move', ...(size && { size }) };
   };
   const round = previous?.capacityType === capacityType ? previous : startRound();
   const [choice] = round.choices;
   if (choice === undefined) return { ...state, stage: 'over' };
   const isNarrow = round.choices.length > 1 || round.isMove;
   return { ...state, round, plan: { generation, attempt, ...choice, isNarrow } };
+}
+
+/**
+ * The sizer gives up a slot that EC2 refuses, and uses its number again. The attempts of that earlier launch must not
+ * count toward the fallback to on-demand capacity, so the launch for another size, or at a later time, starts a new cycle.
+ */
+function forSize(state: Provisioning, spec: Spec, size: InstanceSize, wallMs: WallMs): Provisioning {
+  const { slotLaunch, round } = state;
+  const resized = round?.size === undefined || isSameSize(round.size, size) ? state : { ...state, round: null };
+  const stored = refusalFor(state.refusal, slotLaunch);
+  if (stored?.sized === undefined || currentAnswers(stored.sized, size, wallMs) !== undefined) return resized;
+  const { sized: _, ...refusal } = stored;
+  const cycle = (spec.launch.onDemandAfter ?? 0) + 1;
+  const attempt = Math.ceil(slotLaunch.attempt / cycle) * cycle;
+  return { ...resized, refusal, slotLaunch: { ...slotLaunch, attempt }, failedAttempts: 0 };
 }
 
 /**

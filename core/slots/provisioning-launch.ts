@@ -22,7 +22,7 @@ import { after, type Context } from '../time.js';
 import { decisiveError, namesCause, nextAttempt, nextAttemptOfSameType, regularCapacityType } from './launch.js';
 import { planFor, widen } from './plan.js';
 import { advanceGeneration, CLAIM_TIMEOUT_MS, type Provisioning, resetAttempt } from './provisioning-state.js';
-import { refusalOf } from './refusal.js';
+import { currentAnswers, refusalFor, refusalOf } from './refusal.js';
 
 /** The first backoff after a configuration error. New roles and template versions take some seconds to propagate. */
 const CONFIGURATION_BACKOFF_MS = 5_000;
@@ -45,9 +45,11 @@ export function handleLaunchResult(
 
   // A launch fails in one of two ways: the call itself fails, or it succeeds and lists the errors of the pools.
   const error = outcome.ok ? decisiveError(outcome.value) : outcome.error;
-  const refusal = refusalOf(error, before.slotLaunch);
-  const state = refusal === null ? before : { ...before, refusal };
-  if (isNarrow(state) && isAboutPools(error, outcome.ok)) return tryOtherPools(state, error, spec, ctx);
+  const hasOtherPools = isNarrow(before) && isAboutPools(error, outcome.ok);
+  // A configuration error of the whole call has nothing to do with the size.
+  const isAboutSize = !hasOtherPools && (outcome.ok || !isConfigurationError(error));
+  const state = withRefusal(before, error, isAboutSize, ctx);
+  if (hasOtherPools) return tryOtherPools(state, error, spec, ctx);
   const retry = outcome.ok ? withFreshToken(state, outcome.value, spec) : state;
   switch (error.kind) {
     case 'capacity':
@@ -65,6 +67,20 @@ export function handleLaunchResult(
     case 'unknown':
       return handleTransientError(retry, error, ctx);
   }
+}
+
+function withRefusal(state: Provisioning, error: CloudError, isAboutSize: boolean, { wallMs }: Context): Provisioning {
+  const { slotLaunch, round, capacityType } = state;
+  const refusal = refusalOf(error, slotLaunch);
+  if (refusal === null) return state;
+  const size = round?.size;
+  let sized = refusalFor(state.refusal, slotLaunch)?.sized;
+  if (isAboutSize && size !== undefined) {
+    const cause = { kind: refusal.kind, code: refusal.code };
+    const answer = capacityType === 'spot' ? { spot: cause } : { onDemand: cause };
+    sized = { ...currentAnswers(sized, size, wallMs), size, atMs: wallMs, ...answer };
+  }
+  return { ...state, refusal: { ...refusal, ...(sized && { sized }) } };
 }
 
 const isNarrow = ({ plan, slotLaunch }: Provisioning): boolean => planFor(plan, slotLaunch)?.isNarrow === true;

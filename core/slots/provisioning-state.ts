@@ -2,6 +2,7 @@
 
 import { backoffMs } from '../backoff.js';
 import type { CloudError, LaunchPlan, LaunchRefusal, NodeView, PoolChoice } from '../cloud.js';
+import type { InstanceSize } from '../scaling/instance-sizes.js';
 import { after, type Context, type MonoMs } from '../time.js';
 import type { CapacityType } from './launch.js';
 import type { SlotLaunch } from './slot-generation.js';
@@ -60,6 +61,8 @@ interface Round {
   readonly generation: number;
   readonly capacityType: CapacityType;
   readonly choices: readonly PoolChoice[];
+  /** The size that the requests are for. It is absent if the cluster does not size its slots. */
+  readonly size?: InstanceSize;
   /** True if the launch gives up after these requests. Otherwise it repeats the last one. */
   readonly isMove: boolean;
 }

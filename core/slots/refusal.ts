@@ -1,7 +1,18 @@
-/** Keeps why EC2 last refused a launch, so that the slot record can tell people. No decision depends on it. */
-import type { CloudError, LaunchRefusal } from '../cloud.js';
+/**
+ * Keeps why EC2 last refused a launch, so that the slot record can tell people. For a slot with a size, it also collects
+ * the answers for both capacity types, from which the sizer learns that the slot needs another size.
+ */
+import type { CloudError, LaunchRefusal, RefusalCause, SizeRefusal, SlotRecord } from '../cloud.js';
+import type { InstanceSize } from '../scaling/instance-sizes.js';
+import { isSameSize } from '../scaling/node-sizes.js';
+import type { RefusedSize } from '../scaling/refused-sizes.js';
+import type { Spec } from '../spec/spec.js';
+import type { WallMs } from '../time.js';
+import { MINUTE_MS } from '../units.js';
 import type { SlotLaunch } from './slot-generation.js';
 
+/** A launch that continues is refused more often than this. An older answer belongs to an earlier use of the slot. */
+const CURRENT_MS = 3 * MINUTE_MS;
 const MAX_CODE_LENGTH = 80;
 
 /** Returns null for an error that says nothing about the next launch, such as a lost response. */
@@ -16,9 +27,38 @@ export const refusalFor = (
   { generation }: Pick<SlotLaunch, 'generation'>,
 ): LaunchRefusal | null => (refusal?.generation === generation ? refusal : null);
 
-export const isSpotQuota = ({ kind, code }: LaunchRefusal): boolean => kind === 'quota' && code.startsWith('MaxSpot');
+/** Returns the answers if they are about the present launch of this size. */
+export const currentAnswers = (
+  sized: SizeRefusal | undefined,
+  size: InstanceSize,
+  wallMs: WallMs,
+): SizeRefusal | undefined =>
+  sized !== undefined && isSameSize(sized.size, size) && wallMs - sized.atMs < CURRENT_MS ? sized : undefined;
 
-export function refusalText(refusal: LaunchRefusal): string {
+/** Returns why the slot's size cannot be launched, or null while a capacity type remains to be tried. */
+export function finalRefusal(
+  { launch }: Spec,
+  { slotLaunch, refusal }: Pick<SlotRecord, 'slotLaunch' | 'refusal'>,
+  wallMs: WallMs,
+): RefusedSize | null {
+  const sized = refusalFor(refusal, slotLaunch)?.sized;
+  if (sized === undefined || wallMs - sized.atMs >= CURRENT_MS) return null;
+  const { size, atMs, spot, onDemand } = sized;
+  const isBase = slotLaunch.slot < (launch.onDemandBase ?? 0);
+  const causes = [
+    ...(isBase || launch.onDemandAfter === 0 ? [] : [spot]),
+    ...(isBase || launch.onDemandAfter !== null ? [onDemand] : []),
+  ];
+  // After a configuration error, a launch does not move on to the other capacity type.
+  const rejection = causes.find((cause) => cause?.kind === 'configuration');
+  if (rejection === undefined && causes.includes(undefined)) return null;
+  const cause = rejection ?? causes.find((one) => one?.kind === 'capacity') ?? causes[0];
+  return cause === undefined ? null : { size, kind: cause.kind, code: cause.code, sinceMs: atMs, atMs };
+}
+
+export const isSpotQuota = ({ kind, code }: RefusalCause): boolean => kind === 'quota' && code.startsWith('MaxSpot');
+
+export function refusalText(refusal: RefusalCause): string {
   const { kind, code } = refusal;
   if (kind === 'capacity') {
     return `EC2 has no capacity for a new node (${code}). The cluster keeps trying. More instance types or zones make this rarer.`;

@@ -1,6 +1,8 @@
 import type { FORMAT } from '../formats.js';
 import type { InstanceSize } from '../scaling/instance-sizes.js';
 import { isTimeZone } from '../scaling/local-time.js';
+import type { RefusedSize } from '../scaling/refused-sizes.js';
+import type { CriuFailure } from '../scaling/size.js';
 import { isObject, jsonIn } from '../text/json.js';
 import { type WallMs, wallMs } from '../time.js';
 import { type Field, optional, orNull, Problem, type ReadBy, type Readers } from './field.js';
@@ -199,6 +201,10 @@ export interface Spec extends ReadBy<typeof SPEC> {
   readonly closedSlots?: readonly number[];
   /** The limit that keeps the cluster from adding a node for a waiting task. Only core/scaling/size.ts sets it. */
   readonly sizeLimit?: 'max' | 'totalVCpuMax';
+  /** The sizes that EC2 has refused lately. Only core/scaling sets them. */
+  readonly refusedSizes?: readonly RefusedSize[];
+  /** This is present if CRIU works on no node. Only core/scaling/size.ts sets it. */
+  readonly criuFailure?: CriuFailure;
 }
 
 /** Callers ask for each member or node, and the slots change only with the spec. */

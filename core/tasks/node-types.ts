@@ -1,9 +1,10 @@
 /** Decides whether one of a cluster's instance types holds a whole task: its vCPUs, its memory, and its GPUs. */
-import { assignDevices, idleDevices } from '../gpus.js';
-import { fits } from '../resources.js';
+import { idleDevices } from '../gpus.js';
+import { taskNeed } from '../scaling/demand.js';
 import { type InstanceSize, instanceSize, taskCapacity } from '../scaling/instance-sizes.js';
 import { countText, showMiB } from '../text/format.js';
-import { type TaskSpec, taskGpuRequest, taskResources } from './queue/task.js';
+import { holds } from './fit.js';
+import type { TaskSpec } from './queue/task.js';
 
 export interface NodeType extends Omit<InstanceSize, 'gpuMemoryMiB'> {
   /** The memory of each GPU in MiB. It is empty if that is unknown. */
@@ -40,12 +41,10 @@ const memoryLimitMiB = (task: TaskSpec, type: NodeType, { memoryMiB }: AllowedTy
 function typesHolding(task: TaskSpec, allowed: AllowedTypes): readonly NodeType[] {
   // Without any GPU type, `gpuMemory` of the workload alone decides: see misfit.
   const hasGpus = allowed.types.some(({ gpus }) => gpus > 0);
+  const unlimited = Number.POSITIVE_INFINITY;
   return allowed.types.filter((type) => {
-    const offer = { cpus: type.vCpus, memoryMiB: memoryLimitMiB(task, type, allowed) };
-    return (
-      fits(taskResources(task), hasGpus ? { ...offer, gpus: type.gpus } : offer) &&
-      assignDevices(taskGpuRequest(task), idleDevices(type.devices)) !== null
-    );
+    const gpus = { gpus: hasGpus ? type.gpus : unlimited, gpuMemoryMiB: unlimited, devices: idleDevices(type.devices) };
+    return holds({ cpus: type.vCpus, memoryMiB: memoryLimitMiB(task, type, allowed), ...gpus }, taskNeed(task));
   });
 }
 

@@ -3,14 +3,18 @@
  * follows the way that it has to go: a type must hold it, a limit must allow the node, EC2 must launch the node, and
  * the node must have room.
  */
-import type { LaunchRefusal } from '../cloud.js';
-import { fits, type Resources } from '../resources.js';
-import { type InstanceSize, instanceSize, taskCapacity } from '../scaling/instance-sizes.js';
+import type { LaunchRefusal, RefusalCause } from '../cloud.js';
+import type { Resources } from '../resources.js';
+import { type InstanceSize, instanceSize, isKnown } from '../scaling/instance-sizes.js';
+import { catalogOf } from '../scaling/node-sizes.js';
+import { DISTRUST_MS, findRefusal } from '../scaling/refused-sizes.js';
 import { refusalText } from '../slots/refusal.js';
 import type { Spec } from '../spec/spec.js';
 import { countText, elapsedText, several } from '../text/format.js';
 import { SECOND_MS } from '../units.js';
+import { offerOf, whyNot } from './fit.js';
 import { type Blockage, blockageText } from './gates/blockage.js';
+import { lacksCriu } from './suspend/failure.js';
 
 export interface WaitReason {
   readonly kind:
@@ -77,6 +81,11 @@ export const whyBlocked = (blockage: Blockage): WaitReason =>
   reason(blockage.after.length > 0 ? 'after' : 'array-limit', blockageText(blockage), blockage.obstacle !== null);
 
 export function whyWaiting(task: WaitingTask, facts: WaitFacts): WaitReason {
+  if (task.suspend !== undefined && task.unfit === null && lacksCriu(facts.spec, facts.nowMs)) {
+    const text =
+      'It has suspend, but CRIU works on no node, so no node is kept for it. For the cause, search the logs for criu-fails. Then deploy a new bundle from: synkti bundle-criu';
+    return reason('cannot-run', text, true);
+  }
   const found = whyWaitingForNode(task, facts);
   const cpuWaitMs = facts.spec.workloads.find((workload) => workload.kind === 'tasks')?.suspend?.cpuWaitMs;
   if (task.suspend === undefined || cpuWaitMs === undefined || found.needsAction) return found;
@@ -102,7 +111,9 @@ function whyWaitingForNode(task: WaitingTask, facts: WaitFacts): WaitReason {
     return reason('next', 'It is new. A node with room takes it within seconds.');
   }
   const limit = limitText(facts, slots.length);
-  const launch = launchReason(suitable);
+  // The sizer drops a slot that EC2 refuses, so the reason can outlive all slots of that size.
+  const hasNode = suitable.some(({ state }) => state !== 'empty');
+  const launch = (hasNode ? null : refusedSizeReason(facts, holds)) ?? launchReason(suitable);
   if (launch !== null) return limit === null ? launch : { ...launch, text: `${launch.text} ${limit}` };
   if (serving === 0) return withoutSuitableType(spec, holds) ?? withoutSuitableNode(spec, slots.length, limit);
   if (facts.running === 0) {
@@ -115,12 +126,29 @@ function whyWaitingForNode(task: WaitingTask, facts: WaitFacts): WaitReason {
   return limit === null ? reason('no-room', full) : reason('limit', `${full} ${limit}`);
 }
 
-/** What is unknown counts as large enough. */
+/** What is unknown counts as large enough. Whether a type without GPUs may run a task is for a submission to say. */
 function canHold({ workloads }: Spec, size: InstanceSize | null, need: Resources | null): boolean {
-  if (size === null || need === null) return true;
-  const { cpus, memoryMiB, gpus } = taskCapacity(size);
-  const givenMiB = workloads.find((workload) => workload.kind === 'tasks')?.memoryMiB;
-  return fits(need, { cpus, memoryMiB: givenMiB ?? memoryMiB, ...(gpus > 0 && { gpus }) });
+  if (size === null || need === null || !isKnown(size)) return true;
+  const missing = whyNot(need, offerOf(size, workloads));
+  return missing === null || (size.gpus === 0 && missing.startsWith('gpu'));
+}
+
+/** Returns the reason if EC2 has lately refused every size that holds the task. */
+function refusedSizeReason(
+  { spec, nowMs }: WaitFacts,
+  holds: (size: InstanceSize | null) => boolean,
+): WaitReason | null {
+  const sizes = (catalogOf(spec)?.sizes ?? []).map(({ instance }) => instance).filter(holds);
+  const refusals = sizes.map((size) => findRefusal(spec, size, DISTRUST_MS, nowMs));
+  const [refusal] = refusals;
+  if (refusal === undefined || refusals.includes(undefined)) return null;
+  const least = countText(Math.min(...sizes.map(({ vCpus }) => vCpus)), 'vCPU');
+  return refusalReason(refusal, `It needs a node with at least ${least}. ${refusalText(refusal)}`);
+}
+
+function refusalReason({ kind }: RefusalCause, text: string): WaitReason {
+  if (kind === 'capacity') return reason('no-capacity', text);
+  return reason(kind === 'quota' ? 'quota' : 'launch-failed', text, true);
 }
 
 function beyondVCpuLimit({ scaling, launch }: Spec, holds: (size: InstanceSize | null) => boolean): string | null {
@@ -140,8 +168,7 @@ function launchReason(slots: readonly SlotFacts[]): WaitReason | null {
   const progress = `${launching === 1 ? 'A node is' : `${launching} nodes are`} being launched.`;
   if (refusal === undefined) return reason('launching', progress);
   const text = `${refusalText(refusal)}${launching === 0 ? '' : ` ${progress}`}`;
-  if (refusal.kind === 'capacity') return reason('no-capacity', text);
-  return reason(refusal.kind === 'quota' ? 'quota' : 'launch-failed', text, true);
+  return refusalReason(refusal, text);
 }
 
 const followsQueue = ({ scaling }: Spec): boolean => scaling?.targets.some(({ metric }) => metric === 'tasks') === true;

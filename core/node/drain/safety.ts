@@ -22,6 +22,7 @@ import { type MonoMs, NEVER } from '../../time.js';
 import { MINUTE_MS } from '../../units.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { countRunningTasks } from '../health/workload-health.js';
+import { awaitedSpec } from '../peers/membership.js';
 import type { Step } from '../step.js';
 import type { BlockedDisruption } from './disruption-state.js';
 
@@ -117,7 +118,7 @@ export function safetyView(state: ReadonlyState): SafetyView {
   });
   return {
     nodes,
-    desired: spec.desired,
+    desired: awaitedSpec(state).desired,
     onDemandBase: spec.launch.onDemandBase ?? 0,
     pools: spec.launch.pools.map(poolName),
     admission: spec.policy.admission,

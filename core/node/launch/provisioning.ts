@@ -91,7 +91,8 @@ function sendNextCall(
 ): void {
   const { slot } = unplanned;
   const spec = specToLaunch(state, slot);
-  const provisioning = planAttempt(unplanned, spec, () => poolFacts(state, unplanned, spec, step), onDemandRequested);
+  const readFacts = () => poolFacts(state, unplanned, spec, step);
+  const provisioning = planAttempt(unplanned, spec, readFacts, step.wallMs, onDemandRequested);
   const call = dueCall(provisioning, spec, step, onDemandRequested);
   // The previous call still waits for its response.
   if (call === null) return;

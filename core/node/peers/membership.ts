@@ -3,9 +3,10 @@ import { liveMembers, members } from '../../gossip/gossip.js';
 import { isLive, type Member, type Meta } from '../../gossip/member.js';
 import { isProofOf, releaseState } from '../../release/record.js';
 import { rendezvousRank } from '../../rng.js';
+import { withAwaitedSlots } from '../../scaling/empty-slots.js';
 import { nextGeneration, type SlotLaunch } from '../../slots/slot-generation.js';
 import { wantedRevision } from '../../spec/revision.js';
-import { slotsOf } from '../../spec/spec.js';
+import { type Spec, slotsOf } from '../../spec/spec.js';
 import type { ReadonlyState } from '../access.js';
 
 /** The other live members in this node's slot. */
@@ -93,6 +94,10 @@ export function everySlotServes(state: ReadonlyState, { countsSelf } = { countsS
     if (id === state.identity.id && !countsSelf) continue;
     if (meta.workload === 'healthy' && meta.leaving === null) servingSlots.add(meta.slotLaunch.slot);
   }
-  for (const slot of slotsOf(state.spec)) if (!servingSlots.has(slot)) return false;
+  for (const slot of slotsOf(awaitedSpec(state))) if (!servingSlots.has(slot)) return false;
   return true;
 }
+
+/** The spec with the slots that have a node or can expect one. */
+export const awaitedSpec = (state: ReadonlyState): Spec =>
+  withAwaitedSlots(state.spec, (slot) => isSlotOccupied(state, slot));

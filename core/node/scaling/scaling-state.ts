@@ -1,3 +1,4 @@
+import type { SlotRecord } from '../../cloud.js';
 import { createScaler, type NodeLoad } from '../../scaling/scaler.js';
 import type { SizeRecord } from '../../scaling/size.js';
 import { createSizer } from '../../scaling/sizer.js';
@@ -38,6 +39,8 @@ export class ScalingState {
   isDecider = false;
   scaler = createScaler();
   sizer = createSizer();
+  /** The last record of each slot without a node, or null before its first read, and when it is read next. */
+  readonly emptySlots = new Map<number, { readonly record: SlotRecord | null; readonly dueMs: MonoMs }>();
   /** The mean load of all nodes, for each scaling target. */
   meanLoads: readonly MeasuredLoad[] = [];
   /** The latest report of each node, by instance ID. */

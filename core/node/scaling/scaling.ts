@@ -8,7 +8,7 @@ import type { Member, Message } from '../../gossip/member.js';
 import { poolName } from '../../safety/check.js';
 import { isLargeChange, loadTag, meanLoad } from '../../scaling/measured.js';
 import { scaledTasks } from '../../scaling/node-sizes.js';
-import { createScaler, type Resize, stepScaler } from '../../scaling/scaler.js';
+import { createScaler, type NodeLoad, type Resize, stepScaler } from '../../scaling/scaler.js';
 import { resized, type SizeRecord } from '../../scaling/size.js';
 import { createSizer } from '../../scaling/sizer.js';
 import { isSamePlan, type SlotPlan, withoutPlan } from '../../scaling/slot-plan.js';
@@ -86,6 +86,7 @@ function resignAsDecider(state: Writable<'scaling' | 'calls'>, step: Step): void
   scaling.reports.clear();
   scaling.scaler = createScaler();
   scaling.sizer = createSizer();
+  scaling.emptySlots.clear();
   scaling.meanLoads = [];
   writeOwnTag(state, 'load', '', step);
 }
@@ -103,7 +104,7 @@ function decideSize(
   const view = {
     scaling: scalingSpec,
     desired: spec.desired,
-    loads: [...scaling.reports.values()].map(({ values }) => values),
+    loads: [...scaling.reports.values()].map(({ values }) => withoutUnrunnable(state, scalingSpec, values)),
     unreported: countUnreportedSlots(state, live),
     headroom: hasRecentLoss ? Math.min(scalingSpec.overprovision, largestPool(live)) : 0,
   };
@@ -115,7 +116,7 @@ function decideSize(
   const { plan, reason } = decision;
   // Even an unchanged size is recorded, so that it survives a deployment that changes `desired` or the limits.
   if (scaling.record !== null && isSamePlan(plan, scaling.record)) return;
-  if (!mayRemoveSlots(state, plan, step)) return;
+  if (plan.desired === 0 && spec.desired > 0 && !mayScaleToZero(state)) return;
   const from = scaling.record?.desired ?? spec.desired;
   const change = { ...reason, from, atMs: step.wallMs, by: state.identity.id };
   const isResized = scaling.record === null || plan.desired !== from;
@@ -129,9 +130,18 @@ function decideSize(
   writeSize(state, record, step);
 }
 
+/** Nodes report the length of the queue, but tasks that no node can suspend are no load. */
+function withoutUnrunnable({ scaling }: ReadonlyState, { targets }: ScalingSpec, values: NodeLoad): NodeLoad {
+  const { withoutCriu = 0 } = scaling.usage.openTasks?.demand ?? {};
+  if (withoutCriu === 0) return values;
+  return values.map((value, i) =>
+    value !== null && targets[i]?.metric === 'tasks' ? Math.max(0, value - withoutCriu) : value,
+  );
+}
+
 /** Returns the slots that the cluster should have, or null if they stay as they are. */
 function decideSlots(
-  state: Writable<'scaling'>,
+  state: Writable<'scaling' | 'calls'>,
   resize: Resize | null,
   live: readonly Member[],
   step: Step,
@@ -150,7 +160,8 @@ function decideSlots(
       reason: plan.desired === desired && resize !== null ? reason : { cause: 'tasks', load, headroom: 0 },
     };
   }
-  return isSettled || dependsOnDemand(state, desired, step)
+  const isHeld = desired < spec.desired && isPaused(spec.policy, step.wallMs);
+  return isSettled || isHeld || dependsOnDemand(state, desired, step)
     ? null
     : { plan: resized(spec, desired, removable), reason };
 }
@@ -181,18 +192,12 @@ function writeLoadTag(state: Writable<'calls'>, { targets }: ScalingSpec, step: 
 }
 
 /**
- * A paused cluster does not scale in. Scaling to zero needs more care, because a task can arrive while the last nodes
- * leave, and a fallback function then writes the size record. This node must therefore have read the queue after the
- * record: either it finds the task, or its conditional write fails.
+ * A task can arrive while the last nodes leave, and a fallback function then writes the size record. This node must
+ * therefore have read the queue after the record: either it finds the task, or its conditional write fails.
  */
-function mayRemoveSlots({ spec, scaling }: ReadonlyState, plan: SlotPlan, step: Step): boolean {
-  const { desired } = plan;
-  const planned = slotsOf(plan);
-  const removesSlot = [...slotsOf(spec)].some((slot) => !planned.has(slot));
-  if (!removesSlot) return true;
-  if (isPaused(spec.policy, step.wallMs)) return false;
+function mayScaleToZero({ spec, scaling }: ReadonlyState): boolean {
   const hasQueue = spec.scaling?.targets.some(({ metric }) => metric === 'tasks') ?? false;
-  return desired > 0 || !hasQueue || (scaling.usage.openTasks?.seenMs ?? 0) > (scaling.syncedMs ?? NEVER);
+  return !hasQueue || (scaling.usage.openTasks?.seenMs ?? 0) > (scaling.syncedMs ?? NEVER);
 }
 
 /** This node's value of a metric, or null if the host has not reported it. */

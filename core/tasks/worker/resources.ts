@@ -1,12 +1,13 @@
 /** Works out which of this node's resources and task slots are free, and whether a task fits into them. */
-import { assignDevices, type Device, withAssignment } from '../../gpus.js';
-import { fits as fitsResources, type Resources, subtract } from '../../resources.js';
-import { type TaskSpec, taskGpuRequest, taskResources } from '../queue/task.js';
+import { assignDevices } from '../../gpus.js';
+import { taskNeed } from '../../scaling/demand.js';
+import { holds, type Offer, without } from '../fit.js';
+import { type TaskSpec, taskGpuRequest } from '../queue/task.js';
 import { allowedSlots } from './running/node-problem.js';
+import { canSuspend } from './running/suspend.js';
 import type { Capacity, WorkerState } from './state.js';
 
-export interface FreeResources extends Resources {
-  readonly devices?: readonly Device[];
+export interface FreeResources extends Offer {
   /** How many more tasks the node may take. */
   readonly slots: number;
 }
@@ -34,17 +35,15 @@ export function freeResources(state: WorkerState): FreeResources {
 export const selectDevices = (spec: TaskSpec, { devices = [] }: Capacity): readonly number[] | null =>
   assignDevices(taskGpuRequest(spec), devices);
 
-export const fits = (spec: TaskSpec, free: FreeResources): boolean =>
-  free.slots > 0 && fitsResources(taskResources(spec), free) && selectDevices(spec, free) !== null;
+export const fits = (spec: TaskSpec, free: FreeResources): boolean => free.slots > 0 && holds(free, taskNeed(spec));
+
+/** Checks whether this node could run the task if it ran no other. */
+export const couldRun = (state: WorkerState, spec: TaskSpec): boolean =>
+  canSuspend(state, spec) && fits(spec, totalResources(state));
 
 /** Returns what remains free once a task runs on the given GPUs, which default to those that it would get. */
-export const subtractTask = (
-  free: FreeResources,
-  spec: TaskSpec,
-  devices: readonly number[] = selectDevices(spec, free) ?? [],
-): FreeResources => ({
-  ...subtract(free, taskResources(spec)),
-  devices: withAssignment(free.devices ?? [], taskGpuRequest(spec), devices),
+export const subtractTask = (free: FreeResources, spec: TaskSpec, devices?: readonly number[]): FreeResources => ({
+  ...without(free, taskNeed(spec), devices),
   slots: free.slots - 1,
 });
 

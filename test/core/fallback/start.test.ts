@@ -119,6 +119,7 @@ describe('startFromZero with tasks that no type holds', () => {
     const answer = (call: AnyCall): AnyOutcome => {
       if (call.op === 'readSize') return ok({ text: sizeText(sizeOf(0)), etag: '"3"', changedMs: wallMs(0) });
       if (call.op === 'countOpenTasks') return ok(tasks.length);
+      if (call.op === 'readRelease') return ok(null);
       if (call.op === 'findObjects') return ok({ objects: [...bodies.keys()].map((key) => ({ key })), more } as never);
       return call.op === 'readObject' ? ok(bodies.get(call.key) ?? null) : ok({ etag: 'new' });
     };

@@ -266,8 +266,16 @@ describe('the types of a slot', () => {
     expect(overrides.map(({ instanceType }) => instanceType)).toEqual(['m6i.xlarge', 'r6i.xlarge']);
   });
 
-  it('are not restricted if a size is unknown, or if the cluster scales with something else', () => {
-    expect(typesOfSlot(specWith([...MIXED, 'zz9.large']), 0)).toBeNull();
+  it('leave out a type of unknown size, unless no other holds the task', () => {
+    const types = [...MIXED, 'zz9.large', 'zz9.24xlarge'];
+    expect(typesOfSlot(specWith(types), 0)).toEqual(typesOfSlot(specWith(MIXED), 0));
+    expect(planFor([need(32, 8), need(64, 8)], new Cluster(types))).toEqual(['zz9.24xlarge']);
+    expect(planFor([need(32, 8)], new Cluster(types))).toEqual(['c6i.8xlarge']);
+  });
+
+  it('are not restricted if the types are alike or all unknown, or if the cluster scales with something else', () => {
+    expect(typesOfSlot(specWith(['m6i.large', 'zz9.large']), 0)).toBeNull();
+    expect(typesOfSlot(specWith(['zz9.large', 'zz9.xlarge']), 0)).toBeNull();
     expect(typesOfSlot(specWith(MIXED, { min: 1, targets: [{ metric: 'cpu', perNode: 50 }] }), 0)).toBeNull();
   });
 

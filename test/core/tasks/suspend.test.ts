@@ -83,7 +83,7 @@ describe("the launch of a slot's next node", () => {
   function requests(workload: TasksWorkload, nodes: readonly PlacedNode[]): string[][] {
     const spec = specOf({ workloads: [workload], launch: { ...specOf().launch, pools } });
     const start: Provisioning = { ...startProvisioning('required', slotLaunchOf(0, 5), at(0), []), stage: 'claim' };
-    const planned = planAttempt(start, spec, () => ({ nodes, failedZones: [], purpose: 'fill' }));
+    const planned = planAttempt(start, spec, () => ({ nodes, failedZones: [], purpose: 'fill' }), wallMs(0));
     expect(widen(planned, false)).not.toBeNull();
     return (planned.round?.choices ?? []).map((choice) =>
       poolsIn(choice, pools).map(({ instanceType }) => instanceType),

@@ -6,11 +6,12 @@ import { deniedAction } from '../../../aws/failure.js';
 import type { QueueReader } from '../../../aws/tasks/reader.js';
 import { type Room, roomOf, whyUnfit } from '../../../aws/tasks/room.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
+import { taskNeed } from '../../../core/scaling/demand.js';
 import { instanceSize } from '../../../core/scaling/instance-sizes.js';
 import { catalogOf, cheapestSize } from '../../../core/scaling/node-sizes.js';
 import { inSlot, isHolder } from '../../../core/slots/nodes.js';
 import { type Spec, slotsOf } from '../../../core/spec/spec.js';
-import { type TaskSpec, taskResources } from '../../../core/tasks/queue/task.js';
+import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import {
   type SlotFacts,
   type WaitFacts,
@@ -55,7 +56,7 @@ export interface QueuePlace {
 }
 
 export const explainWait = ({ spec, ...place }: QueuePlace, room: Room, facts: WaitFacts): WaitReason =>
-  whyWaiting({ ...place, need: spec && taskResources(spec), unfit: spec && whyUnfit(spec, facts.spec, room) }, facts);
+  whyWaiting({ ...place, need: spec && taskNeed(spec), unfit: spec && whyUnfit(spec, facts.spec, room) }, facts);
 
 /** Returns null if the task does not wait. Users who may only submit tasks get what the queue alone shows. */
 export async function readWaitReason(

@@ -47,7 +47,11 @@ async function readIssues(session: Session, view: ClusterView): Promise<Issue[]>
   const slots = slotFacts(spec, nodes, view.refusals);
   const { running, nowMs } = queue;
   const facts = { spec, slots, running, busyNodes: null, nowMs };
-  return [...waitingIssues(queue, (group) => explainWait({ ...group, ahead: 0 }, room, facts)), ...others];
+  const explain = (group: WaitingGroup): WaitReason => {
+    const suspend = group.spec?.suspend === true && spec.criuFailure !== undefined ? { imageType: null } : undefined;
+    return explainWait({ ...group, ahead: 0, suspend }, room, facts);
+  };
+  return [...waitingIssues(queue, explain), ...others];
 }
 
 /** A long pipeline has a different reason for each task, so the tasks with the same way out share an issue. */

@@ -3,14 +3,15 @@
  * ranks first for it (ranking.ts), so nodes with the same view rarely compete for a task. The tasks that are assigned
  * to a node form its line, in queue order. If a task waits too long in another node's line, this node may steal it.
  */
+
+import { MAX_PLANNED_TASKS } from '../../../scaling/demand.js';
 import { after, type MonoMs, NEVER } from '../../../time.js';
 import { SECOND_MS } from '../../../units.js';
 import type { OpenEntry } from '../../queue/keys.js';
 import { taskKey } from '../../queue/task.js';
 import { freeResources } from '../resources.js';
 import type { WorkerState } from '../state.js';
-import { MAX_FOREIGN_TASKS } from './by-size.js';
-import { claimStatus } from './observed.js';
+import { claimStatus, isForOtherNodes } from './observed.js';
 import type { ClaimCandidate } from './queue-state.js';
 import { assignedNode, rankingNodes, rankOf } from './ranking.js';
 import { isStarvingAtRank } from './starvation.js';
@@ -53,12 +54,22 @@ export function assignTasks(state: WorkerState, pollMs: MonoMs): number {
   );
   const expiresMs = after(state.nowMs, timings.maxQueueAgeMs);
   const stolen = state.role.hasMixedSizes
-    ? foreign.slice(0, MAX_FOREIGN_TASKS).map(({ entry }) => ({ entry, expiresMs, isStarving: false }))
+    ? firstForThisNode(state, foreign).map((entry) => ({ entry, expiresMs, isStarving: false }))
     : selectTasksToSteal(state, foreign, own[0]?.entry.priority ?? null, pollMs);
   queue.candidates = [...stolen, ...ownCandidates].sort((a, b) => (a.entry.key < b.entry.key ? -1 : 1));
   const spareSlots = state.role.hasMixedSizes ? 0 : Math.max(0, freeResources(state).slots - own.length);
   queue.possiblyReleased = foreign.slice(0, spareSlots).map(({ entry }) => entry);
   return newestUnclaimedAt(state, assigned);
+}
+
+/** Returns as many tasks as the sizer plans for. by-size.ts reads further into them while the first ones do not fit. */
+function firstForThisNode(state: WorkerState, tasks: readonly AssignedTask[]): OpenEntry[] {
+  const entries: OpenEntry[] = [];
+  for (const { entry } of tasks) {
+    if (entries.length >= MAX_PLANNED_TASKS) break;
+    if (!isForOtherNodes(state, entry)) entries.push(entry);
+  }
+  return entries;
 }
 
 /** Assigns each claimable task to a node, and updates the record of how long each one has been waiting. */
@@ -116,6 +127,7 @@ function selectTasksToSteal(
   const stolen: ClaimCandidate[] = [];
   for (const { entry, position, waitedMs, firstInLineMs, lineStalledMs } of foreign) {
     if (stolen.length >= MAX_STOLEN_TASKS) break;
+    if (isForOtherNodes(state, entry)) continue;
     // A starving task is exempt from the rules below. The first comparison only saves the cost of the ranking.
     if (
       firstInLineMs >= timings.starvationMs &&

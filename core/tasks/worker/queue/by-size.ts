@@ -4,17 +4,31 @@
  * each node considers the first tasks of the queue, and takes the largest ones first, as the sizer expects. Among tasks
  * of a similar size, it prefers those of its own line, so that nodes rarely compete.
  */
-import { dominantShare } from '../../../resources.js';
+import { taskNeed } from '../../../scaling/demand.js';
 import { NEVER } from '../../../time.js';
-import { taskKey, taskResources } from '../../queue/task.js';
+import { shareOf } from '../../fit.js';
+import { taskKey } from '../../queue/task.js';
 import { totalResources } from '../resources.js';
 import type { WorkerState } from '../state.js';
-import { claimStatus, findSpec } from './observed.js';
+import { claimStatus, findSpec, isForOtherNodes } from './observed.js';
 import type { ClaimCandidate } from './queue-state.js';
 import { fitsOnEmptyNode } from './starvation.js';
 
-/** How many tasks from the lines of other nodes a node considers. It reads the spec of each. */
-export const MAX_FOREIGN_TASKS = 200;
+/** How many tasks from the lines of other nodes a node considers, apart from those that it could never run. */
+const MAX_FOREIGN_TASKS = 200;
+
+function firstCandidates(state: WorkerState): ClaimCandidate[] {
+  const first: ClaimCandidate[] = [];
+  let foreign = 0;
+  for (const candidate of state.queue.candidates) {
+    if (first.length >= 2 * MAX_FOREIGN_TASKS) break;
+    const isForeign = candidate.expiresMs !== NEVER;
+    if ((isForeign && foreign >= MAX_FOREIGN_TASKS) || isForOtherNodes(state, candidate.entry)) continue;
+    first.push(candidate);
+    if (isForeign) foreign++;
+  }
+  return first;
+}
 
 /** Returns the candidates in the order in which to claim them, and those whose specs must be read first. */
 export function orderBySize(state: WorkerState): { ordered: ClaimCandidate[]; unread: ClaimCandidate[] } {
@@ -23,7 +37,7 @@ export function orderBySize(state: WorkerState): { ordered: ClaimCandidate[]; un
   const unread: ClaimCandidate[] = [];
   const ranked: { readonly candidate: ClaimCandidate; readonly sizeClass: number }[] = [];
   let hasHead = false;
-  for (const candidate of queue.candidates.slice(0, 2 * MAX_FOREIGN_TASKS)) {
+  for (const candidate of firstCandidates(state)) {
     const key = taskKey(candidate.entry);
     const observed = findSpec(queue, candidate.entry);
     if (observed === undefined) unread.push(candidate);
@@ -34,7 +48,7 @@ export function orderBySize(state: WorkerState): { ordered: ClaimCandidate[]; un
     hasHead ||= isHead;
     // Without this, a stream of tasks of another size could overtake the oldest one forever.
     const isStarving = isHead && queue.head?.key === key && nowMs - queue.head.sinceMs >= timings.starvationMs;
-    const sizeClass = Math.round(2 * Math.log2(dominantShare(taskResources(spec), total)));
+    const sizeClass = Math.round(2 * Math.log2(shareOf(taskNeed(spec), total)));
     ranked.push({ candidate: { ...candidate, isStarving }, sizeClass });
   }
   ranked.sort(

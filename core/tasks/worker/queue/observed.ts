@@ -9,8 +9,9 @@
 import { after, type MonoMs, monoMs } from '../../../time.js';
 import { arrayMemberSpec } from '../../queue/arrays.js';
 import type { OpenEntry } from '../../queue/keys.js';
-import { countConsecutiveLosses } from '../../queue/leases.js';
+import { countConsecutiveLosses, MAX_LOST } from '../../queue/leases.js';
 import { type Lease, taskKey } from '../../queue/task.js';
+import { couldRun } from '../resources.js';
 import { cpuWaitMs } from '../running/suspend.js';
 import type { WorkerState } from '../state.js';
 import { failureBackoffMs, S3_CLOCK_RESOLUTION_MS } from '../timings.js';
@@ -83,6 +84,18 @@ export function findSpec(queue: QueueView, entry: OpenEntry): ObservedSpec | und
   if (observed === undefined) return queue.specs.get(taskKey(entry));
   const { part, seenMs } = observed;
   return { spec: part === null ? null : arrayMemberSpec(part, entry.id, entry.key), seenMs };
+}
+
+/**
+ * True if the task is known to be for another kind of node. It must not count toward a limit of candidates, or many such
+ * tasks would hide those behind them. A task whose lease needs a read, or must be archived, is everybody's business.
+ */
+export function isForOtherNodes(state: WorkerState, entry: OpenEntry): boolean {
+  const spec = findSpec(state.queue, entry)?.spec;
+  if (spec == null || couldRun(state, spec)) return false;
+  const status = claimStatus(state, taskKey(entry));
+  const isLost = status.type === 'reclaimable' && countConsecutiveLosses(status.lease) >= MAX_LOST;
+  return !isLost && status.type !== 'needs-read' && status.type !== 'finished';
 }
 
 /** Returns when this node sent the most recent read or listing that showed the task's open object. */

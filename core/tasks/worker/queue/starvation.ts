@@ -10,7 +10,7 @@
  */
 import { fits as fitsResources, subtract } from '../../../resources.js';
 import { type TaskSpec, taskResources } from '../../queue/task.js';
-import { type FreeResources, fits, selectDevices, subtractTask, totalResources } from '../resources.js';
+import { couldRun, type FreeResources, fits, selectDevices, subtractTask } from '../resources.js';
 import type { WorkerState } from '../state.js';
 
 /** Checks whether the node with this rank treats a task as starving. The task's assigned node has rank 0. */
@@ -19,7 +19,7 @@ export const isStarvingAtRank = (rank: number, firstInLineMs: number, starvation
 
 /** Checks whether the task could start here if no other task ran. If not, holding back resources would be useless. */
 export const fitsOnEmptyNode = (state: WorkerState, spec: TaskSpec): boolean =>
-  fits(spec, totalResources(state)) && (state.options.admit?.(spec, []) ?? null) === null;
+  couldRun(state, spec) && (state.options.admit?.(spec, []) ?? null) === null;
 
 /** Checks whether a task fits without using any of the resources that the starving task needs. */
 export const fitsBeside = (spec: TaskSpec, free: FreeResources, starving: TaskSpec): boolean =>

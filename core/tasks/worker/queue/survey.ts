@@ -8,7 +8,8 @@ import { MAX_PLANNED_TASKS, type PlacedTask, type TaskDemand, taskNeed } from '.
 import { after, earliest } from '../../../time.js';
 import type { OpenEntry } from '../../queue/keys.js';
 import { isMovable, taskKey } from '../../queue/task.js';
-import { acceptsTasks, totalResources } from '../resources.js';
+import { acceptsTasks, couldRun, totalResources } from '../resources.js';
+import { canSuspend } from '../running/suspend.js';
 import type { WorkerState } from '../state.js';
 import { scheduleIfFuture } from '../step.js';
 import { readLease, readSpec } from './choose.js';
@@ -18,6 +19,11 @@ import { claimStatus, findSpec } from './observed.js';
 const POLLS_PER_READ = 10;
 /** Leaves some of the worker's reads for the tasks that it may claim. */
 const MAX_READS_PER_STEP = 8;
+/**
+ * The first tasks may all be of a size that EC2 refuses. So the survey looks beyond them until it has this many that fit
+ * this node. It uses the specs that the node has read in its own search for work.
+ */
+const MIN_SMALL_TASKS = 200;
 
 export function reconcileSurvey(state: WorkerState): void {
   const { survey, queue, timings } = state;
@@ -38,12 +44,17 @@ function collectDemand(state: WorkerState): TaskDemand | null {
   const { queue, survey } = state;
   const waiting: Resources[] = [];
   const running: PlacedTask[] = [];
+  const needingCriu: Resources[] = [];
   const staying = new Set(state.peers.flatMap(({ id, leaving }) => (leaving ? [] : id)));
   let reads = 0;
+  let small = 0;
+  let hasCriuElsewhere = false;
   for (const entry of queue.entries) {
     const place = findPlace(state, entry, staying);
-    if (place === 'nowhere' || (place === 'waiting' && waiting.length >= MAX_PLANNED_TASKS)) continue;
+    const isBeyond = place === 'waiting' && waiting.length >= MAX_PLANNED_TASKS;
+    if (place === 'nowhere' || (isBeyond && small >= MIN_SMALL_TASKS)) continue;
     const observed = findSpec(queue, entry);
+    if (observed === undefined && isBeyond) continue;
     if (observed === undefined || place === 'unknown') {
       if (observed === undefined) readSpec(state, entry);
       if (place === 'unknown') readLease(state, entry);
@@ -52,14 +63,31 @@ function collectDemand(state: WorkerState): TaskDemand | null {
     }
     const { spec } = observed;
     if (spec === null) continue;
-    if (place === 'waiting') waiting.push(taskNeed(spec));
-    else running.push({ need: taskNeed(spec), node: place.node, isMovable: isMovable(spec) });
+    if (place !== 'waiting') {
+      running.push({ need: taskNeed(spec), node: place.node, isMovable: isMovable(spec) });
+      hasCriuElsewhere ||= spec.suspend === true;
+    } else if (!canSuspend(state, spec)) {
+      needingCriu.push(taskNeed(spec));
+    } else {
+      const isSmall = couldRun(state, spec);
+      if (isSmall) small++;
+      if (isSmall || !isBeyond) waiting.push(taskNeed(spec));
+    }
   }
   if (reads > 0) return null;
   const open = new Set(queue.entries.map(taskKey));
   survey.holders = new Map([...survey.holders].filter(([key]) => open.has(key)));
-  const { devices = [], slots: _, ...capacity } = totalResources(state);
-  return { waiting, running, nodeCapacity: { ...capacity, ...(devices.length > 0 && { gpus: devices.length }) } };
+  const { slots: _, ...capacity } = totalResources(state);
+  const nodeCapacity = { ...capacity, gpus: capacity.devices?.length || capacity.gpus };
+  // All nodes of a version have the same CRIU and the same kernel, so only a running task shows that some node differs.
+  if (!hasCriuElsewhere && needingCriu.length > 0) {
+    return { waiting, running, nodeCapacity, withoutCriu: needingCriu.length };
+  }
+  return {
+    waiting: [...waiting, ...needingCriu.slice(0, Math.max(0, MAX_PLANNED_TASKS - waiting.length))],
+    running,
+    nodeCapacity,
+  };
 }
 
 /** A task that is over or invalid is `nowhere`. The place is `unknown` until the task's lease has been read. */

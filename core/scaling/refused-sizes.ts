@@ -1,0 +1,88 @@
+/**
+ * Remembers the sizes that EC2 has refused, so that the sizer plans around them. A slot record says that all launches
+ * for its slot have failed (slots/refusal.ts). The size record keeps that fact after the slot is gone, for every later
+ * deciding node, for the reconciler, and for `synkti status`.
+ */
+import type { RefusalCause } from '../cloud.js';
+import type { Spec } from '../spec/spec.js';
+import type { WallMs } from '../time.js';
+import { MINUTE_MS } from '../units.js';
+import { type InstanceSize, isKnown } from './instance-sizes.js';
+import { isSameSize, MAX_PRICE, mayStandIn, type NodeSize } from './node-sizes.js';
+import type { Bin, Packer } from './packing.js';
+
+export interface RefusedSize extends RefusalCause {
+  readonly size: InstanceSize;
+  /** When EC2 began to refuse the size. */
+  readonly sinceMs: WallMs;
+  /** When it last did. */
+  readonly atMs: WallMs;
+}
+
+/** For this long after a refusal, tasks get other sizes. A higher value notices the end of a shortage later. */
+export const AVOID_MS = 5 * MINUTE_MS;
+/** For this long, no node is given up in favor of the size. A lower value ends more nodes for launches that then fail. */
+export const DISTRUST_MS = 30 * MINUTE_MS;
+/** Every node reads a changed size record, so a repeated refusal renews its entry only this often. */
+const RENEW_MS = MINUTE_MS;
+
+/** Adds new refusals to the known ones, and forgets those that no longer matter. */
+export function mergeRefusals(
+  known: readonly RefusedSize[],
+  latest: readonly RefusedSize[],
+  wallMs: WallMs,
+): RefusedSize[] {
+  const merged = known.filter(({ atMs }) => wallMs - atMs < DISTRUST_MS);
+  for (const refusal of latest) {
+    const index = merged.findIndex(({ size }) => isSameSize(size, refusal.size));
+    const before = merged[index];
+    if (before === undefined) merged.push(refusal);
+    else if (refusal.atMs - before.atMs >= RENEW_MS) merged[index] = { ...refusal, sinceMs: before.sinceMs };
+  }
+  return merged;
+}
+
+/** EC2 has one quota for the standard families, and others for families with GPUs, which differ by their model. */
+const gpuModel = ({ gpus, gpuMemoryMiB }: InstanceSize): number => (gpus === 0 ? 0 : gpuMemoryMiB / gpus);
+
+/**
+ * Returns a refusal of the given time span that rules a size out. A shortage concerns the sizes that the launch asked
+ * for. A quota that does not allow some vCPUs does not allow more, and rules of an account, such as the Free plan, tend to
+ * forbid the large types too.
+ */
+export function findRefusal(
+  { refusedSizes = [], scaling }: Pick<Spec, 'refusedSizes' | 'scaling'>,
+  size: InstanceSize,
+  withinMs: number,
+  wallMs: number,
+): RefusedSize | undefined {
+  const rulesOut = ({ kind, size: refused }: RefusedSize): boolean =>
+    kind === 'capacity'
+      ? mayStandIn(size, refused, scaling)
+      : size.vCpus >= refused.vCpus && gpuModel(size) === gpuModel(refused) && isKnown(size) === isKnown(refused);
+  return refusedSizes.findLast((refusal) => wallMs - refusal.atMs < withinMs && rulesOut(refusal));
+}
+
+/** Returns a packer that plans no node of a size that EC2 has refused within the given time. */
+export function avoidingRefused(
+  packer: Packer,
+  spec: Pick<Spec, 'refusedSizes' | 'scaling'>,
+  withinMs: number,
+  wallMs: WallMs,
+): Packer {
+  const refusals = new Map<NodeSize | null, RefusedSize>();
+  for (const size of packer.catalog.sizes) {
+    const refusal = findRefusal(spec, size.instance, withinMs, wallMs);
+    if (refusal !== undefined) refusals.set(size, refusal);
+  }
+  if (refusals.size === 0) return packer;
+  return packer.restrictedTo(({ size, items }: Bin): boolean => {
+    if (refusals.has(size)) return false;
+    // A shortage never puts tasks without GPUs on a node with GPUs, and a short one not on a much dearer node.
+    const forFirst = packer.sizeFor(items.slice(0, 1));
+    if (size.instance.gpus > 0 && forFirst?.instance.gpus === 0 && refusals.has(forFirst)) return false;
+    const forAll = packer.sizeFor(items) ?? size;
+    const { sinceMs = -AVOID_MS } = refusals.get(forAll) ?? {};
+    return size.price <= MAX_PRICE * forAll.price || wallMs - sinceMs >= AVOID_MS;
+  });
+}

@@ -1,0 +1,41 @@
+/** The terms within which the sizer plans. The deciding node and the reconciler derive them in the same way. */
+import type { ReleaseRecord } from '../release/record.js';
+import { provenSpec } from '../release/versions.js';
+import type { Resources } from '../resources.js';
+import { isPaused, type Spec } from '../spec/spec.js';
+import { holds } from '../tasks/fit.js';
+import type { WallMs } from '../time.js';
+import { type Catalog, catalogOf } from './node-sizes.js';
+import { slotRange } from './scaler.js';
+import type { SizerView } from './sizer.js';
+
+export type SizerTerms = Pick<SizerView, 'catalog' | 'slotRange' | 'isPaused'>;
+
+/**
+ * Until a deployment has proved itself, launches use the former instance types, so only those are planned. Returns null
+ * if the cluster does not scale, or if no size is known.
+ * @param uniform stands in for types of unknown size
+ */
+export function sizerTerms(
+  spec: Spec,
+  release: ReleaseRecord | null,
+  waiting: readonly Resources[],
+  wallMs: WallMs,
+  uniform: Catalog | null = null,
+): SizerTerms | null {
+  const newest = catalogOf(spec);
+  const proven = catalogOf(provenSpec(spec, release)) ?? newest ?? uniform;
+  if (spec.scaling === undefined || proven === null) return null;
+  const fitsSome = ({ sizes }: Catalog, need: Resources): boolean =>
+    sizes.some(({ capacity }) => holds(capacity, need));
+  // The proof is the rolling update of a node, so a task that waits for a new type needs one node of any size.
+  const needsProof =
+    newest !== null && newest !== proven && waiting.some((need) => !fitsSome(proven, need) && fitsSome(newest, need));
+  const { min, max } = slotRange(spec.scaling, wallMs);
+  return {
+    // The node of a trial has one of the new types.
+    catalog: { ...proven, byType: new Map([...(newest?.byType ?? []), ...proven.byType]) },
+    slotRange: { min: Math.min(max, Math.max(min, Number(needsProof))), max },
+    isPaused: isPaused(spec.policy, wallMs),
+  };
+}

@@ -1,0 +1,55 @@
+/**
+ * Says whether a task fits a node, and why not. The worker, the sizer, `submit`, and `tasks show` all ask here. If the
+ * sizer had another answer than the worker, it would launch nodes that stay idle, or none for a task that waits.
+ */
+import { assignDevices, assignToServices, type Device, idleDevices, needsGpu, withAssignment } from '../gpus.js';
+import { dominantShare, missingResource, type ResourceName, type Resources, subtract } from '../resources.js';
+import { type InstanceSize, taskCapacity } from '../scaling/instance-sizes.js';
+import type { WorkloadSpec } from '../spec/spec.js';
+
+/** What a node has free for tasks. */
+export interface Offer extends Resources {
+  /** The GPUs. If the list is absent or empty, only the number of GPUs and the sum of their memory are compared. */
+  readonly devices?: readonly Device[];
+}
+
+export const devicesOf = ({ gpus, gpuMemoryMiB }: Pick<Resources, 'gpus' | 'gpuMemoryMiB'>): readonly Device[] =>
+  Number.isFinite(gpus) && gpuMemoryMiB > 0 ? idleDevices(Array<number>(gpus).fill(gpuMemoryMiB / gpus)) : [];
+
+/** Returns what an empty node of this size is certain to offer, beside the services among these workloads. */
+export function offerOf(size: InstanceSize, workloads: readonly WorkloadSpec[]): Offer {
+  const tasks = workloads.find((workload) => workload.kind === 'tasks');
+  const servicesMiB = workloads.reduce(
+    (sum, { kind, memoryMiB }) => sum + (kind === 'tasks' ? 0 : (memoryMiB ?? 0)),
+    0,
+  );
+  const whole = taskCapacity(size);
+  return {
+    ...whole,
+    memoryMiB: tasks?.memoryMiB ?? Math.max(0, whole.memoryMiB - servicesMiB),
+    gpuMemoryMiB: tasks?.gpuMemoryMiB ?? whole.gpuMemoryMiB,
+    devices: assignToServices(workloads, devicesOf(size)).rest,
+  };
+}
+
+/** A task that names its GPU memory shares its GPUs with others, so it uses up no whole one. */
+const exclusivePart = (need: Resources): Resources => (need.gpuMemoryMiB > 0 ? { ...need, gpus: 0 } : need);
+
+/** Returns the first resource of which the offer has too little, or null if the task fits. */
+export function whyNot(need: Resources, offer: Offer): ResourceName | null {
+  const missing = missingResource(exclusivePart(need), offer);
+  return missing ?? (needsGpu(need) && assignDevices(need, offer.devices ?? []) === null ? 'gpus' : null);
+}
+
+export const holds = (offer: Offer, need: Resources): boolean => whyNot(need, offer) === null;
+
+/** Returns what remains once a task runs on the given GPUs, which default to those that it would get. */
+export function without(offer: Offer, need: Resources, assigned?: readonly number[]): Offer {
+  const { cpus, memoryMiB, gpus, gpuMemoryMiB } = subtract(offer, exclusivePart(need));
+  const { devices: before = [] } = offer;
+  const devices = needsGpu(need) ? withAssignment(before, need, assigned ?? assignDevices(need, before) ?? []) : before;
+  return { cpus, memoryMiB, gpus, gpuMemoryMiB, devices };
+}
+
+/** Returns the task's share of the resource of which it takes the most. */
+export const shareOf = (need: Resources, offer: Offer): number => dominantShare(exclusivePart(need), offer);
