@@ -30,7 +30,7 @@ export class ExecutionInputs {
     return {
       // Python buffers its output unless that goes to a terminal, so the log would stay empty for hours.
       // Without a buffer, it loses piped output when it is stopped: see core/tasks/suspend/pipe-writes.ts.
-      ...(spec.suspend === true ? {} : { PYTHONUNBUFFERED: '1' }),
+      ...(spec.suspend === true || spec.checkpoint?.pause === true ? {} : { PYTHONUNBUFFERED: '1' }),
       ...environment,
       ...withConsistentRegion(workload.environment),
       ...(spec.work.kind === 'process' && processPath !== undefined ? { PATH: processPath } : {}),

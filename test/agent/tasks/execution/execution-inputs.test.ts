@@ -1,0 +1,16 @@
+import { expect, it } from 'vitest';
+import { ExecutionInputs } from '../../../../agent/tasks/execution/execution-inputs.js';
+import type { ExecutionOptions } from '../../../../agent/tasks/execution/execution-options.js';
+import { SPEC } from '../../../core/tasks/worker/samples.js';
+
+const CHECKPOINT = { folder: 'state', intervalMs: null, notify: { by: 'none' } } as const;
+
+it.each([
+  ['ordinary checkpoints', { checkpoint: CHECKPOINT }, '1'],
+  ['pauses', { checkpoint: { ...CHECKPOINT, pause: true } }, undefined],
+  ['suspend', { checkpoint: CHECKPOINT, suspend: true }, undefined],
+])('sets PYTHONUNBUFFERED only if a task is never stopped: %s', async (_, change, value) => {
+  const options = { spec: { ...SPEC, ...change }, environment: {}, workload: { environment: {} } };
+  const inputs = new ExecutionInputs(options as unknown as ExecutionOptions, new AbortController().signal);
+  expect((await inputs.sharedVariables()).PYTHONUNBUFFERED).toBe(value);
+});
