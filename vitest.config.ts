@@ -14,7 +14,7 @@ const LIMIT_MS = 300_000;
 /** The slowest files, most of which wait for real processes. They start first, so that the other files run in parallel. */
 const SLOWEST = [
   'test/tools/rehearsal/rehearse.test.ts',
-  'test/dst/dst.test.ts',
+  'test/dst/stories.test.ts',
   'test/agent/node.test.ts',
   'test/agent/replicas.test.ts',
   'test/tools/temporary/create.test.ts',

@@ -4,8 +4,8 @@
  * `--rehearsals 20`, it runs real rehearsals of a minute each. `--runs` changes the number of schedules.
  */
 import { parseArgs } from 'node:util';
-import { World } from '../dst/world.js';
-import { Fallback } from '../lambda/race.js';
+import { generateLosses } from '../dst/story/generate.js';
+import { play, StoryFailure } from '../dst/story/play.js';
 import { raceRehearsals } from './_race-rehearsals.js';
 
 const { values } = parseArgs({
@@ -20,38 +20,34 @@ function count(name: 'runs' | 'rehearsals'): number {
   process.exit(2);
 }
 
+const RACE = 'aws reconcile=30s event-delay=20s lost-events=0.1 doubled-events=0.2 timers=exact';
+
 /** @returns the number of runs that failed */
-function schedules(runs: number): number {
+async function schedules(runs: number): Promise<number> {
   const startedMs = performance.now();
   const results = new Map<string, number>();
   let failed = 0;
-  let acted = 0;
-  let byLambdas = 0;
   let launched = 0;
   for (let seed = 1; seed <= runs; seed++) {
-    const world = new World(seed);
-    const fallback = new Fallback(world);
+    const { title, lines } = generateLosses(seed);
     try {
-      launched += world.run().launched;
+      const { nodes, functions } = await play({ title, lines: [...lines, RACE] });
+      launched += nodes.size;
+      for (const [why, times] of functions.decisions) results.set(why, (results.get(why) ?? 0) + times);
     } catch (error) {
+      if (!(error instanceof StoryFailure)) throw error;
       failed++;
-      say(`seed ${seed}: ${error instanceof Error ? error.message : String(error)}`);
+      say(`seed ${seed}: ${error.problem}`);
     }
-    acted += fallback.acted;
-    byLambdas += fallback.launched;
-    for (const [why, times] of fallback.results) results.set(why, (results.get(why) ?? 0) + times);
   }
   const seconds = (performance.now() - startedMs) / 1000;
-  say(
-    `${runs} runs, ${failed} with a duplicate beyond the surplus window or an empty slot; ${launched} nodes launched, ` +
-      `${byLambdas} slots filled by a function or with its client token, ${acted} events that caused an action; ${seconds.toFixed(0)} s`,
-  );
+  say(`${runs} runs, ${failed} failed; ${launched} nodes launched; ${seconds.toFixed(0)} s`);
   for (const [why, times] of [...results].sort()) say(`  ${why.padEnd(28)}${times}`);
   return failed;
 }
 
 const [runs, rehearsals] = [count('runs'), count('rehearsals')];
-let ok = runs === 0 || schedules(runs) === 0;
+let ok = runs === 0 || (await schedules(runs)) === 0;
 if (rehearsals > 0) {
   const { played, duplicates, emptySlots, failedChecks, failed } = raceRehearsals(rehearsals, say);
   say(

@@ -1,27 +1,25 @@
 /**
- * Fault schedules with an update and a rollback: each new template version has the other release. EC2 allows every
- * launch here, because nodes of 0.1.0 cannot ask a function for a replacement.
+ * Random losses during an update and a rollback: each new template version has the other release. EC2 allows every launch
+ * here, because nodes of 0.1.0 cannot ask a function for a replacement.
  */
 import { it } from 'vitest';
-import { forkRng, seededRng } from '../../core/rng.js';
+import { isPlayed } from '../campaign.js';
 import * as current from '../formats/core.js';
 import { earlierRelease } from '../formats/release.js';
 import { NEEDS_HISTORY, RELEASES } from '../released/releases.js';
-import { drawPlan, type PlannedEvent } from './plan.js';
-import { World } from './world.js';
+import { generateLosses } from './story/generate.js';
+import { play } from './story/play.js';
 
-const CHANGES: readonly PlannedEvent[] = [30_000, 70_000].map((atMs) => ({ atMs, type: 'template' }));
+const CHANGES = ['30s deploy template=good', '70s deploy template=good'];
 
-const SEEDS = Array.from({ length: 100 }, (_, i) => i + 1);
-const RUNS = RELEASES.flatMap((release) => SEEDS.map((seed) => [release.version, seed, release] as const));
+/** Most clusters are updated from the latest release. */
+const RUNS = RELEASES.flatMap((release) => {
+  const seeds = Array.from({ length: release === RELEASES.at(-1) ? 100 : 40 }, (_, i) => i + 1);
+  return seeds.filter((seed) => isPlayed(seed, seeds.length)).map((seed) => [release.version, seed, release] as const);
+});
 
 it.each(RUNS)('release %s, seed %i replaces all nodes', NEEDS_HISTORY, async (_version, seed, release) => {
-  const releases = [await earlierRelease(release), current];
-  const plan = drawPlan(forkRng(seededRng(seed), 'plan'));
-  new World(seed, {
-    gossip: 'lan',
-    releases,
-    plan: { ...plan, events: [...plan.events, ...CHANGES] },
-    agentsOnly: true,
-  }).run();
+  const { title, lines } = generateLosses(seed);
+  const story = { title, lines: [...lines, 'aws functions=requests timers=exact', ...CHANGES] };
+  await play(story, { releases: [await earlierRelease(release), current] });
 });

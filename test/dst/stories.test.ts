@@ -1,15 +1,12 @@
-import { describe, expect, it } from 'vitest';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, it } from 'vitest';
 import { LONG } from '../campaign.js';
-import { COMBINED } from './combined.js';
-import { DRIFT } from './drift.js';
-import { stageStory, storyOf } from './stage.js';
+import { play, storiesIn } from './story/play.js';
 
-describe.each([
-  ['that combine features', COMBINED],
-  ['with other types, subnets, and images, and with old nodes', DRIFT],
-] as const)('fault schedules %s', (_, stories) => {
-  const seeds = Object.keys(stories).map((_, seed) => [seed, storyOf<string>(stories, seed)] as const);
-  it.each(seeds)('seed %i: %s', { skip: !LONG }, (seed) => {
-    expect(stageStory(stories, seed).run().launched).toBeGreaterThan(0);
-  });
+const FOLDER = join(import.meta.dirname, 'stories');
+
+describe.each(readdirSync(FOLDER))('%s', (file) => {
+  const stories = storiesIn(readFileSync(join(FOLDER, file), 'utf8'));
+  for (const story of LONG ? stories : stories.slice(0, 1)) it(story.title, async () => void (await play(story)));
 });

@@ -1,4 +1,4 @@
-/** test/dst/drift.ts runs whole clusters. */
+/** test/dst/stories/drift.txt runs whole clusters. */
 import { describe, expect, it } from 'vitest';
 import { isMachineCurrent, standingRevision } from '../../../core/release/drift.js';
 import { parseRelease, type ReleaseRecord, releaseState, releaseText } from '../../../core/release/record.js';

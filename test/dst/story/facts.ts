@@ -54,6 +54,8 @@ export const FACTS: Readonly<Record<string, Fact>> = {
   'last-node-end': (world, words) => latest(everyNode(world, words).map(({ endedMs }) => endedMs)),
   /** What the instances have cost, in dollars. */
   cost: (world, words) => sum(everyNode(world, words).map((node) => node.costUntil(world.queue.nowMs))),
+  /** The number of objects with the prefix `under=`. */
+  objects: ({ s3 }, words) => s3.under(words.text('under') ?? '').length,
   /** The keys in `slots/`. */
   records: ({ s3 }) => s3.under('slots/').join(' '),
 
@@ -67,6 +69,8 @@ export const FACTS: Readonly<Record<string, Fact>> = {
       .join(' '),
   done: (world, words) => tasksOf(world, words).filter(({ doneMs }) => doneMs !== null).length,
   failed: (world, words) => tasksOf(world, words).filter(({ lease }) => lease?.state === 'failed').length,
+  /** The most tasks of the throttled array `id=` that were active at once. */
+  peak: (world, words) => world.checks.leases.peaks.get(words.text('id') ?? '') ?? 0,
   /** When the last task first started, and when the last one was done. */
   'last-start': (world, words) => latest(tasksOf(world, words).map(({ starts }) => starts[0]?.atMs)),
   'last-end': (world, words) => latest(tasksOf(world, words).map(({ doneMs }) => doneMs)),

@@ -17,7 +17,7 @@ export function taskLines(dice: Dice, { types, hasCriu, stormMs }: Shape): [atMs
     const isLong = long(0.4);
     const count = !isLong && arrays(0.5) ? dice.pick(2, 3, 5, 8, 20) : null;
     const isLarge = types === 'mixed' && large(0.5) && (count ?? 0) < 8;
-    const isSuspended = hasCriu && dice.chance(0.5);
+    const isSuspended = hasCriu && types !== 'gpus' && dice.chance(0.5);
     const saves = !isSuspended && checkpoints(0.6);
     const after = earlier.filter(() => gates(0.4));
     const line = words(

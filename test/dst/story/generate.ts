@@ -22,6 +22,14 @@ export interface Shape {
   readonly stormMs: number;
 }
 
+const GROUPS: readonly (readonly string[])[] = [
+  ['interrupt', 'crash', 'freeze', 'restart', 'warn', 'press', 'partition', 'weather', 'cut-off', 'outage'],
+  ['no spot', 'empty zone', 'empty size', 'quota'],
+  ['broken subnet', 'sicken', 'database', 'replace'],
+  ['good release', 'bad release', 'rollback', 'pools', 'replicas'],
+  ['scale', 'load', 'pause', 'avoid-zone', 'drain', 'replace', 'cancel', 'retry'],
+];
+
 export function generate(seed: number): Story {
   const dice = new Dice(seed);
   const hasTasks = dice.chance(0.5);
@@ -38,29 +46,49 @@ export function generate(seed: number): Story {
         : dice.pick('mixed', 'mixed', 'mixed', 'mixed', 'two', 'gpus'),
     hasSingleton: !hasTasks && dice.chance(0.25),
     hasReplicas: !hasTasks && dice.chance(0.2),
-    hasCriu: hasTasks && dice.chance(0.2),
+    hasCriu: hasTasks && dice.chance(0.15),
     stormMs: (hasSchedule ? 25 : dice.pick(3, 5, 8, 8, 15)) * MINUTE_MS,
   };
   const setup = [clusterLine(dice, shape, hasSchedule), awsLine(dice, shape)];
-  const kinds = Object.values(eventsOf(dice, shape)).filter((event) => event !== false);
-  const share = dice.pick(0.1, 0.2, 0.4);
-  const enabled = kinds.filter(() => dice.chance(share));
+  const events = eventsOf(dice, shape);
+  // Most faults lie between two or three features. So a seed takes a few kinds from one or two groups, and rarely others.
+  const groups = [dice.pick(...GROUPS), dice.pick(...GROUPS)];
+  const share = dice.pick(0, 0.05, 0.25);
+  const enabled = Object.entries(events).flatMap(([kind, event]) => {
+    const isFavored = groups.some((group) => group.includes(kind));
+    return event !== false && dice.chance(isFavored ? 0.45 : share) ? event : [];
+  });
   const timed: [number, string][] = hasTasks ? taskLines(dice, shape) : [];
-  for (
-    let left = enabled.length === 0 ? 0 : dice.integer(1, 2 + 2 * enabled.length);
-    left > 0 && timed.length < 30;
-    left--
-  ) {
+  for (const event of [...enabled, ...enabled.filter(() => dice.chance(0.4))]) {
     // Faults that are there from the start, and faults that come close together, are the most telling ones.
     const nearMs = timed.length > 0 && dice.chance(0.4) ? dice.pick(...timed)[0] + dice.ms(0, 90) : null;
-    const atMs = nearMs ?? (dice.chance(0.1) ? 0 : dice.ms(20, shape.stormMs / 1_000));
-    timed.push([atMs, dice.pick(...enabled)()]);
+    const atMs = nearMs ?? (dice.chance(0.2) ? 0 : dice.ms(20, shape.stormMs / 1_000));
+    const line = event();
+    const moment = dice.pick('launch', 'serving', 'draining', scale === 'never' ? 'launch' : 'resize');
+    const waits = !line.startsWith('when') && dice.chance(0.2);
+    timed.push([atMs, words(waits && `when ${moment} +${timeText(dice.ms(0, 30))}`, line)]);
   }
   if (scale === 'load' && (!hasSchedule || dice.chance(0.3))) timed.push([0, `load requests=${dice.integer(5, 40)}`]);
   // Some mistakes show only after a long time, for example in the reconciler.
   timed.push([shape.stormMs + (dice.chance(0.1) ? dice.ms(600, 2_700) : 0), 'wait']);
   const lines = timed.sort(([a], [b]) => a - b).map(([atMs, line]) => `${timeText(atMs)} ${line}`);
   return { title: `seed ${seed}`, lines: [...setup, ...lines] };
+}
+
+const LOSSES = ['interrupt', 'interrupt', 'crash', 'freeze', 'restart', 'warn', 'partition', 'weather', 'scale'];
+
+/** A plain service that loses nodes, messages, and calls for 100 seconds. Nodes of every release can play it. */
+export function generateLosses(seed: number): Story {
+  const dice = new Dice(seed);
+  const features = { hasTasks: false, hasSingleton: false, hasReplicas: false, hasCriu: false };
+  const events = eventsOf(dice, { ...features, scale: 'never', hasWeb: true, types: 'two', stormMs: 100_000 });
+  const lines = Array.from({ length: dice.integer(2, 7) }, () => {
+    const event = events[dice.pick(...LOSSES)];
+    return `${timeText(dice.ms(25, 100))} ${event ? event() : 'wait'}`;
+  });
+  const cluster = `cluster nodes=${dice.integer(3, 6)} timeouts=short rebalance=${dice.pick('ignore', 'standby', 'replace')}`;
+  const aws = `aws seed=${seed} boot=${dice.integer(1, 16)}s lag=${dice.integer(0, 60)}s`;
+  return { title: `losses ${seed}`, lines: [cluster, aws, ...lines] };
 }
 
 function clusterLine(dice: Dice, shape: Shape, hasSchedule: boolean): string {
@@ -115,8 +143,8 @@ function eventsOf(dice: Dice, shape: Shape): Record<string, false | (() => strin
   const { scale, hasWeb, hasTasks, types } = shape;
   const zone = (): string => `zone=${dice.pick('a', 'a', 'b', 'c')}`;
   const briefly = (seconds: number): string => `for=${timeText(dice.ms(1, seconds))}`;
-  /** Half of the seeds have faults that last forever. */
-  const hasLastingFaults = dice.chance(0.5);
+  /** Most seeds have faults that last forever. */
+  const hasLastingFaults = dice.chance(0.7);
   const lasting = (): string => (hasLastingFaults && dice.chance(0.7) ? '' : briefly(dice.pick(60, 300, 600)));
   /** A fault hits any node, or the one that has just changed. */
   const aimed = (command: string, ...rest: (string | false)[]): string => {

@@ -39,6 +39,10 @@ export interface Reaction {
 
 export const commandOf = (b: Behavior): readonly string[] => ['model', JSON.stringify(b)];
 
+/** The command of a program that only computes for this time. */
+export const computing = (workMs: number): readonly string[] =>
+  commandOf({ workMs, markerMs: 0, exit: 0, deadly: false, graceful: true });
+
 export function behaviorOf(spec: TaskSpec): Behavior {
   const { work } = spec;
   return JSON.parse(work.kind === 'process' ? (work.command[1] ?? '{}') : '{}') as Behavior;

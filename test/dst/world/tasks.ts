@@ -7,6 +7,7 @@ import { queueReader } from '../../../aws/tasks/reader.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { isFinal } from '../../../aws/tasks/view.js';
 import { memberId } from '../../../core/tasks/queue/arrays.js';
+import { openKey } from '../../../core/tasks/queue/keys.js';
 import { tasksFrom } from '../../../core/tasks/queue/submission.js';
 import type { Lease, TaskSpec } from '../../../core/tasks/queue/task.js';
 import { UserError } from '../../../core/text/user-error.js';
@@ -83,17 +84,19 @@ export class Tasks {
       () => isTurnedOff,
       async (store) => {
         const arrays = new Map<string, readonly number[]>();
-        const unused = (): never => {
-          throw new Error('The tasks of a story have IDs, and neither variables nor folders.');
-        };
-        const { wallMs } = this.#world.context();
-        const specs = tasksFrom(lines, { wallMs, arrays, newId: unused, variable: unused, pack: unused });
-        if (!specs.ok) throw new Error(specs.error);
-        await this.#put(store, specs.value, arrays, () => {
+        await this.#put(store, this.#specsOf(lines, arrays), arrays, () => {
           isTurnedOff = dies;
         });
       },
     );
+  }
+
+  /** Puts plain tasks into the queue at once, without the requests of a client. */
+  place(lines: readonly object[]): void {
+    for (const spec of this.#specsOf(lines, new Map())) {
+      this.#add(spec.id, spec);
+      this.#world.s3.put('cli', openKey(spec), JSON.stringify(spec));
+    }
   }
 
   /** @param requests after this many writes, the user's machine is turned off */
@@ -129,6 +132,16 @@ export class Tasks {
         if (specs.length > 0) await this.#put(store, specs, new Map(), () => {});
       },
     );
+  }
+
+  #specsOf(lines: readonly object[], arrays: Map<string, readonly number[]>): readonly TaskSpec[] {
+    const unused = (): never => {
+      throw new Error('The tasks of a story have IDs, and neither variables nor folders.');
+    };
+    const { wallMs } = this.#world.context();
+    const specs = tasksFrom(lines, { wallMs, arrays, newId: unused, variable: unused, pack: unused });
+    if (!specs.ok) throw new Error(specs.error);
+    return specs.value;
   }
 
   #reader(store: QueueStore) {

@@ -50,7 +50,7 @@ export interface Breakage {
   readonly defect: Defect | 'boot';
 }
 
-export type Moment = 'launch' | 'serving' | 'draining' | 'task-start' | 'version-failed';
+export type Moment = 'launch' | 'serving' | 'draining' | 'resize' | 'task-start' | 'version-failed';
 
 /** Nodes reject datagrams from a clock that differs by more. */
 const MAX_SKEW_MS = 2 * MINUTE_MS;
@@ -321,6 +321,7 @@ export class World {
       this.log(by, 'size', size.value);
       this.checks.onSize(size.value);
       this.sizes.push(size.value);
+      if (by.startsWith('i-')) this.#announce('resize');
     } else if (key === RELEASE_KEY) {
       this.releaseRecord = releaseIn(after && { text: after.body });
       this.log(by, 'release', { state: this.verdict, reason: this.releaseRecord?.trial?.reason });

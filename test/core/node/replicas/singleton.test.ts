@@ -1,4 +1,4 @@
-/** A workload that must never run twice, as one controller handles it. test/dst/workers.ts runs whole clusters. */
+/** A workload that must never run twice, as one controller handles it. test/dst/stories/singletons.txt runs whole clusters. */
 import { describe, expect, it } from 'vitest';
 import type { InstanceState, NodeCall, Outcome } from '../../../../core/cloud.js';
 import type { Meta, WorkloadHealth } from '../../../../core/gossip/member.js';

@@ -6,94 +6,53 @@ import { WORKER_TIMINGS } from '../../../../../core/tasks/worker/timings.js';
 import { createWorker } from '../../../../../core/tasks/worker/worker.js';
 import { monoMs, wallMs } from '../../../../../core/time.js';
 import { LONG } from '../../../../campaign.js';
-import type { PlannedTask, TaskPlan } from '../../../../dst/tasks/plan.js';
-import { TaskWorld } from '../../../../dst/tasks/world.js';
+import { play } from '../../../../dst/story/play.js';
+import { computing } from '../../../../dst/world/program.js';
+import type { World } from '../../../../dst/world/world.js';
 import { SPEC } from '../samples.js';
 
 const { starvationMs, maxQueueAgeMs } = WORKER_TIMINGS.local;
 const STREAM_MS = 90_000;
 const LARGE_AT_MS = 8_000;
 
-const taskOf = (id: string, atMs: number, memoryMiB: number, workMs: number): PlannedTask => ({
-  atMs,
-  id,
-  memoryMiB,
-  priority: 5,
-  retries: 0,
-  intervalMs: null,
-  checkpoints: false,
-  notify: 'none',
-  stopTimeoutMs: 0,
-  behavior: { workMs, markerMs: 0, exit: 0, deadly: false, graceful: true },
-});
-
 /** Runs an endless stream of small tasks that exceeds the nodes' capacity by half, with one large task in it. */
-function planOf(nodes: number, smallMs: number, largeMiB: number): TaskPlan {
+function playStream(seed: number, nodes: number, smallMs: number, largeMiB: number): Promise<World> {
   const everyMs = smallMs / (nodes * 4 * 1.5);
-  const small = Array.from({ length: Math.floor(STREAM_MS / everyMs) }, (_, i) =>
-    taskOf(`small-${i}`, Math.floor(i * everyMs), 1_000, smallMs),
-  );
-  return {
-    nodes,
-    memoryMiB: 4_000,
-    maxTasks: 4,
-    leaseMs: 5_000,
-    preset: 'local',
-    stormMs: STREAM_MS,
-    tasks: [...small, taskOf('large', LARGE_AT_MS, largeMiB, 1_000)],
-    lostReply: 0,
-    lostCall: 0,
-    throttle: 0,
-    slow: 0,
-    slowMs: 1_000,
-    lostNote: 0,
-    uploadMs: 50,
-    uploadFails: 0,
-    events: [],
+  const prepare = ({ queue, tasks }: World): void => {
+    const place = (id: string, atMs: number, memory: number, workMs: number): void =>
+      queue.at(atMs, () => tasks.place([{ id, memory, command: computing(workMs) }]));
+    for (let i = 0; i < STREAM_MS / everyMs; i++) place(`small-${i}`, i * everyMs, 1_000, smallMs);
+    place('large', LARGE_AT_MS, largeMiB, 1_000);
   };
-}
-
-/** Returns how long the large task waits. Null: it does not start before the stream ends. */
-function waitMs(seed: number, plan: TaskPlan): number | null {
-  let startedMs: number | null = null;
-  const world: TaskWorld = new TaskWorld(seed, {
-    plan,
-    tamper: (_, effect) => {
-      if (effect.type === 'run-task' && effect.spec.id === 'large') startedMs ??= world.queue.nowMs;
-      return [effect];
-    },
-  });
-  world.begin();
-  world.runUntil(STREAM_MS);
-  return startedMs === null ? null : startedMs - LARGE_AT_MS;
+  const cluster = `cluster nodes=${nodes} tasks=4 task-memory=4000 lease=5s preset=local`;
+  return play(`${cluster}\naws boot=0s lag=0s functions=requests\n${STREAM_MS}ms stop`, { seed, prepare });
 }
 
 describe('a large task in an endless stream of small tasks', () => {
-  it('starts within a limited time', { skip: !LONG }, () => {
-    fc.assert(
-      fc.property(
+  it('starts within a limited time', { skip: !LONG }, async () => {
+    await fc.assert(
+      fc.asyncProperty(
         fc.nat(1_000_000),
         fc.integer({ min: 1, max: 3 }),
         fc.integer({ min: 2_000, max: 6_000 }),
         fc.constantFrom(2_000, 3_000, 4_000),
-        (seed, nodes, smallMs, largeMiB) => {
+        async (seed, nodes, smallMs, largeMiB) => {
           // The task becomes the first one when earlier tasks have started. Then it waits for `starvationMs`, and then the
           // node empties.
           const aheadMs = LARGE_AT_MS;
           const boundMs = aheadMs + starvationMs + 2 * maxQueueAgeMs + 2 * smallMs;
-          expect(waitMs(seed, planOf(nodes, smallMs, largeMiB)) ?? Number.POSITIVE_INFINITY).toBeLessThan(boundMs);
+          const { tasks } = await playStream(seed, nodes, smallMs, largeMiB);
+          expect(tasks.all.get('large')?.starts[0]?.atMs).toBeLessThan(LARGE_AT_MS + boundMs);
         },
       ),
       { numRuns: 10 },
     );
   });
 
-  it('does not block other tasks when no node is large enough', () => {
-    const world = new TaskWorld(1, { plan: planOf(2, 3_000, 5_000) });
-    world.begin();
-    world.runUntil(STREAM_MS);
+  it('does not block other tasks when no node is large enough', async () => {
+    const world = await playStream(1, 2, 3_000, 5_000);
     // The capacity of 8 places, less the time to find tasks.
-    expect(world.checkers.completed.size).toBeGreaterThan(0.8 * ((8 * STREAM_MS) / 3_000));
+    expect(world.checks.leases.completed.size).toBeGreaterThan(0.8 * ((8 * STREAM_MS) / 3_000));
   });
 });
 

@@ -1,24 +1,24 @@
 /**
  * Fault schedules of tasks that state machines submit: the real code of the function `states`, a model of Step Functions,
- * and the nodes and faults of {@link TaskWorld}. Requests and events get lost, functions stop halfway, Step Functions sends
+ * and the nodes and faults of a story. Requests and events get lost, functions stop halfway, Step Functions sends
  * an attempt twice, and executions end early.
  */
-import { setImmediate as settle } from 'node:timers/promises';
-import { answerStates, checkStates, type StateStart, type StatesParts, startState } from '../../../aws/tasks/states.js';
-import type { QueueStore } from '../../../aws/tasks/store.js';
-import { chance, forkRng, randomBetween, randomInt, seededRng } from '../../../core/rng.js';
-import { parseOpenKey } from '../../../core/tasks/queue/keys.js';
-import { taskKey } from '../../../core/tasks/queue/task.js';
-import type { StoreCall } from '../../../core/tasks/worker/port.js';
-import { UserError } from '../../../core/text/user-error.js';
-import type { Rng } from '../../../core/time.js';
-import { Violation } from '../checkers.js';
-import { type PlannedTask, taskPlanOf } from './plan.js';
-import { commandOf } from './program.js';
-import { TaskWorld } from './world.js';
+import { answerStates, checkStates, type StateStart, type StatesParts, startState } from '../../aws/tasks/states.js';
+import type { QueueStore } from '../../aws/tasks/store.js';
+import { chance, randomBetween, randomInt, seededRng } from '../../core/rng.js';
+import { LEASES, OPEN, parseOpenKey } from '../../core/tasks/queue/keys.js';
+import { taskKey } from '../../core/tasks/queue/task.js';
+import type { StoreCall } from '../../core/tasks/worker/port.js';
+import { UserError } from '../../core/text/user-error.js';
+import type { Rng } from '../../core/time.js';
+import { Violation } from './checks/violation.js';
+import { Dice } from './story/dice.js';
+import { play } from './story/play.js';
+import { timeText } from './story/words.js';
+import { commandOf } from './world/program.js';
+import type { World } from './world/world.js';
 
-/** Continuations of asynchronous code run between two slices of virtual time. */
-const SLICE_MS = 50;
+const STORM_MS = 90_000;
 const CHECK_MS = 30_000;
 const HEAL_MS = 1_500_000;
 /** The function ends before nodes delete the leases of ended tasks. */
@@ -40,66 +40,83 @@ export interface StatesReport {
   readonly aborted: number;
 }
 
-export class StatesWorld {
-  readonly world: TaskWorld;
+/** Nodes with short leases, which are lost and suspended while S3 loses requests and responses. */
+function storyOf(dice: Dice): string {
+  const fault = (): string =>
+    dice.pick('interrupt notice=10s', 'crash', 'restart', 'freeze for=20s', 'cut-off for=15s', 'drain');
+  const weather = `weather lost-calls=${dice.share(0.1)} lost-replies=${dice.share(0.2)} slow=${dice.share(0.1)} slowest=3s`;
+  return [
+    `cluster nodes=${dice.integer(1, 3)} tasks=${dice.integer(1, 4)} lease=9s`,
+    `aws seed=${dice.seed} boot=1s`,
+    ...(dice.chance(0.7) ? [`1s ${weather} for=${STORM_MS}ms`] : []),
+    ...Array.from({ length: dice.integer(1, 5) }, () => `${timeText(dice.ms(3, 80))} ${fault()}`),
+    `${STORM_MS}ms stop`,
+  ].join('\n');
+}
+
+export async function playStates(seed: number): Promise<StatesReport> {
+  const dice = new Dice(seed);
+  let machines: StateMachines | undefined;
+  const prepare = (world: World): void => {
+    machines = new StateMachines(world, dice);
+  };
+  await play(storyOf(dice), { prepare });
+  return (machines as StateMachines).finish();
+}
+
+class StateMachines {
+  readonly world: World;
   readonly #rng: Rng;
   readonly #states: State[] = [];
   readonly #seen = new Set<string>();
+  readonly #submitted = new Set<string>();
   /** The accepted answer of each token. */
   readonly #answers = new Map<string, string>();
   readonly #tokens = new Map<string, string>();
   #refused = 0;
 
-  constructor(seed: number, trace = false) {
-    const rng = seededRng(`states ${seed}`);
-    const plan = taskPlanOf(forkRng(rng, 'plan'));
-    const { arrayTasks: _, ...rest } = plan;
-    this.world = new TaskWorld(seed, { plan: { ...rest, tasks: [] }, trace });
-    this.#rng = forkRng(rng, 'states');
-    for (const task of plan.tasks) this.world.queue.at(task.atMs, () => this.#enter(task));
+  constructor(world: World, dice: Dice) {
+    this.world = world;
+    this.#rng = seededRng(`states ${dice.seed}`);
+    for (let i = dice.integer(3, 10); i > 0; i--) {
+      world.queue.at(dice.chance(0.6) ? 0 : dice.ms(0, 40), () => this.#enter(`t-${i}`, dice));
+    }
+    world.queue.every(500, () => this.#sendEvents());
+    world.queue.every(CHECK_MS, () => this.#invoke((parts) => checkStates(parts, null), 1));
   }
 
-  async run(): Promise<StatesReport> {
-    const { world } = this;
-    world.begin();
-    const endMs = world.plan.stormMs + HEAL_MS;
-    for (let checkMs = CHECK_MS; world.queue.nowMs < endMs && !this.#settled(); ) {
-      world.runUntil(world.queue.nowMs + SLICE_MS);
-      this.#sendEvents();
-      if (world.queue.nowMs >= checkMs) {
-        checkMs += CHECK_MS;
-        this.#invoke((parts) => checkStates(parts, null), 1);
-      }
-      await settle();
-    }
+  async finish(): Promise<StatesReport> {
+    const { checks, s3 } = this.world;
+    const isOver = (): boolean =>
+      this.#states.every(({ end }) => end !== null) &&
+      ['states/', OPEN, LEASES].every((one) => s3.under(one).length === 0);
+    while (this.#nowMs < STORM_MS + HEAL_MS && !isOver()) await this.world.queue.runUntil(this.#nowMs + 10_000);
     this.#judge();
-    const ends = this.#states.map(({ end }) => end);
-    return {
-      answered: this.#answers.size,
-      refused: this.#refused,
-      aborted: ends.filter((end) => end === 'Aborted').length,
-    };
+    // A run that was canceled before its submission has no record.
+    for (const task of checks.leases.completed.keys())
+      if (!this.#submitted.has(task)) checks.leases.completed.delete(task);
+    checks.leases.checkJournals();
+    const aborted = this.#states.filter(({ end }) => end === 'Aborted').length;
+    return { answered: this.#answers.size, refused: this.#refused, aborted };
   }
 
   get #nowMs(): number {
     return this.world.queue.nowMs;
   }
 
-  #settled(): boolean {
-    const { s3, checkers, plan } = this.world;
-    const over = this.#states.every(({ end }) => end !== null) && s3.under('states/').length === 0;
-    return this.#nowMs > plan.stormMs && over && checkers.settled();
-  }
-
-  #enter({ id, behavior, memoryMiB, priority, retries, checkpoints, intervalMs, notify, stopTimeoutMs }: PlannedTask) {
-    const interval = intervalMs === null ? 'none' : `${intervalMs / 1_000}s`;
+  #enter(id: string, dice: Dice): void {
+    const exit = dice.chance(0.15) ? dice.integer(1, 4) : 0;
     const task = {
-      command: commandOf(behavior),
-      memory: memoryMiB,
-      priority,
-      retries,
-      stopTimeout: `${stopTimeoutMs / 1_000}s`,
-      ...(checkpoints ? { checkpoint: { folder: 'state', interval, notify } } : {}),
+      command: commandOf({
+        workMs: dice.pick(100, 2_000, 15_000, 40_000),
+        markerMs: 0,
+        exit,
+        deadly: false,
+        graceful: true,
+      }),
+      priority: dice.integer(0, 9),
+      retries: dice.integer(0, 2),
+      ...(dice.chance(0.7) && { checkpoint: { folder: 'state', interval: '8s' } }),
     };
     const enteredTime = new Date(this.world.epochMs + this.#nowMs).toISOString();
     // Two items of a Map can be equal.
@@ -139,7 +156,9 @@ export class StatesWorld {
       this.world.queue.after(1_000 + randomInt(this.#rng, 8_000), again);
     };
     this.#invoke(submit, 1, failed);
-    if (chance(this.#rng, 0.1)) this.#invoke(submit, 1);
+    // The second request can come after the end of the state.
+    if (chance(this.#rng, 0.2))
+      this.world.queue.after(chance(this.#rng, 0.5) ? 0 : randomInt(this.#rng, 20_000), () => this.#invoke(submit, 1));
   }
 
   /** S3 sends an event for each journal. Some events are lost, and some arrive twice. */
@@ -157,36 +176,36 @@ export class StatesWorld {
 
   /** Lambda tries an event up to three times. */
   #invoke(work: (parts: StatesParts) => Promise<unknown>, tries: number, failed = (_: unknown): void => {}): void {
-    void work(this.#parts()).catch((error: unknown) => {
+    const retry = (error: unknown): void => {
+      if (error instanceof Violation) throw error;
       if (tries > 1) this.world.queue.after(2_000, () => this.#invoke(work, tries - 1, failed));
       else failed(error);
-    });
+    };
+    this.world.queue.spawn(work(this.#parts()).catch(retry));
   }
 
   #parts(): StatesParts {
     const { world } = this;
     // A function can stop at any time.
-    const calls = chance(this.#rng, world.weather.lostCall) ? randomInt(this.#rng, 12) : Number.POSITIVE_INFINITY;
+    const calls = chance(this.#rng, world.weather.lostCalls) ? randomInt(this.#rng, 12) : Number.POSITIVE_INFINITY;
     let left = calls;
-    const request = <T>(act: () => T): Promise<T> =>
-      new Promise((resolve, reject) => {
-        const { lostCall, lostReply, slow } = world.weather;
-        const lost = left-- <= 0 || chance(this.#rng, lostCall);
-        const delayMs = chance(this.#rng, slow) ? SLOWEST_MS : randomBetween(this.#rng, 5, 80);
-        world.queue.after(delayMs, () => {
-          if (lost) return reject(new Error('lost call'));
-          const value = act();
-          if (chance(this.#rng, lostReply)) reject(new Error('lost reply'));
-          else resolve(value);
-        });
-      });
+    const request = async <T>(act: () => T): Promise<T> => {
+      const { lostCalls, lostReplies, slow } = world.weather;
+      const lost = left-- <= 0 || chance(this.#rng, lostCalls);
+      const delayMs = chance(this.#rng, slow) ? SLOWEST_MS : randomBetween(this.#rng, 5, 80);
+      await world.queue.sleep(delayMs);
+      if (lost) throw new Error('lost call');
+      const value = act();
+      if (chance(this.#rng, lostReplies)) throw new Error('lost reply');
+      return value;
+    };
     const carry = (call: StoreCall): unknown => {
       const outcome = world.s3.carryOut('cli', call);
       return outcome.ok ? outcome.value : null;
     };
     const put = (key: string, body: string, etag: string | null): boolean => {
       const open = parseOpenKey(key);
-      if (open !== null) world.checkers.submitted.add(taskKey(open));
+      if (open !== null) this.#submitted.add(taskKey(open));
       return carry({ op: 'put', key, body, etag }) !== null || world.s3.objects.get(key)?.body === body;
     };
     const store: Partial<QueueStore> = {
@@ -213,7 +232,7 @@ export class StatesWorld {
       return false;
     }
     if (what === 'Heartbeat') return true;
-    if (this.#answers.has(token)) throw new Violation(`${token} gets a second answer`);
+    if (this.#answers.has(token)) throw new Violation('Safety', `${token} gets a second answer`);
     this.#answers.set(token, what);
     // Some state machines retry failed tasks. The token is no longer valid.
     if (what === 'Failure' && state.attempt < ATTEMPTS && chance(this.#rng, 0.5)) {
@@ -224,12 +243,13 @@ export class StatesWorld {
   }
 
   #judge(): void {
-    const { s3, checkers } = this.world;
+    const { s3, checks } = this.world;
     for (const { start, end, attempt } of this.#states) {
-      if (end === null) throw new Violation(`the state ${start.state} never got an answer, after ${attempt} attempts`);
+      if (end === null)
+        throw new Violation('Safety', `the state ${start.state} never got an answer, after ${attempt} attempts`);
     }
-    const left = s3.under('states/');
-    if (left.length > 0) throw new Violation(`not deleted: ${left.join(', ')}`);
+    const left = ['states/', OPEN, LEASES].flatMap((prefix) => s3.under(prefix));
+    if (left.length > 0) throw new Violation('Safety', `not deleted: ${left.join(', ')}`);
     for (const [token, answer] of this.#answers) {
       const task = this.#tokens.get(token);
       if (task === undefined) continue;
@@ -237,13 +257,12 @@ export class StatesWorld {
       // A state can get the result of any earlier attempt, if Step Functions did not see that the submission succeeded.
       const ends = Array.from(
         { length: Number(run) },
-        (_, n) => checkers.completed.get(`${id}.${Number(run) - n}`)?.state,
+        (_, n) => checks.leases.completed.get(`${id}.${Number(run) - n}`)?.state,
       );
       const isRight = answer === 'Success' ? ends.includes('done') : ends[0] !== 'done';
-      if (!isRight) throw new Violation(`the state of ${task} got ${answer}, but the task is ${ends[0]}`);
+      if (!isRight) throw new Violation('Safety', `the state of ${task} got ${answer}, but the task is ${ends[0]}`);
     }
-    // A run that was canceled before its submission has no record.
-    for (const task of checkers.completed.keys()) if (!checkers.submitted.has(task)) checkers.completed.delete(task);
-    checkers.atEnd();
+    for (const task of this.#submitted)
+      if (!checks.leases.completed.has(task)) throw new Violation('Progress', `${task} has not ended`);
   }
 }
