@@ -52,7 +52,7 @@ export class LiveFile {
    * @throws if the name does not belong to a regular file
    */
   constructor(file: Pick<FileInfo, 'path' | 'rawPath'>, name: Buffer, target: string, ownLinks: OwnLinks) {
-    this.fd = openSync(name, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
+    this.fd = openSync(name, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK | constants.O_NOCTTY);
     this.path = process.platform === 'linux' ? `/proc/self/fd/${this.fd}` : name;
     this.#name = name;
     this.#target = target;

@@ -10,7 +10,7 @@
  * A task can notice a stop, so it keeps running, and the snapshot fails if it cannot be shown to be of one moment. Only
  * a task with `checkpoint.pause` is paused for the first four steps, once it has interfered (pause.ts).
  */
-import { mkdir, statfs } from 'node:fs/promises';
+import { mkdirSync, statfsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { failure, type Result, success } from '../../../core/result.js';
@@ -195,7 +195,7 @@ export class Snapshots {
       const folder = join(this.#paths.stagingFolder, `${request.isQuiet ? 'quiet-' : ''}${++this.#count}`);
       const staging = new Staging(folder, this.#ownLinks);
       try {
-        await mkdir(folder, { recursive: true });
+        mkdirSync(folder, { recursive: true });
         const result = await this.#attempt(request, staging);
         if (!result.ok) await staging.remove();
         return result;
@@ -259,7 +259,7 @@ export class Snapshots {
     if (!state.ok) return state;
     const { changes, lateChanges } = state.value;
 
-    const isInMemory = (await statfs(this.#paths.workFolder)).type === TMPFS_MAGIC;
+    const isInMemory = statfsSync(this.#paths.workFolder).type === TMPFS_MAGIC;
     const isRunning = this.#writers !== NO_WRITERS;
     const isOpenIndex = (file: FileInfo): boolean =>
       (mapped === null ? isRunning : isMapped(file)) && isWalIndex(file, scan);

@@ -116,7 +116,8 @@ say("ready")
 for step in range(10**9):
     for name in "ab": ${write}; time.sleep(0.002)
     mark(); time.sleep(0.02)`;
-    context.expect(await afterInterruption(context, script, EACH_MARKER, 4)).toBe('True');
+    // Without a pause, only an idle machine takes a snapshot within 20 ms.
+    context.expect(await afterInterruption(context, script, { ...EACH_MARKER, pause: true }, 4)).toBe('True');
   });
 
   it.for([
