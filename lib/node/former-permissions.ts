@@ -52,7 +52,8 @@ export function keepNodePermissions(cluster: OwnCluster, policy: iam.Policy, com
       for (const one of sources()) leaveToCopy(one, isCopied);
       reportInlineLimit(cluster, sizes);
     }
-    reportQuota(cluster, complete(), () => sizes.split(statements().filter(isNotForSecrets)).length);
+    const secrets = statements().flatMap((one) => (isNotForSecrets(one) ? [] : (one.Resource ?? [])));
+    reportQuota(cluster, complete(), () => sizes.split(statements().filter(isNotForSecrets)).length, secrets);
   };
   Aspects.of(policy).add({ visit }, { priority: PRIORITY });
 }

@@ -11,9 +11,17 @@ export function* subnetProblems(cluster: OwnCluster, { props, subnets }: Facts):
   const nameOf = ({ availabilityZone }: ec2.ISubnet): string =>
     Token.isUnresolved(availabilityZone) ? 'one Availability Zone' : availabilityZone;
   const zones = subnets.map(zoneOf);
-  const second = subnets.find((subnet, index) => zones.indexOf(zoneOf(subnet)) < index);
+  const repeated = subnets.filter((subnet) => zones.filter((zone) => zone === zoneOf(subnet)).length > 1);
+  // The zone of an imported subnet is only what the app says, which can be a placeholder.
+  const known = repeated.filter((subnet) => subnet instanceof ec2.Subnet || isLookedUp(subnet));
+  const second = known.find((subnet, index) => known.findIndex((one) => zoneOf(one) === zoneOf(subnet)) < index);
   if (second !== undefined) {
     yield `subnets lists several subnets in ${nameOf(second)}, but EC2 Fleet and load balancers accept only one in each zone. Keep the one with the most free addresses, for example with subnets: { subnetGroupName: '...' }.`;
+  } else if (repeated[0] !== undefined) {
+    yield [
+      'synkti:subnetZones',
+      `Several imported subnets have ${nameOf(repeated[0])} as their zone. If that is a placeholder, give each subnet its real zone, so that Synkti can spread the nodes over the zones. Otherwise keep one of them, because EC2 Fleet and load balancers accept only one in each zone.`,
+    ];
   }
 
   const isPublic = (cluster.loadBalancer?.node.defaultChild as { scheme?: string })?.scheme === 'internet-facing';
@@ -27,3 +35,6 @@ export function* subnetProblems(cluster: OwnCluster, { props, subnets }: Facts):
     ];
   }
 }
+
+/** The CDK does not export the class of `Vpc.fromLookup`, whose subnets have the zones that EC2 reports. */
+const isLookedUp = ({ node }: ec2.ISubnet): boolean => node.scope?.constructor.name.startsWith('LookedUpVpc') === true;

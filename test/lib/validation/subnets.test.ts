@@ -35,3 +35,23 @@ it('names a zone in which a public load balancer has no subnet', () => {
   quickly(() => new SynktiCluster(stack, 'Web', { vpc, subnets: { subnets }, workload: WEB, loadBalancing }));
   expect(messages(stack).join('\n')).toContain('info: The VPC has no public subnet in eu-west-1c');
 });
+
+it.each(['dummy', 'eu-west-1a'])('accepts imported subnets that all have the placeholder %s as their zone', (zone) => {
+  const stack = new Stack(newApp(), 'Test', { env: { region: 'eu-west-1' } });
+  const [privateSubnetIds, publicSubnetIds] = [
+    ['subnet-1', 'subnet-2'],
+    ['subnet-3', 'subnet-4'],
+  ];
+  const attributes = {
+    vpcId: 'vpc-1',
+    vpcCidrBlock: '10.0.0.0/16',
+    privateSubnetIds,
+    publicSubnetIds,
+    privateSubnetNames: ['a', 'b'],
+    publicSubnetNames: ['c', 'd'],
+  };
+  const vpc = ec2.Vpc.fromVpcAttributes(stack, 'Vpc', { ...attributes, availabilityZones: [zone] });
+  quickly(() => new SynktiCluster(stack, 'Web', { vpc, subnets: { subnets: vpc.privateSubnets }, workload: WEB }));
+  expect(messages(stack).filter((text) => text.startsWith('error'))).toEqual([]);
+  expect(messages(stack).join('\n')).toContain(`info: Several imported subnets have ${zone} as their zone.`);
+});
