@@ -2,7 +2,16 @@
 
 import { UserError } from '../../core/text/user-error.js';
 import { NUMBER, type Row, unixSeconds } from './csv.js';
-import { isOtherMetric, rankOf, timeUnitOf, type Unit, unitOf } from './load-titles.js';
+import {
+  isOtherMetric,
+  namesTotal,
+  namesWholeLoad,
+  rankOf,
+  TOP_RANK,
+  timeUnitOf,
+  type Unit,
+  unitOf,
+} from './load-titles.js';
 
 export interface Table {
   readonly titles: readonly Row[];
@@ -138,11 +147,19 @@ function valueColumn(table: Table, time: number, hasTimestamps: boolean, file: s
     time === 0 ? numeric.filter((one) => one === 1 || isNamed(one)) : others.length > 0 ? others : numeric;
   // In a file with seconds, the second column is the load unless the titles say otherwise. An export has any order.
   const isUsual = (column: number): boolean => !hasTimestamps && time === 0 && column === 1;
-  const ranks = candidates.map((column) => {
+  const isWhole = (column: number): boolean => namesWholeLoad(nameOf(table, column));
+  const isTotal = (column: number): boolean => namesTotal(nameOf(table, column));
+  const hasWhole = candidates.some((column) => isTotal(column) || (isUsual(column) && isWhole(column)));
+  const hasPart = candidates.some((column) => !isWhole(column) && rankOf(nameOf(table, column)) > 0);
+  const fitting = hasWhole && hasPart ? candidates.filter(isWhole) : candidates;
+  const ranks = fitting.map((column) => {
     const rank = rankOf(nameOf(table, column)) || rankOf(titlesOf(table, column));
-    return isUsual(column) && rank >= 0 ? Math.max(rank, 1) + 0.5 : rank;
+    if (!isUsual(column) || rank < 0) return rank;
+    // Beside a rate, a total can be the load or a running sum. And one part of the load is as good as another.
+    if (isTotal(column) && rank < TOP_RANK) return TOP_RANK;
+    return rank > 1 && !isWhole(column) && !fitting.some(isWhole) ? rank : Math.max(rank, 1) + 0.5;
   });
-  const best = candidates.filter((_, at) => ranks[at] === Math.max(...ranks));
+  const best = fitting.filter((_, at) => ranks[at] === Math.max(...ranks));
   if (best.length <= 1) return best[0] ?? time + 1;
   const shown = best.slice(0, 4).map((column) => describeColumn(table, column));
   throw new UserError(

@@ -29,11 +29,13 @@ const PER_TIME = /(?:\bper |\/ ?)(\d+)? ?(s|secs?|seconds?|mins?|minutes?|(?<=\d
 const OTHER_METRIC =
   /\b(?:errors?|fail\w*|[2-5]xx|latency|duration|time|p\d\d|cpu|memory|bytes|hosts?|nodes?|connections?|per target|cumulative|max(?:imum)?|minimum|peak|sample count)\b/;
 
+export const TOP_RANK = 3;
+
 /** Returns a higher number the more certainly a title names the load, and -1 if it names another metric. */
 export function rankOf(title: string): number {
   const words = wordsOf(title);
   const ranks = [/\b(?:count|sum|value)\b/, /\b(?:req|requests?|load|traffic|hits|throughput|rpm)\b/, PER_SECOND];
-  const rank = /\brequest count\b/.test(words) ? 3 : ranks.findLastIndex((pattern) => pattern.test(words)) + 1;
+  const rank = /\brequest count\b/.test(words) ? TOP_RANK : ranks.findLastIndex((pattern) => pattern.test(words)) + 1;
   const selectsErrors = /\b(?:status|code)\w*=~?"?[45]/.test(title);
   if (!OTHER_METRIC.test(words) && !selectsErrors) return rank;
   return rank > 1 ? 0 : -1;
@@ -88,3 +90,17 @@ export function timeUnitOf(title: string): number | null {
   if (/^days?$/.test(unit)) return 86_400;
   return /^(?:s|sec(?:ond)?s?)$/.test(unit) || (unit === '' && words !== '') ? 1 : null;
 }
+
+const GENERAL_WORD =
+  /^(?:total|all|overall|combined|count|sum|value|reqs?|requests?|load|traffic|hits|throughput|[rqt]ps|reqps|rpm|rate|per|s|secs?|seconds?|mins?|minutes?|h|hours?)$/;
+
+/** Returns true if a title names the whole load, like `rps` or `total`, and not a part of it, like `get_rps`. */
+export const namesWholeLoad = (title: string): boolean =>
+  title
+    .replace(/([a-z])([A-Z])/g, '$1 $2')
+    .toLowerCase()
+    .match(/[a-z]+/g)
+    ?.every((word) => GENERAL_WORD.test(word)) ?? false;
+
+export const namesTotal = (title: string): boolean =>
+  namesWholeLoad(title) && /(?<![a-z])(?:total|all|overall|combined)/i.test(title);

@@ -152,3 +152,26 @@ describe('an export with timestamps', () => {
     expect(() => read(text)).toThrow(`load.csv ${message}`);
   });
 });
+
+describe('a file with the whole load and its parts', () => {
+  it.each([
+    ['seconds,total,get_rps', 100],
+    ['seconds,All,get_rps', 100],
+    ['seconds,requests,api_rps', 100],
+    ['seconds,value,get_rps', 100],
+    ['seconds,rps,baseline_rps', 100],
+    ['seconds,rps,total', 100],
+    ['seconds,get_rps,total', 7],
+  ])('takes the whole load from %s', (header, rate) => {
+    expect(read(`${header}\n0,100,7\n60,0,0`).steps).toBe(`${rate} for 60`);
+  });
+
+  it.each([
+    ['get_rps', 'post_rps'],
+    ['total', 'rps'],
+  ])('names both %s and %s, which fit equally', (one, other) => {
+    expect(() => read(`seconds,${one},${other}\n0,100,7\n60,0,0`)).toThrow(
+      `column 2 ("${one}") or column 3 ("${other}")`,
+    );
+  });
+});
