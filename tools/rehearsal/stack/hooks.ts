@@ -7,9 +7,15 @@ import { referencesIn, storedEnvironment } from '../service/outside-references.j
 import { adaptSpec, type RehearsalOptions } from './adapt-spec.js';
 import { placesOf, specIn } from './places.js';
 
-export const templateHooks = (
-  options: RehearsalOptions & { readonly portOf?: TemplateHooks['ports']; readonly isBooted?: boolean } = {},
-): TemplateHooks => ({
+type HookOptions = RehearsalOptions & { readonly portOf?: TemplateHooks['ports']; readonly isBooted?: boolean };
+
+export const templateHooks = (options: HookOptions = {}): TemplateHooks => hooksWith(options, new Set());
+
+/** The boot scripts of all later releases name this function. */
+const isOfFirstRelease = ({ environment }: NodePlan): boolean => environment.SYNKTI_INTERRUPTION_FUNCTION === undefined;
+
+/** @param ofFirstRelease the specs that have had nodes of 0.1.0. These nodes also read the spec of an upgrade. */
+const hooksWith = (options: HookOptions, ofFirstRelease: Set<string>): TemplateHooks => ({
   needs: placesOf,
   parameter: (value, { name, resources, portOf, runDir }) => {
     refuseInvalidSpec(name, value);
@@ -17,14 +23,20 @@ export const templateHooks = (
     const here = (path: string): string | null =>
       plan === null || options.isBooted === true ? null : hereOf(plan, path, nodeFilesDir(runDir));
     const buckets = (plan?.fetches ?? []).map(({ bucket }) => bucket);
+    if (plan !== null && isOfFirstRelease(plan)) ofFirstRelease.add(name);
+    const hasEarlierAgents = options.hasEarlierAgents === true || ofFirstRelease.has(name);
     // The delay of the boot script goes into the spec, where it is shortened and takes precedence.
-    const delay = options.hasEarlierAgents === true ? undefined : plan?.environment.SYNKTI_DEREGISTRATION_DELAY_MS;
+    const delay = hasEarlierAgents ? undefined : plan?.environment.SYNKTI_DEREGISTRATION_DELAY_MS;
     const complete = withDeregistrationDelay(value, delay === undefined ? null : Number(delay));
-    const adapted = adaptSpec(complete, options, {
-      portOf,
-      hereOf: here,
-      storedOf: (digest) => storedEnvironment(digest, resources),
-    });
+    const adapted = adaptSpec(
+      complete,
+      { ...options, hasEarlierAgents },
+      {
+        portOf,
+        hereOf: here,
+        storedOf: (digest) => storedEnvironment(digest, resources),
+      },
+    );
     const changes = [...adapted.changes, ...(options.isBooted === true ? [] : (plan?.skipped ?? []))];
     return { ...adapted, changes, buckets, ...referencesIn(value, resources) };
   },
