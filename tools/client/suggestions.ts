@@ -19,7 +19,34 @@ const SYNKTI = `(?<![\\w/"-]|\\b(?:of|with|like) )(?:npx )?synkti (?:${CLUSTER_C
 const AWS = '(?<=^|: |&& )aws [a-z0-9-]+ [a-z]+-';
 /** A command ends with its line or its clause. The words after ` -- ` belong to another program. */
 const END = '(?: -- .*|(?=$|(?<! )[.,](?: |$)|[`)\\u001b]| \\(| (?:to|and|or|rolls|&&) ))';
-const COMMAND = new RegExp(`(?:${SYNKTI}|${AWS}).*?${END}`, 'gm');
+/** Messages put a user's text into quotes. An apostrophe within a word starts no quotation. */
+const QUOTED = `"(?:[^"\\\\\\n]|\\\\.)*"|(?<!\\w)'[^'\\n]*'(?!\\w)`;
+const COMMAND = `(?:${SYNKTI}|${AWS})(?:${QUOTED}|.)*?${END}`;
+
+/**
+ * Splits a text so that the odd parts are our commands. A user's text can look like one, so quotations are skipped, and so
+ * are the arguments of the current command, which some messages repeat without quotes.
+ */
+function splitAtCommands(text: string, args: readonly string[]): string[] {
+  const own = args
+    .filter((word) => word.includes(' '))
+    .map((word) => word.replace(/[^\w ]/g, (char) => (char < '\x80' ? `\\${char}` : char)));
+  // An argument can equal a command of ours, which must not lose its flags.
+  const skipped = [
+    QUOTED,
+    ...own.map(
+      (word) => `(?<!(?:: |[Rr]un |[Ss]ee |[Uu]se |^ +)(?=synkti [a-z-]+(?: [a-z]+)?(?:$|[ ,]|\\.(?: |$))))${word}`,
+    ),
+  ];
+  const parts: string[] = [];
+  let end = 0;
+  for (const { index, 1: command } of text.matchAll(new RegExp(`${skipped.join('|')}|(${COMMAND})`, 'gm'))) {
+    if (command === undefined) continue;
+    parts.push(text.slice(end, index), command);
+    end = index + command.length;
+  }
+  return [...parts, text.slice(end)];
+}
 
 /** Leaves out the flags that `command` already has. */
 const flagsText = (flags: Readonly<Record<string, string | undefined>>, command: string): string =>
@@ -38,23 +65,30 @@ export const withNpx = (text: string, env = process.env): string =>
   runsInNpx(env) ? text.replace(/(?<=^ +|: )synkti (?=[a-z])/gm, 'npx synkti ') : text;
 
 /** Adds the flags to each command in a text. Applying it twice changes nothing more. */
-export function completeCommands(text: string, selection: Selection, env = process.env): string {
+export function completeCommands(text: string, selection: Selection, env = process.env, args = process.argv): string {
   const { cluster, profile, region, endpoint } = selection;
-  return text.replace(COMMAND, (whole) => {
+  const complete = (whole: string): string => {
     const [command = '', ...program] = whole.split(' -- ');
     const flags = command.startsWith('aws ')
       ? { profile, region, 'endpoint-url': endpoint }
       : { cluster: command.includes('synkti verify-aws') ? undefined : cluster, profile, region, endpoint };
     const npx = command.startsWith('synkti ') && runsInNpx(env) ? 'npx ' : '';
     return [`${npx}${command}${flagsText(flags, command)}`, ...program].join(' -- ');
-  });
+  };
+  return splitAtCommands(text, args)
+    .map((part, index) => (index % 2 === 1 ? complete(part) : part))
+    .join('');
 }
 
 /** Wraps a text like `wrap`, but gives each command a line of its own, however long it is. */
 export function wrapAroundCommands(text: string, width: number, head = ''): string[] {
   const indent = ' '.repeat(head.length);
-  // The odd parts are the commands. Their quotes and the punctuation after them would be pasted too.
-  const parts = text.split(new RegExp(`\`?(${COMMAND.source})\`?[.,]?`, 'm')).map((part) => part.trim());
+  // The backticks around a command and the punctuation after it would be pasted too.
+  const parts = splitAtCommands(text, process.argv).map((part, index, { length }) => {
+    if (index % 2 === 1) return part.trim();
+    const rest = index === 0 ? part : part.replace(/^`?[.,]?/, '');
+    return (index === length - 1 ? rest : rest.replace(/`$/, '')).trim();
+  });
   return parts.flatMap((part, index) => {
     const start = index === 0 || (index === 1 && parts[0] === '') ? head : indent;
     if (index % 2 === 1) return [`${start}${parts[0] === '' ? '' : '  '}${part}`];

@@ -57,3 +57,19 @@ it('gives a command a line of its own, without punctuation', () => {
   ).toEqual(['Down: It exits again and', '      again. Run', `        synkti logs 3 ${E}`, '      Then deploy.']);
   expect(wrapAroundCommands('synkti scale 4', 10, 'Undo: ')).toEqual(['Undo: synkti scale 4']);
 });
+
+it.each([
+  ['--env "A: run synkti status now" has no value.'],
+  ['The command "echo \\"a\\" && aws s3api list-buckets" failed.'],
+  ["Runs sh -c 'date; synkti status'"],
+  ['Cannot read my synkti tasks.jsonl: it does not exist.'],
+  ['Cannot read: synkti tasks.jsonl does not exist.'],
+])("leaves the user's text in %j alone", (text) => {
+  const args = ['submit', 'my synkti tasks.jsonl', 'synkti tasks.jsonl', 'synkti doctor'];
+  const completed = completeCommands(`${text} It's odd. Run: synkti doctor`, { cluster: 'web' }, {}, args);
+  expect(completed).toBe(`${text} It's odd. Run: synkti doctor --cluster web`);
+});
+
+it('does not end a command within a quoted argument', () => {
+  expect(complete("Run: synkti tasks get a 'notes to self'")).toBe(`Run: synkti tasks get a 'notes to self' ${E}`);
+});
