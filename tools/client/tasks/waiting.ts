@@ -2,6 +2,7 @@
  * Reads what explains why tasks wait (see core/tasks/waiting.ts). The number of requests does not depend on the number
  * of waiting tasks.
  */
+
 import { deniedAction } from '../../../aws/failure.js';
 import type { QueueReader } from '../../../aws/tasks/reader.js';
 import { type Room, roomOf, whyUnfit } from '../../../aws/tasks/room.js';
@@ -24,6 +25,7 @@ import { withSize } from '../open.js';
 import type { Session } from '../session.js';
 import type { Answers, OpsNode } from '../view/answers.js';
 import { readNodes, readSlotRecords } from '../view/read.js';
+import { findUnsupported } from './cluster-features.js';
 
 /** @param spec the spec with the current number of slots */
 export function slotFacts(spec: Spec, nodes: readonly OpsNode[], refusals: Answers['refusals']): SlotFacts[] {
@@ -58,6 +60,12 @@ export interface QueuePlace {
 export const explainWait = ({ spec, ...place }: QueuePlace, room: Room, facts: WaitFacts): WaitReason =>
   whyWaiting({ ...place, need: spec && taskNeed(spec), unfit: spec && whyUnfit(spec, facts.spec, room) }, facts);
 
+/** After a rollback, the queue can have tasks that no node understands. Returns null for all other tasks. */
+export async function whyUnsupported(session: Session, spec: Spec, task: TaskSpec | null): Promise<WaitReason | null> {
+  const found = task === null ? null : await findUnsupported(session, spec.cluster, [task]);
+  return found && { kind: 'cannot-run', text: `No node takes it: it ${found.problem}`, needsAction: true };
+}
+
 /** Returns null if the task does not wait. Users who may only submit tasks get what the queue alone shows. */
 export async function readWaitReason(
   { session, spec, reader }: { readonly session: Session; readonly spec: Spec; readonly reader: QueueReader },
@@ -65,6 +73,8 @@ export async function readWaitReason(
   taskSpec: TaskSpec | null,
 ): Promise<WaitReason | null> {
   if (task.state !== 'waiting') return null;
+  const unsupported = await whyUnsupported(session, spec, taskSpec);
+  if (unsupported !== null) return unsupported;
   if (task.blocked !== undefined) return whyBlocked(task.blocked);
   const [room, cluster, { tasks, nowMs }] = await Promise.all([
     roomOf(session, spec),

@@ -17,7 +17,7 @@ import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { type WaitReason, whyBlocked } from '../../../core/tasks/waiting.js';
 import { countText, elapsedText, several } from '../../../core/text/format.js';
 import type { Session } from '../session.js';
-import { explainWait, slotFacts } from '../tasks/waiting.js';
+import { explainWait, slotFacts, whyUnsupported } from '../tasks/waiting.js';
 import { criuIssues } from './criu-issues.js';
 import { optional } from './read.js';
 import { type ClusterView, type Issue, issueOf, LEVELS } from './view.js';
@@ -47,9 +47,14 @@ async function readIssues(session: Session, view: ClusterView): Promise<Issue[]>
   const slots = slotFacts(spec, nodes, view.refusals);
   const { running, nowMs } = queue;
   const facts = { spec, slots, running, busyNodes: null, nowMs };
+  // Many tasks require the same features, so a few requests are enough.
+  const featuresOf = ({ spec: task }: WaitingGroup): string => task?.requires?.join() ?? '';
+  const examples = new Map(queue.groups.map((group) => [featuresOf(group), group.spec]));
+  const unsupported = new Map<string, WaitReason | null>();
+  for (const [features, task] of examples) unsupported.set(features, await whyUnsupported(session, spec, task));
   const explain = (group: WaitingGroup): WaitReason => {
     const suspend = group.spec?.suspend === true && spec.criuFailure !== undefined ? { imageType: null } : undefined;
-    return explainWait({ ...group, ahead: 0, suspend }, room, facts);
+    return unsupported.get(featuresOf(group)) ?? explainWait({ ...group, ahead: 0, suspend }, room, facts);
   };
   return [...waitingIssues(queue, explain), ...others];
 }

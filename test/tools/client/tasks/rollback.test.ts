@@ -1,0 +1,26 @@
+import { expect, it } from 'vitest';
+import { queueReader } from '../../../../aws/tasks/reader.js';
+import type { Session } from '../../../../tools/client/session.js';
+import { readWaitReason, whyUnsupported } from '../../../../tools/client/tasks/waiting.js';
+import { specOf as clusterSpec } from '../../../core/fixtures.js';
+import { FakeQueue, specOf } from './fake-queue.js';
+
+const sessionWith = (attributes: string) =>
+  ({ client: async () => ({ send: async () => ({ Parameter: { Value: attributes } }) }) }) as unknown as Session;
+
+it('says that a task waits for a release that knows its option', async () => {
+  const [store, spec] = [new FakeQueue(), clusterSpec()];
+  const task = specOf('a', { format: 2, requires: ['cpus'], cpus: 1 });
+  store.submit(task);
+  const reader = queueReader(store, 60_000);
+  const { tasks } = await reader.read(['a']);
+  const reasons = tasks.map((view) => readWaitReason({ session: sessionWith('b,r,s'), spec, reader }, view, task));
+  expect(await Promise.all(reasons)).toMatchObject([
+    {
+      kind: 'cannot-run',
+      needsAction: true,
+      text: expect.stringMatching(/uses "cpus".* Deploy the cluster with Synkti 0.4.0/),
+    },
+  ]);
+  expect(await whyUnsupported(sessionWith('b,r,s,features=cpus'), spec, task)).toBeNull();
+});
