@@ -8,6 +8,8 @@
  * 3. Gossip has a fixed layout, so its new fields have another place: see gossip/codec.ts.
  * 4. Increase a version only if older releases must not read the data. They then report it and continue without it.
  * 5. A task that older nodes would run wrongly names what it needs in `requires`: see tasks/queue/features.ts.
+ * 6. All stored JSON is plain JSON, and hides no data from old readers. If one of them would reject a new field, the data
+ *    gets an object of its own. core/legacy reads the forms that break this rule.
  *
  * test/formats has samples of each release. It also runs the readers of older releases on the data of this one.
  */
@@ -47,6 +49,8 @@ export const FORMAT = {
   unsavedReport: 1,
   /** S3 `index/`: tasks/queue/journal-index.ts. */
   journalIndex: 1,
+  /** S3 `logs/usage/`: tasks/queue/usage-report.ts. */
+  usageReport: 1,
   /** S3 `logs/`: tasks/queue/live-log.ts. */
   liveLog: 1,
   /** Envelope of all messages between nodes: gossip/keyring.ts. Nodes with different versions cannot communicate. */

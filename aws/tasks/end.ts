@@ -15,7 +15,6 @@ import {
   recordLine,
   withoutMembers,
 } from '../../core/tasks/queue/arrays.js';
-import { leaseJson } from '../../core/tasks/queue/attempt-extras.js';
 import { journalKey, leaseKey, openKey, parseArrayKey } from '../../core/tasks/queue/keys.js';
 import { closeAttempt, unclaimedLease } from '../../core/tasks/queue/leases.js';
 import { parseLease, parseTaskSpec } from '../../core/tasks/queue/parse.js';
@@ -123,7 +122,7 @@ export async function endTask(
     const before = parsed?.value ?? null;
     if (before !== null && finalLease(before)) return { result: { lease: before, wasRunning: false } };
     const lease = canceledLease(spec, before, nowMs);
-    return { body: leaseJson(lease), result: { lease, wasRunning: before?.state === 'held' } };
+    return { body: JSON.stringify(lease), result: { lease, wasRunning: before?.state === 'held' } };
   });
 }
 

@@ -10,7 +10,7 @@ import type { WorkerEffect, WorkerEvent } from '../../core/tasks/worker/port.js'
 import { monoMs, wallMs } from '../../core/time.js';
 import { EPOCH, OPTIONS } from '../core/tasks/worker/bench.js';
 import { LEASE } from '../core/tasks/worker/samples.js';
-import { ModelS3 } from '../dst/tasks/s3.js';
+import { ModelS3 } from '../dst/world/s3.js';
 import { NEEDS_HISTORY, RELEASES } from '../released/releases.js';
 import * as current from './core.js';
 import { earlierRelease } from './release.js';

@@ -1,12 +1,15 @@
 /**
  * Deploys this version over a cluster of each release, and rolls back, with traffic, tasks, and interruptions. It also
- * compares the types that users' programs use. Run it with `npx tsx test/integ/upgrade.ts` after `npm run build` and
+ * compares the types that users' programs use, and runs each release's command line against new data.
+ * Run it with `npx tsx test/integ/upgrade.ts` after `npm run build` and
  * `npm run jsii`. The argument `newest` or `older` selects releases. It needs a package registry and the repository's
  * history.
  */
+
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { RELEASES, type Version } from '../released/releases.js';
+import { checkCommandLine, storeNewData } from './command-lines.js';
 import { check, journey, REHEARSED, ROOT, type User } from './journeys/shell.js';
 
 const APP = `
@@ -72,9 +75,13 @@ await journey(async (user) => {
   }
   const installed = releases.map(({ version }) => join(user.folder, version, 'app/node_modules/synkti'));
   for (const old of installed) user.shell(`jsii-diff ${old} node_modules/synkti --error-on=all`);
-  await user.during('synkti rehearse --nodes 2 --tasks 2 --task-length 1s --interrupt 0@1s', () => {
+  await user.during('synkti rehearse --nodes 2 --tasks 2 --task-length 1s --interrupt 0@1s', async () => {
     if (releases.some(({ version }) => version === '0.1.0')) removeRehearsalFields(user);
     for (const old of installed) compareJson(user, join(old, 'dist/synkti.mjs'));
+    await storeNewData(user);
+    for (const [index, { version }] of releases.entries()) {
+      await checkCommandLine(user, version, join(installed[index] ?? '', 'dist/synkti.mjs'));
+    }
   });
 });
 

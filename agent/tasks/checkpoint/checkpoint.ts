@@ -10,13 +10,13 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Transfer } from '../../../aws/transfer.js';
+import { linksAsFolders } from '../../../core/legacy/links-as-folders.js';
 import { failure, type Result, success } from '../../../core/result.js';
 import { isReplacement } from '../../../core/tasks/marked-state.js';
 import { detailsKey, writeDetails } from '../../../core/tasks/queue/checkpoint-details.js';
 import { quietSeq, statesKey, writeManifest } from '../../../core/tasks/queue/checkpoint-states.js';
 import { manifestKey } from '../../../core/tasks/queue/keys.js';
 import { type LastUpload, lastUploadKey, SLOW_UPLOAD_MS } from '../../../core/tasks/queue/last-upload.js';
-import { linksAsFolders } from '../../../core/tasks/queue/links.js';
 import type { ManifestFile } from '../../../core/tasks/queue/manifest.js';
 import { MAX_MANIFEST_TEXT } from '../../../core/tasks/queue/parse.js';
 import { type CheckpointRef, taskKey } from '../../../core/tasks/queue/task.js';

@@ -2,6 +2,7 @@
 import { chmodSync, linkSync, mkdirSync, renameSync, symlinkSync, utimesSync } from 'node:fs';
 import { mkdir, rename, rm } from 'node:fs/promises';
 import { dirname, join, posix } from 'node:path';
+import { readLinks } from '../../../core/legacy/links-as-folders.js';
 import {
   type CheckpointDetails,
   detailsKey,
@@ -9,7 +10,6 @@ import {
   parseDetails,
 } from '../../../core/tasks/queue/checkpoint-details.js';
 import { toRaw } from '../../../core/tasks/queue/file-names.js';
-import { readLinks } from '../../../core/tasks/queue/links.js';
 import type { Manifest, ManifestFile } from '../../../core/tasks/queue/manifest.js';
 import { MAX_MANIFEST_TEXT, parseManifest } from '../../../core/tasks/queue/parse.js';
 import { type CheckpointRef, parseTaskKey } from '../../../core/tasks/queue/task.js';

@@ -44,13 +44,14 @@ export class ExecutionInputs {
   }
 
   /** Downloads the task's input data unless it is cached, and returns one folder for each URL. */
-  async fetchData(): Promise<{ readonly folder: string; readonly version: string }[]> {
+  async fetchData(note: (text: string) => void): Promise<{ readonly folder: string; readonly version: string }[]> {
     const { spec, transfer, downloader, findOutputs } = this.#options;
     const findInputs = findOutputs && ((name: string) => findOutputs(name, spec));
     const data = [];
     for (const url of spec.data) {
       const listing = await listData(url, transfer, this.#signal, findInputs);
       const { version } = listing;
+      if (listing.note !== undefined) note(`${url}: ${listing.note}`);
       data.push({ folder: await this.#acquireCachedFolder(url, fillWithData(listing, downloader), version), version });
     }
     return data;

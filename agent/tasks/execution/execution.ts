@@ -26,7 +26,7 @@ import type { Saver } from '../checkpoint/saver.js';
 import { isDiskFullError, readDiskSpace } from '../files/disk-space.js';
 import { totalBytes } from '../files/file-info.js';
 import { appendSetupOutput } from '../inputs/workdir.js';
-import { markProvidedFiles, saveOutput } from '../output/output.js';
+import { type ProvidedFiles, readProvidedFiles, saveOutput } from '../output/output.js';
 import type { Program, ProgramExit } from '../program/program.js';
 import { type CommandWrapper, createMountWrapper, occupy, runningDir, vacate } from '../program/stable-paths.js';
 import { changeOwner } from '../program/task-users.js';
@@ -73,8 +73,7 @@ export class Execution {
   #freeBytesAtStart = 0;
   #logUpload: Promise<void> | null = null;
   #outputUpload: Promise<void> | null = null;
-  /** The files that the submitted folder has put into the output folder. */
-  #providedFiles: ReadonlyMap<string, string> = new Map();
+  #providedFiles: ProvidedFiles = new Map();
   /** If the preparation throws while this is true, the node is to blame and not the task. */
   #isNodeProblem = false;
   #dropped: Promise<void> | null = null;
@@ -140,8 +139,8 @@ export class Execution {
     const place = { ...folders, visibleFolder: visible.outputFolder, mounts, providedFiles: this.#providedFiles };
     this.#outputUpload = saveOutput({ ...place, prefix, uploader, signal }).then((result) => {
       if (result.ok) {
-        const { fileCount: files, bytes, omittedCount: omitted, notes } = result.value;
-        onEvent({ type: 'output-saved', files, bytes, omitted, note: notes.join('\n') || null, ...id });
+        const { fileCount: files, bytes, omittedCount: omitted, unchanged, notes } = result.value;
+        onEvent({ type: 'output-saved', files, bytes, omitted, unchanged, note: notes.join('\n') || null, ...id });
       } else {
         onEvent({ type: 'output-failed', why: result.error.reason, isNodeProblem: result.error.isNodeProblem, ...id });
       }
@@ -223,7 +222,7 @@ export class Execution {
     const [folders, inputs] = [this.#folders, this.#inputs];
     const sharedVariables = await inputs.sharedVariables();
     const taskVariables = await inputs.taskVariables();
-    const cachedData = (await inputs.fetchData()).map(({ folder }) => folder);
+    const cachedData = (await inputs.fetchData((text) => this.note(text))).map(({ folder }) => folder);
     const workdirVariables = await this.#copyWorkdir(spec.workdir, sharedVariables);
     const variables = { ...sharedVariables, ...taskVariables, ...workdirVariables };
     const origin = await this.#prepareCheckpointFolder().catch((error) => {
@@ -266,7 +265,7 @@ export class Execution {
     const { spec, users, suspension, restore } = options;
     const [folders, inputs] = [this.#folders, this.#inputs];
     const variables = { ...(await inputs.sharedVariables()), ...(await inputs.taskVariables()) };
-    const data = await inputs.fetchData();
+    const data = await inputs.fetchData((text) => this.note(text));
     const access = await inputs.requestAccess('host', variables);
     const visibleFolders = this.#foldersWithHome(VISIBLE_HOME);
     const cachedData = data.map(({ folder }) => folder);
@@ -307,7 +306,7 @@ export class Execution {
     const { workFolder, outputFolder } = this.#folders;
     const variables = workdir === undefined ? {} : await this.#inputs.copyWorkdir(workdir, sharedVariables, workFolder);
     if (this.#options.spec.output !== undefined)
-      this.#providedFiles = await markProvidedFiles(outputFolder, workFolder);
+      this.#providedFiles = await readProvidedFiles(outputFolder, workFolder);
     return variables;
   }
 

@@ -10,11 +10,11 @@
 import type { BigIntStats } from 'node:fs';
 import { lstat, readdir, readlink } from 'node:fs/promises';
 import { posix, relative } from 'node:path';
+import type { Links } from '../../../core/legacy/links-as-folders.js';
 import { failure, type Result, success } from '../../../core/result.js';
 import { MAX_LINKS } from '../../../core/tasks/queue/checkpoint-details.js';
 import { pathProblem } from '../../../core/tasks/queue/fields.js';
 import { plainName, storedName, storedNames, toRaw } from '../../../core/tasks/queue/file-names.js';
-import type { Links } from '../../../core/tasks/queue/links.js';
 import { MAX_FILES } from '../../../core/tasks/queue/manifest.js';
 import { type FileInfo, toFileInfo } from './file-info.js';
 import { isGone, OpenFolder } from './open-folder.js';

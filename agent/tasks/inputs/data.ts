@@ -1,11 +1,13 @@
 /**
  * Lists and downloads a task's input data: the S3 objects under `s3://bucket/prefix`, which go into the folder cache.
  */
+
 import { createHash } from 'node:crypto';
 import { mkdir, rm, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { RegionalPage, Transfer } from '../../../aws/transfer.js';
 import { pathProblem, producerOf } from '../../../core/tasks/queue/fields.js';
+import { joinUnchanged, unchangedText } from '../../../core/tasks/queue/unchanged-files.js';
 import { Damaged, type Downloader, ObjectChanged } from '../bucket/download.js';
 import { mapConcurrently } from '../bucket/requests.js';
 import { totalBytes } from '../files/file-info.js';
@@ -33,6 +35,8 @@ interface DataListing {
   readonly objects: readonly DataObject[];
   /** Changes when an object is added, replaced, or deleted, so that no task gets an outdated folder from the cache. */
   readonly version: string;
+  /** What the task's log should say about the data. */
+  readonly note?: string | undefined;
   listAgain(signal: AbortSignal): Promise<DataListing>;
 }
 
@@ -71,7 +75,9 @@ async function listOutputs(
   });
   objects.sort((a, b) => (a.key < b.key ? -1 : 1));
   const listAgain = (next: AbortSignal): Promise<DataListing> => listOutputs(folders, transfer, next);
-  return { bucket: folders[0]?.bucket ?? '', region: undefined, objects, version: versionOf(objects), listAgain };
+  const unchanged = joinUnchanged(folders.map(({ path, unchanged }) => [path, unchanged]));
+  const note = unchanged && unchangedText(unchanged);
+  return { bucket: folders[0]?.bucket ?? '', region: undefined, objects, version: versionOf(objects), note, listAgain };
 }
 
 function versionOf(objects: readonly DataObject[]): string {

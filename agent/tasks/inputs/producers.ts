@@ -1,9 +1,11 @@
 /** Finds the output folders that a task names as `task:ID` in its `data`. Their addresses depend on who completed them. */
+
 import type { QueueReader } from '../../../aws/tasks/reader.js';
 import { indexesIn } from '../../../core/tasks/gates/ranges.js';
 import { memberId } from '../../../core/tasks/queue/arrays.js';
 import { outputPrefix } from '../../../core/tasks/queue/keys.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
+import type { UnchangedFiles } from '../../../core/tasks/queue/unchanged-files.js';
 import { Damaged } from '../bucket/download.js';
 
 export interface OutputFolder {
@@ -12,6 +14,7 @@ export interface OutputFolder {
   /** Where its files go in the data folder: at the top for a task, and below the index for a member of an array. */
   readonly path: string;
   readonly files: number;
+  readonly unchanged?: UnchangedFiles | undefined;
 }
 
 /** @throws Damaged if the task or array has no complete output */
@@ -28,9 +31,9 @@ export function outputFinder(reader: Pick<QueueReader, 'read'>, bucket: string):
       const lease = done.get(id)?.lease;
       if (lease === undefined) throw new Damaged(`the record and the output of the task ${id} have expired`);
       if (lease?.output === undefined) throw new Damaged(`the task ${id} has kept no output folder`);
-      const { fencingToken, files } = lease.output;
+      const { fencingToken, files, unchanged } = lease.output;
       const path = id === name ? '' : `${id.slice(name.length + 1)}/`;
-      return { bucket, prefix: outputPrefix(lease, fencingToken), path, files };
+      return { bucket, prefix: outputPrefix(lease, fencingToken), path, files, unchanged };
     });
   };
   // A reader keeps the objects of one call for the next, so calls must not overlap.

@@ -1,6 +1,6 @@
 /** Uploads the output folder of a task that has ended. Each file becomes an object under its own relative path. */
 import { createHash } from 'node:crypto';
-import { constants, createReadStream, utimesSync } from 'node:fs';
+import { constants, createReadStream } from 'node:fs';
 import { copyFile, lstat, mkdir } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { classify } from '../../../aws/errors.js';
@@ -24,8 +24,7 @@ interface OutputOptions {
   readonly visibleFolder?: string;
   /** The other folders to which links may lead. */
   readonly mounts?: readonly Mount[];
-  /** The result of {@link markProvidedFiles}. */
-  readonly providedFiles?: ReadonlyMap<string, string>;
+  readonly providedFiles?: ProvidedFiles;
   /** The key prefix for the uploaded objects. */
   readonly prefix: string;
   readonly uploader: Uploader;
@@ -37,6 +36,8 @@ interface SavedOutput {
   readonly bytes: number;
   /** The number of entries that could not be uploaded. */
   readonly omittedCount: number;
+  /** The paths of the uploaded files that come from the submitted folder, and that the task did not write. */
+  readonly unchanged: readonly string[];
   /** Lines for the task's log about the entries that were left out or renamed. */
   readonly notes: readonly string[];
 }
@@ -48,26 +49,33 @@ interface OutputError {
 }
 
 const MAX_NAMES_IN_NOTE = 3;
-/** This is 2000-01-01, in seconds since 1970. */
-const PROVIDED_TIME = 946_684_800;
+
+/** The files that the submitted folder has put into the output folder, by path, and when they were read. */
+export type ProvidedFiles = ReadonlyMap<
+  string,
+  { readonly bytes: number; readonly digest: string; readonly readNs: bigint }
+>;
+
+/** It changes nothing, because programs such as make compare the times of these files. */
+export async function readProvidedFiles(outputFolder: string, workFolder: string): Promise<ProvidedFiles> {
+  const readNs = BigInt(Date.now()) * 1_000_000n;
+  const scanned = await scanFolder(outputFolder, workFolder, { followsLinks: false });
+  const provided = new Map();
+  for (const { path, rawPath, bytes, modifiedNs } of scanned.ok ? scanned.value.files.values() : []) {
+    const digest = await digestOf(joinRaw(outputFolder, rawPath));
+    provided.set(path, { bytes, digest, readNs: modifiedNs > readNs ? modifiedNs : readNs });
+  }
+  return provided;
+}
 
 /**
- * Gives the files that the submitted folder has put into the output folder a fixed modification time, and returns their
- * digests by path. A file that still has both is not the task's work, even after a checkpoint has moved it to
- * another node. The files stay, because the task may read them.
+ * A later time means that this execution has written the file, even if the content is the same. A checkpoint restores
+ * files with their earlier times, so for all others the content decides.
  */
-export async function markProvidedFiles(
-  outputFolder: string,
-  workFolder: string,
-): Promise<ReadonlyMap<string, string>> {
-  const scanned = await scanFolder(outputFolder, workFolder, { followsLinks: false });
-  const files = scanned.ok ? [...scanned.value.files.values()] : [];
-  const digests = new Map<string, string>();
-  for (const { path, rawPath } of files) {
-    utimesSync(joinRaw(outputFolder, rawPath), PROVIDED_TIME, PROVIDED_TIME);
-    digests.set(path, await digestOf(joinRaw(outputFolder, rawPath)));
-  }
-  return digests;
+async function isUnchanged(file: FileInfo, { providedFiles, outputFolder }: OutputOptions): Promise<boolean> {
+  const provided = providedFiles?.get(file.path);
+  if (provided === undefined || file.bytes !== provided.bytes || file.modifiedNs > provided.readNs) return false;
+  return provided.digest === (await digestOf(joinRaw(outputFolder, file.rawPath)).catch(() => null));
 }
 
 async function digestOf(path: Buffer): Promise<string> {
@@ -82,7 +90,7 @@ export async function saveOutput(options: OutputOptions): Promise<Result<SavedOu
   if (!scanned.ok) {
     return failure({ reason: scanned.error.reason.replace('checkpoint folder', 'folder'), isNodeProblem: false });
   }
-  const { files, provided, omitted } = await selectFiles(scanned.value, options);
+  const { files, unchanged, omitted } = await selectFiles(scanned.value, options);
   try {
     await mapConcurrently([...files.entries()], async ([index, file]) => {
       const source = await withTextPath(file, index, options.workFolder);
@@ -91,24 +99,20 @@ export async function saveOutput(options: OutputOptions): Promise<Result<SavedOu
   } catch (error) {
     return failure({ reason: messageOf(error), isNodeProblem: !isPermanent(error) });
   }
-  const notes = describeSelection(omitted, provided, [...scanned.value.escapedNames.keys()].sort());
-  return success({ fileCount: files.length, bytes: totalBytes(files), omittedCount: omitted.length, notes });
+  const notes = describeSelection(omitted, [...scanned.value.escapedNames.keys()].sort());
+  return success({ fileCount: files.length, bytes: totalBytes(files), omittedCount: omitted.length, unchanged, notes });
 }
 
 /** Returns the files to upload, with raw paths that are relative to the working folder, and the paths of the rest. */
 async function selectFiles(scan: FolderScan, options: OutputOptions) {
-  const { outputFolder, workFolder, visibleFolder = outputFolder, providedFiles } = options;
+  const { outputFolder, workFolder, visibleFolder = outputFolder } = options;
   const rawOutputPath = toRaw(relative(workFolder, outputFolder));
   const files: FileInfo[] = [];
-  const provided: string[] = [];
+  const unchanged: string[] = [];
   const omitted: string[] = [];
   for (const file of scan.files.values()) {
-    const hasProvidedTime = file.modifiedNs / 1_000_000_000n === BigInt(PROVIDED_TIME);
-    const digest = hasProvidedTime ? providedFiles?.get(file.path) : undefined;
-    const isProvided =
-      digest !== undefined && digest === (await digestOf(joinRaw(outputFolder, file.rawPath)).catch(() => null));
-    if (isProvided) provided.push(file.path);
-    else files.push({ ...file, rawPath: childPath(rawOutputPath, file.rawPath) });
+    if (await isUnchanged(file, options)) unchanged.push(file.path);
+    files.push({ ...file, rawPath: childPath(rawOutputPath, file.rawPath) });
   }
   const mounts = [{ folder: outputFolder, visibleFolder }, ...(options.mounts ?? [])].filter(({ folder }) =>
     isRealFolder(folder, workFolder),
@@ -119,7 +123,7 @@ async function selectFiles(scan: FolderScan, options: OutputOptions) {
     if (linked === null) omitted.push(path);
     else files.push(toFileInfo(path, linked.stats, linked.rawPath));
   }
-  return { files, provided: provided.sort(), omitted: [...omitted, ...scan.skipped].sort() };
+  return { files, unchanged: unchanged.sort(), omitted: [...omitted, ...scan.skipped].sort() };
 }
 
 function isRealFolder(folder: string, workFolder: string): boolean {
@@ -147,7 +151,7 @@ const isPermanent = (error: unknown): boolean =>
   (error as NodeJS.ErrnoException).code === 'EACCES' ||
   (classify(error).kind === 'configuration' && !isTemporary(error));
 
-function describeSelection(omitted: readonly string[], provided: readonly string[], escaped: readonly string[]) {
+function describeSelection(omitted: readonly string[], escaped: readonly string[]) {
   const notes: string[] = [];
   const add = (paths: readonly string[], text: string): void => {
     const names = paths.slice(0, MAX_NAMES_IN_NOTE).map(quote).join(', ');
@@ -155,7 +159,6 @@ function describeSelection(omitted: readonly string[], provided: readonly string
   };
   const entries = countText(omitted.length, 'entry', 'entries');
   add(omitted, `The output lacks ${entries}, such as links to folders or to files outside the task's folders`);
-  add(provided, `The output lacks ${countText(provided.length, 'file')} of the workdir that the task did not change`);
   add(escaped, `The output lacks ${countText(escaped.length, 'original name')} that S3 cannot store, and has instead`);
   return notes;
 }

@@ -10,7 +10,6 @@
 import { FORMAT } from '../../formats.js';
 import type { Result } from '../../result.js';
 import type { ReadBy, Readers } from '../../spec/field.js';
-import { leaseJson } from './attempt-extras.js';
 import { BOUNDS, readBounded } from './fields.js';
 import { type ArrayEntry, arrayKey, type OpenEntry, parseArrayKey, parseOpenKey } from './keys.js';
 import { memberId, splitMemberId } from './member-id.js';
@@ -92,7 +91,7 @@ export function parentArrayId({ id, environment }: Pick<TaskSpec, 'id' | 'enviro
 
 /** Serializes a record without the keys of its objects. Readers do not need them, and those of 0.1.0 reject unknown fields. */
 export const recordLine = ({ spec, lease }: TaskRecord): string =>
-  leaseJson(lease, { spec: { ...spec, array: undefined, gate: undefined } });
+  JSON.stringify({ spec: { ...spec, array: undefined, gate: undefined }, lease });
 
 /** True if the task is a member of this array, with an index in the range that the part's key names. */
 export function coversTask({ id, run, from, to }: ArrayEntry, task: Run): boolean {

@@ -13,6 +13,7 @@
  *     tasks/unsaved/<time>-<task>.json                         a report of a missed checkpoint (unsaved.ts)
  *     tasks/logs/<task>/<token>.log                            the full output, if it exceeds the lease's tail
  *     tasks/logs/<task>/<token>.live                           the end of the output so far (live-log.ts)
+ *     tasks/logs/usage/<ID>/<instance>-<n>.json                what executions have used (usage-report.ts)
  *     tasks/outputs/<task>/<token>/<path>                      the output folder's files, under their own names
  *     tasks/workdirs/<sha256>.zip                              a working folder, which tasks can share
  *     tasks/checkpoints/<task>/<token>/<seq>.json              a checkpoint's Manifest

@@ -4,7 +4,6 @@
  */
 import { FORMAT } from '../../formats.js';
 import type { WallMs } from '../../time.js';
-import { leaseJson } from './attempt-extras.js';
 import {
   type Attempt,
   type CheckpointRef,
@@ -29,7 +28,7 @@ const FREE_SIZE_MULTIPLE = 16;
 
 /** Serializes a lease, padded with spaces so that its size shows whether it is free. */
 export function serializeLease(lease: Lease): string {
-  const json = leaseJson(lease);
+  const json = JSON.stringify(lease);
   const remainder = new TextEncoder().encode(json).length % FREE_SIZE_MULTIPLE;
   if (lease.state === 'free') return json + ' '.repeat((FREE_SIZE_MULTIPLE - remainder) % FREE_SIZE_MULTIPLE);
   return remainder === 0 ? `${json} ` : json;
@@ -104,9 +103,11 @@ export function resumePoint(lease: Progress | null, { resume }: Pick<TaskSpec, '
 export const committedWorkMs = (lease: Progress | null, spec: TaskSpec): number =>
   resumePoint(lease, spec)?.doneMs ?? 0;
 
-/** Returns true if an output is empty or incomplete. The checkpoints may then hold the only copy of the results. */
+export const hasWrittenFiles = ({ files, unchanged }: OutputRef): boolean => files > (unchanged?.files ?? 0);
+
+/** Returns true if an output has nothing new, or is incomplete. The checkpoints may then hold the only copy of the results. */
 export const keepsCheckpoints = (output: OutputRef | undefined): boolean =>
-  output !== undefined && (output.files === 0 || output.omitted !== undefined);
+  output !== undefined && (!hasWrittenFiles(output) || output.omitted !== undefined);
 
 /** Returns as much of the end of a program's output as fits into a lease. */
 export const truncateTail = (output: string): string => output.slice(-MAX_TAIL);

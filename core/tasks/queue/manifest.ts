@@ -29,7 +29,7 @@ const MANIFEST = {
   fencingToken,
   seq: (field) => field.integer(1, BOUNDS.fencingToken),
   files: (field) => field.list(0, MAX_FILES).map(manifestFile),
-  /** Only empty folders are listed, because the files' paths imply the others. links.ts also stores links here. */
+  /** Only empty folders are listed, because the files' paths imply the others. Links are here too: see legacy/links-as-folders.ts. */
   emptyFolders: (field) => field.list(0, MAX_FILES).map(innerPath),
 } satisfies Readers;
 

@@ -6,6 +6,7 @@
  * A submission creates the first run of a task, and `synkti tasks retry` creates the next run with the same ID. A run
  * can take several executions, for example after interruptions, but at most one of them completes.
  */
+
 import { FORMAT } from '../../formats.js';
 import type { GpuRequest } from '../../gpus.js';
 import type { Resources } from '../../resources.js';
@@ -33,6 +34,7 @@ import {
   variables,
   wallTime,
 } from './fields.js';
+import { readUnchanged } from './unchanged-files.js';
 
 export { MAX_SAVE_PROBLEM, type Usage } from './attempt-extras.js';
 
@@ -264,6 +266,8 @@ const OUTPUT_REF = {
   bytes,
   /** The number of entries that could not be uploaded, such as links to folders. It is absent if there were none. */
   omitted: optional((field) => field.integer(1, Number.MAX_SAFE_INTEGER)),
+  /** The files that the task did not write. They are part of `files`. */
+  unchanged: optional(readUnchanged),
 } satisfies Readers;
 
 /** A complete upload of a task's output folder. */

@@ -90,6 +90,8 @@ export type WorkerEvent =
   /** The output folder is in S3. `note` tells the submitter what was left out. */
   | ({
       readonly type: 'output-saved';
+      /** The paths of the uploaded files that the task did not write. */
+      readonly unchanged?: readonly string[];
       readonly files: number;
       readonly bytes: number;
       /** The number of entries that could not be uploaded. */

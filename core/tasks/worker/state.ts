@@ -11,6 +11,7 @@ import type { MonoMs, Rng, WallMs } from '../../time.js';
 import type { Ending } from '../gates/decide.js';
 import type { GateEntry } from '../gates/gate.js';
 import type { Lease, TaskRecord, TaskSpec } from '../queue/task.js';
+import type { ReportedExecution } from '../queue/usage-report.js';
 import type { PeerMessage, PeerView, StoreOutcome, WorkerEffect, WorkerRole } from './port.js';
 import type { QueueView, Survey } from './queue/queue-state.js';
 import type { OwnedTask } from './running/task-state.js';
@@ -89,6 +90,7 @@ export interface WorkerState {
   readonly archive: Archive;
   readonly release: ReleaseState;
   readonly duplicates: DuplicateCheck;
+  usageReports: UsageReport[];
   readonly onDemand: OnDemandState;
   /** The problem that has recently kept tasks from starting on this node, or null if there is none. */
   nodeProblem: NodeProblem | null;
@@ -216,6 +218,21 @@ export interface DuplicateCheck {
   /** The earliest time for the next request. */
   nextMs: MonoMs;
   /** How many checks in a row have failed. */
+  failures: number;
+}
+
+/** An object with the usage of executions that this node writes: see usage-reports.ts. */
+export interface UsageReport {
+  /** The ID of the task or the array. */
+  readonly name: string;
+  readonly key: string;
+  readonly executions: Map<string, ReportedExecution>;
+  /** When to write the changes, or `NEVER` if there are none. */
+  dueMs: MonoMs;
+  /** When the last write was sent, or null before the first one. */
+  sentMs: MonoMs | null;
+  isInFlight: boolean;
+  /** How many writes in a row have failed. */
   failures: number;
 }
 

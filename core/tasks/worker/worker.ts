@@ -47,6 +47,7 @@ import { handleLeaseResponse, reconcileTask } from './running/holding.js';
 import { reconcileNodeProblem } from './running/node-problem.js';
 import { handleProgramEnded, handleProgramStarted } from './running/program.js';
 import { handleMarker, handleSaved, handleSaveFailed } from './running/saves.js';
+import { countUnwrittenReports, reconcileUsageReports } from './running/usage-reports.js';
 import type { WorkerOptions, WorkerState } from './state.js';
 import { emit, log, scheduleIfFuture } from './step.js';
 import { WORKER_TIMINGS } from './timings.js';
@@ -81,6 +82,7 @@ export function createWorker(options: WorkerOptions, { nowMs, wallMs, rng }: Con
     archive: { items: [], nextJournal: 1 },
     release: emptyReleaseState(nowMs),
     duplicates: emptyDuplicateCheck(nowMs),
+    usageReports: [],
     onDemand: { policies: new Map(), nextCheckMs: nowMs, requestedUntilMs: monoMs(0), isRequested: false },
     nodeProblem: null,
     cachedData: options.cachedData ?? [],
@@ -156,6 +158,7 @@ export function stepWorker(state: WorkerState, event: WorkerEvent, ctx: Context)
   reconcileOrphans(state);
   reconcileRelease(state);
   reconcileArchive(state);
+  reconcileUsageReports(state);
   // These two come last because they report the result of everything above.
   reconcilePublish(state);
   reconcileStop(state);
@@ -164,7 +167,7 @@ export function stepWorker(state: WorkerState, event: WorkerEvent, ctx: Context)
 
 /** Counts the tasks that a drain must wait for. The node's controller treats them as in-flight requests. */
 export const countUnsettledTasks = (state: WorkerState): number =>
-  state.tasks.size + (state.drain === null ? 0 : countUnarchived(state));
+  state.tasks.size + (state.drain === null ? 0 : countUnarchived(state) + countUnwrittenReports(state));
 
 function beginStep(state: WorkerState, { nowMs, wallMs, rng }: Context): void {
   state.nowMs = nowMs;
@@ -333,7 +336,7 @@ function completeRequest(state: WorkerState, id: number, response: StoreOutcome 
 function reconcileStop(state: WorkerState): void {
   const { drain } = state;
   if (state.phase !== 'stopping' || !mustExist(drain, 'A stopping worker is draining.')) return;
-  const isSettled = state.tasks.size === 0 && countUnarchived(state) === 0;
+  const isSettled = state.tasks.size === 0 && countUnarchived(state) + countUnwrittenReports(state) === 0;
   if (!isSettled) {
     if (scheduleIfFuture(state, drain.deadlineMs)) return;
     log(state, 'warn', 'tasks-left-behind', { held: state.tasks.size, ended: state.archive.items.length });

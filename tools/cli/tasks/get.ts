@@ -1,5 +1,7 @@
 /** `synkti tasks get`: downloads the files of a task. */
+
 import { resolve } from 'node:path';
+import { unchangedText } from '../../../core/tasks/queue/unchanged-files.js';
 import { countText, several, showBytes } from '../../../core/text/format.js';
 import { type GetOptions, type Got, getFiles } from '../../client/tasks/get.js';
 import { type CommandSession, printResult } from '../session.js';
@@ -34,9 +36,9 @@ export async function get(place: Place, operands: readonly string[], flags: GetF
     writeError(`synkti: Canceled.${what === 'output' ? ' The same command downloads the missing files.' : ''}\n`);
     return 130;
   }
-  const { files, bytes, unchanged, missing } = got;
+  const { files, bytes, unchanged, unchangedOutput, missing } = got;
   const tasks = got.tasks.map(({ id, run }) => ({ id, run }));
-  const result = { cluster, folder: resolve(folder), files, bytes, unchanged, tasks, missing };
+  const result = { cluster, folder: resolve(folder), files, bytes, unchanged, unchangedOutput, tasks, missing };
   printResult(session, result, () => gotText(got, what, folder));
   if (missing.length === 0) return 0;
   const ids = several(missing.map(({ id }) => id));
@@ -45,9 +47,14 @@ export async function get(place: Place, operands: readonly string[], flags: GetF
   return 1;
 }
 
-function gotText({ tasks, files, bytes, unchanged }: Got, what: GetOptions['what'], folder: string): string {
+function gotText(
+  { tasks, files, bytes, unchanged, unchangedOutput }: Got,
+  what: GetOptions['what'],
+  folder: string,
+): string {
   const whose = tasks.length === 1 ? `${what} of ${tasks[0]?.id}` : `${what}s of ${tasks.length} tasks`;
   if (files === 0) return `The ${whose} contained no files.\n`;
   const kept = unchanged === 0 ? '' : ` The folder already had ${unchanged === files ? 'all' : unchanged} of them.`;
-  return `Downloaded the ${whose} to ${folder}: ${countText(files, 'file')}, ${showBytes(bytes)}.${kept}\n`;
+  const old = unchangedOutput === null ? '' : `${unchangedText(unchangedOutput)}\n`;
+  return `Downloaded the ${whose} to ${folder}: ${countText(files, 'file')}, ${showBytes(bytes)}.${kept}\n${old}`;
 }

@@ -145,4 +145,5 @@ export const listJson = (task: TaskView, bucket: string): object => ({
   array: task.array,
   cause: failureCause(task.lease),
   outputUri: outputUriOf(bucket, task.lease),
+  unchangedOutput: task.lease?.output?.unchanged ?? null,
 });

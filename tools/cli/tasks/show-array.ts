@@ -1,4 +1,5 @@
 /** Shows the sums of an array. */
+import { unchangedIn } from '../../../aws/tasks/output.js';
 import { STATES, type State, type TaskView } from '../../../aws/tasks/view.js';
 import type { Attempt, TaskSpec } from '../../../core/tasks/queue/task.js';
 import { totalUsage } from '../../../core/tasks/usage.js';
@@ -6,7 +7,16 @@ import type { WaitReason } from '../../../core/tasks/waiting.js';
 import { countText } from '../../../core/text/format.js';
 import type { Cost } from '../../client/tasks/cost.js';
 import type { Colors } from '../flags.js';
-import { costText, type Fact, factLines, needsFacts, type ShowOptions, usageFacts, waitFacts } from './show.js';
+import {
+  costText,
+  type Fact,
+  factLines,
+  needsFacts,
+  type ShowOptions,
+  unchangedFacts,
+  usageFacts,
+  waitFacts,
+} from './show.js';
 
 export interface ShownArray {
   readonly id: string;
@@ -33,6 +43,7 @@ export function arrayText(array: ShownArray, colors: Colors, options: ShowOption
     ...waitFacts(waiting),
     ...(spec === null ? [] : needsFacts(spec)),
     ...usageFacts(attempts, spec, nowMs),
+    ...unchangedFacts(unchangedIn(tasks)),
   ];
   if (attempts.length > 0) facts.push(['Cost', costText(cost)]);
   facts.push(['One task', `synkti tasks show ${tasks[0]?.id}`]);
@@ -46,5 +57,6 @@ export const arrayJson = ({ id, tasks, attempts, cost, waiting, nowMs }: ShownAr
   costUsd: cost.usd,
   costWithout: cost.without,
   usage: totalUsage(attempts, nowMs),
+  unchangedOutput: unchangedIn(tasks) ?? null,
   waiting,
 });

@@ -7,6 +7,7 @@ import { isQuietState } from '../../../core/tasks/queue/checkpoint-states.js';
 import { keepsCheckpoints, resumePoint } from '../../../core/tasks/queue/leases.js';
 import type { Attempt, TaskSpec, TaskWork } from '../../../core/tasks/queue/task.js';
 import { optionFacts } from '../../../core/tasks/queue/task-options.js';
+import { type UnchangedFiles, unchangedText } from '../../../core/tasks/queue/unchanged-files.js';
 import { totalUsage } from '../../../core/tasks/usage.js';
 import type { WaitReason } from '../../../core/tasks/waiting.js';
 import { countText, showBytes, showMiB, showPercent, showSpan, timeText, wrap } from '../../../core/text/format.js';
@@ -18,7 +19,8 @@ import type { Colors } from '../flags.js';
 import { type Column, tableLines } from '../table.js';
 import { readableLog } from './readable-log.js';
 
-export type Fact = [name: string, text: string];
+/** A literal text comes from the user, so what looks like a command in it is no suggestion. */
+export type Fact = [name: string, text: string, kind?: 'literal'];
 
 export interface ShowOptions {
   readonly width?: number;
@@ -47,7 +49,7 @@ export function showText(
     ['Submitted', `${timeText(task.submittedMs)} UTC, ${showSpan(nowMs - task.submittedMs)} ago`],
   ];
   if (until !== null) facts.push(['Ended', `${timeText(until)} UTC, ${showSpan(until - task.submittedMs)} after`]);
-  if (spec !== null) facts.push(['Runs', workText(spec.work)], ...needsFacts(spec));
+  if (spec !== null) facts.push(['Runs', workText(spec.work), 'literal'], ...needsFacts(spec));
   facts.push(...usageFacts(attempts, spec, nowMs));
   if (spec !== null) facts.push(...settingFacts(spec, nowMs));
   if (failureCause(lease) === 'out of memory') facts.push(['Fix', `synkti tasks retry ${task.id} --memory SIZE`]);
@@ -101,9 +103,8 @@ function endOf({ state, lease }: TaskView): string {
 
 export function factLines(facts: readonly Fact[], { width = 80, suggest = (text) => text }: ShowOptions): string[] {
   const indent = Math.max(...facts.map(([name]) => name.length)) + 2;
-  // The task's own command is no suggestion.
-  return facts.flatMap(([name, text]) =>
-    name === 'Runs'
+  return facts.flatMap(([name, text, kind]) =>
+    kind === 'literal'
       ? wrap(text, width, name.padEnd(indent))
       : wrapAroundCommands(suggest(text), width, name.padEnd(indent)),
   );
@@ -136,8 +137,11 @@ export function usageFacts(attempts: readonly Attempt[], spec: TaskSpec | null, 
 
 const settingFacts = (spec: TaskSpec, nowMs: number): Fact[] => [
   ['Priority', `${spec.priority}; ${spec.retries === 1 ? '1 retry' : `${spec.retries} retries`}`],
-  ...optionFacts(spec, nowMs),
+  ...optionFacts(spec, nowMs).map(([name, text]): Fact => [name, text, 'literal']),
 ];
+
+export const unchangedFacts = (unchanged: UnchangedFiles | undefined): Fact[] =>
+  unchanged === undefined ? [] : [['Unchanged', unchangedText(unchanged), 'literal']];
 
 function outputFacts({ id, run, state, lease }: TaskView, spec: TaskSpec | null, bucket: string): Fact[] {
   const uri = outputUriOf(bucket, lease);
@@ -147,6 +151,7 @@ function outputFacts({ id, run, state, lease }: TaskView, spec: TaskSpec | null,
     return [
       ['Output', `${size}: synkti tasks get ${run === 1 ? id : `${id}.${run}`}`],
       ['', uri],
+      ...unchangedFacts(lease.output.unchanged),
     ];
   }
   if (spec?.output === undefined) return [];
@@ -192,6 +197,7 @@ export const showJson = (task: TaskView, spec: TaskSpec | null, cost: Cost, buck
   redoneMs: (task.lease?.attempts ?? []).reduce((sum, { redoneMs }) => sum + redoneMs, 0),
   cause: failureCause(task.lease),
   outputUri: outputUriOf(bucket, task.lease),
+  unchangedOutput: task.lease?.output?.unchanged ?? null,
   spec,
   lease: task.lease,
 });

@@ -6,6 +6,7 @@ import { freshRuns } from '../../../aws/tasks/ids.js';
 import type { QueueReader, Snapshot } from '../../../aws/tasks/reader.js';
 import { misfit, roomOf } from '../../../aws/tasks/room.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
+import { withReportedUsage } from '../../../aws/tasks/usage.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
 import { Field, parsed } from '../../../core/spec/field.js';
 import type { Spec } from '../../../core/spec/spec.js';
@@ -242,9 +243,13 @@ async function show(place: Place, ids: readonly string[], flags: Flags): Promise
   const prices = await onDemandPricesIn(flags);
   const { tasks: picked, snapshot } = await findTasks(place, ids, finding(flags));
   const { nowMs } = snapshot;
-  const task = picked.find(({ state }) => state === 'waiting') ?? (picked[0] as TaskView);
-  const id = picked.length > 1 ? task.array : null;
-  const runs = id === null ? [task] : snapshot.tasks.filter(({ array }) => array === id);
+  const first = picked.find(({ state }) => state === 'waiting') ?? (picked[0] as TaskView);
+  const id = picked.length > 1 ? first.array : null;
+  const runs = await withReportedUsage(
+    store,
+    id === null ? [first] : snapshot.tasks.filter(({ array }) => array === id),
+  );
+  const task = runs.find(({ key }) => key === first.key) ?? first;
   const attempts = runs.flatMap(({ lease }) => lease?.attempts ?? []);
   const spec = await specOf(store, task);
   const [cost, waiting] = await Promise.all([

@@ -1,7 +1,9 @@
 /** `synkti submit --wait`: follows the submitted tasks until they end. */
+
 import { findTasks } from '../../../aws/tasks/client.js';
-import { isOutputLost, OUTPUT_LOST } from '../../../aws/tasks/output.js';
+import { isOutputLost, OUTPUT_LOST, unchangedIn } from '../../../aws/tasks/output.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
+import { unchangedText } from '../../../core/tasks/queue/unchanged-files.js';
 import { countText, several } from '../../../core/text/format.js';
 import { completeCommands } from '../../client/suggestions.js';
 import type { Accepted } from '../../client/tasks/submit.js';
@@ -34,6 +36,8 @@ export async function waitForTasks(session: CommandSession, accepted: Accepted, 
     const ids = several(lost.map(({ id }) => id));
     writeError(`synkti: ${countText(lost.length, 'task')} kept no files, because ${OUTPUT_LOST}: ${ids}\n`);
   }
+  const unchanged = unchangedIn(tasks);
+  if (unchanged !== undefined) writeError(`synkti: ${unchangedText(unchanged)}\n`);
   const kept = tasks.find(({ lease }) => (lease?.output?.files ?? 0) > 0);
   if (kept !== undefined && !session.json) {
     suggest(`To download the output:\n  synkti tasks get ${kept.array ?? kept.id}\n`);

@@ -9,6 +9,7 @@ import type { QueueReader } from '../../../aws/tasks/reader.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { isFinal, stateText, type TaskView } from '../../../aws/tasks/view.js';
 import { keepsCheckpoints } from '../../../core/tasks/queue/leases.js';
+import { joinUnchanged, type UnchangedFiles } from '../../../core/tasks/queue/unchanged-files.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { type Downloaded, type DownloadOptions, FolderDownload } from './download.js';
 import { asSubfolders, listCheckpoint, listOutput, ObjectGone, type RemoteFolder } from './remote-files.js';
@@ -25,6 +26,8 @@ export interface GetOptions extends Omit<DownloadOptions, 'bucket' | 'isAtomic'>
 export interface Got extends Downloaded {
   /** The tasks whose files are in the folder. */
   readonly tasks: readonly TaskView[];
+  /** The files of an output that the tasks did not write, with their paths in the folder. */
+  readonly unchangedOutput: UnchangedFiles | null;
   /** The other tasks of an array, each with a sentence that gives the reason. */
   readonly missing: readonly { readonly id: string; readonly why: string }[];
 }
@@ -55,7 +58,9 @@ export async function getFiles(options: GetOptions): Promise<Got> {
   }
 }
 
-async function findFiles(options: GetOptions): Promise<Pick<Got, 'tasks' | 'missing'> & { remote: RemoteFolder }> {
+async function findFiles(
+  options: GetOptions,
+): Promise<Pick<Got, 'tasks' | 'missing' | 'unchangedOutput'> & { remote: RemoteFolder }> {
   const { name, what } = options;
   const { tasks: picked } = await findTasks(options, [name]);
   const isArray = !picked.some(({ id, key }) => name === id || name === key);
@@ -73,7 +78,12 @@ async function findFiles(options: GetOptions): Promise<Pick<Got, 'tasks' | 'miss
     throw new UserError(`${none}${missing[0]?.why}`);
   }
   const byIndex = new Map(found.map(({ task, files }) => [task.id.slice(name.length + 1), files]));
-  return { remote: isArray ? asSubfolders(byIndex) : first.files, tasks: found.map(({ task }) => task), missing };
+  const tasks = found.map(({ task }) => task);
+  const unchanged = joinUnchanged(
+    tasks.map(({ id, lease }) => [isArray ? `${id.slice(name.length + 1)}/` : '', lease?.output?.unchanged]),
+  );
+  const unchangedOutput = what === 'output' ? (unchanged ?? null) : null;
+  return { remote: isArray ? asSubfolders(byIndex) : first.files, tasks, missing, unchangedOutput };
 }
 
 /** Returns the files, or the reason why there are none. */

@@ -1,6 +1,6 @@
 /** Finds tasks with fields that the nodes of an older cluster would ignore without a message. */
 import { GetBucketLifecycleConfigurationCommand, type S3Client } from '@aws-sdk/client-s3';
-import { ENDED, OUTPUTS } from '../../../core/tasks/queue/keys.js';
+import { isBeforeOutputs } from '../../../core/legacy/lifecycle-rules.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 
 /** Describes the first field of a task that needs release 0.3. */
@@ -23,13 +23,8 @@ export async function findTooNew(
   return { index, problem };
 }
 
-/**
- * Returns true if the cluster was deployed with a release before 0.3. The spec does not name its release, because nodes
- * of 0.1 reject new fields. But each release lets the records of tasks expire, and only newer ones their outputs.
- */
 async function isOlder(client: S3Client, Bucket: string): Promise<boolean> {
   // This check is optional, so a missing permission must not prevent the submission.
   const answer = await client.send(new GetBucketLifecycleConfigurationCommand({ Bucket })).catch(() => null);
-  const prefixes = (answer?.Rules ?? []).map(({ Filter, Prefix }) => Filter?.Prefix ?? Prefix);
-  return prefixes.includes(ENDED) && !prefixes.includes(OUTPUTS);
+  return isBeforeOutputs((answer?.Rules ?? []).map(({ Filter, Prefix }) => Filter?.Prefix ?? Prefix));
 }

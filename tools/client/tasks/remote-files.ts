@@ -2,9 +2,9 @@
 
 import { AwsFailure } from '../../../aws/explain.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
+import { type Links, readLinks } from '../../../core/legacy/links-as-folders.js';
 import { pathProblem } from '../../../core/tasks/queue/fields.js';
 import { outputPrefix } from '../../../core/tasks/queue/keys.js';
-import { type Links, readLinks } from '../../../core/tasks/queue/links.js';
 import { parseManifest } from '../../../core/tasks/queue/parse.js';
 import type { CheckpointRef, OutputRef, Run } from '../../../core/tasks/queue/task.js';
 import { countText, show, showBytes } from '../../../core/text/format.js';

@@ -2,10 +2,11 @@
  * Serializes and parses the messages between workers. Every field is validated, because a peer may run another version
  * or have a bug.
  */
+
+import { withExtras } from '../../../legacy/repeated-key.js';
 import type { Result } from '../../../result.js';
 import { type Field, orNull, Problem } from '../../../spec/field.js';
 import { HOUR_MS } from '../../../units.js';
-import { leaseJson, withExtras } from '../../queue/attempt-extras.js';
 import { BOUNDS, readBounded, TASK_KEY } from '../../queue/fields.js';
 import { MAX_RECORD_TEXT } from '../../queue/parse.js';
 import { checkpointRef, lease, taskKey, taskSpec } from '../../queue/task.js';
@@ -17,8 +18,7 @@ const MAX_MESSAGE_CHARS = MAX_RECORD_TEXT + 10_000;
 export const parseNote = (text: string): Result<PeerMessage> =>
   readBounded('note', text, MAX_MESSAGE_CHARS, (field) => readMessage(field, text));
 
-export const writeNote = (message: PeerMessage): string =>
-  message.type === 'yours' ? leaseJson(message.lease, message) : JSON.stringify(message);
+export const writeNote = (message: PeerMessage): string => JSON.stringify(message);
 
 function readMessage(field: Field, text: string): PeerMessage {
   const type = field

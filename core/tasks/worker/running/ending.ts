@@ -3,6 +3,7 @@
  * uploaded what the program left behind: the output folder after a success, or the last consistent checkpoint after a
  * failure. It then records in the lease that the task is done, has failed for good, or is free for another attempt.
  */
+
 import { invariant, mustExist } from '../../../invariant.js';
 import { showSpan } from '../../../text/format.js';
 import { after } from '../../../time.js';
@@ -10,6 +11,7 @@ import { isQuietState } from '../../queue/checkpoint-states.js';
 import { outputPrefix } from '../../queue/keys.js';
 import { keepsCheckpoints, withLine } from '../../queue/leases.js';
 import type { CheckpointRef, Lease } from '../../queue/task.js';
+import { listUnchanged } from '../../queue/unchanged-files.js';
 import type { WorkerEvent } from '../port.js';
 import type { WorkerState } from '../state.js';
 import { emit, executionId, log } from '../step.js';
@@ -25,8 +27,8 @@ const OLDER_STATE_NOTE =
 const NEWER_STATE_NOTE =
   'The task also failed with the older state of its checkpoint folder. Its next execution starts from the newest state.';
 const NO_OUTPUT_NOTE = 'The output folder is empty, so the checkpoints of the task are kept.';
-const OMISSION_NOTE =
-  'The output lacks entries, so the checkpoint is kept. To download it: synkti tasks get ID --checkpoint';
+const keptNote = (lack: string, id: string): string =>
+  `The output lacks ${lack}, so the checkpoint is kept. To download it: synkti tasks get ${id} --checkpoint`;
 
 /** Shells and Docker report a fatal signal as 128 plus the signal's number on Linux. */
 const SIGNALS_BY_EXIT_CODE: ReadonlyMap<number | null, string> = new Map([
@@ -66,7 +68,8 @@ function settleSuccess(state: WorkerState, task: OwnedTask, lease: Lease, { exit
   const isCheckpointKept = keepsCheckpoints(output ?? undefined);
   if (isCheckpointKept && !saveLastState(state, task)) return false;
   const checkpoint = newestCheckpoint(task, lease);
-  const omissionNote = isCheckpointKept && checkpoint !== null ? OMISSION_NOTE.replace('ID', spec.id) : null;
+  const lack = output?.omitted === undefined ? 'new files' : 'entries';
+  const omissionNote = isCheckpointKept && checkpoint !== null ? keptNote(lack, spec.id) : null;
   const note = output?.files === 0 ? NO_OUTPUT_NOTE : omissionNote;
   const change: LeaseChange = {
     state: 'done',
@@ -91,7 +94,14 @@ export function handleOutputResult(
   if (!mustExist(exit, 'The output is uploaded only after the program has exited.')) return;
   if (event.type === 'output-saved') {
     const { files, bytes, omitted = 0, note } = event;
-    task.output = { fencingToken: task.fencingToken, files, bytes, ...(omitted === 0 ? {} : { omitted }) };
+    const unchanged = listUnchanged(event.unchanged ?? []);
+    task.output = {
+      fencingToken: task.fencingToken,
+      files,
+      bytes,
+      ...(omitted === 0 ? {} : { omitted }),
+      ...(unchanged && { unchanged }),
+    };
     if (note !== null) task.exit = { ...exit, tail: withLine(exit.tail, note) };
     return;
   }

@@ -11,6 +11,7 @@
  * that of a newer write. The lease's duration counts from the moment before the *first* attempt was sent. S3 cannot
  * date the object earlier than that, so no other node sees the lease expire before this node does.
  */
+
 import type { CloudError } from '../../../cloud.js';
 import { invariant } from '../../../invariant.js';
 import { after, monoMs, NEVER } from '../../../time.js';
@@ -24,6 +25,7 @@ import type { WorkerState } from '../state.js';
 import { log, scheduleIfFuture } from '../step.js';
 import { retryDelayMs } from '../timings.js';
 import type { LeaseState, LeaseWrite, LostLease, OwnedTask, WriteReason } from './task-state.js';
+import { moveExtrasToReport } from './usage-reports.js';
 
 /** Stands in for the ETag of an object that has not been read. No real object has this ETag. */
 export const UNKNOWN_ETAG = 'not read';
@@ -61,7 +63,7 @@ export function beginLeaseWrite(state: WorkerState, task: OwnedTask, next: Lease
     "A lease write carries the execution's fencing token, or the next one if it transfers the lease.",
   );
   leaseState.pendingWrite = {
-    next,
+    next: moveExtrasToReport(state, task.spec, next),
     expectedEtag: leaseState.etag,
     reason,
     firstSentMs: state.nowMs,

@@ -235,10 +235,10 @@ for name in ("a\\\\b", "a%5Cb", "c\\n", "caf\\udce9"): put(OUT + "/" + name, "x"
   });
 
   it.for(['model', 'state', 'state/model'])(
-    'in %s has only what the task wrote or changed',
+    'in %s is the whole folder, and names the files that the task did not write',
     async (output, context) => {
       const script = `if N == 1: open(OUT + "/changed", "r+").write("new"); put(OUT + "/early", 1); mark(); sys.exit(1)
-say(get(OUT + "/old")); put(OUT + "/same", "old")
+say(get(OUT + "/old") + str(os.path.getmtime(OUT + "/old") > 1e9)); put(OUT + "/same", "old")
 put(OUT + "/touched", "new"); os.utime(OUT + "/touched", (0, os.path.getmtime(OUT + "/old")))`;
       const { cluster, submit, ended, outputs } = await run(context, script, { output, checkpoint: 'state' });
       const project = join(cluster.root, 'project');
@@ -251,11 +251,13 @@ put(OUT + "/touched", "new"); os.utime(OUT + "/touched", (0, os.path.getmtime(OU
       }
       await submit({ workdir: packed.ok ? packed.value : undefined });
       cluster.start();
-      context.expect((await ended())?.tail).toContain('of the workdir that the task did not change');
+      // Outside of the checkpoint folder, the changes of the first execution are lost.
+      const paths = output === 'model' ? ['changed', 'old'] : ['old'];
+      context.expect((await ended())?.output?.unchanged).toEqual({ files: paths.length, paths });
       context
         .expect(outputs().sort())
-        .toEqual(output === 'model' ? ['same', 'touched'] : ['changed', 'early', 'same', 'touched']);
-      context.expect(cluster.diary()).toEqual(['old']);
+        .toEqual(['changed', ...(output === 'model' ? [] : ['early']), 'old', 'same', 'touched']);
+      context.expect(cluster.diary()).toEqual(['oldTrue']);
     },
   );
 

@@ -1,11 +1,12 @@
 /** One worker with the times of a real node, and a bucket that responds immediately. The test plays the host. */
-import { withExtras } from '../../../../core/tasks/queue/attempt-extras.js';
+
 import { leaseKey, manifestKey, openKey } from '../../../../core/tasks/queue/keys.js';
 import type { Lease, TaskSpec } from '../../../../core/tasks/queue/task.js';
+import { executionKey, joinExtras, parseUsageReport, usagePrefix } from '../../../../core/tasks/queue/usage-report.js';
 import type { CheckpointOrigin, Restart, WorkerEffect, WorkerEvent } from '../../../../core/tasks/worker/port.js';
 import type { Capacity } from '../../../../core/tasks/worker/state.js';
 import { wallMs } from '../../../../core/time.js';
-import { ModelS3 } from '../../../dst/tasks/s3.js';
+import { ModelS3 } from '../../../dst/world/s3.js';
 import { Bench, EPOCH, OPTIONS, task } from './bench.js';
 
 type Ended = Partial<Extract<WorkerEvent, { type: 'task-ended' }>>;
@@ -42,9 +43,14 @@ export class Scene {
     this.s3.put('cli', openKey(spec), JSON.stringify(spec));
   }
 
+  /** The lease as `synkti tasks show` has it, with the usage from the reports. */
   get lease(): Lease {
     const body = this.s3.objects.get(leaseKey(this.spec))?.body;
-    return body === undefined ? (null as never) : withExtras(JSON.parse(body), body);
+    const reported = this.s3.under(usagePrefix(this.spec.id)).flatMap((key) => {
+      const report = parseUsageReport(this.s3.objects.get(key)?.body ?? '');
+      return report.ok ? report.value.map((one) => [executionKey(one), one] as const) : [];
+    });
+    return body === undefined ? (null as never) : joinExtras(JSON.parse(body), new Map(reported));
   }
 
   /** The task and the fencing token of the latest execution. */

@@ -8,6 +8,7 @@ import { USER_RETRIES } from '../../../../aws/retry.js';
 import { queueStore } from '../../../../aws/tasks/store.js';
 import { partBytes, transferWith, type UploadedPart } from '../../../../aws/transfer.js';
 import { userS3Options } from '../../../../aws/user-client.js';
+import { linksAsFolders } from '../../../../core/legacy/links-as-folders.js';
 import {
   contentKey,
   journalKey,
@@ -16,7 +17,6 @@ import {
   openKey,
   outputPrefix,
 } from '../../../../core/tasks/queue/keys.js';
-import { linksAsFolders } from '../../../../core/tasks/queue/links.js';
 import { type CheckpointRef, type Lease, type TaskSpec, taskKey } from '../../../../core/tasks/queue/task.js';
 import { createS3 } from '../../../../tools/emulator/s3/service.js';
 import type { Service, WireRequest, WireResponse } from '../../../../tools/emulator/wire/service.js';

@@ -1,0 +1,90 @@
+/** Writes the reports of queue/usage-report.ts. They only inform users, so the node gives up after a few failures. */
+import { after, earliest, type MonoMs, NEVER } from '../../../time.js';
+import { parentArrayId } from '../../queue/arrays.js';
+import type { Lease, TaskSpec } from '../../queue/task.js';
+import {
+  executionKey,
+  MAX_REPORTED,
+  needsUsageReport,
+  splitExtras,
+  usagePrefix,
+  writeUsageReport,
+} from '../../queue/usage-report.js';
+import { callStore } from '../requests.js';
+import type { UsageReport, WorkerState } from '../state.js';
+import { log, scheduleIfFuture } from '../step.js';
+import { retryDelayMs } from '../timings.js';
+
+const MAX_FAILURES = 5;
+
+const nameOf = (spec: TaskSpec): string => parentArrayId(spec) ?? spec.id;
+
+/** Returns the lease as it is to be stored, and adds what it must not contain to a report. */
+export function moveExtrasToReport(state: WorkerState, spec: TaskSpec, next: Lease): Lease {
+  if (!needsUsageReport(spec)) return next;
+  const { lease, executions } = splitExtras(next);
+  for (const execution of executions) {
+    const key = executionKey(execution);
+    const report = reportFor(state, nameOf(spec), key);
+    if (JSON.stringify(report.executions.get(key)) === JSON.stringify(execution)) continue;
+    report.executions.set(key, execution);
+    report.dueMs = earliest(report.dueMs, dueMs(state, spec, lease, report));
+  }
+  return lease;
+}
+
+/** A user may look at a task as soon as it has ended. Only members of an array that others will follow can wait. */
+function dueMs(state: WorkerState, spec: TaskSpec, lease: Lease, { sentMs }: UsageReport): MonoMs {
+  const { nowMs, options, queue, timings } = state;
+  if (sentMs === null) return nowMs;
+  if (lease.holder === options.identity.id) return after(sentMs, options.workload.leaseMs);
+  return spec.array !== undefined && queue.candidates.length > 0 ? after(sentMs, timings.flushMs) : nowMs;
+}
+
+function reportFor(state: WorkerState, name: string, execution: string): UsageReport {
+  const own = state.usageReports.filter((report) => report.name === name);
+  const found =
+    own.find(({ executions }) => executions.has(execution)) ??
+    own.find(({ executions }) => executions.size < MAX_REPORTED);
+  if (found !== undefined) return found;
+  const key = `${usagePrefix(name)}${state.options.identity.id}-${state.noncePrefix}-${state.nextNonce++}.json`;
+  const report = { name, key, executions: new Map(), dueMs: NEVER, sentMs: null, isInFlight: false, failures: 0 };
+  state.usageReports.push(report);
+  return report;
+}
+
+const isUnwritten = ({ dueMs, isInFlight }: UsageReport): boolean => dueMs !== NEVER || isInFlight;
+
+export const countUnwrittenReports = (state: WorkerState): number => state.usageReports.filter(isUnwritten).length;
+
+export function reconcileUsageReports(state: WorkerState): void {
+  if (state.usageReports.length === 0) return;
+  const running = [...state.tasks.values()];
+  // A report stays as long as a task of this node may change it.
+  state.usageReports = state.usageReports.filter((report) => {
+    if (isUnwritten(report)) return true;
+    const related = running.filter(({ spec }) => nameOf(spec) === report.name);
+    if (report.executions.size < MAX_REPORTED) return related.length > 0;
+    return related.some(({ spec, fencingToken }) => report.executions.has(executionKey({ ...spec, fencingToken })));
+  });
+  for (const report of state.usageReports) {
+    if (report.isInFlight || report.dueMs === NEVER) continue;
+    const isUrgent = state.drain !== null && report.failures === 0;
+    if (isUrgent || !scheduleIfFuture(state, report.dueMs)) send(state, report);
+  }
+}
+
+function send(state: WorkerState, report: UsageReport): void {
+  report.dueMs = NEVER;
+  report.sentMs = state.nowMs;
+  report.isInFlight = true;
+  const body = writeUsageReport([...report.executions.values()]);
+  callStore(state, { kind: 'other' }, { op: 'put', key: report.key, body }, (outcome) => {
+    report.isInFlight = false;
+    report.failures = outcome.ok ? 0 : report.failures + 1;
+    if (outcome.ok) return;
+    if (report.failures < MAX_FAILURES)
+      report.dueMs = after(state.nowMs, retryDelayMs(state.timings, report.failures - 1));
+    else log(state, 'warn', 'usage-not-saved', { task: report.name, code: outcome.error.code });
+  });
+}
