@@ -3,12 +3,13 @@ import type { NodeView, SlotRecord } from '../cloud.js';
 import type { Resources } from '../resources.js';
 import { MAX_PLANNED_TASKS, taskNeed } from '../scaling/demand.js';
 import { type EmptySlots, hasRecentLaunch } from '../scaling/empty-slots.js';
-import { catalogOf, scaledTasks } from '../scaling/node-sizes.js';
+import { catalogOf, scaledTasks, typesOfSlot } from '../scaling/node-sizes.js';
+import { fitsNoSize } from '../scaling/packing.js';
 import { DISTRUST_MS, findRefusal } from '../scaling/refused-sizes.js';
 import { createSizer, stepSizer } from '../scaling/sizer.js';
 import { sizerTerms } from '../scaling/sizer-terms.js';
 import type { SlotPlan } from '../scaling/slot-plan.js';
-import { isHolder } from '../slots/nodes.js';
+import { failedBoots, inSlot, isBootOverdue, isHolder, isServing } from '../slots/nodes.js';
 import { type Spec, slotsOf } from '../spec/spec.js';
 import { holds } from '../tasks/fit.js';
 import { namedTypes, whyNoType } from '../tasks/node-types.js';
@@ -29,6 +30,8 @@ const MAX_BYTES = 16 * 1024 * 1024;
 const MAX_OBJECT_BYTES = 1024 * 1024;
 /** This many records show whether a size is refused. The next plan reads others, once these slots are gone. */
 const MAX_RECORD_READS = 200;
+/** Each failed boot moves a slot to another zone, so after this many, the size is the likely cause. */
+const MAX_FAILED_BOOTS = 2;
 
 /** The first open tasks. */
 export interface QueueHead {
@@ -45,7 +48,9 @@ export function hopelessIn(spec: Spec, wallMs: WallMs): (task: TaskSpec) => bool
   const types = namedTypes([...new Set(spec.launch.pools.map(({ instanceType }) => instanceType))]);
   const limits = { memoryMiB: scaledTasks(spec)?.memoryMiB ?? null, totalVCpuMax: spec.scaling?.totalVCpuMax };
   const isCriuBroken = lacksCriu(spec, wallMs);
+  const isUnfit = fitsNoSize(catalogOf(spec));
   return (task) =>
+    isUnfit(taskNeed(task)) ||
     (isCriuBroken && task.suspend === true) ||
     (types !== null && whyNoType(task, { types, ...limits }, spec.cluster) !== null);
 }
@@ -69,12 +74,13 @@ export function* planSlots(
   nodes: readonly NodeView[],
 ): Script<SlotPlan | null> {
   if (catalogOf(spec) === null) return null;
-  const booting = nodes.flatMap((node) =>
-    isHolder(node) && node.slotLaunch !== null
-      ? { id: node.instanceId, slot: node.slotLaunch.slot, instanceType: node.instanceType, isLeaving: false }
-      : [],
+  const { wallMs: startMs } = yield* now();
+  const booting = usableNodes(spec, nodes, startMs).flatMap(({ instanceId: id, slotLaunch, instanceType }) =>
+    slotLaunch === null ? [] : { id, slot: slotLaunch.slot, instanceType, isLeaving: false },
   );
-  const emptySlots = yield* readEmptySlots(spec, new Set(booting.map(({ slot }) => slot)), head.isComplete);
+  const held = new Set(booting.map(({ slot }) => slot));
+  const unbootable = new Set([...slotsOf(spec)].filter((slot) => failsToBoot(spec, slot, nodes, startMs)));
+  const emptySlots = { ...(yield* readEmptySlots(spec, held, head.isComplete)), unbootable };
   const release = (yield* readReleaseRecord(spec)) ?? null;
   const { nowMs, wallMs } = yield* now();
   // Tasks of a refused size must not use up the places of those that can start.
@@ -90,6 +96,18 @@ export function* planSlots(
   const slotRange = { ...terms.slotRange, min: Math.max(head.isComplete ? 0 : 1, terms.slotRange.min) };
   const view = { ...terms, spec, nodes: booting, slotRange, scalerSlots, emptySlots, removable: [] };
   return stepSizer(createSizer(), { ...view, demand: { waiting, running: [] }, demandSeenMs: nowMs }, nowMs);
+}
+
+/** Returns the nodes that serve, or may still come to. */
+export const usableNodes = ({ policy }: Spec, nodes: readonly NodeView[], wallMs: WallMs): NodeView[] =>
+  nodes.filter((node) => isHolder(node) && (isServing(node) || !isBootOverdue(node, policy, wallMs)));
+
+function failsToBoot(spec: Spec, slot: number, nodes: readonly NodeView[], wallMs: WallMs): boolean {
+  const types = typesOfSlot(spec, slot)?.at(-1) ?? [];
+  const own = inSlot(slot, nodes);
+  const overdue = own.filter((node) => isHolder(node) && !isServing(node) && isBootOverdue(node, spec.policy, wallMs));
+  const failed = [...overdue, ...failedBoots(own)].filter(({ instanceType }) => types.includes(instanceType));
+  return failed.length >= MAX_FAILED_BOOTS;
 }
 
 /** @param knowsDemand false if a slot may be needed by a task that was not read */

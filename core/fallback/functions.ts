@@ -152,7 +152,12 @@ export function* reconcile(snapshot: ClusterSnapshot, options: ActionOptions): S
   const release = yield* readReleaseRecord(spec);
   const plan = planReconciliation({ ...snapshot, wallMs, impaired, targets, release });
   const repairUntilMs = after(options.untilMs, -CLEANUP_RESERVE_MS);
-  const repairOptions = { ...options, nodes, untilMs: repairUntilMs, stopsAtRefusedSize: isUnattended(spec, nodes) };
+  const repairOptions = {
+    ...options,
+    nodes,
+    untilMs: repairUntilMs,
+    stopsAtRefusedSize: isUnattended(spec, nodes, wallMs),
+  };
   const repairs = yield* carryOut(plan.actions, spec, repairOptions);
   const filled = yield* refillRefused(repairs.filled, spec, repairOptions);
 

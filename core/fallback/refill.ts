@@ -25,7 +25,7 @@ export function* refillRefused(
   let [results, spec, pauses] = [first, initial, 0];
   while (results.some(({ isSizeRefused }) => isSizeRefused)) {
     const listing = yield* call(findNodes(spec));
-    if (!listing.ok || !isUnattended(spec, listing.value)) break;
+    if (!listing.ok || !isUnattended(spec, listing.value, (yield* now()).wallMs)) break;
     const nodes = listing.value;
     const planned = (yield* startFromZero(spec, false, nodes)).spec;
     const slots = slotsOf(planned);

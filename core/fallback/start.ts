@@ -15,11 +15,11 @@ import { catalogOf } from '../scaling/node-sizes.js';
 import { type Resize, sizeFromZero } from '../scaling/scaler.js';
 import { resized, sizedSpec, sizeText } from '../scaling/size.js';
 import { isSamePlan, type SlotPlan, withoutPlan } from '../scaling/slot-plan.js';
-import { inSlot, isHolder, isServing } from '../slots/nodes.js';
+import { inSlot, isServing } from '../slots/nodes.js';
 import { type SizeReason, type Spec, slotsOf } from '../spec/spec.js';
 import type { WallMs } from '../time.js';
 import { readSize } from './cluster-snapshot.js';
-import { EMPTY_QUEUE, hopelessIn, planSlots, readQueueHead, UNREAD_QUEUE } from './first-slots.js';
+import { EMPTY_QUEUE, hopelessIn, planSlots, readQueueHead, UNREAD_QUEUE, usableNodes } from './first-slots.js';
 import { call, now, type Script } from './script.js';
 
 /** Concurrent writers are rare, so if the write keeps conflicting, something else is wrong. */
@@ -35,8 +35,8 @@ export interface StartResult {
 }
 
 /** True if the cluster sizes its slots, some are empty, and no node serves that could plan them. */
-export function isUnattended(spec: Spec, nodes: readonly NodeView[]): boolean {
-  const holders = nodes.filter(isHolder);
+export function isUnattended(spec: Spec, nodes: readonly NodeView[], wallMs: WallMs): boolean {
+  const holders = usableNodes(spec, nodes, wallMs);
   const isEmpty = (slot: number): boolean => inSlot(slot, holders).length === 0;
   return catalogOf(spec) !== null && !holders.some(isServing) && [...slotsOf(spec)].some(isEmpty);
 }
@@ -47,8 +47,9 @@ export function isUnattended(spec: Spec, nodes: readonly NodeView[]): boolean {
  */
 export function* startFromZero(spec: Spec, isSubmission: boolean, nodes?: readonly NodeView[]): Script<StartResult> {
   const { scaling, bucket } = spec;
+  const { wallMs } = yield* now();
   const needsPlan = (sized: Spec): boolean =>
-    sized.desired === 0 || (nodes !== undefined && isUnattended(sized, nodes));
+    sized.desired === 0 || (nodes !== undefined && isUnattended(sized, nodes, wallMs));
   let unchanged: StartResult = { spec, resize: null };
   if (scaling === undefined || (!needsPlan(spec) && !isSubmission)) return unchanged;
   for (let attempt = 0; attempt < MAX_WRITE_ATTEMPTS; attempt++) {
@@ -57,7 +58,7 @@ export function* startFromZero(spec: Spec, isSubmission: boolean, nodes?: readon
     const { record, etag } = stored.value;
     const current = sizedSpec(spec, record);
     // Another run may have dropped the slots that this one was about to fill.
-    if (record !== null && nodes !== undefined && isUnattended(spec, nodes))
+    if (record !== null && nodes !== undefined && isUnattended(spec, nodes, wallMs))
       unchanged = { spec: current, resize: null };
     let next = record;
     let resize: Resize | null = null;
@@ -65,7 +66,6 @@ export function* startFromZero(spec: Spec, isSubmission: boolean, nodes?: readon
     if (!decision.ok) return { ...unchanged, queueError: decision.error };
     if (decision.value !== null && (record === null || !isSamePlan(decision.value.plan, record))) {
       const { plan, reason } = decision.value;
-      const { wallMs } = yield* now();
       const isResized = record === null || plan.desired !== current.desired;
       const change = isResized ? { ...reason, from: current.desired, atMs: wallMs, by: 'reconciler' } : record.change;
       if (current.desired === 0) resize = { ...reason, desired: plan.desired };

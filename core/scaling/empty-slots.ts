@@ -1,6 +1,6 @@
 /** Tells the sizer how the launches for its empty slots fare, from their slot records. */
 import type { SlotRecord } from '../cloud.js';
-import { finalRefusal } from '../slots/refusal.js';
+import { BOOT_FAILURE, finalRefusal } from '../slots/refusal.js';
 import { type Spec, slotsOf } from '../spec/spec.js';
 import type { WallMs } from '../time.js';
 import type { LiveNode } from './layout.js';
@@ -14,6 +14,8 @@ export interface EmptySlots {
   readonly records: ReadonlyMap<number, SlotRecord>;
   /** The slots that are known to have no node on its way. Giving them up ends nothing. */
   readonly vacant: ReadonlySet<number>;
+  /** The slots whose nodes keep failing to boot. Their sizes count as refused. */
+  readonly unbootable?: ReadonlySet<number>;
 }
 
 /** True if the record names a node that may still be booting. */
@@ -48,7 +50,7 @@ export function withoutRefusedSlots(
   spec: Spec,
   catalog: Catalog,
   nodes: readonly LiveNode[],
-  { records, wallMs }: EmptySlots,
+  { records, unbootable, wallMs }: EmptySlots,
 ): Refusals {
   const held = new Set(nodes.flatMap(({ slot, isLeaving }) => (isLeaving ? [] : slot)));
   const remaining = new Set(slotsOf(spec));
@@ -56,8 +58,11 @@ export function withoutRefusedSlots(
   const slots = new Set<number>();
   const latest: RefusedSize[] = [];
   for (const [slot, record] of records) {
-    const refusal = record.launched === undefined ? finalRefusal(spec, record, wallMs) : null;
     const size = sizeOfSlot(catalog, spec, slot);
+    // If even the cheapest size does not boot, the size is not the cause.
+    const failsToBoot = unbootable?.has(slot) === true && size !== cheapestSize(catalog);
+    const bootFailure = failsToBoot ? { ...BOOT_FAILURE, size: size.instance, sinceMs: wallMs, atMs: wallMs } : null;
+    const refusal = bootFailure ?? (record.launched === undefined ? finalRefusal(spec, record, wallMs) : null);
     if (refusal === null || held.has(slot) || !remaining.has(slot) || !isSameSize(refusal.size, size.instance))
       continue;
     slots.add(slot);

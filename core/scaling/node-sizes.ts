@@ -11,6 +11,8 @@ export interface NodeSize {
   readonly instance: InstanceSize;
   /** What a node of this size offers to tasks. */
   readonly capacity: Offer;
+  /** A real node has a little more memory for tasks than it is certain to have, but always less than this. */
+  readonly memoryBoundMiB: number;
   readonly price: number;
 }
 
@@ -70,16 +72,21 @@ const UNKNOWN_PRICE = 1_000;
 
 function nodeSize(instance: InstanceSize, { workloads }: SizesSpec): NodeSize {
   const price = estimatedPrice(instance);
-  if (isKnown(instance)) return { instance, capacity: offerOf(instance, workloads), price };
+  const memoryBoundMiB = workloads.find(({ kind }) => kind === 'tasks')?.memoryMiB ?? instance.memoryMiB;
+  if (isKnown(instance)) return { instance, capacity: offerOf(instance, workloads), memoryBoundMiB, price };
   const unlimited = { ...instance, memoryMiB: Number.POSITIVE_INFINITY, gpus: Number.POSITIVE_INFINITY };
-  return { instance, capacity: offerOf(unlimited, workloads), price: UNKNOWN_PRICE + price };
+  return { instance, capacity: offerOf(unlimited, workloads), memoryBoundMiB, price: UNKNOWN_PRICE + price };
 }
 
 /** The catalog of a cluster whose sizes are unknown. All nodes are assumed to have this capacity. */
 export function uniformCatalog(offer: Offer): Catalog {
   const instance = { vCpus: 0, memoryMiB: offer.memoryMiB, gpus: 0, gpuMemoryMiB: 0 };
   const capacity = { devices: devicesOf(offer), ...offer };
-  return { sizes: [{ instance, capacity, price: 1 }], byType: new Map(), isMixed: false };
+  return {
+    sizes: [{ instance, capacity, memoryBoundMiB: offer.memoryMiB, price: 1 }],
+    byType: new Map(),
+    isMixed: false,
+  };
 }
 
 export const isSameSize = (a: InstanceSize, b: InstanceSize): boolean => isAtLeast(a, b) && isAtLeast(b, a);

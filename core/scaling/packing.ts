@@ -134,7 +134,7 @@ export class Packer {
     const value = this.#valueOf(need);
     if (value !== null) return { need, value, isMovable };
     // Real nodes have a little more memory than their size promises, so such a task gets a node of its own.
-    const roomiest = this.catalog.sizes.findLast(({ instance }) => need.memoryMiB < instance.memoryMiB);
+    const roomiest = this.catalog.sizes.findLast(({ memoryBoundMiB }) => need.memoryMiB < memoryBoundMiB);
     const whole = { ...need, memoryMiB: roomiest?.capacity.memoryMiB ?? need.memoryMiB };
     const wholeValue = this.#valueOf(whole);
     return wholeValue === null ? null : { need: whole, value: wholeValue, isMovable };
@@ -200,6 +200,12 @@ export class Packer {
     }
     return { bins, rest: [...skipped, ...rest] };
   }
+}
+
+/** Returns a test for the tasks that no size holds, for example after a deployment has removed the large types. */
+export function fitsNoSize(catalog: Catalog | null): (need: Resources) => boolean {
+  const packer = catalog === null ? null : new Packer(catalog, 1);
+  return (need) => packer?.item(need) === null;
 }
 
 export const priceOf = (bins: readonly Bin[]): number => bins.reduce((sum, { size }) => sum + size.price, 0);

@@ -56,10 +56,14 @@ export function finalRefusal(
   return cause === undefined ? null : { size, kind: cause.kind, code: cause.code, sinceMs: atMs, atMs };
 }
 
+/** EC2 has launched the nodes, but they have ended before they served. */
+export const BOOT_FAILURE: RefusalCause = { kind: 'configuration', code: 'BootFailure' };
+
 export const isSpotQuota = ({ kind, code }: RefusalCause): boolean => kind === 'quota' && code.startsWith('MaxSpot');
 
 export function refusalText(refusal: RefusalCause): string {
   const { kind, code } = refusal;
+  if (code === BOOT_FAILURE.code) return 'Such nodes fail to boot. To see why, run: synkti doctor';
   if (kind === 'capacity') {
     return `EC2 has no capacity for a new node (${code}). The cluster keeps trying. More instance types or zones make this rarer.`;
   }

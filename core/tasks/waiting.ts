@@ -113,8 +113,12 @@ function whyWaitingForNode(task: WaitingTask, facts: WaitFacts): WaitReason {
   const limit = limitText(facts, slots.length);
   // The sizer drops a slot that EC2 refuses, so the reason can outlive all slots of that size.
   const hasNode = suitable.some(({ state }) => state !== 'empty');
-  const launch = (hasNode ? null : refusedSizeReason(facts, holds)) ?? launchReason(suitable);
-  if (launch !== null) return limit === null ? launch : { ...launch, text: `${launch.text} ${limit}` };
+  const refused = hasNode ? null : refusedSizeReason(facts, holds);
+  if (refused !== null) return refused;
+  const launch = launchReason(suitable);
+  // A limit is not what holds back a node that EC2 refuses.
+  if (launch !== null)
+    return limit === null || launch.kind !== 'launching' ? launch : { ...launch, text: `${launch.text} ${limit}` };
   if (serving === 0) return withoutSuitableType(spec, holds) ?? withoutSuitableNode(spec, slots.length, limit);
   if (facts.running === 0) {
     const text = 'No task runs, so a node should take one within seconds. If none does, run: synkti logs';
@@ -167,7 +171,8 @@ function launchReason(slots: readonly SlotFacts[]): WaitReason | null {
   const launching = pending.length - refusals.length;
   const progress = `${launching === 1 ? 'A node is' : `${launching} nodes are`} being launched.`;
   if (refusal === undefined) return reason('launching', progress);
-  const text = `${refusalText(refusal)}${launching === 0 ? '' : ` ${progress}`}`;
+  // The text of a refusal can end with a command.
+  const text = `${launching === 0 ? '' : `${progress} `}${refusalText(refusal)}`;
   return refusalReason(refusal, text);
 }
 

@@ -7,7 +7,8 @@ import { liveMembers } from '../../gossip/gossip.js';
 import type { Member, Message } from '../../gossip/member.js';
 import { poolName } from '../../safety/check.js';
 import { isLargeChange, loadTag, meanLoad } from '../../scaling/measured.js';
-import { scaledTasks } from '../../scaling/node-sizes.js';
+import { catalogOf, scaledTasks } from '../../scaling/node-sizes.js';
+import { fitsNoSize } from '../../scaling/packing.js';
 import { createScaler, type NodeLoad, type Resize, stepScaler } from '../../scaling/scaler.js';
 import { resized, type SizeRecord } from '../../scaling/size.js';
 import { createSizer } from '../../scaling/sizer.js';
@@ -104,7 +105,7 @@ function decideSize(
   const view = {
     scaling: scalingSpec,
     desired: spec.desired,
-    loads: [...scaling.reports.values()].map(({ values }) => withoutUnrunnable(state, scalingSpec, values)),
+    loads: runnableLoads(state, scalingSpec),
     unreported: countUnreportedSlots(state, live),
     headroom: hasRecentLoss ? Math.min(scalingSpec.overprovision, largestPool(live)) : 0,
   };
@@ -130,12 +131,14 @@ function decideSize(
   writeSize(state, record, step);
 }
 
-/** Nodes report the length of the queue, but tasks that no node can suspend are no load. */
-function withoutUnrunnable({ scaling }: ReadonlyState, { targets }: ScalingSpec, values: NodeLoad): NodeLoad {
-  const { withoutCriu = 0 } = scaling.usage.openTasks?.demand ?? {};
-  if (withoutCriu === 0) return values;
-  return values.map((value, i) =>
-    value !== null && targets[i]?.metric === 'tasks' ? Math.max(0, value - withoutCriu) : value,
+/** Nodes report the length of the queue, but the tasks that no node can run are no load. */
+function runnableLoads({ spec, scaling }: ReadonlyState, { targets }: ScalingSpec): NodeLoad[] {
+  const { withoutCriu = 0, waiting = [] } = scaling.usage.openTasks?.demand ?? {};
+  const unrunnable = withoutCriu + waiting.filter(fitsNoSize(catalogOf(spec))).length;
+  return [...scaling.reports.values()].map(({ values }) =>
+    values.map((value, i) =>
+      value !== null && targets[i]?.metric === 'tasks' ? Math.max(0, value - unrunnable) : value,
+    ),
   );
 }
 

@@ -69,6 +69,20 @@ describe('why a task waits', () => {
     expect(why({ slots: [SMALL, slot('empty', 'm7g.8xlarge')] }, LARGE_TASK).text).toBe('A node is being launched.');
   });
 
+  it('names a refused size after its slot is gone, but only to the tasks that need it', () => {
+    const size = instanceSize('m7g.8xlarge');
+    const refusedSizes = [{ size, kind: 'quota', code: 'VcpuLimitExceeded', sinceMs: 0, atMs: 0 }];
+    const workloads = [{ kind: 'tasks', memoryMiB: null, gpuMemoryMiB: 0 }];
+    const spec = queue({ max: 2 }, { refusedSizes, workloads } as never);
+    expect(why({ spec }, LARGE_TASK)).toEqual({
+      kind: 'quota',
+      text: expect.stringMatching(/^It needs a node with at least 32 vCPUs. A quota .* synkti doctor$/),
+      needsAction: true,
+    });
+    expect(why({ spec }).kind).toBe('limit');
+    expect(why({ spec, nowMs: 30 * 60_000 }, LARGE_TASK).kind).toBe('limit');
+  });
+
   it('names a launch beside a refusal only if one is in progress', () => {
     const refusal = refused('capacity', 'None');
     expect(why({ slots: [refusal] }).text).not.toContain('being launched');

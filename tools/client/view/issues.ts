@@ -2,6 +2,7 @@
 
 import { repairText } from '../../../core/release/repair-tag.js';
 import { neededAfterLoss, poolName, possibleLossesOf } from '../../../core/safety/check.js';
+import { withAwaitedSlots } from '../../../core/scaling/empty-slots.js';
 import { scaledTasks } from '../../../core/scaling/node-sizes.js';
 import { attemptCapacityType } from '../../../core/slots/launch.js';
 import { isBootOverdue, partitionedNodes } from '../../../core/slots/nodes.js';
@@ -73,11 +74,18 @@ function slotIssues(view: Observed): Issue[] {
   const nothing = spec.desired > 0 && !slots.some((row) => row.state === 'serving' || isFilling(row, view));
   const text = `None of the ${countText(spec.desired, 'slot')} serves.`;
   const record = (row: SlotRow): string => slotRecordText(row, spec.launch.onDemandAfter);
+  // The tasks that wait for a refused size have an issue of their own.
+  const awaited = slotsOf(
+    withAwaitedSlots(spec, (slot) => slots.some((row) => row.slot === slot && row.state !== 'empty')),
+  );
   return [
     ...(nothing ? [issueOf('nothing-serves', text)] : []),
     ...slots.flatMap((row) => {
       const found = duplicates(row);
-      const level = isFilling(row, view) ? ({ level: 'waiting' } as const) : {};
+      const level =
+        isFilling(row, view) || (row.state === 'empty' && !awaited.has(row.slot))
+          ? ({ level: 'waiting' } as const)
+          : {};
       if (row.state === 'empty') {
         const since = row.emptySinceMs === null ? '' : ` for ${elapsedText(atMs - row.emptySinceMs)}`;
         const text = `Slot ${row.slot} is empty${since}${record(row)}.`;
