@@ -6,6 +6,7 @@
 
 import type { Result } from './result.js';
 import type { InstanceSize } from './scaling/instance-sizes.js';
+import type { RefusalCause } from './scaling/obstacles.js';
 import type { SlotLaunch } from './slots/slot-generation.js';
 import type { NodeTags } from './slots/tags.js';
 import type { WallMs } from './time.js';
@@ -221,8 +222,6 @@ export interface LaunchRefusal extends RefusalCause {
   /** This is present only for a slot that has a size. */
   readonly sized?: SizeRefusal;
 }
-
-export interface RefusalCause extends Pick<CloudError, 'kind' | 'code'> {}
 
 /** Why the widest requests for one size have failed. */
 export interface SizeRefusal {

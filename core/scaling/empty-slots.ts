@@ -5,7 +5,8 @@ import { type Spec, slotsOf } from '../spec/spec.js';
 import type { WallMs } from '../time.js';
 import type { LiveNode } from './layout.js';
 import { type Catalog, catalogOf, cheapestSize, isSameSize, sizeOfSlot } from './node-sizes.js';
-import { findRefusal, mergeRefusals, type RefusedSize } from './refused-sizes.js';
+import type { RefusedSize } from './obstacles.js';
+import { findRefusal, mergeRefusals } from './refused-sizes.js';
 import { withSlots } from './size.js';
 
 export interface EmptySlots {

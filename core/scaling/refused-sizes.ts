@@ -3,21 +3,14 @@
  * for its slot have failed (slots/refusal.ts). The size record keeps that fact after the slot is gone, for every later
  * deciding node, for the reconciler, and for `synkti status`.
  */
-import type { RefusalCause } from '../cloud.js';
+
 import type { Spec } from '../spec/spec.js';
 import type { WallMs } from '../time.js';
 import { MINUTE_MS } from '../units.js';
 import { type InstanceSize, isKnown } from './instance-sizes.js';
 import { isSameSize, MAX_PRICE, mayStandIn, type NodeSize } from './node-sizes.js';
+import type { RefusedSize } from './obstacles.js';
 import type { Bin, Packer } from './packing.js';
-
-export interface RefusedSize extends RefusalCause {
-  readonly size: InstanceSize;
-  /** When EC2 began to refuse the size. */
-  readonly sinceMs: WallMs;
-  /** When it last did. */
-  readonly atMs: WallMs;
-}
 
 /** For this long after a refusal, tasks get other sizes. A higher value notices the end of a shortage later. */
 export const AVOID_MS = 5 * MINUTE_MS;

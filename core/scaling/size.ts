@@ -4,7 +4,6 @@
  * writers cannot overwrite each other, and no node can exceed the limits of the spec.
  */
 
-import type { CloudErrorKind } from '../cloud.js';
 import { FORMAT } from '../formats.js';
 import type { Result } from '../result.js';
 import { type Field, read } from '../spec/field.js';
@@ -18,19 +17,13 @@ import {
 } from '../spec/spec.js';
 import { type WallMs, wallMs } from '../time.js';
 import type { InstanceSize } from './instance-sizes.js';
-import type { RefusedSize } from './refused-sizes.js';
+import type { CriuFailure, RefusalCause, RefusedSize } from './obstacles.js';
 
 /** The key is in the folder of the slot records, which have the same writers. */
 export const SIZE_KEY = 'slots/size.json';
 
 export type SlotSizes = Readonly<Record<number, InstanceSize>>;
 export type SizeLimit = 'max' | 'totalVCpuMax';
-
-export interface CriuFailure {
-  /** The revision of the node on which CRIU failed. */
-  readonly revision: string;
-  readonly atMs: WallMs;
-}
 
 export interface SizeRecord {
   /** Increases with each write. The highest revision is valid. */
@@ -114,7 +107,7 @@ const amount = (field: Field): number => field.integer(0, Number.MAX_SAFE_INTEGE
 const time = (field: Field): WallMs => wallMs(field.integer(0, 8_640_000_000_000_000));
 const word = (field: Field): string => field.text(/^.{0,200}$/s, 'a short text');
 export const INSTANCE_SIZE = { vCpus: amount, memoryMiB: amount, gpus: amount, gpuMemoryMiB: amount };
-export const REFUSAL_CAUSE = { kind: (field: Field) => field.word<CloudErrorKind>(), code: word };
+export const REFUSAL_CAUSE = { kind: (field: Field) => field.word<RefusalCause['kind']>(), code: word };
 const REFUSED_SIZE = {
   ...REFUSAL_CAUSE,
   size: (field: Field) => field.fields(INSTANCE_SIZE),

@@ -2,10 +2,10 @@
  * Keeps why EC2 last refused a launch, so that the slot record can tell people. For a slot with a size, it also collects
  * the answers for both capacity types, from which the sizer learns that the slot needs another size.
  */
-import type { CloudError, LaunchRefusal, RefusalCause, SizeRefusal, SlotRecord } from '../cloud.js';
+import type { CloudError, LaunchRefusal, SizeRefusal, SlotRecord } from '../cloud.js';
 import type { InstanceSize } from '../scaling/instance-sizes.js';
 import { isSameSize } from '../scaling/node-sizes.js';
-import type { RefusedSize } from '../scaling/refused-sizes.js';
+import type { RefusalCause, RefusedSize } from '../scaling/obstacles.js';
 import type { Spec } from '../spec/spec.js';
 import type { WallMs } from '../time.js';
 import { MINUTE_MS } from '../units.js';

@@ -1,8 +1,7 @@
 import type { FORMAT } from '../formats.js';
 import type { InstanceSize } from '../scaling/instance-sizes.js';
 import { isTimeZone } from '../scaling/local-time.js';
-import type { RefusedSize } from '../scaling/refused-sizes.js';
-import type { CriuFailure } from '../scaling/size.js';
+import type { CriuFailure, RefusedSize } from '../scaling/obstacles.js';
 import { isObject, jsonIn } from '../text/json.js';
 import { type WallMs, wallMs } from '../time.js';
 import { type Field, optional, orNull, Problem, type ReadBy, type Readers } from './field.js';

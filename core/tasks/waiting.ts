@@ -3,10 +3,11 @@
  * follows the way that it has to go: a type must hold it, a limit must allow the node, EC2 must launch the node, and
  * the node must have room.
  */
-import type { LaunchRefusal, RefusalCause } from '../cloud.js';
+import type { LaunchRefusal } from '../cloud.js';
 import type { Resources } from '../resources.js';
 import { type InstanceSize, instanceSize, isKnown } from '../scaling/instance-sizes.js';
 import { catalogOf } from '../scaling/node-sizes.js';
+import type { RefusalCause } from '../scaling/obstacles.js';
 import { DISTRUST_MS, findRefusal } from '../scaling/refused-sizes.js';
 import { refusalText } from '../slots/refusal.js';
 import type { Spec } from '../spec/spec.js';

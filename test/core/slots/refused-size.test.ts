@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import type { RefusalCause, SizeRefusal } from '../../../core/cloud.js';
+import type { SizeRefusal } from '../../../core/cloud.js';
 import { seededRng } from '../../../core/rng.js';
 import { type InstanceSize, instanceSize } from '../../../core/scaling/instance-sizes.js';
+import type { RefusalCause } from '../../../core/scaling/obstacles.js';
 import { planAttempt } from '../../../core/slots/plan.js';
 import { startProvisioning } from '../../../core/slots/provisioning-state.js';
 import { finalRefusal } from '../../../core/slots/refusal.js';

@@ -1,0 +1,25 @@
+/** What the size record remembers about launches that were of no use, so that it outlasts slots and nodes. */
+import type { WallMs } from '../time.js';
+import type { InstanceSize } from './instance-sizes.js';
+
+/** The kind and the code of an error with which EC2 has refused a launch. */
+export interface RefusalCause {
+  readonly kind: 'capacity' | 'quota' | 'configuration' | 'not-found';
+  readonly code: string;
+}
+
+/** See refused-sizes.ts. */
+export interface RefusedSize extends RefusalCause {
+  readonly size: InstanceSize;
+  /** When EC2 began to refuse the size. */
+  readonly sinceMs: WallMs;
+  /** When it last did. */
+  readonly atMs: WallMs;
+}
+
+/** See tasks/suspend/failure.ts. */
+export interface CriuFailure {
+  /** The revision of the node on which CRIU failed. */
+  readonly revision: string;
+  readonly atMs: WallMs;
+}
