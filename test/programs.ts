@@ -17,6 +17,12 @@ export const PROGRAM_TAGS = [
     name: 'criu',
     description: 'Suspending tasks needs root on Linux, and SYNKTI_TEST_CRIU with a folder from: synkti bundle-criu',
   },
+  {
+    name: 'compared-programs',
+    description:
+      'Comparing real programs needs root on Debian. To install and compare them, run: ' +
+      '.ci/release install_debian start_docker install_criu programs',
+  },
   { name: 'dumb-init', description: 'dumb-init is not on PATH. Install it (Debian: dumb-init).' },
   {
     name: 'llama',
@@ -37,6 +43,8 @@ export const BROWSER =
   process.env.CHROME_BIN ?? findProgram('chromium', 'chromium-browser', 'google-chrome', 'google-chrome-stable');
 export const AWS_CLI = findProgram('aws');
 export const CRIU = process.getuid?.() === 0 ? (process.env.SYNKTI_TEST_CRIU ?? null) : null;
+/** The folder in which `.ci/release` has installed the libraries and runtimes of test/agent/tasks/same-result. */
+export const COMPARED_PROGRAMS = process.env.SYNKTI_TEST_PROGRAMS ?? null;
 export const DUMB_INIT = findProgram('dumb-init');
 export const PYTHON = findProgram('python3');
 export const MKFS_XFS = process.getuid?.() === 0 ? findProgram('mkfs.xfs') : null;
@@ -53,6 +61,7 @@ export const LLAMA =
 const FOUND: Readonly<Record<string, unknown>> = {
   browser: BROWSER,
   'aws-cli': AWS_CLI,
+  'compared-programs': COMPARED_PROGRAMS,
   criu: CRIU,
   docker: BUSYBOX,
   'dumb-init': DUMB_INIT,

@@ -1,0 +1,137 @@
+/**
+ * Runs a program plainly and as a task, and requires the same output and exit code. The task is saved every second:
+ *
+ *     first node     the program is busy -> a save -> the interruption
+ *     second node    the program is busy -> a save -> the release -> its end
+ *
+ * The second save matters most for ordinary checkpoints, because only the last execution delivers the output.
+ */
+import { existsSync, writeFileSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, type TestContext } from 'vitest';
+import type { Lease } from '../../../../core/tasks/queue/task.js';
+import { contents, openBucket } from '../world.js';
+import { Machine, type Node } from './machine.js';
+import { COMMAND, type Program } from './programs.js';
+import { type SubmittedTask, submit } from './queue.js';
+
+export const MODES = {
+  // Node.js and Go catch the signal of a notification, and the drain would wait for their marker.
+  checkpoint: { checkpoint: { folder: 'state', interval: '1s', notify: 'none' } },
+  suspend: { suspend: true, suspendInterval: '1s' },
+};
+export type Mode = keyof typeof MODES;
+
+interface Comparison {
+  readonly program: Program;
+  readonly mode: Mode;
+  readonly isFaithful: boolean;
+}
+
+const POLL_MS = 250;
+/** A task that waits for a save gives up after this many failures. */
+const MAX_FAILED_SAVES = 10;
+/** This limit only ends a program that hangs, and does so with its log. */
+const HANG_MS = 200_000;
+/** helpers/run logs this line. */
+const START_LINE = /^The program starts\.$/gm;
+const REASON = /^synkti: (The last state of the program is not saved|.*(starts over|older image)).*/im;
+
+/** The plain run of each program, which both modes share. */
+const plainRuns = new Map<string, ReturnType<typeof runPlainly>>();
+
+async function runPlainly(machine: Machine, { files, exitCode: expected }: Program) {
+  const { exitCode, log, outputFolder } = await machine.runPlainly(COMMAND, { ...files, released: '' });
+  const output = contents(outputFolder);
+  expect(output.stdout, `The plain run must print a result. Its log:\n${log}`).not.toBe('');
+  expect(exitCode, `The plain run has failed. Its log:\n${log}`).toBe(expected);
+  // A task that has failed uploads no output.
+  return { exitCode, output: exitCode === 0 ? output : {} };
+}
+
+/** Returns why the task did not continue where it was, or null if it did or has ordinary checkpoints. */
+export async function compare(comparison: Comparison, { onTestFinished }: TestContext): Promise<string | null> {
+  const { program, mode, isFaithful } = comparison;
+  const [bucket, machine] = [await openBucket(), new Machine(isFaithful)];
+  onTestFinished(() => machine.close().finally(() => bucket.close()));
+  const key = `${program.name} ${isFaithful}`;
+  if (!plainRuns.has(key)) plainRuns.set(key, runPlainly(machine, program));
+  const plain = await plainRuns.get(key);
+
+  const line = { command: COMMAND, output: 'out', retries: 0, ...MODES[mode] };
+  const task = await submit(bucket, line, program.files);
+  const mustContinue = mode === 'suspend' && program.traits.includes('continues');
+  const mustSave = mode === 'checkpoint' || mustContinue;
+  const first = await machine.startNode(bucket, mode === 'suspend');
+  let lease = await follow(first, task, mustSave, first.interrupt, ({ state }) => state !== 'held');
+  const second = lease.state === 'free' ? await machine.startNode(bucket, mode === 'suspend') : null;
+  if (second !== null) lease = await follow(second, task, mustSave, release, hasEnded);
+
+  const log = await task.log(lease);
+  const context = `The task's log:\n${log}\n`;
+  const result = { exitCode: lease.attempts.at(-1)?.exitCode, output: await task.output(lease) };
+  expect(result, context).toEqual(plain);
+  expect(lease.attempts[0]?.end, context).toBe('interrupted');
+  const startCount = log.match(START_LINE)?.length;
+  const restored = second?.log().find(({ code }) => code === 'task-started')?.fields.restored;
+  if (mode === 'checkpoint') {
+    expect({ startCount, restored }, context).toEqual({ startCount: 2, restored: expect.any(String) });
+    if (program.traits.includes('resumes')) expect(log).toMatch(/^resumes at [1-9]/m);
+    return null;
+  }
+  const reason = REASON.exec(log)?.[0] ?? null;
+  if (mustContinue) expect(reason, context).toBeNull();
+  // Without a reason, the log must have the program's only start.
+  if (reason === null)
+    expect({ startCount, restored }, context).toEqual({ startCount: 1, restored: expect.any(String) });
+  return reason;
+}
+
+const hasEnded = ({ state }: Lease): boolean => state === 'done' || state === 'failed';
+const release = (workFolder: string): void => writeFileSync(join(workFolder, 'released'), '');
+
+/**
+ * Follows a task on a node until `isOver`, and then closes the node. It calls `act` once for each execution, after a save
+ * that began while the program was busy.
+ * @param mustSave false if an attempt to save is enough
+ */
+async function follow(
+  node: Node,
+  task: SubmittedTask,
+  mustSave: boolean,
+  act: (workFolder: string) => void,
+  isOver: (lease: Lease) => boolean,
+): Promise<Lease> {
+  /** When each execution was first seen to be busy, or infinity after the action. */
+  const busySinceMs = new Map<unknown, number>();
+  let lease: Lease | null = null;
+  for (const untilMs = performance.now() + HANG_MS; performance.now() < untilMs; await sleep(POLL_MS)) {
+    const fencingToken = node.log().findLast(({ code }) => code === 'task-started')?.fields.fencingToken;
+    lease = await task.lease();
+    if (lease !== null && isOver(lease)) {
+      await node.close();
+      return lease;
+    }
+    const workFolder = [`running/${task.id}`, `tasks/${task.id}.1.${fencingToken}`]
+      .map((home) => join(node.stateDir, home, 'work'))
+      .find((folder) => existsSync(join(folder, 'busy')));
+    if (fencingToken === undefined || fencingToken !== lease?.fencingToken || workFolder === undefined) continue;
+    const sinceMs = busySinceMs.get(fencingToken) ?? Date.now();
+    busySinceMs.set(fencingToken, sinceMs);
+    const saves = node.log().filter(({ code, fields, atMs }) => {
+      const isSave = code === 'checkpoint-saved' || code === 'checkpoint-not-saved';
+      return isSave && !fields.last && atMs - Number(fields.uploadMs ?? fields.tookMs) >= sinceMs;
+    });
+    if (saves.some(({ code }) => code === 'checkpoint-saved' || !mustSave)) {
+      busySinceMs.set(fencingToken, Number.POSITIVE_INFINITY);
+      act(workFolder);
+    } else if (saves.length >= MAX_FAILED_SAVES) throw new Error(`No save succeeds: ${saves.at(-1)?.fields.why}`);
+  }
+  const logPath = join(node.stateDir, 'tasks', `${task.id}.1.${lease?.fencingToken}`, 'task.log');
+  const log = await readFile(logPath, 'utf8').catch(String);
+  throw new Error(
+    `The task hangs. Its log:\n${log}\nThe agent's log ends with ${JSON.stringify(node.log().slice(-5))}`,
+  );
+}

@@ -1,0 +1,55 @@
+/** Submits one task with a working folder, and reads what the bucket has about it. */
+import { createHash } from 'node:crypto';
+import { createStore } from '../../../../aws/store.js';
+import { zip } from '../../../../aws/zip.js';
+import { leaseKey, logKey, openKey, outputPrefix, workdirKey } from '../../../../core/tasks/queue/keys.js';
+import { taskFrom } from '../../../../core/tasks/queue/submission.js';
+import type { Lease } from '../../../../core/tasks/queue/task.js';
+import { wallMs } from '../../../../core/time.js';
+import { USER } from '../../../core/tasks/worker/samples.js';
+import type { Bucket } from '../world.js';
+
+export type SubmittedTask = Awaited<ReturnType<typeof submit>>;
+
+const TIMEOUT_MS = 120_000;
+
+/** @param line a line of a task file, without `workdir` */
+export async function submit(bucket: Bucket, line: object, files: Readonly<Record<string, string>>) {
+  const { transfer } = bucket;
+  const signal = (): AbortSignal => AbortSignal.timeout(TIMEOUT_MS);
+  // The ID decides the user of a task with `suspend`, whose processes a node ends.
+  const parsed = taskFrom(line, 'the task', { ...USER, wallMs: wallMs(Date.now()), newId: () => crypto.randomUUID() });
+  if (!parsed.ok) throw new Error(parsed.error);
+  const archive = zip(Object.entries(files).map(([path, text]) => ({ path, bytes: Buffer.from(text) })));
+  const sha256 = createHash('sha256').update(archive).digest('hex');
+  const spec = { ...parsed.value, workdir: { sha256, bytes: archive.length } };
+  await transfer.put(workdirKey(sha256), archive, { signal: signal() });
+  await transfer.put(openKey(spec), Buffer.from(JSON.stringify(spec)), { signal: signal() });
+  const store = createStore(bucket.client);
+  const read = async (key: string): Promise<string> =>
+    Buffer.concat(await transfer.get({ bucket: null, key }, null, 2 ** 26, signal())).toString('latin1');
+  return {
+    id: spec.id,
+
+    async lease(): Promise<Lease | null> {
+      const found = await store.call({ op: 'get', key: leaseKey(spec) }, TIMEOUT_MS);
+      return found.ok && found.value !== null && 'body' in found.value ? JSON.parse(found.value.body) : null;
+    },
+
+    /** Returns the logs of all executions as one text. Their nodes must be closed. */
+    async log({ attempts, tail, fencingToken: last }: Lease): Promise<string> {
+      const texts = attempts.map(({ fencingToken }) => {
+        const key = logKey(spec, fencingToken);
+        if (bucket.keys(key).length > 0) return read(key);
+        return fencingToken === last ? tail : '';
+      });
+      return (await Promise.all(texts)).join('');
+    },
+
+    async output({ fencingToken }: Lease): Promise<Record<string, string>> {
+      const prefix = outputPrefix(spec, fencingToken);
+      const entries = bucket.keys(prefix).map(async (key) => [key.slice(prefix.length), await read(key)]);
+      return Object.fromEntries(await Promise.all(entries));
+    },
+  };
+}
