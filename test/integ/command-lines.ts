@@ -23,12 +23,12 @@ export async function storeNewData(user: User): Promise<void> {
   }
   for (const id of ['plain', 'sweep'])
     await user.repeat(`synkti tasks show ${id} ${CLUSTER}`, /(2 |State +)done[\s\S]*^Used/m);
-  for (const id of ['plain', 'sweep-0', 'sweep-1', 'site']) {
-    await user.repeat(
-      `aws s3 sync --quiet s3://${bucketOf(user)}/tasks/ended ended; cat ended/*`,
-      new RegExp(`"id":"${id}"`),
-    );
-  }
+  // The other releases are to read the records, and not the leases that precede them.
+  const ids = ['plain', 'sweep-1', 'site'];
+  await user.repeat(
+    `aws s3 sync --quiet s3://${bucketOf(user)}/tasks/ended ended; cat ended/*`,
+    new RegExp(`^${ids.map((id) => `(?=[^]*"id":"${id}")`).join('')}`),
+  );
 }
 
 const bucketOf = (user: User): string =>
