@@ -10,6 +10,7 @@ import { createSizer, stepSizer } from '../scaling/sizer.js';
 import { sizerTerms } from '../scaling/sizer-terms.js';
 import type { SlotPlan } from '../scaling/slot-plan.js';
 import { failedBoots, inSlot, isBootOverdue, isHolder, isServing } from '../slots/nodes.js';
+import { CLAIM_TIMEOUT_MS } from '../slots/provisioning-state.js';
 import { type Spec, slotsOf } from '../spec/spec.js';
 import { holds } from '../tasks/fit.js';
 import { namedTypes, whyNoType } from '../tasks/node-types.js';
@@ -118,10 +119,13 @@ function* readEmptySlots(spec: Spec, held: ReadonlySet<number>, knowsDemand: boo
   const records = new Map<number, SlotRecord>();
   const vacant = new Set<number>();
   for (const { call: read, outcome } of responses) {
-    if (!outcome.ok) continue;
-    if (outcome.value !== null) records.set(read.slot, outcome.value);
-    // EC2 lists a new node some seconds after its slot record names it.
-    if (knowsDemand && !hasRecentLaunch(outcome.value, spec, wallMs)) vacant.add(read.slot);
+    // A deployment may be about to launch the first node of a slot without a record.
+    if (!outcome.ok || outcome.value === null) continue;
+    const record = outcome.value;
+    records.set(read.slot, record);
+    // EC2 lists a new node only some seconds after its launch.
+    const isClaimed = record.claim !== undefined && wallMs - record.claim.atMs < CLAIM_TIMEOUT_MS;
+    if (knowsDemand && !isClaimed && !hasRecentLaunch(record, spec, wallMs)) vacant.add(read.slot);
   }
   return { wallMs, records, vacant };
 }

@@ -66,8 +66,9 @@ export function* startFromZero(spec: Spec, isSubmission: boolean, nodes?: readon
     if (!decision.ok) return { ...unchanged, queueError: decision.error };
     if (decision.value !== null && (record === null || !isSamePlan(decision.value.plan, record))) {
       const { plan, reason } = decision.value;
-      const isResized = record === null || plan.desired !== current.desired;
-      const change = isResized ? { ...reason, from: current.desired, atMs: wallMs, by: 'reconciler' } : record.change;
+      const from = record?.desired ?? current.desired;
+      const isResized = record === null || plan.desired !== from;
+      const change = isResized ? { ...reason, from, atMs: wallMs, by: 'reconciler' } : record.change;
       if (current.desired === 0) resize = { ...reason, desired: plan.desired };
       next = { ...withoutPlan(record), revision: record?.revision ?? 0, ...plan, specVersion: spec.version, change };
     } else if (current.desired === 0 || !isSubmission) return unchanged;
