@@ -106,11 +106,12 @@ export class Checks {
 
   /** No write of the size record may be lost, and no record may exceed the limit of vCPUs. */
   onSize(size: SizeRecord): void {
-    const { sizes, setup } = this.#world;
+    const { sizes, setup, slots } = this.#world;
     const before = sizes.at(-1);
     // A record that an agent restores, or that only changes the sizes of slots, repeats the last change.
     const isRepeated = size.desired === before?.desired && size.change.atMs === before.change.atMs;
-    const continues = isRepeated || size.change.from === before?.desired;
+    // The limits of the spec apply to the size in the record.
+    const continues = isRepeated || [before?.desired, slots.size].includes(size.change.from);
     if (before !== undefined && this.hasKeptRecords && (size.revision <= before.revision || !continues)) {
       throw new Violation('Safety', `size ${size.revision} does not continue from size ${before.revision}`);
     }

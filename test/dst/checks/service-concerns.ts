@@ -20,6 +20,11 @@ export interface Situation {
 
 export const names = (nodes: readonly Node[]): string => nodes.map(({ name }) => name).join(' and ');
 
+/** `synkti replace` launches at once, although the old node may have to wait for its tasks. The status then says so. */
+export const isAskedFor = (inSlot: readonly Node[]): boolean =>
+  inSlot.some(({ launchedBy }) => launchedBy === 'operator') &&
+  inSlot.some(({ machine }) => machine?.isRunning && machine.controller.taskWait !== null);
+
 /** Only the reconciler ends a node that hangs. */
 const nodesOf = ({ live, setup }: World): readonly Node[] =>
   setup.functions === 'all' ? live : live.filter(({ failedMs }) => failedMs === null);
@@ -38,7 +43,10 @@ export function* serviceConcerns(situation: Situation): Iterable<Concern> {
 
 function* emptySlots({ world, bounds, pools, hasOnlyLosses }: Situation): Iterable<Concern> {
   const serving = world.live.filter(({ machine }) => machine?.isServing);
-  const empty = [...world.slots].filter((slot) => !serving.some((node) => node.slot === slot));
+  // Beyond the minimum, a slot of a larger size is there for its tasks, and the checks of tasks cover it.
+  const isForTasks = (slot: number): boolean =>
+    world.sizes.at(-1)?.sizes?.[slot] !== undefined && serving.length >= Math.max(1, world.spec.scaling?.min ?? 0);
+  const empty = [...world.slots].filter((slot) => !serving.some((node) => node.slot === slot) && !isForTasks(slot));
   if (empty.length === 0) return;
   const isPossible = !world.isDatabaseDown && pools.some((pool) => wouldLaunch(world, pool, world.live));
   const lossMs = bounds.lossMs + (serving.length === 0 ? world.setup.reconcileMs : 0);
@@ -65,7 +73,7 @@ function* extraNodes({ world, bounds }: Situation): Iterable<Concern> {
     if (inSlot.length > 1) {
       const serves = inSlot.some(({ machine }) => machine?.isServing);
       const text = `${names(inSlot)} share a slot`;
-      yield { check: 'No waste', text, boundMs, ...(!serves && { isExplainedBy: namesCause }) };
+      yield { check: 'No waste', text, boundMs, ...((!serves || isAskedFor(inSlot)) && { isExplainedBy: namesCause }) };
     } else if (!world.slots.has(slot) && !states.some(({ immovableTasks }) => immovableTasks > 0)) {
       // A node may stay in place of one that another slot lacks.
       const isNeeded = world.servingSlots < world.slots.size;

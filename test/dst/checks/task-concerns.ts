@@ -11,7 +11,7 @@ import { hasEnded, type Task } from '../world/tasks.js';
 import { capacityOf } from '../world/worker.js';
 import type { World } from '../world/world.js';
 import { type Concern, explainsWait, namesCause } from './concern.js';
-import { names, type Situation } from './service-concerns.js';
+import { isAskedFor, names, type Situation } from './service-concerns.js';
 import { isPausedNow, wouldLaunch } from './supply.js';
 
 const isBusy = ({ machine }: Node): boolean => (machine?.bridge?.worker.state.tasks.size ?? 0) > 0;
@@ -134,7 +134,7 @@ function* limits({ world, bounds }: Situation): Iterable<Concern> {
   if (staying.length > max) yield { check: 'No waste', text: `the cluster exceeds ${max} nodes`, boundMs };
 }
 
-function* idleNodes({ world, bounds, pools }: Situation): Iterable<Concern> {
+function* idleNodes({ world, bounds, pools, hasOnlyLosses }: Situation): Iterable<Concern> {
   const { spec, slots, tasks, live, setup } = world;
   if (spec.scaling === undefined) return;
   const { min } = slotRange(spec.scaling, world.context().wallMs);
@@ -142,10 +142,11 @@ function* idleNodes({ world, bounds, pools }: Situation): Iterable<Concern> {
   const working = live.filter(({ machine }) => machine?.isWorking);
   const isAboveMinimum = new Set(working.map(({ slot }) => slot)).size > min;
   // A service may keep a node in place of one that another slot lacks.
-  const excuse = setup.hasWeb && world.servingSlots < slots.size ? { isExplainedBy: namesCause } : {};
+  const isNeeded = setup.hasWeb && world.servingSlots < slots.size;
   for (const node of working.filter((one) => !isBusy(one))) {
     const progress = node.machine?.bridge?.worker.state.counters.claims ?? 0;
-    const lasting = { check: 'No waste', progress, boundMs, ...excuse } as const;
+    const mayStay = isNeeded || isAskedFor(live.filter(({ slot }) => slot === node.slot));
+    const lasting = { check: 'No waste', progress, boundMs, ...(mayStay && { isExplainedBy: namesCause }) } as const;
     if (isAboveMinimum) yield { text: `${node.name} is idle`, ...lasting };
     else if (node.machine !== null && isCordoned(node.machine.controller)) {
       yield { text: `${node.name} is idle and cordoned`, ...lasting };
@@ -156,6 +157,6 @@ function* idleNodes({ world, bounds, pools }: Situation): Iterable<Concern> {
   if (slots.size > min) yield { check: 'No waste', text: 'slots stay without tasks', boundMs: boundMs + bounds.fillMs };
   const isFree = pools.length === spec.launch.pools.length && pools.every((pool) => wouldLaunch(world, pool, live));
   if (isFree && vCpusOf(working) > min * leastVCpus(world) && !isAboveMinimum) {
-    yield { check: 'No waste', text: `the idle minimum keeps the large ${names(working)}`, boundMs };
+    yield { check: 'No waste', text: `the idle minimum keeps the large ${names(working)}`, boundMs: boundMs + (hasOnlyLosses ? 0 : bounds.distrustMs) };
   }
 }

@@ -7,14 +7,16 @@ export function taskLines(dice: Dice, { types, hasCriu, stormMs }: Shape): [atMs
     const isOn = dice.chance(probability);
     return (share) => isOn && dice.chance(share);
   };
-  const [large, long, arrays, gates, checkpoints] = [on(0.8), on(0.2), on(0.4), on(0.35), on(0.6)];
+  const [large, arrays, gates, checkpoints] = [on(0.8), on(0.4), on(0.35), on(0.6)];
+  const longIndex = dice.chance(0.2) ? dice.integer(0, 1) : null;
   const [failures, reactions, priorities] = [on(0.3), on(0.3), on(0.3)];
   const lines: [number, string][] = [];
   const earlier: string[] = [];
   let atMs = 1_000;
   for (let i = 0, total = dice.integer(1, 7); i < total; i++) {
     if (i > 0 && dice.chance(0.6)) atMs += dice.ms(0, (2 * stormMs) / 1_000 / total);
-    const isLong = long(0.4);
+    // One long task is enough to outlast the timeouts of the reconciler, and each of its minutes costs time.
+    const isLong = i === longIndex;
     const count = !isLong && arrays(0.5) ? dice.pick(2, 3, 5, 8, 20) : null;
     const isLarge = types === 'mixed' && large(0.5) && (count ?? 0) < 8;
     const isSuspended = hasCriu && types !== 'gpus' && dice.chance(0.5);
@@ -23,7 +25,7 @@ export function taskLines(dice: Dice, { types, hasCriu, stormMs }: Shape): [atMs
     const line = words(
       `submit id=t${i}`,
       count !== null && words(`count=${count}`, gates(0.6) && `max-running=${dice.integer(1, 3)}`),
-      `work=${isLong ? dice.pick('20m', '90m') : (count ?? 0) > 5 ? dice.pick('100ms', '10s', '30s') : dice.pick('100ms', '10s', '1m', '4m')}`,
+      `work=${isLong ? dice.pick('20m', '75m') : (count ?? 0) > 5 ? dice.pick('100ms', '10s', '30s') : dice.pick('100ms', '10s', '1m', '4m')}`,
       isLarge ? `cpus=${dice.pick(2, 4, 8, 15, 32, 32)}` : dice.chance(0.8) && 'cpus=1',
       isLarge && dice.chance(0.4) ? `memory=${dice.pick(4, 16, 100)}GiB` : dice.chance(0.5) && 'memory=1GiB',
       types === 'gpus' && dice.pick('', 'gpus=1', 'gpus=1', 'gpus=2', 'gpu-memory=4GiB', 'gpu-memory=16GiB'),

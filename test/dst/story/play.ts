@@ -155,6 +155,7 @@ class Player {
     world.note(`>> ${name} ${rest.join(' ')}`);
     world.calmFromMs = Math.max(world.calmFromMs, world.queue.nowMs);
     world.checks.commands++;
+    world.stir();
     if (name in DEFECTS) world.checks.hasOnlyLosses = false;
     command({ world, words, it, rng: seededRng(`${world.setup.seed} ${line} ${world.queue.nowMs}`) });
     words.rejectUnread();

@@ -48,6 +48,8 @@ export class Cloud {
   readonly ec2: Ec2Model;
   readonly templateId: string;
   readonly calls = new Map<string, number>();
+  /** The caller that has launched each instance. */
+  readonly launchers = new Map<string, string>();
   /** The services that refuse all calls. */
   readonly outages = new Set<Service>();
   /** The SSM parameter with the spec, or null while it is deleted. */
@@ -131,6 +133,8 @@ export class Cloud {
         const launchDenial = by.startsWith('i-') ? this.#launchDenial(call.request) : null;
         const caller = { role: 'node', session: by, ...(launchDenial && { launchDenial }) };
         const response = createFleet(ec2, fleetRequestOf(call.request), ctx, caller);
+        const [id] = response.Instances.flatMap(({ InstanceIds = [] }) => InstanceIds);
+        if (id !== undefined && !this.launchers.has(id)) this.launchers.set(id, by);
         return success(launchAnswerOf(call.request, response, (code) => kindOfCode(code) ?? 'configuration'));
       }
       case 'findNodes': {

@@ -3,7 +3,7 @@
  *
  * Nearly all steps of a node change nothing: they are probes that get their answer, and polls that find what the last one
  * found. With `timers=coarse`, a host therefore reports only changes, and a node that has been calm for a while wakes up
- * only every four seconds, like an agent on a busy machine. With `timers=exact`, it gets every event of a real agent.
+ * only every 4 or 16 seconds. With `timers=exact`, it gets every event of a real agent.
  */
 import type { Exchange } from '../../../core/gossip/member.js';
 import type { NodeEffect, NodeEvent, WorkloadStatus } from '../../../core/node/port.js';
@@ -29,6 +29,9 @@ const WEB_TARGETS = targetGroupArn('web');
 const COARSE_MS = 4_000;
 /** How long the timers of a node stay exact after it has logged something. */
 const BUSY_MS = 3_000;
+/** After a calm minute, a node that sends no load reports to a peer wakes up even less often. */
+const SLEEPY_AFTER_MS = 60_000;
+const SLEEPY_MS = 4 * COARSE_MS;
 const NEVER = Number.POSITIVE_INFINITY;
 
 export class Machine {
@@ -114,6 +117,11 @@ export class Machine {
 
   context(): Context {
     return this.#world.context(this.skewMs);
+  }
+
+  stir(): void {
+    this.#busyUntilMs = Math.max(this.#busyUntilMs, this.#world.queue.nowMs);
+    if (this.#isCoarse && this.isResponsive) this.#scheduleTick();
   }
 
   /** Suspends the agent process. */
@@ -239,11 +247,14 @@ export class Machine {
   }
 
   #scheduleTick(): void {
-    const { queue } = this.#world;
+    const { queue, setup, live } = this.#world;
     const wakeMs = Math.max(this.release.nextDeadlineMs(this.controller, this.context()), queue.nowMs + 1);
     this.#isCoarse = this.#isCalm();
     // All nodes wake up together. Otherwise, the probe of each one would wake the others.
-    const dueMs = this.#isCoarse ? Math.ceil(wakeMs / COARSE_MS) * COARSE_MS : Math.ceil(wakeMs);
+    const reportsLoad = setup.scale !== 'never' && live.length > 1;
+    const isSleepy = !reportsLoad && queue.nowMs > this.#busyUntilMs + SLEEPY_AFTER_MS;
+    const stepMs = !this.#isCoarse ? 1 : isSleepy ? SLEEPY_MS : COARSE_MS;
+    const dueMs = Math.ceil(wakeMs / stepMs) * stepMs;
     if (dueMs === this.#timerMs || dueMs === NEVER) return;
     this.#timerMs = dueMs;
     queue.at(dueMs, () => {

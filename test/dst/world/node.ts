@@ -10,6 +10,8 @@ export class Node {
   readonly id: string;
   readonly slotLaunch: SlotLaunch;
   readonly launchedMs: number;
+  /** An instance ID, `deployment`, `function`, `reconciler`, or `operator`. */
+  readonly launchedBy: string;
   readonly vCpus: number;
   /** Null until the instance runs, and for good if it cannot boot. */
   machine: Machine | null = null;
@@ -25,7 +27,8 @@ export class Node {
   hasRunTask = false;
   readonly #instance: Instance;
 
-  constructor(instance: Instance, slotLaunch: SlotLaunch, nowMs: number) {
+  constructor(instance: Instance, slotLaunch: SlotLaunch, nowMs: number, by: string) {
+    this.launchedBy = by;
     this.#instance = instance;
     this.id = instance.instanceId;
     this.slotLaunch = slotLaunch;

@@ -203,6 +203,11 @@ export class World {
     this.queue.at(dueMs, () => dueMs === this.#ec2DueMs && this.advanceEc2());
   }
 
+  /** Makes the timers of all nodes finer, because something is about to happen. */
+  stir(): void {
+    for (const { machine } of this.live) machine?.stir();
+  }
+
   /** Runs the function once, at the next such moment. */
   when(moment: Moment, run: (node: Node | undefined) => void): void {
     this.#waiters.push({ moment, run });
@@ -278,11 +283,12 @@ export class World {
     const change = transition.type === 'state' ? transition.to : transition.type;
     const instance = this.cloud.ec2.instances.get(id);
     const slotLaunch = instance && launchFromTags(instance.record.tags);
-    if (change === 'pending' && instance && slotLaunch) this.nodes.set(id, new Node(instance, slotLaunch, nowMs));
+    if (change === 'pending' && instance && slotLaunch) this.nodes.set(id, new Node(instance, slotLaunch, nowMs, this.cloud.launchers.get(id) ?? ''));
     const node = this.nodes.get(id);
     if (node === undefined) throw new Error(`${id} has no slot.`);
     this.log('ec2', change, { node: node.name, id, type: node.record.instanceType });
     this.functions.onTransition(transition);
+    this.stir();
     if (change === 'pending') {
       this.live = [...this.live, node];
       this.checks.onLaunch(node);
