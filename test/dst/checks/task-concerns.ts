@@ -157,6 +157,10 @@ function* idleNodes({ world, bounds, pools, hasOnlyLosses }: Situation): Iterabl
   if (slots.size > min) yield { check: 'No waste', text: 'slots stay without tasks', boundMs: boundMs + bounds.fillMs };
   const isFree = pools.length === spec.launch.pools.length && pools.every((pool) => wouldLaunch(world, pool, live));
   if (isFree && vCpusOf(working) > min * leastVCpus(world) && !isAboveMinimum) {
-    yield { check: 'No waste', text: `the idle minimum keeps the large ${names(working)}`, boundMs: boundMs + (hasOnlyLosses ? 0 : bounds.distrustMs) };
+    yield {
+      check: 'No waste',
+      text: `the idle minimum keeps the large ${names(working)}`,
+      boundMs: boundMs + (hasOnlyLosses ? 0 : bounds.distrustMs),
+    };
   }
 }

@@ -3,6 +3,7 @@ import { Readable } from 'node:stream';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { chance, randomInt } from '../../../core/rng.js';
 import { sizedSpec } from '../../../core/scaling/size.js';
+import { FEATURES } from '../../../core/tasks/queue/features.js';
 import type { StoreCall, StoreEntry, StoreOutcome } from '../../../core/tasks/worker/port.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import type { Session } from '../../../tools/client/session.js';
@@ -92,6 +93,8 @@ const RESPONSES: Readonly<Record<string, (world: World, input: Input) => object>
   DescribeTargetGroupsCommand: () => ({ TargetGroups: [{ HealthCheckPath: '/health' }] }),
   DescribeInstanceTypesCommand: () => ({}),
   GetConsoleOutputCommand: () => ({}),
+  /** The attributes of a stack that has every feature. */
+  GetParameterCommand: () => ({ Parameter: { Value: `,features=${Object.keys(FEATURES).join(' ')}` } }),
   GetObjectCommand: ({ s3 }, { Key = '' }) => {
     const found = s3.objects.get(Key);
     if (found === undefined)

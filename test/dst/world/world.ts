@@ -283,7 +283,8 @@ export class World {
     const change = transition.type === 'state' ? transition.to : transition.type;
     const instance = this.cloud.ec2.instances.get(id);
     const slotLaunch = instance && launchFromTags(instance.record.tags);
-    if (change === 'pending' && instance && slotLaunch) this.nodes.set(id, new Node(instance, slotLaunch, nowMs, this.cloud.launchers.get(id) ?? ''));
+    if (change === 'pending' && instance && slotLaunch)
+      this.nodes.set(id, new Node(instance, slotLaunch, nowMs, this.cloud.launchers.get(id) ?? ''));
     const node = this.nodes.get(id);
     if (node === undefined) throw new Error(`${id} has no slot.`);
     this.log('ec2', change, { node: node.name, id, type: node.record.instanceType });
