@@ -5,10 +5,12 @@
  * Agents are not allowed to publish, so the fallback functions derive every event from EC2, S3, or the nodes' tags. To
  * add an event, add a function here, its name in lib/events.ts, and a section in docs/events.md.
  */
+
 import type { NodeView } from '../cloud.js';
 import { CAUSES, type DrainCause } from '../interruption/causes.js';
 import { repairText } from '../release/repair-tag.js';
 import { isLiveNode, partitionedNodes } from '../slots/nodes.js';
+import { REPLACEMENT_REASONS, type ReplacementReason } from '../slots/replacement-reasons.js';
 import { STOPPED_UPDATE } from '../slots/tags.js';
 import { type TaskRecord, taskKey } from '../tasks/queue/task.js';
 import type { UnsavedReport } from '../tasks/queue/unsaved.js';
@@ -42,15 +44,19 @@ export function nodeInterrupted(node: NodeView, noticeMs: WallMs): ClusterEvent 
   return createEvent('NodeInterrupted', instanceId, message, { node: nodeDetail(node), noticeTime: isoTime(noticeMs) });
 }
 
-/** @param metrics from the lost node's incident report, or null if there is no readable report */
+/**
+ * @param metrics from the lost node's incident report, or null if there is no readable report
+ * @param reason from the launch record of a replacement that took over from a running node
+ */
 export function nodeReplaced(
   lost: NodeView,
   replacement: NodeView,
   metrics: TerminationMetrics | null,
   prices: readonly SpotPrice[],
+  reason: ReplacementReason | null = null,
 ): ClusterEvent {
   const cause = lossCause(metrics);
-  const title = cause === 'failure' ? 'node failure' : CAUSES[cause].title;
+  const title = cause === 'failure' ? 'node failure' : (reason ? REPLACEMENT_REASONS[reason] : CAUSES[cause]).title;
   const detailWithPrice = (node: NodeView) => ({ ...nodeDetail(node), spotUsdPerHour: spotPrice(node, prices) });
   return createEvent(
     'NodeReplaced',
@@ -58,6 +64,7 @@ export function nodeReplaced(
     `Node ${replacement.instanceId} replaced ${lost.instanceId}${inSlotText(lost)}. Cause: ${title}.`,
     {
       cause,
+      ...(reason && { reason }),
       node: detailWithPrice(lost),
       replacement: { ...detailWithPrice(replacement), isServing: replacement.phase === 'serving' },
       deregisteredAfterMs: metrics?.failoverMs ?? null,

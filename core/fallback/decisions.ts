@@ -11,6 +11,7 @@
  * After a node has stopped or terminated, the function deregisters it, refills its slot if that is empty, and writes
  * the incident report if the node did not.
  */
+
 import type { NodeView } from '../cloud.js';
 import { startDrainSteps } from '../drain/steps.js';
 import { SIGNALS, type Signal } from '../interruption/signals.js';
@@ -24,9 +25,16 @@ import {
   isLiveNode,
   nextSlotLaunch,
 } from '../slots/nodes.js';
+import type { ReplacementReason } from '../slots/replacement-reasons.js';
 import { isPaused, slotsOf } from '../spec/spec.js';
 import { type WallMs, wallMs } from '../time.js';
-import { type ClusterState, type FallbackAction, type FallbackDecision, notNeeded } from './action.js';
+import {
+  type ActionOfType,
+  type ClusterState,
+  type FallbackAction,
+  type FallbackDecision,
+  notNeeded,
+} from './action.js';
 
 /**
  * Decides what to do about an interruption notice, a rebalance recommendation, or scheduled maintenance.
@@ -50,7 +58,7 @@ export function evaluateInterruption(
     // The agent is working, but its safety check has postponed the replacement.
     if ((node.blockedDisruption ?? null) !== null) return notNeeded('node-waits');
   }
-  return replaceEarly(node, cluster);
+  return replaceEarly(node, cluster, signal === 'rebalance' ? signal : 'maintenance');
 }
 
 /** Handles a node that EC2 is reclaiming. If the notice arrives late, the node may have terminated already. */
@@ -67,10 +75,11 @@ function drainAndReplace(node: NodeView, cluster: ClusterState, canRequestDrain:
 }
 
 /** Handles a node that is at risk, but can keep serving until it has a replacement. */
-function replaceEarly(node: NodeView, cluster: ClusterState): FallbackDecision {
+function replaceEarly(node: NodeView, cluster: ClusterState, reason: ReplacementReason): FallbackDecision {
   if (!isLiveNode(node)) return notNeeded('ended');
   const launch = replacementLaunch(node, cluster, 'best-effort');
-  return launch === null ? notNeeded('slot-filled') : { needed: true, reason: 'no-replacement', actions: [launch] };
+  if (launch === null) return notNeeded('slot-filled');
+  return { needed: true, reason: 'no-replacement', actions: [{ ...launch, reason }] };
 }
 
 /** Returns the action that replaces a node, or null if it already has a replacement or its slot was removed. */
@@ -78,7 +87,7 @@ function replacementLaunch(
   node: NodeView,
   { spec, nodes }: ClusterState,
   kind: 'required' | 'best-effort',
-): FallbackAction | null {
+): ActionOfType<'fill'> | null {
   const { slotLaunch } = node;
   if (!mustExist(slotLaunch, 'The fallback only replaces nodes that have a slot.')) return null;
   if (!slotsOf(spec).has(slotLaunch.slot) || findReplacement(node, nodes) !== null) return null;

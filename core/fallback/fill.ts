@@ -221,14 +221,15 @@ function* writeLaunchRecords(
 ): Script<void> {
   const { nowMs, wallMs } = yield* now();
   if (launchedBy === undefined || nowMs >= untilMs) return;
-  const launches = fills.flatMap(({ ownLaunch }) => ownLaunch ?? []);
-  const calls = launches.map(({ slotLaunch, instanceId }) =>
+  const launches = fills.flatMap(({ ownLaunch, action }) => (ownLaunch ? { ...ownLaunch, reason: action.reason } : []));
+  const calls = launches.map(({ slotLaunch, instanceId, reason }) =>
     launchRecordCall(spec.bucket, {
       format: 1,
       slotLaunch,
       instanceId,
       by: launchedBy,
       launchedBy: null,
+      reason,
       atMs: wallMs,
     }),
   );

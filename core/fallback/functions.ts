@@ -3,12 +3,15 @@
  * makes a decision (decisions.ts, reconcile.ts), and executes the actions (carry-out.ts). It returns what happened, and
  * its handler in lambda/ logs that and publishes the events.
  */
+
 import type { NodeView } from '../cloud.js';
 import type { DrainCause } from '../interruption/causes.js';
 import type { Signal } from '../interruption/signals.js';
+import { launchRecordKey } from '../slots/launch.js';
 import { generationOf, inSlot, isHolder, isLiveNode, newerHolder, nextSlotLaunch } from '../slots/nodes.js';
+import { type ReplacementReason, replacementReasonIn } from '../slots/replacement-reasons.js';
 import { slotsOf } from '../spec/spec.js';
-import { isObject } from '../text/json.js';
+import { isObject, jsonIn } from '../text/json.js';
 import { after, type WallMs } from '../time.js';
 import { MINUTE_MS, SECOND_MS } from '../units.js';
 import { type ClusterSnapshot, type FallbackDecision, notNeeded } from './action.js';
@@ -80,7 +83,8 @@ export function* handleTermination(
   const ownReport = decision.actions.find((action) => action.type === 'report')?.body ?? '';
   const metrics = reported === false ? parseTerminationMetrics(ownReport) : yield* readMetrics(instanceId, spec.bucket);
   const replacement = newerHolder(lost, nodes);
-  const events = replacement === null ? emptySlotEvents : yield* replacementEvents(lost, replacement, metrics);
+  const events =
+    replacement === null ? emptySlotEvents : yield* replacementEvents(lost, replacement, metrics, spec.bucket);
   return { decision, results, metrics, events };
 }
 
@@ -94,7 +98,7 @@ export function* handleStart(instanceId: string, { nodes, spec }: ClusterSnapsho
     const replacement = newerHolder(lost, nodes);
     if (replacement?.instanceId !== instanceId) continue;
     const metrics = yield* readMetrics(lost.instanceId, spec.bucket);
-    events.push(...(yield* replacementEvents(lost, replacement, metrics)));
+    events.push(...(yield* replacementEvents(lost, replacement, metrics, spec.bucket)));
   }
   return { decision: notNeeded('started'), results: { successes: 0, failures: [], filled: [] }, events };
 }
@@ -112,11 +116,24 @@ function* replacementEvents(
   lost: NodeView,
   replacement: NodeView,
   metrics: TerminationMetrics | null,
+  bucket: string,
 ): Script<readonly ClusterEvent[]> {
   if (CAUSES_WITHOUT_REPLACEMENT.some((cause) => cause === metrics?.cause)) return [];
   const pools = [lost, replacement].filter(({ lifecycle }) => lifecycle === 'spot');
   const prices = pools.length === 0 ? null : yield* call({ op: 'findSpotPrices', pools });
-  return [nodeReplaced(lost, replacement, metrics, prices?.ok ? prices.value : [])];
+  const reason = metrics?.cause === 'superseded' ? yield* readReplacementReason(replacement, bucket) : null;
+  return [nodeReplaced(lost, replacement, metrics, prices?.ok ? prices.value : [], reason)];
+}
+
+/** A launch record has about 200 bytes. */
+const MAX_LAUNCH_RECORD_BYTES = 4_096;
+
+function* readReplacementReason({ slotLaunch }: NodeView, bucket: string): Script<ReplacementReason | null> {
+  if (slotLaunch === null) return null;
+  const key = launchRecordKey(slotLaunch);
+  const stored = yield* call({ op: 'readObject', bucket, key, maxBytes: MAX_LAUNCH_RECORD_BYTES });
+  const record = jsonIn((stored.ok && stored.value) || '');
+  return isObject(record) ? replacementReasonIn(record.reason) : null;
 }
 
 export interface ReconciliationResult extends ReconciliationPlan {

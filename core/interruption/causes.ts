@@ -22,7 +22,7 @@ export const CAUSES = {
   },
   'scale-in': { replacement: 'if-desired', title: 'scale-in', text: 'its slot was removed' },
   surplus: { replacement: 'never', title: 'surplus node', text: 'it was a surplus node' },
-  superseded: { replacement: 'never', title: 'duplicate node', text: 'a newer node has its slot' },
+  superseded: { replacement: 'never', title: 'replaced', text: 'a newer node took over its slot' },
   update: { replacement: 'always', title: 'rolling update', text: 'a rolling update replaced it' },
   stop: {
     replacement: 'if-desired',

@@ -18,6 +18,7 @@ import type { PoolSpec, Spec } from '../spec/spec.js';
 import { compareText } from '../text/format.js';
 import type { WallMs } from '../time.js';
 import { ofTypes, poolsIn } from './pools.js';
+import type { ReplacementReason } from './replacement-reasons.js';
 import { type SlotGeneration, type SlotLaunch, slotLabel } from './slot-generation.js';
 import { POOLS_TAG, TAG } from './tags.js';
 
@@ -183,6 +184,8 @@ export interface LaunchRecord {
   readonly by: LaunchedBy | null;
   /** The instance ID of the agent that requested the launch, or null for a fallback function or an operator. */
   readonly launchedBy: string | null;
+  /** Why the slot's older node is replaced while it still runs. Absent: it is lost, or the reason is unknown. */
+  readonly reason?: ReplacementReason | undefined;
   /** When EC2's response arrived. */
   readonly atMs: WallMs;
 }

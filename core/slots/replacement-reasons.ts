@@ -16,7 +16,8 @@ export const REPLACEMENT_REASONS = {
 } as const satisfies Readonly<Record<string, { readonly title: string; readonly text: string }>>;
 
 export type ReplacementReason = keyof typeof REPLACEMENT_REASONS;
+export const REASON_NAMES = Object.keys(REPLACEMENT_REASONS) as readonly ReplacementReason[];
 
 /** Returns null for any other value, such as a reason of a later release. */
 export const replacementReasonIn = (value: unknown): ReplacementReason | null =>
-  typeof value === 'string' && Object.hasOwn(REPLACEMENT_REASONS, value) ? (value as ReplacementReason) : null;
+  REASON_NAMES.find((name) => name === value) ?? null;

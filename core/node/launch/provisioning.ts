@@ -6,6 +6,7 @@
  * calls that the protocol asks for, passes the responses back, and drops the provisioning once the slot no longer needs
  * it.
  */
+
 import { isDenied, type NodeView, type TaggedOutcome, tagOutcome } from '../../cloud.js';
 import { liveMembers } from '../../gossip/gossip.js';
 import { invariant, mustExist } from '../../invariant.js';
@@ -14,6 +15,7 @@ import { launchRecordCall } from '../../slots/launch.js';
 import { planAttempt } from '../../slots/plan.js';
 import { dueCall, handleResponse, markSent } from '../../slots/provisioning.js';
 import { type Provisioning, startProvisioning, WATCH_INTERVAL_MS } from '../../slots/provisioning-state.js';
+import type { ReplacementReason } from '../../slots/replacement-reasons.js';
 import { type SlotLaunch, slotLabel } from '../../slots/slot-generation.js';
 import { wantedRevision } from '../../spec/revision.js';
 import { type Spec, slotsOf } from '../../spec/spec.js';
@@ -192,8 +194,16 @@ function reportEvent(
 function writeLaunchRecord(state: Writable<'calls'>, slotLaunch: SlotLaunch, instanceId: string, step: Step): void {
   const { id } = state.identity;
   const by = slotLaunch.slot === state.identity.slotLaunch.slot ? 'agent' : 'peer';
-  const record = { format: 1, slotLaunch, instanceId, by, launchedBy: id, atMs: step.wallMs } as const;
+  const reason = by === 'agent' ? ownReplacementReason(state) : undefined;
+  const record = { format: 1, slotLaunch, instanceId, by, launchedBy: id, reason, atMs: step.wallMs } as const;
   sendAndForget(state, launchRecordCall(state.spec.bucket, record), step);
+}
+
+/** A drain and a repair need no reason here, because the node's report has them as its cause. */
+function ownReplacementReason(state: ReadonlyState): ReplacementReason | undefined {
+  if (state.leaving !== null || state.repair.isReplacing) return undefined;
+  if (state.update?.isHalted === false) return 'update';
+  return isInAvoidedZone(state) ? 'avoided-zone' : state.interruption.risk?.cause;
 }
 
 /** True if the launched node ended because of a spot interruption, which says nothing about its version. */

@@ -307,6 +307,26 @@ describe('incidents as text', () => {
     ]);
   });
 
+  it('names why a newer node took over, from the last launch before the drain', () => {
+    const next = (generation: number, reason: 'update' | 'node-age' | 'zone-balance', beforeMs: number) =>
+      [
+        `1.${generation}`,
+        {
+          ...launch('reconciler', null),
+          instanceId: idOf(generation),
+          slotLaunch: { slot: 1, generation, attempt: 0 },
+          reason,
+          atMs: wallMs(KNEW - beforeMs),
+        },
+      ] as const;
+    const launches = new Map([next(2, 'update', 900_000), next(3, 'node-age', 6_000), next(4, 'zone-balance', -1)]);
+    const incident = incidentOf(reportOf({ cause: 'superseded', replacement: null }), factsOf({ launches }));
+    expect(incident).toMatchObject({ cause: 'superseded', reason: 'node-age', replacement: { instanceId: idOf(3) } });
+    expect(incidentText(incident, { ...TEXT, width: 300 })).toMatch(/maximum age[^]*older than capacity.maxNodeAge/);
+    expect(listText({ incidents: [incident], total: 1, unreadable: [], unseen: [] }, TEXT)).toContain('node-age');
+    expect(incidentOf(reportOf({ cause: 'interruption' }), factsOf({ launches })).reason).toBeNull();
+  });
+
   it('prints that the replacement was launched first', () => {
     const early = factsOf({
       launches: new Map([['1.2', { ...launch('operator', null), atMs: wallMs(KNEW - 6_000) }]]),

@@ -1,9 +1,8 @@
 /** Formats a list of incidents, or one incident with its drain steps. */
 
-import { CAUSES } from '../../../core/interruption/causes.js';
 import { repairText } from '../../../core/release/repair-tag.js';
 import { countText, elapsedText, secondsText, shortZone, timeText, usdText, wrap } from '../../../core/text/format.js';
-import { type Incident, launcherText, needsReplacement, type Step } from '../../client/incidents/incident.js';
+import { causeOf, type Incident, launcherText, needsReplacement, type Step } from '../../client/incidents/incident.js';
 import type { Incidents } from '../../client/incidents/read.js';
 import { requestsText } from '../../client/incidents/requests.js';
 import { wrapAroundCommands } from '../../client/suggestions.js';
@@ -29,7 +28,8 @@ export function listText(
     { head: 'WHEN (UTC)', from: 104, value: ({ atMs }) => timeText(atMs) },
     {
       head: 'CAUSE',
-      value: ({ cause }) => (cause === 'silent' ? 'node failure' : cause === 'stop' ? 'stopped' : cause),
+      value: ({ cause, reason }) =>
+        reason ?? (cause === 'silent' ? 'node failure' : cause === 'stop' ? 'stopped' : cause),
       style: (text, { cause }) => (cause === 'silent' ? colors.yellow(text) : text),
     },
     { head: 'NODE', value: ({ instanceId }) => instanceId },
@@ -106,12 +106,12 @@ export function incidentText(incident: Incident, options: TextOptions): string {
   return paragraphs([head, stepLines(incident, options), factLines(incident, options)]);
 }
 
-export const incidentTitle = ({ cause, slotLaunch, id }: Incident): string =>
-  `Slot ${slotLaunch.slot}, ${cause === 'silent' ? 'node failure' : CAUSES[cause].title} (${id})`;
+export const incidentTitle = (incident: Incident): string =>
+  `Slot ${incident.slotLaunch.slot}, ${causeOf(incident).title} (${incident.id})`;
 
 export function whatHappened(incident: Incident): string {
-  const { node, slotLaunch, atMs, deadlineMs, cause, launchedMs, instanceId, writtenBy } = incident;
-  const why = cause === 'silent' ? 'it failed without notice' : CAUSES[cause].text;
+  const { node, slotLaunch, atMs, deadlineMs, launchedMs, instanceId, writtenBy } = incident;
+  const why = causeOf(incident).text;
   const lived = launchedMs === null ? '' : ` It ran for ${elapsedText(atMs - launchedMs)}.`;
   const notice = deadlineMs === null ? '' : `, with ${secondsText(deadlineMs - atMs)} of notice left`;
   const by =

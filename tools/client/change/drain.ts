@@ -147,7 +147,7 @@ export async function launchReplacement(
     launchedBy: 'operator',
     nodes,
   } as const;
-  const acts = [{ type: 'fill', slotLaunch, kind: 'best-effort' } as const];
+  const acts = [{ type: 'fill', slotLaunch, kind: 'best-effort', reason: 'operator' } as const];
   const [ec2, s3] = [await session.client('ec2'), await session.client('s3')];
   // A launch makes no other calls.
   const send = callerOf({ ...ec2Calls(() => ec2), ...s3Calls(() => s3) });

@@ -5,6 +5,7 @@ import { DRAIN_STEPS, type DrainStep, type DrainStepTiming } from '../../../core
 import { CAUSES, type DrainCause } from '../../../core/interruption/causes.js';
 import type { LaunchedBy, LaunchRecord } from '../../../core/slots/launch.js';
 import { generationOf } from '../../../core/slots/nodes.js';
+import { REPLACEMENT_REASONS, type ReplacementReason } from '../../../core/slots/replacement-reasons.js';
 import { nextGeneration, type SlotLaunch, slotLabel } from '../../../core/slots/slot-generation.js';
 import type { Attempt } from '../../../core/tasks/queue/task.js';
 import type { OpsNode } from '../view/answers.js';
@@ -18,6 +19,8 @@ export interface Incident {
   readonly slotLaunch: SlotLaunch;
   /** `silent`: a node failure without a notice or a report. */
   readonly cause: DrainCause | 'silent';
+  /** Why a newer node took over the slot. Null: the cause is not `superseded`, or no launch record says why. */
+  readonly reason: ReplacementReason | null;
   /** When the event was detected. For a node failure, the best estimate from EC2. */
   readonly atMs: number;
   readonly deadlineMs: number | null;
@@ -91,7 +94,8 @@ export function incidentOf(report: Report, facts: IncidentFacts): Incident {
   const launch = facts.launches.get(slotLabel(slotLaunch));
   const launchedMs = (launch?.instanceId === instanceId ? launch.atMs : null) ?? own?.launchTimeMs ?? null;
   const drainedMs = report.steps.stop.endedMs;
-  const replacement = replacementOf(slotLaunch, report.replacement, facts);
+  const takeover = report.cause === 'superseded' ? launchBeforeDrain(report, facts.launches) : undefined;
+  const replacement = replacementOf(slotLaunch, report.replacement ?? takeover?.instanceId ?? null, facts);
   // Without an end time, assume that EC2 terminates the node at the deadline.
   const endMs = own?.endedMs ?? deadlineMs ?? report.steps['upload-log'].endedMs ?? drainedMs ?? report.detectedMs;
   return {
@@ -99,6 +103,7 @@ export function incidentOf(report: Report, facts: IncidentFacts): Incident {
     instanceId,
     slotLaunch,
     cause: report.cause,
+    reason: takeover?.reason ?? null,
     atMs: report.detectedMs,
     deadlineMs,
     writtenBy: report.writtenBy,
@@ -110,6 +115,19 @@ export function incidentOf(report: Report, facts: IncidentFacts): Incident {
     replacement,
     money: moneyOf(node, instanceId, launchedMs, endMs, wasInterrupted(own, report.cause), replacement, facts),
   };
+}
+
+/** Returns the last launch in the slot before the drain began. Earlier replacements may have failed. */
+function launchBeforeDrain({ slotLaunch, detectedMs }: Report, launches: IncidentFacts['launches']) {
+  return [...launches.values()]
+    .filter((launch) => isReplacement(launch.slotLaunch, slotLaunch) && launch.atMs <= detectedMs)
+    .sort((a, b) => b.slotLaunch.generation - a.slotLaunch.generation)[0];
+}
+
+/** Says why the node left: as a title, and as the end of the sentence "The node left the cluster: ...". */
+export function causeOf({ cause, reason }: Incident): { readonly title: string; readonly text: string } {
+  if (cause === 'silent') return { title: 'node failure', text: 'it failed without notice' };
+  return reason === null ? CAUSES[cause] : REPLACEMENT_REASONS[reason];
 }
 
 export const nodeFailureId = ({ instanceId }: OpsNode): string => `${instanceId}-silent`;
@@ -126,6 +144,7 @@ export function nodeFailureIncident(node: OpsNode, facts: IncidentFacts): Incide
     instanceId: node.instanceId,
     slotLaunch: node.slotLaunch,
     cause: 'silent',
+    reason: null,
     atMs: endMs,
     deadlineMs: null,
     writtenBy: 'none',
@@ -151,10 +170,7 @@ function replacementOf(
   const instanceId = reportedId ?? next?.instanceId ?? replacements[0]?.instanceId ?? null;
   if (instanceId === null) return null;
   const node = nodes.find((one) => one.instanceId === instanceId) ?? null;
-  const record = [
-    next,
-    node?.slotLaunch === null || node === null ? undefined : launches.get(slotLabel(node.slotLaunch)),
-  ].find((one) => one?.instanceId === instanceId);
+  const record = [...launches.values()].find((one) => one.instanceId === instanceId);
   return {
     instanceId,
     by: record?.by ?? null,

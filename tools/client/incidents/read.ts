@@ -62,7 +62,8 @@ export async function readIncidents(session: Session, spec: Spec, wanted: Wanted
       (wanted.id === null || nodeFailureId(node).startsWith(wanted.id)),
   );
   const lost = [...reports, ...silent].flatMap(({ slotLaunch }) => slotLaunch ?? []);
-  const asked = lost.flatMap((slotLaunch) => [slotLaunch, nextGeneration(slotLaunch)]);
+  const superseded = reports.flatMap(({ cause, slotLaunch }) => (cause === 'superseded' ? slotLaunch : []));
+  const asked = [...lost, ...lost.map(nextGeneration), ...superseded.flatMap(laterGenerations)];
   const launches = await orElse('launch records', readLaunches(session, spec.bucket, asked), new Map());
   const nowMs = Date.now();
   const spot =
@@ -84,6 +85,12 @@ export async function readIncidents(session: Session, spec: Spec, wanted: Wanted
     .flatMap(({ instanceId, repair }) => (repair == null ? [] : [{ instanceId, ...repair }]));
   return { incidents, total, unreadable, unseen, repairs, load: measuredLoad(nodes) };
 }
+
+/** The node that took over a slot can follow replacements that failed or were not needed. */
+const LATER_GENERATIONS = 6;
+
+const laterGenerations = ({ slot, generation }: SlotGeneration): SlotGeneration[] =>
+  Array.from({ length: LATER_GENERATIONS }, (_, index) => ({ slot, generation: generation + 1 + index }));
 
 /** Returns one report for each node. The node's own report takes precedence over that of the fallback functions. */
 export function newestOf(heads: readonly ReportHead[]): ReportHead[] {

@@ -8,6 +8,7 @@ import { DRAIN_STEPS, type DrainStep } from '../../../core/drain/steps.js';
 import { FORMAT } from '../../../core/formats.js';
 import { CAUSE_NAMES } from '../../../core/interruption/causes.js';
 import type { LaunchRecord } from '../../../core/slots/launch.js';
+import { REASON_NAMES } from '../../../core/slots/replacement-reasons.js';
 import type { SlotLaunch } from '../../../core/slots/slot-generation.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import { jsonIn } from '../../../core/text/json.js';
@@ -59,6 +60,7 @@ const launchRecord = z.object({
     .nullable()
     .catch(null),
   launchedBy: instanceId.nullable(),
+  reason: z.enum(REASON_NAMES).optional().catch(undefined),
   atMs: ms,
 });
 
