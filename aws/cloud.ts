@@ -96,7 +96,7 @@ export function sharedCalls(config: ClientConfig) {
     async readSpec({ parameter }, options) {
       const command = new GetParameterCommand({ Name: parameter, WithDecryption: true });
       const { Parameter } = await ssm().send(command, options);
-      return countedSpec(Parameter?.Value ?? '', Parameter?.Version ?? 0);
+      return countedSpec(Parameter?.Value ?? '', Parameter?.Version ?? 0, Parameter?.LastModifiedDate?.getTime());
     },
   };
   return { calls, ec2, elbv2, s3, ssm, lazy, close };

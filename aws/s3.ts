@@ -89,9 +89,12 @@ export async function readText(
   options?: SendOptions,
 ): Promise<StoredText | null> {
   try {
-    const { Body, ETag = '', LastModified } = await client.send(new GetObjectCommand({ Bucket, Key }), options);
+    const command = new GetObjectCommand({ Bucket, Key });
+    const date = captureDate(command);
+    const { Body, ETag = '', LastModified } = await client.send(command, options);
     const text = (await readBounded(Body, maxBytes)).toString('utf8');
-    return { text, etag: ETag, changedMs: wallMs(LastModified?.getTime() ?? 0) };
+    const changedMs = wallMs(LastModified?.getTime() ?? 0);
+    return { text, etag: ETag, changedMs, ...(Number.isFinite(date()) && { awsNowMs: date() }) };
   } catch (error) {
     if (isNotFound(classify(error))) return null;
     throw error;
@@ -170,8 +173,19 @@ async function listOnce(
   options?: SendOptions,
 ): Promise<ObjectPage> {
   const command = new ListObjectsV2Command(input);
+  const date = captureDate(command);
+  const { Contents = [], IsTruncated = false, NextContinuationToken: next } = await client.send(command, options);
+  const objects = Contents.map(({ Key = '', ETag = '', Size = 0, LastModified }) => {
+    const seconds = Math.floor((LastModified?.getTime() ?? 0) / 1_000);
+    return { key: Key, etag: ETag, bytes: Size, modifiedMs: wallMs(seconds * 1_000) };
+  });
+  return { objects, more: IsTruncated, next, nowMs: date() };
+}
+
+/** Returns a function that gives the time of the command's response, by S3's clock. It is NaN if that has no date. */
+function captureDate(command: GetObjectCommand | ListObjectsV2Command): () => WallMs {
   let date = '';
-  command.middlewareStack.add(
+  (command as GetObjectCommand).middlewareStack.add(
     (next) => async (args) => {
       const result = await next(args);
       date = (result.response as { readonly headers?: Record<string, string> } | undefined)?.headers?.date ?? '';
@@ -179,12 +193,7 @@ async function listOnce(
     },
     { step: 'deserialize', priority: 'low' },
   );
-  const { Contents = [], IsTruncated = false, NextContinuationToken: next } = await client.send(command, options);
-  const objects = Contents.map(({ Key = '', ETag = '', Size = 0, LastModified }) => {
-    const seconds = Math.floor((LastModified?.getTime() ?? 0) / 1_000);
-    return { key: Key, etag: ETag, bytes: Size, modifiedMs: wallMs(seconds * 1_000) };
-  });
-  return { objects, more: IsTruncated, next, nowMs: wallMs(Date.parse(date)) };
+  return () => wallMs(Date.parse(date));
 }
 
 /** Returns the first versions and delete markers of a bucket. The result is empty only if the bucket is. */

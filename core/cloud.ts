@@ -255,6 +255,8 @@ export interface StoredText {
   readonly etag: string;
   /** When the object was last written, by S3's clock. */
   readonly changedMs: WallMs;
+  /** When S3 responded, by its clock. Absent if the response has no date. */
+  readonly awsNowMs?: WallMs;
 }
 
 /** Reserves a launch attempt for one caller. */

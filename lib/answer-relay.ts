@@ -14,6 +14,7 @@ import { FallbackMetrics } from './monitoring/metrics.js';
 import { duration, instanceTypes } from './validation/cdk-types.js';
 import { LOAD_BALANCING, monitoring } from './validation/cluster-types.js';
 import { report } from './validation/finding.js';
+import { deregistrationDelayMs } from './validation/targets.js';
 import { checkTypes, having, number, objectOf, required, text } from './validation/types.js';
 import { Workload } from './workload.js';
 
@@ -127,6 +128,7 @@ export class AnswerRelay extends SynktiCluster {
       ...(props.monitoring === undefined ? {} : { monitoring: props.monitoring }),
     });
     report(this, findings);
+    this.node.addValidation({ validate: () => adviseOnDelay(this) });
     // A client that wants no stream gets no data before the end of the answer.
     this.loadBalancer?.setAttribute('idle_timeout.timeout_seconds', '3600');
     // The other algorithm prefers a failed node: after the relay closes its silent requests there, it has the fewest.
@@ -144,6 +146,16 @@ export class AnswerRelay extends SynktiCluster {
     if (this.#hasOwnUrl) return `http://${this.loadBalancer?.loadBalancerDnsName}/v1`;
     throw new Error(`${this.node.path} has no url, because it has loadBalancing. Use the name of that load balancer.`);
   }
+}
+
+/** The delay is known only at synth, because the app can still change its target group. It is never an error. */
+function adviseOnDelay(relay: AnswerRelay): string[] {
+  const delayMs = deregistrationDelayMs(relay.targetGroups);
+  if (delayMs === undefined || delayMs >= DRAIN_TIME.toMilliseconds()) return [];
+  const minutes = DRAIN_TIME.toMinutes();
+  const advice = `An update of this relay waits ${delayMs / 1_000} s instead of ${minutes} minutes for the responses in progress, and then cuts them off. Set deregistrationDelay to Duration.minutes(${minutes}) in its loadBalancing.`;
+  report(relay, [['synkti:relayDelay', advice]]);
+  return [];
 }
 
 function answerGraphs(clusterName: string): cloudwatch.IWidget[] {

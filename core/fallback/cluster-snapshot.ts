@@ -25,7 +25,8 @@ export interface ClusterLocation {
 export function* readCluster(cluster: ClusterLocation): Script<CloudResult<ClusterSnapshot>> {
   const parameter = yield* call({ op: 'readSpecParameter', parameter: cluster.parameter });
   if (!parameter.ok) return parameter;
-  const parsed = parseSpec(countedSpec(parameter.value.text, parameter.value.version));
+  const { text, version, changedMs } = parameter.value;
+  const parsed = parseSpec(countedSpec(text, version, changedMs));
   if (!parsed.ok) return unreadableSpec(parsed.error);
   const deployed = parsed.value;
   if (deployed.cluster !== cluster.name) {
@@ -39,7 +40,7 @@ export function* readCluster(cluster: ClusterLocation): Script<CloudResult<Clust
   const nodes = listing.value;
   return success({
     spec: sizedSpec(deployed, size.value.record ?? inferSize(deployed, nodes)),
-    specChangedMs: wallMs(Math.max(parameter.value.changedMs, size.value.changedMs)),
+    specChangedMs: wallMs(Math.max(changedMs, size.value.changedMs)),
     nodes,
   });
 }

@@ -39,7 +39,7 @@ function checkReconciled({ stepNumber, blockedDisruption, taskWait, meta, standb
     'A wait for tasks is renewed or cleared in every step.',
   );
   invariant(
-    meta.standby === standby && meta.specVersion === spec.version,
+    meta.standby === standby && meta.specVersion >= spec.version,
     'The gossip record is up to date at the end of a step.',
   );
 }

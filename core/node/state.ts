@@ -12,7 +12,7 @@ import type { ReleaseRecord } from '../release/record.js';
 import type { Provisioning } from '../slots/provisioning-state.js';
 import type { SlotLaunch } from '../slots/slot-generation.js';
 import type { Spec } from '../spec/spec.js';
-import { after, type MonoMs } from '../time.js';
+import { after, type MonoMs, type WallMs } from '../time.js';
 import { Calls } from './calls-state.js';
 import type { BlockedDisruption, RollingUpdate, TaskWait } from './drain/disruption-state.js';
 import { RepairState } from './health/repair-state.js';
@@ -101,7 +101,11 @@ export class NodeState {
   specDueMs: MonoMs;
   /** The newest spec version that this node has heard of through gossip, and when it first did. */
   newestSpec: { readonly version: number; readonly sinceMs: MonoMs };
+  /** A version that peers see for a while instead of the spec's, so that they read a spec whose version has not grown. */
+  specAnnouncement: { readonly version: number; readonly untilMs: MonoMs } | null = null;
   readonly scaling: ScalingState;
+  /** The last time that AWS reported, and when it did, or null if it has reported none: see aws-time.ts. */
+  awsClock: { readonly wallMs: WallMs; readonly atMs: MonoMs } | null = null;
 
   // Gossip (gossiping.ts). `createNode` sets the first two fields, because they are computed from the others.
 

@@ -91,11 +91,18 @@ export type ReleaseState =
  * @param record null: there is none, for example before the first proof or under agents of 0.2.0
  */
 export function releaseState(spec: Spec, record: ReleaseRecord | null): ReleaseState {
-  const { proven = null, trial: last = null } = record ?? {};
+  const proven = record?.proven ?? null;
+  const last = lastTrial(spec, record);
   if (proven !== null && isProofOf(spec, proven)) return { state: 'proven', version: proven };
   const former = formerVersion(spec, record);
   const trial = last !== null && last.specVersion >= spec.version && isCurrent(last.revision, spec) ? last : null;
   return trial?.hasFailed ? { state: 'failed', trial, former } : { state: 'pending', trial, former };
+}
+
+/** The record's trial, unless its `specVersion` counts the changes of a parameter that has since been deleted. */
+export function lastTrial({ version, changedMs = 0 }: Spec, record: ReleaseRecord | null): Trial | null {
+  const trial = record?.trial ?? null;
+  return trial !== null && trial.specVersion > version && trial.atMs < changedMs ? null : trial;
 }
 
 /** True if a version is that of the spec, and proved itself in one of its pools. */

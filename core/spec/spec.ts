@@ -164,8 +164,10 @@ const GOSSIP = {
 
 /** The fields that do not depend on others. `parse.ts` checks the rest. */
 export const SPEC = {
-  /** Increases with each change of the spec. The highest version is valid. */
+  /** Increases with each change of the spec, unless its parameter is deleted and created again. */
   version: (field) => field.integer(1, Number.MAX_SAFE_INTEGER),
+  /** When the parameter was written, by SSM's clock. It is not stored: {@link countedSpec} adds it. */
+  changedMs: optional((field) => field.integer(0, Number.MAX_SAFE_INTEGER)),
   cluster: (field) =>
     field.text(CLUSTER_NAME, 'at most 24 lowercase letters, digits, and hyphens, starting with a letter'),
   /** Distinguishes clusters that reuse a name. Each launch token contains it. */
@@ -254,12 +256,14 @@ export const ssmJson = (value: object): string => JSON.stringify(value).replaceA
 /**
  * Uses the parameter's version as the spec's version if it is higher. CloudFormation cannot increment the version in
  * the spec, and people forget to. SSM increments the parameter's version with every change.
+ *
+ * @param changedMs when the parameter was written. It orders the specs of a parameter that counts from 1 again.
  */
-export function countedSpec(text: string, version: number): string {
+export function countedSpec(text: string, version: number, changedMs?: number | null): string {
   const spec = jsonIn(text);
   // The parser reports what is wrong with the text.
-  if (!isObject(spec) || typeof spec.version !== 'number' || spec.version >= version) return text;
-  return JSON.stringify({ ...spec, version });
+  if (!isObject(spec) || typeof spec.version !== 'number' || (spec.version >= version && !changedMs)) return text;
+  return JSON.stringify({ ...spec, version: Math.max(spec.version, version), ...(changedMs ? { changedMs } : {}) });
 }
 
 /** Adds the delay to a spec that has none. Nodes get it from their boot script, because 0.1.0 refuses the field. */

@@ -1,5 +1,5 @@
 import { Duration } from 'aws-cdk-lib';
-import { Match, Template } from 'aws-cdk-lib/assertions';
+import { Annotations, Match, Template } from 'aws-cdk-lib/assertions';
 import { describe, expect, it } from 'vitest';
 import { parseSpec } from '../../core/spec/parse.js';
 import { AnswerRelay, type AnswerRelayProps, LoadBalancing, SynktiCluster } from '../../lib/index.js';
@@ -21,6 +21,17 @@ it('gives the nodes of the relay the proxy of the cluster', () => {
   new AnswerRelay(stack, 'Relay', { cluster: new SynktiCluster(stack, 'Model', { vpc, workload: WEB, machine }) });
   const templates = Object.values(Template.fromStack(stack).findResources('AWS::EC2::LaunchTemplate'));
   expect(templates.map((one) => JSON.stringify(one).includes('proxy.example.com'))).toEqual([true, true]);
+});
+
+it.each([
+  [undefined, 0],
+  [LoadBalancing.ownBalancer({ healthCheckInterval: Duration.seconds(5) }), 1],
+  [LoadBalancing.ownBalancer({ deregistrationDelay: Duration.minutes(15) }), 0],
+])('says if the load balancer of a relay waits less than 15 minutes: %#', (loadBalancing, count) => {
+  const { stack } = synthRelay(loadBalancing === undefined ? {} : { loadBalancing });
+  const advice = Match.stringLikeRegexp('waits 40 s instead of 15 minutes.*Set deregistrationDelay');
+  expect(Annotations.fromStack(stack).findInfo('*', advice)).toHaveLength(count);
+  expect(Annotations.fromStack(stack).findWarning('*', advice)).toEqual([]);
 });
 
 describe('AnswerRelay', () => {

@@ -126,7 +126,8 @@ export async function findCluster(
     const ssm = await session.client('ssm');
     const { Parameter } = await ssm.send(new GetParameterCommand({ Name: parameter, WithDecryption: true }));
     const parameterVersion = Parameter?.Version ?? 0;
-    const parsed = parseSpec(countedSpec(Parameter?.Value ?? '', parameterVersion));
+    const changedMs = Parameter?.LastModifiedDate?.getTime() ?? null;
+    const parsed = parseSpec(countedSpec(Parameter?.Value ?? '', parameterVersion, changedMs));
     if (!parsed.ok) throw new AwsFailure(`Cannot read the spec of cluster "${name}" (${parameter}): ${parsed.error}`);
     // AWS_REGION may be meant for AWS and not for a rehearsal, so only an explicit --region is an error.
     const elsewhere = otherRegion(parsed.value, session);
@@ -134,11 +135,11 @@ export async function findCluster(
       throw new UserError(`Cluster "${name}" is in ${elsewhere}, not in ${session.region}. Use --region ${elsewhere}.`);
     }
     session.region = elsewhere ?? session.region;
-    const changedMs = Parameter?.LastModifiedDate?.getTime() ?? null;
     const spec = needsSize ? await withSize(session, parsed.value) : parsed.value;
     return { name, parameter, spec, parameterVersion, changedMs };
   } catch (error) {
     if (classify(error).code !== 'ParameterNotFound') throw error;
+    await checkForLostSpec(session, name);
     throw new UserError(await missing(session, name), { cause: error });
   }
 }
@@ -180,12 +181,18 @@ async function onlyCluster(session: Session): Promise<string> {
     });
   });
   const [first] = names;
-  if (first === undefined)
+  if (first === undefined) {
+    await checkForLostSpec(session, null);
     throw new UserError(`No cluster found in ${session.region}. Use --region to select the cluster's Region.`);
+  }
   if (names.length === 1) return first;
   const shown = names.slice(0, 10).join(', ');
   throw new UserError(`Found ${names.length} clusters in ${session.region}. Use --cluster to select one: ${shown}.`);
 }
+
+/** The client of EC2 is large, so it is loaded only when a parameter is missing. */
+const checkForLostSpec = async (session: Session, name: string | null): Promise<void> =>
+  (await import('./lost-spec.js')).checkForLostSpec(session, name);
 
 async function missing(session: Session, name: string): Promise<string> {
   const what = `Cluster "${name}" not found in ${session.region}`;

@@ -12,7 +12,7 @@ import type { ReadonlyState, Writable } from '../access.js';
 import { trackPeakFreeMemory } from '../drain/safety.js';
 import { reportedHealth } from '../health/workload-health.js';
 import type { Publication } from '../port.js';
-import { handleSpecVersion } from '../release/spec-watch.js';
+import { handleSpecVersion, publishedSpecVersion } from '../release/spec-watch.js';
 import { ownReplicaReport } from '../replicas/reported-replicas.js';
 import { trackSpotLoss } from '../scaling/scaling.js';
 import { handleSizeRevision } from '../scaling/size-record.js';
@@ -134,7 +134,7 @@ export function buildMeta(state: ReadonlyState): Meta {
     onDemandRequested: state.onDemandRequested,
     workload: reportedHealth(state),
     ...ownReplicaReport(state),
-    specVersion: state.spec.version,
+    specVersion: publishedSpecVersion(state),
     sizeRevision: state.scaling.record?.revision ?? 0,
     revision: state.revision,
     standby: state.standby,

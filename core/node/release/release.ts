@@ -10,6 +10,7 @@
  * While the spec's version is unproven, all nodes poll the record. Afterwards only one node does, and it writes the
  * record again if it is lost. Each node also reads it once for each version of the spec.
  */
+
 import type { Outcome } from '../../cloud.js';
 import { liveMembers } from '../../gossip/gossip.js';
 import {
@@ -25,6 +26,7 @@ import { hasWorked, subnetsOf } from '../../release/versions.js';
 import { isCurrent, isDisplaced, storedWorkloads } from '../../spec/revision.js';
 import { after } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
+import { noteAwsTime } from '../aws-time.js';
 import { isCallPending, sendCall } from '../calls.js';
 import { findUnconfirmedTarget, pollTargetHealth } from '../health/target-health.js';
 import { workloadHealth } from '../health/workload-health.js';
@@ -49,7 +51,7 @@ export function reconcileRelease(state: Writable<'release' | 'targets' | 'calls'
   const record = recordToWrite(state, hasProof, step);
   // A conditional write needs the ETag from a read.
   if (record !== null && release.stored !== null) writeRecord(state, record, release.stored.etag, step);
-  else if (record !== null || takePollTurn(state, step) || release.readAtSpecVersion < spec.version)
+  else if (record !== null || takePollTurn(state, step) || release.readAtSpecVersion !== spec.version)
     readRecord(state, step);
 }
 
@@ -153,7 +155,7 @@ function readRecord(state: Writable<'calls'>, step: Step): void {
 }
 
 function handleRead(
-  state: Writable<'release' | 'update'>,
+  state: Writable<'release' | 'update' | 'awsClock'>,
   specVersion: number,
   outcome: Outcome<'readRelease'>,
   step: Step,
@@ -163,6 +165,7 @@ function handleRead(
     release.retryMs = step.wakeIn(state.timings.proofPollMs);
     return;
   }
+  noteAwsTime(state, outcome.value, step);
   release.readAtSpecVersion = specVersion;
   const record = releaseIn(outcome.value);
   release.stored = { etag: outcome.value?.etag ?? null, isLost: record === null };

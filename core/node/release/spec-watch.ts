@@ -1,13 +1,16 @@
 /**
  * Keeps the spec up to date. One node polls SSM for the whole cluster. The others read the spec only when a peer
- * publishes a newer version than theirs.
+ * publishes another version than theirs.
+ *
+ * SSM counts from 1 again if the parameter is deleted and restored. So the time of the write decides which of two specs
+ * is newer, and the version only if their times are close or unknown.
  */
 import type { Outcome } from '../../cloud.js';
-import { gossipHealth } from '../../gossip/gossip.js';
+import { gossipHealth, liveMembers } from '../../gossip/gossip.js';
 import { randomInt } from '../../rng.js';
 import { sizedSpec } from '../../scaling/size.js';
 import { parseSpec } from '../../spec/parse.js';
-import { specParameterName } from '../../spec/spec.js';
+import { type Spec, specParameterName } from '../../spec/spec.js';
 import { after } from '../../time.js';
 import { SECOND_MS } from '../../units.js';
 import type { ReadonlyState, Writable } from '../access.js';
@@ -22,6 +25,8 @@ const MAX_WAIT_MS = 10_000;
 /** Half of the 40 reads per second that Parameter Store allows an account in a Region by default. */
 const READS_PER_SECOND = 20;
 const MIN_SPREAD_MS = 500;
+/** The clocks of SSM's servers are assumed to differ by less than this. */
+const SSM_CLOCK_SKEW_MS = 2_000;
 
 /** Returns the time in which all nodes of a cluster may read the spec once. */
 export const specReadSpreadMs = (nodes: number): number => (nodes * SECOND_MS) / READS_PER_SECOND;
@@ -46,13 +51,40 @@ export function awaitsNewerSpec(state: ReadonlyState, step: Step): boolean {
   return awaitsSpec || (isSizeOutdated(state) && step.nowMs - scaling.newest.sinceMs < MAX_WAIT_MS);
 }
 
-export function reconcileSpec(state: Writable<'specDueMs' | 'calls'>, step: Step): void {
+/** The spec version in this node's gossip record. */
+export const publishedSpecVersion = ({ spec, specAnnouncement }: ReadonlyState): number =>
+  Math.max(spec.version, specAnnouncement?.version ?? 0);
+
+export function reconcileSpec(
+  state: Writable<'specDueMs' | 'newestSpec' | 'specAnnouncement' | 'calls'>,
+  step: Step,
+): void {
+  const { specAnnouncement, newestSpec, spec } = state;
+  if (specAnnouncement !== null && !step.scheduleIfFuture(specAnnouncement.untilMs)) state.specAnnouncement = null;
   if (isCallPending(state, 'spec') || step.scheduleIfFuture(state.specDueMs)) return;
-  const isOutdated = state.newestSpec.version > state.spec.version;
+  const isOutdated = newestSpec.version > spec.version;
   state.specDueMs = step.wakeIn(
     isOutdated ? Math.max(state.timings.recheckMs, spreadMs(state)) : state.timings.specPollMs,
   );
-  if (isOutdated || isPoller(state)) readSpec(state, step);
+  const versions = liveMembers(state.gossip).map(({ meta }) => meta.specVersion);
+  // A version that no member publishes any longer may be one of a deleted parameter.
+  state.newestSpec = { ...newestSpec, version: Math.min(newestSpec.version, Math.max(spec.version, ...versions)) };
+  // A peer with a lower version may have read the restored parameter.
+  if (isOutdated || versions.some((version) => version < spec.version) || isPoller(state)) readSpec(state, step);
+}
+
+/** SSM can return an earlier value for a while after a write, and that must not undo the change. */
+function isNewer(read: Spec, own: Spec): boolean {
+  const aheadMs = read.changedMs === undefined || own.changedMs === undefined ? 0 : read.changedMs - own.changedMs;
+  return Math.abs(aheadMs) > SSM_CLOCK_SKEW_MS ? aheadMs > 0 : read.version > own.version;
+}
+
+/** Forgets what this node remembers by the versions of a deleted parameter, and makes its peers read the new one. */
+function restartVersions(state: Writable<'specAnnouncement' | 'scaling' | 'update' | 'release'>, step: Step): void {
+  state.specAnnouncement = { version: state.spec.version + 1, untilMs: step.wakeIn(state.timings.specPollMs) };
+  state.scaling.lastFixedSpecVersion = -1;
+  state.release.readAtSpecVersion = 0;
+  if (state.update?.isHalted) state.update = null;
 }
 
 export function readSpec(state: Writable<'calls'>, step: Step): void {
@@ -61,7 +93,9 @@ export function readSpec(state: Writable<'calls'>, step: Step): void {
 }
 
 function handleSpec(
-  state: Writable<'spec' | 'scaling' | 'targets' | 'membersChanged' | 'replicas'>,
+  state: Writable<
+    'spec' | 'scaling' | 'targets' | 'membersChanged' | 'replicas' | 'specAnnouncement' | 'update' | 'release'
+  >,
   outcome: Outcome<'readSpec'>,
   step: Step,
 ): void {
@@ -74,10 +108,11 @@ function handleSpec(
   }
   const spec = parsed.value;
   const isSameCluster = spec.cluster === state.spec.cluster && spec.clusterUid === state.spec.clusterUid;
-  if (!isSameCluster || spec.version <= state.spec.version) return;
+  if (!isSameCluster || !isNewer(spec, state.spec)) return;
   // A cluster that starts to scale with its load keeps its current size.
   const { desired, removedSlots = [] } = state.spec;
   if (state.spec.scaling === undefined && spec.scaling !== undefined) startScaling(state, step);
+  if (spec.version <= state.spec.version) restartVersions(state, step);
   state.spec = sizedSpec(spec, state.scaling.record ?? { desired, removedSlots });
   state.membersChanged = true;
   state.replicas.isLayoutStale = true;

@@ -6,7 +6,7 @@
  * another zone. The second failure is final.
  */
 import { liveMembers } from '../../gossip/gossip.js';
-import { MAX_LINE_LENGTH, MAX_LOG_LINES, releaseState, type Trial } from '../../release/record.js';
+import { lastTrial, MAX_LINE_LENGTH, MAX_LOG_LINES, releaseState, type Trial } from '../../release/record.js';
 import { isCurrent, wantedRevision } from '../../spec/revision.js';
 import { countText } from '../../text/format.js';
 import { after } from '../../time.js';
@@ -42,7 +42,7 @@ export function trialToReport(state: Writable<'release'>, step: Step): Trial | n
   const isInconclusive = isCandidate && finding.hasFailed && awaitsOtherZone(state, first);
   if (isInconclusive && first !== undefined) return null;
   // Do not overwrite the report of a node with a newer spec. This node will read that spec soon.
-  if ((release.record?.trial?.specVersion ?? 0) > spec.version) return null;
+  if ((lastTrial(spec, release.record)?.specVersion ?? 0) > spec.version) return null;
   const log = finding.workload === null ? [] : fetchLogTail(state, finding.workload, step);
   if (log === null) return null;
   const trial = { revision: wantedRevision(spec), specVersion: spec.version, ...finding, log, atMs: step.wallMs };

@@ -3,6 +3,7 @@
  * size (scaling/scaler.ts) and writes it to the size record, from which the others learn it (size-record.ts). The
  * responders then fill the new slots, and the nodes in removed slots drain after their safety check.
  */
+
 import { liveMembers } from '../../gossip/gossip.js';
 import type { Member, Message } from '../../gossip/member.js';
 import { poolName } from '../../safety/check.js';
@@ -18,6 +19,7 @@ import { isPaused, type ScalingMetric, type SizeReason, type Spec, slotsOf } fro
 import { NEVER } from '../../time.js';
 import { HOUR_MS } from '../../units.js';
 import type { ReadonlyState, Writable } from '../access.js';
+import { awsTimeMs } from '../aws-time.js';
 import { isCallPending } from '../calls.js';
 import { countRunningTasks, workloadHealth } from '../health/workload-health.js';
 import { writeMeasurement, writeOwnTag } from '../peers/own-tags.js';
@@ -111,7 +113,7 @@ function decideSize(
   };
   scaling.meanLoads = meanLoad(scaling.meanLoads, view);
   writeLoadTag(state, scalingSpec, step);
-  const resize = stepScaler(scaling.scaler, view, step);
+  const resize = stepScaler(scaling.scaler, view, { nowMs: step.nowMs, wallMs: awsTimeMs(state, step) });
   const decision = decideSlots(state, resize, live, step);
   if (decision === null || isCallPending(state, 'size') || scaling.readDueMs !== NEVER) return;
   const { plan, reason } = decision;

@@ -3,6 +3,7 @@
  * cluster that scales with its load. Each node publishes the revision that it knows, and reads the record when a peer
  * publishes a newer one. scaling.ts decides when to change it.
  */
+
 import type { Outcome } from '../../cloud.js';
 import { liveMembers } from '../../gossip/gossip.js';
 import { randomInt } from '../../rng.js';
@@ -11,6 +12,7 @@ import { parseSize, type SizeRecord, sizedSpec, sizeText } from '../../scaling/s
 import { slotsOf } from '../../spec/spec.js';
 import { after, earliest, NEVER } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
+import { noteAwsTime } from '../aws-time.js';
 import { isCallPending, sendCall } from '../calls.js';
 import { isPoller } from '../peers/membership.js';
 import type { Step } from '../step.js';
@@ -75,12 +77,17 @@ function planPeriodicRead(state: Writable<'scaling'>, step: Step): void {
   if (isPoller(state, ({ sizeRevision }) => sizeRevision >= revision)) scaling.readDueMs = step.nowMs;
 }
 
-function handleRead(state: Writable<'calls' | ResizeFields>, outcome: Outcome<'readSize'>, step: Step): void {
+function handleRead(
+  state: Writable<'calls' | 'awsClock' | ResizeFields>,
+  outcome: Outcome<'readSize'>,
+  step: Step,
+): void {
   const { scaling } = state;
   if (!outcome.ok) {
     scaling.readDueMs = step.wakeIn(state.timings.recheckMs);
     return;
   }
+  noteAwsTime(state, outcome.value, step);
   scaling.etag = outcome.value?.etag ?? null;
   scaling.syncedMs = step.nowMs;
   const parsed = outcome.value === null ? null : parseSize(outcome.value.text);
