@@ -18,6 +18,7 @@ export const OWN_TAGS: readonly string[] = [
   'synkti:failed-check',
   'synkti:repair',
   'synkti:workloads',
+  'synkti:drain',
 ];
 
 /** Tags that every launch request sets on its instance. */

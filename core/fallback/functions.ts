@@ -20,6 +20,7 @@ import { emptySlots, nodeInterrupted, nodeReplaced, operatorActions, workloadRes
 import { readTargets } from './cluster-snapshot.js';
 import { evaluateInterruption, evaluateTermination } from './decisions.js';
 import type { FillAction } from './fill.js';
+import { hasBucketRecovered } from './paused-slots.js';
 import type { ClusterEvent } from './port.js';
 import { orphanActions, planReconciliation, type ReconciliationPlan } from './reconcile.js';
 import { refillRefused } from './refill.js';
@@ -167,7 +168,8 @@ export function* reconcile(snapshot: ClusterSnapshot, options: ActionOptions): S
 
   const { wallMs } = yield* now();
   const release = yield* readReleaseRecord(spec);
-  const plan = planReconciliation({ ...snapshot, wallMs, impaired, targets, release });
+  const isBucketBack = yield* hasBucketRecovered({ ...snapshot, wallMs });
+  const plan = planReconciliation({ ...snapshot, wallMs, impaired, targets, release, isBucketBack });
   const repairUntilMs = after(options.untilMs, -CLEANUP_RESERVE_MS);
   const repairOptions = {
     ...options,

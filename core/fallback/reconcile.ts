@@ -4,21 +4,23 @@
  *
  *     1. Deregister targets whose nodes are gone.
  *     2. Terminate nodes that are broken or no longer needed (terminations.ts).
- *     3. Fill the slots that have no working node.
+ *     3. Fill the slots that have no working node, unless their launches back off (paused-slots.ts).
  *     4. If no slot is empty, start one voluntary replacement (voluntary.ts).
  *
  * The reconciler remembers nothing between runs. All its timeouts count from times that AWS reports: launches, spec
  * changes, and failed status checks. They are longer than the agents' timeouts, so it acts only if no agent did.
  */
+
 import { invariant } from '../invariant.js';
 import { addAnswers, type RecentAnswers } from '../relay/recent.js';
 import { withAwaitedSlots } from '../scaling/empty-slots.js';
-import { bootPauseMs, bySlot, isHolder, isLiveNode, nextSlotLaunch, partitionedNodes } from '../slots/nodes.js';
+import { bySlot, isHolder, isLiveNode, nextSlotLaunch, partitionedNodes } from '../slots/nodes.js';
 import { slotsOf } from '../spec/spec.js';
 import { MINUTE_MS } from '../units.js';
 import type { ClusterState, FallbackAction } from './action.js';
 import type { ZoneFacts } from './candidates.js';
 import { hasCrashLoop, hasSharedFailure, hasStoppedUpdate, wasDeniedLaunch } from './cluster-events.js';
+import { type PauseFacts, slotsToFill } from './paused-slots.js';
 import type { Orphan } from './port.js';
 import { findBrokenNodes, type HealthFacts, planTerminations } from './terminations.js';
 import { planVoluntaryReplacement } from './voluntary.js';
@@ -26,7 +28,7 @@ import { planVoluntaryReplacement } from './voluntary.js';
 /** The limit on launches in one run. The next run fills the remaining slots. */
 const MAX_FILLS = 50;
 
-export interface ReconciliationFacts extends ZoneFacts, HealthFacts {}
+export interface ReconciliationFacts extends ZoneFacts, HealthFacts, PauseFacts {}
 
 export interface ReconciliationPlan {
   readonly actions: readonly FallbackAction[];
@@ -62,7 +64,7 @@ interface ClusterCounts {
 }
 
 export function planReconciliation(facts: ReconciliationFacts): ReconciliationPlan {
-  const { spec, nodes, wallMs } = facts;
+  const { spec, nodes } = facts;
   const broken = findBrokenNodes(facts);
   const working = nodes.filter((node) => isHolder(node) && !broken.has(node.instanceId));
   const nodesIn = bySlot(nodes);
@@ -75,9 +77,7 @@ export function planReconciliation(facts: ReconciliationFacts): ReconciliationPl
   const surplus = working.length - occupied;
   invariant(serving <= occupied && surplus >= 0, 'Every serving slot is occupied, and every occupied slot has a node.');
 
-  const fills = emptySlots
-    // After repeated boot failures in a slot, its launches back off.
-    .filter((slot) => bootPauseMs(nodesIn(slot), spec.policy, wallMs) === 0)
+  const fills = slotsToFill(emptySlots, facts)
     .slice(0, MAX_FILLS)
     .map(
       (slot): FallbackAction => ({ type: 'fill', slotLaunch: nextSlotLaunch(slot, nodesIn(slot)), kind: 'required' }),

@@ -147,7 +147,7 @@ const isOverdueDuplicate = (
   wallMs - Math.max(other.launchTimeMs, node.launchTimeMs) > DUPLICATE_TIMEOUT_MS;
 
 /** Returns how long a node may stay after the launch of a newer node in its slot. */
-function handoverTimeoutMs(node: NodeView, spec: Spec): number {
+export function handoverTimeoutMs(node: NodeView, spec: Spec): number {
   const { bootTimeoutMs, atRiskMs } = spec.policy;
   const postponesReturn = node.lifecycle === 'on-demand' && node.blockedDisruption?.startsWith('return:') === true;
   // A node at risk can stay next to its standby node for `atRiskMs`, and that period can be extended once.
@@ -155,7 +155,7 @@ function handoverTimeoutMs(node: NodeView, spec: Spec): number {
 }
 
 /** Returns how long a working agent may need to drain and terminate its node. */
-function leaveTimeoutMs(node: NodeView, spec: Spec): number {
+export function leaveTimeoutMs(node: NodeView, spec: Spec): number {
   const isDraining = node.phase === 'draining';
   // In a drain without a deadline, the workloads get their full stop timeouts.
   const workloadsMs = isDraining ? longestStopMs(spec.workloads) : 0;

@@ -74,6 +74,14 @@ export interface ReleaseRecord {
   readonly trial: Trial | null;
   /** The zones in which no node may start. Absent: none. */
   readonly avoidedZones?: readonly string[];
+  /** The subnets that a deployment added, and in which its update failed: see subnets.ts. Absent: none. */
+  readonly brokenSubnets?: readonly BrokenSubnet[];
+}
+
+export interface BrokenSubnet {
+  readonly subnetId: string;
+  /** The version of the spec whose update found it. */
+  readonly specVersion: number;
 }
 
 export const EMPTY_RECORD: ReleaseRecord = { proven: null, previous: null, trial: null };
@@ -148,13 +156,19 @@ const workloadsIn = (field: Field): Spec['workloads'] => field.list(0, 20).map(r
 const orNull = <T>(field: Field, from: (field: Field) => T): T | null => (field.absent ? null : from(field));
 const line = (field: Field): string => field.text(/^[\s\S]*$/, 'text').slice(0, MAX_LINE_LENGTH);
 const name = (field: Field): string => field.text(/^[\w.-]{1,64}$/, 'a name');
+const specVersion = (field: Field): number => field.integer(0, Number.MAX_SAFE_INTEGER);
 const time = (field: Field): WallMs => wallMs(field.integer(0, 8_640_000_000_000_000));
 
 function recordIn(field: Field): ReleaseRecord {
   field.format(FORMAT.releaseRecord);
   return {
-    ...field.rest('format', 'avoidedZones'),
+    ...field.rest('format', 'avoidedZones', 'brokenSubnets'),
     ...field.fields({ avoidedZones: optional((zones) => zones.list(0, 100).map(POOL.zone)) }),
+    ...field.fields({
+      brokenSubnets: optional((list) =>
+        list.list(0, 300).map((one) => one.fields({ subnetId: POOL.subnetId, specVersion })),
+      ),
+    }),
     proven: orNull(field.at('proven'), versionIn),
     previous: orNull(field.at('previous'), versionIn),
     trial: orNull(field.at('trial'), trialIn),
@@ -185,7 +199,7 @@ const trialIn = (field: Field): Trial => ({
   ...field.rest('firstFailure'),
   ...field.fields({ firstFailure: optional((first) => first.fields({ instanceId: name, zone: POOL.zone })) }),
   revision: name(field.at('revision')),
-  specVersion: field.at('specVersion').integer(0, Number.MAX_SAFE_INTEGER),
+  specVersion: specVersion(field.at('specVersion')),
   hasFailed: field.at('hasFailed').boolean(false),
   reason: line(field.at('reason')),
   workload: orNull(field.at('workload'), name),

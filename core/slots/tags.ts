@@ -56,6 +56,8 @@ export const TAG = {
   repair: 'synkti:repair',
   /** The digest of the workloads that the node runs. It is written together with the first state tag. */
   workloads: 'synkti:workloads',
+  /** When the node's drain should end. It is written together with the state tag. {@link drainTag} defines the format. */
+  drain: 'synkti:drain',
 } as const;
 
 /** The tag of a fleet that asks for only some of the pools. It holds their digest. */
@@ -115,6 +117,18 @@ function progressFromTags(tags: Tags): Progress | null {
   return seconds === undefined ? null : { atMs: Number(seconds) * SECOND_MS, writtenMiB: Number(writtenMiB) };
 }
 
+interface DrainReport {
+  readonly deadlineMs: number;
+}
+
+/** The deadline is in Unix seconds. */
+export const drainTag = ({ deadlineMs }: DrainReport): string => `${Math.ceil(deadlineMs / SECOND_MS)}`;
+
+function drainFromTag(text: string | undefined): DrainReport | null {
+  const [, seconds] = /^(\d{1,12})\b/.exec(text ?? '') ?? [];
+  return seconds === undefined ? null : { deadlineMs: Number(seconds) * SECOND_MS };
+}
+
 /** Parses a load such as `cpu=45 requests=80.5`, and ignores invalid parts. */
 export const loadFromTag = (text: string | undefined): readonly MeasuredLoad[] =>
   (text ?? '').split(' ').flatMap((part) => {
@@ -142,6 +156,7 @@ export const readNodeTags = (tags: Tags, nowMs: WallMs) => ({
   failedCheck: tags[TAG.failedCheck] || null,
   repair: repairFromTag(tags[TAG.repair]),
   workloads: tags[TAG.workloads] || null,
+  drain: drainFromTag(tags[TAG.drain]),
 });
 
 export type NodeTags = Readonly<ReturnType<typeof readNodeTags>>;

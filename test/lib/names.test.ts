@@ -25,6 +25,7 @@ it('uses the same names as core/', () => {
       failedCheck,
       repair,
       TAG.workloads,
+      TAG.drain,
     ],
   ]);
   expect(names.CLUSTER_NAME).toEqual(spec.CLUSTER_NAME);

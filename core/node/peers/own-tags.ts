@@ -5,7 +5,7 @@
 import { type CloudError, isDenied, type Outcome } from '../../cloud.js';
 import { liveMembers } from '../../gossip/gossip.js';
 import { parseAnswers } from '../../relay/recent.js';
-import { aliveMembersTag, FAILED_PULL, TAG } from '../../slots/tags.js';
+import { aliveMembersTag, drainTag, FAILED_PULL, TAG } from '../../slots/tags.js';
 import { digestOf } from '../../spec/revision.js';
 import { after } from '../../time.js';
 import { HOUR_MS, MINUTE_MS } from '../../units.js';
@@ -108,7 +108,8 @@ function handleTagWrite(state: Writable<'ownTags'>, tag: OwnTag, value: string, 
 /** Writes the node's phase to the tag `synkti:state`. A node counts as serving only once it is healthy. */
 function writePhase(state: Writable<'phaseTag' | 'calls'>, step: Step): void {
   const isServing = state.phase === 'serving' && state.meta.workload === 'healthy';
-  if (isServing && state.phaseTag.wanted !== 'serving') state.phaseTag = { ...state.phaseTag, wanted: 'serving' };
+  if (isServing && state.phaseTag.wanted !== 'serving')
+    state.phaseTag = { ...state.phaseTag, wanted: 'serving', hasServed: true };
   const { wanted, written, dueMs, omitsOtherTags } = state.phaseTag;
   if (wanted === null || wanted === written || step.scheduleIfFuture(dueMs) || isCallPending(state, 'tag')) return;
   const tags: Record<string, string> = { [TAG.state]: wanted };
@@ -119,6 +120,8 @@ function writePhase(state: Writable<'phaseTag' | 'calls'>, step: Step): void {
     }
     tags[TAG.workloads] = digestOf(state.revision);
   }
+  const isNewDrain = state.leaving !== null && (written === null || written === 'serving');
+  if (isNewDrain && !omitsOtherTags) tags[TAG.drain] = drainTag(state.leaving);
   const onResponse = (node: Writable<'phaseTag'>, outcome: Outcome, { nowMs }: Step): void => {
     const { phaseTag } = node;
     node.phaseTag = outcome.ok

@@ -42,10 +42,18 @@ export interface PhaseTag {
   readonly wanted: TaggedPhase | null;
   /** The value that EC2 has confirmed, or null before the first write. */
   readonly written: TaggedPhase | null;
+  /** True once the node has been healthy in the phase `serving`. */
+  readonly hasServed: boolean;
   /** When a failed write may be retried. */
   readonly dueMs: MonoMs;
-  /** True if EC2 denied the last failed write. The retry then leaves out the other tags that a first write resets. */
+  /** True if EC2 denied the last failed write. The retry then leaves out the other tags that go with the phase. */
   readonly omitsOtherTags: boolean;
 }
 
-export const UNWRITTEN_PHASE_TAG: PhaseTag = { wanted: null, written: null, dueMs: LONG_AGO, omitsOtherTags: false };
+export const UNWRITTEN_PHASE_TAG: PhaseTag = {
+  wanted: null,
+  written: null,
+  hasServed: false,
+  dueMs: LONG_AGO,
+  omitsOtherTags: false,
+};

@@ -33,6 +33,7 @@ import { workloadHealth } from '../health/workload-health.js';
 import { isPoller, othersInSlot } from '../peers/membership.js';
 import { areReplicasCurrent, requestedReplicas } from '../replicas/replica-layout.js';
 import type { Step } from '../step.js';
+import { changedBrokenSubnets } from './broken-subnets.js';
 import { trialToReport } from './trial.js';
 
 /** Follows this node's trial, and keeps the release record up to date. */
@@ -103,7 +104,10 @@ function recordToWrite(state: Writable<'release'>, hasProof: boolean, step: Step
   if (state.spec.desired === 0 || isSupersededWithoutProof(state)) {
     return known.proven === null ? null : { ...known, ...EMPTY_RECORD };
   }
-  if (hasProof) return { ...known, proven: describeOwnVersion(state, step), previous: known.proven, trial: null };
+  const brokenSubnets = changedBrokenSubnets(state, hasProof);
+  const noted = brokenSubnets === null ? known : { ...known, brokenSubnets };
+  if (hasProof) return { ...noted, proven: describeOwnVersion(state, step), previous: known.proven, trial: null };
+  if (brokenSubnets !== null) return noted;
   const trial = state.phase === 'serving' ? trialToReport(state, step) : null;
   if (trial !== null) return { ...known, trial };
   return stored?.isLost === true ? record : null;

@@ -2,7 +2,7 @@
  * Replaces outdated nodes one slot at a time, without ever reducing the number of serving nodes. When every slot
  * serves, the outdated node in the lowest slot launches its replacement. Once that is healthy, the old node drains as
  * `superseded` (interruption.ts), and the next slot follows. Unhealthy nodes go first, so that an update can repair
- * them. Each node runs the safety check before it starts its part.
+ * them, and together once the version is proven (recovery.ts). Each node runs the safety check before it starts its part.
  *
  * The first replacement counts as healthy only when its version has proved itself: see release.ts. If the version
  * fails, or a replacement does not become healthy in time, the replacement drains, and the update halts until the spec
@@ -26,6 +26,7 @@ import { hasOtherZoneToTry } from '../launch/zones.js';
 import { everySlotServes, findReplacement, nextLaunchInOwnSlot, othersInSlot } from '../peers/membership.js';
 import { requestedReplicas } from '../replicas/replica-layout.js';
 import type { Step } from '../step.js';
+import { recoveryOf } from './recovery.js';
 
 /** Carries out this node's part in a rolling update, if the node is outdated. */
 export function reconcileUpdate(
@@ -46,9 +47,17 @@ export function reconcileUpdate(
     return;
   }
   const release = releaseState(state.spec, state.release.record);
-  const update = currentOrNewUpdate(state, release.state === 'failed', step);
+  const hasStarted = state.update?.targetRevision === wantedRevision(state.spec) && !state.update.isHalted;
+  const recovery = !hasStarted && isBroken(state, step) ? recoveryOf(state, step) : null;
+  const update = currentOrNewUpdate(
+    state,
+    { hasVersionFailed: release.state === 'failed', skipsQueue: recovery !== null },
+    step,
+  );
   if (update === null) return;
-  if (release.state === 'failed') {
+  if (recovery === 'drain' && !update.isHalted) {
+    leave(state, 'update', null, step);
+  } else if (release.state === 'failed') {
     abandonFailedVersion(state, update, release.trial.reason, step);
   } else if (update.isHalted) {
     blockDisruption(state, 'update', 'stopped', haltReason(update), step);
@@ -68,7 +77,7 @@ function makesWayForSecondTrial(state: ReadonlyState): boolean {
 /** Returns the update to the spec's revision, and starts it if necessary. Returns null while the node must wait. */
 function currentOrNewUpdate(
   state: Writable<'update' | 'standby' | 'blockedDisruption'>,
-  hasVersionFailed: boolean,
+  { hasVersionFailed, skipsQueue }: { readonly hasVersionFailed: boolean; readonly skipsQueue: boolean },
   step: Step,
 ): RollingUpdate | null {
   const targetRevision = wantedRevision(state.spec);
@@ -76,7 +85,7 @@ function currentOrNewUpdate(
   // Any newer spec gives a halted update another try.
   if (state.update?.isHalted && state.update.specVersion < specVersion) state.update = null;
   if (state.update?.targetRevision === targetRevision) return state.update;
-  if (!isOwnTurn(state, step) || !isDisruptionAllowed(state, 'replace', step)) return null;
+  if (!(skipsQueue || isOwnTurn(state, step)) || !isDisruptionAllowed(state, 'replace', step)) return null;
   state.update = {
     targetRevision,
     specVersion,

@@ -7,6 +7,7 @@ import type { SlotPlan } from '../../scaling/slot-plan.js';
 import { criuFailureOf } from '../../tasks/suspend/failure.js';
 import type { WorkerRole } from '../../tasks/worker/port.js';
 import type { ReadonlyState, Writable } from '../access.js';
+import { awsTimeMs } from '../aws-time.js';
 import { LONG_AGO, type Step } from '../step.js';
 import { watchEmptySlots } from './empty-slots.js';
 
@@ -30,7 +31,7 @@ export function planForTasks(
   const { demand, seenMs = LONG_AGO } = scaling.usage.openTasks ?? {};
   if (spec.scaling === undefined || demand === undefined || step.nowMs - seenMs > timings.queueKnownMs) return null;
   const uniform = demand.nodeCapacity === undefined ? null : uniformCatalog(demand.nodeCapacity);
-  const terms = sizerTerms(spec, state.release.record, demand.waiting, step.wallMs, uniform);
+  const terms = sizerTerms(spec, state.release.record, demand.waiting, awsTimeMs(state, step), uniform);
   if (terms === null) return null;
   const nodes = live.map(({ id, meta }) => ({
     id,

@@ -42,7 +42,8 @@ Examples:
   synkti replace i-0123456789abcdef0 --yes
   synkti replace 3 --dry-run
 
-If a slot has several nodes, the command replaces the oldest one.
+If a slot has several nodes, the command replaces the oldest one. If it is
+empty, the command launches a node at once, even while launches back off.
 Exit codes: 0 success; 1 no capacity, a failed safety check, or a timeout; 2 no
 such node, or invalid arguments.`;
 

@@ -4,6 +4,7 @@ import { pause } from '../../../aws/pause.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { openCluster } from '../../client/open.js';
 import { withFailedRequests } from '../../client/view/failed-requests.js';
+import { withMissingImages } from '../../client/view/missing-images.js';
 import { withWaitingTasks } from '../../client/view/waiting-tasks.js';
 import { liveScreen } from '../live-screen.js';
 import { type CommandSession, withSession } from '../session.js';
@@ -21,7 +22,10 @@ async function readStatus(session: CommandSession, flags: StatusFlags): Promise<
   // The status shows no incidents.
   const cluster = await openCluster(flags, session);
   const read = await cluster.readView({ reports: [] });
-  const view = await withWaitingTasks(session, await withFailedRequests(session, read));
+  const view = await withWaitingTasks(
+    session,
+    await withFailedRequests(session, await withMissingImages(session, read)),
+  );
   const { json, endpoint, colors, suggest } = session;
   if (json) return `${JSON.stringify(statusJson(view, suggest), null, flags.watch === true ? undefined : 2)}\n`;
   return statusText(view, { width: terminalWidth(), colors, all: flags.all === true, endpoint, suggest });

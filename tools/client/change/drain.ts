@@ -22,7 +22,7 @@ import { type ClusterView, isReplacement, type NodeRow } from '../view/view.js';
 import { nodeText, pickOutgoing } from './pick.js';
 import { type ActionPlan, type Progress, servingProgress } from './plan.js';
 import { findDrainDocument, runOnNode, shellCommand } from './run-command.js';
-import { checkDrainSafety, checkSafetyInOrder } from './safety.js';
+import { checkDrainSafety, checkSafetyInOrder, safe } from './safety.js';
 
 /** The command of the cluster's drain document, for clusters without this document. */
 const LEAVE = 'systemctl stop --no-block synkti.service';
@@ -85,6 +85,8 @@ export function leavingText({ spec }: ClusterView): string {
 }
 
 export function replacePlan(text: string, cluster: Cluster, view: ClusterView): ActionPlan {
+  const empty = view.slots.find(({ slot, state }) => String(slot) === text && state === 'empty');
+  if (empty !== undefined) return fillPlan(empty.slot, cluster, view);
   const { row, notes } = pickOutgoing(text, view);
   const { node } = row;
   if (node.slotLaunch === null)
@@ -122,10 +124,40 @@ export function replacePlan(text: string, cluster: Cluster, view: ClusterView): 
         : null,
     async carryOut(did) {
       const filled = await launchReplacement(cluster.session, view.spec, slotLaunch, nodes);
-      if (filled.instanceId === null) throw launchFailure(filled.error, row);
+      if (filled.instanceId === null)
+        throw launchFailure(filled.error, `Cannot launch a replacement for ${nodeText(row)}, so the node stays`);
       did(`Launched ${filled.instanceId} as node ${slotLabel(slotLaunch)}.`);
     },
     progress: (now) => handedOver(row, now, false),
+  };
+}
+
+/** Launches a node for an empty slot now, even while the agents and the reconciler back off. */
+function fillPlan(slot: number, cluster: Cluster, view: ClusterView): ActionPlan {
+  const nodes = [...view.nodes.map(({ node }) => node), ...view.ended];
+  const slotLaunch = nextSlotLaunch(slot, nodes);
+  let launchedId: string | null = null;
+  return {
+    title: `Fill the empty slot ${slot} of cluster "${cluster.name}"`,
+    steps: [`Launch node ${slotLabel(slotLaunch)} now, even if the last nodes of the slot did not boot.`],
+    safety: safe('The change terminates no node.'),
+    undo: 'Not needed: the cluster would fill the slot later anyway.',
+    notes: [],
+    nothing: null,
+    async carryOut(did) {
+      const filled = await launchReplacement(cluster.session, view.spec, slotLaunch, nodes, 'required');
+      if (filled.instanceId === null) throw launchFailure(filled.error, `Cannot launch a node for slot ${slot}`);
+      launchedId = filled.instanceId;
+      did(`Launched ${launchedId} as node ${slotLabel(filled.slotLaunch)}.`);
+    },
+    progress(now) {
+      const state = now.slots.find((row) => row.slot === slot)?.state;
+      if (state !== 'serving' && now.ended.some(({ instanceId }) => instanceId === launchedId)) {
+        const text = `${launchedId} ended before it served. To see why, run: synkti status`;
+        return { done: false, hasFailed: true, text };
+      }
+      return servingProgress(state === undefined || state === 'serving', `Slot ${slot} is ${state ?? 'removed'}.`, now);
+    },
   };
 }
 
@@ -139,6 +171,7 @@ export async function launchReplacement(
   spec: Spec,
   slotLaunch: SlotLaunch,
   nodes: readonly NodeView[] = [],
+  kind: 'best-effort' | 'required' = 'best-effort',
 ): Promise<FillResult> {
   const clock = systemClock();
   const options = {
@@ -147,7 +180,9 @@ export async function launchReplacement(
     launchedBy: 'operator',
     nodes,
   } as const;
-  const acts = [{ type: 'fill', slotLaunch, kind: 'best-effort', reason: 'operator' } as const];
+  const acts = [
+    { type: 'fill', slotLaunch, kind, ...(kind === 'best-effort' && ({ reason: 'operator' } as const)) } as const,
+  ];
   const [ec2, s3] = [await session.client('ec2'), await session.client('s3')];
   // A launch makes no other calls.
   const send = callerOf({ ...ec2Calls(() => ec2), ...s3Calls(() => s3) });
@@ -163,10 +198,9 @@ const replacementOf = ({ node: old }: NodeRow, { nodes }: ClusterView): NodeRow 
   nodes.find(({ node, condition }) => condition !== 'ending' && isReplacement(node.slotLaunch, old.slotLaunch));
 
 /** Returns a UserError if the user can fix the cause. */
-function launchFailure(error: CloudError | null, row: NodeRow): Error {
+function launchFailure(error: CloudError | null, head: string): Error {
   const named = Object.assign(new Error(error?.message), { name: error?.code ?? 'NoAnswer' });
   const denied = error === null ? null : deniedSentence(named, { service: 'ec2', action: 'CreateFleet', input: {} });
-  const head = `Cannot launch a replacement for ${nodeText(row)}, so the node stays`;
   if (denied !== null) return new UserError(`${head}. ${denied}`);
   return new AwsFailure(`${head}: ${error?.message ?? 'AWS did not answer in time'} (${named.name}).`);
 }

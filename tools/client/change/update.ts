@@ -4,13 +4,13 @@ import { CreateLaunchTemplateVersionCommand, DescribeLaunchTemplateVersionsComma
 import { classify } from '../../../aws/errors.js';
 import { longestStopMs } from '../../../core/drain/stop-order.js';
 import { isPaused, slotsOf } from '../../../core/spec/spec.js';
-import { countText } from '../../../core/text/format.js';
+import { countText, several } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { wallMs } from '../../../core/time.js';
 import type { Cluster } from '../open.js';
 import type { Session } from '../session.js';
 import { trialLog } from '../view/release-issues.js';
-import type { ClusterView, NodeRow } from '../view/view.js';
+import type { ClusterView, Issue, NodeRow } from '../view/view.js';
 import { type ActionPlan, type Progress, servingProgress } from './plan.js';
 import { checkSafetyInOrder, type Safety } from './safety.js';
 import { applyEdit, specStep } from './scale.js';
@@ -37,7 +37,8 @@ export async function updatePlan(
   );
   // After a first deployment, a version can fail although no node has another one.
   const isUnproven = view.issues.some(({ kind }) => kind === 'version-failed' || kind === 'version-on-trial');
-  const rolling = wanted === now && (old.length > 0 || isUnproven) && old.every((row) => row.old !== false);
+  const hasFailed = isUnproven || brokenSubnetsText(view) !== '';
+  const rolling = wanted === now && (old.length > 0 || hasFailed) && old.every((row) => row.old !== false);
   // The digest describes the version of the last deployment and its copies.
   const keepsDigest = again || wanted === now;
   const title = rolling
@@ -72,7 +73,7 @@ export async function updatePlan(
     goOn: `Check progress with: synkti update --to ${wanted} --cluster ${cluster.name}. See what blocks the update with: synkti status`,
     nothing:
       wanted === now && old.length === 0 && !rolling
-        ? `Every node of cluster "${cluster.name}" already runs ${wanted === newest ? 'the newest version' : 'version'} ${now}. Use synkti update --again to replace the nodes anyway.`
+        ? `Every node of cluster "${cluster.name}" already runs ${wanted === newest ? 'the newest version' : 'version'} ${now}. Use synkti update --again to replace the nodes anyway.${notServingText(view)}`
         : null,
     async carryOut(did, { signal, say }) {
       if (rolling) return;
@@ -88,6 +89,11 @@ export async function updatePlan(
     patienceMs:
       view.spec.policy.bootTimeoutMs + view.spec.policy.drainMs + longestStopMs(view.spec.workloads) + AROUND_BOOT_MS,
   };
+}
+
+function notServingText({ slots }: ClusterView): string {
+  const named = slots.filter(({ state }) => state !== 'serving').map(({ slot, state }) => `slot ${slot} is ${state}`);
+  return named.length === 0 ? '' : ` Not every slot serves: ${several(named, 8)}. To see why, run: synkti status`;
 }
 
 /** For the agents to read the spec, for the launch, and for the proof. */
@@ -113,7 +119,7 @@ const setVersion =
     json.launch = { ...launch, ...digest, templateVersion: version, exactVersion: true };
   };
 
-/** Done when every node runs the version of the spec and every slot serves. Fails if that version has failed. */
+/** Done when every node runs the version of the spec and every slot serves. Fails if that version or a new subnet has failed. */
 export function rolled(view: ClusterView): Progress {
   const { desired, launch } = view.spec;
   const live = view.nodes.filter(({ condition }) => condition !== 'ending');
@@ -130,10 +136,20 @@ export function rolled(view: ClusterView): Progress {
     return { done: false, hasFailed: true, text: [failure.text, ...trialLog(view)].join('\n') };
   const trial = view.issues.find(({ kind }) => kind === 'version-on-trial');
   const done = old.length === 0 && serving === desired && live.length === desired && trial === undefined;
-  const holds = view.issues.filter(({ kind }) => kind === 'version-on-trial' || kind === 'unsafe' || kind === 'paused');
+  const subnets = brokenSubnetsText(view);
+  if (done && subnets !== '') return { done: false, hasFailed: true, text: `${text} ${subnets}` };
+  const holds = view.issues.filter(({ kind }) => HOLDS.includes(kind));
   const whole = [text, ...(done ? [] : holds.slice(0, 3).map((issue) => issue.text))].join(' ');
   return servingProgress(done, whole, view);
 }
+
+const HOLDS: readonly Issue['kind'][] = ['version-on-trial', 'broken-subnet', 'unsafe', 'paused'];
+
+/** Returns '' if no subnet has failed since the last change. An earlier failure does not fail later updates. */
+const brokenSubnetsText = ({ zones, issues }: ClusterView): string =>
+  zones.some(({ brokenSubnet }) => brokenSubnet?.isRecent === true)
+    ? issues.flatMap(({ kind, text }) => (kind === 'broken-subnet' ? text : [])).join(' ')
+    : '';
 
 /** Each new node that serves is a step. An old node can wait for its tasks for hours, up to `failover.taskWaitTime`. */
 const advanceOf = ({ nodes, spec }: ClusterView): Pick<Progress, 'step' | 'isHeld'> => ({

@@ -165,7 +165,7 @@ export async function readQuotas(session: Session) {
 const REGISTRY_TIMEOUT_MS = 10_000;
 
 /** Returns for each image whether its registry has it, or why that is unknown. */
-async function readContainerImages(session: Session, spec: Spec): Promise<ReadonlyMap<string, Result<boolean>>> {
+export async function readContainerImages(session: Session, spec: Spec): Promise<ReadonlyMap<string, Result<boolean>>> {
   const credentials = async () => (await session.client('sts')).config.credentials();
   const answers = imagesOf(spec).map(async ({ image, hasLogin }): Promise<[string, Result<boolean>]> => {
     if (hasLogin) return [image, failure('Its registry requires a login')];

@@ -1,6 +1,8 @@
 /** Builds the view of a cluster from the responses of AWS. Pure. */
+
 import { isMachineCurrent } from '../../../core/release/drift.js';
 import { releaseState } from '../../../core/release/record.js';
+import { addedSubnets } from '../../../core/release/subnets.js';
 import { measuredLoad } from '../../../core/scaling/measured.js';
 import { inSlot, isHolder, isLiveNode } from '../../../core/slots/nodes.js';
 import { findFailedZones } from '../../../core/slots/pool-facts.js';
@@ -171,14 +173,30 @@ function zonesOf(spec: Spec, slots: readonly SlotRow[], answers: Answers): ZoneR
   const failed = findFailedZones(answers.nodes, spec, wallMs(answers.atMs));
   // If nodes have failed in all zones, the zones are not the cause, and launches avoid none.
   const hasWorkingZone = wanted.some((zone) => !failed.includes(zone) && !avoided.includes(zone));
+  const isBroken = (zone: string): boolean => hasWorkingZone && wanted.includes(zone) && failed.includes(zone);
+  const serving = slots.flatMap(({ nodes }) =>
+    nodes.flatMap((row) => (row.condition === 'serving' ? row.node.zone : [])),
+  );
   const used = slots.flatMap(({ nodes }) => nodes.find(({ node }) => isHolder(node))?.node.zone ?? []);
   return [...new Set([...wanted, ...used, ...avoided])].sort().map((zone) => ({
     zone,
     nodes: used.filter((other) => other === zone).length,
     wanted: wanted.includes(zone),
     avoided: avoided.includes(zone),
-    broken: hasWorkingZone && wanted.includes(zone) && failed.includes(zone),
+    broken: isBroken(zone),
+    ...(!serving.includes(zone) && !avoided.includes(zone) && brokenSubnetIn(zone, isBroken(zone), spec, answers)),
   }));
+}
+
+/** Agents up to 0.4.0 record no broken subnet, and neither does the reconciler. EC2 shows their failed nodes. */
+function brokenSubnetIn(zone: string, isBroken: boolean, spec: Spec, answers: Answers): Pick<ZoneRow, 'brokenSubnet'> {
+  const record = answers.release ?? null;
+  const isHere = (subnetId: string): boolean =>
+    spec.launch.pools.some((pool) => pool.zone === zone && pool.subnetId === subnetId);
+  const recorded = record?.brokenSubnets?.find(({ subnetId }) => isHere(subnetId));
+  const { subnetId } = recorded ?? addedSubnets(spec, record).find((subnet) => isBroken && subnet.zone === zone) ?? {};
+  const isRecent = isBroken || recorded?.specVersion === spec.version;
+  return subnetId === undefined ? {} : { brokenSubnet: { subnetId, isRecent } };
 }
 
 function workloadsOf(spec: Spec, live: readonly NodeRow[], answers: Answers): WorkloadRow[] {

@@ -1,6 +1,10 @@
 /** Says why the version of the spec has not proved itself. */
+
 import { describeTrialProblem } from '../../../core/fallback/proof-wait.js';
-import { isPaused } from '../../../core/spec/spec.js';
+import { EMPTY_RECORD, type ProvenVersion } from '../../../core/release/record.js';
+import { addedSubnets } from '../../../core/release/subnets.js';
+import { isPaused, type Spec } from '../../../core/spec/spec.js';
+import { several } from '../../../core/text/format.js';
 import { wallMs } from '../../../core/time.js';
 import { type Issue, issueOf, type Observed } from './view.js';
 
@@ -15,7 +19,13 @@ export function findReleaseIssues({ release, nodes, spec, atMs }: Observed): Iss
   );
   if (release.state === 'failed') {
     const fix = former === null ? 'Deploy a corrected version.' : 'Deploy a corrected version, or the former one.';
-    return [issueOf('version-failed', `The new version has failed.${problem}${meanwhile} ${fix}`, tried)];
+    return [
+      issueOf(
+        'version-failed',
+        `The new version has failed.${problem}${subnetsText(spec, former)}${meanwhile} ${fix}`,
+        tried,
+      ),
+    ];
   }
   if (trial === null && former === null) return [];
   const ids = tried.map(({ node }) => node.instanceId).join(', ');
@@ -23,6 +33,12 @@ export function findReleaseIssues({ release, nodes, spec, atMs }: Observed): Iss
   const where = ids !== '' ? ` It is on trial on ${ids}.` : former === null || paused ? '' : ' No node runs it yet.';
   const text = `No node has stayed healthy with the new version yet.${where}${problem}${meanwhile}`;
   return [issueOf('version-on-trial', text, tried)];
+}
+
+/** If a version fails in all new subnets, they are as likely to be the cause as the version is. */
+function subnetsText(spec: Spec, former: ProvenVersion | null): string {
+  const added = addedSubnets(spec, { ...EMPTY_RECORD, proven: former }).map(({ subnetId }) => subnetId);
+  return added.length === 0 ? '' : ` The deployment also added ${several(added)}, which may be the cause.`;
 }
 
 /** The last lines of the log of the workload that keeps the version from proving itself. */

@@ -94,6 +94,12 @@ export interface ZoneRow {
   readonly avoided: boolean;
   /** A node has failed in it, so new nodes go to the other zones while those have capacity. */
   readonly broken: boolean;
+  /** A subnet of the zone that a deployment added, and in which nodes fail. Absent: there is none. */
+  readonly brokenSubnet?: {
+    readonly subnetId: string;
+    /** The failure belongs to the last change of the spec, or EC2 still lists the node. */
+    readonly isRecent: boolean;
+  };
 }
 
 export interface WorkloadRow {
@@ -125,6 +131,8 @@ const ISSUE_LEVELS = {
   'shared-failure': 'down',
   repair: 'risk',
   'stuck-boot': 'risk',
+  'stuck-drain': 'risk',
+  'missing-image': 'risk',
   'boot-failure': 'down',
   duplicates: 'risk',
   'no-slot': 'risk',
@@ -140,9 +148,11 @@ const ISSUE_LEVELS = {
   'tasks-waiting': 'waiting',
   starting: 'waiting',
   standby: 'waiting',
+  draining: 'waiting',
   unbalanced: 'waiting',
   'avoided-zone': 'waiting',
   'broken-zone': 'risk',
+  'broken-subnet': 'risk',
   update: 'waiting',
   'update-stopped': 'risk',
   'version-failed': 'risk',

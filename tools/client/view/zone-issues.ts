@@ -10,7 +10,11 @@ export const findZoneIssues = (view: Observed): Issue[] => [
 ];
 
 const brokenZones = ({ zones }: Observed): Issue[] =>
-  zones.flatMap(({ zone, broken, avoided }) => {
+  zones.flatMap(({ zone, broken, avoided, brokenSubnet }) => {
+    if (brokenSubnet !== undefined) {
+      const text = `Nodes fail in the subnet ${brokenSubnet.subnetId} in ${zone}, which a deployment added, so the cluster runs without that zone. Check the routes, the NAT gateway, and the network ACL of the subnet, or remove it from the cluster. This message stays until a node serves there.`;
+      return [issueOf('broken-subnet', text)];
+    }
     const text = `New nodes avoid ${zone} as broken, because a node failed to boot or to stay healthy there. This ends when a later node serves there, or after about an hour. If it recurs, check the routes and the NAT gateway of its subnet.`;
     return broken && !avoided ? [issueOf('broken-zone', text)] : [];
   });

@@ -1,0 +1,15 @@
+/**
+ * A deployment can add a subnet in which no node works. Its update still completes in the other zones, so the release
+ * record remembers that subnet for the operator, until a node serves there.
+ */
+import type { Spec } from '../spec/spec.js';
+import type { ReleaseRecord, Subnet } from './record.js';
+import { subnetsOf } from './versions.js';
+
+/** Returns the subnets that the spec did not have when one of the last two versions proved itself. */
+export function addedSubnets({ launch }: Spec, record: ReleaseRecord | null): readonly Subnet[] {
+  const earlier = [record?.proven?.subnets, record?.previous?.subnets].filter((subnets) => subnets !== undefined);
+  return subnetsOf(launch.pools).filter(({ subnetId }) =>
+    earlier.some((subnets) => subnets.every((subnet) => subnet.subnetId !== subnetId)),
+  );
+}

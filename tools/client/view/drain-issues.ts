@@ -1,0 +1,36 @@
+/** Finds the drains that do not end. */
+import { handoverTimeoutMs, leaveTimeoutMs } from '../../../core/fallback/terminations.js';
+import { MAX_STOP_MS } from '../../../core/tasks/worker/drain/stop-times.js';
+import { elapsedText } from '../../../core/text/format.js';
+import { type Issue, isReplacement, issueOf, type NodeRow, type Observed, surplusNodes } from './view.js';
+
+/** @param named the issues so far. A drain that is on time needs no issue of its own if one of them has its node. */
+export function findDrainIssues(view: Observed, named: readonly Issue[], specChangedMs: number | null): Issue[] {
+  return view.nodes
+    .filter(({ condition }) => condition === 'draining' || condition === 'drained')
+    .flatMap((row) => {
+      const { instanceId } = row.node;
+      const lateMs = view.atMs - latestEndMs(row, view, specChangedMs);
+      if (lateMs <= 0) {
+        const isNamed = named.some(({ nodes }) => nodes.includes(instanceId));
+        return isNamed ? [] : issueOf('draining', `${instanceId} is ${row.condition}, and ends soon.`, [row]);
+      }
+      const text = `The drain of ${instanceId} is stuck: the node should have ended ${elapsedText(lateMs)} ago. To end it, run: aws ec2 terminate-instances --instance-ids ${instanceId}`;
+      return { ...issueOf('stuck-drain', text, [row]), command: `synkti logs ${instanceId}` };
+    });
+}
+
+/** Agents up to 0.4.0 report no deadline. Their drain is late when the reconciler would step in. */
+function latestEndMs(row: NodeRow, { nodes, spec }: Observed, specChangedMs: number | null): number {
+  const { node } = row;
+  if (node.drain != null) {
+    const tasksMs = spec.workloads.some(({ kind }) => kind === 'tasks') ? MAX_STOP_MS : 0;
+    // The node still has to write its report, and EC2 to end it.
+    return node.drain.deadlineMs + tasksMs + spec.policy.drainMs;
+  }
+  if (specChangedMs !== null && surplusNodes([row], spec).length > 0) {
+    return Math.max(specChangedMs, spec.sizeChange?.atMs ?? 0, node.launchTimeMs) + leaveTimeoutMs(node, spec);
+  }
+  const successors = nodes.filter((other) => isReplacement(other.node.slotLaunch, node.slotLaunch));
+  return Math.min(...successors.map((other) => other.node.launchTimeMs)) + handoverTimeoutMs(node, spec);
+}
