@@ -38,6 +38,7 @@ export const METRICS = {
   SharedFailures: STATE,
   StoppedUpdates: STATE,
   MissingImages: STATE,
+  LaunchLoops: STATE,
   /** These five only if the cluster runs an answer relay. Each one covers the last 15 minutes. */
   RelayedAnswers: STATE,
   InterruptedAnswers: STATE,

@@ -176,6 +176,7 @@ function reportRun(
     CrashLoops: counts.crashLoops || null,
     SharedFailures: counts.sharedFailures || null,
     StoppedUpdates: counts.stoppedUpdates || null,
+    LaunchLoops: counts.launchLoops || null,
     NodeLaunchesDenied: counts.launchDenied || null,
     // Only clusters with answer relays have the next five metrics.
     RelayedAnswers: answers?.answers ?? null,

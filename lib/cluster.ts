@@ -191,6 +191,7 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
       scaling:
         props.scaling && Lazy.string({ produce: () => describeScaling(this.#scaling, capacity, this._workloads) }),
       least: capacity.min,
+      bootTimeout: withStartTimeouts(props.failover ?? {}, this._workloads).bootTimeout,
       onDemandBase: capacity.onDemandBase,
       functions,
       fallback: this.#fallbackMetrics,

@@ -19,6 +19,7 @@ export const OWN_TAGS: readonly string[] = [
   'synkti:repair',
   'synkti:workloads',
   'synkti:drain',
+  'synkti:long-tasks',
 ];
 
 /** Tags that every launch request sets on its instance. */

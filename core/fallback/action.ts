@@ -52,6 +52,8 @@ export type TerminationReason =
   | 'duplicate'
   /** A node of a newer generation has served in the slot for long enough. */
   | 'superseded'
+  /** The node is unhealthy, and the older node that it was to replace still works. */
+  | 'unhealthy'
   /** The cluster no longer has the node's slot. */
   | 'scale-in'
   /** The node is running, but it never became ready to serve. */

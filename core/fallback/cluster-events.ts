@@ -9,9 +9,10 @@
 import type { NodeView } from '../cloud.js';
 import { CAUSES, type DrainCause } from '../interruption/causes.js';
 import { repairText } from '../release/repair-tag.js';
-import { isLiveNode, partitionedNodes } from '../slots/nodes.js';
+import { bySlot, isLiveNode, launchLoop, partitionedNodes } from '../slots/nodes.js';
 import { REPLACEMENT_REASONS, type ReplacementReason } from '../slots/replacement-reasons.js';
 import { STOPPED_UPDATE } from '../slots/tags.js';
+import { type Spec, slotsOf } from '../spec/spec.js';
 import { type TaskRecord, taskKey } from '../tasks/queue/task.js';
 import type { UnsavedReport } from '../tasks/queue/unsaved.js';
 import type { WallMs } from '../time.js';
@@ -111,6 +112,7 @@ interface OperatorProblem {
 
 /** Returns an event for each kind of problem that currently needs an operator. */
 export function operatorActions(
+  spec: Spec,
   nodes: readonly NodeView[],
   filled: readonly FillResult[],
   nowMs: WallMs,
@@ -148,6 +150,12 @@ export function operatorActions(
       nodes: live.filter(hasStoppedUpdate),
       causes: [],
     },
+    {
+      kind: 'launch-loop',
+      summary: 'New nodes leave again before they serve',
+      nodes: findLaunchLoops(spec, nodes).flat(),
+      causes: [],
+    },
     { kind: 'network-partition', summary: 'Nodes cannot reach each other', nodes: partitionedNodes(nodes), causes: [] },
   ];
   return problems
@@ -178,6 +186,12 @@ function operatorActionRequired(problem: OperatorProblem, nowMs: WallMs): Cluste
     causes,
     nodes: problem.nodes.slice(0, MAX_NODES_PER_EVENT).map(({ instanceId }) => instanceId),
   });
+}
+
+/** Returns the nodes of each slot whose launches are a loop. */
+export function findLaunchLoops(spec: Spec, nodes: readonly NodeView[]): readonly (readonly NodeView[])[] {
+  const nodesIn = bySlot(nodes);
+  return [...slotsOf(spec)].map((slot) => launchLoop(nodesIn(slot))).filter((loop) => loop.length > 0);
 }
 
 /** The node tried to launch another node, and EC2 denied the request. */

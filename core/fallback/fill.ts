@@ -105,14 +105,19 @@ export function* fillSlots(
   return fills.map(toResult);
 }
 
-function startFill(action: FillAction, { forSlot, newest }: LaunchSpecs, options: FillOptions, ctx: Context): SlotFill {
+function startFill(
+  action: FillAction,
+  { forSlot, proven, newest }: LaunchSpecs,
+  options: FillOptions,
+  ctx: Context,
+): SlotFill {
   // Provisioning has no kind for a return to spot. It runs as `required`, and `advance` stops it after one failure.
   const kind = action.kind === 'required' || action.kind === 'return' ? 'required' : 'best-effort';
   const firstChoice = (action.isTrial && newest) || forSlot(action.slotLaunch.slot);
   return {
     action,
     spec: firstChoice,
-    alternativeSpec: action.kind === 'required' && firstChoice !== newest ? newest : null,
+    alternativeSpec: action.kind !== 'required' ? null : firstChoice === newest ? proven : newest,
     provisioning: startProvisioning(kind, action.slotLaunch, ctx, options.nodes),
     isDone: false,
     isGivingUp: false,

@@ -190,7 +190,7 @@ export function* reconcile(snapshot: ClusterSnapshot, options: ActionOptions): S
     ...plan,
     actions: [...plan.actions, ...deletions],
     results: { successes: repairs.successes + cleanup.successes, failures, filled },
-    events: [...emptySlots(filled), ...operatorActions(nodes, filled, wallMs), ...workloadRestarts(nodes)],
+    events: [...emptySlots(filled), ...operatorActions(spec, nodes, filled, wallMs), ...workloadRestarts(nodes)],
   };
 }
 

@@ -19,7 +19,13 @@ import { slotsOf } from '../spec/spec.js';
 import { MINUTE_MS } from '../units.js';
 import type { ClusterState, FallbackAction } from './action.js';
 import type { ZoneFacts } from './candidates.js';
-import { hasCrashLoop, hasSharedFailure, hasStoppedUpdate, wasDeniedLaunch } from './cluster-events.js';
+import {
+  findLaunchLoops,
+  hasCrashLoop,
+  hasSharedFailure,
+  hasStoppedUpdate,
+  wasDeniedLaunch,
+} from './cluster-events.js';
 import { type PauseFacts, slotsToFill } from './paused-slots.js';
 import type { Orphan } from './port.js';
 import { findBrokenNodes, type HealthFacts, planTerminations } from './terminations.js';
@@ -59,6 +65,8 @@ interface ClusterCounts {
   /** The number of unhealthy nodes that are not being replaced, because most other nodes are unhealthy too. */
   readonly sharedFailures: number;
   readonly stoppedUpdates: number;
+  /** The number of slots whose last nodes all left before they served. */
+  readonly launchLoops: number;
   /** The recent figures of all answer relays combined, or null if no node reports any. */
   readonly answers: RecentAnswers | null;
 }
@@ -118,6 +126,7 @@ function countNodes(
     crashLoops: live.filter(hasCrashLoop).length,
     sharedFailures: live.filter(hasSharedFailure).length,
     stoppedUpdates: live.filter(hasStoppedUpdate).length,
+    launchLoops: findLaunchLoops(spec, nodes).length,
     answers: live.reduce<RecentAnswers | null>((sum, { answers }) => addAnswers(sum, answers ?? null), null),
   };
 }

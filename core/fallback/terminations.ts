@@ -7,7 +7,7 @@ import type { NodeView } from '../cloud.js';
 import { longestStopMs } from '../drain/stop-order.js';
 import { invariant } from '../invariant.js';
 import { NODE_TIMINGS } from '../node/timings.js';
-import { generationOf, isBootOverdue, isLiveNode } from '../slots/nodes.js';
+import { generationOf, isBootOverdue, isLiveNode, reportsFailure } from '../slots/nodes.js';
 import type { SlotLaunch } from '../slots/slot-generation.js';
 import { yieldsTo } from '../slots/surplus.js';
 import { isPaused, type Spec, slotsOf } from '../spec/spec.js';
@@ -81,7 +81,7 @@ export function planTerminations(facts: AssessedCluster): readonly Termination[]
   for (const node of facts.nodes) {
     const reason = terminationReason(node, facts);
     if (reason === null) continue;
-    const group = reason === 'never-served' || reason === 'impaired' ? unhealthy : unneeded;
+    const group = reason === 'never-served' || reason === 'impaired' || reason === 'unhealthy' ? unhealthy : unneeded;
     group.push({ type: 'end', instanceId: node.instanceId, reason });
   }
   // Terminate unhealthy nodes only a quarter of the cluster at a time, because the diagnosis could be our own mistake.
@@ -102,18 +102,35 @@ function terminationReason(node: NodeView, facts: AssessedCluster): TerminationR
   if (node.state === 'stopped') return !isSlotDesired || working.length > 0 ? 'stopped' : null;
   if (!isLiveNode(node)) return null;
 
+  // No node ends in favor of a less healthy one.
+  const isNoWorse = (other: NodeView): boolean => isHealthy(other, facts) || !isHealthy(node, facts);
   const servingSuccessors = working.filter(
-    (other) => generationOf(other) > slotLaunch.generation && other.phase === 'serving',
+    (other) => generationOf(other) > slotLaunch.generation && other.phase === 'serving' && isNoWorse(other),
   );
   const defect = facts.broken.get(node.instanceId);
   if (defect === 'never-served') return 'never-served';
   if (defect === 'impaired') return servingSuccessors.length > 0 || isImpairedTooLong(node, facts) ? 'impaired' : null;
 
-  if (!isSlotDesired) return isScaleInOverdue(node, facts) ? 'scale-in' : null;
-  if (working.some((other) => isOverdueDuplicate(node, slotLaunch, other, facts))) return 'duplicate';
-  const timeoutMs = handoverTimeoutMs(node, spec);
-  return servingSuccessors.some(({ launchTimeMs }) => wallMs - launchTimeMs > timeoutMs) ? 'superseded' : null;
+  if (!isSlotDesired) {
+    const isSpare = (): boolean => [...slotsOf(spec)].every((slot) => facts.workingNodesIn(slot).some(isNoWorse));
+    return isScaleInOverdue(node, facts) && isSpare() ? 'scale-in' : null;
+  }
+  if (working.some((other) => isOverdueDuplicate(node, slotLaunch, other, facts) && isNoWorse(other)))
+    return 'duplicate';
+  const isOverdue = (older: NodeView, newer: NodeView): boolean =>
+    wallMs - newer.launchTimeMs > handoverTimeoutMs(older, spec);
+  // Without the load balancer's verdicts, the failure of a successor can go unnoticed.
+  if (facts.targets !== null && servingSuccessors.some((newer) => isOverdue(node, newer))) return 'superseded';
+  const keepsSlot = (older: NodeView): boolean =>
+    generationOf(older) < slotLaunch.generation && isHealthy(older, facts) && isOverdue(older, node);
+  return node.phase === 'serving' && !isHealthy(node, facts) && working.some(keepsSlot) ? 'unhealthy' : null;
 }
+
+/** True if the node serves, and neither its agent nor the load balancer reports a failure. */
+const isHealthy = (node: NodeView, { targets }: HealthFacts): boolean =>
+  node.phase === 'serving' &&
+  !reportsFailure(node) &&
+  !(targets ?? []).some(({ instanceId, healthy }) => instanceId === node.instanceId && !healthy);
 
 function isImpairedTooLong(node: NodeView, { impaired, wallMs }: AssessedCluster): boolean {
   const status = impaired.find(({ instanceId }) => instanceId === node.instanceId);

@@ -3,7 +3,7 @@
  * (core/release/versions.ts), except that functions never write the release record.
  */
 import { formerVersion, type ReleaseRecord, releaseIn } from '../release/record.js';
-import { isFormerUnbootable, newestSpec, provenSpec } from '../release/versions.js';
+import { newestSpec, prefersNewest, provenSpec } from '../release/versions.js';
 import { findNodes, inSlot } from '../slots/nodes.js';
 import type { Spec } from '../spec/spec.js';
 import { call, type Script } from './script.js';
@@ -15,8 +15,10 @@ import { call, type Script } from './script.js';
 const MAX_READ_ATTEMPTS = 3;
 
 export interface LaunchSpecs {
-  /** Returns the spec to launch in a slot: the last version that worked, unless that version no longer boots there. */
+  /** Returns the spec to launch in a slot: the last version that worked, unless `prefersNewest` says otherwise. */
   readonly forSlot: (slot: number) => Spec;
+  /** The spec with the last version that worked. */
+  readonly proven: Spec;
   /**
    * The spec with the unproven version, for a trial or in case EC2 rejects the proven one. It is null if there is only
    * one version to choose from.
@@ -35,11 +37,11 @@ export function* readReleaseRecord({ bucket }: Spec): Script<ReleaseRecord | nul
 export function* readLaunchSpecs(spec: Spec): Script<LaunchSpecs> {
   const record = (yield* readReleaseRecord(spec)) ?? null;
   const proven = provenSpec(spec, record);
-  if (formerVersion(spec, record) === null) return { forSlot: () => proven, newest: null };
+  if (formerVersion(spec, record) === null) return { forSlot: () => proven, proven, newest: null };
 
   const newest = newestSpec(spec, record);
   const listing = yield* call(findNodes(spec));
   const forSlot = (slot: number): Spec =>
-    listing.ok && isFormerUnbootable(inSlot(slot, listing.value)) ? newest : proven;
-  return { forSlot, newest };
+    prefersNewest(spec, record, listing.ok ? inSlot(slot, listing.value) : []) ? newest : proven;
+  return { forSlot, proven, newest };
 }

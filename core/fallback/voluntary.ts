@@ -7,7 +7,7 @@
  */
 import type { NodeView } from '../cloud.js';
 import { checkSafety, poolName, type SafetyView } from '../safety/check.js';
-import { generationOf, inSlot, isLiveNode, isReclaimed, nextSlotLaunch } from '../slots/nodes.js';
+import { generationOf, inSlot, isHolder, isLiveNode, isReclaimed, nextSlotLaunch } from '../slots/nodes.js';
 import { REPLACEMENT_REASONS, type ReplacementReason } from '../slots/replacement-reasons.js';
 import { isPaused, type Spec } from '../spec/spec.js';
 import type { ActionOfType } from './action.js';
@@ -29,6 +29,8 @@ interface Replacement {
   readonly candidates: (facts: CandidateFacts) => readonly Candidate[];
   readonly launch: ActionOfType<'fill'>['kind'];
   readonly exemptFrom: readonly Check[];
+  /** Whether nodes with long tasks that cannot move are passed over. Their replacement would run beside them for hours. */
+  readonly waitsForTasks?: true;
 }
 
 /** The first row with a candidate that passes its checks gets the launch. */
@@ -43,10 +45,22 @@ const REPLACEMENTS: readonly Replacement[] = [
   // This comes before the return, because its replacement can bring the slot back to spot capacity as well.
   { reason: 'update', candidates: outdatedNodes, launch: 'best-effort', exemptFrom: ['update', 'safety'] },
   // An update that has stopped must not keep the cluster on expensive capacity.
-  { reason: 'return-to-spot', candidates: onDemandNodes, launch: 'return', exemptFrom: ['update'] },
-  { reason: 'node-age', candidates: agedNodes, launch: 'renew', exemptFrom: [] },
+  {
+    reason: 'return-to-spot',
+    candidates: onDemandNodes,
+    launch: 'return',
+    exemptFrom: ['update'],
+    waitsForTasks: true,
+  },
+  { reason: 'node-age', candidates: agedNodes, launch: 'renew', exemptFrom: [], waitsForTasks: true },
   // A move avoids the zone in which the last one failed, so it need not wait.
-  { reason: 'zone-balance', candidates: nodesInFullestZone, launch: 'move', exemptFrom: ['failure'] },
+  {
+    reason: 'zone-balance',
+    candidates: nodesInFullestZone,
+    launch: 'move',
+    exemptFrom: ['failure'],
+    waitsForTasks: true,
+  },
 ];
 
 interface Facts extends CandidateFacts {
@@ -72,7 +86,8 @@ const CHECKS: Readonly<Record<Check, (node: NodeView, row: Replacement, facts: F
   },
   // The next try comes when EC2 stops listing the failed node, after about an hour.
   failure: (node, { reason }, { nodes }) => {
-    const isFailure = (other: NodeView): boolean => generationOf(other) > generationOf(node) && !isReclaimed(other);
+    const isFailure = (other: NodeView): boolean =>
+      generationOf(other) > generationOf(node) && !isHolder(other) && !isReclaimed(other);
     const failed = inSlot(node.slotLaunch?.slot ?? -1, nodes).find(isFailure);
     return failed ? blockedText(reason, `the last replacement, ${failed.instanceId}, did not take over`) : null;
   },
@@ -101,7 +116,7 @@ export function planVoluntaryReplacement(cluster: ZoneFacts, allSlotsServe: bool
   if (facts.live.length !== cluster.spec.desired) return { action: null, blocked };
   for (const row of REPLACEMENTS) {
     const { reason, launch } = row;
-    const node = row.candidates(facts)[0]?.node;
+    const node = row.candidates(facts).find((candidate) => !isPostponed(candidate, row, cluster.spec))?.node;
     if (!node?.slotLaunch) continue;
     const obstacle = findObstacle(node, row, facts);
     if (obstacle === null) {
@@ -111,6 +126,34 @@ export function planVoluntaryReplacement(cluster: ZoneFacts, allSlotsServe: bool
     blocked[reason] = obstacle;
   }
   return { action: null, blocked };
+}
+
+/**
+ * A node that keeps starting new long tasks would never be free. So only tasks that started within `taskWaitMs` of its
+ * due time count. Afterwards it gets its replacement, which takes the new tasks, and it waits as in an update.
+ */
+function isPostponed({ node, dueMs }: Candidate, { waitsForTasks }: Replacement, { policy }: Spec): boolean {
+  const sinceMs = node.longTasksSinceMs ?? null;
+  return waitsForTasks === true && sinceMs !== null && policy.taskWaitMs > 0 && sinceMs < dueMs + policy.taskWaitMs;
+}
+
+export interface DelayedReplacement {
+  readonly node: NodeView;
+  /** One sentence for the operator. */
+  readonly text: string;
+}
+
+/** Returns the replacements that are due, but wait for a cause that no tag of a node reports. */
+export function findDelayedReplacements(cluster: ZoneFacts): DelayedReplacement[] {
+  const facts = { ...cluster, live: cluster.nodes.filter(isHolder), allSlotsServe: true };
+  return REPLACEMENTS.filter(({ waitsForTasks }) => waitsForTasks).flatMap((row) =>
+    row.candidates(facts).flatMap((candidate) => {
+      const { node } = candidate;
+      const tasks = isPostponed(candidate, row, cluster.spec) ? blockedText(row.reason, 'its tasks cannot move') : null;
+      const text = tasks ?? (row.exemptFrom.includes('failure') ? null : CHECKS.failure(node, row, facts));
+      return text === null ? [] : { node, text };
+    }),
+  );
 }
 
 function findObstacle(node: NodeView, row: Replacement, facts: Facts): string | null {

@@ -40,6 +40,8 @@ export interface Publication {
   readonly tasks?: readonly RunningTask[];
   /** The number of running tasks without checkpoints. It defaults to 0. */
   readonly immovableTasks?: number;
+  /** The keys of those tasks, by which the node sees how long each one runs. */
+  readonly immovableKeys?: readonly string[];
 }
 
 /** The host's measurements of the load. A value is null if it is unknown. */

@@ -145,11 +145,17 @@ export class NodeState {
   tasks: readonly RunningTask[] | null = null;
   /** The number of running tasks without checkpoints, which would have to start over on another node. */
   immovableTasks = 0;
+  /** When each of those tasks started, by task key and oldest first, and how the last one ended: see long-tasks.ts. */
+  readonly longTasks = { starts: new Map<string, { nowMs: MonoMs; wallMs: WallMs }>(), wasLastShort: false };
 
   // Slots (empty-slots.ts, provisioning.ts)
 
   /** The launches that this node is carrying out or watching, by slot. */
   readonly provisionings = new Map<number, Provisioning>();
+  /** The newer nodes in this slot that have left again since the spec last changed: see own-replacement.ts. */
+  failedReplacements = { count: 0, generation: 0, atMs: LONG_AGO, specVersion: 0 };
+  /** True if the last node of this slot had failed to start when this node first listed its peers. */
+  followsFailedStart = false;
   /** The empty slots, by slot. */
   readonly vacancies = new Map<number, WatchedVacancy>();
 

@@ -32,6 +32,11 @@ export interface ProvenVersion {
   readonly pool?: Omit<PoolSpec, 'zone'>;
   /** The workloads as the spec stored them, so that their digest stays the same. */
   readonly workloads: unknown;
+  /**
+   * True if the cluster has scaled to zero since a node last served with it. A deployment in that time tried nothing,
+   * and may have removed what this version needs. So the spec's version goes first: see versions.ts.
+   */
+  readonly isDormant?: boolean;
   /** The node that proved it, and when. */
   readonly instanceId: string;
   readonly atMs: WallMs;
@@ -179,9 +184,10 @@ function versionIn(field: Field): ProvenVersion {
   workloadsIn(field.at('workloads'));
   const { instanceType, zone, subnetId } = POOL;
   return {
-    ...field.rest('subnets', 'pool'),
+    ...field.rest('subnets', 'pool', 'isDormant'),
     ...field.fields({
       subnets: optional((subnets) => subnets.list(1, 300).map((subnet) => subnet.fields({ zone, subnetId }))),
+      isDormant: optional((flag) => flag.boolean(false)),
       pool: optional((pool) => pool.fields({ instanceType, subnetId })),
     }),
     revision: name(field.at('revision')),

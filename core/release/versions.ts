@@ -3,9 +3,11 @@
  * node to try it, with the tag `synkti:trial`. All other launches use the launch template of the last version that
  * worked, and their agents take its workloads from the release record. So a node that was launched shortly before a
  * deployment does not run the new workloads either.
+ *
+ * A service that starts from zero has no node to protect, and tries the spec's version first.
  */
 import type { NodeView } from '../cloud.js';
-import { failedBoots } from '../slots/nodes.js';
+import { failedBoots, failedStarts } from '../slots/nodes.js';
 import {
   hasPool,
   isCurrent,
@@ -21,6 +23,7 @@ import {
   isProofOf,
   type ProvenVersion,
   type ReleaseRecord,
+  releaseState,
   type Subnet,
   workloadsOf,
 } from './record.js';
@@ -76,13 +79,24 @@ export function newestSpec(spec: Spec, record: ReleaseRecord | null): Spec {
   return withoutAvoidedZones(newest, record);
 }
 
-/**
- * True if the last two nodes of a slot were launched with the former version and could not boot, for example because
- * their files are gone. Then the newest version is the better choice.
- */
-export function isFormerUnbootable(inSlot: readonly NodeView[]): boolean {
-  const last = failedBoots(inSlot).slice(0, 2);
-  return last.length === 2 && last.every(({ trial = null }) => trial === null);
+/** True while a service that has started from zero tries the spec's version, and no node has failed with it. */
+export function isTriedFromZero(spec: Spec, record: ReleaseRecord | null): boolean {
+  const release = releaseState(spec, record);
+  return release.state === 'pending' && release.former?.isDormant === true && release.trial?.firstFailure === undefined;
+}
+
+/** True if an empty slot should get the spec's version, although that has not proved itself. */
+export function prefersNewest(spec: Spec, record: ReleaseRecord | null, inSlot: readonly NodeView[]): boolean {
+  // A dormant version can also lack its image or its permissions. Its nodes then boot, but never serve.
+  const failed = record?.proven?.isDormant === true ? failedStarts(inSlot) : failedBoots(inSlot);
+  // The last two nodes had the former version and could not start, for example because their files are gone.
+  if (failed.length >= 2 && failed.slice(0, 2).every(({ trial = null }) => trial === null)) return true;
+  // A node that does not boot cannot record that its version fails.
+  const hasFailed = failed.some(
+    (node) =>
+      node.trial === workloadsDigest(spec) && isTemplateCurrent({ templateVersion: null, ...node }, spec.launch),
+  );
+  return isTriedFromZero(spec, record) && !hasFailed;
 }
 
 /** The tags of a node that say what it was launched for. */

@@ -25,6 +25,10 @@ export const isHolder = (node: NodeView): boolean => isLiveNode(node) && !isLeav
 
 export const isServing = (node: NodeView): boolean => isLiveNode(node) && node.phase === 'serving';
 
+/** The state tag stays `serving` when a workload fails later. These tags report such a failure. */
+export const reportsFailure = ({ failedCheck, crashLoop, repair }: NodeView): boolean =>
+  failedCheck != null || crashLoop != null || (repair != null && repair.action !== 'restarted');
+
 /** Returns the node's generation, or 0 if it has no valid slot tags. */
 export const generationOf = (node: NodeView): number => node.slotLaunch?.generation ?? 0;
 
@@ -93,15 +97,33 @@ const RECLAIMED = /^Server\.(Spot|InsufficientInstanceCapacity)/;
 
 export const isReclaimed = ({ endReason }: Pick<NodeView, 'endReason'>): boolean => RECLAIMED.test(endReason ?? '');
 
-/**
- * Returns the slot's most recent nodes that failed to boot, newest first. The list stops at the first node that
- * reported a phase or ended for another reason. Nodes that are still booting are skipped.
- */
-export function failedBoots(slotNodes: readonly NodeView[]): readonly NodeView[] {
+/** Returns the slot's most recent nodes that have failed, newest first. Nodes that are still booting are skipped. */
+function latestFailures(slotNodes: readonly NodeView[], hasFailed: (node: NodeView) => boolean): readonly NodeView[] {
   const newestFirst = slotNodes.filter((node) => !isBooting(node)).sort((a, b) => b.launchTimeMs - a.launchTimeMs);
-  const streakEnd = newestFirst.findIndex((node) => !hasFailedToBoot(node));
+  const streakEnd = newestFirst.findIndex((node) => !hasFailed(node));
   return streakEnd < 0 ? newestFirst : newestFirst.slice(0, streakEnd);
 }
+
+/** The latest nodes of a slot that ended before their agent reported a phase. */
+export const failedBoots = (slotNodes: readonly NodeView[]): readonly NodeView[] =>
+  latestFailures(slotNodes, hasFailedToBoot);
+
+/** The same, and those that were stopped before they served, because their agent or their workload failed. */
+export const failedStarts = (slotNodes: readonly NodeView[]): readonly NodeView[] =>
+  latestFailures(slotNodes, (node) => hasFailedToBoot(node) || hasLeftUnserved(node, ['stop']));
+
+/** This many nodes in a row that never served are a loop. A failed deployment explains two, and reports itself. */
+const LOOP_NODES = 3;
+
+/** Returns the latest nodes of a slot if they are a loop of launches, newest first, and otherwise none. */
+export function launchLoop(slotNodes: readonly NodeView[]): readonly NodeView[] {
+  const isWasted = (node: NodeView): boolean => hasFailedToBoot(node) || hasLeftUnserved(node, ['stop', 'surplus']);
+  const wasted = latestFailures(slotNodes, isWasted).filter((node) => node.trial == null || hasFailedToBoot(node));
+  return wasted.length < LOOP_NODES ? [] : wasted;
+}
+
+const hasLeftUnserved = (node: NodeView, causes: readonly string[]): boolean =>
+  node.drain?.hasServed === false && causes.includes(node.drain.cause) && !isReclaimed(node);
 
 const isBooting = ({ state, phase = null }: NodeView): boolean => isLiveNode({ state }) && phase === null;
 
@@ -111,20 +133,23 @@ export const hasFailedToBoot = ({ state, phase = null, endReason = null }: NodeV
 /** The pause after the second failed boot, as a share of the boot timeout. Each further failure doubles it. */
 const FIRST_BOOT_PAUSE_SHARE = 0.1;
 
+/** Returns the pause between two launches after this many nodes in a row have failed. */
+export const pauseAfterFailuresMs = (count: number, { bootTimeoutMs }: Pick<PolicySpec, 'bootTimeoutMs'>): number =>
+  count < 2 ? 0 : Math.min(bootTimeoutMs, bootTimeoutMs * FIRST_BOOT_PAUSE_SHARE * 2 ** (count - 2));
+
 /**
- * Returns how long the slot's next launch must wait, which is 0 unless several nodes in a row have failed to boot. Such
+ * Returns how long the slot's next launch must wait, which is 0 unless several nodes in a row have failed to start. Such
  * nodes terminate themselves and get replaced, so the pause slows down that loop. Agents and fallback functions compute
  * the same pause without shared state, because EC2 lists ended nodes for about an hour.
  */
 export function bootPauseMs(
   slotNodes: readonly NodeView[],
-  { bootTimeoutMs }: Pick<PolicySpec, 'bootTimeoutMs'>,
+  policy: Pick<PolicySpec, 'bootTimeoutMs'>,
   wallMs: WallMs,
 ): number {
-  const [latest, ...earlier] = failedBoots(slotNodes);
-  if (latest === undefined || earlier.length === 0) return 0;
-  const pauseMs = Math.min(bootTimeoutMs, bootTimeoutMs * FIRST_BOOT_PAUSE_SHARE * 2 ** (earlier.length - 1));
-  return Math.max(0, latest.launchTimeMs + pauseMs - wallMs);
+  const failed = failedStarts(slotNodes);
+  const pauseMs = pauseAfterFailuresMs(failed.length, policy);
+  return pauseMs === 0 ? 0 : Math.max(0, (failed[0]?.launchTimeMs ?? 0) + pauseMs - wallMs);
 }
 
 /** A progress report that lies further in the future than this is ignored. */

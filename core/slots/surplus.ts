@@ -9,7 +9,7 @@
 
 import type { NodeView } from '../cloud.js';
 import type { Member } from '../gossip/member.js';
-import { isLiveNode } from './nodes.js';
+import { isLiveNode, reportsFailure } from './nodes.js';
 import { isSameGeneration, type SlotLaunch } from './slot-generation.js';
 
 type SlotDecision = 'stay' | 'surplus' | 'superseded';
@@ -31,7 +31,8 @@ export function decideBeforeServing(self: Holder, nodes: readonly NodeView[]): S
   for (const node of nodes) {
     const { instanceId: id, slotLaunch } = node;
     if (slotLaunch === null || slotLaunch.slot !== self.slotLaunch.slot || !isLiveNode(node)) continue;
-    if (slotLaunch.generation > self.slotLaunch.generation && node.phase === 'serving') return 'superseded';
+    const works = node.phase === 'serving' && !reportsFailure(node);
+    if (slotLaunch.generation > self.slotLaunch.generation && works) return 'superseded';
     if (yieldsTo(self, { id, slotLaunch })) return 'surplus';
   }
   return 'stay';

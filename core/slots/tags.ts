@@ -56,8 +56,10 @@ export const TAG = {
   repair: 'synkti:repair',
   /** The digest of the workloads that the node runs. It is written together with the first state tag. */
   workloads: 'synkti:workloads',
-  /** When the node's drain should end. It is written together with the state tag. {@link drainTag} defines the format. */
+  /** Why the node drains, and until when. It is written together with the state tag, in the format of {@link drainTag}. */
   drain: 'synkti:drain',
+  /** When the oldest of the node's long tasks that cannot move started, in Unix seconds (see node/drain/long-tasks.ts). */
+  longTasks: 'synkti:long-tasks',
 } as const;
 
 /** The tag of a fleet that asks for only some of the pools. It holds their digest. */
@@ -119,14 +121,19 @@ function progressFromTags(tags: Tags): Progress | null {
 
 interface DrainReport {
   readonly deadlineMs: number;
+  /** A `DrainCause`, or one of a later release. */
+  readonly cause: string;
+  /** False if the node drains without ever having served. */
+  readonly hasServed: boolean;
 }
 
-/** The deadline is in Unix seconds. */
-export const drainTag = ({ deadlineMs }: DrainReport): string => `${Math.ceil(deadlineMs / SECOND_MS)}`;
+/** Returns a text such as `1767225600 surplus never-served`. The deadline is in Unix seconds. */
+export const drainTag = ({ deadlineMs, cause, hasServed }: DrainReport): string =>
+  `${Math.ceil(deadlineMs / SECOND_MS)} ${cause}${hasServed ? '' : ' never-served'}`;
 
 function drainFromTag(text: string | undefined): DrainReport | null {
-  const [, seconds] = /^(\d{1,12})\b/.exec(text ?? '') ?? [];
-  return seconds === undefined ? null : { deadlineMs: Number(seconds) * SECOND_MS };
+  const [, seconds, cause = '', unserved] = /^(\d{1,12}) ([a-z-]{1,32})( never-served)?/.exec(text ?? '') ?? [];
+  return seconds === undefined ? null : { deadlineMs: Number(seconds) * SECOND_MS, cause, hasServed: !unserved };
 }
 
 /** Parses a load such as `cpu=45 requests=80.5`, and ignores invalid parts. */
@@ -157,6 +164,7 @@ export const readNodeTags = (tags: Tags, nowMs: WallMs) => ({
   repair: repairFromTag(tags[TAG.repair]),
   workloads: tags[TAG.workloads] || null,
   drain: drainFromTag(tags[TAG.drain]),
+  longTasksSinceMs: /^\d{1,12}$/.test(tags[TAG.longTasks] ?? '') ? Number(tags[TAG.longTasks]) * SECOND_MS : null,
 });
 
 export type NodeTags = Readonly<ReturnType<typeof readNodeTags>>;

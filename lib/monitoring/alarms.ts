@@ -7,7 +7,7 @@ import {
 } from 'aws-cdk-lib';
 import { createAfterNodes } from '../fallback/slots.js';
 import type { OwnCluster } from '../own-cluster.js';
-import type { Watched } from './metrics.js';
+import type { ClusterMetrics, Watched } from './metrics.js';
 
 /** A launch takes one or two minutes. After ten minutes, no replacement is on its way. */
 const EMPTY_SLOT_MINUTES = 10;
@@ -67,12 +67,12 @@ function clusterAlarms(cluster: OwnCluster, { fallback, onDemandBase }: Watched)
       id: 'OperatorActionRequired',
       anchor: 'operator-action-required',
       message:
-        'EC2 rejects launches, a workload exits repeatedly, most nodes are unhealthy, a rolling update has stopped, an image is missing, events are in the dead-letter queue, or nodes cannot reach each other. Run synkti status and synkti doctor to find the cause.',
+        'EC2 rejects launches, a workload exits repeatedly, most nodes are unhealthy, a rolling update has stopped, an image is missing, new nodes keep leaving before they serve, events are in the dead-letter queue, or nodes cannot reach each other. Run synkti status and synkti doctor to find the cause.',
       metric: new cloudwatch.MathExpression({
         label:
-          'Dead-letter events, configuration errors, exceeded quotas, partitioned nodes, crash loops, shared failures, stopped updates, missing images',
+          'Dead-letter events, configuration errors, exceeded quotas, partitioned nodes, crash loops, shared failures, stopped updates, missing images, launch loops',
         expression:
-          'FILL(letters, 0) + FILL(configuration, 0) + FILL(quota, 0) + FILL(partitioned, 0) + FILL(crashes, 0) + FILL(shared, 0) + FILL(updates, 0) + FILL(images, 0)',
+          'FILL(letters, 0) + FILL(configuration, 0) + FILL(quota, 0) + FILL(partitioned, 0) + FILL(crashes, 0) + FILL(shared, 0) + FILL(updates, 0) + FILL(images, 0) + FILL(loops, 0)',
         usingMetrics: {
           letters: cluster.deadLetterQueue.metricApproximateNumberOfMessagesVisible({ statistic: 'Maximum' }),
           configuration: fallback.sum('ConfigurationError'),
@@ -82,6 +82,7 @@ function clusterAlarms(cluster: OwnCluster, { fallback, onDemandBase }: Watched)
           shared: fallback.most('SharedFailures'),
           updates: fallback.most('StoppedUpdates'),
           images: fallback.most('MissingImages'),
+          loops: fallback.most('LaunchLoops'),
         },
         period: Duration.minutes(5),
       }),
@@ -127,17 +128,14 @@ function clusterAlarms(cluster: OwnCluster, { fallback, onDemandBase }: Watched)
  * Load balancers report metrics only while requests flow, so an idle service has none. Without nodes, EmptySlots and
  * FailedRequests report it.
  */
-function balancerAlarms({ balancer, least }: Watched): readonly Definition[] {
+function balancerAlarms(watched: Watched): readonly Definition[] {
+  const { balancer, least } = watched;
   if (balancer === undefined) return [];
   return [
     {
       id: 'TooFewHealthyNodes',
       anchor: 'too-few-healthy-nodes',
-      message: `${least === 1 ? 'No node was' : `Fewer than ${least} nodes were`} healthy for ${EMPTY_SLOT_MINUTES} minutes. Run synkti status to find the cause.`,
-      metric: balancer.healthyNodes(),
-      comparisonOperator: cloudwatch.ComparisonOperator.LESS_THAN_THRESHOLD,
-      threshold: least,
-      evaluationPeriods: EMPTY_SLOT_MINUTES,
+      ...(least === 0 ? noNodeWhileWanted(balancer, watched) : fewerNodesThan(least, balancer)),
     },
     {
       id: 'FailedRequests',
@@ -148,4 +146,41 @@ function balancerAlarms({ balancer, least }: Watched): readonly Definition[] {
       evaluationPeriods: 3,
     },
   ];
+}
+
+/** An alarm can look back for one day. */
+const MAX_PERIODS = 288;
+
+type Condition = Omit<Definition, 'id' | 'anchor'>;
+
+const fewerNodesThan = (least: number, balancer: ClusterMetrics): Condition => ({
+  message: `${least === 1 ? 'No node was' : `Fewer than ${least} nodes were`} healthy for ${EMPTY_SLOT_MINUTES} minutes. Run synkti status to find the cause.`,
+  metric: balancer.healthyNodes(),
+  comparisonOperator: cloudwatch.ComparisonOperator.LESS_THAN_THRESHOLD,
+  threshold: least,
+  evaluationPeriods: EMPTY_SLOT_MINUTES,
+});
+
+/**
+ * For a cluster that can scale to zero. A load balancer without targets reports nothing, so the reconciler's count of
+ * serving slots decides too. Each start from zero has the boot timeout to get its first node.
+ */
+function noNodeWhileWanted(balancer: ClusterMetrics, { fallback, bootTimeout }: Watched): Condition {
+  const period = Duration.minutes(5);
+  const bootMinutes = bootTimeout?.isUnresolved() === false ? bootTimeout.toMinutes({ integral: false }) : 0;
+  const evaluationPeriods = Math.min(MAX_PERIODS, Math.ceil(Math.max(EMPTY_SLOT_MINUTES, bootMinutes) / 5) + 1);
+  return {
+    message: `No node was healthy for ${5 * evaluationPeriods} minutes, although the cluster wants nodes. Run synkti status to find the cause.`,
+    metric: new cloudwatch.MathExpression({
+      label: 'Nodes are wanted, and none is healthy',
+      expression: 'IF(wanted > 0 AND (serving < 1 OR FILL(healthy, 1) < 1), 1, 0)',
+      usingMetrics: {
+        wanted: fallback.least('DesiredSlots'),
+        serving: fallback.most('ServingSlots'),
+        healthy: balancer.healthyNodes({ statistic: 'Maximum', period }),
+      },
+      period,
+    }),
+    evaluationPeriods,
+  };
 }

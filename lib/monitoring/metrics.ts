@@ -109,6 +109,8 @@ export interface Watched {
   readonly scaling: string | undefined;
   /** Minimum number of nodes. */
   readonly least: number;
+  /** How long a new node may take to serve. Undefined: the default of ten minutes. */
+  readonly bootTimeout: Duration | undefined;
   /** Desired number of on-demand nodes. */
   readonly onDemandBase: number;
   readonly functions: Fallback;

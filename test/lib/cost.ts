@@ -65,6 +65,7 @@ export const STANDING: readonly string[] = Object.keys(METRICS).filter(
       'SharedFailures',
       'StoppedUpdates',
       'MissingImages',
+      'LaunchLoops',
       ...RELAY,
     ].includes(name),
 );

@@ -26,6 +26,7 @@ it('uses the same names as core/', () => {
       repair,
       TAG.workloads,
       TAG.drain,
+      TAG.longTasks,
     ],
   ]);
   expect(names.CLUSTER_NAME).toEqual(spec.CLUSTER_NAME);

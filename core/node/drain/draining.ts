@@ -30,7 +30,7 @@ import { isCallPending, sendCall } from '../calls.js';
 import { changeRegistration } from '../health/targets.js';
 import { isAnyWorkloadRunning } from '../health/workload-health.js';
 import type { Target } from '../health/workload-state.js';
-import { provision } from '../launch/provisioning.js';
+import { provision, skipBootPause } from '../launch/provisioning.js';
 import { isFailedMove } from '../launch/zones.js';
 import { type GossipFields, gossip, type PublishFields, publishMeta } from '../peers/gossiping.js';
 import { everySlotServes, findReplacement, nextLaunchInOwnSlot } from '../peers/membership.js';
@@ -171,6 +171,8 @@ function replaceSelf(state: Writable<'provisionings'>, step: Step): void {
   if (!mustExist(state.leaving, 'Only a draining node launches the replacement for a drain.')) return;
   if (!needsReplacement(state) || findReplacement(state) !== null || isSlotProbablyRemoved(state)) return;
   provision(state, 'required', nextLaunchInOwnSlot(state), step);
+  // The slot is about to lose a node that works, however the launches before it ended.
+  if (state.phase === 'leaving' && state.phaseTag.hasServed) skipBootPause(state, step);
 }
 
 /** True if the replacement leaves for a scale-in, and this node has yet to read the size record that says so. */
@@ -200,10 +202,12 @@ function watchUnreachableReplacement(state: Writable<'provisionings'>, step: Ste
 
 /**
  * A surplus node never needs a replacement. A node whose slot was removed needs one only if the cluster grows again
- * during the drain.
+ * during the drain. The second node in a row that is stopped before it serves leaves the launch to its peers and the
+ * functions, which back off.
  */
 function needsReplacement(state: ReadonlyState): boolean {
   if (!slotsOf(state.spec).has(state.identity.slotLaunch.slot) || isFailedMove(state)) return false;
+  if (state.leaving?.cause === 'stop' && !state.phaseTag.hasServed && state.followsFailedStart) return false;
   return state.leaving === null || CAUSES[state.leaving.cause].replacement !== 'never';
 }
 

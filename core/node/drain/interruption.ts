@@ -17,6 +17,7 @@ import { isPaused, slotsOf } from '../../spec/spec.js';
 import { after, type MonoMs, NEVER } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { countRunningTasks } from '../health/workload-health.js';
+import { launchOwnReplacement, trackFailedReplacements } from '../launch/own-replacement.js';
 import { isOnDemandRequested, provision } from '../launch/provisioning.js';
 import { isNextToLeaveZone } from '../launch/zones.js';
 import { everySlotServes, findReplacement, nextLaunchInOwnSlot, othersInSlot } from '../peers/membership.js';
@@ -79,17 +80,18 @@ function applyChange(state: Writable<SignalFields>, change: InterruptionChange, 
 
 /** Lets risks expire, prepares for a current one, and starts a drain if the slot no longer needs this node. */
 export function reconcileInterruption(
-  state: Writable<'healthyReplacements' | 'blockedDisruption' | 'taskWait' | SignalFields>,
+  state: Writable<'healthyReplacements' | 'failedReplacements' | 'blockedDisruption' | 'taskWait' | SignalFields>,
   step: Step,
 ): void {
   applyChanges(state, expire(state.interruption, step), step);
   const riskEndMs = state.interruption.risk?.untilMs ?? null;
   if (riskEndMs !== null) step.wakeIn(riskEndMs - step.wallMs);
   if (state.phase !== 'serving') return;
+  trackFailedReplacements(state, step);
   prepareForRisk(state, step);
   replaceEarly(state, step);
-  leaveAvoidedZone(state, step);
   finishStandbyRelease(state);
+  leaveAvoidedZone(state, step);
   trackHealthyReplacements(state, step);
   leaveIfUnneeded(state, step);
 }
@@ -137,7 +139,7 @@ function leaveAvoidedZone(state: Writable<'standby' | 'provisionings'>, step: St
   if (state.standby === 'keep') state.standby = 'none';
   // A node that has not taken over yet launches nothing, so that a slot never has a chain of replacements.
   const isAlone = othersInSlot(state).every(({ meta }) => meta.leaving !== null);
-  if (isAlone) provision(state, 'required', nextLaunchInOwnSlot(state), step);
+  if (isAlone) launchOwnReplacement(state, step);
 }
 
 /** Stops announcing the release of a standby node once that node is gone, or if it never came. */

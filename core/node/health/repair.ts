@@ -3,6 +3,7 @@
  *
  *     it is unhealthy for `restartAfterMs`                     -> restart it
  *     it keeps failing, or is not healthy by the boot timeout  -> launch a replacement, and drain when that is healthy
+ *     the same, while the slot's older node still works        -> drain, so that the older node stays
  *     most nodes are unhealthy, so the cause is shared         -> restart it, but keep the node
  *
  * A program that is starting or loading a model gets the whole boot timeout, even after an exit. A workload that was
@@ -10,16 +11,20 @@
  * repair.
  *
  * A node on trial that has lost the older node of its slot is replaced in the same way, so that the slot serves again.
+ * After a start from zero, that waits until the version has failed.
  */
+
 import { liveMembers } from '../../gossip/gossip.js';
+import type { Member } from '../../gossip/member.js';
 import { type Repair, repairTag } from '../../release/repair-tag.js';
-import { hasWorked } from '../../release/versions.js';
+import { hasWorked, isTriedFromZero } from '../../release/versions.js';
 import { slotsOf } from '../../spec/spec.js';
 import { after, type MonoMs } from '../../time.js';
 import { MINUTE_MS } from '../../units.js';
 import type { ReadonlyState, Writable } from '../access.js';
-import { provision } from '../launch/provisioning.js';
-import { findReplacement, nextLaunchInOwnSlot, othersInSlot } from '../peers/membership.js';
+import { type LeaveFields, leave } from '../drain/draining.js';
+import { launchOwnReplacement } from '../launch/own-replacement.js';
+import { findReplacement, othersInSlot } from '../peers/membership.js';
 import { CRASH_LOOP_EXITS, writeOwnTag } from '../peers/own-tags.js';
 import { shouldRunHere } from '../replicas/replicas.js';
 import type { Step } from '../step.js';
@@ -36,10 +41,10 @@ const RESTART_GROUPS = 4;
 /** A restart stays in the tag for this long, so that three runs of the reconciler see it. */
 const REPORT_RETENTION_MS = 15 * MINUTE_MS;
 
-/** What a workload needs beyond restarts: a new node, or patience because the cause is shared. */
-type Verdict = 'replacing' | 'shared';
+/** What a workload needs beyond restarts: a new node, patience because the cause is shared, or the older node. */
+type Verdict = 'replacing' | 'shared' | 'yielding';
 
-export function reconcileRepair(state: Writable<'repair' | 'provisionings' | 'calls'>, step: Step): void {
+export function reconcileRepair(state: Writable<'repair' | LeaveFields>, step: Step): void {
   if (state.phase !== 'serving') return;
   const { repair } = state;
   // The tag has room for one workload. One with a verdict takes precedence over one that was only restarted.
@@ -49,6 +54,11 @@ export function reconcileRepair(state: Writable<'repair' | 'provisionings' | 'ca
     const history = updateHistory(state, name, workload, step);
     if (history === null) continue;
     const verdict = repairWorkload(state, name, workload, history, step);
+    if (verdict === 'yielding') {
+      step.log('warn', 'repair-yielding', { workload: name });
+      leave(state, 'surplus', null, step);
+      return;
+    }
     needsReplacement ||= verdict === 'replacing';
     const { restarts, lastRestart, unhealthySince } = history;
     const isRecent = lastRestart !== null && step.scheduleIfFuture(after(lastRestart.nowMs, REPORT_RETENTION_MS));
@@ -64,7 +74,7 @@ export function reconcileRepair(state: Writable<'repair' | 'provisionings' | 'ca
   if (repair.isReplacing && report?.action === 'restarted') report = { ...report, action: 'replacing' };
   repair.wantsReplacement = isAloneOnTrial(state, step) || repair.isReplacing;
   if (repair.wantsReplacement && findReplacement(state) === null && slotsOf(state.spec).has(ownSlot(state))) {
-    provision(state, 'required', nextLaunchInOwnSlot(state), step);
+    launchOwnReplacement(state, step);
   }
   writeOwnTag(state, 'repair', report === null ? '' : repairTag(report), step);
 }
@@ -143,7 +153,10 @@ function repairWorkload(
   }
   if (isShared) return isLasting || isCrashLooping ? 'shared' : null;
   const isBeyondRestarts = history.consecutiveRestarts > MAX_RESTARTS || isCrashLoopLasting(state, history, step);
-  return isBeyondRestarts && mayLaunchReplacement(state) ? 'replacing' : null;
+  if (!isBeyondRestarts) return null;
+  if (predecessors(state).some(({ status, meta }) => status === 'alive' && meta.workload === 'healthy'))
+    return 'yielding';
+  return mayLaunchReplacement(state) ? 'replacing' : null;
 }
 
 function restartDueMs(
@@ -193,13 +206,14 @@ function restartWorkload(
  * A replacement helps only if the version has worked before. A node that is itself still a replacement or a standby
  * node launches none, so that failures cannot cause a chain of launches.
  */
-function mayLaunchReplacement(state: ReadonlyState): boolean {
-  const { generation } = state.identity.slotLaunch;
-  const hasPredecessor = othersInSlot(state).some(
-    ({ meta }) => meta.leaving === null && meta.slotLaunch.generation < generation,
+const mayLaunchReplacement = (state: ReadonlyState): boolean =>
+  predecessors(state).length === 0 && hasWorked(state.revision, state.spec, state.release.record);
+
+/** The older nodes in this slot that do not drain. */
+const predecessors = (state: ReadonlyState): readonly Member[] =>
+  othersInSlot(state).filter(
+    ({ meta }) => meta.leaving === null && meta.slotLaunch.generation < state.identity.slotLaunch.generation,
   );
-  return !hasPredecessor && hasWorked(state.revision, state.spec, state.release.record);
-}
 
 /** True if several nodes are unhealthy, and they outnumber the healthy ones. This node counts as unhealthy. */
 function areMostNodesUnhealthy(state: ReadonlyState): boolean {
@@ -220,6 +234,7 @@ function isAloneOnTrial(state: Writable<'repair'>, step: Step): boolean {
   const isAlone =
     release.isOnTrial &&
     release.record?.proven != null &&
+    !isTriedFromZero(state.spec, release.record) &&
     // In a network partition, the older node may only be unreachable.
     state.partition.isolatedSinceMs === null &&
     othersInSlot(state).every(({ meta }) => meta.slotLaunch.generation > identity.slotLaunch.generation);

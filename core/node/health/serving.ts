@@ -7,7 +7,7 @@ import { backoffMs } from '../../backoff.js';
 import type { Outcome } from '../../cloud.js';
 import { liveMembers } from '../../gossip/gossip.js';
 import { invariant } from '../../invariant.js';
-import { findNodes } from '../../slots/nodes.js';
+import { failedStarts, findNodes, inSlot } from '../../slots/nodes.js';
 import { decideBeforeServing } from '../../slots/surplus.js';
 import { after } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
@@ -36,7 +36,7 @@ function checkEc2(state: Writable<'calls'>, step: Step): void {
 }
 
 function handleEc2Check(
-  state: Writable<'ec2CheckDueMs' | LeaveFields>,
+  state: Writable<'ec2CheckDueMs' | 'followsFailedStart' | LeaveFields>,
   outcome: Outcome<'findNodes'>,
   step: Step,
 ): void {
@@ -50,6 +50,7 @@ function handleEc2Check(
   state.ec2CheckDueMs = after(step.nowMs, ec2CheckIntervalMs(state));
   // Later checks only look for peers.
   if (state.phase !== 'checking') return;
+  state.followsFailedStart = failedStarts(inSlot(identity.slotLaunch.slot, outcome.value)).length > 0;
   const decision = decideBeforeServing({ id: identity.id, slotLaunch: identity.slotLaunch }, outcome.value);
   startServing(state, step);
   if (decision !== 'stay') leave(state, decision, null, step);

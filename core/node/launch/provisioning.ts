@@ -53,6 +53,15 @@ export function provision(
   step.log('info', 'provisioning-started', { slotLabel: slotLabel(slotLaunch), kind });
 }
 
+/** Lets the launch in this node's slot continue now, if it backs off because its last node failed. */
+export function skipBootPause(state: Writable<'provisionings'>, step: Step): void {
+  const own = state.provisionings.get(state.identity.slotLaunch.slot);
+  // After a refusal by EC2, the provisioning has an error, and its own backoff applies.
+  if (own === undefined || own.isCallOpen || own.failedAttempts === 0 || own.lastError !== null) return;
+  if (own.stage !== 'advance' && own.stage !== 'slot-record') return;
+  state.provisionings.set(own.slot, { ...own, failedAttempts: 0, dueMs: step.nowMs });
+}
+
 /** The fields that sending a provisioning's next call changes. */
 type SendFields = 'provisionings' | 'release' | 'counters' | 'calls';
 

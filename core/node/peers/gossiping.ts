@@ -2,6 +2,7 @@
  * Connects the node with the gossip protocol (core/gossip). It passes events to the protocol, tells the other parts of
  * the node about changed members, and publishes this node's own record.
  */
+
 import type { NodeView } from '../../cloud.js';
 import { isName } from '../../gossip/bytes.js';
 import { type GossipEvent, member, stepGossip } from '../../gossip/gossip.js';
@@ -9,6 +10,7 @@ import { type Address, CACHED_DATA_LENGTH, MAX_CACHED_DATA, MAX_PROVISIONING, ty
 import { slotLabel } from '../../slots/slot-generation.js';
 import { after } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
+import { trackImmovableTasks } from '../drain/long-tasks.js';
 import { trackPeakFreeMemory } from '../drain/safety.js';
 import { reportedHealth } from '../health/workload-health.js';
 import type { Publication } from '../port.js';
@@ -82,7 +84,7 @@ export function joinUnknownNodes(state: Writable<GossipFields>, nodes: readonly 
  * Records what the host reports about this node's tasks and resources. {@link publishMeta} passes it on to the peers.
  */
 export function handlePublication(
-  state: Writable<'resources' | 'newestTaskAt' | 'onDemandRequested' | 'tasks' | 'immovableTasks'>,
+  state: Writable<'resources' | 'newestTaskAt' | 'onDemandRequested' | 'tasks' | 'immovableTasks' | 'longTasks'>,
   report: Publication,
   step: Step,
 ): void {
@@ -99,6 +101,7 @@ export function handlePublication(
   state.onDemandRequested = report.onDemandRequested;
   state.tasks = report.tasks ?? null;
   state.immovableTasks = report.immovableTasks ?? 0;
+  trackImmovableTasks(state, report.immovableKeys ?? [], step);
   const nextPublishMs = isUrgent ? step.nowMs : state.resources.nextPublishMs;
   state.resources = { ...state.resources, current, nextPublishMs };
 }

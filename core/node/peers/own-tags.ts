@@ -2,6 +2,7 @@
  * Writes tags on the node's own instance, for readers that cannot reach its agent: the reconciler and the command line.
  * EC2 rate-limits these calls per account, so the node writes rarely.
  */
+
 import { type CloudError, isDenied, type Outcome } from '../../cloud.js';
 import { liveMembers } from '../../gossip/gossip.js';
 import { parseAnswers } from '../../relay/recent.js';
@@ -11,6 +12,7 @@ import { after } from '../../time.js';
 import { HOUR_MS, MINUTE_MS } from '../../units.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { isCallPending, sendCall } from '../calls.js';
+import { longTasksTag } from '../drain/long-tasks.js';
 import type { Step } from '../step.js';
 import type { OwnTag } from './tag-state.js';
 
@@ -43,6 +45,7 @@ export function reconcileOwnTags(
   expireLaunchDenial(state, step);
   writeOwnTag(state, 'launchDenied', state.launchDenied?.code ?? '', step);
   writeOwnTag(state, 'crashLoop', crashLoopingWorkloads(state), step);
+  writeOwnTag(state, 'longTasks', longTasksTag(state, step), step);
   const answers = relayFigures(state);
   if (answers !== state.ownTags.answers.written) {
     writeMeasurement(state, 'answers', answers, hasNewFailures(state.ownTags.answers.written, answers), step);
@@ -115,13 +118,16 @@ function writePhase(state: Writable<'phaseTag' | 'calls'>, step: Step): void {
   const tags: Record<string, string> = { [TAG.state]: wanted };
   if (written === null && !omitsOtherTags) {
     // An earlier agent process on this instance may have left tags that are out of date.
+    // An instance has room for only 50 tags, and no node needs both of these.
+    const unused = state.spec.workloads.some(({ kind }) => kind === 'tasks') ? 'answers' : 'longTasks';
     for (const [tag, { written: value }] of Object.entries(state.ownTags)) {
-      if (value === '') tags[TAG[tag as OwnTag]] = '';
+      if (value === '' && tag !== unused) tags[TAG[tag as OwnTag]] = '';
     }
     tags[TAG.workloads] = digestOf(state.revision);
   }
   const isNewDrain = state.leaving !== null && (written === null || written === 'serving');
-  if (isNewDrain && !omitsOtherTags) tags[TAG.drain] = drainTag(state.leaving);
+  if (isNewDrain && !omitsOtherTags)
+    tags[TAG.drain] = drainTag({ ...state.leaving, hasServed: state.phaseTag.hasServed });
   const onResponse = (node: Writable<'phaseTag'>, outcome: Outcome, { nowMs }: Step): void => {
     const { phaseTag } = node;
     node.phaseTag = outcome.ok

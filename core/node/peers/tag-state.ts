@@ -11,7 +11,8 @@ export type OwnTag =
   | 'load'
   | 'answers'
   | 'failedCheck'
-  | 'repair';
+  | 'repair'
+  | 'longTasks';
 
 export interface TagState {
   /** The value that EC2 has confirmed. An empty value means that there is nothing to report. */
@@ -32,6 +33,7 @@ export const unwrittenTags = (): Record<OwnTag, TagState> => ({
   answers: UNWRITTEN,
   failedCheck: UNWRITTEN,
   repair: UNWRITTEN,
+  longTasks: UNWRITTEN,
 });
 
 export type TaggedPhase = 'serving' | 'draining' | 'drained';

@@ -32,6 +32,7 @@ import { findUnconfirmedTarget, pollTargetHealth } from '../health/target-health
 import { workloadHealth } from '../health/workload-health.js';
 import { isPoller, othersInSlot } from '../peers/membership.js';
 import { areReplicasCurrent, requestedReplicas } from '../replicas/replica-layout.js';
+import { isSizeOutdated } from '../scaling/size-record.js';
 import type { Step } from '../step.js';
 import { changedBrokenSubnets } from './broken-subnets.js';
 import { trialToReport } from './trial.js';
@@ -99,15 +100,25 @@ const hasOutdatedPeers = ({ revision, spec, gossip }: ReadonlyState): boolean =>
 function recordToWrite(state: Writable<'release'>, hasProof: boolean, step: Step): ReleaseRecord | null {
   const { record, stored } = state.release;
   const known = record ?? EMPTY_RECORD;
-  // Forget the proven version if the cluster must not return to it later: when it will restart from zero, or when
-  // agents of release 0.2.0 take it over.
-  if (state.spec.desired === 0 || isSupersededWithoutProof(state)) {
-    return known.proven === null ? null : { ...known, ...EMPTY_RECORD };
+  const { proven } = known;
+  const isAtZero = state.spec.desired === 0;
+  // A new node has the initial size of the spec until it has read the size record.
+  if (isAtZero && isSizeOutdated(state)) return null;
+  // Forget the proven version if the cluster must not return to it later: when it has only tasks, which can wait for a
+  // fix, and will restart from zero, or when agents of release 0.2.0 take it over.
+  if ((isAtZero && state.spec.workloads.every(({ kind }) => kind === 'tasks')) || isSupersededWithoutProof(state)) {
+    return proven === null ? null : { ...known, ...EMPTY_RECORD };
   }
+  if (isAtZero)
+    return proven === null || proven.isDormant
+      ? null
+      : { ...known, proven: { ...proven, isDormant: true }, trial: null };
   const brokenSubnets = changedBrokenSubnets(state, hasProof);
   const noted = brokenSubnets === null ? known : { ...known, brokenSubnets };
   if (hasProof) return { ...noted, proven: describeOwnVersion(state, step), previous: known.proven, trial: null };
   if (brokenSubnets !== null) return noted;
+  const isServing = state.phase === 'serving' && state.meta.workload === 'healthy' && !isSizeOutdated(state);
+  if (proven?.isDormant === true && isServing) return { ...known, proven: { ...proven, isDormant: false } };
   const trial = state.phase === 'serving' ? trialToReport(state, step) : null;
   if (trial !== null) return { ...known, trial };
   return stored?.isLost === true ? record : null;

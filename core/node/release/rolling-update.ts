@@ -21,9 +21,10 @@ import type { RollingUpdate } from '../drain/disruption-state.js';
 import { type LeaveFields, leave } from '../drain/draining.js';
 import { replacementSettledMs } from '../drain/interruption.js';
 import { blockDisruption, isDisruptionAllowed } from '../drain/safety.js';
-import { haltUpdate, provision } from '../launch/provisioning.js';
+import { launchOwnReplacement } from '../launch/own-replacement.js';
+import { haltUpdate } from '../launch/provisioning.js';
 import { hasOtherZoneToTry } from '../launch/zones.js';
-import { everySlotServes, findReplacement, nextLaunchInOwnSlot, othersInSlot } from '../peers/membership.js';
+import { everySlotServes, findReplacement, othersInSlot } from '../peers/membership.js';
 import { requestedReplicas } from '../replicas/replica-layout.js';
 import type { Step } from '../step.js';
 import { recoveryOf } from './recovery.js';
@@ -129,13 +130,13 @@ function superviseReplacement(
   step: Step,
 ): void {
   const replacement = findReplacement(state);
-  // The release of a failed replacement would also send the next one away.
+  // The failed replacement has yet to leave.
   if (update.failedZone !== undefined && state.standby === 'release') return;
   // A node on trial also needs time for its proof, and should get to report its own failure first.
   const timeoutMs = state.spec.policy.bootTimeoutMs + (isReplacementOnTrial ? 2 * state.timings.provingMs : 0);
   if (replacement === null) {
     // There is no replacement yet, or it was lost.
-    provision(state, 'required', nextLaunchInOwnSlot(state), step);
+    launchOwnReplacement(state, step);
   } else if (replacement.meta.workload === 'healthy') {
     // Cancel the timeout. A later failure starts a new one, because a restarted agent does not mean a bad version.
     // Replicas move to the replacement from its first healthy moment on, and it reports `starting` again for them.

@@ -210,6 +210,8 @@ export type WorkerEffect =
       readonly onDemandRequested: boolean;
       /** The number of tasks that would lose their work in a drain, because they have no checkpoint folder, or may lose it. */
       readonly immovableTasks: number;
+      /** The keys of those tasks. */
+      readonly immovableKeys: readonly string[];
     }
   /** Reports a change in whether this node can run tasks: see node-problem.ts. */
   | { readonly type: 'health'; readonly health: 'healthy' | 'unhealthy' }

@@ -13,13 +13,15 @@ export function reconcilePublish(state: WorkerState): void {
   const free = freeResources(state);
   // Free memory is of no use to peers if this node would refuse their tasks anyway.
   const canTakeTask = acceptsTasks(state) && free.slots > 0;
+  const immovableKeys = [...state.tasks.values()].filter(({ spec }) => !isMovable(spec)).map(({ key }) => key);
   const record = {
     freeMemoryMiB: canTakeTask ? Math.max(0, free.memoryMiB) : 0,
     freeGpuMemoryMiB: canTakeTask ? Math.max(0, usableGpuMemoryMiB(free)) : 0,
     cachedData: state.cachedData,
     work: state.newestTaskAt,
     onDemandRequested: state.onDemand.isRequested,
-    immovableTasks: [...state.tasks.values()].filter(({ spec }) => !isMovable(spec)).length,
+    immovableTasks: immovableKeys.length,
+    immovableKeys,
   };
   const json = JSON.stringify(record);
   if (lastPublished?.json === json) return;

@@ -175,7 +175,9 @@ export class Cloud {
       case 'readSpec':
       case 'readSpecParameter':
         if (parameter === null) return refused('not-found', 'ParameterNotFound');
-        return success(call.op === 'readSpec' ? countedSpec(parameter.text, parameter.version) : parameter);
+        return success(
+          call.op === 'readSpec' ? countedSpec(parameter.text, parameter.version, parameter.changedMs) : parameter,
+        );
       case 'requestNode':
         world.functions.requestNode(call.slot);
         return success(null);

@@ -322,7 +322,7 @@ describe('incidents as text', () => {
     const launches = new Map([next(2, 'update', 900_000), next(3, 'node-age', 6_000), next(4, 'zone-balance', -1)]);
     const incident = incidentOf(reportOf({ cause: 'superseded', replacement: null }), factsOf({ launches }));
     expect(incident).toMatchObject({ cause: 'superseded', reason: 'node-age', replacement: { instanceId: idOf(3) } });
-    expect(incidentText(incident, { ...TEXT, width: 300 })).toMatch(/maximum age.*older than capacity.maxNodeAge/s);
+    expect(incidentText(incident, { ...TEXT, width: 300 })).toMatch(/renewal.*older than capacity.maxNodeAge/s);
     expect(listText({ incidents: [incident], total: 1, unreadable: [], unseen: [] }, TEXT)).toContain('node-age');
     expect(incidentOf(reportOf({ cause: 'interruption' }), factsOf({ launches })).reason).toBeNull();
   });

@@ -15,6 +15,7 @@ import { wallMs } from '../../../core/time.js';
 import { safetyView } from '../change/safety.js';
 import type { Answers, OpsNode } from './answers.js';
 import { findDrainIssues } from './drain-issues.js';
+import { findLaunchIssues } from './launch-issues.js';
 import { findReleaseIssues } from './release-issues.js';
 import { findReplicaIssues } from './replica-issues.js';
 import {
@@ -45,6 +46,7 @@ export function findIssues(
     ...findZoneIssues(view),
     ...waiting(view, answers),
     ...bootFailures(answers),
+    ...findLaunchIssues(view),
   ];
   found.push(...findDrainIssues(view, found, answers.specChangedMs ?? null));
   return found.sort((a, b) => LEVELS.indexOf(a.level) - LEVELS.indexOf(b.level));

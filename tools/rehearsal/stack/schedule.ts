@@ -1,4 +1,7 @@
-/** Rehearses a service that has no nodes outside its schedule as in its scheduled hours, whatever time it is. Pure. */
+/**
+ * Rehearses a service that has no nodes outside its schedule as in its scheduled hours, whatever time it is.
+ * The minimum stays 0, so that `synkti scale 0` can play the night. Pure.
+ */
 import { countText } from '../../../core/text/format.js';
 import { members, withSpec } from './change.js';
 import { type ClusterSketch, listOf } from './places.js';
@@ -20,10 +23,14 @@ export function inScheduledHours<T extends Rehearsed>(found: T): T {
       .map((one) => Number(members(one).min))
       .filter((nodes) => nodes > 0);
     if (scaling.min === 0 && !hasQueue && planned.length > 0) min = Math.min(...planned);
-    return { ...spec, desired: Math.max(cluster.desired, min), scaling: { ...scaling, min, schedule: [] } };
+    return {
+      ...spec,
+      desired: Math.max(cluster.desired, min),
+      scaling: { ...scaling, schedule: [{ min, fromMinute: 0, toMinute: 24 * 60 }] },
+    };
   });
   if (min === 0) return found;
-  const remark = `The cluster has no nodes outside its schedule. The rehearsal keeps at least ${countText(min, 'node')}, as in its scheduled hours.`;
+  const remark = `The cluster has no nodes outside its schedule. The rehearsal keeps at least ${countText(min, 'node')}, as in its scheduled hours. To play the night, run synkti scale 0 --for 1m beside it.`;
   return {
     ...found,
     template,

@@ -16,7 +16,9 @@ function found(change: object) {
 
 it('rehearses a service that is off at night with its lowest scheduled minimum, and says so', () => {
   const { template, cluster, warnings } = inScheduledHours(found({}));
-  expect(JSON.stringify(template).replaceAll('\\', '')).toMatch(/"desired":2,"scaling":\{"min":2,.*"schedule":\[\]/);
+  expect(JSON.stringify(template).replaceAll('\\', '')).toMatch(
+    /"desired":2,"scaling":\{"min":0,.*"schedule":\[\{"min":2,"fromMinute":0,"toMinute":1440\}\]/,
+  );
   expect([cluster.desired, warnings]).toEqual([2, [expect.stringContaining('at least 2 nodes')]]);
 });
 

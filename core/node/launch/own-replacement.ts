@@ -1,0 +1,34 @@
+/**
+ * Launches the replacement of a node that keeps running meanwhile: for an update, a repair, or an avoided zone. Such a
+ * launch can wait, so it backs off while its nodes leave again instead of taking over. A draining node launches its
+ * replacement at once (drain/draining.ts).
+ */
+import { pauseAfterFailuresMs } from '../../slots/nodes.js';
+import { after } from '../../time.js';
+import type { Writable } from '../access.js';
+import { nextLaunchInOwnSlot, othersInSlot } from '../peers/membership.js';
+import type { Step } from '../step.js';
+import { provision } from './provisioning.js';
+
+export function launchOwnReplacement(state: Writable<'provisionings'>, step: Step): void {
+  // A release applies to all newer nodes in the slot, so it would send the next one away too.
+  if (state.standby === 'release' && state.meta.workload === 'healthy') return;
+  const { count, atMs } = state.failedReplacements;
+  if (step.scheduleIfFuture(after(atMs, pauseAfterFailuresMs(count, state.spec.policy)))) return;
+  provision(state, 'required', nextLaunchInOwnSlot(state), step);
+}
+
+/** Counts the newer nodes that leave before this one. A change of the spec may fix their problem, and resets the count. */
+export function trackFailedReplacements(state: Writable<'failedReplacements'>, step: Step): void {
+  const { version: specVersion } = state.spec;
+  if (state.failedReplacements.specVersion !== specVersion) {
+    state.failedReplacements = { ...state.failedReplacements, specVersion, count: 0 };
+  }
+  for (const { meta } of othersInSlot(state)) {
+    const { generation } = meta.slotLaunch;
+    const { count, generation: counted } = state.failedReplacements;
+    const isNew = generation > Math.max(counted, state.identity.slotLaunch.generation);
+    if (!isNew || meta.leaving === null || meta.leaving.cause === 'interruption') continue;
+    state.failedReplacements = { specVersion, generation, count: count + 1, atMs: step.nowMs };
+  }
+}

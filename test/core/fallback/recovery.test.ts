@@ -1,0 +1,66 @@
+import { describe, expect, it } from 'vitest';
+import type { NodeView } from '../../../core/cloud.js';
+import { planReconciliation, type ReconciliationFacts } from '../../../core/fallback/reconcile.js';
+import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../../core/units.js';
+import { specOf } from '../fixtures.js';
+import { ago, inShort, node, sweepFacts } from './scene.js';
+
+const launch = { ...specOf().launch, balanceZones: false };
+const plan = (nodes: readonly NodeView[], facts: Partial<ReconciliationFacts> = {}, desired = 1): string[] =>
+  inShort(planReconciliation(sweepFacts(nodes, facts, { desired, launch })).actions).filter(
+    (action) => !action.startsWith('deregister'),
+  );
+
+describe('a handover that does not end', () => {
+  const pair = (newer: Partial<NodeView>, older: Partial<NodeView> = {}): NodeView[] => [
+    node(0, 1, older),
+    node(0, 2, { launchTimeMs: ago(HOUR_MS), ...newer }),
+  ];
+  const sick = { failedCheck: 'GET /health: status 500' };
+
+  it('costs the older node only if the newer one is at least as healthy', () => {
+    expect(plan(pair({}))).toEqual(['end i-0-1 superseded']);
+    expect(plan(pair(sick, sick))).toEqual(['end i-0-1 superseded']);
+    expect(plan(pair(sick))).toEqual(['end i-0-2 unhealthy']);
+    expect(plan(pair({}), { targets: [{ instanceId: 'i-0-2', port: 80, healthy: false }] })).toEqual([
+      'end i-0-2 unhealthy',
+    ]);
+  });
+
+  it('costs no node while the agents have time, or the load balancer cannot be read', () => {
+    expect(plan(pair({ ...sick, launchTimeMs: ago(20 * MINUTE_MS) }))).toEqual([]);
+    expect(plan(pair({}), { targets: null })).toEqual([]);
+  });
+});
+
+describe('slots whose nodes do not boot', () => {
+  const failures = (slot: number, lastMinutes: number): NodeView[] =>
+    [0, 1, 2, 3, 4, 5].map((index) =>
+      node(slot, 6 - index, {
+        state: 'terminated',
+        phase: null,
+        endReason: 'Client.InstanceInitiatedShutdown',
+        launchTimeMs: ago((lastMinutes + 5 * index) * MINUTE_MS),
+      }),
+    );
+
+  it('back off, and get one probe in each run', () => {
+    expect(plan([...failures(0, 3), ...failures(1, 6)], {}, 2)).toEqual([]);
+    expect(plan([...failures(0, 5), ...failures(1, 6)], {}, 2)).toEqual(['required 1.7']);
+  });
+
+  it('are filled at once when S3 is back, or a later node serves', () => {
+    expect(plan([...failures(0, 1), ...failures(1, 1)], { isBucketBack: true }, 2)).toHaveLength(2);
+    expect(plan([...failures(0, 3), node(1, 7, { launchTimeMs: ago(2 * MINUTE_MS) })], {}, 2)).toEqual([
+      'required 0.7',
+    ]);
+  });
+});
+
+it('passes over a node with long tasks, unless it has kept starting new ones', () => {
+  const onDemand = (slot: number, longTasksSinceMs: number | null): NodeView =>
+    node(slot, 1, { lifecycle: 'on-demand', launchTimeMs: ago(DAY_MS - slot), longTasksSinceMs });
+  expect(plan([onDemand(0, ago(DAY_MS))])).toEqual([]);
+  expect(plan([onDemand(0, ago(DAY_MS)), onDemand(1, null)], {}, 2)).toEqual(['return 1.2']);
+  expect(plan([onDemand(0, ago(HOUR_MS))])).toEqual(['return 0.2']);
+});

@@ -1,0 +1,89 @@
+/** What the status and the commands say about a cluster that serves, but is stuck or lacks something. */
+import { describe, expect, it } from 'vitest';
+import { EMPTY_RECORD } from '../../../../core/release/record.js';
+import { replacePlan } from '../../../../tools/client/change/drain.js';
+import { rolled, updatePlan } from '../../../../tools/client/change/update.js';
+import type { Cluster } from '../../../../tools/client/open.js';
+import type { Session } from '../../../../tools/client/session.js';
+import type { OpsNode } from '../../../../tools/client/view/answers.js';
+import { withMissingImages } from '../../../../tools/client/view/missing-images.js';
+import { specOf } from '../../../core/fixtures.js';
+import { idOf, kinds, NOW_MS, opsNode, view } from '../scene.js';
+
+const THREE = [opsNode(0), opsNode(1, 1, { instanceType: 'm6g.large' }), opsNode(2, 2, { zone: 'us-east-1b' })];
+
+/** Answers each call of EC2 with the same object. */
+const sessionWith = (answer: object): Session =>
+  ({ endpoint: 'http://127.0.0.1:1', client: async () => ({ send: async () => answer }) }) as unknown as Session;
+const TEMPLATE = { LaunchTemplateVersions: [{ VersionNumber: 3, LaunchTemplateData: { ImageId: 'ami-1' } }] };
+const cluster = { name: 'web', parameter: '/synkti/web/spec', session: sessionWith(TEMPLATE) } as Cluster;
+
+describe('a drain beside a serving replacement', () => {
+  const draining = (change: Partial<OpsNode>, replacedMs: number) =>
+    view([
+      ...THREE.map((node) => ({ ...node, launchTimeMs: NOW_MS - replacedMs })),
+      opsNode(2, 1, { phase: 'draining', ...change }),
+    ]);
+  const until = (deadlineMs: number) => ({ drain: { deadlineMs, cause: 'superseded', hasServed: true } });
+
+  it('is stuck some time after its deadline', () => {
+    expect(kinds(draining(until(NOW_MS - 60_000), 3_000_000))).toEqual(['draining']);
+    expect(draining(until(NOW_MS - 420_000), 600_000).issues).toMatchObject([
+      { kind: 'stuck-drain', level: 'risk', nodes: [idOf(2)], text: expect.stringContaining('have ended 5m ago') },
+    ]);
+  });
+
+  it('is stuck without a deadline when the reconciler would end the node', () => {
+    expect([kinds(draining({}, 1_200_000)), kinds(draining({}, 3_000_000))]).toEqual([['draining'], ['stuck-drain']]);
+  });
+});
+
+it.each([
+  [[], ['missing-image']],
+  [[{ State: 'disabled' }], ['missing-image']],
+  [[{ State: 'available' }], []],
+])('names an AMI for which EC2 returns %j', async (Images, expected) => {
+  expect(kinds(await withMissingImages(sessionWith({ ...TEMPLATE, Images }), view(THREE)))).toEqual(expected);
+});
+
+it('names the slot that does not serve, if an update has nothing to do', async () => {
+  const nothing = async (nodes: readonly OpsNode[]) =>
+    (await updatePlan({ to: null, again: false }, cluster, view(nodes))).nothing;
+  expect(await nothing(THREE.slice(1))).toContain('Not every slot serves: slot 0 is empty.');
+  expect(await nothing(THREE)).toMatch(/anyway\.$/);
+});
+
+describe('a new subnet in which nodes fail', () => {
+  const { version, launch } = specOf();
+  const { subnetId = '' } = launch.pools.find(({ zone }) => zone === 'us-east-1b') ?? {};
+  const inOneZone = (specVersion: number) =>
+    view([opsNode(0), opsNode(1), opsNode(2)], {
+      release: { ...EMPTY_RECORD, brokenSubnets: [{ subnetId, specVersion }] },
+    });
+
+  it('fails the update, also after its last node', async () => {
+    expect((await updatePlan({ to: null, again: false }, cluster, inOneZone(version))).nothing).toBeNull();
+    expect(rolled(inOneZone(version))).toMatchObject({ hasFailed: true, text: expect.stringContaining(subnetId) });
+  });
+
+  it('stays in the status, but fails no later update', () => {
+    expect(kinds(inOneZone(version - 1))).toContain('broken-subnet');
+    expect(rolled(inOneZone(version - 1)).done).toBe(true);
+  });
+});
+
+it('plans a launch for an empty slot, with the next generation', () => {
+  const failed = opsNode(0, 7, { state: 'terminated', phase: null });
+  const plan = replacePlan('0', cluster, view([failed, ...THREE.slice(1)]));
+  expect(plan).toMatchObject({ nothing: null, steps: [expect.stringContaining('Launch node 0.8 now')] });
+  expect([plan.progress?.(view(THREE.slice(1))).done, plan.progress?.(view(THREE)).done]).toEqual([false, true]);
+});
+
+it('names a slot whose last three nodes were sent away before they served, unless they tried a version', () => {
+  const drain = { deadlineMs: NOW_MS, cause: 'surplus', hasServed: false };
+  const after = (generations: readonly number[], change: Partial<OpsNode> = {}): string[] => {
+    const gone = { state: 'terminated', phase: 'drained', drain, ...change } as const;
+    return kinds(view([...THREE, ...generations.map((n) => opsNode(0, n, { ...gone, launchTimeMs: NOW_MS + n }))]));
+  };
+  expect([after([2, 3, 4]), after([2, 3]), after([2, 3, 4], { trial: 'a' })]).toEqual([['launch-loop'], [], []]);
+});
