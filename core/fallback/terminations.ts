@@ -102,20 +102,16 @@ function terminationReason(node: NodeView, facts: AssessedCluster): TerminationR
   if (node.state === 'stopped') return !isSlotDesired || working.length > 0 ? 'stopped' : null;
   if (!isLiveNode(node)) return null;
 
-  // No node ends in favor of a less healthy one.
-  const isNoWorse = (other: NodeView): boolean => isHealthy(other, facts) || !isHealthy(node, facts);
   const servingSuccessors = working.filter(
-    (other) => generationOf(other) > slotLaunch.generation && other.phase === 'serving' && isNoWorse(other),
+    (other) =>
+      generationOf(other) > slotLaunch.generation && other.phase === 'serving' && isNoWorse(other, node, facts),
   );
   const defect = facts.broken.get(node.instanceId);
   if (defect === 'never-served') return 'never-served';
   if (defect === 'impaired') return servingSuccessors.length > 0 || isImpairedTooLong(node, facts) ? 'impaired' : null;
 
-  if (!isSlotDesired) {
-    const isSpare = (): boolean => [...slotsOf(spec)].every((slot) => facts.workingNodesIn(slot).some(isNoWorse));
-    return isScaleInOverdue(node, facts) && isSpare() ? 'scale-in' : null;
-  }
-  if (working.some((other) => isOverdueDuplicate(node, slotLaunch, other, facts) && isNoWorse(other)))
+  if (!isSlotDesired) return isScaleInOverdue(node, facts) ? 'scale-in' : null;
+  if (working.some((other) => isOverdueDuplicate(node, slotLaunch, other, facts) && isNoWorse(other, node, facts)))
     return 'duplicate';
   const isOverdue = (older: NodeView, newer: NodeView): boolean =>
     wallMs - newer.launchTimeMs > handoverTimeoutMs(older, spec);
@@ -125,6 +121,10 @@ function terminationReason(node: NodeView, facts: AssessedCluster): TerminationR
     generationOf(older) < slotLaunch.generation && isHealthy(older, facts) && isOverdue(older, node);
   return node.phase === 'serving' && !isHealthy(node, facts) && working.some(keepsSlot) ? 'unhealthy' : null;
 }
+
+/** No node ends in favor of a less healthy one. */
+const isNoWorse = (other: NodeView, node: NodeView, facts: HealthFacts): boolean =>
+  isHealthy(other, facts) || !isHealthy(node, facts);
 
 /** True if the node serves, and neither its agent nor the load balancer reports a failure. */
 const isHealthy = (node: NodeView, { targets }: HealthFacts): boolean =>
@@ -140,7 +140,8 @@ function isImpairedTooLong(node: NodeView, { impaired, wallMs }: AssessedCluster
 }
 
 /** Checks whether a node whose slot is not in the spec has had enough time to leave by itself. */
-function isScaleInOverdue(node: NodeView, { spec, specChangedMs, wallMs, allSlotsServe }: AssessedCluster): boolean {
+function isScaleInOverdue(node: NodeView, facts: AssessedCluster): boolean {
+  const { spec, specChangedMs, wallMs, allSlotsServe, workingNodesIn } = facts;
   const hasWaited = (ms: number): boolean => wallMs - specChangedMs > ms && wallMs - node.launchTimeMs > ms;
   // Agents act on an old spec only briefly, so none of them launched a node this long after the slot was removed. A
   // compromised node could have, and its instances write their own tags. Neither tags nor a pause protect such a node.
@@ -149,7 +150,8 @@ function isScaleInOverdue(node: NodeView, { spec, specChangedMs, wallMs, allSlot
   const isPostponed = (node.blockedDisruption ?? null) !== null && wallMs - specChangedMs <= MAX_POSTPONED_MS;
   if (spec.desired > 0 && (isPostponed || isPaused(spec.policy, wallMs))) return false;
   // Like the agents, wait until every remaining slot has a serving node.
-  return allSlotsServe && hasWaited(leaveTimeoutMs(node, spec));
+  if (!allSlotsServe || !hasWaited(leaveTimeoutMs(node, spec))) return false;
+  return [...slotsOf(spec)].every((slot) => workingNodesIn(slot).some((other) => isNoWorse(other, node, facts)));
 }
 
 /** Checks whether `node` is a duplicate of `other`, is the one that has to leave, and has had the time to do so. */

@@ -77,6 +77,7 @@ describe('the reconciler', () => {
         surplus: 0,
         partitioned: 0,
         launchDenied: 0,
+        launchLoops: 0,
         crashLoops: 0,
         sharedFailures: 0,
         stoppedUpdates: 0,

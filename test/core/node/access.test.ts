@@ -41,6 +41,6 @@ describe('the fields that a function may change', () => {
   });
 
   it('include the gossip only in the file that runs it', () => {
-    expect(nodeFilesWith(/\bstepGossip\b/)).toEqual(['gossiping.ts']);
+    expect(nodeFilesWith(/\bstepGossip\b/)).toEqual(['peers/gossiping.ts']);
   });
 });

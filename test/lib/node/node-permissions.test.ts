@@ -150,6 +150,8 @@ describe('permissions of a node', () => {
         'synkti:failed-check',
         'synkti:repair',
         'synkti:workloads',
+        'synkti:drain',
+        'synkti:long-tasks',
       ],
     });
   });

@@ -32,5 +32,5 @@ function latestEndMs(row: NodeRow, { nodes, spec }: Observed, specChangedMs: num
     return Math.max(specChangedMs, spec.sizeChange?.atMs ?? 0, node.launchTimeMs) + leaveTimeoutMs(node, spec);
   }
   const successors = nodes.filter((other) => isReplacement(other.node.slotLaunch, node.slotLaunch));
-  return Math.min(...successors.map((other) => other.node.launchTimeMs)) + handoverTimeoutMs(node, spec);
+  return Math.min(...successors.map((other) => other.node.launchTimeMs + handoverTimeoutMs(node, spec)));
 }

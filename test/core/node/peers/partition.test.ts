@@ -117,7 +117,7 @@ it('clears the tags of an earlier agent process only with the first tag', () => 
       'synkti:repair': '',
       'synkti:workloads': workloadsDigest(host.spec),
     },
-    { 'synkti:state': 'draining' },
+    { 'synkti:state': 'draining', 'synkti:drain': expect.stringMatching(/^\d+ interruption$/) },
   ]);
 });
 

@@ -210,9 +210,9 @@ it('writes a deleted release record again', () => {
   expect(scene.stored).toBe(releaseText(recordOf(OLD)));
 });
 
-it('withdraws the proven version when the cluster has no slots, so that it starts again with the newest', () => {
+it('marks the proven version as dormant when the cluster has no slots, so that it starts again with the newest', () => {
   const scene = new Scene(OLD, recordOf(OLD));
   scene.host.state.spec = { ...OLD, version: 2, desired: 0 };
   scene.pass(2);
-  expect(scene.record?.proven).toBeNull();
+  expect(scene.record?.proven?.isDormant).toBe(true);
 });
