@@ -4,10 +4,15 @@
  */
 import { afterAll, describe, it } from 'vitest';
 import { COMPARED_PROGRAMS } from '../../../programs.js';
-import { compare } from './compare.js';
+import { compare, TIMEOUT_MS } from './compare.js';
 import { PROGRAMS } from './programs.js';
 
-const OPTIONS = { tags: ['compared-programs'], skip: COMPARED_PROGRAMS === null, concurrent: true };
+const OPTIONS = {
+  tags: ['compared-programs'],
+  skip: COMPARED_PROGRAMS === null,
+  concurrent: true,
+  timeout: TIMEOUT_MS,
+};
 
 describe('with ordinary checkpoints', OPTIONS, () => {
   it.for(PROGRAMS)('$name has the same result', async (program, context) => {

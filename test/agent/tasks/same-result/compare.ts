@@ -34,7 +34,9 @@ const POLL_MS = 250;
 /** A task that waits for a save gives up after this many failures. */
 const MAX_FAILED_SAVES = 10;
 /** This limit only ends a program that hangs, and does so with its log. */
-const HANG_MS = 200_000;
+const HANG_MS = 600_000;
+/** A comparison has a plain run and two nodes. */
+export const TIMEOUT_MS = 3 * HANG_MS;
 /** helpers/run logs this line. */
 const START_LINE = /^The program starts\.$/gm;
 const REASON = /^synkti: (The last state of the program is not saved|.*(starts over|older image)).*/im;

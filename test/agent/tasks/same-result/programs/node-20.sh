@@ -1,0 +1,5 @@
+# Streams of Node.js 20.
+# Traits: continues
+node --version | grep '^v20'
+node helpers/streams.cjs | hold | cksum
+cksum copy.gz

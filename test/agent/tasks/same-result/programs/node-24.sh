@@ -1,0 +1,3 @@
+# Node.js 24 uses io_uring.
+/mnt/programs/node24/node_modules/node/bin/node helpers/streams.cjs | hold | cksum
+cksum copy.gz

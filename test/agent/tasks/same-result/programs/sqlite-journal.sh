@@ -1,0 +1,3 @@
+# SQLite with a rollback journal moves money between accounts all the time, and continues its list of steps.
+# Traits: resumes
+python3 helpers/accounts.py delete
