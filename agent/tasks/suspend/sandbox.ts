@@ -11,6 +11,7 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { existsSync, realpathSync } from 'node:fs';
 import { uptime } from 'node:os';
 import type { Clocks } from '../../../core/tasks/suspend/facts.js';
 import { SECOND_MS } from '../../../core/units.js';
@@ -47,23 +48,32 @@ export interface Place {
 export const CAPABILITY = { ptrace: 'cap_19', checkpointRestore: 'cap_40' } as const;
 type Capability = (typeof CAPABILITY)[keyof typeof CAPABILITY];
 
-/** The arguments are the home, the bundle, the data folders, `--`, and the command that replaces this shell. */
+/**
+ * The arguments are the home, the bundle, the data folders, `--`, and the command that replaces this shell. In a
+ * rehearsal, the folders can be below /srv, so the script reaches them through a descriptor of the covered folder.
+ */
 const SET_UP_SCRIPT = `set -e
+exec 9</srv
+bind() {
+  source=$1; shift
+  case $source in /srv/*) source=/proc/self/fd/9/\${source#/srv/};; esac
+  mount --no-canonicalize --bind "$source" "$@"
+}
 mount -t tmpfs -o mode=755,size=64k none /srv
 mkdir ${VISIBLE_HOME} ${VISIBLE_CRIU}
-mount --bind "$1" ${VISIBLE_HOME}
-[ -z "$2" ] || mount --bind -o ro "$2" ${VISIBLE_CRIU}
+bind "$1" ${VISIBLE_HOME}
+[ -z "$2" ] || bind "$2" ${VISIBLE_CRIU} -o ro
 shift 2
 cd ${VISIBLE_HOME}
 n=0
-while [ "$1" != -- ]; do mount --bind -o ro "$1" data/$n; n=$((n + 1)); shift; done
+while [ "$1" != -- ]; do bind "$1" ${VISIBLE_HOME}/data/$n -o ro; n=$((n + 1)); shift; done
 shift
 for name in passwd group; do [ ! -e node/$name ] || mount --bind node/$name /etc/$name; done
 mount --bind shm /dev/shm
 mount --bind var-tmp /var/tmp
 mount --bind tmp /tmp
 cd /
-exec "$@"`;
+exec "$@" 9<&-`;
 
 /** Because it ignores SIGCHLD, Linux reaps the processes that lose their parent. */
 const FIRST_PROCESS = ['env', '--ignore-signal=CHLD', 'cat'];
@@ -87,7 +97,7 @@ export class Sandbox {
       ...(process.getuid?.() === 0 ? [] : ['setpriv', '--reuid=0', '--']),
       ...['unshare', '--pid', '--fork', '--mount-proc', '--ipc', '--time'],
       ...[`--monotonic=${monotonic}`, `--boottime=${boottime}`],
-      ...['sh', '-c', SET_UP_SCRIPT, 'sh', place.home, place.bundle ?? '', ...place.data, '--'],
+      ...['sh', '-c', SET_UP_SCRIPT, 'sh', ...[place.home, place.bundle ?? '', ...place.data].map(withoutLinks), '--'],
       ...asTask(place.user, FIRST_PROCESS),
     ];
     this.#unshare = spawn(program, args, { cwd: '/', env: SYSTEM_ENVIRONMENT, detached: true });
@@ -177,6 +187,9 @@ export function asTask(
     ...command,
   ];
 }
+
+/** A missing folder is left to mount(8), whose error names it. */
+const withoutLinks = (path: string): string => (existsSync(path) ? realpathSync(path) : path);
 
 const childrenOf = (parent: number): number[] =>
   (processIds() ?? []).filter((pid) => {

@@ -1,16 +1,17 @@
 /** Tasks with `suspend` move between nodes that have the privileges of a real agent. */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { processesOfUser, suspendUserOf } from '../../../../agent/tasks/program/task-users.js';
 import { zip } from '../../../../aws/zip.js';
 import { workdirKey } from '../../../../core/tasks/queue/keys.js';
 import { MIB } from '../../../../core/units.js';
 import { eventually } from '../../wait.js';
+import { BUCKET } from '../world.js';
 import { NEEDS_CRIU, python, shell, useCluster } from './cluster.js';
 
 const cluster = useCluster();
@@ -129,6 +130,21 @@ before = ask(token); wait("go"); print(before, ask(token), ask("b"), "AWS_CONTAI
     const first = await cluster.runUntil(spec, 'go', await accessOf('a'));
     const { tail } = await cluster.finish(spec, await first.suspend(), await accessOf('b'));
     expect(tail).toBe("b'keys-a' b'keys-b' 403 False\n");
+  });
+
+  it("runs on a node whose folders are below /srv, and cannot reach that node's /srv", async () => {
+    const folder = mkdtempSync('/srv/synkti-test-');
+    chmodSync(folder, 0o755);
+    vi.stubEnv('TMPDIR', folder);
+    onTestFinished(() => {
+      vi.unstubAllEnvs();
+      rmSync(folder, { recursive: true });
+    });
+    await cluster.bucket.transfer.put('set/file', Buffer.from('a'), { signal: AbortSignal.timeout(60_000) });
+    const script = `echo $(ls /srv) $(ls -l /proc/1/fd/ | grep -c ' /srv$') $(cat ../data/0/file) $(grep -c ' /srv/task/data/0 ro,' /proc/self/mountinfo)`;
+    const node = await cluster.node();
+    await node.run(shell(script, { data: [`s3://${BUCKET}/set`] }));
+    expect((await node.next('task-ended')).tail).toBe('criu task 0 a 1\n');
   });
 
   it('gets SIGTERM in a stop without an image', async () => {
