@@ -7,13 +7,13 @@ const KNOWN_CAUSES: readonly (readonly [RegExp, string])[] = [
     'CRIU cannot link a file that the program uses under a deleted name. Semaphores need Linux 6.10 for that',
   ],
   [/ghost file .* size|ghost-limit|increase limit/, 'the program has a deleted file of more than 1 GiB open'],
+  [/SysVIPC/, 'the program uses System V IPC'],
   [/No space left on device/, 'the disk of the node is full. Raise machine.rootVolumeSize'],
   [/CPU .*(capabilit|mismatch|match)|cpu: /, 'it needs another CPU'],
   [/Can't bind.*Address already in use/, 'a port on which the program listens is in use on this node'],
   [/has bad (size|build-ID|mode)/, 'a file that the program has open differs on this node'],
   [/Can't open file .*No such file/, 'a file that the program has open is missing on this node'],
   [/sk-|inet: |unix: /, 'the program has a kind of socket, or a socket in a state, that cannot move'],
-  [/tty: /, 'the program uses a terminal that cannot move'],
 ];
 
 const UNKNOWN_CAUSE = {

@@ -51,13 +51,16 @@ export const isHdf5 = (header: string): boolean => HDF5_OFFSETS.some((offset) =>
 export const remembersFolders = (program: string): boolean => /^(find|du|rm|chmod|chown|chgrp|grep)$/.test(program);
 
 /**
- * Says why CRIU cannot move a process with this descriptor. Returns null if no reason is known.
+ * Says why a process with this descriptor can get no image. Returns null if no reason is known.
  * @param target what the descriptor's link in /proc refers to
  * @param info the content of its file in `fdinfo`
  */
 export function whyUnsavable(target: string, info: string): string | null {
   if (target === 'anon_inode:[io_uring]') {
     return 'uses io_uring, which an image cannot hold. Node.js 24 always does, so use Node.js 20, or write checkpoints';
+  }
+  if (/^\/dev\/(pts\/)?ptmx$/.test(target)) {
+    return 'runs a command in a terminal of its own, and an image could end that command. Run it directly';
   }
   return /^inotify wd:/m.test(info)
     ? 'watches files with inotify, which an image cannot hold. Let it poll, as "tail ---disable-inotify -f" does'

@@ -221,6 +221,7 @@ it.each([
     'Warn  (criu/sk-inet.c:1): x\nError (criu/page-xfer.c:2): Unable: No space left on device',
     /disk of the node is full/,
   ],
+  ["Error (criu/cr-dump.c:1): Task 422 with SysVIPC shmem map @7ff2d5dda000 doesn't live in IPC ns", /System V IPC$/],
 ])('explains %j in its own words', (output, reason) => {
   expect(explainCriuError('dump', output)).toMatch(reason);
 });

@@ -67,6 +67,7 @@ wait("go"); client.send(b"x"); assert other[0].recv(1) == b"x"`,
         IMPATIENT,
       ),
     ],
+    ['in a terminal of its own', python('os.openpty(); wait("go")', IMPATIENT)],
   ])('for the reason "%s"', async (cause, spec) => {
     const node = await cluster.runUntil(spec);
     expect(await node.save()).toMatchObject(refusal(cause));
