@@ -5,9 +5,9 @@ import type { FileIdentity, ListedFolder } from '../../../core/tasks/suspend/fac
 import {
   HEADER_BYTES,
   isHdf5,
+  isSqlite,
   listingState,
   remembersFolders,
-  usesRollbackJournal,
   whyUnsavable,
 } from '../../../core/tasks/suspend/open-files.js';
 import { printable } from '../../../core/text/printable.js';
@@ -60,9 +60,9 @@ async function checkDescriptor(
   if (stats.isFile()) {
     const header = await readHeader(pid, path, user);
     if (isHdf5(header)) found.hdf5Files.push({ path, id: `${stats.dev}:${stats.ino}` });
-    if ((Number.parseInt(flags, 8) & constants.O_RDWR) !== 0 && usesRollbackJournal(header)) {
+    if ((Number.parseInt(flags, 8) & constants.O_RDWR) !== 0 && isSqlite(header)) {
       throw new Obstacle(
-        `SQLite could not write to ${shortPath(path)} after a move. Use "PRAGMA journal_mode=WAL", or open it read-only`,
+        `SQLite could lose writes to ${shortPath(path)} after a move. Close the database between writes, or open it read-only`,
       );
     }
   }

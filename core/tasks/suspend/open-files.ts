@@ -27,7 +27,6 @@ export function listingState({
 }
 
 const SQLITE_MAGIC = 'SQLite format 3\0';
-const WRITE_VERSION_OFFSET = 18;
 const HDF5_MAGIC = '\x89HDF\r\n\x1a\n';
 /** The magic can follow a block of the user, as in MATLAB's files. */
 const HDF5_OFFSETS = [0, 512, 1_024, 2_048];
@@ -35,11 +34,12 @@ const HDF5_OFFSETS = [0, 512, 1_024, 2_048];
 export const HEADER_BYTES = 4_096;
 
 /**
- * With a rollback journal, SQLite refuses each write once its file has another inode, and many programs skip that error.
+ * SQLite knows a database by its inode. With a rollback journal, it refuses each write after a move, and many programs
+ * skip that error. In WAL mode, a later connection of the same process believes that it is alone, and deletes the log
+ * into which the first one still commits.
  * @param header the start of a file, with one character for each byte
  */
-export const usesRollbackJournal = (header: string): boolean =>
-  header.startsWith(SQLITE_MAGIC) && header.charCodeAt(WRITE_VERSION_OFFSET) === 1;
+export const isSqlite = (header: string): boolean => header.startsWith(SQLITE_MAGIC);
 
 /** HDF5 takes a file for one that it has open if the device and the inode are equal, and a move changes both. */
 export const isHdf5 = (header: string): boolean => HDF5_OFFSETS.some((offset) => header.startsWith(HDF5_MAGIC, offset));

@@ -10,7 +10,7 @@ import { countConnections } from '../../../core/tasks/suspend/connections.js';
 import { cpuFingerprint, cpuGeneration } from '../../../core/tasks/suspend/cpu.js';
 import { explainCriuError } from '../../../core/tasks/suspend/criu-errors.js';
 import { parseImageFacts, writeImageFacts } from '../../../core/tasks/suspend/facts.js';
-import { isHdf5, listingState, usesRollbackJournal } from '../../../core/tasks/suspend/open-files.js';
+import { isHdf5, isSqlite, listingState } from '../../../core/tasks/suspend/open-files.js';
 import { canStop, isUnbuffered, longWriteBytes, mayHaveLostBytes } from '../../../core/tasks/suspend/pipe-writes.js';
 import { whyWaiting } from '../../../core/tasks/waiting.js';
 import { wallMs } from '../../../core/time.js';
@@ -231,9 +231,9 @@ it('recognizes a file of HDF5, also after a block of its user', () => {
   expect(headers.map(isHdf5)).toEqual([true, true, false]);
 });
 
-it('recognizes an SQLite database with a rollback journal', () => {
+it('recognizes an SQLite database in either mode', () => {
   const headers = ['SQLite format 3\0\x10\0\x01', 'SQLite format 3\0\x10\0\x02', '\x01'.repeat(19), ''];
-  expect(headers.map(usesRollbackJournal)).toEqual([true, false, false, false]);
+  expect(headers.map(isSqlite)).toEqual([true, true, false, false]);
 });
 
 it("reads an image's facts, and refuses those that would reach a shell or a port of the node", () => {

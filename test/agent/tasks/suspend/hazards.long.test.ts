@@ -136,11 +136,12 @@ threading.Thread(target=source.makefile().read, daemon=True).start(); wait("go")
     await expectRefusal(await cluster.runUntil(python(code)), 'transferring data over TCP');
   });
 
-  it('while it can write to an SQLite database with a rollback journal', async () => {
-    const code = 'import sqlite3; db = sqlite3.connect("db"); db.execute("create table t(x)"); wait("go")';
+  it.each(['delete', 'wal'])('while it can write to an SQLite database with the journal mode %s', async (mode) => {
+    const code = `import sqlite3; db = sqlite3.connect("db"); db.execute("pragma journal_mode=${mode}")
+db.execute("create table t(x)"); wait("go")`;
     await expectRefusal(
       await cluster.runUntil(python(code)),
-      'SQLite could not write to /srv/task/work/db after a move',
+      'SQLite could lose writes to /srv/task/work/db after a move',
     );
   });
 
@@ -179,12 +180,11 @@ socket.create_connection(("127.0.0.1", ${port}))`);
     expect(notes).toContain('The log of execution 1 has its earlier output.');
   });
 
-  it('can go on with SQLite in WAL mode, and with a database that it only reads', async () => {
+  it('can go on with an SQLite database that it only reads', async () => {
     const spec = python(`import sqlite3
 old = sqlite3.connect("old"); old.execute("create table t(x)"); old.close()
 old = sqlite3.connect("file:old?mode=ro", uri=True); old.execute("select * from t")
-db = sqlite3.connect("db"); db.execute("pragma journal_mode=wal"); db.execute("create table t(x)"); wait("go")
-db.execute("insert into t values (1)"); db.commit(); old.execute("select * from t")`);
+wait("go"); old.execute("select * from t")`);
     expect(await cluster.finish(spec, await (await cluster.runUntil(spec)).suspend())).toMatchObject({ exitCode: 0 });
   });
 });
