@@ -9,8 +9,8 @@ import { ancestorsOf } from '../../../core/process-tree.js';
 import type { Processes } from '../../../core/stop/state.js';
 import {
   canStop,
-  isUnbuffered,
   longWriteBytes,
+  mayBeUnbuffered,
   mayHaveLostBytes,
   type ThreadSample,
 } from '../../../core/tasks/suspend/pipe-writes.js';
@@ -43,7 +43,7 @@ const threadsOf = (pid: number): string[] => orEmpty(() => readdirSync(`/proc/${
 /** Returns the descriptors through which a process could lose output. Only Python's standard streams are unbuffered. */
 function endangeredPipes(pid: number): number[] {
   if (!/^(python|pypy)/.test(basename(orEmpty(() => readlinkSync(`/proc/${pid}/exe`))))) return [];
-  if (!isUnbuffered(read(`${pid}/cmdline`).split('\0'), read(`${pid}/environ`).split('\0'))) return [];
+  if (!mayBeUnbuffered(read(`${pid}/cmdline`).split('\0'), read(`${pid}/environ`).split('\0'))) return [];
   return [1, 2].filter((fd) => {
     try {
       return !statSync(`/proc/${pid}/fd/${fd}`).isFile() && readlinkSync(`/proc/${pid}/fd/${fd}`) !== '/dev/null';

@@ -10,8 +10,12 @@ const WRITE_CALLS: Readonly<Record<string, string>> = { x64: '1', arm64: '64' };
 /** The value of these options of Python is the rest of the word, or else the next word. */
 const OPTION_WITH_VALUE = /[cmWX]/;
 
-/** @param environment the variables as `NAME=value` */
-export function isUnbuffered([, ...args]: readonly string[], environment: readonly string[]): boolean {
+/**
+ * A process that has set its title has overwritten its options and its variables, so it counts as unbuffered.
+ * @param environment the variables as `NAME=value`
+ */
+export function mayBeUnbuffered([, ...args]: readonly string[], environment: readonly string[]): boolean {
+  if (!environment.some((variable) => /^\w+=/.test(variable))) return true;
   if (environment.some((variable) => /^PYTHONUNBUFFERED=(?!0?$)/.test(variable))) return true;
   for (let at = 0; /^-\w/.test(args[at] ?? ''); at++) {
     const word = args[at] ?? '';

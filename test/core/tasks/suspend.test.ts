@@ -11,7 +11,7 @@ import { cpuFingerprint, cpuGeneration } from '../../../core/tasks/suspend/cpu.j
 import { explainCriuError } from '../../../core/tasks/suspend/criu-errors.js';
 import { parseImageFacts, writeImageFacts } from '../../../core/tasks/suspend/facts.js';
 import { isHdf5, isSqlite, listingState } from '../../../core/tasks/suspend/open-files.js';
-import { canStop, isUnbuffered, longWriteBytes, mayHaveLostBytes } from '../../../core/tasks/suspend/pipe-writes.js';
+import { canStop, longWriteBytes, mayBeUnbuffered, mayHaveLostBytes } from '../../../core/tasks/suspend/pipe-writes.js';
 import { whyWaiting } from '../../../core/tasks/waiting.js';
 import { wallMs } from '../../../core/time.js';
 import { at, slotLaunchOf, specOf } from '../fixtures.js';
@@ -168,7 +168,7 @@ describe('piped output', () => {
     ['python -m a -u', 'PYTHONUNBUFFERED=0', false],
     ['python -Wdefault -munittest -u', '', false],
   ])('of "%s" with "%s" is unbuffered: %s', (command, variable, expected) => {
-    expect(isUnbuffered(command.split(' '), ['A=1', variable])).toBe(expected);
+    expect(mayBeUnbuffered(command.split(' '), ['A=1', variable])).toBe(expected);
   });
 
   it.each([
@@ -179,6 +179,10 @@ describe('piped output', () => {
     ['0 0x1 0x7f00 0x1001 0x0', 'x64', 0],
   ])('in the call %s on %s is at risk with %i bytes', (call, architecture, bytes) => {
     expect(longWriteBytes(call, architecture, [1])).toBe(bytes);
+  });
+
+  it('may be unbuffered if its process has overwritten its variables with a title', () => {
+    expect(mayBeUnbuffered(['worker', ''], ['', '', ''])).toBe(true);
   });
 
   const BEFORE = {
