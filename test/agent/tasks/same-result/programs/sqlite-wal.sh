@@ -1,3 +1,3 @@
 # SQLite in WAL mode moves money between accounts all the time, and continues its list of steps.
-# Traits: continues resumes
+# Traits: resumes
 python3 helpers/accounts.py wal
