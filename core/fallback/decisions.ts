@@ -55,8 +55,8 @@ export function evaluateInterruption(
     const { policy } = cluster.spec;
     if (policy.rebalance !== 'replace') return notNeeded('policy');
     if (isPaused(policy, cluster.wallMs)) return notNeeded('paused');
-    // The agent is working, but its safety check has postponed the replacement.
-    if ((node.blockedDisruption ?? null) !== null) return notNeeded('node-waits');
+    // The agent is working, but its safety check or a long task has postponed the replacement.
+    if ((node.blockedDisruption ?? node.longTasksSinceMs ?? null) !== null) return notNeeded('node-waits');
   }
   return replaceEarly(node, cluster, signal === 'rebalance' ? signal : 'maintenance');
 }

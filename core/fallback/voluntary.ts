@@ -134,7 +134,7 @@ export function planVoluntaryReplacement(cluster: ZoneFacts, allSlotsServe: bool
  */
 function isPostponed({ node, dueMs }: Candidate, { waitsForTasks }: Replacement, { policy }: Spec): boolean {
   const sinceMs = node.longTasksSinceMs ?? null;
-  return waitsForTasks === true && sinceMs !== null && policy.taskWaitMs > 0 && sinceMs < dueMs + policy.taskWaitMs;
+  return waitsForTasks === true && sinceMs !== null && sinceMs < dueMs + policy.taskWaitMs;
 }
 
 export interface DelayedReplacement {

@@ -153,7 +153,7 @@ export class NodeState {
   /** The launches that this node is carrying out or watching, by slot. */
   readonly provisionings = new Map<number, Provisioning>();
   /** The newer nodes in this slot that have left again since the spec last changed: see own-replacement.ts. */
-  failedReplacements = { count: 0, generation: 0, atMs: LONG_AGO, specVersion: 0 };
+  failedReplacements = { count: 0, generation: 0, atMs: LONG_AGO, specVersion: 0, zones: [] as readonly string[] };
   /** True if the last node of this slot had failed to start when this node first listed its peers. */
   followsFailedStart = false;
   /** The empty slots, by slot. */

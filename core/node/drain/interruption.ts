@@ -25,6 +25,7 @@ import { findNeededReplica } from '../replicas/replica-layout.js';
 import { isSizeOutdated } from '../scaling/size-record.js';
 import type { Step } from '../step.js';
 import { type LeaveFields, leave } from './draining.js';
+import { longTasksSinceMs } from './long-tasks.js';
 import { blockDisruption, isDisruptionAllowed } from './safety.js';
 import { areTasksMovable } from './tasks.js';
 
@@ -120,14 +121,14 @@ function isStandbyNode(state: ReadonlyState): boolean {
   );
 }
 
-/** Launches the early replacement after a rebalance recommendation, as soon as that is safe. */
+/** Launches the early replacement after a rebalance recommendation, as soon as that is safe, and no long task would keep both nodes running. */
 function replaceEarly(
   state: Writable<'wantsEarlyReplacement' | 'provisionings' | 'blockedDisruption'>,
   step: Step,
 ): void {
   if (!state.wantsEarlyReplacement) return;
   if (findReplacement(state) === null && !state.provisionings.has(state.identity.slotLaunch.slot)) {
-    if (!isDisruptionAllowed(state, 'replace', step)) return;
+    if (longTasksSinceMs(state, step) !== null || !isDisruptionAllowed(state, 'replace', step)) return;
     provision(state, 'best-effort', nextLaunchInOwnSlot(state), step);
   }
   state.wantsEarlyReplacement = false;

@@ -4,7 +4,7 @@
  * long, unless the last one ended sooner than a node may take to boot, and it has not run that long itself.
  */
 import { balancesZones } from '../../slots/pools.js';
-import { after, type Context } from '../../time.js';
+import { after, type Context, type WallMs } from '../../time.js';
 import { SECOND_MS } from '../../units.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import type { Step } from '../step.js';
@@ -23,13 +23,20 @@ export function trackImmovableTasks(
   for (const key of keys) if (!longTasks.starts.has(key)) longTasks.starts.set(key, { nowMs, wallMs });
 }
 
-/** Returns when the oldest of the long tasks started, in Unix seconds, or '' if there is nothing to report. */
-export function longTasksTag({ longTasks, spec, identity }: ReadonlyState, step: Step): string {
+/** Returns when the oldest of the long tasks started, or null if there is none. */
+export function longTasksSinceMs({ longTasks, spec }: ReadonlyState, step: Step): WallMs | null {
   const [oldest] = longTasks.starts.values();
-  // AWS Config charges for each change of a tag, so a node that the reconciler would not replace reports nothing.
-  const mayBeReplaced =
-    identity.lifecycle === 'on-demand' || spec.launch.maxNodeAgeMs !== undefined || balancesZones(spec);
-  if (oldest === undefined || !mayBeReplaced) return '';
+  if (oldest === undefined || spec.policy.taskWaitMs === 0) return null;
   const isShort = longTasks.wasLastShort && step.scheduleIfFuture(after(oldest.nowMs, spec.policy.bootTimeoutMs));
-  return isShort ? '' : String(Math.floor(oldest.wallMs / SECOND_MS));
+  return isShort ? null : oldest.wallMs;
+}
+
+/** AWS Config charges for each change of a tag, so a node that no function would replace early reports nothing. */
+export function longTasksTag(state: ReadonlyState, step: Step): string {
+  const { spec, identity } = state;
+  const sinceMs = longTasksSinceMs(state, step);
+  if (sinceMs === null) return '';
+  const hasReason =
+    spec.launch.maxNodeAgeMs !== undefined || spec.policy.rebalance === 'replace' || balancesZones(spec);
+  return hasReason || identity.lifecycle === 'on-demand' ? String(Math.floor(sinceMs / SECOND_MS)) : '';
 }

@@ -3,10 +3,11 @@
  * launch can wait, so it backs off while its nodes leave again instead of taking over. A draining node launches its
  * replacement at once (drain/draining.ts).
  */
+import { members } from '../../gossip/gossip.js';
 import { pauseAfterFailuresMs } from '../../slots/nodes.js';
 import { after } from '../../time.js';
 import type { Writable } from '../access.js';
-import { nextLaunchInOwnSlot, othersInSlot } from '../peers/membership.js';
+import { nextLaunchInOwnSlot } from '../peers/membership.js';
 import type { Step } from '../step.js';
 import { provision } from './provisioning.js';
 
@@ -18,17 +19,22 @@ export function launchOwnReplacement(state: Writable<'provisionings'>, step: Ste
   provision(state, 'required', nextLaunchInOwnSlot(state), step);
 }
 
-/** Counts the newer nodes that leave before this one. A change of the spec may fix their problem, and resets the count. */
+/** Counts the newer nodes that end before this one. A change of the spec may fix their problem, and resets the count. */
 export function trackFailedReplacements(state: Writable<'failedReplacements'>, step: Step): void {
   const { version: specVersion } = state.spec;
   if (state.failedReplacements.specVersion !== specVersion) {
-    state.failedReplacements = { ...state.failedReplacements, specVersion, count: 0 };
+    state.failedReplacements = { ...state.failedReplacements, specVersion, count: 0, zones: [] };
   }
-  for (const { meta } of othersInSlot(state)) {
-    const { generation } = meta.slotLaunch;
-    const { count, generation: counted } = state.failedReplacements;
-    const isNew = generation > Math.max(counted, state.identity.slotLaunch.generation);
-    if (!isNew || meta.leaving === null || meta.leaving.cause === 'interruption') continue;
-    state.failedReplacements = { specVersion, generation, count: count + 1, atMs: step.nowMs };
+  const own = state.identity.slotLaunch;
+  for (const { status, meta } of members(state.gossip)) {
+    const { slot, generation } = meta.slotLaunch;
+    const { count, generation: counted, zones } = state.failedReplacements;
+    if (slot !== own.slot || generation <= Math.max(counted, own.generation)) continue;
+    const isEnded = meta.leaving === null ? status === 'dead' : meta.leaving.cause !== 'interruption';
+    if (!isEnded) continue;
+    // A node that is sent away says nothing about its zone.
+    const blamesZone = meta.workload !== 'healthy' && meta.leaving?.cause !== 'surplus';
+    const failed = blamesZone ? [...new Set([...zones, meta.zone])] : zones;
+    state.failedReplacements = { specVersion, generation, count: count + 1, atMs: step.nowMs, zones: failed };
   }
 }

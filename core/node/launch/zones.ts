@@ -2,6 +2,7 @@
  * This node's part in the choice of zones. It supplies the facts for its launches (slots/pools.ts), and it decides when
  * the node leaves a zone that an operator avoids.
  */
+
 import { liveMembers, members } from '../../gossip/gossip.js';
 import { isLive, type Member } from '../../gossip/member.js';
 import { releaseState } from '../../release/record.js';
@@ -12,6 +13,7 @@ import type { Provisioning } from '../../slots/provisioning-state.js';
 import { isCurrent } from '../../spec/revision.js';
 import { type Spec, slotsOf } from '../../spec/spec.js';
 import type { Context } from '../../time.js';
+import { HOUR_MS } from '../../units.js';
 import type { ReadonlyState } from '../access.js';
 import { othersInSlot } from '../peers/membership.js';
 
@@ -30,6 +32,8 @@ export function poolFacts(state: ReadonlyState, { slot, listed }: Provisioning, 
   const failedZones = findFailedZones(listed, spec, ctx.wallMs);
   if (slot !== state.identity.slotLaunch.slot) return { nodes, failedZones, purpose: 'fill' };
   if (state.repair.isReplacing || isStoppedUnhealthy(state)) failedZones.push(state.identity.zone);
+  // A new launch in this slot has no list from EC2 yet, and gossip soon forgets a node that has ended.
+  if (ctx.nowMs - state.failedReplacements.atMs < HOUR_MS) failedZones.push(...state.failedReplacements.zones);
   // The reconciler stops a replacement that does not become healthy.
   const { generation } = state.identity.slotLaunch;
   for (const { meta } of known) {

@@ -5,6 +5,7 @@
  * A broken zone must not fail a good version. So the first failure is only noted, if another node can try the version in
  * another zone. The second failure is final.
  */
+
 import { liveMembers } from '../../gossip/gossip.js';
 import { lastTrial, MAX_LINE_LENGTH, MAX_LOG_LINES, releaseState, type Trial } from '../../release/record.js';
 import { isCurrent, wantedRevision } from '../../spec/revision.js';
@@ -16,6 +17,7 @@ import { describeTargetHealth, findUnconfirmedTarget } from '../health/target-he
 import type { WorkloadState } from '../health/workload-state.js';
 import { usableZones } from '../launch/zones.js';
 import { shouldRunHere } from '../replicas/replicas.js';
+import { runsEverywhere } from '../replicas/reported-replicas.js';
 import type { Step } from '../step.js';
 
 /** A version fails before the boot timeout if a workload has exited this many times in a row. */
@@ -39,7 +41,7 @@ export function trialToReport(state: Writable<'release'>, step: Step): Trial | n
   // As long as the version still has time, the first report is enough.
   if (finding === null || (!finding.hasFailed && recorded.trial !== null)) return null;
   const first = recorded.trial?.firstFailure;
-  const isInconclusive = isCandidate && finding.hasFailed && awaitsOtherZone(state, first);
+  const isInconclusive = isCandidate && finding.hasFailed && awaitsOtherZone(state, finding, first);
   if (isInconclusive && first !== undefined) return null;
   // Do not overwrite the report of a node with a newer spec. This node will read that spec soon.
   if ((lastTrial(spec, release.record)?.specVersion ?? 0) > spec.version) return null;
@@ -51,14 +53,15 @@ export function trialToReport(state: Writable<'release'>, step: Step): Trial | n
 }
 
 /** True if this node's failure leaves the verdict to a node in another zone. */
-function awaitsOtherZone(state: ReadonlyState, first: Trial['firstFailure']): boolean {
+function awaitsOtherZone(state: ReadonlyState, { workload }: Finding, first: Trial['firstFailure']): boolean {
   const { identity, release, spec } = state;
   if (first !== undefined && first.zone !== identity.zone) return false;
   // In a first deployment, all nodes run the version.
   const hasPeerElsewhere = liveMembers(state.gossip).some(
     ({ meta }) => meta.zone !== identity.zone && meta.leaving === null && isCurrent(meta.revision, spec),
   );
-  if (hasPeerElsewhere) return true;
+  // A peer may never get a replica of the workload, and then has no verdict.
+  if (hasPeerElsewhere && (workload === null || runsEverywhere(spec, workload))) return true;
   // An update launches one more node. If that starts in the same zone, no other zone had capacity.
   const isFirst = first === undefined || first.instanceId === identity.id;
   return isFirst && release.isOnTrial && usableZones(state).length > 1;

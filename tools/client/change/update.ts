@@ -143,7 +143,13 @@ export function rolled(view: ClusterView): Progress {
   return servingProgress(done, whole, view);
 }
 
-const HOLDS: readonly Issue['kind'][] = ['version-on-trial', 'broken-subnet', 'unsafe', 'paused'];
+const HOLDS: readonly Issue['kind'][] = [
+  'version-on-trial',
+  'broken-subnet',
+  'replacement-refused',
+  'unsafe',
+  'paused',
+];
 
 /** Returns '' if no subnet has failed since the last change. An earlier failure does not fail later updates. */
 const brokenSubnetsText = ({ zones, issues }: ClusterView): string =>

@@ -1,11 +1,13 @@
 /** Finds the launches that achieve nothing, and those that wait. */
+
 import { findLaunchLoops } from '../../../core/fallback/cluster-events.js';
 import { findDelayedReplacements } from '../../../core/fallback/voluntary.js';
-import { hasFailedToBoot } from '../../../core/slots/nodes.js';
+import { generationOf, hasFailedToBoot, isHolder } from '../../../core/slots/nodes.js';
+import { refusalText } from '../../../core/slots/refusal.js';
 import { wallMs } from '../../../core/time.js';
 import { type Issue, issueOf, type Observed } from './view.js';
 
-export function findLaunchIssues({ spec, nodes: rows, ended, atMs }: Observed): Issue[] {
+export function findLaunchIssues({ spec, nodes: rows, ended, atMs, refusals, zones }: Observed): Issue[] {
   const nodes = [...rows.map(({ node }) => node), ...ended];
   const loops = findLaunchLoops(spec, nodes).flatMap((loop) => {
     const [last] = loop;
@@ -23,5 +25,16 @@ export function findLaunchIssues({ spec, nodes: rows, ended, atMs }: Observed): 
       rows.filter((row) => row.node === node),
     ),
   );
-  return [...loops, ...delayed];
+  const refused = rows.flatMap((row) => {
+    const { instanceId, slotLaunch, lifecycle } = row.node;
+    const found = refusals?.get(slotLaunch?.slot ?? -1);
+    // The issue `on-demand` already reports a return to spot that finds no capacity.
+    const isAvoided = zones.some(({ zone, avoided }) => avoided && zone === row.node.zone);
+    const isDue = row.old === true || isAvoided || row.ageMs >= (spec.launch.maxNodeAgeMs ?? Number.POSITIVE_INFINITY);
+    const isReturn = lifecycle === 'on-demand' && !isDue;
+    if (found === undefined || found.hasLaunched || !isHolder(row.node) || isReturn) return [];
+    if (found.refusal.generation <= generationOf(row.node)) return [];
+    return issueOf('replacement-refused', `${instanceId} gets no replacement. ${refusalText(found.refusal)}`, [row]);
+  });
+  return [...loops, ...delayed, ...refused];
 }

@@ -1,6 +1,6 @@
 /**
  * Reads a cluster: its nodes, one call for each target group, spot prices, the list of incident reports, and the slot
- * records of slots that are empty or on-demand. Only the nodes are required. Other data that cannot be read is listed, so that status works
+ * records of slots that are empty, on-demand, or due for a replacement. Only the nodes are required. Other data that cannot be read is listed, so that status works
  * with few permissions.
  */
 
@@ -11,13 +11,15 @@ import { nodeView } from '../../../aws/ec2.js';
 import { describeTargetsWithChecks } from '../../../aws/failed-checks.js';
 import { inParallel } from '../../../aws/parallel.js';
 import { s3Calls } from '../../../aws/s3.js';
-import type { SlotRecord } from '../../../core/cloud.js';
+import type { NodeView, SlotRecord } from '../../../core/cloud.js';
+import { agedNodes, isOutdated, nodesInAvoidedZones } from '../../../core/fallback/candidates.js';
 import { type ReleaseRecord, releaseIn } from '../../../core/release/record.js';
 import { failedBoots, inSlot, isHolder } from '../../../core/slots/nodes.js';
 import { refusalFor } from '../../../core/slots/refusal.js';
 import type { SlotLaunch } from '../../../core/slots/slot-generation.js';
 import { TAG } from '../../../core/slots/tags.js';
 import { type Spec, slotsOf } from '../../../core/spec/spec.js';
+import { wallMs } from '../../../core/time.js';
 import type { Session } from '../session.js';
 import {
   type Answers,
@@ -71,10 +73,21 @@ export async function readAnswers(session: Session, spec: Spec, known: Known = {
     known.reports ?? orElse(REPORTS, readReports(session, spec.bucket, unseen), []),
     orElse('the release record', readRelease(session, spec), null),
   ]);
-  const records = await orElse('slot records', readSlotRecords(session, spec, nodes), { slotRecords: new Map() });
+  const due = dueNodes(spec, nodes, release);
+  const records = await orElse('slot records', readSlotRecords(session, spec, nodes, due), { slotRecords: new Map() });
   const bootFailures = await orElse('console output', readBootFailures(session, spec, nodes), []);
   const answered = groups.filter((group) => group !== null);
   return { atMs: Date.now(), nodes, groups: answered, prices, reports, ...records, release, bootFailures, unseen };
+}
+
+/** Returns the first nodes that an update, an avoided zone, or their age replaces. */
+function dueNodes(spec: Spec, nodes: readonly OpsNode[], release: ReleaseRecord | null): NodeView[] {
+  const live = nodes.filter(isHolder);
+  const facts = { spec, nodes, live, release, wallMs: wallMs(Date.now()), specChangedMs: wallMs(0) };
+  const outdated = live.filter((node) => isOutdated(node, spec, release));
+  outdated.sort((a, b) => (a.slotLaunch?.slot ?? 0) - (b.slotLaunch?.slot ?? 0));
+  const others = [nodesInAvoidedZones(facts), agedNodes(facts)].flatMap(([first]) => first?.node ?? []);
+  return [...outdated.slice(0, 1), ...others];
 }
 
 async function readRelease(session: Session, { bucket }: Spec): Promise<ReleaseRecord | null> {
@@ -152,10 +165,12 @@ export async function readReports(
   return reports.sort((a, b) => b.writtenMs - a.writtenMs || (a.key < b.key ? -1 : 1));
 }
 
+/** @param due the nodes that need a replacement, whose launch EC2 may refuse */
 export async function readSlotRecords(
   session: Session,
   spec: Spec,
   nodes: readonly OpsNode[],
+  due: readonly NodeView[] = [],
 ): Promise<Pick<Answers, 'slotRecords' | 'refusals'>> {
   const holders = nodes.filter(isHolder);
   const held = new Set(holders.map(({ slotLaunch }) => slotLaunch?.slot));
@@ -164,7 +179,9 @@ export async function readSlotRecords(
   const fallbacks = holders.flatMap(({ lifecycle, slotLaunch }) =>
     lifecycle === 'on-demand' && slotLaunch !== null && slotLaunch.attempt > 0 ? slotLaunch.slot : [],
   );
-  const slots = [...new Set([...empty, ...fallbacks])].slice(0, MAX_SLOT_RECORDS);
+  const slots = [
+    ...new Set([...empty, ...fallbacks, ...due.flatMap(({ slotLaunch }) => slotLaunch?.slot ?? [])]),
+  ].slice(0, MAX_SLOT_RECORDS);
   const slotRecords = new Map<number, SlotLaunch>();
   const refusals = new Map<number, SlotRefusal>();
   if (slots.length === 0) return { slotRecords, refusals };

@@ -133,6 +133,7 @@ const ISSUE_LEVELS = {
   'stuck-boot': 'risk',
   'stuck-drain': 'risk',
   'launch-loop': 'risk',
+  'replacement-refused': 'risk',
   'missing-image': 'risk',
   'boot-failure': 'down',
   duplicates: 'risk',
