@@ -27,7 +27,7 @@ import { explainBatches, gatesBehind, gateViews } from './blocked.js';
 import { type HistoryOptions, TaskHistory } from './history.js';
 import { byName } from './ids.js';
 import { etagOf, type QueueStore } from './store.js';
-import { moreRecent, openView, readJournal, type TaskView } from './view.js';
+import { moreRecent, openView, readJournal, type TaskView, withReusedIds } from './view.js';
 
 export interface Snapshot {
   /** One entry for each run, sorted by ID and run. */
@@ -81,7 +81,7 @@ export function queueReader(store: QueueStore, leaseMs: number, options: History
     const { views, leased, problems, nowMs } = await readQueue(null);
     const records = [...(await store.list(ENDED)).entries, ...(await store.list(FAILED)).entries];
     await journals.read(records, problems);
-    const tasks = merged([...views, ...records.flatMap(({ key }) => journals.get(key) ?? [])]);
+    const tasks = merged(withReusedIds([...views, ...records.flatMap(({ key }) => journals.get(key) ?? [])]));
     return { tasks, leftovers: leftoversOf(leased, tasks), problems, nowMs };
   }
 
@@ -94,7 +94,7 @@ export function queueReader(store: QueueStore, leaseMs: number, options: History
     );
     const ended = await history.records(ids);
     for (const problem of ended.problems) note(problems, problem);
-    const tasks = merged([...views, ...ended.runs, ...failed.flat()]);
+    const tasks = merged(withReusedIds([...views, ...ended.runs, ...failed.flat()]));
     // Only for these IDs does a missing record mean that there is none.
     const searched = new Set([...ids, ...tasks.flatMap(({ id, array }) => (ids.has(array ?? '') ? id : []))]);
     const leftovers = leftoversOf(

@@ -1,5 +1,6 @@
 /** A task as users see it, from its objects in the bucket. */
 import type { Blockage } from '../../core/tasks/gates/blockage.js';
+import { mayBeDuplicate } from '../../core/tasks/gates/duplicates.js';
 import { parentArrayId } from '../../core/tasks/queue/arrays.js';
 import { type OpenEntry, parseArrayKey } from '../../core/tasks/queue/keys.js';
 import { parseRecordLine } from '../../core/tasks/queue/parse.js';
@@ -27,6 +28,8 @@ export interface TaskView {
   readonly overdue: boolean;
   /** This is present while the task waits for others, or for its turn in its array. */
   readonly blocked?: Blockage;
+  /** This is present if two different tasks have had this ID and run: see {@link withReusedIds}. */
+  readonly isIdReused?: true;
 }
 
 /** Says the state after a task's name: `is running`, or `has failed`. */
@@ -103,6 +106,26 @@ export const nodeOf = ({ lease }: TaskView): string | null =>
 /** Null: the task has not ended, or its end time is unknown. */
 export const endedMs = ({ state, lease }: TaskView): number | null =>
   isFinal(state) ? (lease?.attempts.at(-1)?.endedMs ?? null) : null;
+
+/**
+ * Marks the runs that two submissions share. A command line before 0.4.0 cannot read the record of a task with features,
+ * so it accepts that ID for another task. The second task then writes into the output folder of the first.
+ */
+export function withReusedIds(views: readonly TaskView[]): readonly TaskView[] {
+  const hidden = new Map(
+    views.flatMap((view) =>
+      isFinal(view.state) && view.spec?.requires !== undefined ? [[view.key, view.submittedMs] as const] : [],
+    ),
+  );
+  const isSecondTask = (view: TaskView): boolean =>
+    view.submittedMs > (hidden.get(view.key) ?? Number.POSITIVE_INFINITY) &&
+    (view.spec === null || mayBeDuplicate(view.spec));
+  const reused = new Set(views.filter(isSecondTask).map(({ key }) => key));
+  return views.map((view) => (reused.has(view.key) ? { ...view, isIdReused: true } : view));
+}
+
+export const reusedIdText = (id: string): string =>
+  `a command line before 0.4.0 has submitted another task with the ID ${id}, so the output can be that of either task. Submit ${id} and the tasks that read it again, with new IDs`;
 
 /**
  * Selects the more recent of two views of the same run: a final view, then the view of the later holder, then `b`.

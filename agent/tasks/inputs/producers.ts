@@ -1,6 +1,7 @@
 /** Finds the output folders that a task names as `task:ID` in its `data`. Their addresses depend on who completed them. */
 
 import type { QueueReader } from '../../../aws/tasks/reader.js';
+import { reusedIdText } from '../../../aws/tasks/view.js';
 import { indexesIn } from '../../../core/tasks/gates/ranges.js';
 import { memberId } from '../../../core/tasks/queue/arrays.js';
 import { outputPrefix } from '../../../core/tasks/queue/keys.js';
@@ -27,7 +28,9 @@ export function outputFinder(reader: Pick<QueueReader, 'read'>, bucket: string):
     const done = new Map(tasks.flatMap((task) => (task.state === 'done' ? [[task.id, task] as const] : [])));
     const array = inputArrays?.find(({ id }) => id === name);
     const ids = array === undefined ? [name] : indexesIn(array.indexes).map((index) => memberId(name, index));
+    const reused = new Set(tasks.flatMap(({ id, isIdReused }) => (isIdReused ? id : [])));
     return ids.map((id) => {
+      if (reused.has(id)) throw new Damaged(reusedIdText(id));
       const lease = done.get(id)?.lease;
       if (lease === undefined) throw new Damaged(`the record and the output of the task ${id} have expired`);
       if (lease?.output === undefined) throw new Damaged(`the task ${id} has kept no output folder`);

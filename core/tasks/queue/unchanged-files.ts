@@ -43,5 +43,5 @@ export const joinUnchanged = (
 export function unchangedText({ files, paths }: UnchangedFiles): string {
   const shown = paths.slice(0, PATHS_IN_TEXT).map((path) => printable(JSON.stringify(path)));
   const list = [...shown, ...(files > shown.length ? [`${files - shown.length} more`] : [])].join(', ');
-  return `The task did not write ${countText(files, 'file')} of the output, which ${files === 1 ? 'is' : 'are'} unchanged from its workdir: ${list}.`;
+  return `The task did not write ${countText(files, 'file')} of the output, which ${files === 1 ? 'comes' : 'come'} from its workdir or its setup: ${list}.`;
 }

@@ -1,7 +1,7 @@
 /** Shows all information about a task. */
 
 import { isOutputLost, OUTPUT_LOST, outputUriOf } from '../../../aws/tasks/output.js';
-import { endedMs, isFinal, type TaskView } from '../../../aws/tasks/view.js';
+import { endedMs, isFinal, reusedIdText, type TaskView } from '../../../aws/tasks/view.js';
 import type { NoticeWarning } from '../../../core/tasks/notice-fit.js';
 import { isQuietState } from '../../../core/tasks/queue/checkpoint-states.js';
 import { keepsCheckpoints, resumePoint } from '../../../core/tasks/queue/leases.js';
@@ -48,6 +48,7 @@ export function showText(
     ...waitFacts(waiting),
     ['Submitted', `${timeText(task.submittedMs)} UTC, ${showSpan(nowMs - task.submittedMs)} ago`],
   ];
+  if (task.isIdReused) facts.push(['Conflict', `${reusedIdText(task.id)}.`]);
   if (until !== null) facts.push(['Ended', `${timeText(until)} UTC, ${showSpan(until - task.submittedMs)} after`]);
   if (spec !== null) facts.push(['Runs', workText(spec.work), 'literal'], ...needsFacts(spec));
   facts.push(...usageFacts(attempts, spec, nowMs));

@@ -16,7 +16,7 @@ it('names the files of several outputs', () => {
     ['2/', one],
   ]);
   expect(joined && unchangedText(joined)).toBe(
-    'The task did not write 8 files of the output, which are unchanged from its workdir: "0/a", "0/b", "0/c", "0/d", "2/a", 3 more.',
+    'The task did not write 8 files of the output, which come from its workdir or its setup: "0/a", "0/b", "0/c", "0/d", "2/a", 3 more.',
   );
 });
 

@@ -13,13 +13,14 @@ import { wallMs } from '../../../../core/time.js';
 import { HOUR_MS } from '../../../../core/units.js';
 import { follow, notDoneText } from '../../../../tools/cli/tasks/follow.js';
 import { listText } from '../../../../tools/cli/tasks/list.js';
+import { showText } from '../../../../tools/cli/tasks/show.js';
 import { planTasks } from '../../../../tools/client/tasks/after.js';
 import { findUnsupported } from '../../../../tools/client/tasks/cluster-features.js';
 import { putTasks } from '../../../../tools/client/tasks/put.js';
 import { nextRun } from '../../../../tools/client/tasks/retry.js';
 import { submissionOf } from '../../../../tools/client/tasks/submission.js';
 import { blockedIssues } from '../../../../tools/client/view/waiting-tasks.js';
-import { checkpointOf, FakeQueue, leaseOf } from './fake-queue.js';
+import { checkpointOf, FakeQueue, leaseOf, specOf as plainSpec } from './fake-queue.js';
 
 const { signal } = new AbortController();
 
@@ -314,6 +315,30 @@ describe('the data "task:ID"', () => {
     await expect(find('plain')).rejects.toThrow('has kept no output folder');
     await expect(find('gone')).rejects.toThrow('have expired');
   });
+
+  it.each(['done', 'failed'] as const)(
+    'is refused if an old command line has reused the ID of a %s task',
+    async (state) => {
+      const cluster = new Cluster();
+      const done = { fencingToken: 1, output: { fencingToken: 1, files: 1, bytes: 1 } };
+      await cluster.submit({ id: 'a', cpus: 1, output: 'out' }, { id: 'b', cpus: 1, output: 'out' });
+      await cluster.end('a', state, done);
+      await cluster.end('b', 'done', done);
+      const spec = plainSpec('a', { submittedMs: wallMs((await cluster.view('a')).submittedMs + 1) });
+      const find = outputFinder(cluster.reader, 'b');
+      cluster.store.submit(spec);
+      await expect(find('a', {})).rejects.toThrow('has submitted another task with the ID a');
+      Array.from(cluster.store.archive(spec, leaseOf(spec, 'done', done)));
+      await expect(find('a', {})).rejects.toThrow('has submitted another task with the ID a');
+      expect(await find('b', {})).toHaveLength(1);
+
+      const plain = { bold: String, dim: String } as never;
+      const shown = async (id: string) =>
+        showText(await cluster.view(id), null, { usd: 0, without: null }, 0, plain, 'b');
+      expect(await shown('a')).toMatch(/^Conflict +a command line before 0.4.0/m);
+      expect(await shown('b')).not.toContain('Conflict');
+    },
+  );
 
   it('is exactly the members that an array had at the submission', async () => {
     const cluster = new Cluster();
