@@ -109,3 +109,15 @@ it("needs none of the inner terms on users' pages", () => {
     if (!ABOUT_THE_PROTOCOL.includes(path)) expect(prose.match(/\b(gossip|claims?|revisions?)\b/gi), path).toBeNull();
   }
 });
+
+it('leads from docs/architecture.md to files and folders that exist', () => {
+  const text = readFileSync(join(ROOT, 'docs/architecture.md'), 'utf8');
+  const paths = [...text.matchAll(/`((?:agent|aws|bin|core|lambda|lib|test|tools)\/[^`]*)`/g)]
+    .flatMap(([, code = '']) => code.split(' '))
+    .flatMap((path) => {
+      const [, before, names, after] = /^(.*)\{(.*)\}(.*)$/.exec(path) ?? [];
+      return names?.split(',').map((name) => `${before}${name}${after}`) ?? path;
+    });
+  expect(paths.length).toBeGreaterThan(100);
+  expect(paths.filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
+});
