@@ -96,8 +96,8 @@ export class BusyFiles {
 }
 
 /** Returns the reason why a save was missed, with the way out. */
-export const describeInterference = ({ path }: Interference, isPaused: boolean): string =>
-  describeRestless(quote((path === '/' ? './' : path).slice(-MAX_NAME_LENGTH)), isPaused);
+export const describeInterference = ({ path }: Interference, isPaused: boolean, hasMarker: boolean): string =>
+  describeRestless(quote((path === '/' ? './' : path).slice(-MAX_NAME_LENGTH)), isPaused, hasMarker);
 
 /** Returns a database followed by its companions, given the path of any of them. Another file is returned alone. */
 function familyOf(path: string, { files }: FolderScan): FileInfo[] {

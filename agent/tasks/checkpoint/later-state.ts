@@ -7,7 +7,7 @@ import { type FileInfo, hasSameMetadata, NS_PER_MS } from '../files/file-info.js
 import { type FolderScan, quote, withFiles } from '../files/scan.js';
 import type { GrowingFiles } from './growing-files.js';
 import type { Marker } from './marker.js';
-import { Interference, type StagedFile } from './staging.js';
+import { Interference } from './staging.js';
 
 interface JudgedState {
   readonly marker: Marker;
@@ -28,9 +28,9 @@ interface JudgedState {
  */
 export function laterStateOf(
   { marker, scan, content, changes, busy, isMapped }: JudgedState,
-  copies: readonly StagedFile[],
+  copies: readonly FileInfo[],
   growingFiles: GrowingFiles,
-): { readonly files: readonly StagedFile[]; readonly hasMovedOn: boolean } {
+): { readonly files: readonly FileInfo[]; readonly hasMovedOn: boolean } {
   const copied = new Set(copies.map(({ path }) => path));
   const gone = busy.filter(({ path }) => !copied.has(path));
   const added = copies.filter(({ path }) => !content.files.has(path) && !isDraft(path));

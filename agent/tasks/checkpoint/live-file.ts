@@ -64,6 +64,11 @@ export class LiveFile {
     throw Object.assign(new Error(`${file.path} is not a regular file`), { code: 'ENOENT' });
   }
 
+  /** The metadata, with the size of the content that was read. */
+  get content(): FileInfo {
+    return { ...this.info, bytes: this.#bytes };
+  }
+
   /** False if the task has deleted the file, or has put another one in its place. */
   get hasName(): boolean {
     return lstatSync(this.#name, { bigint: true, throwIfNoEntry: false })?.ino === this.info.inode;
@@ -154,10 +159,10 @@ export class LiveFile {
   }
 
   /** Writes the rest of the content to the staging folder. */
-  stage(isVolatile: boolean): StagedFile {
+  stage(info: FileInfo): StagedFile {
     appendFileSync(this.#target, Buffer.concat(this.#chunks));
     const copy = toFileInfo(this.info.path, lstatSync(this.#target, { bigint: true }));
-    return { ...this.info, bytes: this.#bytes, isVolatile, source: this.#target, copy };
+    return { ...info, source: this.#target, copy };
   }
 
   close(): void {

@@ -54,9 +54,9 @@ export interface MomentRequest {
 
 export interface Moment {
   /** The requested files that existed at the moment, and those that were new in the requested folders. */
-  readonly files: readonly StagedFile[];
-  /** Performs the slow part of step 4. @throws Interference */
-  confirm(): Promise<void>;
+  readonly files: readonly FileInfo[];
+  /** Performs the slow part of step 4, and writes some of the files to the staging folder. @throws Interference */
+  stage(files: readonly FileInfo[]): Promise<StagedFile[]>;
 }
 
 interface Folder {
@@ -127,14 +127,19 @@ class Capture {
     }
     for (const file of this.#taken) file.updateInfo();
     const checked = [...this.#files.values()].filter((file) => !this.#taken.includes(file));
-    const confirm = async (): Promise<void> => {
-      for (const file of checked) if (!(await file.isUnchanged())) throw overwritten(file);
-    };
     // A later save may rely on the times of a file only if they were settled when it was read.
     const isVolatile = ({ info }: LiveFile): boolean =>
       info.changedNs > settledNs || !isUnchanged(this.#requested.get(info.rawPath), info);
-    const files = [...this.#files.values()].map((file) => file.stage(isVolatile(file)));
-    return { files, confirm };
+    const live = [...this.#files.values()].map((file) => ({
+      file,
+      info: { ...file.content, isVolatile: isVolatile(file) },
+    }));
+    const stage = async (files: readonly FileInfo[]): Promise<StagedFile[]> => {
+      for (const file of checked) if (!(await file.isUnchanged())) throw overwritten(file);
+      const wanted = new Set(files);
+      return live.filter(({ info }) => wanted.has(info)).map(({ file, info }) => file.stage(info));
+    };
+    return { files: live.map(({ info }) => info), stage };
   }
 
   close(): void {

@@ -47,7 +47,7 @@ import { type Marker, readMarker } from './marker.js';
 import { atOneMoment, type Mapping, withSymlinks } from './moment.js';
 import { copyAsPrecaution } from './precaution.js';
 import { CLOCK_TICK_MS, Interference, type StagedFile, Staging, wasJustChanged } from './staging.js';
-import { verifyUnchanged } from './unchanged.js';
+import { hasName, verifyUnchanged } from './unchanged.js';
 
 export interface Snapshot {
   readonly scan: FolderScan;
@@ -193,7 +193,7 @@ export class Snapshots {
   async #takeWithRetries(request: SnapshotRequest): Promise<SnapshotResult> {
     for (let attempt = 1; ; attempt++) {
       const folder = join(this.#paths.stagingFolder, `${request.isQuiet ? 'quiet-' : ''}${++this.#count}`);
-      const staging = new Staging(folder, this.#ownLinks);
+      const staging = new Staging(folder, this.#ownLinks, (file) => hasName(this.#paths, file));
       try {
         mkdirSync(folder, { recursive: true });
         const result = await this.#attempt(request, staging);
@@ -214,9 +214,10 @@ export class Snapshots {
 
   async #giveUp(interference: Interference): Promise<SnapshotResult> {
     const { mayPause = false, markerPath, onNoReflinks } = this.#paths;
-    const reason = describeInterference(interference, mayPause);
+    const markerId = (await readMarker(markerPath).catch(() => null))?.id;
+    const reason = describeInterference(interference, mayPause, markerId !== undefined);
     if (this.#hasReflinks === false && !mayPause && this.#prevented === null) onNoReflinks?.();
-    this.#prevented = { markerId: (await readMarker(markerPath).catch(() => null))?.id, reason };
+    this.#prevented = { markerId, reason };
     return failure({ reason, isTransient: true });
   }
 
@@ -300,15 +301,14 @@ export class Snapshots {
       if (busy.length > 0) this.#hasReflinks ??= await hasReflinks(this.#paths.stagingFolder);
       const plan = isStopped ? NO_PLAN : this.#busyFiles.plan(content, busy, isMapped, this.#hasReflinks === true);
       const moment = { ...plan, root, scan, files: busy, folders, staging, mappingOf, ownLinks: this.#ownLinks };
-      const files = await atOneMoment(moment, async ({ files: copies, confirm }) => {
+      const files = await atOneMoment(moment, async ({ files: copies, stage }) => {
         const judged = marker && { ...state.value, marker, scan, busy, isMapped };
         const later = judged && laterStateOf(judged, copies, this.#growingFiles);
         // With an intact marker, each file only has to be as it was then. A pause can miss a process, so it proves nothing.
         if (later === null || later.hasMovedOn || isWriting || pause !== null) {
           await verifyUnchanged(root, scan, { files: unverified, folders }, this.#ownLinks);
         }
-        await confirm();
-        return withSymlinks(content, [...linked, ...(later?.files ?? copies)]);
+        return withSymlinks(content, [...linked, ...(await stage(later?.files ?? copies))]);
       });
       if (hasMappedFile && pause?.isOver) {
         throw new Error(`its memory-mapped files cannot be copied within a pause of ${MAX_PAUSE_MS / SECOND_MS} s`);

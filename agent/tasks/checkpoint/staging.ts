@@ -50,13 +50,18 @@ export const wasJustChanged = ({ changedNs }: Pick<FileInfo, 'changedNs'>): bool
 export class Staging {
   readonly #folder: string;
   readonly #ownLinks: OwnLinks;
+  readonly #hasName: (file: FileInfo) => boolean;
   /** The number of links that each hard-linked file had when it was staged, by the staged path. */
   readonly #linkCounts = new Map<string, bigint>();
   #fileCount = 0;
   #operationCount = 0;
 
-  /** @param folder must exist, on the file system of the task's files */
-  constructor(folder: string, ownLinks: OwnLinks) {
+  /**
+   * @param folder must exist, on the file system of the task's files
+   * @param hasName says whether a file is still at the path where the scan found it
+   */
+  constructor(folder: string, ownLinks: OwnLinks, hasName: (file: FileInfo) => boolean) {
+    this.#hasName = hasName;
     this.#folder = folder;
     this.#ownLinks = ownLinks;
   }
@@ -125,10 +130,12 @@ export class Staging {
   verifyLink(file: StagedFile): void {
     if (file.source === null || file.copy !== undefined) return;
     const stats = lstatSync(file.source, { bigint: true });
-    // If the task has deleted or replaced the file, that has updated its change time but not its content.
-    const hasLostName = stats.nlink < (this.#linkCounts.get(file.source) ?? 0n);
-    const changedNs = hasLostName ? file.changedNs : this.#ownLinks.changedNs(stats);
-    if (!hasSameMetadata({ ...toFileInfo(file.path, stats), changedNs }, file)) throw new Interference(file.path, file);
+    const current = { ...toFileInfo(file.path, stats), changedNs: this.#ownLinks.changedNs(stats) };
+    if (hasSameMetadata(current, file)) return;
+    // If the task has deleted, replaced, or renamed the file, that has updated its change time but not its content.
+    const hasLostName = stats.nlink < (this.#linkCounts.get(file.source) ?? 0n) || !this.#hasName(file);
+    if (!hasLostName || !hasSameMetadata({ ...current, changedNs: file.changedNs }, file))
+      throw new Interference(file.path, file);
   }
 
   /** Returns an unused path in the folder. */

@@ -1,10 +1,10 @@
 /** Verifies that a checkpoint folder is still as a scan saw it, apart from what moment.ts has copied. */
 import { type BigIntStats, lstatSync, readdirSync } from 'node:fs';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { hasSameMetadata, toFileInfo } from '../files/file-info.js';
-import { FolderCursor, type OpenFolder } from '../files/open-folder.js';
+import { type FileInfo, hasSameMetadata, toFileInfo } from '../files/file-info.js';
+import { FolderCursor, isGone, type OpenFolder } from '../files/open-folder.js';
 import type { OwnLinks } from '../files/own-links.js';
-import type { FolderScan } from '../files/scan.js';
+import { type FolderScan, openTaskFolder } from '../files/scan.js';
 import { BATCH_SIZE, Interference } from './staging.js';
 
 interface Exceptions {
@@ -53,5 +53,24 @@ export async function verifyUnchanged(
     }
   } finally {
     cursor.close();
+  }
+}
+
+/** Returns true if a file is still at the path where a scan found it. */
+export function hasName(
+  paths: { checkpointFolder: string; workFolder: string },
+  { rawPath, inode }: FileInfo,
+): boolean {
+  let root: OpenFolder | null = null;
+  let cursor: FolderCursor | null = null;
+  try {
+    root = openTaskFolder(paths.checkpointFolder, paths.workFolder);
+    cursor = new FolderCursor(root);
+    return lstatSync(cursor.pathTo(rawPath), { bigint: true }).ino === inode;
+  } catch (error) {
+    return !isGone(error);
+  } finally {
+    cursor?.close();
+    root?.close();
   }
 }

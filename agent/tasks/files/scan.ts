@@ -7,9 +7,10 @@
  * - A link to a file inside the folder also counts as a file with its target's content.
  * - A link that leads outside fails the whole scan.
  */
-import type { BigIntStats } from 'node:fs';
-import { lstat, readdir, readlink } from 'node:fs/promises';
+import { type BigIntStats, lstatSync, readdirSync } from 'node:fs';
+import { lstat, readlink } from 'node:fs/promises';
 import { posix, relative } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Links } from '../../../core/legacy/links-as-folders.js';
 import { failure, type Result, success } from '../../../core/result.js';
 import { MAX_LINKS } from '../../../core/tasks/queue/checkpoint-details.js';
@@ -76,8 +77,11 @@ export interface ScanOptions {
 const MAX_DEPTH = 64;
 /** The maximum length of a chain of symbolic links. */
 export const MAX_LINK_HOPS = 8;
-/** The number of entries that are examined concurrently. */
-const BATCH_SIZE = 32;
+/**
+ * The number of entries to examine before yielding. Asynchronous calls would take ten times as long, and far longer on
+ * a busy machine, while a snapshot must fit between two changes of the task.
+ */
+const BATCH_SIZE = 64;
 const MAX_SKIPPED = 20;
 
 /** The folder breaks a rule or a limit, so scanning it again would not help. */
@@ -159,6 +163,7 @@ class Scanner {
   readonly #links = new Map<string, string>();
   readonly #skipped: string[] = [];
   readonly #nonEmptyFolders = new Set<string>(['']);
+  #entryCount = 0;
 
   constructor(root: OpenFolder, rawVisibleFolder: string, options: ScanOptions) {
     this.#root = root;
@@ -195,17 +200,16 @@ class Scanner {
   async #visitFolder(folder: OpenFolder, location: Location, depth: number): Promise<void> {
     if (this.#folders.size > MAX_FILES) throw overLimit(MAX_FILES, 'folders');
     if (depth > MAX_DEPTH) throw overLimit(MAX_DEPTH, 'levels of subfolders');
-    const rawNames = (await readdir(folder.path, 'latin1')).sort();
+    const rawNames = readdirSync(folder.path, 'latin1').sort();
     const entries = [...storedNames(rawNames)].map(([rawName, name]) => ({
       rawName,
       path: childPath(location.path, name),
       rawPath: childPath(location.rawPath, rawName),
     }));
     const subfolders: typeof entries = [];
-    for (let start = 0; start < entries.length; start += BATCH_SIZE) {
-      const batch = entries.slice(start, start + BATCH_SIZE);
-      const areFolders = await Promise.all(batch.map((entry) => this.#visitEntry(folder, location.path, entry)));
-      subfolders.push(...batch.filter((_, index) => areFolders[index]));
+    for (const entry of entries) {
+      if (++this.#entryCount % BATCH_SIZE === 0) await nextTurn();
+      if (await this.#visitEntry(folder, location.path, entry)) subfolders.push(entry);
     }
     // The folder's times are read last, so that they show whether the list of its entries changed during the scan.
     const { ino, mtimeNs, ctimeNs } = folder.stat();
@@ -234,7 +238,7 @@ class Scanner {
     if (problem !== null) {
       throw new InvalidFolder(`the checkpoint folder has a file whose name ${problem}: ${quote(path)}`);
     }
-    const stats = await lstat(folder.entryPath(rawName), { bigint: true });
+    const stats = lstatSync(folder.entryPath(rawName), { bigint: true });
     if (!stats.isDirectory() && !stats.isFile() && !stats.isSymbolicLink()) {
       if (this.#skipped.length < MAX_SKIPPED) this.#skipped.push(path);
       return false;

@@ -195,6 +195,11 @@ export function handleSaveFailed(state: WorkerState, task: OwnedTask, reason: st
     if (task.exit !== null) task.exit = { ...task.exit, tail: withLine(task.exit.tail, `synkti: ${text}`) };
     emit(state, { type: 'note-task', ...executionId(task), text });
   }
+  // If the log has already said that this save is slow, it still lacks the cause.
+  const isFirstFailure = saves.lastFailedMs === null || saves.lastFailedMs <= (saves.lastSavedMs ?? -1);
+  if (!upload.isFinal && isFirstFailure && saves.reportDueMs !== null) {
+    emit(state, { type: 'note-task', ...executionId(task), text: `The checkpoint is not saved: ${problem}.` });
+  }
   saves.upload = null;
   saves.isMarkerSaved = false;
   saves.lastFailedMs = state.nowMs;

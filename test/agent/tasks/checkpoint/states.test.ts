@@ -141,6 +141,19 @@ describe('a save', () => {
     await place.close();
   });
 
+  it('is not repeated because the task renames a file during the upload', async () => {
+    let renames = 0;
+    const put: Transfer['put'] = (key, body, options) => {
+      if (key.includes('/files/'))
+        renameSync(join(place.folder, `name-${renames}`), join(place.folder, `name-${++renames}`));
+      return cluster.bucket.transfer.put(key, body, options);
+    };
+    const place: Place = openPlace({ bucket: cluster.bucket, transfer: { ...cluster.bucket.transfer, put } });
+    place.write('name-0', 'content');
+    expect(await stateIn(await saved(place, 1))).toEqual({ 'name-0': 'content' });
+    await place.close();
+  });
+
   it('refuses a folder from which the task deleted a file after its marker', async () => {
     const place = openPlace({ bucket: cluster.bucket });
     place.write('model', '1');

@@ -61,6 +61,15 @@ describe("the checks of the user's tasks", () => {
     expect(text({})).not.toMatch(/missed|reflinks/);
   });
 
+  it('name a save that never ended, and advise no interval that is longer', () => {
+    const events = [event(5_000, 1, 'checkpoint-overdue', { why: 'saving it takes longer than 3s' })];
+    const lost = { ...NODE_FAILURE, checkpoint: null };
+    expect(failures({ ...lost, events })['tasks-resume']).toMatch(/No regular save succeeded: saving it takes longer/);
+    expect(text({ ...lost, events })).toContain('Regular saves were missed');
+    const checkpoint = { folder: 'ck', intervalMs: 3_000, notify: { by: 'none' } } as const;
+    expect(failures({ ...lost, task: { checkpoint } })['tasks-resume']).toMatch(/save regularly to "ck"\.$/);
+  });
+
   it('fail for a failed task, and with them the rehearsal', () => {
     const attempts = [{ ...attempt(1, 'i-a', 'failed'), exitCode: 3 }];
     const changes = { lease: { state: 'failed', attempts, tail: 'a\nKeyError: step\n' } } as const;

@@ -33,6 +33,8 @@ export const OWN_TASK_CHECK_TEXT = {
 
 export type OwnTaskCheckId = keyof typeof OWN_TASK_CHECK_TEXT;
 
+const SHORT_INTERVAL_MS = 5_000;
+
 const lostLeaseText = (noticeMs: number): string =>
   `its node could not renew the lease during the drain, so another node took the task.${noticeMs < REAL_NOTICE_MS ? ' This rehearsal has short leases. To use real ones, add --notice 120s.' : ''}`;
 
@@ -165,9 +167,14 @@ function whyEmpty({ checkpoint }: OwnTask, before: OwnExecution): string {
   if (!isEmpty(before.saved ?? before.restored)) return `${start} The node did not restore the checkpoint.`;
   if (before.uploadProblem !== null && isRestless(before.uploadProblem)) return `${start} Its saves were missed.`;
   if (!wasDrained(before)) {
+    if (before.overdueProblem !== null) return `${start} No regular save succeeded: ${before.overdueProblem}.`;
     const intervalMs = checkpoint?.intervalMs ?? null;
     const interval = intervalMs === null ? 'none' : showDuration(intervalMs);
-    return `${start} Its node ${before.leaseExpiredMs === null ? 'failed without notice' : 'lost the lease'} before a checkpoint with files was uploaded. Let the program save regularly to ${folder}, and shorten the interval (${interval}), for example: "checkpoint": {"folder": ${folder}, "interval": "5s"}`;
+    const shorten =
+      (intervalMs ?? Number.POSITIVE_INFINITY) > SHORT_INTERVAL_MS
+        ? `, and shorten the interval (${interval}), for example: "checkpoint": {"folder": ${folder}, "interval": "${showDuration(SHORT_INTERVAL_MS)}"}`
+        : '.';
+    return `${start} Its node ${before.leaseExpiredMs === null ? 'failed without notice' : 'lost the lease'} before a checkpoint with files was uploaded. Let the program save regularly to ${folder}${shorten}`;
   }
   const { stop } = before;
   if (before.lostLease) return `${start} Its node had lost the lease.`;

@@ -33,6 +33,8 @@ export interface OwnExecution {
   readonly upload: Upload | null;
   /** Why the last attempt to upload a checkpoint failed, during a drain or before. Null: it succeeded, or there was none. */
   readonly uploadProblem: string | null;
+  /** Why it missed an interval after its last save. Null: it did not. */
+  readonly overdueProblem: string | null;
   /** Its last checkpoint that the lease named. */
   readonly saved: StoredCheckpoint | null;
   /** For a task with `suspend`, how long its last dump took. Null: the node stopped it without one, or not at all. */
@@ -154,6 +156,7 @@ export function executionsOf(task: OwnTask, notices: readonly Notice[]): OwnExec
         plan: textOf(last('task-evacuated'), 'kind'),
         upload: uploadOf(last('checkpoint-saved'), stop),
         uploadProblem: textOf(lastUpload, 'why'),
+        overdueProblem: textOf(last('checkpoint-saved', 'checkpoint-overdue'), 'why'),
         saved: task.checkpoints.findLast((one) => one.fencingToken === fencingToken && !isQuietState(one)) ?? null,
         dumpMs: dumped?.fields.last === true ? numberOf(dumped, 'dumpMs') : null,
         restore:

@@ -130,13 +130,14 @@ function fitText({ fitsRealNotice, neededBytesPerSecond: rate }: Timing): string
 /** A task can pass all checks although a node failure at another time would have cost its work. */
 function missedSavesTexts({ tasks }: OwnTaskFacts): string[] {
   const missed = tasks.flatMap((task) => {
-    const reasons = task.events.flatMap(({ code, fields }) => (code === 'checkpoint-failed' ? String(fields.why) : []));
-    const reason = reasons.findLast(isRestless);
+    const reasonsOf = (wanted: string): string[] =>
+      task.events.flatMap(({ code, fields }) => (code === wanted ? String(fields.why) : []));
+    const reason = reasonsOf('checkpoint-failed').findLast(isRestless) ?? reasonsOf('checkpoint-overdue').at(-1);
     return reason === undefined ? [] : [{ task, reason }];
   });
   const [first] = missed;
   if (first === undefined) return [];
-  const text = `Regular saves were missed, so a node failure can cost more than one interval of work: ${several(missed.map(({ task }) => task.key))}. ${first.reason}.`;
+  const text = `Regular saves were missed, so a node failure can cost more than one interval of work: ${several(missed.map(({ task }) => task.key))}. For ${first.task.key}, ${first.reason}.`;
   return missed.some(({ task }) => lackedReflinks(task)) ? [text, NO_REFLINKS] : [text];
 }
 

@@ -44,6 +44,10 @@ describe('a missed interval', () => {
     expect(notes(scene)).toEqual([]);
     scene.pass(60_000);
     expect(scene.lease.saveProblem).toMatch(/saving it takes longer than 10m/);
+    fail(scene);
+    scene.pass(150_000);
+    fail(scene);
+    expect(notes(scene)).toEqual([expect.stringContaining('takes longer'), 'The checkpoint is not saved: no luck.']);
   });
 
   it('is reported for changed files without a new marker, but not for a task that only computes', () => {
