@@ -45,6 +45,8 @@ export interface MomentRequest {
   readonly folders: ReadonlySet<string>;
   readonly staging: Staging;
   readonly ownLinks: OwnLinks;
+  /** Says whether another file of these folders may be gone at the moment. */
+  readonly mayVanish: (file: FileInfo) => boolean;
   readonly mappingOf: (file: FileInfo) => Mapping;
   /** The identity of the file to take at the moment itself, as a reflink. */
   readonly reflinked: string | null;
@@ -55,6 +57,8 @@ export interface MomentRequest {
 export interface Moment {
   /** The requested files that existed at the moment, and those that were new in the requested folders. */
   readonly files: readonly FileInfo[];
+  /** The stored paths of the other scanned files that were gone at the moment. */
+  readonly vanished: ReadonlySet<string>;
   /** Performs the slow part of step 4, and writes some of the files to the staging folder. @throws Interference */
   stage(files: readonly FileInfo[]): Promise<StagedFile[]>;
 }
@@ -63,8 +67,8 @@ interface Folder {
   readonly path: string;
   readonly rawPath: string;
   readonly opened: OpenFolder;
-  /** The raw names of the scanned entries that are not copied here, and must therefore stay. */
-  readonly fixedNames: ReadonlySet<string>;
+  /** The raw names of the scanned entries that are not copied here, and have not vanished. */
+  readonly fixedNames: Set<string>;
 }
 
 const MAX_TRIES = 50;
@@ -108,6 +112,7 @@ class Capture {
   readonly #large = new Set<LiveFile>();
   /** The files that step 2 takes as a whole, and that need no check. */
   #taken: readonly LiveFile[] = [];
+  readonly #vanished = new Set<string>();
 
   constructor(request: MomentRequest) {
     this.#request = request;
@@ -139,7 +144,7 @@ class Capture {
       const wanted = new Set(files);
       return live.filter(({ info }) => wanted.has(info)).map(({ file, info }) => file.stage(info));
     };
-    return { files: live.map(({ info }) => info), stage };
+    return { files: live.map(({ info }) => info), vanished: this.#vanished, stage };
   }
 
   close(): void {
@@ -261,13 +266,18 @@ class Capture {
    * folder has changed again. @throws Interference for a change that needs a new scan
    */
   #follow({ path, rawPath, fixedNames }: Folder, listing: readonly string[]): boolean {
-    const { scan } = this.#request;
+    const { scan, mayVanish } = this.#request;
+    const listed = new Set(listing);
+    for (const name of [...fixedNames].filter((one) => !listed.has(one))) {
+      const file = scan.files.get(childPath(path, plainName(name) ?? ''));
+      if (file === undefined || scan.symlinks.has(file.path) || !mayVanish(file)) throw new Interference(`${path}/`);
+      fixedNames.delete(name);
+      this.#vanished.add(file.path);
+    }
     const names = listing.filter((name) => !fixedNames.has(name));
     const rawPaths = new Set(names.map((name) => childPath(rawPath, name)));
     const newCount = [...rawPaths].filter((one) => !this.#requested.has(one)).length;
-    if (listing.length - names.length < fixedNames.size || newCount > MAX_NEW_FILES) {
-      throw new Interference(`${path}/`);
-    }
+    if (newCount > MAX_NEW_FILES) throw new Interference(`${path}/`);
     for (const file of this.#files.values()) {
       const isGoneNow = folderOf(file.info) === rawPath && !rawPaths.has(file.info.rawPath);
       if (isGoneNow && !this.#taken.includes(file)) this.#forget(file);

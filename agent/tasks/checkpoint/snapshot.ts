@@ -24,12 +24,13 @@ import {
 } from '../../../core/tasks/marked-state.js';
 import { SECOND_MS } from '../../../core/units.js';
 import { type FileInfo, isUnchanged, NS_PER_MS, totalBytes } from '../files/file-info.js';
-import { FolderCursor, isGone, type OpenFolder } from '../files/open-folder.js';
+import { isGone } from '../files/open-folder.js';
 import { OwnLinks } from '../files/own-links.js';
 import {
   editScan,
   type FolderScan,
   openTaskFolder,
+  parentOf,
   type ScanError,
   type ScanOptions,
   scanFolder,
@@ -37,11 +38,12 @@ import {
 } from '../files/scan.js';
 import { HIDDEN_WRITERS, MAX_PAUSE_MS, type Pause, type Writers } from '../program/pause.js';
 import { BusyFiles, describeInterference, NO_PLAN } from './busy-files.js';
-import { flush, hasReflinks } from './copies.js';
+import { hasReflinks } from './copies.js';
 import { GrowingFiles } from './growing-files.js';
-import { HeldVersions, type MarkedVersion } from './held-versions.js';
+import { HeldVersions } from './held-versions.js';
 import { LateChanges } from './late-changes.js';
 import { describeOvertaking, laterStateOf } from './later-state.js';
+import { linkFiles, remainingFiles } from './link-files.js';
 import { isWalIndex } from './live-database.js';
 import { type Marker, readMarker } from './marker.js';
 import { atOneMoment, type Mapping, withSymlinks } from './moment.js';
@@ -296,19 +298,32 @@ export class Snapshots {
 
     const root = openTaskFolder(this.#paths.checkpointFolder, this.#paths.workFolder);
     try {
-      const linked = await this.#linkFiles(root, resting, request, staging, mapped === null);
+      const mayVanish = ({ path }: FileInfo): boolean => marker === null && folders.has(parentOf(path));
+      const known = { uploadedFiles: request.uploadedFiles, previous: this.#previous };
+      const linked = await linkFiles(resting, { ...known, root, staging, mayVanish, mustFlush: mapped === null });
       if (marker === null && !isStopped && resting.some(wasJustChanged)) await sleep(CLOCK_TICK_MS);
       if (busy.length > 0) this.#hasReflinks ??= await hasReflinks(this.#paths.stagingFolder);
       const plan = isStopped ? NO_PLAN : this.#busyFiles.plan(content, busy, isMapped, this.#hasReflinks === true);
-      const moment = { ...plan, root, scan, files: busy, folders, staging, mappingOf, ownLinks: this.#ownLinks };
-      const files = await atOneMoment(moment, async ({ files: copies, stage }) => {
+      const moment = {
+        ...plan,
+        root,
+        scan,
+        files: busy,
+        folders,
+        staging,
+        mappingOf,
+        mayVanish,
+        ownLinks: this.#ownLinks,
+      };
+      const files = await atOneMoment(moment, async ({ files: copies, vanished, stage }) => {
         const judged = marker && { ...state.value, marker, scan, busy, isMapped };
         const later = judged && laterStateOf(judged, copies, this.#growingFiles);
         // With an intact marker, each file only has to be as it was then. A pause can miss a process, so it proves nothing.
         if (later === null || later.hasMovedOn || isWriting || pause !== null) {
-          await verifyUnchanged(root, scan, { files: unverified, folders }, this.#ownLinks);
+          await verifyUnchanged(root, scan, { files: new Set([...unverified, ...vanished]), folders }, this.#ownLinks);
         }
-        return withSymlinks(content, [...linked, ...(await stage(later?.files ?? copies))]);
+        const remaining = remainingFiles(resting, linked, vanished, scan);
+        return withSymlinks(content, [...remaining, ...(await stage(later?.files ?? copies))]);
       });
       if (hasMappedFile && pause?.isOver) {
         throw new Error(`its memory-mapped files cannot be copied within a pause of ${MAX_PAUSE_MS / SECOND_MS} s`);
@@ -361,35 +376,5 @@ export class Snapshots {
       changes: changes.filter((change) => !isLeftOut(change) && !(isExact && change.hasMarkedVersion)),
       lateChanges: isExact ? [] : verdict.changes,
     });
-  }
-
-  /**
-   * @param mustFlush is true if the agent cannot see the mappings. Linux protects a page against writes when it has
-   *   written the page to the disk, so the next write through any mapping updates the file's times.
-   */
-  async #linkFiles(
-    root: OpenFolder,
-    files: readonly (FileInfo | MarkedVersion)[],
-    { uploadedFiles }: SnapshotRequest,
-    staging: Staging,
-    mustFlush: boolean,
-  ): Promise<StagedFile[]> {
-    const cursor = new FolderCursor(root);
-    const stage = async (file: FileInfo | MarkedVersion): Promise<StagedFile> => {
-      if (isUnchanged(uploadedFiles.get(file.path), file)) return { ...file, source: null };
-      const earlier = this.#previous.get(file.path);
-      const reused = earlier !== undefined && isUnchanged(earlier, file) ? await staging.reuse(file, earlier) : null;
-      if (reused !== null) return reused;
-      const original = 'link' in file ? Buffer.from(file.link) : cursor.pathTo(file.rawPath);
-      if (mustFlush) await flush(original);
-      return staging.link(file, original);
-    };
-    try {
-      const staged: StagedFile[] = [];
-      for (const file of files) staged.push(await stage(file));
-      return staged;
-    } finally {
-      cursor.close();
-    }
   }
 }

@@ -100,6 +100,24 @@ def check_results():
     assert all(open(f"result-{step}").read() == str(step) for step in range(10, state + 1, 10))
 
 
+def write_queue():
+    """Moves one of many files to the other folder in each step."""
+    folders = ["todo", "done"]
+    for folder in folders:
+        os.mkdir(folder)
+    for item in range(300):
+        put(f"todo/{item}", item)
+    for step in steps():
+        turn, item = divmod(step - 1, 300)
+        os.rename(f"{folders[turn % 2]}/{item}", f"{folders[1 - turn % 2]}/{item}")
+        time.sleep(0.05)
+
+
+def check_queue():
+    items = [(name, open(f"{folder}/{name}").read()) for folder in ("todo", "done") for name in os.listdir(folder)]
+    assert sorted(items) == sorted((str(item), str(item)) for item in range(300)), "an item is lost or doubled"
+
+
 def write_header():
     """Appends a record, and then counts it in the header. The file grows like a log, but is none."""
     fd = os.open("records", os.O_RDWR | os.O_CREAT)

@@ -27,6 +27,7 @@ const QUICK: readonly Case[] = [
 ];
 const ON_ANY_DISK: readonly Case[] = [
   ['logs a', 'saved'],
+  ['queue', 'saved'],
   ['logs ab slow marker', 'saved'],
   ['sqlite wal large', 'saved'],
   ['sqlite wal marker', 'saved'],

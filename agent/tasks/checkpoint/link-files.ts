@@ -1,0 +1,74 @@
+/** Stages the resting files of a snapshot, without reading their contents. */
+import { type FileInfo, isUnchanged } from '../files/file-info.js';
+import { FolderCursor, type OpenFolder } from '../files/open-folder.js';
+import type { FolderScan } from '../files/scan.js';
+import { flush } from './copies.js';
+import type { MarkedVersion } from './held-versions.js';
+import { Interference, type StagedFile, type Staging } from './staging.js';
+
+interface LinkRequest {
+  readonly root: OpenFolder;
+  readonly staging: Staging;
+  /** The files whose content is already in the bucket, by path. */
+  readonly uploadedFiles: ReadonlyMap<string, FileInfo>;
+  /** The files of the last snapshot, by path. */
+  readonly previous: ReadonlyMap<string, StagedFile>;
+  /** Says whether the snapshot can do without a file that the task deletes or renames before the moment. */
+  readonly mayVanish: (file: FileInfo) => boolean;
+  /**
+   * True if the agent cannot see the mappings. Linux protects a page against writes when it has written the page to
+   * the disk, so the next write through any mapping updates the file's times.
+   */
+  readonly mustFlush: boolean;
+}
+
+/** Leaves out the changed files that may vanish, which `remainingFiles` then judges. @throws Interference */
+export async function linkFiles(
+  files: readonly (FileInfo | MarkedVersion)[],
+  { root, staging, uploadedFiles, previous, mayVanish, mustFlush }: LinkRequest,
+): Promise<StagedFile[]> {
+  const cursor = new FolderCursor(root);
+  async function stage(file: FileInfo | MarkedVersion): Promise<StagedFile> {
+    if (isUnchanged(uploadedFiles.get(file.path), file)) return { ...file, source: null };
+    const earlier = previous.get(file.path);
+    const reused = earlier !== undefined && isUnchanged(earlier, file) ? await staging.reuse(file, earlier) : null;
+    if (reused !== null) return reused;
+    const original = 'link' in file ? Buffer.from(file.link) : cursor.pathTo(file.rawPath);
+    if (mustFlush) await flush(original);
+    return staging.link(file, original);
+  }
+  const staged: StagedFile[] = [];
+  try {
+    for (const file of files) {
+      try {
+        staged.push(await stage(file));
+      } catch (error) {
+        if (!(error instanceof Interference && mayVanish(file))) throw error;
+      }
+    }
+    return staged;
+  } finally {
+    cursor.close();
+  }
+}
+
+/**
+ * Returns the linked files that still existed at the moment.
+ *
+ * @param vanished are the stored paths of the others
+ * @throws Interference if a file existed but could not be linked, or if a symbolic link has lost its target
+ */
+export function remainingFiles(
+  resting: readonly FileInfo[],
+  linked: readonly StagedFile[],
+  vanished: ReadonlySet<string>,
+  scan: FolderScan,
+): StagedFile[] {
+  const linkedPaths = new Set(linked.map(({ path }) => path));
+  const lostTargets = new Set([...vanished].map((path) => scan.files.get(path)?.rawPath));
+  const missing = resting.find(
+    ({ path, rawPath }) => !vanished.has(path) && (!linkedPaths.has(path) || lostTargets.has(rawPath)),
+  );
+  if (missing !== undefined) throw new Interference(missing.path, missing);
+  return linked.filter(({ path }) => !vanished.has(path));
+}
