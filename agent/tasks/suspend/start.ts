@@ -3,7 +3,7 @@
  * over. The last two happen within the same execution, so they use none of the task's retries.
  */
 import { join } from 'node:path';
-import { taskKey } from '../../../core/tasks/queue/task.js';
+import { parseTaskKey, taskKey } from '../../../core/tasks/queue/task.js';
 import type { ImageFacts } from '../../../core/tasks/suspend/facts.js';
 import type { Restart } from '../../../core/tasks/worker/port.js';
 import { messageOf } from '../../../core/text/error-message.js';
@@ -162,7 +162,13 @@ async function continueImage(context: Context, { checkpoint, manifest }: StoredC
     restoreMs: Math.round(performance.now() - downloadedMs),
   };
   options.log('info', 'task-restored', { task: taskKey(options.spec), fencingToken: options.fencingToken, ...times });
-  note(`The program continues from its image. The log of execution ${checkpoint.fencingToken} has its earlier output.`);
+  // Each run counts its executions from 1.
+  const { run } = parseTaskKey(manifest.task);
+  const earlier =
+    run === options.spec.run
+      ? `The log of execution ${checkpoint.fencingToken} has its earlier output.`
+      : `Its earlier output belongs to run ${run}, and is not in the logs of this run.`;
+  note(`The program continues from its image. ${earlier}`);
   if (connections > 0) note(`The move to this node has closed ${countText(connections, 'idle TCP connection')}.`);
   return { process, relay, image: { checkpoint, manifest, files: restoredFiles } };
 }
