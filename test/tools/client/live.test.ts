@@ -35,7 +35,7 @@ afterAll(async () => {
 describe('against the AWS emulator', () => {
   it('finds the only cluster, and suggests a name for a typing error', async () => {
     expect(await listClusters(session)).toEqual(['rehearsal']);
-    expect((await findCluster(session, {})).spec).toEqual(spec);
+    expect((await findCluster(session, {})).spec).toEqual({ ...spec, changedMs: expect.any(Number) });
     await expect(findCluster(session, { cluster: 'rehersal' })).rejects.toThrow(
       'Cluster "rehersal" not found in us-east-1. Did you mean "rehearsal"?',
     );
