@@ -3,9 +3,9 @@
  * that changed last. A file has only grown for as long as each earlier end is still in its place.
  */
 import { createHash } from 'node:crypto';
-import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
+import { closeSync, readSync } from 'node:fs';
 import { type FileInfo, hasSameMetadata, identityOf } from '../files/file-info.js';
-import { FolderCursor } from '../files/open-folder.js';
+import { FolderCursor, openRegularFileSync } from '../files/open-folder.js';
 import { type FolderScan, openTaskFolder } from '../files/scan.js';
 
 interface Sample {
@@ -60,12 +60,9 @@ export class GrowingFiles {
         () => root.close(),
         () => cursor.close(),
       );
-      const fd = openSync(
-        cursor.pathTo(file.rawPath),
-        constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK,
-      );
+      const { fd, stats } = openRegularFileSync(cursor.pathTo(file.rawPath));
       closers.push(() => closeSync(fd));
-      if (fstatSync(fd, { bigint: true }).ino !== file.inode) return null;
+      if (stats.ino !== file.inode) return null;
       const end = Buffer.alloc(Math.min(COMPARED_BYTES, position));
       const isComplete = readSync(fd, end, 0, end.length, position - end.length) === end.length;
       const isDistinctive = end.length >= MIN_BYTES || end.at(-1) === NEWLINE;

@@ -5,21 +5,12 @@
  * A comparison of contents assumes that a byte which is the same before and after a moment was the same in between. A
  * file that has not grown must also have kept its times, which limits that assumption to one tick of the clock.
  */
-import {
-  appendFileSync,
-  chmodSync,
-  closeSync,
-  constants,
-  fdatasync,
-  fstatSync,
-  lstatSync,
-  openSync,
-  rmSync,
-} from 'node:fs';
+import { appendFileSync, chmodSync, closeSync, fdatasync, fstatSync, lstatSync, rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { MIB } from '../../../core/units.js';
 import { type FileInfo, hasSameMetadata, toFileInfo } from '../files/file-info.js';
+import { openRegularFileSync } from '../files/open-folder.js';
 import type { OwnLinks } from '../files/own-links.js';
 import { copyPlainly, readRange, reflink, startsWithCopy } from './copies.js';
 import { CLOCK_TICK_MS, type StagedFile, wasJustChanged } from './staging.js';
@@ -52,16 +43,13 @@ export class LiveFile {
    * @throws if the name does not belong to a regular file
    */
   constructor(file: Pick<FileInfo, 'path' | 'rawPath'>, name: Buffer, target: string, ownLinks: OwnLinks) {
-    this.fd = openSync(name, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK | constants.O_NOCTTY);
+    const { fd, stats } = openRegularFileSync(name);
+    this.fd = fd;
     this.path = process.platform === 'linux' ? `/proc/self/fd/${this.fd}` : name;
     this.#name = name;
     this.#target = target;
     this.#ownLinks = ownLinks;
-    const stats = fstatSync(this.fd, { bigint: true });
     this.info = { ...toFileInfo(file.path, stats, file.rawPath), changedNs: ownLinks.changedNs(stats) };
-    if (stats.isFile()) return;
-    this.close();
-    throw Object.assign(new Error(`${file.path} is not a regular file`), { code: 'ENOENT' });
   }
 
   /** The metadata, with the size of the content that was read. */

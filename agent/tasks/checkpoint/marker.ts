@@ -2,10 +2,10 @@
  * Reads a task's checkpoint marker: the file that the task replaces whenever its checkpoint folder is consistent. The
  * task controls this file, so the agent follows no link to it and reads only its beginning.
  */
-import { closeSync, constants, fstatSync, openSync } from 'node:fs';
+import { closeSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
 import { toRaw } from '../../../core/tasks/queue/file-names.js';
-import { describeFileError, isGone, OpenFolder } from '../files/open-folder.js';
+import { describeFileError, isGone, OpenFolder, openRegularFileSync } from '../files/open-folder.js';
 import { readRange } from './copies.js';
 
 export interface Marker {
@@ -25,11 +25,8 @@ export async function readMarker(path: string): Promise<Marker | null> {
   try {
     folder = new OpenFolder(dirname(path));
     // A snapshot must end before the task writes again, and each asynchronous call would wait for a free core twice.
-    const flags = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK | constants.O_NOCTTY;
-    const fd = openSync(folder.entryPath(toRaw(basename(path))), flags);
+    const { fd, stats } = openRegularFileSync(folder.entryPath(toRaw(basename(path))));
     try {
-      const stats = fstatSync(fd, { bigint: true });
-      if (!stats.isFile()) throw new Error('not a regular file');
       const text = readRange(fd, 0, MAX_MARKER_BYTES).toString('utf8');
       return { id: `${stats.ino}:${stats.ctimeNs}`, changedNs: stats.ctimeNs, progress: parseProgress(text) };
     } finally {

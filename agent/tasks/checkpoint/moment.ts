@@ -19,7 +19,7 @@ import { plainName } from '../../../core/tasks/queue/file-names.js';
 import { MAX_FILES } from '../../../core/tasks/queue/manifest.js';
 import { MIB } from '../../../core/units.js';
 import { type FileInfo, identityOf, isUnchanged, NS_PER_MS } from '../files/file-info.js';
-import { isGone, type OpenFolder } from '../files/open-folder.js';
+import { isGone, NotRegularFile, type OpenFolder } from '../files/open-folder.js';
 import type { OwnLinks } from '../files/own-links.js';
 import { childPath, type FolderScan, parentOf } from '../files/scan.js';
 import { COMPANION_SUFFIXES, copyDatabase, isDatabase, isInUse } from './live-database.js';
@@ -310,7 +310,12 @@ class Capture {
       return opened;
     } catch (error) {
       // The last two codes stand for a symbolic link and a socket.
-      if (isGone(error) || /^(ELOOP|ENXIO)$/.test((error as NodeJS.ErrnoException).code ?? '')) return null;
+      if (
+        isGone(error) ||
+        error instanceof NotRegularFile ||
+        /^(ELOOP|ENXIO)$/.test((error as NodeJS.ErrnoException).code ?? '')
+      )
+        return null;
       throw error;
     }
   }

@@ -98,6 +98,13 @@ export interface TaskView {
 }
 
 const PERMISSION = { read: 4, search: 1 } as const;
+const READ_FLAGS = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK | constants.O_NOCTTY;
+
+export class NotRegularFile extends Error {
+  constructor() {
+    super('not a regular file');
+  }
+}
 
 /**
  * Opens a file that a task can influence, for reading. It rejects a link and anything else but a regular file, and does
@@ -109,15 +116,27 @@ const PERMISSION = { read: 4, search: 1 } as const;
 export async function openRegularFile(path: string | Buffer, view?: TaskView): Promise<FileHandle> {
   const parent = view === undefined ? null : openParentAsTask(path.toString(), view);
   const entry = parent === null ? path : `${parent.path}/${basename(path.toString())}`;
-  const flags = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK | constants.O_NOCTTY;
-  const handle = await open(entry, flags).finally(() => parent?.close());
+  const handle = await open(entry, READ_FLAGS).finally(() => parent?.close());
   try {
     const stats = await handle.stat({ bigint: true });
-    if (!stats.isFile()) throw new Error('not a regular file');
+    if (!stats.isFile()) throw new NotRegularFile();
     if (view !== undefined) requirePermission(stats, view, PERMISSION.read);
     return handle;
   } catch (error) {
     await handle.close();
+    throw error;
+  }
+}
+
+/** Does the same as `openRegularFile` without a view, and does not yield. The caller must close the descriptor. */
+export function openRegularFileSync(path: string | Buffer): { readonly fd: number; readonly stats: BigIntStats } {
+  const fd = openSync(path, READ_FLAGS);
+  try {
+    const stats = fstatSync(fd, { bigint: true });
+    if (!stats.isFile()) throw new NotRegularFile();
+    return { fd, stats };
+  } catch (error) {
+    closeSync(fd);
     throw error;
   }
 }

@@ -2,7 +2,8 @@
  * Creates and removes the agent's hard links to a task's files. Both update a file's change time, so this class
  * remembers which of those times are its own doing.
  */
-import { type BigIntStats, closeSync, constants, fstatSync, linkSync, lstatSync, openSync, unlinkSync } from 'node:fs';
+import { type BigIntStats, closeSync, fstatSync, linkSync, lstatSync, unlinkSync } from 'node:fs';
+import { openRegularFileSync } from './open-folder.js';
 
 export class OwnLinks {
   /** By inode, the time of the task's last change, and that of the agent's last change after it. */
@@ -27,8 +28,9 @@ export class OwnLinks {
   unlink(link: string): void {
     let fd: number | null = null;
     try {
-      fd = openSync(link, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
-      const before = fstatSync(fd, { bigint: true });
+      const opened = openRegularFileSync(link);
+      fd = opened.fd;
+      const before = opened.stats;
       // Deleting the last link to a large file takes long, so that is left to the caller, who does it asynchronously.
       if (before.nlink === 1n) this.#times.delete(before.ino);
       else {
