@@ -5,6 +5,8 @@ import { LONG_AGO } from '../step.js';
 export class RepairState {
   /** The history of each workload that has been healthy on this node, by name. */
   readonly histories = new Map<string, WorkloadHistory>();
+  /** True if the node served under an earlier agent process. Its state tag keeps the reconciler from replacing it. */
+  hasServedBefore = false;
   /** True while the node is being replaced because restarts did not help. */
   isReplacing = false;
   /** True while the node launches its own replacement: for that reason, or because it is alone in its slot on trial. */

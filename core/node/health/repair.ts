@@ -27,6 +27,7 @@ import { launchOwnReplacement } from '../launch/own-replacement.js';
 import { findReplacement, othersInSlot } from '../peers/membership.js';
 import { CRASH_LOOP_EXITS, writeOwnTag } from '../peers/own-tags.js';
 import { shouldRunHere } from '../replicas/replicas.js';
+import { runsEverywhere } from '../replicas/reported-replicas.js';
 import type { Step } from '../step.js';
 import type { WorkloadHistory } from './repair-state.js';
 import { failsAtLoadBalancer } from './target-health.js';
@@ -99,6 +100,9 @@ function updateHistory(
   const { health, exits = 0 } = workload.status;
   const isHealthy = health === 'healthy' && !failsAtLoadBalancer(state, name);
   if (isHealthy && !histories.has(name)) histories.set(name, newHistory(step.nowMs - workload.startedMs, exits));
+  if (!histories.has(name) && state.repair.hasServedBefore && runsEverywhere(state.spec, name)) {
+    histories.set(name, { ...newHistory(0, exits), loadingSinceMs: step.nowMs });
+  }
   const history = histories.get(name);
   if (history === undefined) return null;
   // The host starts a program again after each exit.

@@ -7,7 +7,7 @@ import { backoffMs } from '../../backoff.js';
 import type { Outcome } from '../../cloud.js';
 import { liveMembers } from '../../gossip/gossip.js';
 import { invariant } from '../../invariant.js';
-import { failedStarts, findNodes, inSlot } from '../../slots/nodes.js';
+import { failedStarts, findNodes, inSlot, isServing } from '../../slots/nodes.js';
 import { decideBeforeServing } from '../../slots/surplus.js';
 import { after } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
@@ -36,7 +36,7 @@ function checkEc2(state: Writable<'calls'>, step: Step): void {
 }
 
 function handleEc2Check(
-  state: Writable<'ec2CheckDueMs' | 'followsFailedStart' | LeaveFields>,
+  state: Writable<'ec2CheckDueMs' | 'followsFailedStart' | 'repair' | LeaveFields>,
   outcome: Outcome<'findNodes'>,
   step: Step,
 ): void {
@@ -51,6 +51,7 @@ function handleEc2Check(
   // Later checks only look for peers.
   if (state.phase !== 'checking') return;
   state.followsFailedStart = failedStarts(inSlot(identity.slotLaunch.slot, outcome.value)).length > 0;
+  state.repair.hasServedBefore = outcome.value.some((node) => node.instanceId === identity.id && isServing(node));
   const decision = decideBeforeServing({ id: identity.id, slotLaunch: identity.slotLaunch }, outcome.value);
   startServing(state, step);
   if (decision !== 'stay') leave(state, decision, null, step);
