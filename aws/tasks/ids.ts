@@ -115,7 +115,9 @@ export function pick(
   const [first] = unknown;
   if (first === undefined) return [...tasks];
   const ids = [...new Set([...known.map(({ id }) => id), ...otherIds])];
-  const hint = ids.length === 0 ? ' The cluster has no tasks.' : suggestion(first, ids);
+  // The key of an unreadable object can have this very ID.
+  const others = ids.filter((id) => id !== first);
+  const hint = ids.length === 0 ? ' The cluster has no tasks.' : suggestion(first, others);
   const what = unknown.length === 1 ? `no task "${first.slice(0, 80)}"` : `no tasks ${several(unknown)}`;
   throw new UserError(`Cluster "${cluster}" has ${what}.${hint}`);
 }

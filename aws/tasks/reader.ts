@@ -267,7 +267,7 @@ const valid =
   };
 
 function note(problems: string[], sentence: string): void {
-  if (problems.length < MAX_PROBLEMS) problems.push(sentence);
+  if (problems.length < MAX_PROBLEMS && !problems.includes(sentence)) problems.push(sentence);
 }
 
 const byKey = (a: Run, b: Run): number => (a.id < b.id ? -1 : a.id > b.id ? 1 : a.run - b.run);

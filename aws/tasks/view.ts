@@ -76,15 +76,21 @@ function endedView({ spec, lease }: TaskRecord): TaskView {
   };
 }
 
+/** No release writes a journal with this many lines. A submitter can, and each error costs time. */
+const MAX_INVALID_LINES = 1_000;
+
 /** Reads the records of a journal or the record of an unrecoverable task. Adds a problem for each invalid line. */
 export function readJournal(body: string, problems: string[] = []): readonly TaskView[] {
-  const lines = body.split('\n').filter((line) => line.trim() !== '');
-  return lines.flatMap((line) => {
+  const views: TaskView[] = [];
+  let invalidLines = 0;
+  for (const line of body.split('\n')) {
+    if (line.trim() === '') continue;
     const parsed = parseRecordLine(line);
-    if (parsed.ok) return [endedView(parsed.value)];
-    problems.push(parsed.error);
-    return [];
-  });
+    if (parsed.ok) views.push(endedView(parsed.value));
+    else problems.push(parsed.error);
+    if (!parsed.ok && ++invalidLines >= MAX_INVALID_LINES) break;
+  }
+  return views;
 }
 
 function stateOf(lease: Lease | null, overdue: boolean): State {

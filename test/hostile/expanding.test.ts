@@ -1,8 +1,9 @@
 import { expect, it } from 'vitest';
 import { sweepGates } from '../../aws/tasks/gates.js';
 import { queueReader } from '../../aws/tasks/reader.js';
+import { readJournal } from '../../aws/tasks/view.js';
 import { MAX_GATE_BYTES } from '../../core/tasks/gates/gate.js';
-import { BLOCKED } from '../../core/tasks/queue/keys.js';
+import { BLOCKED, ENDED } from '../../core/tasks/queue/keys.js';
 import { SPEC } from '../core/tasks/worker/samples.js';
 import { FakeQueue } from '../tools/client/tasks/fake-queue.js';
 import { EXPANDING, gateText, takeExpanding } from './expanding.js';
@@ -12,6 +13,16 @@ const keyOf = (id: string): string => `${BLOCKED}${id}.1.000000000`;
 it('accepts the largest arrays, and refuses objects that stand for more tasks', () => {
   expect(EXPANDING.accepted.map(takeExpanding)).toEqual([true, true, true]);
   expect(EXPANDING.refused.map(takeExpanding)).toEqual([false, false, false]);
+});
+
+it('gives up on a journal of nothing but invalid lines, and names its problem once', async () => {
+  const journal = '{}\n'.repeat(300_000);
+  const problems: string[] = [];
+  expect(readJournal(journal, problems)).toEqual([]);
+  expect(problems).toHaveLength(1_000);
+  const store = new FakeQueue();
+  store.put(`${ENDED}000000000-cli-1.jsonl`, journal);
+  expect((await queueReader(store, 60_000).read()).problems).toHaveLength(1);
 });
 
 it('does not copy the variables of a blocked array for each member', async () => {
