@@ -16,6 +16,7 @@ import { parseTaskSpec } from '../../../core/tasks/queue/parse.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { type WaitReason, whyBlocked } from '../../../core/tasks/waiting.js';
 import { countText, elapsedText, several } from '../../../core/text/format.js';
+import { printable } from '../../../core/text/printable.js';
 import type { Session } from '../session.js';
 import { explainWait, slotFacts, whyUnsupported } from '../tasks/waiting.js';
 import { criuIssues } from './criu-issues.js';
@@ -81,6 +82,8 @@ interface WaitingGroup {
   readonly ids: readonly string[];
   /** Null if the object was not read, or is invalid. */
   readonly spec: TaskSpec | null;
+  /** Why this release cannot read the object, for example after a rollback. */
+  readonly error?: string;
   readonly waitedMs: number;
 }
 
@@ -112,16 +115,18 @@ export async function readWaiting(store: QueueStore, leaseMs: number): Promise<W
     entries[0] === undefined
       ? []
       : [{ ids: entries.map(({ id }) => id), spec, waitedMs: nowMs - entries[0].submittedMs }];
+  const unreadable = (entries: readonly OpenEntry[], error: string): WaitingGroup[] =>
+    groupOf(entries, null).map((group) => ({ ...group, error }));
   const read = await inParallel(candidates.slice(0, MAX_READS), async (entry) => {
     const { key, id } = entry;
     const stored = await store.get(key);
     if (stored === null) return [];
     if (parseArrayKey(key) === null) {
       const task = parseTaskSpec(stored.body);
-      return groupOf([entry], task.ok ? task.value : null);
+      return task.ok ? groupOf([entry], task.value) : unreadable([entry], task.error);
     }
     const part = parseArrayPart(stored.body);
-    if (!part.ok) return [];
+    if (!part.ok) return unreadable(expandOpenKey(key).filter(waits), part.error);
     return groupOf(expandOpenKey(key, part.value.open).filter(waits), arrayMemberSpec(part.value, id, key));
   });
   // The key of an array's part does not tell which of its tasks have ended.
@@ -131,6 +136,12 @@ export async function readWaiting(store: QueueStore, leaseMs: number): Promise<W
   return { groups, hasMore: open.more || singles.length < unread.length, running: held.size, nowMs };
 }
 
+const whyUnreadable = (error: string): WaitReason => ({
+  kind: 'cannot-run',
+  text: `No node takes it. ${printable(error)}`,
+  needsAction: true,
+});
+
 /** Returns one issue for each reason. */
 export function waitingIssues<G extends WaitingGroup>(
   { groups, hasMore }: { readonly groups: readonly G[]; readonly hasMore: boolean },
@@ -138,7 +149,7 @@ export function waitingIssues<G extends WaitingGroup>(
 ): Issue[] {
   const byText = new Map<string, { reason: WaitReason; waitedMs: number; ids: string[] }>();
   for (const group of groups) {
-    const reason = explain(group);
+    const reason = group.error === undefined ? explain(group) : whyUnreadable(group.error);
     const same = byText.get(reason.text) ?? { reason, waitedMs: group.waitedMs, ids: [] };
     for (const id of group.ids) same.ids.push(id);
     byText.set(reason.text, same);

@@ -34,6 +34,19 @@ describe('the waiting tasks in the status', () => {
     expect(get).toHaveBeenCalledTimes(20);
   });
 
+  it('include those that need a later release, with that reason', async () => {
+    const queue = new FakeQueue();
+    const later = { requires: ['teleport'] } as never;
+    queue.submit(specOf('single', later));
+    for (const [key, part] of arrayParts(specOf('a', later), [0, 1])) queue.put(key, JSON.stringify(part));
+    const issues = await issuesOf(queue);
+    for (const issue of issues) {
+      expect(issue).toMatchObject({ level: 'risk', reason: 'cannot-run' });
+      expect(issue.text).toMatch(/No node takes it\. .*teleport/);
+    }
+    for (const id of ['single', 'a-0', 'a-1']) expect(issues.map(({ text }) => text).join()).toContain(id);
+  });
+
   it('leave out the tasks of an array that run or have ended', async () => {
     const queue = new FakeQueue();
     for (const [key, part] of arrayParts(specOf('a'), [0, 1, 2, 3])) {
