@@ -1,6 +1,6 @@
 /** Checks the import rules of docs/architecture.md for all files, and tests the checker with samples. */
 import { describe, expect, it } from 'vitest';
-import { cycles, importsOf, violations } from './imports.js';
+import { cycles, importsOf, upwardImports, violations } from './imports.js';
 import { type Source, sources } from './sources.js';
 
 const sample = (path: string, ...lines: string[]): Source => ({ path, text: lines.join('\n') });
@@ -16,6 +16,15 @@ describe('this project', () => {
 
   it('imports only what its rules allow', () => {
     expect(violations(files)).toEqual([]);
+  });
+
+  it('imports in one direction between the folders of agent/', () => {
+    expect(upwardImports(files)).toEqual([]);
+    const wrong = [sample('agent/base/a.ts', "import '../start/node.js';"), sample('agent/new/a.ts')];
+    expect(upwardImports(wrong)).toEqual([
+      expect.stringContaining('higher layer'),
+      expect.stringContaining('without a layer'),
+    ]);
   });
 
   it('has no import cycles, and the tests have none when they load', () => {

@@ -171,6 +171,27 @@ function isAllowed(folder: string, rule: Rule, { target, typeOnly }: Import): bo
   return rule.may.some((allowed) => isIn(target, allowed));
 }
 
+/** The folders of agent/, from the lowest layer to the highest. Each may import only itself and those before it. */
+const AGENT_LAYERS = [
+  ...['base', 'transfer', 'relay', 'metadata', 'gossip', 'roles', 'drivers', 'machine'],
+  ...['files', 'bucket', 'program', 'inputs', 'checkpoint', 'output', 'suspend', 'execution'].map(
+    (name) => `tasks/${name}`,
+  ),
+  ...['tasks', 'host', 'monitoring', 'start', '.'],
+].map((folder) => posix.join('agent', folder));
+
+/** Returns one sentence for each import in agent/ that leads to a higher layer, and for each file outside the layers. */
+export function upwardImports(files: readonly Source[]): string[] {
+  const layerOf = (path: string): number => AGENT_LAYERS.indexOf(posix.dirname(path));
+  return files.flatMap((file) => {
+    if (!isIn(file.path, 'agent')) return [];
+    if (layerOf(file.path) < 0) return [`${file.path} is in a folder without a layer. Add one to test/imports.ts.`];
+    return importsOf(file)
+      .filter(({ target }) => target !== null && layerOf(target) > layerOf(file.path))
+      .map(({ specifier }) => `${file.path} imports '${specifier}' from a higher layer. Let the caller pass that in.`);
+  });
+}
+
 /**
  * Returns the import cycles between these files, each once: `a.ts -> b.ts -> a.ts`. `load` ignores imports of types and
  * dynamic imports, because they have no effect when the program loads.

@@ -8,7 +8,6 @@ import type { LogLevel } from '../../core/node/port.js';
 import { type Failure, failure, type Result, success } from '../../core/result.js';
 import { LOG_LEVELS } from '../base/log.js';
 import { createEngine, DOCKER_SOCKET, type DockerEngine } from '../drivers/docker-engine.js';
-import { parseHttpAddress } from '../monitoring/http-server.js';
 
 export interface Config {
   /** SYNKTI_BIND_ADDRESS: the address on which gossip and the workloads listen. The default is 0.0.0.0. */
@@ -180,3 +179,13 @@ function parseUserRange(text: string): readonly number[] | null {
 const isPort = (port: number): boolean => Number.isInteger(port) && port > 0 && port < 65_536;
 
 const isHttpUrl = (text: string): boolean => URL.canParse(text) && new URL(text).protocol === 'http:';
+
+/**
+ * Parses `7947`, `127.0.0.1:7947`, or `[::1]:7947`. Returns null if the text is malformed or the host is not loopback.
+ */
+function parseHttpAddress(text: string): { readonly host: string; readonly port: number } | null {
+  const match = /^(?:(\[::1\]|localhost|127(?:\.\d{1,3}){3}):)?(\d{1,5})$/i.exec(text);
+  const port = Number(match?.[2]);
+  if (match === null || port > 65_535) return null;
+  return { host: (match[1] ?? '127.0.0.1').replace(/^\[(.*)\]$/, '$1'), port };
+}

@@ -91,13 +91,3 @@ function isAllowedHost(hostHeader: string, listenHost: string): boolean {
   const name = hostName(hostHeader);
   return name === listenHost || isLoopbackName(name);
 }
-
-/**
- * Parses `7947`, `127.0.0.1:7947`, or `[::1]:7947`. Returns null if the text is malformed or the host is not loopback.
- */
-export function parseHttpAddress(text: string): { readonly host: string; readonly port: number } | null {
-  const match = /^(?:(\[::1\]|localhost|127(?:\.\d{1,3}){3}):)?(\d{1,5})$/i.exec(text);
-  const port = Number(match?.[2]);
-  if (match === null || port > 65_535) return null;
-  return { host: (match[1] ?? '127.0.0.1').replace(/^\[(.*)\]$/, '$1'), port };
-}

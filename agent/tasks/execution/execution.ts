@@ -31,7 +31,6 @@ import type { Program, ProgramExit } from '../program/program.js';
 import { type CommandWrapper, createMountWrapper, occupy, runningDir, vacate } from '../program/stable-paths.js';
 import { changeOwner } from '../program/task-users.js';
 import { VISIBLE_HOME } from '../suspend/sandbox.js';
-import { startSuspendable } from '../suspend/start.js';
 import {
   createFolders,
   type ExecutionFolders,
@@ -46,6 +45,7 @@ import { buildEnvironment, CONTAINER_FOLDERS, startProgram } from './execution-p
 import { withDiskProblem } from './full-disk.js';
 import { Monitor } from './monitor.js';
 import { callHook } from './notify-hook.js';
+import { startSuspendable } from './suspendable.js';
 
 type InitialState = Pick<CheckpointsOptions, 'origin' | 'restored' | 'preparedMs'>;
 type TaskStarted = Extract<WorkerEvent, { readonly type: 'task-started' }>;

@@ -61,7 +61,7 @@ it('has examples that can be submitted', () => {
 });
 
 it('has the variables that the agent sets', () => {
-  const files = ['agent/tasks/execution/execution-program.ts', 'agent/tasks/suspend/start.ts'];
+  const files = ['agent/tasks/execution/execution-program.ts', 'agent/tasks/execution/suspendable.ts'];
   const source = files.map((file) => readFileSync(join(ROOT, file), 'utf8')).join('\n');
   const set = [...source.matchAll(/\b(SYNKTI_[A-Z_]+):(?! undefined)/g)].map(([, name]) => name ?? '');
   expect(

@@ -15,22 +15,22 @@ import { Checkpoints } from '../checkpoint/checkpoint.js';
 import { readOrigin, type StoredCheckpoint } from '../checkpoint/origin.js';
 import { describeRestored, type RestoredFile, restoreFiles } from '../checkpoint/restore.js';
 import type { Saver } from '../checkpoint/saver.js';
-import type { ExecutionFolders } from '../execution/execution-folders.js';
-import type { ExecutionOptions } from '../execution/execution-options.js';
 import { isDiskFullError } from '../files/disk-space.js';
 import { totalBytes } from '../files/file-info.js';
 import { CREATE_VENV_SCRIPT, venvVariables } from '../inputs/workdir.js';
 import { type Program, processEnvironment } from '../program/program.js';
 import { changeOwner } from '../program/task-users.js';
-import { type CredentialsRelay, openCredentialsRelay } from './credentials.js';
-import { criuMessageOf } from './criu.js';
-import { IMAGE_FOLDER, TaskFiles } from './files.js';
-import { Images, readFacts } from './images.js';
-import { findChangedFile } from './inspect.js';
-import { FENCING_TOKEN_FILE, writeNodeFiles } from './node-files.js';
-import { SuspendableProcess } from './process.js';
-import { type Place, VISIBLE_HOME } from './sandbox.js';
-import type { Suspension } from './self-test.js';
+import { type CredentialsRelay, openCredentialsRelay } from '../suspend/credentials.js';
+import { criuMessageOf } from '../suspend/criu.js';
+import { IMAGE_FOLDER, TaskFiles } from '../suspend/files.js';
+import { Images, readFacts } from '../suspend/images.js';
+import { findChangedFile } from '../suspend/inspect.js';
+import { FENCING_TOKEN_FILE, writeNodeFiles } from '../suspend/node-files.js';
+import { SuspendableProcess } from '../suspend/process.js';
+import { type Place, VISIBLE_HOME } from '../suspend/sandbox.js';
+import type { Suspension } from '../suspend/self-test.js';
+import type { ExecutionFolders } from './execution-folders.js';
+import type { ExecutionOptions } from './execution-options.js';
 
 /** What an execution has prepared for such a program. */
 export interface SuspendablePreparation {

@@ -2,9 +2,9 @@ import type { Spec } from '../../core/spec/spec.js';
 import { withoutStatus } from '../drivers/docker-call.js';
 import { localHost } from '../drivers/node-address.js';
 import { createDockerClient } from '../machine/config.js';
-import type { Agent } from '../start/runtime.js';
-import { createRoles, type WorkloadAccess } from './access.js';
-import type { Variables } from './variables.js';
+import { createRoles, type WorkloadAccess } from '../roles/access.js';
+import type { Variables } from '../roles/variables.js';
+import type { Agent } from './runtime.js';
 
 /** Sets up the IAM roles of this node's workloads. Returns a function that finds a workload's access by its name. */
 export const createNodeRoles = (
