@@ -11,6 +11,7 @@ import {
   type SynktiClusterProps,
   Workload,
 } from '../../../lib/index.js';
+import { parseExpression } from '../../../tools/emulator/cloudwatch/math.js';
 import { RELAY } from '../cost.js';
 import { newStack, synth, WEB } from '../synth.js';
 
@@ -211,4 +212,24 @@ it('names only existing commands in the runbook', () => {
 
 it('names the missing load balancer in the error', () => {
   expect(() => synth({ workload: worker }).cluster.metricHealthyNodes()).toThrow(/Set the port of its first workload/);
+});
+
+describe('the alarm for too few nodes, with a minimum of 0', () => {
+  const capacity = { min: 0, max: 2, schedule: [{ min: 2, start: '08:00', end: '18:00' }] };
+  const found = alarms(watched({}, { capacity, scaling: Scaling.cpu(60) })).find(
+    (alarm) => anchorOf(alarm) === 'too-few-healthy-nodes',
+  );
+  const { Expression = '' } = (found?.Metrics?.[0] ?? {}) as { readonly Expression?: string };
+
+  it.each<readonly [string, Record<string, number>, number]>([
+    ['at night', { wanted: 0, serving: 0 }, 0],
+    ['while the last node drains', { wanted: 0, serving: 0, healthy: 0 }, 0],
+    ['without a target', { wanted: 2, serving: 0 }, 1],
+    ['with only unhealthy targets', { wanted: 2, serving: 2, healthy: 0 }, 1],
+    ['with a healthy node', { wanted: 2, serving: 1, healthy: 1 }, 0],
+    ['without requests', { wanted: 2, serving: 2 }, 0],
+  ])('has the right value %s', (_, values, expected) => {
+    const parsed = parseExpression(Expression);
+    expect(parsed.ok && parsed.value.formula((id) => values[id] ?? null)).toBe(expected);
+  });
 });
