@@ -76,7 +76,7 @@ async function run(story: Story, options: Parameters<typeof play>[1]): Promise<v
     if (values.brief || isKnown) say(`${name}: ${error.problem}`);
     else
       say(
-        `${name}: ${(files.length > 0 || values.trace || values.show ? error : await shrink(story, error)).message}\n`,
+        `${name}: ${(values.trace || values.show || error.kind.startsWith('Expectation') ? error : await shrink(story, error)).message}\n`,
       );
     if (values.trace && error.cause instanceof Error) say(`${error.cause.stack}`);
   }

@@ -1,6 +1,7 @@
 /** What no node may ever do. These checks run before each effect, and once per second. */
 import { planDrain } from '../../../core/drain/plan.js';
 import type { NodeEffect } from '../../../core/node/port.js';
+import { slotsOf } from '../../../core/spec/spec.js';
 import { MAX_STOP_MS } from '../../../core/tasks/worker/drain/stop-times.js';
 import { MINUTE_MS } from '../../../core/units.js';
 import type { Machine } from '../world/machine.js';
@@ -33,8 +34,11 @@ function holdsSlot(machine: Machine | null): boolean {
   if (targets.some(({ state }) => state !== 'registered')) return false;
   // A node stays during an on-demand request, and for its tasks. The bound of a handover applies to the latter.
   if (blockedDisruption?.cause === 'on-demand-request' || taskWait != null) return false;
-  // A node stays beside its replacement while a singleton moves, and until that has proved its version.
-  return !(replicas.singletons?.size > 0 && (blockedDisruption?.cause === 'service' || meta.workload === 'starting'));
+  // A node waits up to the boot timeout for another one to take its replicas, and until a singleton has proved its version.
+  const hasSingleton = replicas.singletons?.size > 0;
+  if (blockedDisruption?.cause === 'service' && (hasSingleton || machine.workloads.some((one) => 'replicas' in one)))
+    return false;
+  return !(hasSingleton && meta.workload === 'starting');
 }
 
 export class NodeChecks {
@@ -156,7 +160,9 @@ export class NodeChecks {
   }
 
   #wasRemoved(slot: number): boolean {
-    return this.#onceRemoved.has(slot) || !this.#world.slots.has(slot);
+    const { slots, sizes } = this.#world;
+    // A node that has not read a higher minimum yet follows the size record alone.
+    return this.#onceRemoved.has(slot) || !slots.has(slot) || sizes.some((size) => !slotsOf(size).has(slot));
   }
 
   #othersInSlot(node: Node): Node[] {

@@ -2,6 +2,7 @@
 import { slotRange } from '../../../core/scaling/scaler.js';
 import { isCurrent } from '../../../core/spec/revision.js';
 import type { PoolSpec } from '../../../core/spec/spec.js';
+import { roomIn } from '../../../tools/emulator/ec2/model/pools.js';
 import type { Node } from '../world/node.js';
 import { IN_FLIGHT_PER_NODE, MEMORY_MIB, targetGroupArn } from '../world/setup.js';
 import type { World } from '../world/world.js';
@@ -20,10 +21,14 @@ export interface Situation {
 
 export const names = (nodes: readonly Node[]): string => nodes.map(({ name }) => name).join(' and ');
 
-/** `synkti replace` launches at once, although the old node may have to wait for its tasks. The status then says so. */
-export const isAskedFor = (inSlot: readonly Node[]): boolean =>
-  inSlot.some(({ launchedBy }) => launchedBy === 'operator') &&
-  inSlot.some(({ machine }) => machine?.isRunning && machine.controller.taskWait !== null);
+/**
+ * True if a user has asked for the replacement of a node that waits for its tasks: with `synkti replace`, a deployment, or
+ * `synkti avoid-zone`. That wait is documented, up to `taskWaitTime`, and the status must name it.
+ */
+export function isAskedFor(inSlot: readonly Node[]): boolean {
+  const isWaiting = inSlot.some(({ machine }) => machine?.isRunning && machine.controller.taskWait !== null);
+  return isWaiting && inSlot.some((node) => node.launchedBy === 'operator' || node.wasUnwanted);
+}
 
 /** Only the reconciler ends a node that hangs. */
 const nodesOf = ({ live, setup }: World): readonly Node[] =>
@@ -86,6 +91,9 @@ function* extraNodes({ world, bounds }: Situation): Iterable<Concern> {
 /** An update, a renewal, or the move out of a zone completes, or is reported as stuck. */
 function* replacements({ world, bounds }: Situation): Iterable<Concern> {
   const { spec, setup, releaseRecord, machines } = world;
+  const isOutdated = ({ machine }: Node): boolean => !isCurrent(machine?.controller.revision ?? '', spec);
+  const isAvoided = ({ record }: Node): boolean => releaseRecord?.avoidedZones?.includes(record.zone) ?? false;
+  for (const { node } of machines) node.wasUnwanted ||= isOutdated(node) || isAvoided(node);
   // A replacement waits for the tasks that would lose their work.
   if (machines.some(({ controller }) => controller.immovableTasks > 0)) return;
   const nodes = machines.filter(({ node }) => world.slots.has(node.slot)).map(({ node }) => node);
@@ -96,10 +104,8 @@ function* replacements({ world, bounds }: Situation): Iterable<Concern> {
   const oldestLaunchMs =
     Math.min(world.calmFromMs, world.queue.nowMs) - (setup.maxNodeAgeMs ?? Number.POSITIVE_INFINITY);
   const due = {
-    'the update does not replace': nodes.filter(
-      (n) => !isPaused && !isCurrent(n.machine?.controller.revision ?? '', spec),
-    ),
-    'the avoided zone keeps': nodes.filter(({ record }) => hasOtherZone && avoided.includes(record.zone)),
+    'the update does not replace': nodes.filter((node) => !isPaused && isOutdated(node)),
+    'the avoided zone keeps': nodes.filter((node) => hasOtherZone && isAvoided(node)),
     'no renewal replaces': nodes.filter(({ launchedMs }) => !isPaused && launchedMs <= oldestLaunchMs),
   };
   // One replacement can wait for those of another kind.
@@ -145,7 +151,9 @@ function* placement({ world, bounds, pools, hasOnlyLosses }: Situation): Iterabl
   const zones = [...new Set(spec.launch.pools.map(({ zone }) => zone))];
   const counts = zones.map((zone) => world.live.filter(({ record }) => record.zone === zone).length);
   const isFree = pools.length === spec.launch.pools.length && pools.every((one) => wouldLaunch(world, one, world.live));
-  const hasAllSpot = [...world.cloud.ec2.pools.values()].every(({ capacity }) => capacity.spot !== 0);
+  // A move between zones is not worth an on-demand node.
+  const { ec2 } = world.cloud;
+  const hasAllSpot = [...ec2.pools.values()].every((pool) => roomIn(ec2, pool, 'spot').count > 0);
   const mayMove = isFree && hasAllSpot && setup.functions === 'all' && !isPausedNow(world);
   if (
     mayMove &&

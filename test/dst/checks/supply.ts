@@ -8,8 +8,10 @@ import type { World } from '../world/world.js';
 export const isPausedNow = (world: World): boolean => isPaused(world.spec.policy, world.context().wallMs);
 
 /** The pools in which a new node would work, with the newest version or with the last one that has proved itself. */
-export function workingPools(world: World, proven: Spec | null): PoolSpec[] {
+export function workingPools(world: World, lastProven: Spec | null): PoolSpec[] {
   const { spec, releaseRecord, cloud } = world;
+  // A cluster without a service forgets its version when it has no nodes, and then reports a bad one.
+  const proven = world.setup.hasWeb || releaseRecord?.proven != null ? lastProven : null;
   const avoided = releaseRecord?.avoidedZones ?? [];
   // A version that has failed stays failed, and a pause holds back the trial of a new one.
   const mayTry = world.verdict !== 'failed' && (proven === null || !isPausedNow(world));

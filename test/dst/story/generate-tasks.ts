@@ -50,5 +50,7 @@ export function taskLines(dice: Dice, { types, hasCriu, stormMs }: Shape): [atMs
     lines.push([atMs, line]);
     earlier.push(count !== null && dice.chance(0.3) ? `t${i}-${dice.integer(0, count - 1)}` : `t${i}`);
   }
+  // A cluster that is stuck shows it only if it gets more work.
+  if (dice.chance(0.5)) lines.push([stormMs + dice.ms(0, 300), 'submit id=last cpus=1 work=10s']);
   return lines;
 }

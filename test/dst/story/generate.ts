@@ -62,11 +62,23 @@ export function generate(seed: number): Story {
   for (const event of [...enabled, ...enabled.filter(() => dice.chance(0.4))]) {
     // Faults that are there from the start, and faults that come close together, are the most telling ones.
     const nearMs = timed.length > 0 && dice.chance(0.4) ? dice.pick(...timed)[0] + dice.ms(0, 90) : null;
-    const atMs = nearMs ?? (dice.chance(0.2) ? 0 : dice.ms(20, shape.stormMs / 1_000));
     const line = event();
-    const moment = dice.pick('launch', 'serving', 'draining', scale === 'never' ? 'launch' : 'resize');
-    const waits = !line.startsWith('when') && dice.chance(0.2);
+    const isFirst = dice.chance(/^(shortage|quota|break)/.test(line) ? 0.4 : 0.1);
+    const atMs = isFirst ? 0 : (nearMs ?? dice.ms(20, shape.stormMs / 1_000));
+    const moment = dice.pick(
+      'launch',
+      'serving',
+      'draining',
+      scale === 'never' ? 'launch' : 'resize',
+      scale === 'tasks' ? 'cordon' : 'serving',
+    );
+    const waits = !line.startsWith('when') && dice.chance(0.3);
     timed.push([atMs, words(waits && `when ${moment} +${timeText(dice.ms(0, 30))}`, line)]);
+    // A handover is short, so a fault at a random time would rarely meet the new node.
+    if (/^(deploy|replace|warn|avoid-zone|interrupt|drain)/.test(line) && dice.chance(0.25)) {
+      const fault = dice.pick(shape.hasWeb ? 'sicken it' : 'restart it', 'crash it', 'interrupt it');
+      timed.push([atMs, `when serving +${timeText(dice.ms(0, 30))} ${fault}`]);
+    }
   }
   if (scale === 'load' && (!hasSchedule || dice.chance(0.3))) timed.push([0, `load requests=${dice.integer(5, 40)}`]);
   // Some mistakes show only after a long time, for example in the reconciler.

@@ -60,7 +60,7 @@ export interface PlayOptions extends WorldOptions {
 }
 
 const COMMANDS = { ...LOSSES, ...DEFECTS, ...OPERATOR };
-const MOMENTS = ['launch', 'serving', 'draining', 'resize', 'task-start', 'version-failed'] as const;
+const MOMENTS = ['launch', 'serving', 'draining', 'cordon', 'resize', 'task-start', 'version-failed'] as const;
 
 let rights: Promise<NodeRights> | undefined;
 /** The construct compiles with other options, so this import has no types. */

@@ -17,6 +17,7 @@ const MAX_LIST_FAILURES = 5;
 export class Bridge {
   readonly worker: Worker;
   health: WorkloadHealth = 'starting';
+  readonly #world: World;
   readonly #machine: Machine;
   /** What the two controllers were last told, by subject. */
   readonly #told = new Map<string, readonly unknown[]>();
@@ -25,6 +26,7 @@ export class Bridge {
   #isWorkerHealthy = true;
 
   constructor(world: World, machine: Machine) {
+    this.#world = world;
     this.#machine = machine;
     this.worker = new Worker(world, machine, this);
     this.#push({ type: 'start' });
@@ -42,7 +44,10 @@ export class Bridge {
       if (this.#isNews('drain', [deadlineMs, cause])) this.#push({ type: 'leaving', deadlineMs, cause });
     }
     const cordon = isCordoned(state);
-    if (this.#isNews('cordon', [cordon])) this.#push({ type: 'cordon', isCordoned: cordon });
+    if (this.#isNews('cordon', [cordon])) {
+      this.#push({ type: 'cordon', isCordoned: cordon });
+      if (cordon) this.#world.announce('cordon', this.#machine.node);
+    }
     const role = workerRole(state);
     if (this.#isNews('role', Object.values(role))) this.#push({ type: 'role', role });
     const members = liveMembers(state.gossip);

@@ -133,7 +133,7 @@ export class Cloud {
         const launchDenial = by.startsWith('i-') ? this.#launchDenial(call.request) : null;
         const caller = { role: 'node', session: by, ...(launchDenial && { launchDenial }) };
         const response = createFleet(ec2, fleetRequestOf(call.request), ctx, caller);
-        const [id] = response.Instances.flatMap(({ InstanceIds = [] }) => InstanceIds);
+        const [id] = response.Instances.flatMap(({ InstanceIds }) => InstanceIds ?? []);
         if (id !== undefined && !this.launchers.has(id)) this.launchers.set(id, by);
         return success(launchAnswerOf(call.request, response, (code) => kindOfCode(code) ?? 'configuration'));
       }

@@ -142,6 +142,7 @@ export class Machine {
     if (!this.isResponsive) return;
     this.#endProcess();
     this.stopRequestedMs = null;
+    if (this.illness === 'hung') this.illness = null;
     this.controller = this.#boot();
     this.deliver({ type: 'tick' });
   }

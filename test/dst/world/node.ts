@@ -25,6 +25,8 @@ export class Node {
   /** Why it drained, in the words of its log. */
   cause: string | null = null;
   hasRunTask = false;
+  /** True once a deployment has outdated it, or an operator has avoided its zone. */
+  wasUnwanted = false;
   readonly #instance: Instance;
 
   constructor(instance: Instance, slotLaunch: SlotLaunch, nowMs: number, by: string) {

@@ -50,7 +50,7 @@ export interface Breakage {
   readonly defect: Defect | 'boot';
 }
 
-export type Moment = 'launch' | 'serving' | 'draining' | 'resize' | 'task-start' | 'version-failed';
+export type Moment = 'launch' | 'serving' | 'draining' | 'cordon' | 'resize' | 'task-start' | 'version-failed';
 
 /** Nodes reject datagrams from a clock that differs by more. */
 const MAX_SKEW_MS = 2 * MINUTE_MS;
@@ -219,7 +219,7 @@ export class World {
       if (effect.type === 'log') this.log(machine.node.name, effect.code, effect.fields);
       if (effect.type === 'log' && effect.code === 'leaving') {
         machine.node.cause = String(effect.fields.cause);
-        this.#announce('draining', machine.node);
+        this.announce('draining', machine.node);
       }
       this.checks.nodes.onEffect(machine, effect);
     }
@@ -235,7 +235,7 @@ export class World {
       node.hasRunTask = true;
       this.tasks.all.get(effect.spec.id)?.starts.push({ atMs: this.queue.nowMs, node });
       this.checks.leases.onStart(machine, effect.spec);
-      this.#announce('task-start', node);
+      this.announce('task-start', node);
     }
     return effects;
   }
@@ -248,7 +248,7 @@ export class World {
     if (this.#options.trace) this.note(`    ${source} ${code} ${JSON.stringify(fields).slice(0, 400)}`);
   }
 
-  #announce(moment: Moment, node?: Node): void {
+  announce(moment: Moment, node?: Node): void {
     const due = this.#waiters.filter((waiter) => waiter.moment === moment);
     this.#waiters = this.#waiters.filter((waiter) => waiter.moment !== moment);
     for (const { run } of due) run(node);
@@ -293,7 +293,7 @@ export class World {
     if (change === 'pending') {
       this.live = [...this.live, node];
       this.checks.onLaunch(node);
-      this.#announce('launch', node);
+      this.announce('launch', node);
     } else if (change === 'running') this.#boot(node);
     else if (change === 'failed') {
       node.failedMs ??= nowMs;
@@ -328,11 +328,11 @@ export class World {
       this.log(by, 'size', size.value);
       this.checks.onSize(size.value);
       this.sizes.push(size.value);
-      if (by.startsWith('i-')) this.#announce('resize');
+      if (by.startsWith('i-')) this.announce('resize');
     } else if (key === RELEASE_KEY) {
       this.releaseRecord = releaseIn(after && { text: after.body });
       this.log(by, 'release', { state: this.verdict, reason: this.releaseRecord?.trial?.reason });
-      if (this.verdict === 'failed') this.#announce('version-failed');
+      if (this.verdict === 'failed') this.announce('version-failed');
     }
   }
 
@@ -344,7 +344,7 @@ export class World {
       if (!node.machine?.isServing) continue;
       serving++;
       node.lastServedMs = nowMs;
-      if (node.firstServedMs === null) this.#announce('serving', node);
+      if (node.firstServedMs === null) this.announce('serving', node);
       node.firstServedMs ??= nowMs;
     }
     const isComplete = serving >= this.slots.size && this.servingSlots === this.slots.size;
