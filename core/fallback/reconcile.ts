@@ -13,6 +13,7 @@
 
 import { invariant } from '../invariant.js';
 import { addAnswers, type RecentAnswers } from '../relay/recent.js';
+import { releaseState } from '../release/record.js';
 import { withAwaitedSlots } from '../scaling/empty-slots.js';
 import { bySlot, isHolder, isLiveNode, nextSlotLaunch, partitionedNodes } from '../slots/nodes.js';
 import { slotsOf } from '../spec/spec.js';
@@ -111,10 +112,11 @@ export function planReconciliation(facts: ReconciliationFacts): ReconciliationPl
 }
 
 function countNodes(
-  { spec, nodes }: ClusterState,
+  { spec, nodes, release = null }: ZoneFacts,
   { empty, serving, surplus }: Pick<ClusterCounts, 'empty' | 'serving' | 'surplus'>,
 ): ClusterCounts {
   const live = nodes.filter(isLiveNode);
+  const hasFailedVersion = spec.desired > 0 && releaseState(spec, release).state === 'failed';
   return {
     desired: spec.desired,
     empty,
@@ -125,7 +127,8 @@ function countNodes(
     launchDenied: nodes.filter(wasDeniedLaunch).length,
     crashLoops: live.filter(hasCrashLoop).length,
     sharedFailures: live.filter(hasSharedFailure).length,
-    stoppedUpdates: live.filter(hasStoppedUpdate).length,
+    // After a start from zero, a version can fail while no older node serves that could report it.
+    stoppedUpdates: Math.max(live.filter(hasStoppedUpdate).length, Number(hasFailedVersion)),
     launchLoops: findLaunchLoops(spec, nodes).length,
     answers: live.reduce<RecentAnswers | null>((sum, { answers }) => addAnswers(sum, answers ?? null), null),
   };

@@ -36,7 +36,7 @@ function wasJustReclaimed(node: NodeView, successors: readonly NodeView[], wallM
 
 const isInterrupted = ({ endReason }: NodeView): boolean => endReason?.startsWith('Server.Spot') === true;
 
-/** Returns the zones in which a node has failed to boot or to serve, and no later node serves. */
+/** Returns the zones in which a node has failed to boot or to serve, and no later node has served. */
 export function findFailedZones(nodes: readonly NodeView[], spec: Spec, wallMs: WallMs): string[] {
   const serving = nodes.filter(isServing);
   // A version that works nowhere says nothing about a zone, except to the launch that tries it once more.
@@ -56,7 +56,9 @@ export function findFailedZones(nodes: readonly NodeView[], spec: Spec, wallMs: 
     (!isHolder(node) && !isInterrupted(node) && (node.failedCheck ?? node.crashLoop ?? null) !== null) ||
     node.repair?.action === 'replacing' ||
     (isLiveNode(node) && (node.phase ?? null) === null && isBootOverdue(node, spec.policy, wallMs));
+  // A node that served and has left since, for example in a scale-in, speaks for its zone too.
+  const worked = [...serving, ...nodes.filter((node) => node.drain?.hasServed === true && !hasFailed(node))];
   const hasRecovered = ({ zone, launchTimeMs }: NodeView): boolean =>
-    serving.some((node) => node.zone === zone && node.launchTimeMs > launchTimeMs);
+    worked.some((node) => node.zone === zone && node.launchTimeMs > launchTimeMs);
   return nodes.filter((node) => hasFailed(node) && blamesZone(node) && !hasRecovered(node)).map(({ zone }) => zone);
 }

@@ -1,9 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import type { NodeView } from '../../../core/cloud.js';
 import { planReconciliation, type ReconciliationFacts } from '../../../core/fallback/reconcile.js';
+import { findFailedZones } from '../../../core/slots/pool-facts.js';
 import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../../core/units.js';
 import { specOf } from '../fixtures.js';
-import { ago, inShort, node, sweepFacts } from './scene.js';
+import { ago, inShort, NOW, node, sweepFacts } from './scene.js';
 
 const launch = { ...specOf().launch, balanceZones: false };
 const plan = (nodes: readonly NodeView[], facts: Partial<ReconciliationFacts> = {}, desired = 1): string[] =>
@@ -63,4 +64,13 @@ it('passes over a node with long tasks, unless it has kept starting new ones', (
   expect(plan([onDemand(0, ago(DAY_MS))])).toEqual([]);
   expect(plan([onDemand(0, ago(DAY_MS)), onDemand(1, null)], {}, 2)).toEqual(['return 1.2']);
   expect(plan([onDemand(0, ago(HOUR_MS))])).toEqual(['return 0.2']);
+});
+
+it('takes a zone for working once a later node has served there, even if that node has left', () => {
+  const ended = { state: 'terminated', endReason: 'Client.UserInitiatedShutdown' } as const;
+  const failed = node(0, 1, { ...ended, phase: null, launchTimeMs: ago(HOUR_MS) });
+  const drain = { deadlineMs: ago(0), cause: 'scale-in', hasServed: true };
+  const served = node(0, 2, { ...ended, phase: 'drained', drain, launchTimeMs: ago(MINUTE_MS) });
+  const zones = [[failed], [failed, served]].map((nodes) => findFailedZones(nodes, specOf(), NOW));
+  expect(zones).toEqual([[failed.zone], []]);
 });

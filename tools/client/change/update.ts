@@ -91,7 +91,10 @@ export async function updatePlan(
   };
 }
 
-function notServingText({ slots }: ClusterView): string {
+function notServingText({ slots, release }: ClusterView): string {
+  if (slots.length === 0 && release?.state === 'pending' && release.former !== null) {
+    return ' The cluster has no nodes, so its next start tries the new version.';
+  }
   const named = slots.filter(({ state }) => state !== 'serving').map(({ slot, state }) => `slot ${slot} is ${state}`);
   return named.length === 0 ? '' : ` Not every slot serves: ${several(named, 8)}. To see why, run: synkti status`;
 }

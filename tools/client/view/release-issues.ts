@@ -12,7 +12,7 @@ import { type Issue, issueOf, type Observed } from './view.js';
 export function findReleaseIssues({ release, nodes, spec, atMs }: Observed): Issue[] {
   if (release === null || release.state === 'proven' || spec.desired === 0) return [];
   const { trial, former } = release;
-  const problem = trial === null ? '' : ` ${describeTrialProblem(trial).text}`;
+  const problem = trial === null ? '' : ` ${describeTrialProblem(trial).text.replace(/\.?$/, '.')}`;
   const meanwhile = former === null ? '' : ' Lost nodes are replaced with the former version.';
   const tried = nodes.filter(
     ({ node, old, condition }) => node.trial != null && old !== true && condition !== 'ending',
