@@ -1,0 +1,45 @@
+/** The checks with which a snapshot shows that nothing has changed. */
+import { appendFileSync, mkdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
+import { LiveFile } from '../../../../agent/tasks/checkpoint/live-file.js';
+import { verifyUnchanged } from '../../../../agent/tasks/checkpoint/unchanged.js';
+import { OwnLinks } from '../../../../agent/tasks/files/own-links.js';
+import { openTaskFolder, scanFolder } from '../../../../agent/tasks/files/scan.js';
+import { newRoot } from '../world.js';
+
+let [root, folder, path] = ['', '', ''];
+beforeEach(() => {
+  root = newRoot();
+  [folder, path] = [join(root, 'state'), join(root, 'state/file')];
+  mkdirSync(folder);
+  writeFileSync(path, 'one');
+  utimesSync(path, 1_000, 1_000);
+});
+afterEach(() => rmSync(root, { recursive: true }));
+
+it.for([
+  ['left alone', () => {}, true],
+  ['extended', () => appendFileSync(path, ' two'), true],
+  ['rewritten with a longer content', () => writeFileSync(path, 'two three'), false],
+  ['rewritten with the same content, so that it had another one in between', () => writeFileSync(path, 'one'), false],
+] as const)('judges the copy of a file that was %s', ([, change, isValid]) => {
+  const file = new LiveFile({ path: 'file', rawPath: 'file' }, Buffer.from(path), join(root, 'copy'), new OwnLinks());
+  onTestFinished(() => file.close());
+  file.read();
+  change();
+  expect(file.seemsUnchanged()).toBe(isValid);
+});
+
+it('notices a new entry, except in a folder that was listed at the moment', async () => {
+  const scan = await scanFolder(folder, root);
+  if (!scan.ok) throw new Error(scan.error.reason);
+  const opened = openTaskFolder(folder, root);
+  onTestFinished(() => opened.close());
+  const verify = (...folders: string[]) =>
+    verifyUnchanged(opened, scan.value, { files: new Set(), folders: new Set(folders) }, new OwnLinks());
+  await verify();
+  writeFileSync(join(folder, 'new'), '');
+  await expect(verify()).rejects.toMatchObject({ path: '/' });
+  await verify('');
+});
