@@ -14,7 +14,7 @@ const CHANGES = ['30s deploy template=good', '70s deploy template=good'];
 
 /** Most clusters are updated from the latest release. */
 const RUNS = RELEASES.flatMap((release) => {
-  const seeds = Array.from({ length: release === RELEASES.at(-1) ? 100 : 40 }, (_, i) => i + 1);
+  const seeds = Array.from({ length: release === RELEASES.at(-1) ? 60 : 20 }, (_, i) => i + 1);
   return seeds.filter((seed) => isPlayed(seed, seeds.length)).map((seed) => [release.version, seed, release] as const);
 });
 

@@ -24,6 +24,7 @@ import { createTags } from '../../../tools/emulator/ec2/model/tags.js';
 import { createTemplate, createTemplateVersion } from '../../../tools/emulator/ec2/model/templates.js';
 import type { Ec2Model } from '../../../tools/emulator/ec2/model/types.js';
 import { AwsError } from '../../../tools/emulator/wire/error.js';
+import * as current from '../../formats/core.js';
 import { fleetRequestOf, launchAnswerOf, nodeViewOf } from '../core-view.js';
 import { findMissingPermission, type NodeRights } from '../permissions.js';
 import { priceOf, REGION, ZONES } from './setup.js';
@@ -173,11 +174,12 @@ export class Cloud {
         return success(targets.map((id) => ({ instanceId: id, port: 8080, healthy: this.passesCheck(id) })));
       }
       case 'readSpec':
-      case 'readSpecParameter':
+      case 'readSpecParameter': {
         if (parameter === null) return refused('not-found', 'ParameterNotFound');
-        return success(
-          call.op === 'readSpec' ? countedSpec(parameter.text, parameter.version, parameter.changedMs) : parameter,
-        );
+        // The agent adds the time itself, and those of earlier releases do not.
+        const changedMs = world.nodes.get(by)?.machine?.release === current ? parameter.changedMs : null;
+        return success(call.op === 'readSpec' ? countedSpec(parameter.text, parameter.version, changedMs) : parameter);
+      }
       case 'requestNode':
         world.functions.requestNode(call.slot);
         return success(null);
