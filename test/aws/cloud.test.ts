@@ -190,6 +190,8 @@ describe('nodes', () => {
       trial: null,
       failedCheck: null,
       repair: null,
+      drain: null,
+      longTasksSinceMs: null,
       workloads: null,
       answers: null,
       load: [],
