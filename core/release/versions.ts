@@ -7,7 +7,7 @@
  * A service that starts from zero has no node to protect, and tries the spec's version first.
  */
 import type { NodeView } from '../cloud.js';
-import { failedBoots, failedStarts } from '../slots/nodes.js';
+import { failedBoots, failedStarts, isHolder } from '../slots/nodes.js';
 import {
   hasPool,
   isCurrent,
@@ -85,8 +85,10 @@ export function isTriedFromZero(spec: Spec, record: ReleaseRecord | null): boole
   return release.state === 'pending' && release.former?.isDormant === true && release.trial?.firstFailure === undefined;
 }
 
-/** True if an empty slot should get the spec's version, although that has not proved itself. */
+/** True if the next node of a slot should get the spec's version, although that has not proved itself. */
 export function prefersNewest(spec: Spec, record: ReleaseRecord | null, inSlot: readonly NodeView[]): boolean {
+  // The spec's version is having its turn, and a second node with it would only delay the former version.
+  if (inSlot.some((node) => isHolder(node) && node.trial === workloadsDigest(spec))) return false;
   // A dormant version can also lack its image or its permissions. Its nodes then boot, but never serve.
   const failed = record?.proven?.isDormant === true ? failedStarts(inSlot) : failedBoots(inSlot);
   // The last two nodes had the former version and could not start, for example because their files are gone.

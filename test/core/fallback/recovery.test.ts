@@ -1,7 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import type { NodeView } from '../../../core/cloud.js';
 import { planReconciliation, type ReconciliationFacts } from '../../../core/fallback/reconcile.js';
+import { EMPTY_RECORD, type ProvenVersion, type Trial } from '../../../core/release/record.js';
+import { prefersNewest } from '../../../core/release/versions.js';
 import { findFailedZones } from '../../../core/slots/pool-facts.js';
+import { wantedRevision, workloadsDigest } from '../../../core/spec/revision.js';
 import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../../core/units.js';
 import { specOf } from '../fixtures.js';
 import { ago, inShort, NOW, node, sweepFacts } from './scene.js';
@@ -73,4 +76,16 @@ it('takes a zone for working once a later node has served there, even if that no
   const served = node(0, 2, { ...ended, phase: 'drained', drain, launchTimeMs: ago(MINUTE_MS) });
   const zones = [[failed], [failed, served]].map((nodes) => findFailedZones(nodes, specOf(), NOW));
   expect(zones).toEqual([[failed.zone], []]);
+});
+
+it('gives the new version its turn after two failures of a dormant one, but only on one node', () => {
+  const spec = specOf();
+  const proven = { templateId: spec.launch.templateId, revision: 'other', isDormant: true } as ProvenVersion;
+  const trial = { revision: wantedRevision(spec), specVersion: spec.version, hasFailed: true } as Trial;
+  const record = { ...EMPTY_RECORD, proven, trial };
+  const drain = { deadlineMs: ago(0), cause: 'stop', hasServed: false };
+  const failed = [1, 2].map((generation) => node(0, generation, { state: 'terminated', phase: 'drained', drain }));
+  const onTrial = node(0, 3, { phase: null, trial: workloadsDigest(spec) });
+  const slots = [failed.slice(1), failed, [...failed, onTrial]];
+  expect(slots.map((nodes) => prefersNewest(spec, record, nodes))).toEqual([false, true, false]);
 });

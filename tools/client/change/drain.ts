@@ -116,6 +116,7 @@ export function replacePlan(text: string, cluster: Cluster, view: ClusterView): 
       ...(isPaused(view.spec.policy, wallMs(view.atMs))
         ? ['The cluster is paused. This does not affect commands that you run.']
         : []),
+      ...versionNotes(view),
       ...notes,
     ],
     nothing:
@@ -132,6 +133,14 @@ export function replacePlan(text: string, cluster: Cluster, view: ClusterView): 
   };
 }
 
+/** The command selects the version as the functions do: see core/release/versions.ts. */
+const versionNotes = ({ release }: ClusterView): string[] =>
+  release === null || release.state === 'proven' || release.former === null
+    ? []
+    : [
+        'The newest version has not proved itself. The node gets the last version that worked, unless that has just failed to start in this slot, or the cluster starts from zero.',
+      ];
+
 /** Launches a node for an empty slot now, even while the agents and the reconciler back off. */
 function fillPlan(slot: number, cluster: Cluster, view: ClusterView): ActionPlan {
   const nodes = [...view.nodes.map(({ node }) => node), ...view.ended];
@@ -142,7 +151,7 @@ function fillPlan(slot: number, cluster: Cluster, view: ClusterView): ActionPlan
     steps: [`Launch node ${slotLabel(slotLaunch)} now, even if the last nodes of the slot did not boot.`],
     safety: safe('The change terminates no node.'),
     undo: 'Not needed: the cluster would fill the slot later anyway.',
-    notes: [],
+    notes: versionNotes(view),
     nothing: null,
     async carryOut(did) {
       const filled = await launchReplacement(cluster.session, view.spec, slotLaunch, nodes, 'required');
