@@ -33,7 +33,9 @@ function groupOf(instanceType: string): string {
 /** A type that the catalogue lacks has four vCPUs for each `xlarge` of its name, and otherwise two. */
 export function vCpusOf(instanceType: string): number {
   const multiple = /\.(\d*)xlarge$/.exec(instanceType)?.[1];
-  return CATALOGUE.get(instanceType)?.vCpus ?? (multiple === undefined ? 2 : 4 * Number(multiple === '' ? 1 : multiple));
+  return (
+    CATALOGUE.get(instanceType)?.vCpus ?? (multiple === undefined ? 2 : 4 * Number(multiple === '' ? 1 : multiple))
+  );
 }
 
 /** Returns how many further instances of a type the quota allows. Only pending and running instances use it. */
