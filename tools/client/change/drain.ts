@@ -138,7 +138,7 @@ const versionNotes = ({ release }: ClusterView): string[] =>
   release === null || release.state === 'proven' || release.former === null
     ? []
     : [
-        'The newest version has not proved itself. The node gets the last version that worked, unless that has just failed to start in this slot, or the cluster starts from zero.',
+        'The newest version has not worked on a node yet. The new node gets the last version that worked, unless that has just failed to start in this slot, or the cluster starts from zero.',
       ];
 
 /** Launches a node for an empty slot now, even while the agents and the reconciler back off. */

@@ -1,5 +1,8 @@
 /** What the status and the commands say about a cluster that serves, but is stuck or lacks something. */
-import { describe, expect, it } from 'vitest';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { EMPTY_RECORD } from '../../../../core/release/record.js';
 import { replacePlan } from '../../../../tools/client/change/drain.js';
 import { rolled, updatePlan } from '../../../../tools/client/change/update.js';
@@ -44,6 +47,25 @@ it.each([
   [[{ State: 'available' }], []],
 ])('names an AMI for which EC2 returns %j', async (Images, expected) => {
   expect(kinds(await withMissingImages(sessionWith({ ...TEMPLATE, Images }), view(THREE)))).toEqual(expected);
+});
+
+it.each([
+  [404, ['missing-image']],
+  [200, []],
+  [503, []],
+])('names a container image for which its registry responds with %d', async (status, expected) => {
+  const registry = createServer((_, response) =>
+    response.writeHead(status).end('{"errors":[{"code":"MANIFEST_UNKNOWN"}]}'),
+  );
+  await once(registry.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void registry.close().closeAllConnections());
+  const image = `127.0.0.1:${(registry.address() as AddressInfo).port}/shop:1`;
+  const workloads = specOf()
+    .workloads.slice(0, 1)
+    .map((one) => ({ ...one, kind: 'container', image })) as never;
+  const session = sessionWith({ ...TEMPLATE, Images: [{ State: 'available' }] });
+  const { issues } = await withMissingImages(session, view(THREE, {}, { workloads }));
+  expect(issues.filter(({ text }) => text.includes(image)).map(({ kind }) => kind)).toEqual(expected);
 });
 
 it('names the slot that does not serve, if an update has nothing to do', async () => {
