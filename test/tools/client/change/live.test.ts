@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Spec } from '../../../../core/spec/spec.js';
 import { avoidZonePlan } from '../../../../tools/client/change/avoid-zone.js';
-import { launchReplacement } from '../../../../tools/client/change/drain.js';
+import { launchReplacement, replacePlan } from '../../../../tools/client/change/drain.js';
 import { findDrainDocument, runOnNode, shellCommand } from '../../../../tools/client/change/run-command.js';
 import { updatePlan } from '../../../../tools/client/change/update.js';
 import {
@@ -87,6 +87,14 @@ describe('actions against the AWS emulator', () => {
     expect(change).toEqual({ version: seen.parameterVersion + 1, between: 0 });
     expect((await openCluster({}, session)).spec).toMatchObject({ desired: 5, version: change.version });
     await expect(seen.change(() => {})).rejects.toThrow('Another user changed the spec');
+  });
+
+  it('fills an empty slot at once', async () => {
+    const did: string[] = [];
+    await replacePlan('4', ...(await opened())).carryOut((text) => did.push(text), context);
+    const record = JSON.parse((await readText(session, spec.bucket, 'launches/4.1.json')) ?? 'null');
+    expect(did).toEqual([`Launched ${record.instanceId} as node 4.1.`]);
+    expect(cloud.instances().map(({ instanceId }) => instanceId)).toContain(record.instanceId);
   });
 
   it('copies the template version for another update, and rejects an unknown version', async () => {
