@@ -1,6 +1,6 @@
 /** Uploads the output folder of a task that has ended. Each file becomes an object under its own relative path. */
 import { createHash } from 'node:crypto';
-import { constants, createReadStream } from 'node:fs';
+import { constants } from 'node:fs';
 import { copyFile, lstat, mkdir } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { classify } from '../../../aws/errors.js';
@@ -12,7 +12,7 @@ import { countText } from '../../../core/text/format.js';
 import { mapConcurrently } from '../bucket/requests.js';
 import { FileChanged, type Uploader } from '../bucket/upload.js';
 import { type FileInfo, toFileInfo, totalBytes } from '../files/file-info.js';
-import { joinRaw } from '../files/open-folder.js';
+import { joinRaw, openRegularFile } from '../files/open-folder.js';
 import { childPath, type FolderScan, openTaskFolder, quote, scanFolder } from '../files/scan.js';
 import { findLinkedFile, type Mount } from './output-links.js';
 
@@ -80,7 +80,7 @@ async function isUnchanged(file: FileInfo, { providedFiles, outputFolder }: Outp
 
 async function digestOf(path: Buffer): Promise<string> {
   const hash = createHash('sha256');
-  for await (const chunk of createReadStream(path)) hash.update(chunk);
+  for await (const chunk of (await openRegularFile(path)).createReadStream()) hash.update(chunk);
   return hash.digest('hex');
 }
 

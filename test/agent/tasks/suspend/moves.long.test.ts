@@ -84,7 +84,7 @@ print(sorted(os.listdir(".")), len(os.listdir("/dev/shm")))`);
     expect((await cluster.finish(spec, await second.suspend())).tail).toBe('True True\n');
   });
 
-  it('runs its setup once, takes the virtual environment along, and uploads only its own output', async () => {
+  it('runs its setup once, takes the virtual environment along, and names the output that it did not write', async () => {
     const body = zip([{ path: 'out/given', bytes: Buffer.from('a') }]);
     const sha256 = createHash('sha256').update(body).digest('hex');
     await cluster.bucket.transfer.put(workdirKey(sha256), body, { signal: AbortSignal.timeout(60_000) });
@@ -95,8 +95,8 @@ print(sorted(os.listdir(".")), len(os.listdir("/dev/shm")))`);
     expect(first.log).toBe('setup\nawaits go\n');
     const { node, exitCode, tail } = await cluster.finish(spec, await first.suspend());
     expect({ exitCode, tail }).toEqual({ exitCode: 0, tail: '' });
-    await node.saveOutput();
-    expect(cluster.bucket.keys('outputs/')).toEqual(['outputs/own']);
+    expect(await node.saveOutput()).toMatchObject({ unchanged: ['given'] });
+    expect(cluster.bucket.keys('outputs/')).toEqual(['outputs/given', 'outputs/own']);
 
     const failing = await cluster.node();
     await failing.run(shell('echo ran', { workdir: { sha256, bytes: body.length, setup: 'exit 3' } }));
