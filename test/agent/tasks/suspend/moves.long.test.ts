@@ -96,7 +96,7 @@ print(sorted(os.listdir(".")), len(os.listdir("/dev/shm")))`);
     const { node, exitCode, tail } = await cluster.finish(spec, await first.suspend());
     expect({ exitCode, tail }).toEqual({ exitCode: 0, tail: '' });
     expect(await node.saveOutput()).toMatchObject({ unchanged: ['given'] });
-    expect(cluster.bucket.keys('outputs/')).toEqual(['outputs/given', 'outputs/own']);
+    expect(cluster.bucket.keys('outputs/').toSorted()).toEqual(['outputs/given', 'outputs/own']);
 
     const failing = await cluster.node();
     await failing.run(shell('echo ran', { workdir: { sha256, bytes: body.length, setup: 'exit 3' } }));
