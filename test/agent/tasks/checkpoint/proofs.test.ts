@@ -1,8 +1,10 @@
 /** The checks with which a snapshot shows that nothing has changed. */
-import { appendFileSync, mkdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import { appendFileSync, mkdirSync, rmSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { LiveFile } from '../../../../agent/tasks/checkpoint/live-file.js';
+import { atOneMoment } from '../../../../agent/tasks/checkpoint/moment.js';
+import { Staging } from '../../../../agent/tasks/checkpoint/staging.js';
 import { verifyUnchanged } from '../../../../agent/tasks/checkpoint/unchanged.js';
 import { OwnLinks } from '../../../../agent/tasks/files/own-links.js';
 import { openTaskFolder, scanFolder } from '../../../../agent/tasks/files/scan.js';
@@ -42,4 +44,34 @@ it('notices a new entry, except in a folder that was listed at the moment', asyn
   writeFileSync(join(folder, 'new'), '');
   await expect(verify()).rejects.toMatchObject({ path: '/' });
   await verify('');
+});
+
+it.for([
+  ['other', ['other']],
+  ['link', 'refused'],
+  ['subfolder', 'refused'],
+] as const)('lets only a plain file vanish between the scan and the moment: %s', async ([name, expected]) => {
+  writeFileSync(join(folder, 'other'), '');
+  symlinkSync('file', join(folder, 'link'));
+  mkdirSync(join(folder, 'subfolder'));
+  const scan = await scanFolder(folder, root);
+  if (!scan.ok) throw new Error(scan.error.reason);
+  const [opened, ownLinks] = [openTaskFolder(folder, root), new OwnLinks()];
+  onTestFinished(() => opened.close());
+  rmSync(join(folder, name), { recursive: true });
+  const request = {
+    root: opened,
+    scan: scan.value,
+    files: [],
+    folders: new Set(['']),
+    staging: new Staging(root, ownLinks, () => true),
+    ownLinks,
+    mayVanish: () => true,
+    mappingOf: () => 'none' as const,
+    reflinked: null,
+    database: null,
+  };
+  const vanished = atOneMoment(request, async (moment) => [...moment.vanished]);
+  if (expected === 'refused') await expect(vanished).rejects.toMatchObject({ path: '/' });
+  else expect(await vanished).toEqual(expected);
 });
