@@ -58,7 +58,7 @@ export function* refillRefused(
   return results;
 }
 
-function hasSameSize(slot: number, { slotSizes: a }: Spec, { slotSizes: b }: Spec): boolean {
+export function hasSameSize(slot: number, { slotSizes: a }: Spec, { slotSizes: b }: Spec): boolean {
   const [before, now] = [a?.[slot], b?.[slot]];
   return before === undefined || now === undefined ? before === now : isSameSize(before, now);
 }

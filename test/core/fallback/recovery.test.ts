@@ -1,8 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import type { NodeView } from '../../../core/cloud.js';
 import { planReconciliation, type ReconciliationFacts } from '../../../core/fallback/reconcile.js';
+import { hasSameSize } from '../../../core/fallback/refill.js';
 import { EMPTY_RECORD, type ProvenVersion, type Trial } from '../../../core/release/record.js';
 import { prefersNewest } from '../../../core/release/versions.js';
+import { instanceSize } from '../../../core/scaling/instance-sizes.js';
 import { findFailedZones } from '../../../core/slots/pool-facts.js';
 import { wantedRevision, workloadsDigest } from '../../../core/spec/revision.js';
 import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../../core/units.js';
@@ -88,4 +90,14 @@ it('gives the new version its turn after two failures of a dormant one, but only
   const onTrial = node(0, 3, { phase: null, trial: workloadsDigest(spec) });
   const slots = [failed.slice(1), failed, [...failed, onTrial]];
   expect(slots.map((nodes) => prefersNewest(spec, record, nodes))).toEqual([false, true, false]);
+});
+
+it('asks EC2 again for a slot that a new plan gives another size, a first size, or none', () => {
+  const specs = [null, 'm7g.large', 'm7g.xlarge'].map((type) => {
+    const size = type === null ? null : instanceSize(type);
+    return specOf(size === null ? {} : { slotSizes: { 0: size } });
+  });
+  for (const before of specs) {
+    for (const after of specs) expect(hasSameSize(0, before, after)).toBe(before === after);
+  }
 });
