@@ -1,6 +1,6 @@
 /**
  * The metrics of a cluster in CloudWatch. The fallback functions write them. Agents report some of them in the notation
- * of Prometheus. To add a metric, add it here and to docs/fallback.md, and count it in `lambda/`.
+ * of Prometheus. To add a metric, add it here and to docs/events.md, and count it in `lambda/`.
  */
 
 interface Metric {

@@ -1,4 +1,4 @@
-/** Reads a function's settings and credentials from its environment variables. docs/fallback.md lists the variables. */
+/** Reads a function's settings and credentials from its environment variables. */
 import { type Credentials, credentialsIn } from '../aws/client.js';
 import type { Lease } from '../core/fallback/lease.js';
 import { specParameterName } from '../core/spec/spec.js';

@@ -40,6 +40,12 @@ it.each(pages)('$path links to existing places', ({ path, text }) => {
   }
 });
 
+it('lists every page in docs/README.md', () => {
+  const index = readFileSync(join(ROOT, 'docs/README.md'), 'utf8');
+  const names = pages.flatMap(({ path }) => /^docs\/(?!README)(.*)/.exec(path)?.[1] ?? []);
+  expect(names.filter((name) => !index.includes(`](${name})`))).toEqual([]);
+});
+
 /** Deployed alarms and the messages of releases 0.1.0 to 0.3.0 name these places, so they must stay. */
 const RELEASED_LINKS = [
   'runbook.md#empty-slots',

@@ -1,6 +1,6 @@
 /**
  * This node's share of the cluster's CloudWatch metrics, for users who monitor with Prometheus. The names follow
- * Prometheus conventions: `DeregistrationTime` becomes `synkti_deregistration_time_milliseconds`. docs/fallback.md
+ * Prometheus conventions: `DeregistrationTime` becomes `synkti_deregistration_time_milliseconds`. docs/events.md
  * describes each metric.
  */
 import type { CloudErrorKind } from '../../core/cloud.js';

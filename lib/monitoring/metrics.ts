@@ -51,7 +51,7 @@ export class ClusterMetrics {
   }
 }
 
-/** Namespace of the functions' metrics. docs/fallback.md lists them. */
+/** Namespace of the functions' metrics. docs/events.md lists them. */
 const NAMESPACE = 'Synkti';
 /** All functions use the same dimension. */
 const SERVICE = 'synkti';

@@ -34,7 +34,7 @@ const SHOWN = [
 
 /**
  * The roles of 0.1.0 lack permissions that EC2 may check, as the emulator does, and its nodes cannot download the agent of
- * another release. docs/upgrade.md has these lines.
+ * another release. docs/updates.md has these lines.
  */
 const ADDED_TO_APP: Readonly<Partial<Record<Version, string>>> = {
   '0.1.0': `

@@ -47,7 +47,7 @@ it('has every field of a submission, and its default', () => {
     priority: String(TASK_DEFAULTS.priority),
     stopTimeout: `${TASK_DEFAULTS.stopTimeoutMs / 1_000} s`,
   });
-  const flowing = text.replace(/\s+/g, ' ');
+  const flowing = `${text}${readFileSync(join(ROOT, 'docs/checkpoints.md'), 'utf8')}`.replace(/\s+/g, ' ');
   expect(flowing).toContain(`two checkpoints (${TASK_DEFAULTS.checkpointIntervalMs / 60_000} minutes by default)`);
   expect(flowing).toContain(`The policy is \`${TASK_DEFAULTS.deadlinePolicy}\` (default)`);
   expect(DEFAULT_TASKS.leaseMs).toBe(60_000);
