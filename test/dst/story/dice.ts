@@ -9,9 +9,10 @@ export class Dice {
   readonly seed: number;
   readonly #rng: Rng;
 
-  constructor(seed: number) {
+  /** Dice with different names are independent. */
+  constructor(seed: number, name = 'story') {
     this.seed = seed;
-    this.#rng = seededRng(`story ${seed}`);
+    this.#rng = seededRng(`${name} ${seed}`);
   }
 
   chance(probability: number): boolean {

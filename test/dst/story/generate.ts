@@ -5,15 +5,17 @@
 import { UNVERIFIED_BEHAVIOR } from '../../../aws/behavior.js';
 import { MINUTE_MS } from '../../../core/units.js';
 import { Dice, words } from './dice.js';
+import { rareLines } from './generate-rare.js';
 import { taskLines } from './generate-tasks.js';
-import type { Story } from './play.js';
-import { timeText } from './words.js';
+import { isSetupLine, type Story } from './play.js';
+import { timeIn, timeText } from './words.js';
 
 /** What the first lines have decided. */
 export interface Shape {
   readonly scale: 'never' | 'load' | 'tasks';
   readonly hasWeb: boolean;
   readonly hasTasks: boolean;
+  readonly hasSchedule: boolean;
   readonly types: 'two' | 'mixed' | 'gpus';
   readonly hasSingleton: boolean;
   readonly hasReplicas: boolean;
@@ -31,6 +33,10 @@ const GROUPS: readonly (readonly string[])[] = [
 ];
 
 export function generate(seed: number): Story {
+  // The functions would hide a mistake of the agents, which must recover from losses alone.
+  if (new Dice(seed, 'agents alone').chance(0.03)) {
+    return { title: `seed ${seed}`, lines: ['aws functions=requests', ...generateLosses(seed).lines] };
+  }
   const dice = new Dice(seed);
   const hasTasks = dice.chance(0.5);
   const scale = hasTasks ? dice.pick('tasks', 'tasks', 'tasks', 'never') : dice.pick('never', 'never', 'load');
@@ -38,6 +44,7 @@ export function generate(seed: number): Story {
   const shape: Shape = {
     scale,
     hasTasks,
+    hasSchedule,
     hasWeb: !hasTasks || dice.chance(scale === 'never' ? 0.4 : 0.1),
     types: !hasTasks
       ? 'two'
@@ -49,7 +56,7 @@ export function generate(seed: number): Story {
     hasCriu: hasTasks && dice.chance(0.15),
     stormMs: (hasSchedule ? 25 : dice.pick(3, 5, 8, 8, 15)) * MINUTE_MS,
   };
-  const setup = [clusterLine(dice, shape, hasSchedule), awsLine(dice, shape)];
+  const setup = [clusterLine(dice, shape), awsLine(dice, shape)];
   const events = eventsOf(dice, shape);
   // Most faults lie between two or three features. So a seed takes a few kinds from one or two groups, and rarely others.
   const groups = [dice.pick(...GROUPS), dice.pick(...GROUPS)];
@@ -83,6 +90,11 @@ export function generate(seed: number): Story {
   if (scale === 'load' && (!hasSchedule || dice.chance(0.3))) timed.push([0, `load requests=${dice.integer(5, 40)}`]);
   // Some mistakes show only after a long time, for example in the reconciler.
   timed.push([shape.stormMs + (dice.chance(0.1) ? dice.ms(600, 2_700) : 0), 'wait']);
+  for (const line of rareLines(seed, shape)) {
+    const [time = '', ...command] = line.split(' ');
+    if (isSetupLine(line)) setup.push(line);
+    else timed.push([timeIn(time), command.join(' ')]);
+  }
   const lines = timed.sort(([a], [b]) => a - b).map(([atMs, line]) => `${timeText(atMs)} ${line}`);
   return { title: `seed ${seed}`, lines: [...setup, ...lines] };
 }
@@ -92,7 +104,7 @@ const LOSSES = ['interrupt', 'interrupt', 'crash', 'freeze', 'restart', 'warn', 
 /** A plain service that loses nodes, messages, and calls for 100 seconds. Nodes of every release can play it. */
 export function generateLosses(seed: number): Story {
   const dice = new Dice(seed);
-  const features = { hasTasks: false, hasSingleton: false, hasReplicas: false, hasCriu: false };
+  const features = { hasTasks: false, hasSchedule: false, hasSingleton: false, hasReplicas: false, hasCriu: false };
   const events = eventsOf(dice, { ...features, scale: 'never', hasWeb: true, types: 'two', stormMs: 100_000 });
   const lines = Array.from({ length: dice.integer(2, 7) }, () => {
     const event = events[dice.pick(...LOSSES)];
@@ -103,8 +115,8 @@ export function generateLosses(seed: number): Story {
   return { title: `losses ${seed}`, lines: [cluster, aws, ...lines] };
 }
 
-function clusterLine(dice: Dice, shape: Shape, hasSchedule: boolean): string {
-  const { scale, hasTasks, hasWeb, types } = shape;
+function clusterLine(dice: Dice, shape: Shape): string {
+  const { scale, hasTasks, hasSchedule, hasWeb, types } = shape;
   const min = hasSchedule ? 0 : scale === 'load' || hasWeb ? 1 : dice.pick(0, 0, 0, 1);
   const nodes = dice.pick(1, 1, 2, 2, 3, 3, 4, 6);
   const scheduled = dice.integer(1, 2);

@@ -1,0 +1,49 @@
+/** Faults and shapes that only a few seeds get. They have their own dice, so a new one leaves all other seeds as they are. */
+import { MINUTE_MS } from '../../../core/units.js';
+import { Dice, words } from './dice.js';
+import type { Shape } from './generate.js';
+import { timeText } from './words.js';
+
+/** Returns whole lines. The words of a `cluster` line replace those of the seed's first one. */
+export function rareLines(seed: number, shape: Shape): string[] {
+  const { scale, hasTasks, hasWeb, hasSchedule, types, stormMs } = shape;
+  const sometimes = (
+    name: string,
+    probability: number,
+    lines: (dice: Dice, at: () => string) => string[],
+  ): string[] => {
+    const dice = new Dice(seed, name);
+    return dice.chance(probability) ? lines(dice, () => timeText(dice.ms(20, stormMs / 1_000))) : [];
+  };
+  const followsTasks = scale === 'tasks' && !hasWeb && !hasSchedule;
+  return [
+    ...sometimes('delete-records', 0.02, (_, at) => [`${at()} delete-records`]),
+    ...sometimes('delete-spec', 0.015, (dice, at) => [`${at()} delete-spec for=${timeText(dice.ms(1, 300))}`]),
+    // The time service corrects a clock that is far off.
+    ...sometimes('skew', 0.02, (dice, at) => [
+      `${at()} skew ${dice.pick('by=500ms', 'by=30s', `by=${dice.pick('5m', '9h')} for=${timeText(dice.ms(1, 600))}`)}`,
+    ]),
+    // Stop requests hit agents in every phase.
+    ...sometimes('stops', 0.015, (dice, at) =>
+      Array.from({ length: dice.integer(2, 6) }, () =>
+        words(at(), dice.chance(0.7) ? `when draining +${timeText(dice.ms(0, 20))} drain it` : 'drain'),
+      ),
+    ),
+    // Rehearsals use these timings. Their minutes cost several times as much.
+    ...sometimes('local', scale === 'never' && stormMs <= 3 * MINUTE_MS ? 0.15 : 0, (dice) => [
+      words('cluster preset=local', hasTasks ? `lease=${dice.pick(3, 5, 9)}s` : 'timeouts=short'),
+    ]),
+    ...sometimes('harsh task', hasTasks ? 0.03 : 0, (dice, at) => [
+      `${at()} submit id=harsh cpus=1 ${dice.pick('deadly', 'work=4m checkpoint=20s stop-timeout=0s')}`,
+    ]),
+    ...sometimes('one node', followsTasks ? 0.03 : 0, () => ['cluster max=1']),
+    ...sometimes('tutorial', followsTasks && types === 'mixed' ? 0.05 : 0, (dice) => [
+      'cluster min=0 max=20 vcpus=128 tasks=32',
+      '0s quota new-account',
+      words(
+        `1s submit id=small count=${dice.pick(24, 64)} cpus=1 memory=1GiB work=${dice.pick('10s', '1m')}`,
+        dice.chance(0.3) && 'singles',
+      ),
+    ]),
+  ];
+}
