@@ -3,6 +3,11 @@
  * nodes. It compares CPU time, because that limits the speed on a fast network, and depends little on other load. The
  * time includes the start of each program and all its child processes. The peers compute no checksums.
  *
+ * By a profile with `perf`, Synkti spends these CPU times beyond the peers on a file of 1 GiB. In both directions, SHA-256
+ * takes 0.8 s, and the starts of three Node.js processes about 1 s, half of which a running agent does not pay. An upload
+ * adds 0.8 s for the CRC32 that S3 verifies, and about 0.8 s to read the file twice, because its key contains its digest. A
+ * restore also reads the file again for the digest.
+ *
  *     --parts cpu,cores,memory    what to measure
  *     --cases large,small         the files of the part `cpu`
  *     --rounds 3                  the figures are medians, and the order of the programs rotates
