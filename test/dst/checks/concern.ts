@@ -1,4 +1,5 @@
 import type { Issue } from '../../../tools/client/view/view.js';
+import type { World } from '../world/world.js';
 import type { CheckName } from './violation.js';
 
 /** Something that is not as it should be. It becomes a violation if it outlasts its bound. */
@@ -14,16 +15,32 @@ export interface Concern {
 }
 
 /** These issues say that something is missing or in progress, or give general advice. They do not say why it lasts. */
-const SYMPTOMS: readonly string[] = [
-  ...['nothing-serves', 'empty-slot', 'leaving', 'starting', 'standby', 'duplicates', 'few-replicas'],
-  ...['update', 'version-on-trial', 'scale-in', 'unbalanced', 'avoided-zone', 'paused'],
-  ...['few-pools', 'largest-pool', 'replicas-pool', 'on-demand', 'spot-quota'],
+const SYMPTOMS: readonly Issue['kind'][] = [
+  ...(['nothing-serves', 'empty-slot', 'leaving', 'draining', 'starting', 'standby', 'duplicates'] as const),
+  ...(['few-replicas', 'update', 'version-on-trial', 'scale-in', 'unbalanced', 'avoided-zone', 'paused'] as const),
+  ...(['few-pools', 'largest-pool', 'replicas-pool', 'on-demand', 'spot-quota'] as const),
 ];
 
-export const namesCause = ({ kind, cause, reason }: Issue): boolean =>
-  reason === undefined && (cause !== undefined || !SYMPTOMS.includes(kind));
+/** These causes can affect any slot. */
+const GENERAL_CAUSES: readonly Issue['kind'][] = ['version-failed', 'update-stopped', 'broken-subnet', 'missing-image'];
 
-export const explainsWait = (issue: Issue): boolean =>
-  issue.reason === undefined
-    ? issue.kind === 'paused' || namesCause(issue)
-    : !['launching', 'next', 'no-room', 'unknown', 'after', 'array-limit'].includes(issue.reason);
+/** Accepts an issue that names a cause in one of these slots, or in the whole cluster. */
+export const namesCauseIn =
+  (slots: readonly number[]) =>
+  ({ kind, cause, slots: affected }: Issue): boolean =>
+    GENERAL_CAUSES.includes(kind) ||
+    ((cause !== undefined || !SYMPTOMS.includes(kind)) && affected.some((slot) => slots.includes(slot)));
+
+/** The slots without a serving node. */
+export const lackingSlots = ({ slots, live }: World): number[] =>
+  [...slots].filter((slot) => !live.some((node) => node.slot === slot && node.machine?.isServing));
+
+/** Accepts the reason why this task waits, or the cause for which a slot that might run it does not serve. */
+export const explainsWait =
+  (group: string, world: World) =>
+  (issue: Issue): boolean => {
+    if (issue.reason === undefined) return issue.kind === 'paused' || namesCauseIn(lackingSlots(world))(issue);
+    const isCause = !['launching', 'next', 'no-room', 'unknown', 'after', 'array-limit'].includes(issue.reason);
+    // An issue lists only the first of its tasks.
+    return isCause && new RegExp(`[( ]${group}\\b|\\d+ more\\)`).test(issue.text);
+  };

@@ -2,12 +2,13 @@
 import { slotRange } from '../../../core/scaling/scaler.js';
 import { isCurrent } from '../../../core/spec/revision.js';
 import type { PoolSpec } from '../../../core/spec/spec.js';
+import type { Issue } from '../../../tools/client/view/view.js';
 import { roomIn } from '../../../tools/emulator/ec2/model/pools.js';
 import type { Node } from '../world/node.js';
 import { IN_FLIGHT_PER_NODE, MEMORY_MIB, targetGroupArn } from '../world/setup.js';
 import type { World } from '../world/world.js';
 import type { Bounds } from './bounds.js';
-import { type Concern, namesCause } from './concern.js';
+import { type Concern, lackingSlots, namesCauseIn } from './concern.js';
 import { isPausedNow, wouldLaunch } from './supply.js';
 
 export interface Situation {
@@ -61,7 +62,9 @@ function* emptySlots({ world, bounds, pools, hasOnlyLosses }: Situation): Iterab
       text: `slot ${slot} does not serve`,
       boundMs: hasOnlyLosses ? lossMs : bounds.fillMs,
       // If most nodes are sick, new ones would probably be sick too, so Synkti only reports that.
-      isExplainedBy: isPossible ? ({ kind }) => kind === 'shared-failure' : namesCause,
+      isExplainedBy: isPossible
+        ? ({ kind, slots }) => kind === 'shared-failure' && slots.includes(slot)
+        : namesCauseIn([slot]),
     };
   }
 }
@@ -73,20 +76,27 @@ function* extraNodes({ world, bounds }: Situation): Iterable<Concern> {
     const inSlot = nodes.filter((node) => node.slot === slot);
     const states = inSlot.flatMap(({ machine }) => (machine?.isRunning ? machine.controller : []));
     if (isPausedNow(world) && states.length === inSlot.length && !world.slots.has(slot)) continue;
-    // A standby node, and an on-demand node for a task with a deadline, stay on purpose.
-    if (states.some((one) => one.standby === 'keep' || one.blockedDisruption?.cause === 'on-demand-request')) continue;
+    // An on-demand node for a task with a deadline stays on purpose.
+    if (states.some((one) => one.blockedDisruption?.cause === 'on-demand-request')) continue;
     if (inSlot.length > 1) {
       const serves = inSlot.some(({ machine }) => machine?.isServing);
       const text = `${names(inSlot)} share a slot`;
-      yield { check: 'No waste', text, boundMs, ...((!serves || isAskedFor(inSlot)) && { isExplainedBy: namesCause }) };
+      const explained = (!serves || isAskedFor(inSlot)) && { isExplainedBy: namesCauseIn([slot]) };
+      // A standby node stays for `atRiskMs`, and that period can be extended once.
+      const standbyMs = states.some(({ standby }) => standby === 'keep') ? 2 * world.spec.policy.atRiskMs : 0;
+      yield { check: 'No waste', text, progress: standbyMs, boundMs: boundMs + standbyMs, ...explained };
     } else if (!world.slots.has(slot) && !states.some(({ immovableTasks }) => immovableTasks > 0)) {
       // A node may stay in place of one that another slot lacks.
-      const isNeeded = world.servingSlots < world.slots.size;
+      const lacking = lackingSlots(world);
       const text = `${names(inSlot)} has no slot`;
-      yield { check: 'No waste', text, boundMs, ...(isNeeded && { isExplainedBy: namesCause }) };
+      yield { check: 'No waste', text, boundMs, ...(lacking.length > 0 && { isExplainedBy: namesCauseIn(lacking) }) };
     }
   }
 }
+
+/** The reconciler starts no voluntary replacement while any agent holds back a disruption. */
+const blockedSlots = ({ machines }: World): number[] =>
+  machines.flatMap(({ node, controller }) => (controller.blockedDisruption === null ? [] : node.slot));
 
 /** An update, a renewal, or the move out of a zone completes, or is reported as stuck. */
 function* replacements({ world, bounds }: Situation): Iterable<Concern> {
@@ -110,10 +120,12 @@ function* replacements({ world, bounds }: Situation): Iterable<Concern> {
   };
   // One replacement can wait for those of another kind.
   const progress = Object.values(due).flat().length;
+  const dueSlots = Object.values(due).flatMap((waiting) => waiting.map(({ slot }) => slot));
+  const isExplainedBy = namesCauseIn([...dueSlots, ...lackingSlots(world), ...blockedSlots(world)]);
   for (const [what, waiting] of Object.entries(due)) {
     if (waiting.length === 0) continue;
     const text = `${what} ${names(waiting)}`;
-    yield { check: 'Progress', text, progress, boundMs: bounds.replacementMs, isExplainedBy: namesCause };
+    yield { check: 'Progress', text, progress, boundMs: bounds.replacementMs, isExplainedBy };
   }
 }
 
@@ -122,15 +134,14 @@ function* size({ world, bounds }: Situation): Iterable<Concern> {
   if (spec.scaling === undefined) return;
   const { min, max } = slotRange(spec.scaling, world.context().wallMs);
   const boundMs = bounds.resizeMs;
-  const explained = { boundMs, isExplainedBy: namesCause };
-  if (slots.size < min) yield { check: 'Progress', text: `the cluster has fewer slots than ${min}`, ...explained };
+  if (slots.size < min) yield { check: 'Progress', text: `the cluster has fewer slots than ${min}`, boundMs };
   // Without a node, nothing measures the load.
   if (setup.scale !== 'load' || world.servingSlots < Math.max(1, slots.size)) return;
   const needed = world.load / IN_FLIGHT_PER_NODE;
   // A node reports whole requests, so the sum can differ from the load.
   const [least, most] = [Math.floor(needed / 1.2), needed === 0 ? 0 : Math.ceil(1.3 * needed) + 1];
   const text = `the cluster has ${slots.size} slots for the load of ${needed.toFixed(1)} nodes`;
-  if (slots.size < Math.min(least, max)) yield { check: 'Progress', text, ...explained };
+  if (slots.size < Math.min(least, max)) yield { check: 'Progress', text, boundMs };
   if (slots.size > Math.max(Math.min(most, max), min) && !isPausedNow(world))
     yield { check: 'No waste', text, boundMs };
 }
@@ -142,7 +153,13 @@ function* placement({ world, bounds, pools, hasOnlyLosses }: Situation): Iterabl
   // The lock of a node that hangs is free only when EC2 has ended that node.
   const mayBeLocked = nodesOf(world).length < world.live.length;
   if (setup.singleton !== null && !mayBeLocked && !machines.some(({ services }) => services.serves('solo'))) {
-    yield { check: 'Progress', text: 'no node runs the singleton', boundMs: bounds.fillMs, isExplainedBy: namesCause };
+    const hosts = machines.flatMap(({ node, services }) => (services.runs('solo') ? node.slot : []));
+    yield {
+      check: 'Progress',
+      text: 'no node runs the singleton',
+      boundMs: bounds.fillMs,
+      isExplainedBy: namesCauseIn(hosts),
+    };
   }
   if (nodesOf(world).length !== slots.size) return;
   const problem = setup.replicas.length === 0 ? null : replicaProblem(world);
@@ -161,7 +178,9 @@ function* placement({ world, bounds, pools, hasOnlyLosses }: Situation): Iterabl
     !machines.some((m) => m.controller.immovableTasks > 0)
   ) {
     const text = `the zones have ${counts} nodes`;
-    yield { check: 'Progress', text, boundMs: bounds.balanceMs, isExplainedBy: namesCause };
+    const isExplainedBy = (issue: Issue): boolean =>
+      issue.kind === 'broken-zone' || namesCauseIn(blockedSlots(world))(issue);
+    yield { check: 'Progress', text, boundMs: bounds.balanceMs, isExplainedBy };
   }
 }
 

@@ -10,7 +10,7 @@ import { sizeOf } from '../world/setup.js';
 import { hasEnded, type Task } from '../world/tasks.js';
 import { capacityOf } from '../world/worker.js';
 import type { World } from '../world/world.js';
-import { type Concern, explainsWait, namesCause } from './concern.js';
+import { type Concern, explainsWait, lackingSlots, namesCauseIn } from './concern.js';
 import { isAskedFor, names, type Situation } from './service-concerns.js';
 import { isPausedNow, wouldLaunch } from './supply.js';
 
@@ -36,15 +36,19 @@ function fits(spec: TaskSpec, instanceType: string, { setup }: World): boolean {
   return (spec.cpus ?? 0) <= cpus && spec.memoryMiB <= memoryMiB && hasGpus && canSuspend;
 }
 
-/** True if the task could start while the nodes in `busy` keep their tasks. */
-function hasRoom(spec: TaskSpec, busy: readonly Node[], { world, pools }: Situation): boolean {
-  const { scaling } = world.spec;
-  const isPaused = isPausedNow(world);
+/** True if the task could start on a running node that is not in `busy`. */
+function hasFreeNode(spec: TaskSpec, busy: readonly Node[], world: World): boolean {
   const isTaking = (node: Node): boolean =>
     node.machine?.isWorking === true && node.isStaying && world.slots.has(node.slot) && !busy.includes(node);
   const isOpen = ({ machine }: Node): boolean => machine !== null && !isCordoned(machine.controller);
-  if (world.live.some((node) => isTaking(node) && isOpen(node) && fits(spec, node.record.instanceType, world)))
-    return true;
+  return world.live.some((node) => isTaking(node) && isOpen(node) && fits(spec, node.record.instanceType, world));
+}
+
+/** True if the task could start while the nodes in `busy` keep their tasks. */
+function hasRoom(spec: TaskSpec, busy: readonly Node[], { world, pools }: Situation): boolean {
+  if (hasFreeNode(spec, busy, world)) return true;
+  const { scaling } = world.spec;
+  const isPaused = isPausedNow(world);
   if (world.setup.scale !== 'tasks' || scaling === undefined) return false;
   const { min, max } = slotRange(scaling, world.context().wallMs);
   // A paused cluster gives up no node and no slot.
@@ -93,7 +97,7 @@ function* openTasks(situation: Situation): Iterable<Concern> {
       check: 'No silence',
       text,
       boundMs: bounds.archiveMs,
-      isExplainedBy: ({ kind }) => kind === 'tasks-blocked',
+      isExplainedBy: ({ kind, reason }) => kind === 'tasks-blocked' && reason === 'after',
     };
   }
   if (ready.length === 0) return;
@@ -105,21 +109,24 @@ function* openTasks(situation: Situation): Iterable<Concern> {
     if (!rooms.has(need)) rooms.set(need, hasRoom(spec, beside, situation));
     return rooms.get(need) === true;
   };
-  // Small tasks may be held back, so that a large one gets the room that running tasks leave.
-  if (busy.length > 0 && ready.some((task) => !canStart(task, busy) && canStart(task, []))) return;
+  // Small tasks may get no new node, so that a large one gets the room that running tasks leave.
+  const isHeldBack = busy.length > 0 && ready.some((task) => !canStart(task, busy) && canStart(task, []));
   const lasting = { progress: world.checks.leases.starts, boundMs: bounds.taskStartMs };
-  for (const task of ready) {
+  for (const task of ready.filter(({ spec }) => !isHeldBack || hasFreeNode(spec, busy, world))) {
     const text = `task ${task.group} does not start`;
     if (canStart(task, busy)) yield { check: 'Progress', text, ...lasting };
-    else if (busy.length === 0) yield { check: 'No silence', text, ...lasting, isExplainedBy: explainsWait };
+    else if (busy.length === 0)
+      yield { check: 'No silence', text, ...lasting, isExplainedBy: explainsWait(task.group, world) };
   }
 }
 
 function* leftovers({ world, bounds }: Situation): Iterable<Concern> {
-  const { s3, tasks, live } = world;
-  // Without a node, the leases stay until the bucket's rules delete them.
-  if (tasks.open.size > 0 || !live.some(({ machine }) => machine?.isWorking)) return;
-  const left = [OPEN, LEASES, BLOCKED].filter((prefix) => s3.under(prefix).length > 0);
+  const { s3, tasks, live, checks } = world;
+  // No node is launched just to delete objects, and a node without room leaves them for later.
+  if ((tasks.open.size > 0 && live.some(isBusy)) || !live.some(({ machine }) => machine?.isWorking)) return;
+  const isLeft = (key: string): boolean =>
+    tasks.open.size === 0 || checks.leases.completed.has(key.slice(LEASES.length));
+  const left = [OPEN, LEASES, BLOCKED].filter((prefix) => s3.under(prefix).some(isLeft));
   if (left.length > 0) yield { check: 'No waste', text: `not deleted: ${left.join(', ')}`, boundMs: bounds.archiveMs };
 }
 
@@ -146,7 +153,8 @@ function* idleNodes({ world, bounds, pools, hasOnlyLosses }: Situation): Iterabl
   for (const node of working.filter((one) => !isBusy(one))) {
     const progress = node.machine?.bridge?.worker.state.counters.claims ?? 0;
     const mayStay = isNeeded || isAskedFor(live.filter(({ slot }) => slot === node.slot));
-    const lasting = { check: 'No waste', progress, boundMs, ...(mayStay && { isExplainedBy: namesCause }) } as const;
+    const isExplainedBy = namesCauseIn(isNeeded ? [node.slot, ...lackingSlots(world)] : [node.slot]);
+    const lasting = { check: 'No waste', progress, boundMs, ...(mayStay && { isExplainedBy }) } as const;
     if (isAboveMinimum) yield { text: `${node.name} is idle`, ...lasting };
     else if (node.machine !== null && isCordoned(node.machine.controller)) {
       yield { text: `${node.name} is idle and cordoned`, ...lasting };
