@@ -81,13 +81,21 @@ export function planTerminations(facts: AssessedCluster): readonly Termination[]
   for (const node of facts.nodes) {
     const reason = terminationReason(node, facts);
     if (reason === null) continue;
-    const group = reason === 'never-served' || reason === 'impaired' || reason === 'unhealthy' ? unhealthy : unneeded;
+    const isDiagnosed = reason === 'never-served' || reason === 'impaired' || reason === 'unhealthy';
+    const group = isDiagnosed && !isDispensable(node, facts) ? unhealthy : unneeded;
     group.push({ type: 'end', instanceId: node.instanceId, reason });
   }
   // Terminate unhealthy nodes only a quarter of the cluster at a time, because the diagnosis could be our own mistake.
   // For example, the nodes might just lack the permission to write their tags.
   const maxUnhealthy = Math.max(1, Math.ceil(facts.spec.desired / 4));
   return [...unneeded, ...unhealthy.slice(0, maxUnhealthy)].slice(0, MAX_TERMINATIONS);
+}
+
+/** True if the cluster loses no slot with this node, because its slot was removed or has a healthy successor. */
+function isDispensable(node: NodeView, facts: AssessedCluster): boolean {
+  const slot = node.slotLaunch?.slot ?? -1;
+  const isSuccessor = (other: NodeView): boolean => generationOf(other) > generationOf(node) && isHealthy(other, facts);
+  return !slotsOf(facts.spec).has(slot) || facts.workingNodesIn(slot).some(isSuccessor);
 }
 
 /** Returns why a node should be terminated now, or null if it may stay or is already on its way out. */
