@@ -166,7 +166,7 @@ const isBroken = ({ unhealthySinceMs, timings }: ReadonlyState, step: Step): boo
  * True if an earlier update launched this node, and the node that it was to replace still serves. This node then makes
  * way for a replacement with the newest version.
  */
-function isOutdatedReplacement(state: ReadonlyState): boolean {
+export function isOutdatedReplacement(state: ReadonlyState): boolean {
   const { generation } = state.identity.slotLaunch;
   return othersInSlot(state).some(
     ({ meta }) =>
@@ -192,7 +192,7 @@ function isOwnTurn(state: Writable<'blockedDisruption'>, step: Step): boolean {
   const { blockedDisruption: blocked, release, spec } = state;
   const isOverdue =
     blocked?.type === 'replace' && !step.scheduleIfFuture(after(blocked.sinceMs, spec.policy.bootTimeoutMs));
-  if (isOverdue && formerVersion(spec, release.record) !== null) return true;
+  if (isOverdue && releaseState(spec, release.record).state !== 'proven') return true;
   const reason = 'Not every slot has a healthy node, so no node is replaced.';
   return blockDisruption(state, 'replace', 'service', reason, step);
 }

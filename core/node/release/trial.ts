@@ -19,6 +19,7 @@ import { usableZones } from '../launch/zones.js';
 import { shouldRunHere } from '../replicas/replicas.js';
 import { runsEverywhere } from '../replicas/reported-replicas.js';
 import type { Step } from '../step.js';
+import { isOutdatedReplacement } from './rolling-update.js';
 
 /** A version fails before the boot timeout if a workload has exited this many times in a row. */
 const MAX_EXITS = 3;
@@ -61,7 +62,10 @@ function awaitsOtherZone(state: ReadonlyState, { workload }: Finding, first: Tri
     ({ meta }) => meta.zone !== identity.zone && meta.leaving === null && isCurrent(meta.revision, spec),
   );
   // A peer may never get a replica of the workload, and then has no verdict.
-  if (hasPeerElsewhere && (workload === null || runsEverywhere(spec, workload))) return true;
+  const isEverywhere = workload === null || runsEverywhere(spec, workload);
+  if (hasPeerElsewhere && isEverywhere) return true;
+  // A replica gets a second trial only if this node makes way, because it stays here otherwise.
+  if (!isEverywhere && !isOutdatedReplacement(state)) return false;
   // An update launches one more node. If that starts in the same zone, no other zone had capacity.
   const isFirst = first === undefined || first.instanceId === identity.id;
   return isFirst && release.isOnTrial && usableZones(state).length > 1;
