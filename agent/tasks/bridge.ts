@@ -84,7 +84,7 @@ export function createTaskBridge(loadHost: () => Promise<TasksHost>, onHealth: (
     reportedMembers = [...members];
     const peers = reportedMembers.filter(({ id }) => id !== state.identity.id);
     const newestTaskAt = peers.reduce((newest, { meta }) => Math.max(newest, meta.newestTaskAt ?? 0), 0);
-    push({ type: 'peers', peers: peers.map(toPeerView) });
+    push({ type: 'peers', peers: peers.map((peer) => toPeerView(peer, state)) });
     // A peer has seen a newer task in the queue, so the worker should not wait for its next regular poll.
     if (newestTaskAt > reportedNewestTaskAt) {
       reportedNewestTaskAt = newestTaskAt;
@@ -137,10 +137,11 @@ export function createTaskBridge(loadHost: () => Promise<TasksHost>, onHealth: (
   };
 }
 
-export const toPeerView = ({ id, address, meta }: Member): PeerView => ({
+export const toPeerView = ({ id, address, meta }: Member, self: Pick<NodeState, 'meta'>): PeerView => ({
   id,
   address,
   leaving: meta.leaving !== null,
+  isLessHealthy: meta.workload !== 'healthy' && self.meta.workload === 'healthy',
   freeMemoryMiB: meta.freeMemoryMiB,
   freeGpuMemoryMiB: meta.freeGpuMemoryMiB,
   cachedData: meta.cachedData ?? [],

@@ -140,6 +140,8 @@ export interface PeerView {
   readonly address: Address;
   /** True if the peer is draining. */
   readonly leaving: boolean;
+  /** True if the peer is not healthy while this node is. Its worker may not be running. */
+  readonly isLessHealthy?: boolean;
   readonly freeMemoryMiB: number;
   readonly freeGpuMemoryMiB: number;
   /** Digests of the data in the peer's cache: see cached-data.ts. */

@@ -48,11 +48,14 @@ export function assignedNode(key: string, nodes: readonly HashedNode[]): string 
 
 /**
  * Checks whether this node is the watcher, the one node that looks after the queue as a whole. It polls even when it is
- * full, checks the deadlines of waiting tasks, and removes orphaned leases.
+ * full, checks the deadlines of waiting tasks, and removes orphaned leases. A healthy node does not rely on an unhealthy
+ * one for that, so there can be a second watcher.
  */
-export function isWatcher(state: WorkerState): boolean {
-  const { self, peers } = rankingNodes(state);
-  return rankOf('watcher', self, peers) === 0;
+export function isWatcher({ options, peers }: WorkerState): boolean {
+  const rivals = peers
+    .filter(({ leaving, isLessHealthy }) => !leaving && isLessHealthy !== true)
+    .map(({ id }) => hashNode(id));
+  return rankOf('watcher', hashNode(options.identity.id), rivals) === 0;
 }
 
 const weigh = (keyHash: number, node: HashedNode): number => mix32(keyHash ^ Math.imul(node.hash, 0x9e3779b1));
