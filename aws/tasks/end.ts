@@ -16,7 +16,7 @@ import {
   withoutMembers,
 } from '../../core/tasks/queue/arrays.js';
 import { journalKey, leaseKey, openKey, parseArrayKey } from '../../core/tasks/queue/keys.js';
-import { closeAttempt, unclaimedLease } from '../../core/tasks/queue/leases.js';
+import { closeAttempt, serializeLease, unclaimedLease } from '../../core/tasks/queue/leases.js';
 import { parseLease, parseTaskSpec } from '../../core/tasks/queue/parse.js';
 import { update } from '../../core/tasks/queue/store-script.js';
 import type { Lease, Run, TaskRecord, TaskSpec } from '../../core/tasks/queue/task.js';
@@ -122,7 +122,7 @@ export async function endTask(
     const before = parsed?.value ?? null;
     if (before !== null && finalLease(before)) return { result: { lease: before, wasRunning: false } };
     const lease = canceledLease(spec, before, nowMs);
-    return { body: JSON.stringify(lease), result: { lease, wasRunning: before?.state === 'held' } };
+    return { body: serializeLease(lease), result: { lease, wasRunning: before?.state === 'held' } };
   });
 }
 
@@ -171,7 +171,7 @@ const removeMembers = (store: QueueStore, key: string, ids: ReadonlySet<string>)
  * prevents later claims, and nodes delete it. No record is written.
  */
 export async function withdraw(store: QueueStore, spec: TaskSpec, nowMs: number): Promise<boolean> {
-  if (!(await store.create(leaseKey(spec), JSON.stringify(canceledLease(spec, null, nowMs))))) return false;
+  if (!(await store.create(leaseKey(spec), serializeLease(canceledLease(spec, null, nowMs))))) return false;
   await store.remove([openKey(spec)]);
   return true;
 }

@@ -14,10 +14,11 @@ import { CLAIM_TIMEOUT_MS } from '../slots/provisioning-state.js';
 import { type Spec, slotsOf } from '../spec/spec.js';
 import { holds } from '../tasks/fit.js';
 import { namedTypes, whyNoType } from '../tasks/node-types.js';
-import { parseArrayPart } from '../tasks/queue/arrays.js';
-import { OPEN, parseArrayKey } from '../tasks/queue/keys.js';
-import { parseTaskSpec } from '../tasks/queue/parse.js';
-import type { TaskSpec } from '../tasks/queue/task.js';
+import { expandOpenKey, parseArrayPart } from '../tasks/queue/arrays.js';
+import { LEASES, leaseKey, OPEN, parseArrayKey } from '../tasks/queue/keys.js';
+import { isApparentlyFree } from '../tasks/queue/leases.js';
+import { parseLease, parseTaskSpec } from '../tasks/queue/parse.js';
+import { EXECUTION_VARIABLE, type TaskSpec } from '../tasks/queue/task.js';
 import { lacksCriu } from '../tasks/suspend/failure.js';
 import type { WallMs } from '../time.js';
 import { call, callAll, now, type Script } from './script.js';
@@ -29,6 +30,8 @@ const READS_PER_PAGE = 50;
 const MAX_PAGES = 20;
 const MAX_BYTES = 16 * 1024 * 1024;
 const MAX_OBJECT_BYTES = 1024 * 1024;
+/** One page of a listing. A canceled task with a later lease gets a node, which then deletes the leases. */
+const MAX_LEASES = 1_000;
 /** This many records show whether a size is refused. The next plan reads others, once these slots are gone. */
 const MAX_RECORD_READS = 200;
 /** Each failed boot moves a slot to another zone, so after this many, the size is the likely cause. */
@@ -135,6 +138,7 @@ export function* readQueueHead(spec: Spec, wallMs: WallMs): Script<QueueHead> {
   const isHopeless = hopelessIn(spec, wallMs);
   const isBlocked = (task: TaskSpec): boolean => isHopeless(task) || isRefused(spec, taskNeed(task), wallMs);
   const tasks: TaskSpec[] = [];
+  const leased = yield* listLeased(bucket);
   let after = OPEN;
   let bytes = 0;
   for (let pages = 0; pages < MAX_PAGES && bytes < MAX_BYTES; pages++) {
@@ -147,10 +151,11 @@ export function* readQueueHead(spec: Spec, wallMs: WallMs): Script<QueueHead> {
     const found = responses.map(({ call: { key }, outcome }) =>
       outcome.ok && outcome.value !== null ? tasksIn(key, outcome.value) : null,
     );
-    const read = found.flatMap((some) => some ?? []);
+    const open = found.flatMap((some) => some ?? []);
+    const read = yield* withoutCanceled(open, leased, bucket);
     for (const task of read) tasks.push(task);
     if (found.includes(null)) break;
-    if (!more) return { tasks, isComplete: tasks.length > 0 };
+    if (!more) return { tasks, isComplete: pages > 0 || open.length > 0 };
     if (![...new Set(read)].every(isBlocked)) break;
     after = objects.at(-1)?.key ?? after;
     bytes += objects.reduce((sum, object) => sum + object.bytes, 0);
@@ -158,12 +163,42 @@ export function* readQueueHead(spec: Spec, wallMs: WallMs): Script<QueueHead> {
   return { tasks, isComplete: false };
 }
 
+/** An open task, with the key of the lease that it may have. */
+interface OpenTask {
+  readonly task: TaskSpec;
+  readonly lease: string;
+}
+
 /** Returns null if the object is invalid, or needs a feature that this release lacks. */
-function tasksIn(key: string, body: string): TaskSpec[] | null {
+function tasksIn(key: string, body: string): OpenTask[] | null {
   if (parseArrayKey(key) === null) {
     const task = parseTaskSpec(body);
-    return task.ok ? [task.value] : null;
+    return task.ok ? [{ task: task.value, lease: leaseKey(task.value) }] : null;
   }
   const part = parseArrayPart(body);
-  return part.ok ? part.value.open.map(() => part.value.task) : null;
+  if (!part.ok) return null;
+  return expandOpenKey(key, part.value.open).map((member) => ({ task: part.value.task, lease: leaseKey(member) }));
+}
+
+/** Returns the keys of the first leases that are not free. */
+function* listLeased(bucket: string): Script<ReadonlySet<string>> {
+  const page = yield* call({ op: 'findObjects', bucket, prefix: LEASES, after: LEASES, limit: MAX_LEASES });
+  return new Set(page.ok ? page.value.objects.flatMap(({ key, bytes }) => (isApparentlyFree(bytes) ? [] : key)) : []);
+}
+
+/**
+ * A cancellation that was interrupted leaves its tasks in the queue until a node archives them. They are not worth a
+ * node, unless a Step Functions execution waits for their records.
+ */
+function* withoutCanceled(open: readonly OpenTask[], leased: ReadonlySet<string>, bucket: string): Script<TaskSpec[]> {
+  const doubtful = open.filter(({ task, lease }) => leased.has(lease) && !(EXECUTION_VARIABLE in task.environment));
+  const responses = yield* callAll(
+    doubtful.map(({ lease: key }) => ({ op: 'readObject', bucket, key, maxBytes: MAX_OBJECT_BYTES }) as const),
+  );
+  const canceled = new Set<string>();
+  for (const { call: read, outcome } of responses) {
+    const lease = parseLease((outcome.ok && outcome.value) || '');
+    if (lease.ok && lease.value.state === 'canceled') canceled.add(read.key);
+  }
+  return open.flatMap(({ task, lease }) => (canceled.has(lease) ? [] : task));
 }

@@ -160,8 +160,7 @@ function* idleNodes({ world, bounds, pools, hasOnlyLosses }: Situation): Iterabl
       yield { text: `${node.name} is idle and cordoned`, ...lasting };
     }
   }
-  // After an interrupted cancellation, only a working node can take the task out of the queue.
-  if (tasks.open.size > 0 || (working.length === 0 && world.s3.under(OPEN).length > 0)) return;
+  if (tasks.open.size > 0) return;
   // A node that cannot boot decides nothing, so the slot may wait for the reconciler to give that node up.
   if (slots.size > min) yield { check: 'No waste', text: 'slots stay without tasks', boundMs: boundMs + bounds.fillMs };
   const isFree = pools.length === spec.launch.pools.length && pools.every((pool) => wouldLaunch(world, pool, live));

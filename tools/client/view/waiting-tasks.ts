@@ -7,12 +7,13 @@ import { explainBatches, sampleBatches } from '../../../aws/tasks/blocked.js';
 import { queueReader } from '../../../aws/tasks/reader.js';
 import { roomOf, tasksOf } from '../../../aws/tasks/room.js';
 import { type QueueStore, queueStore } from '../../../aws/tasks/store.js';
+import { finalLease } from '../../../aws/tasks/view.js';
 import { obstacleAdvice } from '../../../core/tasks/gates/blockage.js';
 import { blockedRuns } from '../../../core/tasks/gates/gate.js';
 import { arrayMemberSpec, expandOpenKey, parseArrayPart } from '../../../core/tasks/queue/arrays.js';
 import { LEASES, leaseKey, OPEN, type OpenEntry, parseArrayKey } from '../../../core/tasks/queue/keys.js';
 import { isApparentlyFree } from '../../../core/tasks/queue/leases.js';
-import { parseTaskSpec } from '../../../core/tasks/queue/parse.js';
+import { parseLease, parseTaskSpec } from '../../../core/tasks/queue/parse.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { type WaitReason, whyBlocked } from '../../../core/tasks/waiting.js';
 import { countText, elapsedText, several } from '../../../core/text/format.js';
@@ -25,6 +26,8 @@ import { type ClusterView, type Issue, issueOf, LEVELS } from './view.js';
 
 /** The most open objects that are read. Each has one task, or up to 500 of an array. */
 const MAX_READS = 20;
+/** The most expired leases that are read. A cancellation writes this many before it archives their tasks. */
+const MAX_LEASE_READS = 500;
 /** Each page of a listing has 1,000 keys. */
 const MAX_PAGES = 5;
 
@@ -107,7 +110,15 @@ export async function readWaiting(store: QueueStore, leaseMs: number): Promise<W
       .filter(({ bytes, modifiedMs }) => !isApparentlyFree(bytes) && leases.nowMs - modifiedMs <= leaseMs)
       .map(({ key }) => key),
   );
-  const waits = (entry: OpenEntry): boolean => !held.has(leaseKey(entry));
+  const openKeys = new Set(open.entries.flatMap(({ key }) => expandOpenKey(key).map(leaseKey)));
+  const expired = leases.entries.filter(
+    ({ key, bytes }) => openKeys.has(key) && !held.has(key) && !isApparentlyFree(bytes),
+  );
+  const ended = await finalLeases(
+    store,
+    expired.slice(0, MAX_LEASE_READS).map(({ key }) => key),
+  );
+  const waits = (entry: OpenEntry): boolean => !held.has(leaseKey(entry)) && !ended.has(leaseKey(entry));
   const candidates = open.entries
     .flatMap(({ key }) => expandOpenKey(key).find(waits) ?? [])
     .sort((a, b) => a.submittedMs - b.submittedMs);
@@ -134,6 +145,15 @@ export async function readWaiting(store: QueueStore, leaseMs: number): Promise<W
   const singles = unread.filter(({ key }) => parseArrayKey(key) === null);
   const groups = [...read.flat(), ...singles.flatMap((entry) => groupOf([entry], null))];
   return { groups, hasMore: open.more || singles.length < unread.length, running: held.size, nowMs };
+}
+
+/** A task that has ended stays in the queue until a node archives it, for example after an interrupted cancellation. */
+async function finalLeases(store: QueueStore, keys: readonly string[]): Promise<ReadonlySet<string>> {
+  const found = await inParallel(keys, async (key) => {
+    const lease = parseLease((await store.get(key))?.body ?? '');
+    return lease.ok && finalLease(lease.value) ? [key] : [];
+  });
+  return new Set(found.flat());
 }
 
 const whyUnreadable = (error: string): WaitReason => ({
