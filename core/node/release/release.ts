@@ -170,7 +170,7 @@ function readRecord(state: Writable<'calls'>, step: Step): void {
 }
 
 function handleRead(
-  state: Writable<'release' | 'update' | 'awsClock'>,
+  state: Writable<'release' | 'update' | 'replicas' | 'awsClock'>,
   specVersion: number,
   outcome: Outcome<'readRelease'>,
   step: Step,
@@ -194,7 +194,7 @@ function writeRecord(state: Writable<'calls'>, record: ReleaseRecord, etag: stri
 }
 
 function handleWrite(
-  state: Writable<'release' | 'update'>,
+  state: Writable<'release' | 'update' | 'replicas'>,
   record: ReleaseRecord,
   outcome: Outcome<'writeRelease'>,
   step: Step,
@@ -206,10 +206,11 @@ function handleWrite(
   else if (outcome.error.kind !== 'conflict') release.retryMs = step.wakeIn(state.timings.proofPollMs);
 }
 
-function adoptRecord(state: Writable<'release' | 'update'>, record: ReleaseRecord, step: Step): void {
+function adoptRecord(state: Writable<'release' | 'update' | 'replicas'>, record: ReleaseRecord, step: Step): void {
   const previous = releaseState(state.spec, state.release.record);
   const current = releaseState(state.spec, record);
   state.release.record = record;
+  state.replicas.isLayoutStale = true;
   if (current.state === previous.state) return;
   if (current.state === 'failed') {
     const { revision, reason, check, instanceId } = current.trial;

@@ -7,7 +7,7 @@ import type { Singleton } from './singleton-state.js';
 export class ReplicaState {
   /** The nodes that should run each workload. */
   layout: ReplicaLayout = new Map();
-  /** True if the members, this node's record, or the spec have changed since the layout was computed. */
+  /** True if the members, this node's record, the spec, or the release record have changed since the layout was computed. */
   isLayoutStale = true;
   /** When the layout assigned a replica to this node, for those that have not started yet. */
   readonly missingSince = new Map<string, MonoMs>();
@@ -21,7 +21,7 @@ export class ReplicaState {
   isFallingBack = false;
   /** The names of this node's workloads, in the order of the bits that stand for them in its gossip record. */
   readonly names: readonly string[];
-  /** The same list for this node's revision and for the newest one, by the digest of their workloads. */
+  /** The same list for each revision that takes part in this node's layout, by the digest of their workloads. */
   namesByDigest: ReadonlyMap<string, readonly string[]> = new Map();
 
   constructor({ workloads }: Spec) {

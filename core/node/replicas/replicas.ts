@@ -11,14 +11,20 @@
 import { signalAfterMs } from '../../drain/plan.js';
 import { liveMembers } from '../../gossip/gossip.js';
 import type { ReplicaRequest } from '../../placement/replicas.js';
-import { digestOf, workloadsDigest } from '../../spec/revision.js';
+import { digestOf, isCurrent, workloadsDigest } from '../../spec/revision.js';
 import { after, earliest, type MonoMs, NEVER } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { changeRegistration } from '../health/targets.js';
 import { NOT_STARTED, type WorkloadState } from '../health/workload-state.js';
 import type { Step } from '../step.js';
 import { assignedNodes, computeLayout, isServedElsewhere, requestedReplicas } from './replica-layout.js';
-import { hasReplicas, ownReplicaReport, runningReplicaNames, runsEverywhere } from './reported-replicas.js';
+import {
+  hasReplicas,
+  ownReplicaReport,
+  recordedNames,
+  runningReplicaNames,
+  runsEverywhere,
+} from './reported-replicas.js';
 import { mayHandOver, requestLock, trackSingletons } from './singletons.js';
 
 /** The fields that starting or stopping a replica changes. */
@@ -54,7 +60,10 @@ export function reconcileReplicas(state: Writable<ReplicaFields>, step: Step): v
 function refreshLayout(state: Writable<'replicas'>, requests: readonly ReplicaRequest[]): void {
   const { replicas, spec } = state;
   if (replicas.isLayoutStale && requests.length > 0) {
+    // A node of the newest version ignores the older ones, and so tries all replicas. Outdated nodes must know each
+    // other, because they stay side by side if that version fails.
     replicas.namesByDigest = new Map([
+      ...(isCurrent(state.revision, spec) ? [] : recordedNames(state)),
       [digestOf(state.revision), replicas.names],
       [workloadsDigest(spec), spec.workloads.map(({ name }) => name)],
     ]);

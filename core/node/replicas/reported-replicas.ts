@@ -81,11 +81,15 @@ export const healthyReplicaNames = (state: ReadonlyState, member: Member): reado
 export function reachableReplicaNames(state: ReadonlyState, member: Member): readonly string[] {
   const { healthyReplicas, revision } = member.meta;
   if (healthyReplicas === 0 || workloadNames(state, member).length > 0) return healthyReplicaNames(state, member);
-  const { proven = null, previous = null } = state.release.record ?? {};
-  const version = [proven, previous].find((known) => known !== null && digestOf(known.revision) === digestOf(revision));
+  return decodeMask(healthyReplicas, recordedNames(state).get(digestOf(revision)) ?? []);
+}
+
+/** The workloads of the versions in the release record, by their digest. */
+export function recordedNames({ release }: ReadonlyState): ReadonlyMap<string, readonly string[]> {
+  const versions = [release.record?.previous, release.record?.proven].flatMap((version) => version ?? []);
   // The workloads were validated when the record was parsed.
-  const names = ((version?.workloads ?? []) as readonly { name: string }[]).map(({ name }) => name);
-  return decodeMask(healthyReplicas, names);
+  const namesIn = (workloads: unknown): string[] => (workloads as readonly { name: string }[]).map(({ name }) => name);
+  return new Map(versions.map(({ revision, workloads }) => [digestOf(revision), namesIn(workloads)]));
 }
 
 /** Uses arithmetic, because JavaScript's bit operators are limited to 32 bits. */
