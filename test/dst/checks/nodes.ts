@@ -152,7 +152,9 @@ export class NodeChecks {
       return;
     const others = this.#othersInSlot(node);
     // A successor that has just been launched, or a duplicate, has not shown yet that it is unhealthy.
-    const isTrusted = ({ lastServedMs, runningMs, endedMs }: Node): boolean =>
+    const isTrusted = ({ machine, lastServedMs, runningMs, endedMs }: Node): boolean =>
+      // The time of the last service is updated only once per second.
+      machine?.isServing === true ||
       queue.nowMs - (lastServedMs ?? runningMs ?? endedMs ?? queue.nowMs) < STALE_VIEW_MS;
     if (others.some(isTrusted) || (this.#wasRemoved(node.slot) && others.every(({ endedMs }) => endedMs !== null)))
       return;
