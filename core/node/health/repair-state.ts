@@ -7,6 +7,8 @@ export class RepairState {
   readonly histories = new Map<string, WorkloadHistory>();
   /** True if the node served under an earlier agent process. Its state tag keeps the reconciler from replacing it. */
   hasServedBefore = false;
+  /** True once EC2 has answered that question late enough to show all tags of the earlier process. */
+  isPastKnown = false;
   /** True while the node is being replaced because restarts did not help. */
   isReplacing = false;
   /** True while the node launches its own replacement: for that reason, or because it is alone in its slot on trial. */

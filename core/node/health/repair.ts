@@ -101,7 +101,7 @@ function updateHistory(
   const isHealthy = health === 'healthy' && !failsAtLoadBalancer(state, name);
   if (isHealthy && !histories.has(name)) histories.set(name, newHistory(step.nowMs - workload.startedMs, exits));
   if (!histories.has(name) && state.repair.hasServedBefore && runsEverywhere(state.spec, name)) {
-    histories.set(name, { ...newHistory(0, exits), loadingSinceMs: step.nowMs });
+    histories.set(name, { ...newHistory(0, exits), loadingSinceMs: state.startedMs });
   }
   const history = histories.get(name);
   if (history === undefined) return null;

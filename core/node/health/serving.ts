@@ -47,24 +47,37 @@ function handleEc2Check(
   const { identity, spec } = state;
   const others = outcome.value.filter((node) => node.instanceId !== identity.id && node.state === 'running');
   gossip(state, { type: 'join', seeds: seedAddresses(others, spec.gossip.port) }, step);
-  state.ec2CheckDueMs = after(step.nowMs, ec2CheckIntervalMs(state));
-  // Later checks only look for peers.
+  state.ec2CheckDueMs = after(step.nowMs, ec2CheckIntervalMs(state, step));
+  if (!state.phaseTag.hasServed) {
+    state.repair.hasServedBefore ||= outcome.value.some((node) => node.instanceId === identity.id && isServing(node));
+    state.repair.isPastKnown = state.repair.hasServedBefore || !isNewAgent(state, step);
+  }
   if (state.phase !== 'checking') return;
   state.followsFailedStart = failedStarts(inSlot(identity.slotLaunch.slot, outcome.value)).length > 0;
-  state.repair.hasServedBefore = outcome.value.some((node) => node.instanceId === identity.id && isServing(node));
   const decision = decideBeforeServing({ id: identity.id, slotLaunch: identity.slotLaunch }, outcome.value);
   startServing(state, step);
   if (decision !== 'stay') leave(state, decision, null, step);
 }
 
+/** True while EC2's listings may still lack the launches and tags from before the start of this agent. */
+const isNewAgent = ({ startedMs, timings }: ReadonlyState, step: Step): boolean =>
+  step.nowMs - startedMs < timings.visibleMs;
+
 /** A cluster with a single node usually has no peers to find, so it checks rarely. */
-const ec2CheckIntervalMs = ({ spec, timings }: ReadonlyState): number =>
-  spec.desired < 2 ? timings.partitionRecheckMs : timings.recheckMs;
+const ec2CheckIntervalMs = (state: ReadonlyState, step: Step): number =>
+  state.spec.desired < 2 && !isNewAgent(state, step) ? state.timings.partitionRecheckMs : state.timings.recheckMs;
+
+/**
+ * True if the workloads have missed the boot timeout, and the first check may have overlooked that the node served under
+ * an earlier agent process. Such a node must repair itself, because the reconciler takes it for healthy.
+ */
+const mustCheckPast = ({ phaseTag, repair, startedMs, spec }: ReadonlyState, step: Step): boolean =>
+  !phaseTag.hasServed && !repair.isPastKnown && step.nowMs - startedMs >= spec.policy.bootTimeoutMs;
 
 function startServing(state: Writable<'phase' | 'ec2CheckDueMs'>, step: Step): void {
   invariant(state.phase === 'checking', 'A node starts to serve only once, and never during a drain.');
   state.phase = 'serving';
-  state.ec2CheckDueMs = after(step.nowMs, ec2CheckIntervalMs(state));
+  state.ec2CheckDueMs = after(step.nowMs, ec2CheckIntervalMs(state, step));
   step.log('info', 'serving', {});
 }
 
@@ -73,7 +86,9 @@ export function reconcileServing(state: Writable<'workloads' | 'targets' | 'call
   if (state.phase !== 'serving') return;
   // A node without peers checks EC2 again, because all nodes may have started at the same moment. In a cluster with one
   // slot, the only peer can be a standby node or a replacement, which EC2 may list only a minute after its launch.
-  if (state.ec2CheckDueMs <= step.nowMs && liveMembers(state.gossip).length === 1) checkEc2(state, step);
+  if (state.ec2CheckDueMs <= step.nowMs && (liveMembers(state.gossip).length === 1 || mustCheckPast(state, step))) {
+    checkEc2(state, step);
+  }
   for (const [name, workload] of state.workloads) {
     if (workload.started || !runsEverywhere(state.spec, name)) continue;
     state.workloads.set(name, { ...workload, started: true });

@@ -17,9 +17,10 @@ describe('a node without peers in a cluster with one slot', () => {
     expect(JSON.stringify(host.effects)).toContain('10.0.1.9');
   });
 
-  it('searches at most once in two minutes', () => {
+  it('searches at most once in two minutes, once EC2 lists the nodes from before its start', () => {
     const host = alone();
     host.serve();
+    host.pass(host.state.timings.visibleMs, ({ call }) => (call.op === 'findNodes' ? { ok: true, value: [] } : null));
     const before = searches(host);
     host.pass(1_200_000, ({ call }) => (call.op === 'findNodes' ? { ok: true, value: [] } : null));
     expect(searches(host) - before).toBeGreaterThan(0);
