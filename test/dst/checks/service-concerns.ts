@@ -1,9 +1,11 @@
 /** Progress, waste, and silence of slots: each one serves, with the version and in the place that the user has asked for. */
+import { hasWorked } from '../../../core/release/versions.js';
 import { slotRange } from '../../../core/scaling/scaler.js';
 import { isCurrent } from '../../../core/spec/revision.js';
 import type { PoolSpec } from '../../../core/spec/spec.js';
 import type { Issue } from '../../../tools/client/view/view.js';
 import { roomIn } from '../../../tools/emulator/ec2/model/pools.js';
+import type { Machine } from '../world/machine.js';
 import type { Node } from '../world/node.js';
 import { IN_FLIGHT_PER_NODE, MEMORY_MIB, targetGroupArn } from '../world/setup.js';
 import type { World } from '../world/world.js';
@@ -56,6 +58,11 @@ function* emptySlots({ world, bounds, pools, hasOnlyLosses }: Situation): Iterab
   if (empty.length === 0) return;
   const isPossible = !world.isDatabaseDown && pools.some((pool) => wouldLaunch(world, pool, world.live));
   const lossMs = bounds.lossMs + (serving.length === 0 ? world.setup.reconcileMs : 0);
+  // Only an update replaces a node whose version has never worked, and a pause stops updates.
+  const awaitsUpdate = ({ controller: { revision } }: Machine): boolean =>
+    !isCurrent(revision, world.spec) && !hasWorked(revision, world.spec, world.releaseRecord);
+  const isHeldBack = (slot: number): boolean =>
+    world.machines.some((one) => one.node.slot === slot && awaitsUpdate(one));
   for (const slot of empty) {
     yield {
       check: isPossible ? 'Progress' : 'No silence',
@@ -63,7 +70,8 @@ function* emptySlots({ world, bounds, pools, hasOnlyLosses }: Situation): Iterab
       boundMs: hasOnlyLosses ? lossMs : bounds.fillMs,
       // If most nodes are sick, new ones would probably be sick too, so Synkti only reports that.
       isExplainedBy: isPossible
-        ? ({ kind, slots }) => kind === 'shared-failure' && slots.includes(slot)
+        ? ({ kind, slots }) =>
+            (kind === 'shared-failure' && slots.includes(slot)) || (kind === 'paused' && isHeldBack(slot))
         : namesCauseIn([slot]),
     };
   }
