@@ -27,6 +27,8 @@ export interface ReplicaHost {
   readonly serves: readonly string[];
   /** Whether the node has the newest revision. A node with an older one will be replaced soon. */
   readonly current: boolean;
+  /** True if a workload fails on the node. It gets a further replica only if no other node has room. */
+  readonly isSick?: boolean;
 }
 
 /** The host IDs for each workload's replicas, with at most one replica per host. */
@@ -34,6 +36,8 @@ export type ReplicaLayout = ReadonlyMap<string, readonly string[]>;
 
 /** The cost of a replica on a node that will be replaced soon, in ms. */
 const OLD_REVISION_MS = 60_000;
+/** The same cost on a sick node, which may need a restart or a replacement first. */
+const SICK_MS = 600_000;
 
 export function placeReplicas(wanted: readonly ReplicaRequest[], hosts: readonly ReplicaHost[]): ReplicaLayout {
   const rooms = [...hosts].sort((a, b) => compareText(a.id, b.id)).map((host) => new Room(host));
@@ -118,7 +122,7 @@ function newHosts(request: ReplicaRequest, most: number, rooms: readonly Room[],
       load: room.load(workloads),
       // Two replicas on a host would use the same port.
       slots: 1,
-      readyInMs: room.host.current ? 0 : OLD_REVISION_MS,
+      readyInMs: (room.host.current ? 0 : OLD_REVISION_MS) + (room.host.isSick ? SICK_MS : 0),
     })),
   );
   const ids = plan.placements.flatMap(({ host }) => host ?? []);

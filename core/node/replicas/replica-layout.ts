@@ -9,6 +9,7 @@ import { isCurrent } from '../../spec/revision.js';
 import { type Spec, slotsOf } from '../../spec/spec.js';
 import type { MonoMs } from '../../time.js';
 import type { ReadonlyState } from '../access.js';
+import { failsAtLoadBalancer } from '../health/target-health.js';
 import { isRunning } from '../health/workload-state.js';
 import { healthyReplicaNames, runningReplicaNames, runsEverywhere, workloadNames } from './reported-replicas.js';
 import { isFallbackNode, isWithdrawn, shouldMoveToNewestVersion } from './singletons.js';
@@ -36,7 +37,8 @@ export function computeLayout(state: ReadonlyState, requests: readonly ReplicaRe
         requested.has(name) && takes.includes(name) && (current || !shouldMoveToNewestVersion(state, name, candidates)),
     );
     const serves = healthyReplicaNames(state, member);
-    return { id: member.id, memoryMiB, gpuMemoryMiB, takes, holds, serves, current };
+    const isSick = member.meta.workload === 'unhealthy';
+    return { id: member.id, memoryMiB, gpuMemoryMiB, takes, holds, serves, current, isSick };
   });
   return placeReplicas(requests, hosts);
 }
@@ -108,7 +110,8 @@ interface NeededReplica {
 export function findNeededReplica(state: ReadonlyState, nowMs: MonoMs): NeededReplica | null {
   for (const { name } of requestedReplicas(state.spec)) {
     const workload = state.workloads.get(name);
-    const isBroken = nowMs - (workload?.unhealthySinceMs ?? nowMs) >= state.timings.brokenMs;
+    const isBroken =
+      nowMs - (workload?.unhealthySinceMs ?? nowMs) >= state.timings.brokenMs || failsAtLoadBalancer(state, name);
     if (workload !== undefined && isRunning(workload) && !isBroken && !isServedElsewhere(state, name)) {
       return { name, fitsElsewhere: assignedPeers(state, name).length > 0 };
     }

@@ -15,6 +15,7 @@ import { isCurrent } from '../../spec/revision.js';
 import type { WorkloadSpec } from '../../spec/spec.js';
 import { after, type MonoMs } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
+import { failsAtLoadBalancer } from '../health/target-health.js';
 import type { Step } from '../step.js';
 import { healthyReplicaNames, runningReplicaNames } from './reported-replicas.js';
 import { Singleton } from './singleton-state.js';
@@ -80,7 +81,7 @@ export function requestLock(state: Writable<'replicas'>, name: string): boolean 
  */
 export function mayHandOver(state: ReadonlyState, name: string, assignedNodes: readonly string[]): boolean {
   if (isWithdrawn(state, name, state.revision)) return true;
-  const isHealthy = state.workloads.get(name)?.status.health === 'healthy';
+  const isHealthy = state.workloads.get(name)?.status.health === 'healthy' && !failsAtLoadBalancer(state, name);
   return liveMembers(state.gossip).some(
     ({ id, meta }) => assignedNodes.includes(id) && (meta.workload === 'healthy' || !isHealthy),
   );
