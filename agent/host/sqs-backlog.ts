@@ -23,7 +23,7 @@ const TIMEOUT_MS = 5_000;
 /** Only the node that makes the scaling decisions polls the queue, so that the cost does not grow with the cluster. */
 export function queueToWatch({ spec, gossip, identity }: NodeState): string | null {
   const queueUrl = spec.scaling?.sqs?.queueUrl;
-  return queueUrl !== undefined && deciderAmong(liveMembers(gossip))?.id === identity.id ? queueUrl : null;
+  return queueUrl !== undefined && deciderAmong(liveMembers(gossip), spec)?.id === identity.id ? queueUrl : null;
 }
 
 /** Polls until shutdown. Returns a getter for the latest number of messages, which is null while it is unknown. */

@@ -1,8 +1,8 @@
 /** Collects the slots that one step of the sizer removes, closes, and adds, and keeps them within the limits. */
 import { holds } from '../tasks/fit.js';
-import { type SlotBin, vCpusOfSlot } from './layout.js';
-import { cheapestSize, type NodeSize } from './node-sizes.js';
-import { type Allowance, Bin, type Item, largestFirst, type Packer } from './packing.js';
+import { type Layout, type SlotBin, vCpusOfSlot } from './layout.js';
+import { cheapestSize, fewestVCpus, type NodeSize } from './node-sizes.js';
+import { type Allowance, Bin, type Item, largestFirst, type Packer, vCpusFor } from './packing.js';
 import type { SizeLimit } from './size.js';
 
 /** Checks whether none of these slots could hold the task, even without its other tasks. */
@@ -18,6 +18,18 @@ export interface Packers {
   readonly trusted: Packer;
 }
 
+export interface Limits {
+  readonly min: number;
+  readonly max: number;
+  readonly vCpus: number;
+}
+
+/** True if the limits hold with a new node of this size, or without one, and leave enough for the minimum. */
+function hasRoom(allowance: Allowance, size: NodeSize | null): boolean {
+  const nodes = size === null ? 0 : 1;
+  return allowance.nodes >= nodes && vCpusFor(nodes, allowance) >= (size?.instance.vCpus ?? 0);
+}
+
 export class Change {
   readonly kept: Set<SlotBin>;
   /** The kept slots whose nodes take no new tasks. */
@@ -25,38 +37,57 @@ export class Change {
   readonly added: Bin[] = [];
   /** The tasks without a place, from large to small. */
   unplaced: readonly Item[];
-  /** True while a task waits for closed slots to empty. Nothing else may use up the limits then. */
+  /** True while a task waits for closed slots to empty. Only the minimum may use up the limits then. */
   isMakingWay = false;
-  readonly #limits: Allowance;
+  readonly #lingering: Set<SlotBin>;
+  readonly #limits: Limits;
   readonly #packers: Packers;
   readonly #isRemovable: (slot: SlotBin) => boolean;
 
   /** @param isRemovable returns false for a slot that must be closed instead of removed */
   constructor(
-    slots: readonly SlotBin[],
-    unplaced: readonly Item[],
-    limits: Allowance,
+    { slots, lingering, unplaced }: Layout,
+    limits: Limits,
     packers: Packers,
     isRemovable: (slot: SlotBin) => boolean,
   ) {
     this.#isRemovable = isRemovable;
     this.kept = new Set(slots);
+    this.#lingering = new Set(lingering);
     this.unplaced = unplaced;
     this.#limits = limits;
     this.#packers = packers;
   }
 
-  /** What the limits still allow. It is negative if the cluster exceeds them. */
-  get allowance(): Allowance {
-    let { nodes, vCpus } = this.#limits;
-    for (const slot of this.kept) vCpus -= vCpusOfSlot(slot);
-    for (const { size } of this.added) vCpus -= size.instance.vCpus;
-    nodes -= this.kept.size + this.added.length;
-    return { nodes, vCpus };
+  /** What the limits allow beside these slots and the added ones. It is negative if they exceed the limits. */
+  #allowanceBeside(slots: readonly SlotBin[], lingering: Iterable<SlotBin> = []): Allowance {
+    const { min, max, vCpus } = this.#limits;
+    const sizes = [...slots, ...lingering].map(vCpusOfSlot).concat(this.added.map(({ size }) => size.instance.vCpus));
+    const missing = {
+      nodes: min - slots.length - this.added.length,
+      vCpusEach: fewestVCpus(this.#packers.all.catalog),
+    };
+    return { nodes: max - sizes.length, vCpus: sizes.reduce((left, size) => left - size, vCpus), missing };
+  }
+
+  /** What the limits still allow. The nodes of removed slots count until they drain. */
+  get #allowance(): Allowance {
+    return this.#allowanceBeside([...this.kept], this.#lingering);
+  }
+
+  /** True if the slots exceed a limit. */
+  get isOver(): boolean {
+    const { nodes, vCpus } = this.#allowanceBeside([...this.kept]);
+    return nodes < 0 || vCpus < 0;
   }
 
   get #open(): SlotBin[] {
     return [...this.kept].filter((slot) => !this.closed.has(slot));
+  }
+
+  /** The removed slots that the cluster may take back with their nodes. */
+  get #returnable(): SlotBin[] {
+    return hasRoom(this.#allowanceBeside([...this.kept, ...this.#lingering]), null) ? [...this.#lingering] : [];
   }
 
   giveUp(slot: SlotBin): void {
@@ -88,22 +119,26 @@ export class Change {
   grow(inQueueOrder: readonly Item[], order: readonly SlotBin[]): SizeLimit | null {
     const { available, trusted } = this.#packers;
     if (this.unplaced.length === 0) return null;
-    if (available.pack(this.unplaced, this.allowance).rest.length > 0) {
+    if (this.isMakingWay) return this.#bindingLimit();
+    if (available.pack(this.unplaced, this.#allowance).rest.length > 0) {
       const unplaced = new Set(this.unplaced);
       const index = inQueueOrder.findIndex((item) => unplaced.has(item) && trusted.ownSizes(item).length > 0);
       const first = inQueueOrder[index];
-      if (first !== undefined && isHomeless(first, [...this.kept])) {
+      if (first !== undefined && isHomeless(first, [...this.kept, ...this.#returnable])) {
         const older = new Set(inQueueOrder.slice(0, index));
         const yielding = order.filter((slot) => this.kept.has(slot) && !slot.bin.items.some((item) => older.has(item)));
         this.#makeWayFor(first, yielding);
         if (this.isMakingWay) return this.#bindingLimit();
       }
       // At the limit, every node that can take a task is needed.
-      for (const slot of this.closed)
-        if (this.unplaced.some((item) => slot.bin.hasRoomFor(item))) this.closed.delete(slot);
+      for (const slot of [...this.closed, ...this.#returnable]) {
+        if (!this.unplaced.some((item) => slot.bin.hasRoomFor(item))) continue;
+        this.closed.delete(slot);
+        if (this.#lingering.delete(slot)) this.kept.add(slot);
+      }
     }
     for (const { bin } of this.#open) this.unplaced = bin.fill(this.unplaced);
-    const { bins, rest } = available.pack(this.unplaced, this.allowance);
+    const { bins, rest } = available.pack(this.unplaced, this.#allowance);
     this.added.push(...bins);
     this.unplaced = rest;
     return rest.some((item) => available.ownSizes(item).length > 0) ? this.#bindingLimit() : null;
@@ -113,21 +148,18 @@ export class Change {
   #makeWayFor(item: Item, candidates: readonly SlotBin[]): void {
     const fitting = this.#packers.trusted.ownSizes(item);
     const size = fitting.reduce((least, other) => (other.instance.vCpus < least.instance.vCpus ? other : least));
-    const { nodes, vCpus } = this.allowance;
-    const isEnough = (freed: readonly SlotBin[]): boolean =>
-      nodes + freed.length >= 1 && freed.reduce((sum, slot) => sum + vCpusOfSlot(slot), vCpus) >= size.instance.vCpus;
-    const victims: SlotBin[] = [];
-    for (const slot of candidates) if (!isEnough(victims)) victims.push(slot);
-    if (!isEnough(victims)) return;
+    const victims = this.#findVictims(size, candidates);
+    if (victims === null) return;
+    const awaitsDrain = !hasRoom(this.#allowanceBeside(this.#keptWithout(victims), this.#lingering), size);
+    if (awaitsDrain && victims.length === 0) return;
     const bin = this.#newBin(size);
     bin.add(item);
     // No task is stopped for another. It finishes where it is, unless it can continue elsewhere at once.
     const receivers = [...this.#open.filter((slot) => !victims.includes(slot)).map((slot) => slot.bin), bin];
     const running = largestFirst(victims.flatMap((slot) => slot.bin.items.slice(0, slot.running)));
     const stranded = receivers.reduce((rest: readonly Item[], receiver) => receiver.copy().fill(rest), running);
-    this.isMakingWay = stranded.length > 0 || !victims.every(this.#isRemovable);
-    if (this.isMakingWay) {
-      for (const slot of victims) this.closed.add(slot);
+    if (stranded.length > 0 || awaitsDrain || !victims.every(this.#isRemovable)) {
+      this.#awaitVictims(victims);
       return;
     }
     for (const slot of victims) this.remove(slot);
@@ -135,18 +167,55 @@ export class Change {
     this.added.push(bin);
   }
 
+  /** Lets large nodes make way if they leave too few vCPUs for the minimum, which a user or a schedule has raised. */
+  makeWayForMinimum(order: readonly SlotBin[]): void {
+    const victims = this.#findVictims(null, order) ?? [];
+    for (const slot of victims) if (slot.running === 0 && this.#isRemovable(slot)) this.remove(slot);
+    const busy = victims.filter((slot) => this.kept.has(slot));
+    if (busy.length > 0) this.#awaitVictims(busy);
+  }
+
+  /** Returns the first of the candidates that leave room for the size, or null if all of them together do not. */
+  #findVictims(size: NodeSize | null, candidates: readonly SlotBin[]): SlotBin[] | null {
+    const isEnough = (freed: readonly SlotBin[]): boolean =>
+      hasRoom(this.#allowanceBeside(this.#keptWithout(freed)), size);
+    const victims: SlotBin[] = [];
+    for (const slot of candidates) {
+      if (isEnough(victims)) break;
+      victims.push(slot);
+    }
+    if (!isEnough(victims)) return null;
+    // The last one can free so much that earlier ones may stay.
+    return victims.reduceRight((needed, slot) => {
+      const others = needed.filter((other) => other !== slot);
+      return isEnough(others) ? others : needed;
+    }, victims);
+  }
+
+  #keptWithout(slots: readonly SlotBin[]): SlotBin[] {
+    const omitted = new Set(slots);
+    return [...this.kept].filter((slot) => !omitted.has(slot));
+  }
+
+  /** Closes the slots until their tasks have ended. An idle node does not wait for the busy ones. */
+  #awaitVictims(victims: readonly SlotBin[]): void {
+    this.isMakingWay = true;
+    for (const slot of victims) this.closed.add(slot);
+    const idle = victims.filter(({ running }) => running === 0);
+    if (idle.length < victims.length) for (const slot of idle.filter(this.#isRemovable)) this.remove(slot);
+  }
+
   #bindingLimit(): SizeLimit {
-    return this.allowance.nodes < 1 ? 'max' : 'totalVCpuMax';
+    return this.#allowance.nodes < 1 ? 'max' : 'totalVCpuMax';
   }
 
   /** Adds nodes of the cheapest size until the cluster has this many slots, as far as the limits allow. */
   pad(slots: number): void {
-    if (this.isMakingWay) return;
     const { available } = this.#packers;
     const size = available.emptySize ?? cheapestSize(available.catalog);
-    const { nodes, vCpus } = this.allowance;
+    const { nodes, vCpus } = this.#allowanceBeside([...this.kept]);
     const missing = Math.min(
-      slots - this.kept.size - this.added.length,
+      (this.isMakingWay ? this.#limits.min : slots) - this.kept.size - this.added.length,
       nodes,
       vCpus / Math.max(1, size.instance.vCpus),
     );
@@ -167,8 +236,7 @@ export class Change {
       const [size] = all.ownSizes(item);
       if (size === undefined || tried.has(size) || available.ownSizes(item).length > 0) continue;
       tried.add(size);
-      const { nodes, vCpus } = this.allowance;
-      if (nodes >= 1 && vCpus >= size.instance.vCpus) this.added.push(this.#newBin(size));
+      if (hasRoom(this.#allowance, size)) this.added.push(this.#newBin(size));
     }
   }
 

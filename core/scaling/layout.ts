@@ -26,31 +26,30 @@ export interface Layout {
   readonly slots: readonly SlotBin[];
   /** The tasks that need a place: those that must leave a removed slot, and then the waiting ones in queue order. */
   readonly unplaced: readonly Item[];
-  /** The nodes in removed slots that wait for tasks without checkpoints, with their vCPUs. */
-  readonly lingeringVCpus: number;
+  /** The removed slots whose nodes do not drain yet: they wait for their tasks, for a new node, or during a pause. */
+  readonly lingering: readonly SlotBin[];
 }
 
 export function layOut(spec: Spec, nodes: readonly LiveNode[], demand: TaskDemand, packer: Packer): Layout {
   const { catalog, maxTasks } = packer;
   const wanted = slotsOf(spec);
   const nodeById = new Map(nodes.map((node) => [node.id, node]));
-  const tasksBySlot = new Map([...wanted].map((slot): [number, Item[]] => [slot, []]));
+  const holders = new Map(nodes.filter(({ isLeaving }) => !isLeaving).map((node) => [node.slot, node]));
+  const tasksBySlot = new Map([...wanted, ...holders.keys()].map((slot): [number, Item[]] => [slot, []]));
   const displaced: Item[] = [];
-  const lingering = new Set<LiveNode>();
   for (const { need, node: id, isMovable } of demand.running) {
     const node = nodeById.get(id);
     const item = packer.item(need, isMovable);
     if (item === null) continue;
-    const tasks = node === undefined ? undefined : tasksBySlot.get(node.slot);
-    if (tasks !== undefined) tasks.push(item);
-    else if (node === undefined || node.isLeaving || isMovable) displaced.push(item);
-    else lingering.add(node);
+    if (node !== undefined && (wanted.has(node.slot) || !(node.isLeaving || isMovable)))
+      tasksBySlot.get(node.slot)?.push(item);
+    else displaced.push(item);
   }
-  const holders = new Map(nodes.filter(({ isLeaving }) => !isLeaving).map((node) => [node.slot, node]));
-  const slots = [...tasksBySlot].map(([slot, tasks]): SlotBin => {
+  const all = [...tasksBySlot].map(([slot, tasks]): SlotBin => {
     const holder = holders.get(slot);
-    const recorded = sizeOfSlot(catalog, spec, slot);
-    const bin = new Bin(catalog.byType.get(holder?.instanceType ?? '') ?? recorded, maxTasks);
+    const held = catalog.byType.get(holder?.instanceType ?? '');
+    const recorded = (wanted.has(slot) ? undefined : held) ?? sizeOfSlot(catalog, spec, slot);
+    const bin = new Bin(held ?? recorded, maxTasks);
     for (const task of tasks) bin.add(task);
     // EC2 may have launched a larger type than the slot asked for, and tasks may have come to depend on that.
     const isOutgrown = holder !== undefined && new Bin(recorded, tasks.length).fill(largestFirst(tasks)).length > 0;
@@ -58,9 +57,11 @@ export function layOut(spec: Spec, nodes: readonly LiveNode[], demand: TaskDeman
     return { slot, bin, nextSize, hasNode: holder !== undefined, running: tasks.length };
   });
   const waiting = demand.waiting.flatMap((need) => packer.item(need) ?? []);
-  const vCpusOf = ({ instanceType }: LiveNode): number => catalog.byType.get(instanceType)?.instance.vCpus ?? 0;
-  const lingeringVCpus = [...lingering].reduce((sum, node) => sum + vCpusOf(node), 0);
-  return { slots, unplaced: [...displaced, ...waiting], lingeringVCpus };
+  return {
+    slots: all.filter(({ slot }) => wanted.has(slot)),
+    unplaced: [...displaced, ...waiting],
+    lingering: all.filter(({ slot }) => !wanted.has(slot)),
+  };
 }
 
 /** A slot counts toward `totalVCpuMax` with its node or its next node, whichever is larger. */

@@ -103,6 +103,12 @@ export const mayStandIn = (size: InstanceSize, wanted: InstanceSize, scaling: Si
 
 export const cheapestSize = ({ sizes }: Catalog): NodeSize => sizes[0] as NodeSize;
 
+export const fewestVCpus = ({ sizes }: Catalog): number => Math.min(...sizes.map(({ instance }) => instance.vCpus));
+
+/** Returns the vCPUs that the limit leaves to one node, if the other nodes of the minimum are as small as possible. */
+export const mostVCpusOfNode = (catalog: Catalog, { min, vCpus }: { min: number; vCpus: number }): number =>
+  vCpus - fewestVCpus(catalog) * Math.max(0, min - 1);
+
 /** Returns the size of a slot's next node. A deployment may have removed the recorded one, so the next best is used. */
 export function sizeOfSlot(catalog: Catalog, { slotSizes }: Pick<Spec, 'slotSizes'>, slot: number): NodeSize {
   const recorded = slotSizes?.[slot];

@@ -62,7 +62,13 @@ export class Bin {
 export interface Allowance {
   readonly nodes: number;
   readonly vCpus: number;
+  /** The nodes that the cluster lacks for its minimum, and the fewest vCPUs that each of them needs. */
+  readonly missing?: { readonly nodes: number; readonly vCpusEach: number };
 }
+
+/** Returns the vCPUs that this many new nodes may have together, so that enough are left for the minimum. */
+export const vCpusFor = (nodes: number, { vCpus, missing }: Allowance): number =>
+  vCpus - (missing === undefined ? 0 : missing.vCpusEach * Math.max(0, missing.nodes - nodes));
 
 export interface Packing {
   readonly bins: readonly Bin[];
@@ -173,12 +179,12 @@ export class Packer {
     const bins: Bin[] = [];
     const skipped: Item[] = [];
     const homeless = new Set<string>();
-    let { vCpus } = allowance;
+    let usedVCpus = 0;
     let rest = items;
     for (let first = rest[0]; first !== undefined && bins.length < allowance.nodes; first = rest[0]) {
       const { need } = first;
       const options = (homeless.has(keyOf(need)) ? [] : this.#sizesHolding(need))
-        .filter(({ instance }) => instance.vCpus <= vCpus)
+        .filter(({ instance }) => usedVCpus + instance.vCpus <= vCpusFor(bins.length + 1, allowance))
         .map((size) => {
           const bin = new Bin(size, this.maxTasks);
           return { bin, rest: bin.fill(rest), use: bin.value / size.price };
@@ -195,7 +201,7 @@ export class Packer {
         continue;
       }
       bins.push(chosen.bin);
-      vCpus -= chosen.bin.size.instance.vCpus;
+      usedVCpus += chosen.bin.size.instance.vCpus;
       rest = chosen.rest;
     }
     return { bins, rest: [...skipped, ...rest] };

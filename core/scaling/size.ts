@@ -34,7 +34,7 @@ export interface SizeRecord {
   readonly sizes?: SlotSizes;
   /** The slots whose nodes take no new tasks, because they are removed when their tasks without checkpoints end. */
   readonly closedSlots?: readonly number[];
-  /** The limit that keeps the cluster from adding a node for a waiting task, if there is one. */
+  /** The limit that keeps the cluster from adding a node for a waiting task or for its minimum, if there is one. */
   readonly limitedBy?: SizeLimit;
   /** The sizes that EC2 has refused lately. */
   readonly refused?: readonly RefusedSize[];
@@ -130,7 +130,9 @@ export function sizedSpec(
 ): Spec {
   const { scaling } = spec;
   if (scaling === undefined) return spec;
-  const desired = Math.min(scaling.max, Math.max(scaling.min, record?.desired ?? spec.desired));
+  // A higher minimum gets its slots only when large nodes have made way for them.
+  const min = record?.limitedBy === 'totalVCpuMax' && scaling.totalVCpuMax !== undefined ? 0 : scaling.min;
+  const desired = Math.min(scaling.max, Math.max(min, record?.desired ?? spec.desired));
   const removedSlots = record?.removedSlots ?? spec.removedSlots ?? [];
   const { slotSizes, sizeLimit, closedSlots, refusedSizes, criuFailure, ...deployed } = spec;
   return {

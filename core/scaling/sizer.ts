@@ -5,7 +5,7 @@
  *     2. The waiting tasks fill the nodes that run or are being launched.
  *     3. A slot is given up if, for the whole scale-in cooldown, its tasks would have fitted into the other slots and
  *        into new nodes that cost much less.
- *     4. If the limits leave no room for a task that no present node can hold, other slots are given up for it.
+ *     4. If the limits leave no room for a task that no present node can hold, or for the minimum, other slots make way.
  *     5. The tasks without a place get new slots (packing.ts).
  *     6. If all sizes for a task are refused, and the limits leave room, one slot keeps asking for the cheapest.
  *
@@ -19,7 +19,7 @@ import { Change, isHomeless, type Packers } from './change.js';
 import type { TaskDemand } from './demand.js';
 import { type EmptySlots, hasRecentLaunch, withoutRefusedSlots } from './empty-slots.js';
 import { hasImmovableTasks, type LiveNode, layOut, type SlotBin } from './layout.js';
-import { type Catalog, scaledTasks } from './node-sizes.js';
+import { type Catalog, mostVCpusOfNode, scaledTasks } from './node-sizes.js';
 import { type Bin, type Item, largestFirst, Packer, priceOf } from './packing.js';
 import { AVOID_MS, avoidingRefused, DISTRUST_MS } from './refused-sizes.js';
 import { numberSlots, type SlotPlan } from './slot-plan.js';
@@ -84,10 +84,11 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
     available: avoidingRefused(packer, spec, AVOID_MS, emptySlots.wallMs),
     trusted: avoidingRefused(packer, spec, DISTRUST_MS, emptySlots.wallMs),
   };
-  const { slots, unplaced, lingeringVCpus } = layOut(spec, view.nodes, demand, packer);
+  const { slots, unplaced, lingering } = layOut(spec, view.nodes, demand, packer);
   for (const { slot, bin } of slots) if (refusals.slots.has(slot)) bin.freeSlots = 0;
-  const limits = { nodes: view.slotRange.max, vCpus: (totalVCpuMax ?? Number.POSITIVE_INFINITY) - lingeringVCpus };
-  const affordable = unplaced.filter((item) => packer.sizeFor([item], totalVCpuMax) !== null);
+  const limits = { ...view.slotRange, vCpus: totalVCpuMax ?? Number.POSITIVE_INFINITY };
+  const mostVCpus = mostVCpusOfNode(catalog, limits);
+  const affordable = unplaced.filter((item) => packer.sizeFor([item], mostVCpus) !== null);
   const wanted = withoutBacklog(affordable, demand.running.length, maxTasks / perNode, slots);
 
   sizer.emptySince = since(
@@ -127,7 +128,7 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
   // The scaler's count lags behind the tasks, and would keep launching small nodes that nothing needs.
   const followsOnlyTasks = targets.length === 1 && spec.scaling?.overprovision === 0;
   const minSlots = Math.max(view.slotRange.min, followsOnlyTasks && catalog.isMixed ? 0 : view.scalerSlots);
-  const change = new Change(slots, rest, limits, packers, isRemovable);
+  const change = new Change({ slots, lingering, unplaced: rest }, limits, packers, isRemovable);
   const order = inOrderOfRemoval(slots, sizer, view).filter((slot) => !isPaused || isUnused(slot));
   const leastPrice = packers.trusted.emptySize?.price ?? Number.POSITIVE_INFINITY;
   for (const slot of unneeded.filter(isDue)) {
@@ -137,11 +138,11 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
     if (change.kept.size - change.closed.size > minSlots || (isOversized && !isBase)) change.giveUp(slot);
   }
   // A deployment or a user has lowered the limits.
-  const isOver = ({ nodes, vCpus }: Change['allowance']): boolean => nodes < 0 || vCpus + lingeringVCpus < 0;
   for (const slot of order) {
-    if (!isOver(change.allowance)) break;
+    if (!change.isOver) break;
     change.remove(slot);
   }
+  change.makeWayForMinimum(order.filter((slot) => change.kept.has(slot)));
 
   const isShort = minSlots > slots.length || refusals.slots.size > 0 || spec.sizeLimit !== undefined;
   const isChanging = isShort || change.kept.size < slots.length;
@@ -158,7 +159,8 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
     !hasNode && !refusals.slots.has(slot) && !hasRecentLaunch(emptySlots.records.get(slot), spec, emptySlots.wallMs);
   change.retryRefused(isLaunching);
   change.pad(minSlots);
-  return numberSlots(change, limitedBy, view, refusals);
+  const isBelowMinimum = change.kept.size + change.added.length < limits.min;
+  return numberSlots(change, isBelowMinimum ? 'totalVCpuMax' : limitedBy, view, refusals);
 }
 
 /**

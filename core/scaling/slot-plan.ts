@@ -24,17 +24,20 @@ export function numberSlots(
   const previous = slotsOf(spec);
   const isFreeFor = (slot: number, size: NodeSize): boolean => {
     const holder = holders.get(slot);
+    if (sizeBySlot.has(slot)) return false;
     // The launch for a slot that was just removed may be in progress, with the former size.
-    if (holder === undefined) return !sizeBySlot.has(slot) && !previous.has(slot);
+    if (holder === undefined) return !previous.has(slot) || sizeOfSlot(catalog, spec, slot) === size;
     const held = catalog.byType.get(holder.instanceType) ?? size;
-    const suits = catalog.isMixed
-      ? isSameSize(held.instance, size.instance) && !holder.isLeaving
-      : held.price >= size.price;
-    return !sizeBySlot.has(slot) && suits;
+    return catalog.isMixed ? isSameSize(held.instance, size.instance) && !holder.isLeaving : held.price >= size.price;
   };
-  // A refused slot that is planned again keeps its number, so that its launch continues with its backoff.
+  // A refused slot that is planned again keeps its number, so that its launch continues with its backoff. So does a
+  // slot whose node or launch would otherwise run beside the new one.
+  const staying = nodes.flatMap(({ slot, isLeaving }) => (isLeaving ? [] : slot));
+  const inUse = [...staying, ...previous].filter((slot) => !sizeBySlot.has(slot));
   const unnumbered = added.filter(({ size }) => {
-    const same = [...refusals.slots].find((slot) => !sizeBySlot.has(slot) && sizeOfSlot(catalog, spec, slot) === size);
+    const same =
+      [...refusals.slots].find((slot) => !sizeBySlot.has(slot) && sizeOfSlot(catalog, spec, slot) === size) ??
+      inUse.find((slot) => isFreeFor(slot, size));
     if (same !== undefined) sizeBySlot.set(same, size);
     return same === undefined;
   });

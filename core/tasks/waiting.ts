@@ -6,12 +6,14 @@
 import type { LaunchRefusal } from '../cloud.js';
 import type { Resources } from '../resources.js';
 import { type InstanceSize, instanceSize, isKnown } from '../scaling/instance-sizes.js';
-import { catalogOf } from '../scaling/node-sizes.js';
+import { catalogOf, mostVCpusOfNode } from '../scaling/node-sizes.js';
 import type { RefusalCause } from '../scaling/obstacles.js';
 import { DISTRUST_MS, findRefusal } from '../scaling/refused-sizes.js';
+import { slotRange } from '../scaling/scaler.js';
 import { refusalText } from '../slots/refusal.js';
 import type { Spec } from '../spec/spec.js';
 import { countText, elapsedText, several } from '../text/format.js';
+import { wallMs } from '../time.js';
 import { SECOND_MS } from '../units.js';
 import { offerOf, whyNot } from './fit.js';
 import { type Blockage, blockageText } from './gates/blockage.js';
@@ -102,7 +104,7 @@ function whyWaitingForNode(task: WaitingTask, facts: WaitFacts): WaitReason {
   const { spec, slots } = facts;
   if (task.unfit !== null) return reason('cannot-run', `It cannot start: it ${task.unfit}`, true);
   const holds = (size: InstanceSize | null): boolean => canHold(spec, size, task.need);
-  const beyond = beyondVCpuLimit(spec, holds);
+  const beyond = beyondVCpuLimit(facts, holds);
   if (beyond !== null) return reason('limit', beyond, true);
   if (slots === null) return withoutNodes(task, facts);
 
@@ -156,12 +158,19 @@ function refusalReason({ kind }: RefusalCause, text: string): WaitReason {
   return reason(kind === 'quota' ? 'quota' : 'launch-failed', text, true);
 }
 
-function beyondVCpuLimit({ scaling, launch }: Spec, holds: (size: InstanceSize | null) => boolean): string | null {
-  const limit = scaling?.totalVCpuMax;
+function beyondVCpuLimit({ spec, nowMs }: WaitFacts, holds: (size: InstanceSize | null) => boolean): string | null {
+  const { scaling, launch } = spec;
   const sizes = launch.pools.map(({ instanceType }) => instanceSize(instanceType)).filter(holds);
+  if (scaling?.totalVCpuMax === undefined || sizes.length === 0) return null;
+  const limit = scaling.totalVCpuMax;
   const least = Math.min(...sizes.map((size) => size?.vCpus ?? 0));
-  if (limit === undefined || sizes.length === 0 || least <= limit) return null;
-  return `It cannot start: the smallest node that holds it has ${least} vCPUs, but capacity.totalVCpuMax is ${limit}. Raise the limit, or request less.`;
+  const problem = `It cannot start: the smallest node that holds it has ${least} vCPUs, but capacity.totalVCpuMax is ${limit}`;
+  if (least > limit) return `${problem}. Raise the limit, or request less.`;
+  const catalog = catalogOf(spec);
+  const { min } = slotRange(scaling, wallMs(nowMs));
+  const left = catalog === null ? limit : mostVCpusOfNode(catalog, { min, vCpus: limit });
+  if (least <= left) return null;
+  return `${problem}, and the minimum of ${min} nodes leaves ${left} for one node. Raise the limit, lower the minimum, or request less.`;
 }
 
 function launchReason(slots: readonly SlotFacts[]): WaitReason | null {

@@ -64,7 +64,7 @@ export function reconcileScaling(state: Writable<'scaling' | 'calls'>, step: Ste
   const live = liveMembers(state.gossip);
   const intervalMs = Math.max(REPORT_INTERVAL_MS, REPORT_INTERVAL_MS_PER_NODE * live.length);
   scaling.reportDueMs = step.wakeIn(intervalMs);
-  const decider = deciderAmong(live);
+  const decider = deciderAmong(live, spec);
   const values = spec.scaling.targets.map(({ metric }) => measureLoad(state, metric, step));
   const load = { running: countRunningTasks(state), values };
   scaling.isDecider = decider?.id === identity.id;
@@ -241,13 +241,15 @@ function sumOverServers(state: ReadonlyState, read: (status: WorkloadStatus) => 
  * The node that decides on the size. It is the one in the lowest slot, so the role stays where it is while the cluster
  * grows or shrinks, and any other node can take over.
  */
-export function deciderAmong(live: readonly Member[]): Member | null {
+export function deciderAmong(live: readonly Member[], spec: Spec): Member | null {
+  // An unhealthy node may decide, because overload can be the cause, and the cluster must then grow. But only a task
+  // worker that runs can survey the tasks, so a cluster that scales with them prefers a healthy node.
+  const rank = ({ meta }: Member): number => Number(meta.workload !== 'healthy' && scaledTasks(spec) !== null);
   let decider: Member | null = null;
   for (const member of live) {
     const { workload, leaving } = member.meta;
-    // An unhealthy node may decide, because overload can be the cause, and the cluster must then grow.
     if (member.status !== 'alive' || leaving !== null || workload === 'starting') continue;
-    if (decider === null || bySlotThenId(member, decider) < 0) decider = member;
+    if (decider === null || (rank(member) - rank(decider) || bySlotThenId(member, decider)) < 0) decider = member;
   }
   return decider;
 }

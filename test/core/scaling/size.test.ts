@@ -82,8 +82,8 @@ describe('the members of a cluster that scales', () => {
       member(1, { workload: 'starting' }),
       member(2, { workload: 'unhealthy' }),
     ];
-    expect(deciderAmong(live)?.id).toBe('i-2');
-    expect(deciderAmong([])).toBeNull();
+    expect(deciderAmong(live, specOf())?.id).toBe('i-2');
+    expect(deciderAmong([], specOf())).toBeNull();
   });
 
   it('remove empty and idle slots first, and then nodes at risk or on-demand', () => {

@@ -180,7 +180,7 @@ describe('the limits', () => {
 
   it('let running tasks finish before a large task takes their place', () => {
     const cluster = new Cluster(MIXED, { totalVCpuMax: 32 }).with('c6i.large').run(0, need(1, 1));
-    cluster.minSlots = 2;
+    cluster.minSlots = 1;
     expect(planFor([need(32, 1), ...times(4, need(1, 1))], cluster)).toEqual(['c6i.large']);
     expect(cluster.spec.closedSlots).toEqual([0]);
     cluster.running = [];

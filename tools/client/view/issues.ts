@@ -4,6 +4,7 @@ import { repairText } from '../../../core/release/repair-tag.js';
 import { neededAfterLoss, poolName, possibleLossesOf } from '../../../core/safety/check.js';
 import { withAwaitedSlots } from '../../../core/scaling/empty-slots.js';
 import { scaledTasks } from '../../../core/scaling/node-sizes.js';
+import { slotRange } from '../../../core/scaling/scaler.js';
 import { attemptCapacityType } from '../../../core/slots/launch.js';
 import { isBootOverdue, partitionedNodes } from '../../../core/slots/nodes.js';
 import { isSpotQuota } from '../../../core/slots/refusal.js';
@@ -43,6 +44,7 @@ export function findIssues(
     ...partitions(view),
     ...findReplicaIssues(view, answers),
     ...capacity(view),
+    ...belowMinimum(view),
     ...findZoneIssues(view),
     ...waiting(view, answers),
     ...bootFailures(answers),
@@ -231,6 +233,13 @@ function capacity(view: Observed): Issue[] {
     found.push(issueOf('on-demand', text, withoutSpot));
   }
   return found;
+}
+
+function belowMinimum({ spec: { scaling, sizeLimit, desired }, atMs }: Observed): Issue[] {
+  if (scaling?.totalVCpuMax === undefined || sizeLimit !== 'totalVCpuMax') return [];
+  const { min } = slotRange(scaling, wallMs(atMs));
+  const text = `The cluster has ${countText(desired, 'slot')} instead of at least ${min}, because another node would exceed the limit of ${scaling.totalVCpuMax} vCPUs. Large nodes make way when their tasks have ended. To allow more, raise capacity.totalVCpuMax.`;
+  return desired < min ? [issueOf('below-minimum', text)] : [];
 }
 
 /** Nodes that cannot reach most of their peers. Each side of the partition considers the other side failed. */

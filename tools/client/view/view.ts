@@ -145,6 +145,7 @@ const ISSUE_LEVELS = {
   'few-pools': 'risk',
   leaving: 'risk',
   'spot-quota': 'risk',
+  'below-minimum': 'risk',
   'tasks-blocked': 'risk',
   'criu-fails': 'risk',
   'tasks-waiting': 'waiting',
