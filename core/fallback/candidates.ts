@@ -49,7 +49,8 @@ const olderThan = (ageMs: number, nodes: readonly NodeView[], wallMs: number): C
 export function nodesInAvoidedZones({ spec, live, release, specChangedMs }: CandidateFacts): Candidate[] {
   const usable = zonesOf(provenSpec(spec, release ?? null).launch.pools);
   const avoided = live.filter(({ zone }) => release?.avoidedZones?.includes(zone) && !usable.includes(zone));
-  return avoided.sort(lowestSlotFirst).map((node) => ({ node, dueMs: specChangedMs }));
+  const due = avoided.filter((node) => !spec.postponedSlots?.includes(slotOf(node)));
+  return due.sort(lowestSlotFirst).map((node) => ({ node, dueMs: specChangedMs }));
 }
 
 /**

@@ -20,6 +20,7 @@ import { type Context, earliest, type MonoMs, NEVER } from '../time.js';
 import { deliverOutcome, expireCalls } from './calls.js';
 import { handleStopRequest, reconcileLeaving } from './drain/draining.js';
 import { handleImds, reconcileInterruption } from './drain/interruption.js';
+import { reconcilePostponement } from './drain/postponed-replacement.js';
 import { reconcileBlockedDisruption } from './drain/safety.js';
 import { reconcileTaskWait } from './drain/tasks.js';
 import { reconcileRepair } from './health/repair.js';
@@ -57,7 +58,9 @@ const CONTROLLERS: readonly ((state: NodeState, step: Step) => void)[] = [
   // one's reason is reported, because only the first blocked disruption of a step is.
   reconcileInterruption,
   reconcileUpdate,
-  // After the two above, which can start a drain. A draining node must not start workloads or register targets.
+  // After reconcileInterruption, which starts the wait for tasks.
+  reconcilePostponement,
+  // After those above, which can start a drain. A draining node must not start workloads or register targets.
   reconcileServing,
   // After reconcileUpdate, so that a halted update is reported at once. It decides whether the node is on trial, which
   // reconcileRepair reads.
@@ -69,14 +72,14 @@ const CONTROLLERS: readonly ((state: NodeState, step: Step) => void)[] = [
   reconcileLocks,
   // Only sends a query, whose response starts the launches. No other controller depends on its place.
   reconcileVacancies,
-  // After the controllers that request a launch (interruption, update, repair, and leaving), because a request
-  // schedules no wake-up of its own.
+  // After the controllers that request a launch (interruption, update, postponement, repair, and leaving), because a
+  // request schedules no wake-up of its own.
   reconcileProvisioning,
   // The spec and the size change only when a response arrives, so all controllers of a step see the same ones. The spec
   // is polled after reconcileLeaving, which holds back the node's replacement while a read is pending.
   reconcileSpec,
   reconcileScaling,
-  // These two clear the wait and the block, unless reconcileInterruption or reconcileUpdate renewed them in this step.
+  // These two clear the wait and the block, unless a controller above renewed them in this step.
   reconcileTaskWait,
   reconcileBlockedDisruption,
   // After the blocked disruption and the phase are final, because it reports them.

@@ -14,7 +14,7 @@ import type { SlotLaunch } from '../slots/slot-generation.js';
 import type { Spec } from '../spec/spec.js';
 import { after, type MonoMs, type WallMs } from '../time.js';
 import { Calls } from './calls-state.js';
-import type { BlockedDisruption, RollingUpdate, TaskWait } from './drain/disruption-state.js';
+import type { BlockedDisruption, Postponement, RollingUpdate, TaskWait } from './drain/disruption-state.js';
 import { RepairState } from './health/repair-state.js';
 import { initialWorkloadState, type Target, type WorkloadState } from './health/workload-state.js';
 import { type OwnTag, type PhaseTag, type TagState, UNWRITTEN_PHASE_TAG, unwrittenTags } from './peers/tag-state.js';
@@ -178,6 +178,8 @@ export class NodeState {
   blockedDisruption: BlockedDisruption | null = null;
   /** Set while a voluntary drain waits for tasks without checkpoints. */
   taskWait: TaskWait | null = null;
+  /** Set from the release of an idle replacement until the next one takes over. */
+  postponement: Postponement | null = null;
 
   // The drain (draining.ts)
 

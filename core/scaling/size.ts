@@ -34,6 +34,8 @@ export interface SizeRecord {
   readonly sizes?: SlotSizes;
   /** The slots whose nodes take no new tasks, because they are removed when their tasks without checkpoints end. */
   readonly closedSlots?: readonly number[];
+  /** The slots whose replacement would be idle until their tasks without checkpoints end. */
+  readonly postponedSlots?: readonly number[];
   /** The limit that keeps the cluster from adding a node for a waiting task or for its minimum, if there is one. */
   readonly limitedBy?: SizeLimit;
   /** The sizes that EC2 has refused lately. */
@@ -75,6 +77,7 @@ function sizeOf(field: Field): SizeRecord {
   const load = change.at('load');
   const sizes = field.at('sizes');
   const closedSlots = field.at('closedSlots');
+  const postponedSlots = field.at('postponedSlots');
   const limitedBy = field.at('limitedBy');
   const refused = field.at('refused');
   const criuFailure = field.at('criuFailure');
@@ -85,6 +88,7 @@ function sizeOf(field: Field): SizeRecord {
     removedSlots: slotNumbers(field.at('removedSlots')),
     ...(!sizes.absent && { sizes: slotSizes(sizes) }),
     ...(!closedSlots.absent && { closedSlots: slotNumbers(closedSlots) }),
+    ...(!postponedSlots.absent && { postponedSlots: slotNumbers(postponedSlots) }),
     ...(!limitedBy.absent && { limitedBy: limitedBy.text(/^\w{1,64}$/, 'the name of a limit') as SizeLimit }),
     ...(!refused.absent && { refused: refused.list(0, MAX_SLOTS).map((one) => one.fields(REFUSED_SIZE)) }),
     ...(!criuFailure.absent && { criuFailure: criuFailure.fields(CRIU_FAILURE) }),
@@ -134,7 +138,7 @@ export function sizedSpec(
   const min = record?.limitedBy === 'totalVCpuMax' && scaling.totalVCpuMax !== undefined ? 0 : scaling.min;
   const desired = Math.min(scaling.max, Math.max(min, record?.desired ?? spec.desired));
   const removedSlots = record?.removedSlots ?? spec.removedSlots ?? [];
-  const { slotSizes, sizeLimit, closedSlots, refusedSizes, criuFailure, ...deployed } = spec;
+  const { slotSizes, sizeLimit, closedSlots, postponedSlots, refusedSizes, criuFailure, ...deployed } = spec;
   return {
     ...deployed,
     desired,
@@ -142,6 +146,7 @@ export function sizedSpec(
     ...(record?.change !== undefined && { sizeChange: record.change }),
     ...(record?.sizes !== undefined && { slotSizes: record.sizes }),
     ...(record?.closedSlots !== undefined && { closedSlots: record.closedSlots }),
+    ...(record?.postponedSlots !== undefined && { postponedSlots: record.postponedSlots }),
     ...(record?.limitedBy !== undefined && { sizeLimit: record.limitedBy }),
     ...(record?.refused !== undefined && { refusedSizes: record.refused }),
     ...(record?.criuFailure !== undefined && { criuFailure: record.criuFailure }),

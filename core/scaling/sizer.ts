@@ -8,12 +8,13 @@
  *     4. If the limits leave no room for a task that no present node can hold, or for the minimum, other slots make way.
  *     5. The tasks without a place get new slots (packing.ts).
  *     6. If all sizes for a task are refused, and the limits leave room, one slot keeps asking for the cheapest.
+ *     7. A replacement is postponed if it has been idle for the cooldown, while the old node waits for its tasks.
  *
  * A slot that is given up is closed first: its node takes no new tasks, and the slot is removed once its tasks without
  * checkpoints have ended. The deciding node, the reconciler, and the benchmark use this function.
  */
 import { fits } from '../resources.js';
-import type { Spec } from '../spec/spec.js';
+import { runsOnlyTasks, type Spec } from '../spec/spec.js';
 import { type MonoMs, wallMs } from '../time.js';
 import { Change, isHomeless, type Packers } from './change.js';
 import type { TaskDemand } from './demand.js';
@@ -51,6 +52,8 @@ export interface Sizer {
   emptySince: ReadonlyMap<number, MonoMs>;
   /** Since when each slot has been closed. */
   closedSince: ReadonlyMap<number, MonoMs>;
+  /** Since when the replacement in each slot has been idle. */
+  idleReplacementSince: ReadonlyMap<number, MonoMs>;
   /** Since when some task has had no place, or null if all have one. */
   shortSinceMs: MonoMs | null;
 }
@@ -59,6 +62,7 @@ export const createSizer = (): Sizer => ({
   unneededSince: new Map(),
   emptySince: new Map(),
   closedSince: new Map(),
+  idleReplacementSince: new Map(),
   shortSinceMs: null,
 });
 
@@ -100,6 +104,7 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
     nowMs - (sizer.emptySince.get(slot) ?? nowMs) > spec.policy.bootTimeoutMs;
   const closed = new Set(slots.filter(({ slot }) => !isPaused && spec.closedSlots?.includes(slot)));
   sizer.closedSince = since(sizer.closedSince, [...closed], nowMs);
+  const postponed = findPostponed(sizer, view, slots, affordable, nowMs);
   let rest = fillSlots(
     slots.filter((slot) => !closed.has(slot)),
     largestFirst(wanted),
@@ -160,7 +165,35 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
   change.retryRefused(isLaunching);
   change.pad(minSlots);
   const isBelowMinimum = change.kept.size + change.added.length < limits.min;
-  return numberSlots(change, isBelowMinimum ? 'totalVCpuMax' : limitedBy, view, refusals);
+  const plan = numberSlots(change, isBelowMinimum ? 'totalVCpuMax' : limitedBy, view, refusals);
+  return postponed.length === 0 ? plan : { ...plan, postponedSlots: postponed };
+}
+
+/**
+ * Finds the slots that need no second node until their tasks without checkpoints end: see
+ * node/drain/postponed-replacement.ts. The replacement of a service is never idle.
+ */
+function findPostponed(
+  sizer: Sizer,
+  { spec, nodes, demand, isPaused }: SizerView,
+  slots: readonly SlotBin[],
+  waiting: readonly Item[],
+  nowMs: MonoMs,
+): number[] {
+  if (!runsOnlyTasks(spec)) return [];
+  const busy = new Set(demand.running.map(({ node }) => node));
+  const replacements = nodes.filter(({ isReplacement, isLeaving }) => isReplacement === true && !isLeaving);
+  const replacementsIn = (slot: number): LiveNode[] => replacements.filter((node) => node.slot === slot);
+  const wasPostponed = (slot: number): boolean => spec.postponedSlots?.includes(slot) === true;
+  const idle = slots
+    .filter(({ slot }) => wasPostponed(slot) || (!isPaused && replacementsIn(slot).length > 0))
+    .filter(({ slot }) => !replacementsIn(slot).some(({ id }) => busy.has(id)))
+    .filter((slot) => hasImmovableTasks(slot) && !waiting.some((item) => slot.bin.hasRoomFor(item)));
+  sizer.idleReplacementSince = since(sizer.idleReplacementSince, idle, nowMs);
+  const cooldownMs = spec.scaling?.scaleInCooldownMs ?? 0;
+  return [...sizer.idleReplacementSince].flatMap(([slot, sinceMs]) =>
+    wasPostponed(slot) || nowMs - sinceMs >= cooldownMs ? slot : [],
+  );
 }
 
 /**

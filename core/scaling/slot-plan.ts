@@ -9,7 +9,7 @@ import { type SizeLimit, type SizeRecord, withSlots } from './size.js';
 
 export type SlotPlan = Pick<
   SizeRecord,
-  'desired' | 'removedSlots' | 'sizes' | 'closedSlots' | 'limitedBy' | 'refused' | 'criuFailure'
+  'desired' | 'removedSlots' | 'sizes' | 'closedSlots' | 'postponedSlots' | 'limitedBy' | 'refused' | 'criuFailure'
 >;
 
 /** Gives the new nodes the lowest free slots. A slot that still has a node is free only if that node has the right size. */
@@ -58,13 +58,16 @@ export function numberSlots(
   };
 }
 
-const planText = ({ desired, removedSlots, sizes, closedSlots, limitedBy, refused, criuFailure }: SlotPlan): string =>
-  JSON.stringify([desired, removedSlots, sizes, closedSlots, limitedBy, refused, criuFailure]);
+function planText(plan: SlotPlan): string {
+  const { desired, removedSlots, sizes, closedSlots, postponedSlots, limitedBy, refused, criuFailure } = plan;
+  return JSON.stringify([desired, removedSlots, sizes, closedSlots, postponedSlots, limitedBy, refused, criuFailure]);
+}
 
 export const isSamePlan = (a: SlotPlan, b: SlotPlan): boolean => planText(a) === planText(b);
 
 /** Returns the fields of a record that a new plan leaves as they are, including those of later releases. */
 export function withoutPlan(record: SizeRecord | null): Partial<SizeRecord> {
-  const { sizes, closedSlots, limitedBy, refused, criuFailure, ...rest }: Partial<SizeRecord> = record ?? {};
+  const { sizes, closedSlots, postponedSlots, limitedBy, refused, criuFailure, ...rest }: Partial<SizeRecord> =
+    record ?? {};
   return rest;
 }

@@ -200,6 +200,8 @@ export interface Spec extends ReadBy<typeof SPEC> {
   readonly slotSizes?: Readonly<Record<number, InstanceSize>>;
   /** The slots whose nodes take no new tasks. Only core/scaling/size.ts sets them. */
   readonly closedSlots?: readonly number[];
+  /** The slots whose replacement would be idle. Only core/scaling/size.ts sets them. */
+  readonly postponedSlots?: readonly number[];
   /** The limit that keeps the cluster from adding a node for a waiting task. Only core/scaling/size.ts sets it. */
   readonly sizeLimit?: 'max' | 'totalVCpuMax';
   /** The sizes that EC2 has refused lately. Only core/scaling sets them. */
@@ -207,6 +209,8 @@ export interface Spec extends ReadBy<typeof SPEC> {
   /** This is present if CRIU works on no node. Only core/scaling/size.ts sets it. */
   readonly criuFailure?: CriuFailure;
 }
+
+export const runsOnlyTasks = ({ workloads }: Spec): boolean => workloads.every(({ kind }) => kind === 'tasks');
 
 /** Callers ask for each member or node, and the slots change only with the spec. */
 const slotsBySpec = new WeakMap<object, ReadonlySet<number>>();

@@ -45,6 +45,14 @@ export interface BlockedDisruption {
   readonly stepNumber: number;
 }
 
+/** A node has released its idle replacement, and owes its slot another one: see postponed-replacement.ts. */
+export interface Postponement {
+  /** The version of the spec at the release. */
+  readonly specVersion: number;
+  /** When the node gives up on the next replacement and takes tasks again, or `NEVER` while the launch is postponed. */
+  readonly cordonEndMs: MonoMs;
+}
+
 /** A voluntary drain's wait for tasks without checkpoints: see tasks.ts. */
 export interface TaskWait {
   readonly sinceMs: MonoMs;

@@ -13,7 +13,7 @@ import { readImds, type Signal } from '../../interruption/signals.js';
 import { expire, type InterruptionChange, type InterruptionStep, learn } from '../../interruption/tracker.js';
 import { catalogOf } from '../../scaling/node-sizes.js';
 import { decideAmongMembers } from '../../slots/surplus.js';
-import { isPaused, slotsOf } from '../../spec/spec.js';
+import { isPaused, runsOnlyTasks, slotsOf } from '../../spec/spec.js';
 import { after, type MonoMs, NEVER } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { countRunningTasks } from '../health/workload-health.js';
@@ -194,8 +194,7 @@ const isSlotRemoved = (state: ReadonlyState): boolean =>
 
 function isScaleInAllowed(state: Writable<'blockedDisruption'>, step: Step): boolean {
   // An idle node helps nobody by staying while another slot waits for capacity, and it may be an expensive one.
-  const runsOnlyTasks = state.spec.workloads.every(({ kind }) => kind === 'tasks');
-  const isIdle = runsOnlyTasks && catalogOf(state.spec)?.isMixed === true && countRunningTasks(state) === 0;
+  const isIdle = runsOnlyTasks(state.spec) && catalogOf(state.spec)?.isMixed === true && countRunningTasks(state) === 0;
   if (isIdle && !isPaused(state.spec.policy, step.wallMs)) return true;
   if (!everySlotServes(state)) {
     return blockDisruption(state, 'scale-in', 'service', 'Not every requested slot has a healthy node.', step);

@@ -53,17 +53,19 @@ export function areTasksMovable(
 }
 
 /**
- * True while the node must not claim new tasks, because it waits for its current ones before it drains, or because the
- * sizer has given up its slot.
+ * True while the node must not claim new tasks, because it waits for its current ones or for its replacement before it
+ * drains, or because the sizer has given up its slot.
  */
 export function isCordoned(state: ReadonlyState): boolean {
   const { spec, identity } = state;
   const { slot } = identity.slotLaunch;
   const isRemoved = catalogOf(spec)?.isMixed === true && !isSizeOutdated(state) && !slotsOf(spec).has(slot);
-  return isWaitingForTasks(state) || isRemoved || spec.closedSlots?.includes(slot) === true;
+  const isLeavingSoon = isWaitingForTasks(state) || state.postponement !== null;
+  return isLeavingSoon || isRemoved || spec.closedSlots?.includes(slot) === true;
 }
 
-const isWaitingForTasks = ({ taskWait, stepNumber }: ReadonlyState): boolean => taskWait?.stepNumber === stepNumber;
+export const isWaitingForTasks = ({ taskWait, stepNumber }: ReadonlyState): boolean =>
+  taskWait?.stepNumber === stepNumber;
 
 /** Ends the wait if the node no longer wants to drain, for example because the cluster has grown again. */
 export function reconcileTaskWait(state: Writable<'taskWait'>): void {

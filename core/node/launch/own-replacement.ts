@@ -5,7 +5,7 @@
  */
 import { members } from '../../gossip/gossip.js';
 import { pauseAfterFailuresMs } from '../../slots/nodes.js';
-import { after } from '../../time.js';
+import { after, NEVER } from '../../time.js';
 import type { Writable } from '../access.js';
 import { nextLaunchInOwnSlot } from '../peers/membership.js';
 import type { Step } from '../step.js';
@@ -14,6 +14,7 @@ import { provision } from './provisioning.js';
 export function launchOwnReplacement(state: Writable<'provisionings'>, step: Step): void {
   // A release applies to all newer nodes in the slot, so it would send the next one away too.
   if (state.standby === 'release' && state.meta.workload === 'healthy') return;
+  if (state.postponement?.cordonEndMs === NEVER) return;
   const { count, atMs } = state.failedReplacements;
   if (step.scheduleIfFuture(after(atMs, pauseAfterFailuresMs(count, state.spec.policy)))) return;
   provision(state, 'required', nextLaunchInOwnSlot(state), step);

@@ -89,6 +89,7 @@ function isFinished(state: ReadonlyState, { slot, kind, stage, slotLaunch }: Pro
     kind === 'best-effort' ||
     state.leaving !== null ||
     state.update !== null ||
+    state.postponement !== null ||
     state.repair.wantsReplacement ||
     isInAvoidedZone(state);
   return !isStillNeeded || findReplacement(state) !== null;

@@ -33,11 +33,17 @@ export function planForTasks(
   const uniform = demand.nodeCapacity === undefined ? null : uniformCatalog(demand.nodeCapacity);
   const terms = sizerTerms(spec, state.release.record, demand.waiting, awsTimeMs(state, step), uniform);
   if (terms === null) return null;
+  const oldest = new Map<number, number>();
+  for (const { meta } of live) {
+    const { slot, generation } = meta.slotLaunch;
+    if (meta.leaving === null) oldest.set(slot, Math.min(generation, oldest.get(slot) ?? generation));
+  }
   const nodes = live.map(({ id, meta }) => ({
     id,
     slot: meta.slotLaunch.slot,
     instanceType: meta.instanceType,
     isLeaving: meta.leaving !== null,
+    isReplacement: meta.slotLaunch.generation > (oldest.get(meta.slotLaunch.slot) ?? meta.slotLaunch.generation),
   }));
   const emptySlots = terms.catalog.byType.size === 0 ? {} : { emptySlots: watchEmptySlots(state, live, step) };
   const view = { ...terms, ...emptySlots, spec, nodes, demand, demandSeenMs: seenMs, scalerSlots, removable };

@@ -10,7 +10,7 @@ import { isBootOverdue, partitionedNodes } from '../../../core/slots/nodes.js';
 import { isSpotQuota } from '../../../core/slots/refusal.js';
 import { slotLabel } from '../../../core/slots/slot-generation.js';
 import { FAILED_PULL, STOPPED_UPDATE } from '../../../core/slots/tags.js';
-import { isPaused, type Spec, slotsOf } from '../../../core/spec/spec.js';
+import { isPaused, runsOnlyTasks, type Spec, slotsOf } from '../../../core/spec/spec.js';
 import { countText, elapsedText, timeText } from '../../../core/text/format.js';
 import { wallMs } from '../../../core/time.js';
 import { safetyView } from '../change/safety.js';
@@ -65,8 +65,7 @@ const bootFailures = ({ bootFailures: failures = [] }: Pick<Answers, 'bootFailur
   });
 
 /** Such a cluster has only the nodes that its tasks need now, and nobody waits for a response from them. */
-const isBatch = (spec: Spec): boolean =>
-  scaledTasks(spec) !== null && spec.workloads.every(({ kind }) => kind === 'tasks');
+const isBatch = (spec: Spec): boolean => scaledTasks(spec) !== null && runsOnlyTasks(spec);
 
 /** True if a slot of a batch cluster is on its usual way to a node, which is no outage. */
 function isFilling({ state, hint, emptySinceMs }: SlotRow, { spec, atMs }: Observed): boolean {

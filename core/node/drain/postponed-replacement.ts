@@ -1,0 +1,47 @@
+/**
+ * Saves the cost of a replacement that is idle while this node waits for tasks without checkpoints. The sizer finds such
+ * slots (scaling/sizer.ts). This node then releases the replacement like a standby node, and stays cordoned. It launches
+ * another one when its wait ends, when the sizer finds a task for it, or when the spec changes, which can need a trial.
+ */
+import { slotsOf } from '../../spec/spec.js';
+import { after, earliest, NEVER } from '../../time.js';
+import type { ReadonlyState, Writable } from '../access.js';
+import { launchOwnReplacement } from '../launch/own-replacement.js';
+import { findReplacement } from '../peers/membership.js';
+import type { Step } from '../step.js';
+import { areTasksMovable, isWaitingForTasks } from './tasks.js';
+
+const isPostponed = ({ spec, identity }: ReadonlyState): boolean =>
+  spec.postponedSlots?.includes(identity.slotLaunch.slot) === true;
+
+export function reconcilePostponement(
+  state: Writable<
+    'postponement' | 'standby' | 'failedReplacements' | 'provisionings' | 'taskWait' | 'blockedDisruption'
+  >,
+  step: Step,
+): void {
+  const { spec, identity } = state;
+  if (state.phase !== 'serving' || !slotsOf(spec).has(identity.slotLaunch.slot)) {
+    state.postponement = null;
+    return;
+  }
+  // An unhealthy node needs its replacement, and so does one that EC2 may end soon.
+  const mayWait = isPostponed(state) && state.meta.workload === 'healthy' && state.interruption.risk === null;
+  const replacement = findReplacement(state);
+  const isIdle = replacement?.meta.workload === 'healthy' && isWaitingForTasks(state);
+  if (mayWait && isIdle && state.standby === 'none' && !areTasksMovable(state, 'replace', step)) {
+    state.standby = 'release';
+    state.postponement = { specVersion: spec.version, cordonEndMs: NEVER };
+    // The replacement has not failed, so the next launch does not back off.
+    state.failedReplacements = { ...state.failedReplacements, generation: replacement.meta.slotLaunch.generation };
+    step.log('info', 'replacement-postponed', { instance: replacement.id });
+  }
+  if (state.postponement === null) return;
+  const { specVersion, cordonEndMs } = state.postponement;
+  const isWaiting = !areTasksMovable(state, 'replace', step);
+  if (cordonEndMs === NEVER && mayWait && isWaiting && specVersion === spec.version) return;
+  // If no replacement comes, this node is better than none.
+  const endMs = earliest(cordonEndMs, after(step.nowMs, spec.policy.bootTimeoutMs));
+  state.postponement = step.scheduleIfFuture(endMs) ? { specVersion, cordonEndMs: endMs } : null;
+  if (replacement === null && state.postponement !== null) launchOwnReplacement(state, step);
+}
