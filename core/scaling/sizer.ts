@@ -20,7 +20,7 @@ import { Change, isHomeless, type Packers } from './change.js';
 import type { TaskDemand } from './demand.js';
 import { type EmptySlots, hasRecentLaunch, withoutRefusedSlots } from './empty-slots.js';
 import { hasImmovableTasks, type LiveNode, layOut, type SlotBin } from './layout.js';
-import { type Catalog, mostVCpusOfNode, scaledTasks } from './node-sizes.js';
+import { type Catalog, mostVCpusOfNode, scaledTasks, typesOfSlot } from './node-sizes.js';
 import { type Bin, type Item, largestFirst, Packer, priceOf } from './packing.js';
 import { AVOID_MS, avoidingRefused, DISTRUST_MS } from './refused-sizes.js';
 import { numberSlots, type SlotPlan } from './slot-plan.js';
@@ -138,7 +138,9 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
   const leastPrice = packers.trusted.emptySize?.price ?? Number.POSITIVE_INFINITY;
   for (const slot of unneeded.filter(isDue)) {
     // A slot that the minimum requires is only exchanged for a much cheaper one.
-    const isOversized = catalog.isMixed && leastPrice <= WORTH_MOVING * slot.nextSize.price;
+    const hasOutlastedShortage = nowMs - (sizer.unneededSince.get(slot.slot) ?? nowMs) >= DISTRUST_MS;
+    const size = hasOutlastedShortage && isIdleSubstitute(slot, view) ? slot.bin.size : slot.nextSize;
+    const isOversized = catalog.isMixed && leastPrice <= WORTH_MOVING * size.price;
     const isBase = slot.slot < (spec.launch.onDemandBase ?? 0);
     if (change.kept.size - change.closed.size > minSlots || (isOversized && !isBase)) change.giveUp(slot);
   }
@@ -201,6 +203,12 @@ function findPostponed(
  * asking for that size again would only exchange it for another large one.
  */
 const priceToKeep = ({ bin, nextSize }: SlotBin): number => Math.min(bin.size.price, nextSize.price);
+
+/** True if the slot has no tasks, and a node of a type that its launches ask for only during a shortage. */
+function isIdleSubstitute({ slot, bin }: SlotBin, { spec, catalog }: SizerView): boolean {
+  const preferred = typesOfSlot(spec, slot)?.[0];
+  return bin.items.length === 0 && preferred?.every((type) => catalog.byType.get(type) !== bin.size) === true;
+}
 
 /** Keeps the times of the slots that were listed before, and starts those of the others. */
 const since = (before: ReadonlyMap<number, MonoMs>, slots: readonly SlotBin[], nowMs: MonoMs): Map<number, MonoMs> =>

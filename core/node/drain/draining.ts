@@ -17,12 +17,12 @@ import {
   stepDrain,
 } from '../../drain/drain.js';
 import { longestStopMs, waitsForRequests } from '../../drain/stop-order.js';
-import { members } from '../../gossip/gossip.js';
+import { liveMembers, members } from '../../gossip/gossip.js';
 import type { Meta } from '../../gossip/member.js';
 import { CAUSES, type DrainCause } from '../../interruption/causes.js';
 import { invariant, mustExist } from '../../invariant.js';
 import { watchLaunched } from '../../slots/provisioning.js';
-import { canPostponeEnd } from '../../slots/vacancy.js';
+import { respondersAmong } from '../../slots/vacancy.js';
 import { slotsOf } from '../../spec/spec.js';
 import { after, earliest, type MonoMs, NEVER, type WallMs } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
@@ -304,12 +304,13 @@ function endDrainedNode(state: Writable<'phase' | 'hasLeftGossip' | 'calls' | Go
 }
 
 /**
- * If a slot has lost its node during a drain that can wait, this node stays to help fill it. It must remain in the
- * gossip meanwhile, or its view of the other nodes would become stale.
+ * If a slot has lost its node during a drain that can wait, and all other nodes drain too, this node stays to fill it.
+ * It must remain in the gossip meanwhile, or its view of the other nodes would become stale.
  */
 function staysToFillSlots(state: ReadonlyState): boolean {
-  const { stopDueMs, hasLeftGossip, leaving } = state;
-  return stopDueMs === null && !hasLeftGossip && leaving !== null && canPostponeEnd(leaving) && !everySlotServes(state);
+  const { stopDueMs, hasLeftGossip, gossip, identity } = state;
+  if (stopDueMs !== null || hasLeftGossip || everySlotServes(state)) return false;
+  return respondersAmong(liveMembers(gossip)).includes(identity.id);
 }
 
 function leaveGossip(state: Writable<'hasLeftGossip' | GossipFields>, step: Step): void {
