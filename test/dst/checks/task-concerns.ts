@@ -4,6 +4,7 @@ import { isCordoned } from '../../../core/node/drain/tasks.js';
 import { slotRange } from '../../../core/scaling/scaler.js';
 import { BLOCKED, LEASES, OPEN } from '../../../core/tasks/queue/keys.js';
 import { type TaskSpec, taskGpuRequest } from '../../../core/tasks/queue/task.js';
+import type { Issue } from '../../../tools/client/view/view.js';
 import type { Node } from '../world/node.js';
 import { behaviorOf } from '../world/program.js';
 import { sizeOf } from '../world/setup.js';
@@ -130,15 +131,25 @@ function* leftovers({ world, bounds }: Situation): Iterable<Concern> {
   if (left.length > 0) yield { check: 'No waste', text: `not deleted: ${left.join(', ')}`, boundMs: bounds.archiveMs };
 }
 
-/** Two nodes in one slot count once here, because the bound of a handover applies to them. */
+/** Two nodes in one slot count once here, because the checks of a handover and of idle nodes apply to them. */
 function* limits({ world, bounds }: Situation): Iterable<Concern> {
   const { totalVCpuMax = Number.POSITIVE_INFINITY } = world.setup;
-  const staying = [...new Map(world.live.filter((node) => node.isStaying).map((node) => [node.slot, node])).values()];
-  const boundMs = bounds.overLimitMs;
-  if (vCpusOf(staying) > totalVCpuMax)
-    yield { check: 'No waste', text: `the nodes exceed ${totalVCpuMax} vCPUs`, boundMs };
   const max = world.checks.largestMax;
-  if (staying.length > max) yield { check: 'No waste', text: `the cluster exceeds ${max} nodes`, boundMs };
+  const excessOf = (nodes: readonly Node[]): string | null => {
+    if (vCpusOf(nodes) > totalVCpuMax) return `the nodes exceed ${totalVCpuMax} vCPUs`;
+    return nodes.length > max ? `the cluster exceeds ${max} nodes` : null;
+  };
+  const staying = [...new Map(world.live.filter((node) => node.isStaying).map((node) => [node.slot, node])).values()];
+  const text = excessOf(staying);
+  if (text === null) return;
+  // A node that is given up runs until the one in its place serves, and a pause holds back its drain. The nodes that go
+  // and those that come must each keep to the limits.
+  const lacking = lackingSlots(world);
+  const groups = [true, false].map((isKept) => staying.filter(({ slot }) => world.slots.has(slot) === isKept));
+  if ((lacking.length > 0 || isPausedNow(world)) && groups.every((nodes) => excessOf(nodes) === null)) {
+    const isExplainedBy = (issue: Issue): boolean => issue.kind === 'paused' || namesCauseIn(lacking)(issue);
+    yield { check: 'No waste', text: `${text} in an exchange`, boundMs: bounds.handoverMs, isExplainedBy };
+  } else yield { check: 'No waste', text, boundMs: bounds.overLimitMs };
 }
 
 function* idleNodes({ world, bounds, pools, hasOnlyLosses }: Situation): Iterable<Concern> {
@@ -147,12 +158,13 @@ function* idleNodes({ world, bounds, pools, hasOnlyLosses }: Situation): Iterabl
   const { min } = slotRange(spec.scaling, world.context().wallMs);
   const boundMs = bounds.idleMs;
   const working = live.filter(({ machine }) => machine?.isWorking);
-  const isAboveMinimum = new Set(working.map(({ slot }) => slot)).size > min;
-  // A service may keep a node in place of one that another slot lacks.
-  const isNeeded = setup.hasWeb && world.servingSlots < slots.size;
+  // The replacement of a service serves requests, so it is not idle beside the node that it replaces.
+  const isAboveMinimum = (setup.hasWeb ? new Set(working.map(({ slot }) => slot)).size : working.length) > min;
   for (const node of working.filter((one) => !isBusy(one))) {
     const progress = node.machine?.bridge?.worker.state.counters.claims ?? 0;
-    const mayStay = isNeeded || isAskedFor(live.filter(({ slot }) => slot === node.slot));
+    // A service may keep a node that was given up in place of one that another slot lacks.
+    const isNeeded = setup.hasWeb && world.servingSlots < slots.size && !slots.has(node.slot);
+    const mayStay = isNeeded || (setup.hasWeb && isAskedFor(live.filter(({ slot }) => slot === node.slot)));
     const isExplainedBy = namesCauseIn(isNeeded ? [node.slot, ...lackingSlots(world)] : [node.slot]);
     const lasting = { check: 'No waste', progress, boundMs, ...(mayStay && { isExplainedBy }) } as const;
     if (isAboveMinimum) yield { text: `${node.name} is idle`, ...lasting };
@@ -164,9 +176,7 @@ function* idleNodes({ world, bounds, pools, hasOnlyLosses }: Situation): Iterabl
   // A node that cannot boot decides nothing, so the slot may wait for the reconciler to give that node up.
   if (slots.size > min) yield { check: 'No waste', text: 'slots stay without tasks', boundMs: boundMs + bounds.fillMs };
   const isFree = pools.length === spec.launch.pools.length && pools.every((pool) => wouldLaunch(world, pool, live));
-  // During a shortage, a slot of the cheapest size can get a larger type, and it keeps that node.
-  const isPlanned = hasOnlyLosses || working.some(({ slot }) => world.sizes.at(-1)?.sizes?.[slot] !== undefined);
-  if (isFree && isPlanned && vCpusOf(working) > min * leastVCpus(world) && !isAboveMinimum) {
+  if (isFree && vCpusOf(working) > min * leastVCpus(world) && !isAboveMinimum) {
     yield {
       check: 'No waste',
       text: `the idle minimum keeps the large ${names(working)}`,
