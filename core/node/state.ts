@@ -154,7 +154,7 @@ export class NodeState {
   readonly provisionings = new Map<number, Provisioning>();
   /** The newer nodes in this slot that have left again since the spec last changed: see own-replacement.ts. */
   failedReplacements = { count: 0, generation: 0, atMs: LONG_AGO, specVersion: 0, zones: [] as readonly string[] };
-  /** True if the last node of this slot had failed to start when this node first listed its peers. */
+  /** True if the last node of this slot failed to start, and this node's workloads have not been healthy yet. */
   followsFailedStart = false;
   /** The empty slots, by slot. */
   readonly vacancies = new Map<number, WatchedVacancy>();

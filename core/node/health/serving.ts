@@ -19,6 +19,7 @@ import { shouldRunHere } from '../replicas/replicas.js';
 import { runsEverywhere } from '../replicas/reported-replicas.js';
 import type { Step } from '../step.js';
 import { changeRegistration, isInSpec } from './targets.js';
+import { workloadHealth } from './workload-health.js';
 
 /** Runs the first check of EC2. If that does not succeed in time, the node serves without it. */
 export function reconcileStart(state: Writable<'phase' | 'ec2CheckDueMs' | 'calls'>, step: Step): void {
@@ -82,8 +83,12 @@ function startServing(state: Writable<'phase' | 'ec2CheckDueMs'>, step: Step): v
 }
 
 /** Starts the workloads that run on every node, and registers all workloads that are ready. */
-export function reconcileServing(state: Writable<'workloads' | 'targets' | 'calls'>, step: Step): void {
+export function reconcileServing(
+  state: Writable<'workloads' | 'targets' | 'calls' | 'followsFailedStart'>,
+  step: Step,
+): void {
   if (state.phase !== 'serving') return;
+  state.followsFailedStart &&= workloadHealth(state) !== 'healthy';
   // A node without peers checks EC2 again, because all nodes may have started at the same moment. In a cluster with one
   // slot, the only peer can be a standby node or a replacement, which EC2 may list only a minute after its launch.
   if (state.ec2CheckDueMs <= step.nowMs && (liveMembers(state.gossip).length === 1 || mustCheckPast(state, step))) {
