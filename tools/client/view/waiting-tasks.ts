@@ -8,6 +8,7 @@ import { queueReader } from '../../../aws/tasks/reader.js';
 import { roomOf, tasksOf } from '../../../aws/tasks/room.js';
 import { type QueueStore, queueStore } from '../../../aws/tasks/store.js';
 import { finalLease } from '../../../aws/tasks/view.js';
+import { isHolder } from '../../../core/slots/nodes.js';
 import { obstacleAdvice } from '../../../core/tasks/gates/blockage.js';
 import { blockedRuns } from '../../../core/tasks/gates/gate.js';
 import { arrayMemberSpec, expandOpenKey, parseArrayPart } from '../../../core/tasks/queue/arrays.js';
@@ -31,6 +32,12 @@ const MAX_LEASE_READS = 500;
 /** Each page of a listing has 1,000 keys. */
 const MAX_PAGES = 5;
 
+const WITHOUT_CRIU: WaitReason = {
+  kind: 'cannot-run',
+  text: 'It has suspend, but CRIU works on no node.',
+  needsAction: true,
+};
+
 export async function withWaitingTasks(session: Session, view: ClusterView): Promise<ClusterView> {
   if (!view.spec.workloads.some(({ kind }) => kind === 'tasks')) return view;
   const unseen = [...view.unseen];
@@ -43,7 +50,8 @@ async function readIssues(session: Session, view: ClusterView): Promise<Issue[]>
   const { spec } = view;
   const store = queueStore(await session.client('s3'), spec.bucket);
   const { leaseMs, suspend } = tasksOf(spec);
-  const others = [...(await blockedIssues(store, leaseMs)), ...(suspend ? await criuIssues(store, view.nodes) : [])];
+  const withoutCriu = suspend ? await criuIssues(store, view.nodes) : [];
+  const others = [...(await blockedIssues(store, leaseMs)), ...withoutCriu];
   const queue = await readWaiting(store, leaseMs);
   if (queue.groups.length === 0) return others;
   const room = await roomOf(session, spec);
@@ -56,9 +64,12 @@ async function readIssues(session: Session, view: ClusterView): Promise<Issue[]>
   const examples = new Map(queue.groups.map((group) => [featuresOf(group), group.spec]));
   const unsupported = new Map<string, WaitReason | null>();
   for (const [features, task] of examples) unsupported.set(features, await whyUnsupported(session, spec, task));
+  const failing = withoutCriu.flatMap((issue) => issue.nodes);
+  const failsEverywhere = failing.length > 0 && failing.length === nodes.filter(isHolder).length;
   const explain = (group: WaitingGroup): WaitReason => {
     const suspend = group.spec?.suspend === true && spec.criuFailure !== undefined ? { imageType: null } : undefined;
-    return unsupported.get(featuresOf(group)) ?? explainWait({ ...group, ahead: 0, suspend }, room, facts);
+    const reason = unsupported.get(featuresOf(group)) ?? explainWait({ ...group, ahead: 0, suspend }, room, facts);
+    return group.spec?.suspend === true && failsEverywhere && !reason.needsAction ? WITHOUT_CRIU : reason;
   };
   return [...waitingIssues(queue, explain), ...others];
 }
