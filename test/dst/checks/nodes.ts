@@ -106,8 +106,10 @@ export class NodeChecks {
   }
 
   #onStart(machine: Machine, name: string): void {
-    const { machines, setup } = this.#world;
-    const other = name === 'solo' ? machines.find(({ services }) => services.runs('solo')) : undefined;
+    const { machines, setup, checks } = this.#world;
+    // The manual says that a singleton can run twice after someone has deleted its lock.
+    const isLocked = name === 'solo' && checks.hasKeptRecords;
+    const other = isLocked ? machines.find(({ services }) => services.runs('solo')) : undefined;
     if (other !== undefined) throw unsafe(`${machine.node.name} starts the singleton while ${other.node.name} runs it`);
     const replicas = ['alpha', 'beta'].filter((one) => one === name || machine.services.runs(one));
     if (replicas.length * setup.replicaMiB > MEMORY_MIB) throw unsafe(`${machine.node.name} has no memory for ${name}`);

@@ -142,7 +142,11 @@ function* size({ world, bounds }: Situation): Iterable<Concern> {
   if (spec.scaling === undefined) return;
   const { min, max } = slotRange(spec.scaling, world.context().wallMs);
   const boundMs = bounds.resizeMs;
-  if (slots.size < min) yield { check: 'Progress', text: `the cluster has fewer slots than ${min}`, boundMs };
+  // A higher minimum waits for the tasks of nodes that use up the limit of vCPUs. Only a serving node adds slots.
+  const isExplainedBy = (issue: Issue): boolean =>
+    issue.kind === 'below-minimum' || (world.servingSlots === 0 && namesCauseIn([...slots])(issue));
+  if (slots.size < min)
+    yield { check: 'Progress', text: `the cluster has fewer slots than ${min}`, boundMs, isExplainedBy };
   // Without a node, nothing measures the load.
   if (setup.scale !== 'load' || world.servingSlots < Math.max(1, slots.size)) return;
   const needed = world.load / IN_FLIGHT_PER_NODE;
