@@ -137,7 +137,9 @@ export class NodeChecks {
   /** A node may drain only for a cause that is true. */
   #onLeaving(node: Node, cause: string): void {
     const { nowMs } = this.#world.queue;
-    if (cause === 'scale-in' && !this.#wasRemoved(node.slot)) {
+    // A size record that is deleted before a node has read it leaves that node only the size of the spec.
+    const isSizeLost = !this.#world.checks.hasKeptRecords && node.machine?.controller.scaling.record === null;
+    if (cause === 'scale-in' && !this.#wasRemoved(node.slot) && !isSizeLost) {
       throw unsafe(`${node.name} leaves a slot that the spec always required`);
     }
     const isHeld = this.#othersInSlot(node).some(({ endedMs }) => nowMs - (endedMs ?? nowMs) < STALE_VIEW_MS);

@@ -63,10 +63,13 @@ function* emptySlots({ world, bounds, pools, hasOnlyLosses }: Situation): Iterab
     !isCurrent(revision, world.spec) && !hasWorked(revision, world.spec, world.releaseRecord);
   const isHeldBack = (slot: number): boolean =>
     world.machines.some((one) => one.node.slot === slot && awaitsUpdate(one));
+  // A task can crash 20 nodes in a row before it fails. Each of these is a new loss.
+  const progress = [...world.nodes.values()].filter((node) => node.hasRunTask && node.failedMs !== null).length;
   for (const slot of empty) {
     yield {
       check: isPossible ? 'Progress' : 'No silence',
       text: `slot ${slot} does not serve`,
+      progress,
       boundMs: hasOnlyLosses ? lossMs : bounds.fillMs,
       // If most nodes are sick, new ones would probably be sick too, so Synkti only reports that.
       isExplainedBy: isPossible
@@ -149,7 +152,8 @@ function* size({ world, bounds }: Situation): Iterable<Concern> {
     yield { check: 'Progress', text: `the cluster has fewer slots than ${min}`, boundMs, isExplainedBy };
   // Without a node, nothing measures the load.
   if (setup.scale !== 'load' || world.servingSlots < Math.max(1, slots.size)) return;
-  const needed = world.load / IN_FLIGHT_PER_NODE;
+  const needed =
+    world.machines.reduce((sum, { services }) => sum + services.otherInFlight, world.load) / IN_FLIGHT_PER_NODE;
   // A node reports whole requests, so the sum can differ from the load.
   const [least, most] = [Math.floor(needed / 1.2), needed === 0 ? 0 : Math.ceil(1.3 * needed) + 1];
   const text = `the cluster has ${slots.size} slots for the load of ${needed.toFixed(1)} nodes`;

@@ -10,6 +10,9 @@ import type { World } from './world.js';
 /** The agent delays restarts more and more, so further exits change nothing. */
 const MAX_EXITS = 8;
 
+/** The requests in flight at each target of a workload other than `web`. */
+const OTHER_IN_FLIGHT = 2;
+
 interface Program {
   health: WorkloadHealth;
   exits: number;
@@ -35,6 +38,13 @@ export class Services {
 
   serves(name: string): boolean {
     return this.#programs.get(name)?.health === 'healthy';
+  }
+
+  /** The requests of all workloads but `web`. They count toward the load of the cluster too. */
+  get otherInFlight(): number {
+    const isTarget = (name: string): boolean => this.#world.cloud.targetsIn(targetGroupArn(name)).has(this.#machine.id);
+    const others = [...this.#programs.keys()].filter((name) => name !== 'web' && this.serves(name) && isTarget(name));
+    return OTHER_IN_FLIGHT * others.length;
   }
 
   clear(): void {
@@ -79,7 +89,7 @@ export class Services {
     const { exits } = program;
     const isWeb = name === 'web';
     const isTarget = isWeb ? machine.isTarget : this.#world.cloud.targetsIn(targetGroupArn(name)).has(machine.id);
-    const inFlight = !isTarget ? 0 : isWeb ? this.#world.inFlightPerNode() : 2;
+    const inFlight = !isTarget ? 0 : isWeb ? this.#world.inFlightPerNode() : OTHER_IN_FLIGHT;
     return { health: exits > 0 || (isWeb && machine.isSick) ? 'unhealthy' : 'healthy', inFlight, exits };
   }
 }
