@@ -138,9 +138,10 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
   const leastPrice = packers.trusted.emptySize?.price ?? Number.POSITIVE_INFINITY;
   for (const slot of unneeded.filter(isDue)) {
     // A slot that the minimum requires is only exchanged for a much cheaper one.
-    const hasOutlastedShortage = nowMs - (sizer.unneededSince.get(slot.slot) ?? nowMs) >= DISTRUST_MS;
-    const size = hasOutlastedShortage && isIdleSubstitute(slot, view) ? slot.bin.size : slot.nextSize;
-    const isOversized = catalog.isMixed && leastPrice <= WORTH_MOVING * size.price;
+    const idleMs = slot.bin.items.length === 0 ? nowMs - (sizer.unneededSince.get(slot.slot) ?? nowMs) : 0;
+    const size = idleMs > patienceMs(slot, view) ? slot.bin.size : slot.nextSize;
+    // The node of an earlier exchange must drain first, so that a minimum that does not serve collects no nodes.
+    const isOversized = catalog.isMixed && lingering.length === 0 && leastPrice <= WORTH_MOVING * size.price;
     const isBase = slot.slot < (spec.launch.onDemandBase ?? 0);
     if (change.kept.size - change.closed.size > minSlots || (isOversized && !isBase)) change.giveUp(slot);
   }
@@ -204,10 +205,12 @@ function findPostponed(
  */
 const priceToKeep = ({ bin, nextSize }: SlotBin): number => Math.min(bin.size.price, nextSize.price);
 
-/** True if the slot has no tasks, and a node of a type that its launches ask for only during a shortage. */
-function isIdleSubstitute({ slot, bin }: SlotBin, { spec, catalog }: SizerView): boolean {
-  const preferred = typesOfSlot(spec, slot)?.[0];
-  return bin.items.length === 0 && preferred?.every((type) => catalog.byType.get(type) !== bin.size) === true;
+/** Returns how long an idle node may be larger than its slot's size. A new launch could get the same type again. */
+function patienceMs({ slot, bin }: SlotBin, { spec, catalog }: SizerView): number {
+  const hasSize = (types: readonly string[]): boolean => types.some((type) => catalog.byType.get(type) === bin.size);
+  const request = typesOfSlot(spec, slot)?.findIndex(hasSize) ?? 0;
+  // Only a shortage leads to the later requests.
+  return request === 0 ? Number.POSITIVE_INFINITY : request > 0 ? DISTRUST_MS : 0;
 }
 
 /** Keeps the times of the slots that were listed before, and starts those of the others. */
