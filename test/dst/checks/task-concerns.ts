@@ -2,7 +2,7 @@
 import { assignDevices, needsGpu } from '../../../core/gpus.js';
 import { isCordoned } from '../../../core/node/drain/tasks.js';
 import { slotRange } from '../../../core/scaling/scaler.js';
-import { BLOCKED, LEASES, OPEN } from '../../../core/tasks/queue/keys.js';
+import { BLOCKED, ENDED, LEASES, OPEN } from '../../../core/tasks/queue/keys.js';
 import { type TaskSpec, taskGpuRequest } from '../../../core/tasks/queue/task.js';
 import type { Issue } from '../../../tools/client/view/view.js';
 import type { Node } from '../world/node.js';
@@ -71,6 +71,12 @@ function hasRoom(spec: TaskSpec, busy: readonly Node[], { world, pools }: Situat
   );
 }
 
+/** A blocked task whose cancellation was interrupted is listed as waiting, until a node or the user completes that. */
+const isHalfCanceled = ({ lease }: Task, { s3, live }: World): boolean =>
+  lease?.state === 'canceled' &&
+  !live.some(({ machine }) => machine?.isWorking) &&
+  !s3.under(ENDED).some((key) => s3.objects.get(key)?.body.includes(lease.nonce));
+
 function* openTasks(situation: Situation): Iterable<Concern> {
   const { world, bounds } = situation;
   const { tasks } = world;
@@ -92,7 +98,7 @@ function* openTasks(situation: Situation): Iterable<Concern> {
     const hasTurn =
       task.lease !== null || (active.get(group) ?? 0) < (task.spec.maxRunning ?? Number.POSITIVE_INFINITY);
     if (predecessors.length === 0 && hasTurn) ready.push(task);
-    if (!predecessors.some(hasEnded)) continue;
+    if (!predecessors.some((one) => hasEnded(one) && !isHalfCanceled(one, world))) continue;
     const text = `task ${group} waits for one that has failed`;
     yield {
       check: 'No silence',
@@ -125,8 +131,12 @@ function* leftovers({ world, bounds }: Situation): Iterable<Concern> {
   const { s3, tasks, live, checks } = world;
   // No node is launched just to delete objects, and a node without room leaves them for later.
   if ((tasks.open.size > 0 && live.some(isBusy)) || !live.some(({ machine }) => machine?.isWorking)) return;
-  const isLeft = (key: string): boolean =>
-    tasks.open.size === 0 || checks.leases.completed.has(key.slice(LEASES.length));
+  const isLeft = (key: string): boolean => {
+    if (tasks.open.size === 0) return true;
+    const task = tasks.all.get(checks.leases.completed.get(key.slice(LEASES.length))?.id ?? '');
+    // The leases of an array's members can stay for as long as the array is in the queue.
+    return task !== undefined && tasks.named(task.group).every(hasEnded);
+  };
   const left = [OPEN, LEASES, BLOCKED].filter((prefix) => s3.under(prefix).some(isLeft));
   if (left.length > 0) yield { check: 'No waste', text: `not deleted: ${left.join(', ')}`, boundMs: bounds.archiveMs };
 }
