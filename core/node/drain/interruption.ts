@@ -31,6 +31,8 @@ import { areTasksMovable } from './tasks.js';
 
 /** The number of unclear responses in a row from the metadata service at which the node logs a warning. */
 const UNCLEAR_RESPONSES_TO_LOG = 3;
+/** A step that comes this much later than planned shows that the agent has not run, for example on a machine that swaps. */
+const STALLED_MS = 20_000;
 
 /** The fields that a notice, or the start or end of a risk, changes. */
 type SignalFields = 'interruption' | 'isRiskUnhandled' | 'wantsEarlyReplacement' | LeaveFields;
@@ -155,6 +157,8 @@ const newerNodesInSlot = (state: ReadonlyState): Member[] =>
 
 function trackHealthyReplacements(state: Writable<'healthyReplacements'>, step: Step): void {
   const tracked = state.healthyReplacements;
+  // Gossip has stood still, so a replacement may have failed unnoticed. Its time to settle starts again.
+  if (step.nowMs - state.wakeMs > STALLED_MS) tracked.clear();
   const healthy = newerNodesInSlot(state).filter(({ meta }) => meta.workload === 'healthy');
   for (const id of tracked.keys()) if (!healthy.some((member) => member.id === id)) tracked.delete(id);
   for (const { id } of healthy) if (!tracked.has(id)) tracked.set(id, step.nowMs);
