@@ -15,6 +15,7 @@ import { readChunk, taskLog } from '../../client/change/live-log.js';
 import type { CommandSession } from '../session.js';
 import { change } from './follow.js';
 import { readableChunks } from './readable-log.js';
+import type { WaitReporter } from './wait-reasons.js';
 
 interface FollowLogOptions {
   readonly session: CommandSession;
@@ -28,6 +29,7 @@ interface FollowLogOptions {
   readonly write: (text: string) => Promise<void>;
   /** Prints messages to the user, separate from the log. */
   readonly say: (text: string) => void;
+  readonly whyWaiting: WaitReporter;
 }
 
 const POLL_MS = 2_000;
@@ -36,7 +38,7 @@ const SEEN = 400;
 
 /** @returns the final state of the task, or null if the user canceled */
 export async function followLog(first: TaskView, options: FollowLogOptions): Promise<TaskView | null> {
-  const { session, store, reader, signal, write, say } = options;
+  const { session, store, reader, signal, write, say, whyWaiting } = options;
   const spec = await specOf(store, first);
   let task = first;
   let position: { readonly fencingToken: number; readonly byte: number } | null = null;
@@ -143,7 +145,7 @@ export async function followLog(first: TaskView, options: FollowLogOptions): Pro
     if (snapshot === null) continue;
     const next = snapshot.tasks.find(({ key }) => key === task.key);
     if (next === undefined) return null;
-    const line = change(task, next, snapshot.nowMs);
+    const line = change(task, next, snapshot.nowMs) ?? (await whyWaiting([next], snapshot.nowMs));
     if (line !== null && !isFinal(next.state)) say(`${line}\n`);
     task = next;
   }

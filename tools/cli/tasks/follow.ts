@@ -9,6 +9,7 @@ import { countText, several, showPercent, showSpan } from '../../../core/text/fo
 import { UserError } from '../../../core/text/user-error.js';
 import { failureCause } from '../../client/tasks/failure.js';
 import { countsOf, countsText } from './list.js';
+import type { WaitReporter } from './wait-reasons.js';
 
 interface FollowOptions {
   readonly cluster: string;
@@ -19,6 +20,8 @@ interface FollowOptions {
   readonly write: (text: string) => void;
   /** Converts an error of AWS into a sentence for the user. */
   readonly explain: (error: unknown) => Error;
+  /** If this is absent, no reasons are read or printed. */
+  readonly whyWaiting?: WaitReporter | undefined;
 }
 
 export interface Followed {
@@ -30,7 +33,7 @@ export interface Followed {
 
 /** @returns null if the user canceled. @throws UserError */
 export async function follow(reader: QueueReader, options: FollowOptions): Promise<Followed | null> {
-  const { cluster, ids, intervalMs, signal, write, explain } = options;
+  const { cluster, ids, intervalMs, signal, write, explain, whyWaiting } = options;
   const first = await (ids.length === 0 ? reader.readOpen() : reader.read(ids));
   const wanted =
     ids.length === 0
@@ -61,6 +64,8 @@ export async function follow(reader: QueueReader, options: FollowOptions): Promi
     }
     if ([...seen.values()].every((view) => isFinal(view.state) || isStuck(view)))
       return { tasks: [...seen.values()], deleted };
+    const reason = (await whyWaiting?.(now, snapshot.nowMs)) ?? null;
+    if (reason !== null) write(`${clock(snapshot.nowMs)}  ${reason}\n`);
     try {
       await wait(intervalMs, undefined, { signal });
     } catch {

@@ -42,6 +42,7 @@ import { inOrder, listJson, listText, readStates, unknownText } from './list.js'
 import { writeLog, writeLogs } from './logs.js';
 import { showJson, showText } from './show.js';
 import { arrayJson, arrayText } from './show-array.js';
+import { reportWaits } from './wait-reasons.js';
 
 interface Place {
   readonly session: CommandSession;
@@ -274,9 +275,8 @@ async function followTasks(place: Place, ids: readonly string[], flags: Flags): 
   const { session, cluster, store, reader } = place;
   const intervalMs = readDuration(flags.interval ?? '5s', '--interval', 1_000, 3_600_000);
   const { explain } = session;
-  const end = await stoppable((signal) =>
-    follow(reader, { cluster, ids, intervalMs, signal, write: session.json ? () => {} : write, explain }),
-  );
+  const output = session.json ? { write: () => {} } : { write, whyWaiting: reportWaits(session, place) };
+  const end = await stoppable((signal) => follow(reader, { ...output, cluster, ids, intervalMs, signal, explain }));
   if (end === null) return 130;
   const { tasks, deleted } = end;
   if (session.json) writeJson({ cluster, tasks: tasks.map((task) => listJson(task, store.bucket)), deleted });
@@ -359,7 +359,8 @@ async function logs(place: Place, ids: readonly string[], flags: Flags): Promise
     return 0;
   }
   const end = await stoppable(async (signal) => {
-    const last = await followLog(task, { ...output, session, store, reader, signal });
+    const whyWaiting = reportWaits(session, place);
+    const last = await followLog(task, { ...output, session, store, reader, signal, whyWaiting });
     await lines?.end();
     return last;
   });

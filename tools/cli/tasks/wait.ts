@@ -14,6 +14,7 @@ import { writeError, writeOut, writeWhole } from '../terminal.js';
 import { endText, type Followed, follow, notDoneText } from './follow.js';
 import { followLog } from './follow-log.js';
 import { listJson } from './list.js';
+import { reportWaits } from './wait-reasons.js';
 
 const INTERVAL_MS = 2_000;
 
@@ -48,13 +49,14 @@ export async function waitForTasks(session: CommandSession, accepted: Accepted, 
 async function followAll(session: CommandSession, accepted: Accepted, signal: AbortSignal): Promise<Followed | null> {
   const { cluster, store, reader, tasks, arrays } = accepted;
   const ids = tasks.map(({ id }) => id);
+  const whyWaiting = reportWaits(session, accepted);
   if (session.json || ids.length > 1 || arrays.size > 0) {
-    const write = session.json ? () => {} : writeOut;
-    return follow(reader, { cluster, ids, intervalMs: INTERVAL_MS, signal, write, explain: session.explain });
+    const output = session.json ? { write: () => {} } : { write: writeOut, whyWaiting };
+    return follow(reader, { ...output, cluster, ids, intervalMs: INTERVAL_MS, signal, explain: session.explain });
   }
   const [first] = (await findTasks(accepted, ids)).tasks;
   const output = { terminal: process.stdout.isTTY === true, write: writeWhole, say: writeError };
-  const options = { ...output, session, store, reader, signal, fromStart: true };
+  const options = { ...output, session, store, reader, signal, whyWaiting, fromStart: true };
   const last = first === undefined ? null : await followLog(first, options);
   if (last === null) return signal.aborted ? null : { tasks: [], deleted: ids };
   writeError(session.suggest(endText(last)));

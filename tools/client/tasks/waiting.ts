@@ -4,8 +4,10 @@
  */
 
 import { deniedAction } from '../../../aws/failure.js';
+import { specOf } from '../../../aws/tasks/end.js';
 import type { QueueReader } from '../../../aws/tasks/reader.js';
 import { type Room, roomOf, whyUnfit } from '../../../aws/tasks/room.js';
+import type { QueueStore } from '../../../aws/tasks/store.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
 import { taskNeed } from '../../../core/scaling/demand.js';
 import { instanceSize } from '../../../core/scaling/instance-sizes.js';
@@ -21,7 +23,7 @@ import {
   whyBlocked,
   whyWaiting,
 } from '../../../core/tasks/waiting.js';
-import { withSize } from '../open.js';
+import { findCluster, withSize } from '../open.js';
 import type { Session } from '../session.js';
 import type { Answers, OpsNode } from '../view/answers.js';
 import { readNodes, readSlotRecords } from '../view/read.js';
@@ -93,6 +95,25 @@ export async function readWaitReason(
     attempts.find(({ fencingToken }) => fencingToken === checkpoint?.fencingToken)?.instanceType ?? null;
   const suspend = taskSpec?.suspend === true ? { imageType } : undefined;
   return explainWait({ spec: taskSpec, suspend, waitedMs, ahead: tasks.filter(isAhead).length }, room, facts);
+}
+
+export interface FollowedQueue {
+  readonly cluster: string;
+  readonly store: QueueStore;
+  readonly reader: QueueReader;
+}
+
+/** For commands that run for long. It reads the spec again, because a deployment may have changed the reason. */
+export async function readCurrentWaitReason(
+  session: Session,
+  { cluster, store, reader }: FollowedQueue,
+  task: TaskView,
+): Promise<WaitReason | null> {
+  const [{ spec }, taskSpec] = await Promise.all([
+    findCluster(session, { cluster }, { needsSize: false }),
+    specOf(store, task),
+  ]);
+  return readWaitReason({ session, spec, reader }, task, taskSpec);
 }
 
 async function readSlots(session: Session, spec: Spec): Promise<Pick<WaitFacts, 'spec' | 'slots'>> {

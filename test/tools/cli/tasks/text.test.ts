@@ -203,6 +203,18 @@ describe('tasks follow', () => {
     expect(lines.join('')).toContain('AWS throttled the call. Next update in');
   });
 
+  it('prints why a task waits', async () => {
+    const queue = new FakeQueue();
+    queue.submit(specOf('a'));
+    const lines: string[] = [];
+    const whyWaiting = async (tasks: readonly { readonly id: string }[]): Promise<string> => {
+      queue.hold(leaseOf(specOf('a'), 'done'));
+      return `${tasks[0]?.id} is waiting. No quota.`;
+    };
+    await follow(reader(queue), { ...OPTIONS, whyWaiting, write: (text) => lines.push(text) });
+    expect(lines[1]).toBe('10:00:00  a is waiting. No quota.\n');
+  });
+
   it('fails when there are no unfinished tasks', async () => {
     await expect(follow(reader(new FakeQueue()), OPTIONS)).rejects.toThrow('Cluster "c" has no unfinished tasks.');
   });
