@@ -294,7 +294,9 @@ function readScenario(flags: Flags, traces: readonly Trace[], settings: Pick<Set
     return { title, acts, atStart: [], lengthMs: 0 };
   }
   if (script.length > 0) return { title: 'script', acts: script, atStart: [], lengthMs: quietMs };
-  if (flags.ui === true && flags.keep === true) {
+  const hasOnlyQueue = stack?.cluster.workloads.every(({ kind }) => kind === 'tasks') === true;
+  const hasNoWork = hasOnlyQueue && tasks === null && flags.run === undefined;
+  if (flags.keep === true && (flags.ui === true || hasNoWork)) {
     return { title: 'your own scenario', acts: [], atStart: [], lengthMs: 0 };
   }
   if (llm !== null) {

@@ -218,7 +218,7 @@ function heldText({ cloud, url, spec }: HeldOpen, settings: Settings): string {
     `  aws s3 ls --recursive s3://${spec.bucket}/`,
     `  aws ssm get-parameter --name /synkti/${spec.cluster}/spec`,
     ...(cloud.alarms.list().length === 0 ? [] : [`  aws cloudwatch describe-alarms --query ${ALARMS} --output text`]),
-    ...(settings.tasks === null
+    ...(spec.workloads.every(({ kind }) => kind !== 'tasks')
       ? []
       : tasksHint(spec.cluster).map((line) => completeCommands(line, { endpoint: cloud.endpoint }))),
   ].join('\n');

@@ -83,10 +83,14 @@ export function readTasks(
   if (tasks === undefined && taskFile === undefined) {
     const lonely = firstGiven(flags, [...OF_TASKS, 'tasksPerNode', 'taskLimit', 'criu']);
     if (lonely === undefined) {
-      // A job can submit its own tasks.
-      if (flags.run === undefined && stack?.cluster.workloads.every(({ kind }) => kind === 'tasks')) {
+      // A job can submit its own tasks, and so can the user of a cluster that stays up.
+      if (
+        flags.run === undefined &&
+        flags.keep !== true &&
+        stack?.cluster.workloads.every(({ kind }) => kind === 'tasks')
+      ) {
         throw new UserError(
-          `The cluster ${stack.cluster.cluster} has only a task queue. Add --tasks 200 or --task-file FILE, so that it has work, or submit tasks with --run COMMAND.`,
+          `The cluster ${stack.cluster.cluster} has only a task queue. Add --tasks 200 or --task-file FILE, so that it has work, or submit tasks with --run COMMAND. To submit them yourself, add --keep.`,
         );
       }
       return null;

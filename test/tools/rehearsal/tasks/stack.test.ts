@@ -67,6 +67,10 @@ describe('tasks of a stack', () => {
     expect(() => read(flags, queue, serves)).toThrow(sentence);
   });
 
+  it('are optional if the cluster stays up for the tasks of its user', () => {
+    expect(read({ keep: true }, QUEUE)).toBeNull();
+  });
+
   it('are optional if there is a service', () => {
     expect(read({}, QUEUE, true)).toBeNull();
   });
