@@ -6,7 +6,9 @@ import type { CloudError, LaunchRefusal, SizeRefusal, SlotRecord } from '../clou
 import type { InstanceSize } from '../scaling/instance-sizes.js';
 import { isSameSize } from '../scaling/node-sizes.js';
 import type { RefusalCause, RefusedSize } from '../scaling/obstacles.js';
+import { DISTRUST_MS } from '../scaling/refused-sizes.js';
 import type { Spec } from '../spec/spec.js';
+import { countText, elapsedText } from '../text/format.js';
 import type { WallMs } from '../time.js';
 import { MINUTE_MS } from '../units.js';
 import type { SlotLaunch } from './slot-generation.js';
@@ -61,13 +63,48 @@ export const BOOT_FAILURE: RefusalCause = { kind: 'configuration', code: 'BootFa
 
 export const isSpotQuota = ({ kind, code }: RefusalCause): boolean => kind === 'quota' && code.startsWith('MaxSpot');
 
-export function refusalText(refusal: RefusalCause): string {
-  const { kind, code } = refusal;
-  if (code === BOOT_FAILURE.code) return 'Such nodes fail to boot. To see why, run: synkti doctor';
-  if (kind === 'capacity') {
-    return `EC2 has no capacity for a new node (${code}). The cluster keeps trying. More instance types or zones make this rarer.`;
-  }
-  if (kind !== 'quota') return `EC2 refuses to launch a node (${code}). To see why, run: synkti doctor`;
-  const quota = isSpotQuota(refusal) ? 'The spot quota' : 'A quota';
-  return `${quota} of the account allows no new node (${code}). Request an increase in Service Quotas. To see the quotas, run: synkti doctor`;
+const isOnDemandQuota = ({ code }: RefusalCause): boolean =>
+  code === 'VcpuLimitExceeded' || code === 'InstanceLimitExceeded';
+
+/** What is known about a refusal, apart from EC2's last answer. */
+export interface DescribedRefusal extends RefusalCause {
+  readonly sized?: SizeRefusal | undefined;
+  /** True if the launch has fallen back from spot to on-demand capacity, and was refused there too. */
+  readonly isForBoth?: boolean;
+  /** False if no launch is asking EC2 again. */
+  readonly isRetried?: boolean;
 }
+
+/** Says what EC2 has refused, and how to change that. */
+export function refusalSummary(refusal: DescribedRefusal): string {
+  const { kind, code, sized, isRetried = true } = refusal;
+  if (code === BOOT_FAILURE.code) return 'Such nodes fail to boot.';
+  const node = sized === undefined ? 'node' : `node with ${countText(sized.size.vCpus, 'vCPU')}`;
+  if (kind === 'capacity') {
+    const outlook = isRetried ? 'keeps trying' : `plans such a node again within ${elapsedText(DISTRUST_MS)}`;
+    return `EC2 has no capacity for a new ${node} (${code}). The cluster ${outlook}. More instance types or zones make this rarer.`;
+  }
+  if (kind !== 'quota') return `EC2 refuses to launch a ${node} (${code}).`;
+  const causes = [sized?.spot, sized?.onDemand, refusal].flatMap((cause) => (cause?.kind === 'quota' ? cause : []));
+  const codes = [...new Set(causes.map((cause) => cause.code))].join(', ');
+  const [spot, onDemand] = [causes.some(isSpotQuota), causes.some(isOnDemandQuota)];
+  const one = spot ? 'The spot quota' : onDemand ? 'The on-demand quota' : 'A quota';
+  const limit =
+    spot && (onDemand || refusal.isForBoth === true)
+      ? 'The spot and on-demand quotas of the account allow'
+      : `${one} of the account allows`;
+  return `${limit} no new ${node} (${codes}). Request an increase in Service Quotas.`;
+}
+
+/** The summary, and the command that shows more. */
+export function refusalText(refusal: DescribedRefusal): string {
+  const summary = refusalSummary(refusal);
+  if (refusal.kind === 'capacity') return summary;
+  return `${summary} To see ${refusal.kind === 'quota' ? 'the quotas' : 'why'}, run: synkti doctor`;
+}
+
+/** The size record keeps only one answer, but a size counts as refused only after all capacity types were tried. */
+export const describeRefusedSize = ({ launch }: Spec, refusal: RefusedSize): DescribedRefusal => ({
+  ...refusal,
+  isForBoth: launch.onDemandAfter !== null,
+});

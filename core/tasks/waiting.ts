@@ -10,7 +10,7 @@ import { catalogOf, mostVCpusOfNode } from '../scaling/node-sizes.js';
 import type { RefusalCause } from '../scaling/obstacles.js';
 import { DISTRUST_MS, findRefusal } from '../scaling/refused-sizes.js';
 import { slotRange } from '../scaling/scaler.js';
-import { refusalText } from '../slots/refusal.js';
+import { describeRefusedSize, refusalText } from '../slots/refusal.js';
 import type { Spec } from '../spec/spec.js';
 import { countText, elapsedText, several } from '../text/format.js';
 import { wallMs } from '../time.js';
@@ -116,7 +116,7 @@ function whyWaitingForNode(task: WaitingTask, facts: WaitFacts): WaitReason {
   const limit = limitText(facts, slots.length);
   // The sizer drops a slot that EC2 refuses, so the reason can outlive all slots of that size.
   const hasNode = suitable.some(({ state }) => state !== 'empty');
-  const refused = hasNode ? null : refusedSizeReason(facts, holds);
+  const refused = hasNode ? null : refusedSizeReason(facts, holds, suitable.length > 0);
   if (refused !== null) return refused;
   const launch = launchReason(suitable);
   // A limit is not what holds back a node that EC2 refuses.
@@ -140,17 +140,22 @@ function canHold({ workloads }: Spec, size: InstanceSize | null, need: Resources
   return missing === null || (size.gpus === 0 && missing.startsWith('gpu'));
 }
 
-/** Returns the reason if EC2 has lately refused every size that holds the task. */
+/**
+ * Returns the reason if EC2 has lately refused every size that holds the task.
+ * @param isRetried true if a slot asks for such a size
+ */
 function refusedSizeReason(
   { spec, nowMs }: WaitFacts,
   holds: (size: InstanceSize | null) => boolean,
+  isRetried: boolean,
 ): WaitReason | null {
   const sizes = (catalogOf(spec)?.sizes ?? []).map(({ instance }) => instance).filter(holds);
   const refusals = sizes.map((size) => findRefusal(spec, size, DISTRUST_MS, nowMs));
   const [refusal] = refusals;
   if (refusal === undefined || refusals.includes(undefined)) return null;
   const least = countText(Math.min(...sizes.map(({ vCpus }) => vCpus)), 'vCPU');
-  return refusalReason(refusal, `It needs a node with at least ${least}. ${refusalText(refusal)}`);
+  const text = refusalText({ ...describeRefusedSize(spec, refusal), isRetried });
+  return refusalReason(refusal, `It needs a node with at least ${least}. ${text}`);
 }
 
 function refusalReason({ kind }: RefusalCause, text: string): WaitReason {

@@ -50,7 +50,8 @@ describe('why a task waits', () => {
     ['launching', 'has no nodes. The cluster is about to add one.', false, { slots: [] }],
     ['no-capacity', 'EC2 has no capacity for a new node (None)', false, { slots: [refused('capacity', 'None')] }],
     ['quota', 'The spot quota', true, { slots: [refused('capacity', 'None'), refused('quota', 'MaxSpotX')] }],
-    ['quota', 'A quota of the account', true, { slots: [refused('quota', 'VcpuLimitExceeded')] }],
+    ['quota', 'The on-demand quota of the account', true, { slots: [refused('quota', 'VcpuLimitExceeded')] }],
+    ['quota', 'A quota of the account', true, { slots: [refused('quota', 'VolumeLimitExceeded')] }],
     ['launch-failed', '(Denied)', true, { slots: [refused('configuration', 'Denied')] }],
     ['limit', 'limit of 2 nodes. To allow more, raise capacity.max.', false, { spec: queue({ max: 2 }) }],
     ['limit', 'limit of 5 vCPUs', false, { spec: queue({ totalVCpuMax: 5 }, { sizeLimit: 'totalVCpuMax' }) }],
@@ -69,6 +70,14 @@ describe('why a task waits', () => {
     expect(why({ slots: [SMALL, slot('empty', 'm7g.8xlarge')] }, LARGE_TASK).text).toBe('A node is being launched.');
   });
 
+  it('says that the cluster keeps trying only while a slot asks for the size', () => {
+    const refusedSizes = [{ size: instanceSize('m7g.8xlarge'), kind: 'capacity', code: 'None', sinceMs: 0, atMs: 0 }];
+    const workloads = [{ kind: 'tasks', memoryMiB: null, gpuMemoryMiB: 0 }];
+    const spec = queue({}, { refusedSizes, workloads } as never);
+    expect(why({ spec }, LARGE_TASK).text).toContain('The cluster plans such a node again within 30m.');
+    expect(why({ spec, slots: [slot('empty', 'm7g.8xlarge')] }, LARGE_TASK).text).toContain('keeps trying');
+  });
+
   it('names a refused size after its slot is gone, but only to the tasks that need it', () => {
     const size = instanceSize('m7g.8xlarge');
     const refusedSizes = [{ size, kind: 'quota', code: 'VcpuLimitExceeded', sinceMs: 0, atMs: 0 }];
@@ -76,7 +85,7 @@ describe('why a task waits', () => {
     const spec = queue({ max: 2 }, { refusedSizes, workloads } as never);
     expect(why({ spec }, LARGE_TASK)).toEqual({
       kind: 'quota',
-      text: expect.stringMatching(/^It needs a node with at least 32 vCPUs. A quota .* synkti doctor$/),
+      text: expect.stringMatching(/^It needs a node with at least 32 vCPUs. The on-demand quota .* synkti doctor$/),
       needsAction: true,
     });
     expect(why({ spec }).kind).toBe('limit');

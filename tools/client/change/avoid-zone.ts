@@ -9,7 +9,7 @@ import { EMPTY_RECORD, RELEASE_KEY, releaseIn, releaseText } from '../../../core
 import { countText } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import type { Cluster } from '../open.js';
-import type { ClusterView, NodeRow, ZoneRow } from '../view/view.js';
+import { awaitedSpec, type ClusterView, type NodeRow, type ZoneRow } from '../view/view.js';
 import { type ActionPlan, type Progress, servingProgress } from './plan.js';
 import { safe } from './safety.js';
 import { applyEdit } from './scale.js';
@@ -64,7 +64,7 @@ const nodesIn = (zone: string, { nodes }: ClusterView): NodeRow[] =>
   nodes.filter(({ node, condition }) => node.zone === zone && condition !== 'ending');
 
 function emptied(zone: string, view: ClusterView): Progress {
-  const { desired } = view.spec;
+  const { desired } = awaitedSpec(view);
   const left = nodesIn(zone, view).length;
   const serving = view.slots.filter(({ state }) => state === 'serving').length;
   const text = `${countText(left, 'node')} left in ${zone}, ${serving} of ${countText(desired, 'slot')} serving.`;

@@ -11,6 +11,7 @@ import type { CloudError, NodeView } from '../../../core/cloud.js';
 import { type FillResult, fillSlots } from '../../../core/fallback/fill.js';
 import { attemptCapacityType } from '../../../core/slots/launch.js';
 import { nextSlotLaunch } from '../../../core/slots/nodes.js';
+import { refusalSummary } from '../../../core/slots/refusal.js';
 import { nextGeneration, type SlotLaunch, slotLabel } from '../../../core/slots/slot-generation.js';
 import { isPaused, type Spec, slotsOf } from '../../../core/spec/spec.js';
 import { countText, elapsedText } from '../../../core/text/format.js';
@@ -222,8 +223,13 @@ export function handedOver(old: NodeRow, view: ClusterView, outside: boolean): P
   const mine = now === undefined || now.condition === 'ending' ? 'gone' : isDeregistered ? 'draining' : now.condition;
   const next = replacementOf(old, view);
   const gone = `${old.node.instanceId} ${mine === 'gone' ? 'terminated' : `is ${mine}`}`;
-  if (outside) return { done: mine === 'gone', text: `${gone}.` };
+  const slot = old.node.slotLaunch?.slot ?? -1;
+  // A cluster that scales can remove the slot meanwhile.
+  const isRemoved = view.spec.scaling !== undefined && !slotsOf(view.spec).has(slot);
+  if (outside || isRemoved) return { done: mine === 'gone', text: `${gone}.` };
+  const refused = view.refusals?.get(slot);
+  const why = refused === undefined || refused.hasLaunched ? '' : ` ${refusalSummary(refused.refusal)}`;
   const after =
-    next === undefined ? 'no replacement yet' : `its replacement ${next.node.instanceId} is ${next.condition}`;
-  return servingProgress(mine === 'gone' && next?.condition === 'serving', `${gone}, ${after}.`, view);
+    next === undefined ? `no replacement yet.${why}` : `its replacement ${next.node.instanceId} is ${next.condition}.`;
+  return servingProgress(mine === 'gone' && next?.condition === 'serving', `${gone}, ${after}`, view);
 }

@@ -11,7 +11,7 @@ import {
 } from '../../../core/safety/check.js';
 import { slotsOf } from '../../../core/spec/spec.js';
 import { countText } from '../../../core/text/format.js';
-import type { ClusterView, NodeRow } from '../view/view.js';
+import { awaitedSpec, type ClusterView, type NodeRow } from '../view/view.js';
 
 export interface Safety {
   readonly safe: boolean;
@@ -21,7 +21,7 @@ export interface Safety {
 export const safe = (why: string): Safety => ({ safe: true, why });
 export const unsafe = (why: string): Safety => ({ safe: false, why });
 
-export function safetyView(view: Pick<ClusterView, 'spec' | 'nodes'>, desired = view.spec.desired): SafetyView {
+export function safetyView(view: Pick<ClusterView, 'spec' | 'nodes'>, desired = awaitedSpec(view).desired): SafetyView {
   const { spec, nodes } = view;
   const live = nodes.filter(({ condition, node }) => condition !== 'ending' && node.slotLaunch !== null);
   return {
@@ -57,7 +57,7 @@ export function checkDrainSafety(row: NodeRow, view: ClusterView): Safety {
   const before = safetyView(view);
   const { slot = -1 } = row.node.slotLaunch ?? {};
   const rest = { ...before, nodes: before.nodes.filter(({ id }) => id !== row.node.instanceId) };
-  const slots = slotsOf(view.spec);
+  const slots = slotsOf(awaitedSpec(view));
   const left = served(rest, slots);
   const others = before.desired - (slots.has(slot) ? 1 : 0);
   const replacement = rest.nodes.some((node) => node.slot === slot && node.serves && !node.leaving);
@@ -82,10 +82,11 @@ export function checkSafetyInOrder(
   act: 'replace' | 'scale-in',
   rows: readonly NodeRow[],
   view: ClusterView,
-  desired = view.spec.desired,
+  requested = view.spec.desired,
 ): Safety {
-  let now = safetyView(view, desired);
-  if (desired === 0) return safe('The requested size is 0.');
+  const wanted = requested === view.spec.desired ? awaitedSpec(view) : { desired: requested };
+  let now = safetyView(view, wanted.desired);
+  if (requested === 0) return safe('The requested size is 0.');
   if (view.unknownHealth !== null) return unsafe(view.unknownHealth);
   for (const { node } of rows) {
     const one: VoluntaryDisruption = { type: act, node: node.instanceId };
@@ -93,9 +94,8 @@ export function checkSafetyInOrder(
     if (!safetyResult.safe) return unsafe(safetyResult.reason);
     if (act === 'scale-in') now = { ...now, nodes: now.nodes.filter(({ id }) => id !== node.instanceId) };
   }
-  const slots = slotsOf(desired === view.spec.desired ? view.spec : { desired });
-  return safe(`${servedText(served(now, slots), desired)} throughout.`);
+  return safe(`${servedText(served(now, slotsOf(wanted)), wanted.desired)} throughout.`);
 }
 
-const servedText = (count: number, desired: number): string =>
+export const servedText = (count: number, desired: number): string =>
   `${count} of ${countText(desired, 'slot')} ${count === 1 ? 'serves' : 'serve'}`;

@@ -10,7 +10,7 @@ import { wallMs } from '../../../core/time.js';
 import type { Cluster } from '../open.js';
 import type { Session } from '../session.js';
 import { trialLog } from '../view/release-issues.js';
-import type { ClusterView, Issue, NodeRow } from '../view/view.js';
+import { awaitedSpec, type ClusterView, type Issue, type NodeRow } from '../view/view.js';
 import { type ActionPlan, type Progress, servingProgress } from './plan.js';
 import { checkSafetyInOrder, type Safety } from './safety.js';
 import { applyEdit, specStep } from './scale.js';
@@ -124,7 +124,7 @@ const setVersion =
 
 /** Done when every node runs the version of the spec and every slot serves. Fails if that version or a new subnet has failed. */
 export function rolled(view: ClusterView): Progress {
-  const { desired, launch } = view.spec;
+  const { desired, launch } = awaitedSpec(view);
   const live = view.nodes.filter(({ condition }) => condition !== 'ending');
   const old = live.filter((row) => isBehind(row, launch.templateVersion));
   const serving = view.slots.filter(({ state }) => state === 'serving').length;

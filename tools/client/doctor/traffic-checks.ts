@@ -1,7 +1,12 @@
 /** Checks the target groups, the caller, the clock, and the nodes. */
+import type { RefusedSize } from '../../../core/scaling/obstacles.js';
+import { AVOID_MS } from '../../../core/scaling/refused-sizes.js';
+import { describeRefusedSize, refusalSummary } from '../../../core/slots/refusal.js';
 import { countText, elapsedText } from '../../../core/text/format.js';
+import { servedText } from '../change/safety.js';
 import { targetGroupsOf } from '../view/answers.js';
 import { diagnose } from '../view/diagnosis.js';
+import { awaitedSpec, type ClusterView } from '../view/view.js';
 import { type Add, checkOf, type Finding } from './check.js';
 import type { Facts, readGroups } from './gather.js';
 
@@ -96,10 +101,22 @@ const checkHealth = checkOf({ name: 'nodes', needs: ['view'] }, ({ view }, add) 
     const fix = command === null || command === 'synkti doctor' ? undefined : command;
     if (level !== 'waiting') add[level === 'down' ? 'problem' : 'warning'](text, fix);
   }
+  for (const text of refusedSizeTexts(view)) add.warning(text);
   if (view.unknownHealth !== null) return add.unknown(`Not checked: ${view.unknownHealth}`);
   const serving = view.slots.filter(({ state }) => state === 'serving').length;
-  return `${serving} of ${countText(view.spec.desired, 'slot')} serve.`;
+  return `${servedText(serving, view.spec.desired)}.`;
 });
+
+/** The sizer drops the slots of a refused size, so no empty slot need show it. Each error names its smallest size. */
+function refusedSizeTexts({ spec, nodes, atMs }: ClusterView): string[] {
+  const recent = (spec.refusedSizes ?? []).filter((refusal) => atMs - refusal.atMs < AVOID_MS);
+  const byCode = new Map<string, RefusedSize>();
+  for (const refusal of recent.toSorted((a, b) => b.size.vCpus - a.size.vCpus)) byCode.set(refusal.code, refusal);
+  return [...byCode.values()].map((refusal) => {
+    const isRetried = awaitedSpec({ spec, nodes }).desired < spec.desired;
+    return refusalSummary({ ...describeRefusedSize(spec, refusal), sized: refusal, isRetried });
+  });
+}
 
 /** The launch template installs the agent, so its version determines the version of the agent. */
 const checkVersions = checkOf({ name: 'agent versions' }, ({ view, spec }, add) => {

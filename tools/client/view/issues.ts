@@ -2,12 +2,11 @@
 
 import { repairText } from '../../../core/release/repair-tag.js';
 import { neededAfterLoss, poolName, possibleLossesOf } from '../../../core/safety/check.js';
-import { withAwaitedSlots } from '../../../core/scaling/empty-slots.js';
 import { scaledTasks } from '../../../core/scaling/node-sizes.js';
 import { slotRange } from '../../../core/scaling/scaler.js';
 import { attemptCapacityType } from '../../../core/slots/launch.js';
 import { isBootOverdue, partitionedNodes } from '../../../core/slots/nodes.js';
-import { isSpotQuota } from '../../../core/slots/refusal.js';
+import { isSpotQuota, refusalSummary } from '../../../core/slots/refusal.js';
 import { slotLabel } from '../../../core/slots/slot-generation.js';
 import { FAILED_PULL, STOPPED_UPDATE } from '../../../core/slots/tags.js';
 import { isPaused, runsOnlyTasks, type Spec, slotsOf } from '../../../core/spec/spec.js';
@@ -20,6 +19,7 @@ import { findLaunchIssues } from './launch-issues.js';
 import { findReleaseIssues } from './release-issues.js';
 import { findReplicaIssues } from './replica-issues.js';
 import {
+  awaitedSpec,
   type Issue,
   isReplacement,
   issueOf,
@@ -77,12 +77,10 @@ function isFilling({ state, hint, emptySinceMs }: SlotRow, { spec, atMs }: Obser
 function slotIssues(view: Observed): Issue[] {
   const { slots, atMs, spec } = view;
   const nothing = spec.desired > 0 && !slots.some((row) => row.state === 'serving' || isFilling(row, view));
-  const text = `None of the ${countText(spec.desired, 'slot')} serves.`;
-  const record = (row: SlotRow): string => slotRecordText(row, spec.launch.onDemandAfter);
+  const text = spec.desired === 1 ? 'The only slot does not serve.' : `None of the ${spec.desired} slots serves.`;
+  const record = (row: SlotRow): string => slotRecordText(row, view);
   // The tasks that wait for a refused size have an issue of their own.
-  const awaited = slotsOf(
-    withAwaitedSlots(spec, (slot) => slots.some((row) => row.slot === slot && row.state !== 'empty')),
-  );
+  const awaited = slotsOf(awaitedSpec(view));
   return [
     ...(nothing ? [issueOf('nothing-serves', text)] : []),
     ...slots.flatMap((row) => {
@@ -95,7 +93,7 @@ function slotIssues(view: Observed): Issue[] {
         const since = row.emptySinceMs === null ? '' : ` for ${elapsedText(atMs - row.emptySinceMs)}`;
         const text = `Slot ${row.slot} is empty${since}${record(row)}.`;
         // Most empty slots are filled within seconds.
-        const isStuck = (row.hint?.attempt ?? 0) > 0;
+        const isStuck = (row.hint?.attempt ?? 0) > 0 || view.refusals?.get(row.slot)?.hasLaunched === false;
         const why = isStuck ? { cause: `No node${record(row)}.`, command: 'synkti doctor' } : {};
         found.push({ ...issueOf('empty-slot', text), slots: [row.slot], ...why, ...level });
       }
@@ -122,11 +120,13 @@ function duplicates({ slot, nodes }: SlotRow): Issue[] {
   return [issueOf('standby', `Slot ${slot} has a standby node: ${idOf(first)} beside ${idOf(second)}.`, nodes)];
 }
 
-function slotRecordText({ hint }: SlotRow, onDemandAfter: number | null): string {
+function slotRecordText({ slot, hint }: SlotRow, { spec, refusals }: Observed): string {
   if (hint === null) return '';
+  const refused = refusals?.get(slot);
+  if (refused?.hasLaunched === false) return `. ${refusalSummary(refused.refusal).replace(/\.$/, '')}`;
   // Narrow requests skip attempt numbers, so the number is not a count.
   const failed = hint.attempt === 0 ? 'No launch attempt has failed' : 'Its launch attempts have failed';
-  return `. ${failed}, and the next one requests ${attemptCapacityType(hint.attempt, onDemandAfter)} capacity`;
+  return `. ${failed}, and the next one requests ${attemptCapacityType(hint.attempt, spec.launch.onDemandAfter)} capacity`;
 }
 
 function nodeIssues(row: NodeRow, spec: Spec): Issue[] {
@@ -261,7 +261,8 @@ function waiting(view: Observed, answers: Pick<Answers, 'specChangedMs'>): Issue
     const rows = starting.flatMap((row) => row.nodes);
     found.push(issueOf('starting', text, rows));
   }
-  const notServing = slots.filter(({ state }) => state !== 'serving');
+  const awaited = slotsOf(awaitedSpec(view));
+  const notServing = slots.filter(({ slot, state }) => state !== 'serving' && awaited.has(slot));
   const hold = notServing.length === 0 ? '' : ` The agents wait until every slot serves (${named(notServing)}).`;
   const unproven = findReleaseIssues(view);
   found.push(...unproven);

@@ -2,6 +2,7 @@
 
 import type { HealthState, SpotPrice } from '../../../aws/describe.js';
 import type { ReleaseState } from '../../../core/release/record.js';
+import { withAwaitedSlots } from '../../../core/scaling/empty-slots.js';
 import type { SlotGeneration, SlotLaunch } from '../../../core/slots/slot-generation.js';
 import { type MeasuredLoad, type Spec, slotsOf } from '../../../core/spec/spec.js';
 import type { WaitReason } from '../../../core/tasks/waiting.js';
@@ -47,6 +48,12 @@ export const surplusNodes = (
   nodes.filter(
     ({ node, condition }) =>
       condition !== 'ending' && node.slotLaunch !== null && !slotsOf(spec).has(node.slotLaunch.slot),
+  );
+
+/** The spec with the slots that have a node or can expect one. Like the agents, no command waits for the others. */
+export const awaitedSpec = ({ spec, nodes }: { readonly spec: Spec; readonly nodes: readonly NodeRow[] }): Spec =>
+  withAwaitedSlots(spec, (slot) =>
+    nodes.some(({ node, condition }) => condition !== 'ending' && node.slotLaunch?.slot === slot),
   );
 
 /** The node drains, or it terminates. */
