@@ -187,7 +187,9 @@ export function waitingIssues<G extends WaitingGroup>(
   }
   return [...byText.values()].map(({ reason, waitedMs, ids }) => {
     const count = `${hasMore ? 'At least ' : ''}${countText(ids.length, 'task waits', 'tasks wait')}`;
-    const text = `${count} (${several(ids, 3)}), submitted ${ids.length > 1 ? 'up to ' : ''}${elapsedText(Math.max(0, waitedMs))} ago. ${reason.text}`;
+    // A reason speaks of one task.
+    const oldest = ids.length > 1 ? '. The oldest was' : ',';
+    const text = `${count} (${several(ids, 3)})${oldest} submitted ${elapsedText(Math.max(0, waitedMs))} ago. ${reason.text}`;
     return { ...issueOf(reason.needsAction ? 'tasks-blocked' : 'tasks-waiting', text), reason: reason.kind };
   });
 }

@@ -55,7 +55,7 @@ describe('the waiting tasks in the status', () => {
     queue.hold(leaseOf(specOf('a-1'), 'held'));
     queue.put(leaseKey(specOf('a-2')), serializeLease(leaseOf(specOf('a-2'), 'free')));
     expect((await issuesOf(queue)).map(({ text }) => text)).toEqual([
-      '2 tasks wait (a-2, a-3), submitted up to 10m ago. No room.',
+      '2 tasks wait (a-2, a-3). The oldest was submitted 10m ago. No room.',
     ]);
   });
 });
