@@ -291,17 +291,29 @@ function endDrainedNode(state: Writable<'phase' | 'hasLeftGossip' | 'calls' | Go
   }
   const provisioning = state.provisionings.get(state.identity.slotLaunch.slot);
   const isStillLaunching = provisioning !== undefined && provisioning.launched === null;
-  if (isStillLaunching) return;
+  const isInTheWay = holdsNeededQuota(state);
+  if (isStillLaunching && !isInTheWay) return;
   if (isInterrupted) {
     // Stay in the gossip until the slot has a replacement. Otherwise no node would watch the slot in the meantime.
     if (!needsReplacement(state) || findReplacement(state) !== null) leaveGossip(state, step);
     return;
   }
-  if (staysToFillSlots(state) || state.terminateDueMs > step.nowMs || isCallPending(state, 'terminate')) return;
+  if (!isInTheWay && staysToFillSlots(state)) return;
+  if (state.terminateDueMs > step.nowMs || isCallPending(state, 'terminate')) return;
   leaveGossip(state, step);
   if (state.keepInstance) exit(state, step);
   else sendCall(state, 'terminate', { op: 'terminate', instanceId: state.identity.id }, handleTermination, step);
 }
+
+/**
+ * True if a quota keeps refusing a launch of this node. The node counts toward the quota itself, so it ends, and leaves
+ * the launch to its peers or the functions. It does so between two attempts, when it holds no claim that would delay them.
+ */
+const holdsNeededQuota = ({ provisionings }: ReadonlyState): boolean =>
+  [...provisionings.values()].some(
+    ({ lastError, failedAttempts, stage, isCallOpen }) =>
+      lastError?.kind === 'quota' && failedAttempts > 1 && stage === 'slot-record' && !isCallOpen,
+  );
 
 /**
  * If a slot has lost its node during a drain that can wait, and all other nodes drain too, this node stays to fill it.
