@@ -7,7 +7,7 @@ import { type TaskSpec, taskGpuRequest } from '../../../core/tasks/queue/task.js
 import type { Issue } from '../../../tools/client/view/view.js';
 import type { Node } from '../world/node.js';
 import { behaviorOf } from '../world/program.js';
-import { sizeOf } from '../world/setup.js';
+import { priceOf, sizeOf } from '../world/setup.js';
 import { hasEnded, type Task } from '../world/tasks.js';
 import { capacityOf } from '../world/worker.js';
 import type { World } from '../world/world.js';
@@ -186,10 +186,15 @@ function* idleNodes({ world, bounds, pools, hasOnlyLosses }: Situation): Iterabl
   // A node that cannot boot decides nothing, so the slot may wait for the reconciler to give that node up.
   if (slots.size > min) yield { check: 'No waste', text: 'slots stay without tasks', boundMs: boundMs + bounds.fillMs };
   const isFree = pools.length === spec.launch.pools.length && pools.every((pool) => wouldLaunch(world, pool, live));
-  if (isFree && vCpusOf(working) > min * leastVCpus(world) && !isAboveMinimum) {
+  // The manual promises an exchange only for a node that costs at most three quarters as much.
+  const leastPrice = Math.min(...pools.map(({ instanceType }) => priceOf(instanceType, 'spot')));
+  const large = working.filter(
+    ({ vCpus, record }) => vCpus > leastVCpus(world) && leastPrice <= 0.75 * priceOf(record.instanceType, 'spot'),
+  );
+  if (isFree && large.length > 0 && !isAboveMinimum) {
     yield {
       check: 'No waste',
-      text: `the idle minimum keeps the large ${names(working)}`,
+      text: `the idle minimum keeps the large ${names(large)}`,
       boundMs: boundMs + (hasOnlyLosses ? 0 : bounds.distrustMs),
     };
   }
