@@ -67,7 +67,7 @@ export const createReconcilerHandler =
       throw new Error(`Cannot read the cluster: ${cluster.error.code}: ${cluster.error.message}`);
     }
 
-    const untilMs = callDeadline(context, start);
+    const untilMs = callDeadline(context, clock());
     const { snapshot, isStartFromZero } = await startIfNeeded(parts, cluster.value, isSubmission(event));
     const reconciliation = await repair(parts, snapshot, untilMs);
     const { spec } = snapshot;

@@ -3,7 +3,7 @@ import type { NodeView } from '../../core/cloud.js';
 import { endStep, startDrainSteps } from '../../core/drain/steps.js';
 import type { AnyCall } from '../../core/fallback/port.js';
 import { specParameterName } from '../../core/spec/spec.js';
-import { wallMs } from '../../core/time.js';
+import { after, wallMs } from '../../core/time.js';
 import { createInterruptionHandler } from '../../lambda/interruption.js';
 import { createLifecycleHandler } from '../../lambda/lifecycle.js';
 import { createReconcilerHandler } from '../../lambda/reconciler.js';
@@ -260,6 +260,29 @@ describe('reconciler', () => {
     await createReconcilerHandler(world.parts)({}, CONTEXT);
     expect(world.slots()).toEqual(['0.2', '1.2', '2.2']);
     expect(world.counted.get('EmptySlots')).toBe(3);
+  });
+
+  test('still launches nodes after it has needed 40 s to read the cluster', async () => {
+    world = await startWorld();
+    const { clock, callAws } = world.parts;
+    const timedOut = { ok: false, error: { kind: 'unknown', code: 'NoAnswer', message: '' } } as const;
+    await createReconcilerHandler({
+      ...world.parts,
+      callAws: async (call, timeoutMs) => (clock().nowMs < 40_000 ? timedOut : callAws(call, timeoutMs)),
+    })({}, { getRemainingTimeInMillis: () => 120_000 - clock().nowMs });
+    expect(world.slots()).toEqual(['0.1', '1.1', '2.1']);
+  });
+
+  test('reports a quota after a run that ended between a refused launch and its record', async () => {
+    world = await startWorld({}, { desired: 1 });
+    world.cloud.setCapacity({}, 0, 'VcpuLimitExceeded');
+    const { clock } = world.parts;
+    const hasLaunched = (): boolean => world.calls.some(({ op }) => op === 'launch');
+    const lateClock = () => ({ ...clock(), nowMs: after(clock().nowMs, hasLaunched() ? 80_000 : 0) });
+    await createReconcilerHandler({ ...world.parts, clock: lateClock })({}, CONTEXT);
+    expect(JSON.parse(String(await world.cloud.s3.read(world.spec.bucket, 'slots/0.json')))).toHaveProperty('claim');
+    await createReconcilerHandler(world.parts)({}, CONTEXT);
+    expect(world.counted.get('QuotaExceeded')).toBe(2);
   });
 
   test('reports the cost of the cluster and its surplus nodes', async () => {
