@@ -12,7 +12,7 @@ import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { CreateTagsCommand } from '@aws-sdk/client-ec2';
 import { RegisterTargetsCommand } from '@aws-sdk/client-elastic-load-balancing-v2';
-import { PutObjectCommand } from '@aws-sdk/client-s3';
+import { build } from 'esbuild';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { repairTag } from '../../../core/release/repair-tag.js';
 import { aliveMembersTag, STOPPED_UPDATE, TAG } from '../../../core/slots/tags.js';
@@ -61,15 +61,25 @@ const everFired = ({ alarms }: AwsEmulator): string[] =>
 const reconcilerOf = (functions: AwsEmulator['functions']) =>
   functions.get(functions.list().find(({ FunctionName }) => FunctionName.includes('Reconciler'))?.FunctionName ?? '');
 
+const FAST_RECONCILER = join(folder, 'fast-reconciler');
+const bundleFastReconciler = () =>
+  build({
+    entryPoints: [join(import.meta.dirname, 'fast-reconciler.ts')],
+    outfile: join(FAST_RECONCILER, 'index.mjs'),
+    ...({ bundle: true, platform: 'node', format: 'esm', logLevel: 'error' } as const),
+    mainFields: ['module', 'main'],
+    banner: { js: "import{createRequire as __cr}from'node:module';const require=__cr(import.meta.url);" },
+  });
+
 async function reconcile({ functions }: AwsEmulator): Promise<void> {
   await functions.invoke(reconcilerOf(functions).FunctionName, '{}');
 }
 
 /** Lets minutes pass with ten requests in each, and with a run of the reconciler at its interval. */
-async function pass(cloud: AwsEmulator, minutes: number, interval = 5, run = reconcile): Promise<void> {
+async function pass(cloud: AwsEmulator, minutes: number, interval = 5): Promise<void> {
   const url = cloud.elb.balancers()[0]?.listeners[0]?.url ?? '';
   for (let minute = 0; minute < minutes; minute++) {
-    if (minute % interval === 0) await run(cloud);
+    if (minute % interval === 0) await reconcile(cloud);
     // Long waits need no traffic.
     for (let n = 0; n < 10 && minutes <= 60; n++) await (await fetch(url)).text();
     cloud.alarms.endMinute();
@@ -79,6 +89,8 @@ async function pass(cloud: AwsEmulator, minutes: number, interval = 5, run = rec
 describe('each alarm fires for its cause, and no other one does', { timeout: 300_000 }, () => {
   let cloud: AwsEmulator;
   let stack: Stack;
+  /** The function as the stack has deployed it. */
+  let reconciler: ReturnType<typeof reconcilerOf>;
   const servers = new Map<string, Server>();
   /** The status of the first node's health check, and of all other requests. */
   let statuses = { health: 200, page: 200 };
@@ -123,19 +135,6 @@ describe('each alarm fires for its cause, and no other one does', { timeout: 300
     await eventually('the node is gone', () => cloud.instances().some(isGone));
   }
 
-  /**
-   * A run can end between its claim on a slot and its launch. The next one would wait 20 s for that claim, which is
-   * longer than a run that `failLaunches` has shortened. So this removes the claim, as if it had timed out.
-   */
-  async function reconcileAndDropClaims(): Promise<void> {
-    await reconcile(cloud);
-    for (const { bucket, key } of cloud.s3.objects().filter(({ key }) => /^slots\/\d+\.json$/.test(key))) {
-      const { claim, ...record } = JSON.parse(String(await cloud.s3.read(bucket, key)));
-      if (claim === undefined) continue;
-      await stack.clients.s3.send(new PutObjectCommand({ Bucket: bucket, Key: key, Body: JSON.stringify(record) }));
-    }
-  }
-
   const deadLetters = (): string => cloud.queues.list().find(({ name }) => name.includes('DeadLetters'))?.name ?? '';
 
   beforeAll(async () => {
@@ -164,6 +163,8 @@ describe('each alarm fires for its cause, and no other one does', { timeout: 300
     };
     const hooks = templateHooks({ docker: true, gossip: 'local' });
     stack = await deploy({ template, stackName: 'Alarms', assetsDir: dirname(path), hooks, onEvent }, cloud);
+    reconciler = reconcilerOf(cloud.functions);
+    await bundleFastReconciler();
   }, 600_000);
 
   afterAll(async () => {
@@ -184,8 +185,7 @@ describe('each alarm fires for its cause, and no other one does', { timeout: 300
     hasImage = false;
   }
   async function failLaunches(): Promise<void> {
-    // The reconciler repeats a failed launch until 45 s before its timeout.
-    await cloud.functions.create({ ...reconcilerOf(cloud.functions), Timeout: 48 });
+    await cloud.functions.create({ ...reconciler, code: FAST_RECONCILER });
     cloud.setCapacity({}, 0, 'VcpuLimitExceeded');
     await loseNode();
   }
@@ -270,7 +270,7 @@ describe('each alarm fires for its cause, and no other one does', { timeout: 300
       const ids = cloud.instances().map(({ instanceId }) => instanceId);
       for (const key of written) await tag(key, '', ids);
       for (const { instanceId, lifecycle } of nodes()) if (lifecycle !== 'spot') await loseNode(instanceId);
-      await cloud.functions.create({ ...reconcilerOf(cloud.functions), Timeout: 120 });
+      await cloud.functions.create(reconciler);
       while (nodes().length < NODES) await reconcile(cloud);
       await serve();
       // CloudWatch forgets the last cause.
@@ -282,9 +282,9 @@ describe('each alarm fires for its cause, and no other one does', { timeout: 300
     for (const [alarms, cause, quiet, minutes, start, interval] of CAUSES)
       it(`${alarms.join(', ')}: ${cause}`, async () => {
         await start();
-        await pass(cloud, quiet, interval, reconcileAndDropClaims);
+        await pass(cloud, quiet, interval);
         expect(firing(cloud)).not.toContain(alarms[0]);
-        await pass(cloud, minutes - quiet, interval, reconcileAndDropClaims);
+        await pass(cloud, minutes - quiet, interval);
         expect(firing(cloud)).toEqual(alarms.toSorted());
       });
   });
