@@ -66,6 +66,7 @@ export class Execution {
   #user: number | null = null;
   /** The running program. It is null before the program starts and after it ends. */
   #program: Program | null = null;
+  #containerRemoval: Program['removed'];
   #checkpoints: Saver | null = null;
   #monitor: Monitor | null = null;
   /** The shortest timeout of all stop requests, or infinity if there has been none. */
@@ -183,6 +184,7 @@ export class Execution {
     await this.#logUpload;
     await this.#outputUpload;
     await this.#checkpoints?.close();
+    await this.#containerRemoval;
     const problem = await removeFolders(this.#folders, users, engine);
     if (problem !== null) this.#warn('task-folders-not-deleted', problem);
     if (this.#user !== null) users.release(this.#user);
@@ -213,7 +215,8 @@ export class Execution {
     await this.#createEmptyFolders();
     const program = await (spec.suspend === true ? this.#startSuspendable() : this.#startOrdinary());
     const use = { ...this.#options, folders, user: this.#user, freeBytesAtStart: this.#freeBytesAtStart };
-    return withDiskProblem(await program.ended, use);
+    this.#containerRemoval = program.removed;
+    return withDiskProblem(await program.ended, use, program.removed);
   }
 
   async #startOrdinary(): Promise<Program> {

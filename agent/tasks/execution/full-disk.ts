@@ -2,8 +2,8 @@
 import { execFile } from 'node:child_process';
 import { showBytes } from '../../../core/text/format.js';
 import { MIB, MINUTE_MS } from '../../../core/units.js';
-import { type DiskSpace, readDiskSpace } from '../files/disk-space.js';
-import { type ProgramExit, TEMPORARY_FOLDER } from '../program/program.js';
+import { readDiskSpace } from '../files/disk-space.js';
+import { type Program, type ProgramExit, TEMPORARY_FOLDER } from '../program/program.js';
 import { runningDir } from '../program/stable-paths.js';
 import { type ExecutionFolders, executionsDir } from './execution-folders.js';
 
@@ -20,17 +20,26 @@ interface DiskUse {
 const FULL_BYTES = 16 * MIB;
 const FULL_FRACTION = 0.01;
 
-const isFull = ({ freeBytes, bytes }: DiskSpace): boolean => freeBytes < Math.min(FULL_BYTES, bytes * FULL_FRACTION);
+async function isFull(folder: string): Promise<boolean> {
+  const space = await readDiskSpace(folder).catch(() => null);
+  return space !== null && space.freeBytes < Math.min(FULL_BYTES, space.bytes * FULL_FRACTION);
+}
 
 /**
  * Names a full disk as the cause of a failure, because the program could not write that into its log. The task is to
  * blame if its files account for most of the space that was used up while it ran, and outweigh those of other tasks.
  */
-export async function withDiskProblem(exit: ProgramExit, use: DiskUse): Promise<ProgramExit> {
+export async function withDiskProblem(
+  exit: ProgramExit,
+  use: DiskUse,
+  removed?: Program['removed'],
+): Promise<ProgramExit> {
   if (exit.exitCode === 0 || exit.problem !== null) return exit;
-  const space = await readDiskSpace(use.stateDir).catch(() => null);
-  if (space === null || !isFull(space)) return exit;
   const { stateDir, folders, user } = use;
+  if (!(await isFull(stateDir))) return exit;
+  // The files of the task's own container are in none of the folders below, so they would count against the node.
+  await removed;
+  if (!(await isFull(stateDir))) return exit;
   const folderBytes = await diskUsage([...new Set([folders.root, folders.home])]);
   const otherBytes = (await diskUsage([executionsDir(stateDir), runningDir(stateDir)])) - folderBytes;
   const ownBytes = folderBytes + (user === null ? 0 : await diskUsage([TEMPORARY_FOLDER], ['-user', String(user)]));

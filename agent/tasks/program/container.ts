@@ -80,18 +80,20 @@ export async function startContainer(engine: DockerEngine, options: ContainerOpt
   const pausable = processes === null ? null : withPauses(processes);
   const signals = pausable === null ? signalsThroughDocker(engine, id) : new ProgramSignals(pausable.target);
 
-  const ended = waitForExit(engine, id, options.memoryMiB, bridgeIdAtStart).then(async (exit) => {
+  const exited = waitForExit(engine, id, options.memoryMiB, bridgeIdAtStart).then(async (exit) => {
     // If Docker stopped responding, the container may still be running.
     if (exit.isNodeProblem === true) signals.stop(0);
     const wasInterrupted = await signals.afterRootEnded();
     await outputCopy.finish(id);
     outputCopy.close();
-    await engine.remove(id);
     return wasInterrupted && exit.problem === null ? INTERRUPTED : exit;
   });
+  const removed = exited.then(() => engine.remove(id));
 
   return success<Program>({
-    ended,
+    // After a problem of Docker, only the removal ensures that the container writes no more files.
+    ended: exited.then((exit) => (exit.isNodeProblem === true ? removed.then(() => exit) : exit)),
+    removed,
     writers: pausable?.writers ?? HIDDEN_WRITERS,
     notify: () => signals.notify(),
     expectNotification: () => signals.expectNotification(),
@@ -224,6 +226,7 @@ export async function removeAsRoot(engine: DockerEngine, folder: string): Promis
   });
   if (!started.ok) return cannotDelete(started.error.reason);
   const { exitCode, problem } = await started.value.ended;
+  await started.value.removed;
   return exitCode === 0 ? null : cannotDelete(problem ?? `\`rm\` exited with code ${exitCode}`);
 }
 

@@ -22,6 +22,11 @@ import { meterUsage, type UsageMeter } from './usage.js';
 export interface Program {
   /** Resolves when all of the program's processes have ended. It never rejects. */
   readonly ended: Promise<ProgramExit>;
+  /**
+   * Resolves when the program's container has been removed after its end. With many files, that takes longer than a
+   * drain has left for the last checkpoint. It is absent for a process.
+   */
+  readonly removed?: Promise<unknown>;
   readonly writers: Writers;
   /**
    * Sends SIGUSR1 if the program handles it. Returns null if the signal reached a handler, and otherwise the reason.

@@ -21,6 +21,7 @@ describe.skipIf(BUSYBOX === null)('containers on a real Docker engine', { tags: 
   let dir = '';
   let engine: DockerEngine;
   let drivers: Driver[] = [];
+  let taskRemoval: Promise<unknown> | undefined;
   beforeAll(() => void buildImage(IMAGE));
   beforeEach(async () => {
     dir = mkdtempSync(join(tmpdir(), 'synkti-engine-'));
@@ -30,6 +31,7 @@ describe.skipIf(BUSYBOX === null)('containers on a real Docker engine', { tags: 
   afterEach(async () => {
     await Promise.all(drivers.map((driver) => driver.close()));
     drivers = [];
+    await taskRemoval;
     expect(docker('ps', '-aq', '--filter', `name=${basename(dir)}`)).toBe('');
     rmSync(dir, { recursive: true });
   });
@@ -164,6 +166,8 @@ describe.skipIf(BUSYBOX === null)('containers on a real Docker engine', { tags: 
   });
 
   async function runTask(script: string) {
+    // All tasks of a test have the same name.
+    await taskRemoval;
     const logPath = join(dir, 'task.log');
     const begun = await startContainer(engine, {
       name: 'task',
@@ -180,6 +184,7 @@ describe.skipIf(BUSYBOX === null)('containers on a real Docker engine', { tags: 
       signal: new AbortController().signal,
     });
     if (!begun.ok) throw new Error(begun.error.reason);
+    taskRemoval = begun.value.removed;
     return { program: begun.value, log: () => readFileSync(logPath, 'utf8') };
   }
 

@@ -265,6 +265,24 @@ describe('execution', () => {
     },
   );
 
+  it('reports the end of a container before Docker has removed it, and is dropped only afterwards', async () => {
+    const docker = await startScriptedEngine();
+    docker.images.add('a');
+    docker.work = () => 143;
+    const real = createEngine(docker.socketPath);
+    let allowRemoval = (): void => {};
+    const isAllowed = new Promise<void>((resolve) => {
+      allowRemoval = resolve;
+    });
+    engine = () => ({ ...real, remove: (id) => isAllowed.then(() => real.remove(id)) });
+    const { execution, ended } = run(specOf([], { work: { kind: 'container', image: 'a', args: [], gpus: 0 } }));
+    expect(await ended()).toMatchObject({ exitCode: 143 });
+    expect(docker.containers.size).toBe(1);
+    const leftAfterDrop = execution.drop().then(() => docker.containers.size);
+    allowRemoval();
+    expect(await leftAfterDrop.finally(docker.close)).toBe(0);
+  });
+
   it('runs no setup for a container', async () => {
     const body = zip([{ path: 'a', bytes: Buffer.from('a') }]);
     const sha256 = createHash('sha256').update(body).digest('hex');

@@ -23,7 +23,7 @@ describe.skipIf(BUSYBOX === null || process.platform !== 'linux')('shells in a c
   });
   afterEach(async () => {
     started?.program.stop(0);
-    await started?.program.ended;
+    await started?.program.removed;
     rmSync(folder, { recursive: true });
   });
 
