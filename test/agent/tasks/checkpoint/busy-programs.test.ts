@@ -79,6 +79,8 @@ async function play([name, outcome]: Case, { onTestFinished }: TestContext, disk
   await expect.poll(() => readFileSync(logPath, 'utf8')).toContain('ready');
   if (name.includes('marker')) await expect.poll(() => existsSync(markerPath)).toBe(true);
   while (outcome === 'either' ? count < SAVES / 2 : refs.length < SAVES) await save();
+  // A program that gets no processor for a while needs no pause, or has not yet logged the end of one.
+  while (mayPause && !readFileSync(logPath, 'utf8').includes('continued')) await save();
   program.stop(0);
   await program.ended;
   checkpoints.onProgramEnded();
