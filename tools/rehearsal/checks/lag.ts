@@ -60,6 +60,24 @@ const anyAgent = (_: Loss, { stories }: Evidence): string[] => [...stories.keys(
 const reserveBeginsMs = ({ atMs, deadlineMs }: Loss): number =>
   atMs + (1 - DRAIN_RESERVE) * ((deadlineMs ?? atMs) - atMs);
 
+/** A notice states its deadline in whole seconds, so the reserve of an agent can begin this much earlier. */
+const DEADLINE_PRECISION_MS = 1_000;
+
+/**
+ * If the workloads take all of their time to stop, the agent has only the reserve to write its report. In a short notice,
+ * that is less than a second.
+ */
+const withoutLaggedDrains: Correction = (evidence, lagMs) => {
+  const lostReportToLag = (incident: Loss): boolean => {
+    const { drainSteps, deadlineMs } = incident;
+    if (drainSteps !== null || deadlineMs === null) return false;
+    const fromMs = reserveBeginsMs(incident) - DEADLINE_PRECISION_MS;
+    return isStarved(lagMs(fromMs, deadlineMs, REHEARSAL, ...ownAgent(incident)), deadlineMs - fromMs);
+  };
+  const incidents = evidence.incidents.filter((incident) => !lostReportToLag(incident));
+  return earlier('drainedMs', ownAgent, reserveBeginsMs)({ ...evidence, incidents }, lagMs);
+};
+
 /** A node keeps serving for longer than the load balancer sends requests to it: by this share of that time. */
 const SERVING_MARGIN = 2 / 3;
 
@@ -152,11 +170,18 @@ function lostTimeToLag(
     // A holder renews its lease after a third of it, so it must be late by more than half of it.
     return nodeLagMs(takenMs - 2 * leaseMs, takenMs) >= leaseMs / 2;
   }
-  if (stop === null) return false;
-  const { signaledMs, endedAfterMs } = stop;
-  const endedMs = signaledMs + endedAfterMs;
   const program = taskOf(id, instanceId);
   const notice = notices.find((one) => one.instanceId === instanceId);
+  if (stop === null) {
+    if (execution.end !== 'lost' || notice === undefined) return false;
+    // A node kills a program that it has begun to stop, so only a slow node can miss its end. Others were left to finish.
+    const { atMs, deadlineMs } = notice;
+    const lostMs =
+      execution.plan === null ? programLagMs(program, atMs, deadlineMs, lag, lagMs) : nodeLagMs(atMs, deadlineMs);
+    return isStarved(lostMs, deadlineMs - atMs);
+  }
+  const { signaledMs, endedAfterMs } = stop;
+  const endedMs = signaledMs + endedAfterMs;
   if (!stop.notified && !stop.marked && workedMs >= MIN_WORK_MS) {
     // The program may still have been starting, and had no handler for that reason.
     if (workedMs - lagMs(signaledMs - workedMs, signaledMs, program, agentOf(instanceId)) < MIN_WORK_MS) return true;
@@ -199,7 +224,7 @@ const CORRECTIONS: Readonly<Record<string, Correction>> = {
   'no-other-failure': withoutLaggedRequests,
   'outage-bounded': earlier('outOfServiceMs', nobody),
   'acts-at-once': earlier('firstActMs', ownAgent),
-  'drained-in-time': earlier('drainedMs', ownAgent, reserveBeginsMs),
+  'drained-in-time': withoutLaggedDrains,
   'failure-detected': earlier('replacementRequestedMs', anyAgent),
   'fallback-acts': earlier('replacementRequestedMs', nobody),
   'answers-flow': withShorterSilences,

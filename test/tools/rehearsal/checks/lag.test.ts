@@ -44,6 +44,16 @@ function request(reason: string, tookMs: number): RehearsalTimeline {
 
 const KILLED = { stop: { killed: true, marked: false, saveMs: 100_000 }, upload: null, checkpoint: null };
 
+const UNREPORTED = timelineOf(goodEvents().filter(({ type }) => type !== 'drain-report'));
+
+/** The node is terminated at 16 s, before it has seen the end of the task. */
+function leftBehind(wasSignaled: boolean): RehearsalTimeline {
+  const facts = factsWith({ noticeMs: 6_000, end: 'lost', stop: null, upload: { uploadMs: 10_000 }, checkpoint: null });
+  const isKept = (code: string): boolean => code === 'task-started' || (wasSignaled && code === 'task-evacuated');
+  const tasks = facts.tasks.map((task) => ({ ...task, events: task.events.filter(({ code }) => isKept(code)) }));
+  return timelineOf(goodEvents(), { tasks: goodFacts({ own: { ...facts, tasks } }) });
+}
+
 /** A failed check, the least lag that explains it, and a lag that does not. */
 const CASES: readonly (readonly [id: string, timeline: RehearsalTimeline, enough: Wait, tooLittle: Wait])[] = [
   [
@@ -66,6 +76,11 @@ const CASES: readonly (readonly [id: string, timeline: RehearsalTimeline, enough
     wait(agentOf('i-a'), 28_000, 29_000),
     wait(agentOf('i-a'), 12_000, 27_900),
   ],
+  ['drained-in-time', UNREPORTED, wait(REHEARSAL, 29_200, 30_000), wait(REHEARSAL, 12_000, 26_700)],
+  ['drained-in-time', UNREPORTED, wait(agentOf('i-a'), 26_000, 26_800), wait(agentOf('i-b'), 10_000, 30_000)],
+  ['saves-complete', leftBehind(true), wait(REHEARSAL, 10_000, 11_250), wait(REHEARSAL, 5_000, 11_100)],
+  ['tasks-resume', leftBehind(true), wait(agentOf('i-a'), 10_000, 11_250), wait(TASK, 10_000, 16_000)],
+  ['saves-complete', leftBehind(false), wait(TASK, 10_000, 11_250), wait(agentOf('i-a'), 10_000, 16_000)],
   [
     'failure-detected',
     sabotaged('failure-detected'),
