@@ -5,7 +5,7 @@
  */
 import type { LaunchRefusal } from '../cloud.js';
 import type { Resources } from '../resources.js';
-import { type InstanceSize, instanceSize, isKnown } from '../scaling/instance-sizes.js';
+import { type InstanceSize, instanceSize, isKnown, unknownSize } from '../scaling/instance-sizes.js';
 import { catalogOf, mostVCpusOfNode } from '../scaling/node-sizes.js';
 import type { RefusalCause } from '../scaling/obstacles.js';
 import { DISTRUST_MS, findRefusal } from '../scaling/refused-sizes.js';
@@ -122,7 +122,13 @@ function whyWaitingForNode(task: WaitingTask, facts: WaitFacts): WaitReason {
   // A limit is not what holds back a node that EC2 refuses.
   if (launch !== null)
     return limit === null || launch.kind !== 'launching' ? launch : { ...launch, text: `${launch.text} ${limit}` };
-  if (serving === 0) return withoutSuitableType(spec, holds) ?? withoutSuitableNode(spec, slots.length, limit);
+  if (serving === 0) {
+    return (
+      withoutSuitableType(spec, holds) ??
+      smallerNodeRefused(facts, holds) ??
+      withoutSuitableNode(spec, slots.length, limit)
+    );
+  }
   if (facts.running === 0) {
     const text = 'No task runs, so a node should take one within seconds. If none does, run: synkti logs';
     return reason('next', text);
@@ -133,9 +139,10 @@ function whyWaitingForNode(task: WaitingTask, facts: WaitFacts): WaitReason {
   return limit === null ? reason('no-room', full) : reason('limit', `${full} ${limit}`);
 }
 
-/** What is unknown counts as large enough. Whether a type without GPUs may run a task is for a submission to say. */
+/** Unknown memory counts as enough. Whether a type without GPUs may run a task is for a submission to say. */
 function canHold({ workloads }: Spec, size: InstanceSize | null, need: Resources | null): boolean {
-  if (size === null || need === null || !isKnown(size)) return true;
+  if (size === null || need === null) return true;
+  if (!isKnown(size)) return need.cpus <= size.vCpus;
   const missing = whyNot(need, offerOf(size, workloads));
   return missing === null || (size.gpus === 0 && missing.startsWith('gpu'));
 }
@@ -156,6 +163,15 @@ function refusedSizeReason(
   const least = countText(Math.min(...sizes.map(({ vCpus }) => vCpus)), 'vCPU');
   const text = refusalText({ ...describeRefusedSize(spec, refusal), isRetried });
   return refusalReason(refusal, `It needs a node with at least ${least}. ${text}`);
+}
+
+/** A quota that refuses the node of a slot also refuses larger ones, even if the sizer has not asked for them yet. */
+function smallerNodeRefused(facts: WaitFacts, holds: (size: InstanceSize | null) => boolean): WaitReason | null {
+  const atMs = wallMs(facts.nowMs);
+  const refusedSizes = (facts.slots ?? []).flatMap(({ size, refusal }) =>
+    size !== null && refusal?.kind === 'quota' ? { ...refusal, size, sinceMs: atMs, atMs } : [],
+  );
+  return refusedSizeReason({ ...facts, spec: { ...facts.spec, refusedSizes } }, holds, false);
 }
 
 function refusalReason({ kind }: RefusalCause, text: string): WaitReason {
@@ -208,8 +224,11 @@ function limitText({ spec: { scaling, sizeLimit }, nowMs }: WaitFacts, nodes: nu
 }
 
 /** A submission accepts a task that needs almost all the memory of a node, but no launch is planned for it. */
-function withoutSuitableType({ launch }: Spec, holds: (size: InstanceSize | null) => boolean): WaitReason | null {
-  if (launch.pools.some(({ instanceType }) => holds(instanceSize(instanceType)))) return null;
+function withoutSuitableType(spec: Spec, holds: (size: InstanceSize | null) => boolean): WaitReason | null {
+  // The sizer gives an unknown type the vCPUs that its name suggests.
+  const sizeOf = (type: string): InstanceSize | null =>
+    instanceSize(type) ?? (catalogOf(spec) === null ? null : unknownSize(type));
+  if (spec.launch.pools.some(({ instanceType }) => holds(sizeOf(instanceType)))) return null;
   const text =
     'No instance type of the cluster is certain to have room for it. Request less, or deploy the cluster with larger types.';
   return reason('cannot-run', text, true);

@@ -78,6 +78,19 @@ describe('why a task waits', () => {
     expect(why({ spec, slots: [slot('empty', 'm7g.8xlarge')] }, LARGE_TASK).text).toContain('keeps trying');
   });
 
+  it('names the quota that refuses even a smaller node', () => {
+    const spec = queue({}, { workloads: [{ kind: 'tasks', memoryMiB: null, gpuMemoryMiB: 0 }] } as never);
+    expect(why({ spec, slots: [refused('quota', 'VcpuLimitExceeded')] }, LARGE_TASK).kind).toBe('quota');
+    expect(why({ spec, slots: [refused('capacity', 'None')] }, LARGE_TASK).kind).toBe('launching');
+  });
+
+  it('promises no node for more vCPUs than the name of an unknown type suggests', () => {
+    const launch = { ...FIXED.launch, pools: ['m7g.large', 'zz9.24xlarge'].map((instanceType) => ({ instanceType })) };
+    const spec = queue({}, { launch, workloads: [{ kind: 'tasks', memoryMiB: null, gpuMemoryMiB: 0 }] } as never);
+    const kindFor = (cpus: number): string => why({ spec }, { need: { ...NO_RESOURCES, cpus } }).kind;
+    expect([96, 200].map(kindFor)).toEqual(['launching', 'cannot-run']);
+  });
+
   it('names a refused size after its slot is gone, but only to the tasks that need it', () => {
     const size = instanceSize('m7g.8xlarge');
     const refusedSizes = [{ size, kind: 'quota', code: 'VcpuLimitExceeded', sinceMs: 0, atMs: 0 }];
