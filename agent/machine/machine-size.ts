@@ -1,6 +1,6 @@
 /** The vCPUs and the memory on which a node bases its decisions. */
 import { availableParallelism, freemem } from 'node:os';
-import { instanceSize } from '../../core/scaling/instance-sizes.js';
+import { instanceSize, unknownSize } from '../../core/scaling/instance-sizes.js';
 import type { Spec, TasksWorkload } from '../../core/spec/spec.js';
 import { offerOf } from '../../core/tasks/fit.js';
 import { MIB } from '../../core/units.js';
@@ -11,14 +11,17 @@ export interface MachineSize {
   readonly freeMemoryMiB: number;
 }
 
+/** A rehearsed node of an unknown type has the proportions of a general purpose one. */
+const ASSUMED_MIB_PER_VCPU = 4_096;
+
 /** The nodes of a rehearsal share one machine, so each acts as if it had the resources of its instance type. */
 export function measureMachine(instanceType: string, rehearsal?: RehearsalFolders): MachineSize {
   const size = instanceSize(instanceType);
-  const isRehearsed = typeof rehearsal?.shared === 'string';
-  return {
-    cpus: size?.vCpus ?? availableParallelism(),
-    freeMemoryMiB: isRehearsed && size !== null ? size.memoryMiB : Math.floor(freemem() / MIB),
-  };
+  if (typeof rehearsal?.shared !== 'string') {
+    return { cpus: size?.vCpus ?? availableParallelism(), freeMemoryMiB: Math.floor(freemem() / MIB) };
+  }
+  const { vCpus } = size ?? unknownSize(instanceType);
+  return { cpus: vCpus, freeMemoryMiB: size?.memoryMiB ?? vCpus * ASSUMED_MIB_PER_VCPU };
 }
 
 /** If the spec sets no memory limit for tasks, they get all free memory except this reserve for the node itself. */

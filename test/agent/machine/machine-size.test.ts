@@ -10,11 +10,12 @@ const service = { kind: 'process' } as WorkloadSpec;
 
 it('gives a rehearsed node the size of its type', () => {
   expect(measureMachine('r7i.8xlarge', REHEARSED)).toEqual({ cpus: 32, freeMemoryMiB: 262_144 });
+  expect(measureMachine('q9.24xlarge', REHEARSED)).toEqual({ cpus: 96, freeMemoryMiB: 393_216 });
 });
 
 it('measures the memory of a real node, and all of a type that it does not know', () => {
   expect(measureMachine('x2iedn.32xlarge', REAL).freeMemoryMiB).toBeLessThanOrEqual(totalmem() / 2 ** 20);
-  expect(measureMachine('q9.large', REHEARSED).cpus).toBe(availableParallelism());
+  expect(measureMachine('q9.large', REAL).cpus).toBe(availableParallelism());
 });
 
 it('gives tasks the free memory without a reserve, but at least what their node was launched for', () => {

@@ -288,10 +288,10 @@ const RESERVED_MIB = 512;
 /** Memory for tasks on a node whose size is unknown, unless the template sets it. */
 export const NODE_MEMORY_MIB = 8_192 - RESERVED_MIB;
 
-/** Returns the memory for tasks on the largest of these types. Null: the size of one of them is unknown. */
+/** Returns the memory for tasks on the largest of these types. Null: the sizes of all of them are unknown. */
 export function mostTaskMemoryMiB(types: readonly string[]): number | null {
   const known = types.flatMap((type) => instanceSize(type)?.memoryMiB ?? []);
-  return known.length === 0 || known.length < types.length ? null : Math.max(...known) - RESERVED_MIB;
+  return known.length === 0 ? null : Math.max(...known) - RESERVED_MIB;
 }
 
 /** Shortens the interval of the agent's health checks, because a node serves only after several checks. */

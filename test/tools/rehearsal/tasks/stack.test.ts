@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { Flags } from '../../../../tools/rehearsal/flags.js';
-import { adaptSpec } from '../../../../tools/rehearsal/stack/adapt-spec.js';
+import { adaptSpec, mostTaskMemoryMiB } from '../../../../tools/rehearsal/stack/adapt-spec.js';
 import { placesOf, type QueueSketch } from '../../../../tools/rehearsal/stack/places.js';
 import { readTasks } from '../../../../tools/rehearsal/tasks/settings.js';
 
@@ -47,6 +47,11 @@ describe('tasks of a stack', () => {
     ]);
     expect(adapted.changes.join()).toContain('The tasks tasks use leases of 6000 ms instead of 60000');
     expect(JSON.parse(adaptSpec(spec(QUEUE), {}, tools).value).workloads[0]).toMatchObject(QUEUE);
+  });
+
+  it('keep the memory of the known types beside an unknown one', () => {
+    expect(mostTaskMemoryMiB(['c7a.8xlarge', 'hpc7a.24xlarge'])).toBe(65_024);
+    expect(mostTaskMemoryMiB(['hpc7a.24xlarge'])).toBeNull();
   });
 
   it('use the number per node from the template', () => {
