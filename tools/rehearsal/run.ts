@@ -83,7 +83,7 @@ async function rehearse(session: Session): Promise<RunEnd> {
   const { settings, cloud, stack, recorder, player, display, signal, atEnd } = session;
   let deployed: StackRun;
   try {
-    deployed = await deployStack({ cloud, settings, stack, recorder, report: display.note });
+    deployed = await deployStack({ cloud, settings, stack, recorder, report: display.note }, signal);
   } catch (error) {
     if (error instanceof UserError && !signal.aborted) throw error;
     return {

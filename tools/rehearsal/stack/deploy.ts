@@ -1,3 +1,4 @@
+import { kindOfCode } from '../../../aws/errors.js';
 import { slotsOf } from '../../../core/spec/spec.js';
 import { SAVE_WAIT_MS } from '../../../core/tasks/worker/drain/stop-times.js';
 import type { TimelineEvent } from '../../client/checks/timeline.js';
@@ -12,19 +13,32 @@ import { StackRun, type StackRunOptions } from './stack-run.js';
 import { changesToCheck, checkContainers, type Rollout } from './upgrade.js';
 
 /** Deploys the stack of a rehearsal. @throws DeployError */
-export async function deployStack(options: StackRunOptions): Promise<StackRun> {
+export async function deployStack(options: StackRunOptions, signal: AbortSignal): Promise<StackRun> {
   const { stack, recorder, report } = options;
   let givenUp = false;
+  let isOver = false;
   if (stack.upgrade !== undefined && stack.docker) checkContainers(stack.upgrade);
   const toCheck = stack.upgrade === undefined ? [] : changesToCheck(stack.upgrade);
   for (const remark of [...stack.remarks, ...toCheck]) report(remark);
   // A canceled deployment still deletes its resources. Its errors do not matter.
   const deploying = StackRun.deploy({ ...options, report: (text) => void (givenUp || report(text)) });
-  return unlessHopeless(deploying, recorder).catch((error) => {
+  let timer: NodeJS.Timeout | undefined;
+  recorder.onLaunchFailure(({ code }) => {
+    if (kindOfCode(code) === 'quota' && !isOver) timer ??= setTimeout(() => report(QUOTA_NOTE), AFTER_DENIAL_MS);
+  });
+  try {
+    return await unlessHopeless(deploying, recorder, signal);
+  } catch (error) {
     givenUp = true;
     throw error;
-  });
+  } finally {
+    isOver = true;
+    clearTimeout(timer);
+  }
 }
+
+const QUOTA_NOTE =
+  'As on AWS, the deployment asks for its nodes for up to five minutes. If the quota is too small for them, press Ctrl-C, and use smaller types or fewer nodes.';
 
 /** Time in which a function may retry a denied call or a failed launch. */
 const AFTER_DENIAL_MS = 8_000;
@@ -33,9 +47,14 @@ const AFTER_DENIAL_MS = 8_000;
  * The lifecycle function waits for minutes until new permissions are active in all of AWS. In the emulator, they are active
  * immediately, so a denied call stays denied. The same holds for a launch that fails because of its configuration.
  */
-async function unlessHopeless(deploying: Promise<StackRun>, recorder: Recorder): Promise<StackRun> {
+async function unlessHopeless(
+  deploying: Promise<StackRun>,
+  recorder: Recorder,
+  signal: AbortSignal,
+): Promise<StackRun> {
   let timer: NodeJS.Timeout | undefined;
   const denied = new Promise<never>((_, reject) => {
+    signal.addEventListener('abort', () => reject(new Error('The deployment was canceled.')), { once: true });
     recorder.onEvent((event) => {
       if (event.type !== 'denied' || timer !== undefined) return;
       const { role, action } = event.denial;
