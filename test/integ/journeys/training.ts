@@ -28,6 +28,9 @@ while step < ${STEPS}:
         json.dump({"progress": step / ${STEPS}}, f)
     os.replace(marker + ".new", marker)
     print("step", step, flush=True)
+    # The first execution waits for the drain, which would come too late on a slow machine.
+    if step == 10 and os.environ["SYNKTI_FENCING_TOKEN"] == "1":
+        time.sleep(3600)
 print("trained", flush=True)
 `;
 
