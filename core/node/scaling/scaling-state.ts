@@ -37,6 +37,8 @@ export class ScalingState {
   // Only the deciding node uses the remaining fields.
 
   isDecider = false;
+  /** When this node last had that role, and the revision of the size record at that time. */
+  lastDecision = { atMs: LONG_AGO, revision: 0 };
   scaler = createScaler();
   sizer = createSizer();
   /** The last record of each slot without a node, or null before its first read, and when it is read next. */

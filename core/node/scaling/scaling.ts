@@ -73,6 +73,7 @@ export function reconcileScaling(state: Writable<'scaling' | 'calls'>, step: Ste
     for (const [id, { atMs }] of scaling.reports) {
       if (step.nowMs - atMs > REPORT_LIFETIME_INTERVALS * intervalMs) scaling.reports.delete(id);
     }
+    scaling.lastDecision = { atMs: step.nowMs, revision: scaling.record?.revision ?? 0 };
     decideSize(state, spec.scaling, live, step);
     return;
   }
@@ -87,8 +88,12 @@ export function reconcileScaling(state: Writable<'scaling' | 'calls'>, step: Ste
 function resignAsDecider(state: Writable<'scaling' | 'calls'>, step: Step): void {
   const { scaling } = state;
   scaling.reports.clear();
-  scaling.scaler = createScaler();
-  scaling.sizer = createSizer();
+  // A lower slot that keeps losing its node takes the role again and again, so that no cooldown would ever end.
+  const { atMs, revision } = scaling.lastDecision;
+  const isBrief = step.nowMs - atMs < state.timings.queueKnownMs && revision === scaling.record?.revision;
+  const keepsCooldown = isBrief && scaledTasks(state.spec) !== null;
+  if (!keepsCooldown) scaling.scaler = createScaler();
+  scaling.sizer = { ...createSizer(), ...(keepsCooldown && { unneededSince: scaling.sizer.unneededSince }) };
   scaling.emptySlots.clear();
   scaling.meanLoads = [];
   writeOwnTag(state, 'load', '', step);
