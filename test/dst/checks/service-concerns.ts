@@ -26,11 +26,13 @@ export const names = (nodes: readonly Node[]): string => nodes.map(({ name }) =>
 
 /**
  * True if a user has asked for the replacement of a node that waits for its tasks: with `synkti replace`, a deployment, or
- * `synkti avoid-zone`. That wait is documented, up to `taskWaitTime`, and the status must name it.
+ * `synkti avoid-zone`. A repair counts too, because the service needs the new node and the tasks need the old one. That wait
+ * is documented, up to `taskWaitTime`, and the status must name it.
  */
 export function isAskedFor(inSlot: readonly Node[]): boolean {
   const isWaiting = inSlot.some(({ machine }) => machine?.isRunning && machine.controller.taskWait !== null);
-  return isWaiting && inSlot.some((node) => node.launchedBy === 'operator' || node.wasUnwanted);
+  const isRepaired = inSlot.some(({ machine }) => machine?.controller.repair?.isReplacing);
+  return isWaiting && (isRepaired || inSlot.some((node) => node.launchedBy === 'operator' || node.wasUnwanted));
 }
 
 /** Only the reconciler ends a node that hangs. */

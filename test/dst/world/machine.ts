@@ -15,6 +15,7 @@ import { TAG } from '../../../core/slots/tags.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import type { Context } from '../../../core/time.js';
 import { shutDownFromInside } from '../../../tools/emulator/ec2/model/life.js';
+import * as current from '../../formats/core.js';
 import type { Release } from '../../formats/release.js';
 import { Bridge } from './bridge.js';
 import type { Node } from './node.js';
@@ -209,7 +210,10 @@ export class Machine {
     const { tags, zone, subnetId, instanceType, lifecycle } = this.node.record;
     const { [TAG.template]: version, [TAG.templateDigest]: templateDigest = null, [TAG.trial]: trial = null } = tags;
     const origin = { templateVersion: Number(version), templateDigest, trial };
-    const { spec, releaseRecord: release } = world;
+    const release = world.releaseRecord;
+    // As with each later read, an agent of this release knows when the spec was written.
+    const changedMs = this.release === current ? world.cloud.parameter?.changedMs : undefined;
+    const spec = changedMs === undefined ? world.spec : { ...world.spec, changedMs };
     this.workloads = specToRun(origin, spec, release).workloads;
     const identity = {
       id: this.id,
