@@ -11,16 +11,22 @@
 import type { Member } from '../../gossip/member.js';
 import { readImds, type Signal } from '../../interruption/signals.js';
 import { expire, type InterruptionChange, type InterruptionStep, learn } from '../../interruption/tracker.js';
-import { catalogOf } from '../../scaling/node-sizes.js';
+import { catalogOf, scaledTasks } from '../../scaling/node-sizes.js';
 import { decideAmongMembers } from '../../slots/surplus.js';
 import { isPaused, runsOnlyTasks, slotsOf } from '../../spec/spec.js';
 import { after, type MonoMs, NEVER } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
-import { countRunningTasks } from '../health/workload-health.js';
+import { countRunningTasks, isBroken } from '../health/workload-health.js';
 import { launchOwnReplacement, trackFailedReplacements } from '../launch/own-replacement.js';
 import { isOnDemandRequested, provision } from '../launch/provisioning.js';
 import { isNextToLeaveZone } from '../launch/zones.js';
-import { everySlotServes, findReplacement, nextLaunchInOwnSlot, othersInSlot } from '../peers/membership.js';
+import {
+  everySlotServes,
+  findReplacement,
+  isSlotOccupied,
+  nextLaunchInOwnSlot,
+  othersInSlot,
+} from '../peers/membership.js';
 import { findNeededReplica } from '../replicas/replica-layout.js';
 import { isSizeOutdated } from '../scaling/size-record.js';
 import type { Step } from '../step.js';
@@ -200,10 +206,20 @@ function isScaleInAllowed(state: Writable<'blockedDisruption'>, step: Step): boo
   // An idle node helps nobody by staying while another slot waits for capacity, and it may be an expensive one.
   const isIdle = runsOnlyTasks(state.spec) && catalogOf(state.spec)?.isMixed === true && countRunningTasks(state) === 0;
   if (isIdle && !isPaused(state.spec.policy, step.wallMs)) return true;
-  if (!everySlotServes(state)) {
+  if (!everySlotServes(state) && !isUseless(state, step)) {
     return blockDisruption(state, 'scale-in', 'service', 'Not every requested slot has a healthy node.', step);
   }
   return isReplicaLossAllowed(state, 'scale-in', step) && isDisruptionAllowed(state, 'scale-in', step);
+}
+
+/**
+ * True if this node was there for tasks, and cannot stand in for another slot: its only service is down, and each slot
+ * has a node. Otherwise an outage of that service would keep every node that the tasks have ever needed.
+ */
+function isUseless(state: ReadonlyState, step: Step): boolean {
+  const { spec } = state;
+  if (scaledTasks(spec) === null || spec.workloads.filter(({ kind }) => kind !== 'tasks').length > 1) return false;
+  return isBroken(state, step) && [...slotsOf(spec)].every((slot) => isSlotOccupied(state, slot));
 }
 
 /** Before a node drains voluntarily, its replicas must be healthy on other nodes. */

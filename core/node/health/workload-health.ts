@@ -1,7 +1,9 @@
 /** Summarizes the state of this node's workloads, for its gossip record and for the controllers. */
 import type { WorkloadHealth } from '../../gossip/member.js';
+import { after } from '../../time.js';
 import type { ReadonlyState } from '../access.js';
 import { shouldRunHere } from '../replicas/replicas.js';
+import type { Step } from '../step.js';
 import { failsAtLoadBalancer } from './target-health.js';
 import { isInSpec } from './targets.js';
 
@@ -45,3 +47,7 @@ export function countRunningTasks({ spec, workloads }: ReadonlyState): number {
   const name = spec.workloads.find(({ kind }) => kind === 'tasks')?.name;
   return name === undefined ? 0 : (workloads.get(name)?.status.inFlight ?? 0);
 }
+
+/** True if the node has been unhealthy for longer than a restart of the agent or a new target group would explain. */
+export const isBroken = ({ unhealthySinceMs, timings }: ReadonlyState, step: Step): boolean =>
+  unhealthySinceMs !== null && !step.scheduleIfFuture(after(unhealthySinceMs, timings.brokenMs));

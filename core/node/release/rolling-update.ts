@@ -21,6 +21,7 @@ import type { RollingUpdate } from '../drain/disruption-state.js';
 import { type LeaveFields, leave } from '../drain/draining.js';
 import { replacementSettledMs } from '../drain/interruption.js';
 import { blockDisruption, isDisruptionAllowed } from '../drain/safety.js';
+import { isBroken } from '../health/workload-health.js';
 import { launchOwnReplacement } from '../launch/own-replacement.js';
 import { haltUpdate } from '../launch/provisioning.js';
 import { hasOtherZoneToTry } from '../launch/zones.js';
@@ -157,10 +158,6 @@ function superviseReplacement(
     else haltUpdate(state, { replacementOf: replacement.id, health: replacement.meta.workload }, step);
   }
 }
-
-/** True if the node has been unhealthy for longer than a restart of the agent or a new target group would explain. */
-const isBroken = ({ unhealthySinceMs, timings }: ReadonlyState, step: Step): boolean =>
-  unhealthySinceMs !== null && !step.scheduleIfFuture(after(unhealthySinceMs, timings.brokenMs));
 
 /**
  * True if an earlier update launched this node, and the node that it was to replace still serves. This node then makes
