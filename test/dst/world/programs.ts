@@ -1,6 +1,6 @@
 /** The programs of one machine and the work of their host, in virtual time: starts, checkpoints, uploads, and exits. */
 import { chance, randomInt } from '../../../core/rng.js';
-import { type CheckpointRef, type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
+import { type CheckpointRef, type TaskSpec, taskKey, type Usage } from '../../../core/tasks/queue/task.js';
 import type { WorkerEffect, WorkerEvent } from '../../../core/tasks/worker/port.js';
 import {
   type Contents,
@@ -39,6 +39,9 @@ export interface Below {
 const GIVE_UP_MS = 2_000;
 /** Attempts per save. */
 const MAX_TRIES = 3;
+/** When the agent first samples a program's usage, and first reports it: see agent/tasks/execution/monitor.ts. */
+const FIRST_SAMPLE_MS = 200;
+const FIRST_USAGE_MS = 10_000;
 
 interface Program {
   readonly spec: TaskSpec;
@@ -172,7 +175,7 @@ export class Programs {
   }
 
   #begin(program: Program): void {
-    const { queue } = this.#host.world;
+    const { queue, setup } = this.#host.world;
     const { spec, fencingToken, behavior } = program;
     const task = taskKey(spec);
     program.startedMs = queue.nowMs;
@@ -189,13 +192,19 @@ export class Programs {
       this.#host.world.checks.leases.onFinished(task, fencingToken);
       this.#ended(program, 0, null, null);
     });
-    if (spec.checkpoint === null) return;
     const every = (ms: () => number, act: () => void): void =>
       this.#host.after(ms(), () => {
         if (this.#program(task, fencingToken) !== program || program.endedSteps !== null) return;
         act();
         every(ms, act);
       });
+    const reportUsage = (): void => {
+      const usage = this.#usage(program);
+      if (usage !== null) this.#host.deliver({ type: 'task-usage', task, fencingToken, usage });
+    };
+    // The agent reports more often, but the worker stores at most one report per lease time.
+    every(() => (queue.nowMs === program.startedMs ? FIRST_USAGE_MS : setup.leaseMs), reportUsage);
+    if (spec.checkpoint === null) return;
     const mark = (): unknown => program.savingSteps === null && this.#mark(program);
     if (behavior.markerMs > 0) every(() => behavior.markerMs, mark);
     const reportSize = (): void =>
@@ -203,6 +212,11 @@ export class Programs {
     // These are the longest intervals that the worker's port allows.
     this.#host.after(1_000, () => program.endedSteps === null && reportSize());
     every(() => (this.#host.isDraining() ? 1_000 : 10_000), reportSize);
+  }
+
+  #usage({ startedMs }: Program): Usage | null {
+    const cpuMs = Math.round(this.#host.world.queue.nowMs - (startedMs ?? Number.POSITIVE_INFINITY));
+    return cpuMs < FIRST_SAMPLE_MS ? null : { peakMemoryMiB: 100, cpuMs };
   }
 
   #steps(program: Program): number {
@@ -231,6 +245,7 @@ export class Programs {
     // A program that is killed while it computes leaves its last checkpoint.
     const killed = (signal !== null && program.behavior.markerMs > 0) || program.behavior.reaction !== undefined;
     program.endedSteps = killed ? (program.markedSteps ?? program.firstStep) : this.#steps(program);
+    const usage = this.#usage(program);
     this.#host.deliver({
       type: 'task-ended',
       task,
@@ -240,6 +255,7 @@ export class Programs {
       problem,
       tail: `${exitCode}\n`,
       longLog: false,
+      ...(usage && { usage }),
     });
   }
 

@@ -8,42 +8,61 @@ import type { World } from '../../../../dst/world/world.js';
 const MINUTE = 60_000;
 
 /** Agents with the intervals of a real cluster, and a model of S3 without faults. Only the workers send requests. */
-const calm = (seed: number, nodes: number, until: string): Promise<World> =>
-  play(`cluster nodes=${nodes} tasks=4 task-memory=4000\naws boot=0s lag=0s functions=requests\n${until} stop`, {
+async function calm(seed: number, nodes: number, until: string): Promise<{ world: World; usagePuts: () => number }> {
+  let usagePuts = 0;
+  const story = `cluster nodes=${nodes} tasks=4 task-memory=4000\naws boot=0s lag=0s functions=requests\n${until} stop`;
+  const world = await play(story, {
     seed,
+    tamperWithWorker(effect) {
+      if (effect.type === 'store' && effect.call.op === 'put' && effect.call.key.includes('/usage/')) usagePuts++;
+      return [effect];
+    },
   });
+  return { world, usagePuts: () => usagePuts };
+}
 
 const requests = (world: World): number => [...world.s3.requests.values()].reduce((sum, n) => sum + n, 0);
 const runFor = (world: World, ms: number): Promise<void> => world.checks.runUntil(world.queue.nowMs + ms);
 
 describe('the number of S3 requests', () => {
-  const works: readonly (readonly [what: string, workMs: (i: number) => number])[] = [
-    ['of a second', () => 1_000],
-    ['of 1 to 20 s', (i) => 1_000 + (i % 20) * 1_000],
+  // A task of 20 s renews its lease once, and thereby reports its usage a second time.
+  const works: readonly (readonly [what: string, workMs: (i: number) => number, usagePuts: number])[] = [
+    ['of a second', () => 1_000, 1_000],
+    ['of 1 to 20 s', (i) => 1_000 + (i % 20) * 1_000, 1_050],
   ];
-  it.each(works)('is about 4 per task when 20 agents run 1,000 tasks %s', { skip: !LONG }, async (_, workMs) => {
+  const title = 'is about 4 per task, and 1 for its usage, when 20 agents run 1,000 tasks %s';
+  it.each(works)(title, { skip: !LONG }, async (_, workMs, expectedUsagePuts) => {
     // The number depends on how often nodes claim the same task.
     const SEEDS = 4;
     let all = 0;
     for (let seed = 1; seed <= SEEDS; seed++) {
-      const world = await calm(seed, 20, '10s');
+      const { world, usagePuts } = await calm(seed, 20, '10s');
       const taskOf = (i: number) => ({ id: `t-${i}`, memory: 500, priority: i % 10, command: computing(workMs(i)) });
-      const startup = requests(world);
       world.tasks.place(Array.from({ length: 1_000 }, (_, i) => taskOf(i)));
       for (let i = 0; i < 300 && world.tasks.open.size > 0; i++) await runFor(world, 2_000);
-      const claimed = requests(world);
       const lists = world.s3.requests.get('list') ?? 0;
       // Archiving counts, but not the polls of agents that are idle by now.
       await runFor(world, 3 * MINUTE);
-      const cleared = requests(world) - claimed - ((world.s3.requests.get('list') ?? 0) - lists);
+      const idlePolls = (world.s3.requests.get('list') ?? 0) - lists;
       expect([...world.s3.under(OPEN), ...world.s3.under(LEASES)]).toEqual([]);
-      all += claimed + cleared - startup;
+      expect(usagePuts()).toBe(expectedUsagePuts);
+      all += requests(world) - idlePolls - usagePuts();
     }
     expect(all / SEEDS / 1_000).toBeLessThanOrEqual(4);
   });
 
+  it.each([
+    ['1, and 1 per minute, for the usage of a task', {}, 11],
+    ['0 for the usage of a task whose record has it', { cpus: 1 }, 0],
+  ])('is %s', async (_, options, expected) => {
+    const { world, usagePuts } = await calm(1, 1, '10s');
+    world.tasks.place([{ id: 'long', command: computing(10 * MINUTE), ...options }]);
+    await runFor(world, 12 * MINUTE);
+    expect([world.tasks.open.size, usagePuts()]).toEqual([0, expected]);
+  });
+
   it.each(LONG ? [1, 20] : [1])('is at most 2 per minute and agent when %i agents are idle', async (nodes) => {
-    const world = await calm(1, nodes, '5m');
+    const { world } = await calm(1, nodes, '5m');
     const before = requests(world);
     await runFor(world, 60 * MINUTE);
     const rate = (requests(world) - before) / 60 / nodes;
