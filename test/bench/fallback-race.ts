@@ -4,7 +4,7 @@
  * `--rehearsals 20`, it runs real rehearsals of a minute each. `--runs` changes the number of schedules.
  */
 import { parseArgs } from 'node:util';
-import { generateLosses } from '../dst/story/generate.js';
+import { generateLosses } from '../dst/story/generate-narrow.js';
 import { play, StoryFailure } from '../dst/story/play.js';
 import { raceRehearsals } from './_race-rehearsals.js';
 
@@ -20,7 +20,7 @@ function count(name: 'runs' | 'rehearsals'): number {
   process.exit(2);
 }
 
-const RACE = 'aws reconcile=30s event-delay=20s lost-events=0.1 doubled-events=0.2 timers=exact';
+const RACE = 'aws functions=all reconcile=30s event-delay=20s lost-events=0.1 doubled-events=0.2 timers=exact';
 
 /** @returns the number of runs that failed */
 async function schedules(runs: number): Promise<number> {

@@ -7,19 +7,18 @@ import { isPlayed } from '../campaign.js';
 import * as current from '../formats/core.js';
 import { earlierRelease } from '../formats/release.js';
 import { NEEDS_HISTORY, RELEASES } from '../released/releases.js';
-import { generateLosses } from './story/generate.js';
+import { generateLosses } from './story/generate-narrow.js';
 import { play } from './story/play.js';
 
 const CHANGES = ['30s deploy template=good', '70s deploy template=good'];
 
-/** Most clusters are updated from the latest release. */
-const RUNS = RELEASES.flatMap((release) => {
-  const seeds = Array.from({ length: release === RELEASES.at(-1) ? 60 : 20 }, (_, i) => i + 1);
-  return seeds.filter((seed) => isPlayed(seed, seeds.length)).map((seed) => [release.version, seed, release] as const);
-});
+/** Exact timers cost several times as much. */
+const EXACT_SEEDS = 30;
+const SEEDS = Array.from({ length: 100 }, (_, i) => i + 1).filter((seed) => isPlayed(seed, 100));
+const RUNS = RELEASES.flatMap((release) => SEEDS.map((seed) => [release.version, seed, release] as const));
 
 it.each(RUNS)('release %s, seed %i replaces all nodes', NEEDS_HISTORY, async (_version, seed, release) => {
   const { title, lines } = generateLosses(seed);
-  const story = { title, lines: [...lines, 'aws functions=requests timers=exact', ...CHANGES] };
+  const story = { title, lines: [...lines, `aws timers=${seed <= EXACT_SEEDS ? 'exact' : 'coarse'}`, ...CHANGES] };
   await play(story, { releases: [await earlierRelease(release), current] });
 });

@@ -1,17 +1,18 @@
 import { expect, it } from 'vitest';
-import { runs } from '../campaign.js';
+import { isPlayed, runs } from '../campaign.js';
 import { playStates } from './states.js';
 
-const SEEDS = runs(3, 60);
+const ALL = runs(3, 100);
+const SEEDS = Array.from({ length: ALL }, (_, i) => i + 1).filter((seed) => isPlayed(seed, ALL));
 
-it(`gives each state one answer in ${SEEDS} fault schedules`, { timeout: 600_000 }, async () => {
+it(`gives each state one answer in ${SEEDS.length} fault schedules`, { timeout: 600_000 }, async () => {
   let answered = 0;
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (const seed of SEEDS) {
     try {
       answered += (await playStates(seed)).answered;
     } catch (error) {
       throw new Error(`seed ${seed}: ${error instanceof Error ? error.message : error}`, { cause: error });
     }
   }
-  expect(answered).toBeGreaterThan(SEEDS);
+  expect(answered).toBeGreaterThan(SEEDS.length);
 });

@@ -18,6 +18,7 @@ import type { Node } from '../world/node.js';
 import type { World } from '../world/world.js';
 import { type Bounds, boundsOf, callsPerMinute, launchesPerSlotAndHour } from './bounds.js';
 import type { Concern } from './concern.js';
+import { healingConcerns } from './healing.js';
 import { LeaseChecks } from './leases.js';
 import { NodeChecks } from './nodes.js';
 import { serviceConcerns } from './service-concerns.js';
@@ -37,7 +38,7 @@ const RESTLESS_MS = 6 * HOUR_MS;
 export class Checks {
   readonly nodes: NodeChecks;
   readonly leases: LeaseChecks;
-  /** False after any fault but a lost node, message, or call. Recovery from those alone has a tighter bound. */
+  /** False after any fault but a lost node, message, or call, or a brief shortage. Recovery from those has tighter bounds. */
   hasOnlyLosses = true;
   /** False after someone has deleted the records, so that a writer may not know the last size. */
   hasKeptRecords = true;
@@ -156,7 +157,7 @@ export class Checks {
       pools: workingPools(world, this.#proven),
       hasOnlyLosses: this.hasOnlyLosses,
     };
-    const concerns = [...serviceConcerns(situation), ...taskConcerns(situation)];
+    const concerns = [...serviceConcerns(situation), ...taskConcerns(situation), ...healingConcerns(situation)];
     const keyOf = ({ check, text, progress }: Concern): string => `${check}: ${text} ${progress ?? ''}`;
     const sinceMs = new Map(concerns.map((one) => [keyOf(one), this.#sinceMs.get(keyOf(one)) ?? nowMs]));
     this.#sinceMs = sinceMs;
@@ -180,7 +181,8 @@ export class Checks {
       if (ageOf(concern) <= concern.boundMs) continue;
       const { issues } = await readStatus(world);
       const status = issues.map(({ text }) => text).join(' ') || 'No issues found.';
-      throw new Violation(concern.check, `${concern.text} (for over ${timeText(concern.boundMs)}; status: ${status})`);
+      const facts = [`for over ${timeText(concern.boundMs)}`, concern.detail ?? [], `status: ${status}`].flat();
+      throw new Violation(concern.check, `${concern.text} (${facts.join('; ')})`);
     }
   }
 }

@@ -7,6 +7,8 @@ export interface Concern {
   readonly check: CheckName;
   /** The concern lasts for as long as this text stays the same. */
   readonly text: string;
+  /** Added to the text of the violation. It may change while the concern lasts. */
+  readonly detail?: string;
   /** The bound counts anew whenever this changes. */
   readonly progress?: number;
   readonly boundMs: number;

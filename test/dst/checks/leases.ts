@@ -17,7 +17,7 @@ import { parseLease, parseRecordLine } from '../../../core/tasks/queue/parse.js'
 import { type Lease, parseTaskKey, type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
 import { freeResources } from '../../../core/tasks/worker/resources.js';
 import type { Machine } from '../world/machine.js';
-import { restoredSteps } from '../world/program.js';
+import { behaviorOf, restoredSteps } from '../world/program.js';
 import type { StoredObject } from '../world/s3.js';
 import { hasEnded } from '../world/tasks.js';
 import type { World } from '../world/world.js';
@@ -94,6 +94,14 @@ export class LeaseChecks {
     if (free.some((amount) => amount < 0)) throw unsafe(`${node.name} has no room for ${key}`);
   }
 
+  /** Lost nodes and requests must not use up the retries of a task. */
+  #mayFail({ id }: Lease): boolean {
+    const spec = this.#world.tasks.all.get(id)?.spec;
+    if (spec === undefined) return true;
+    const { exit, deadly, reaction } = behaviorOf(spec);
+    return exit > 0 || deadly || reaction !== undefined;
+  }
+
   #checkThrottle({ id }: Lease): void {
     const { tasks } = this.#world;
     const { group = '', spec } = tasks.all.get(id) ?? {};
@@ -154,6 +162,7 @@ export class LeaseChecks {
       if (is.output !== undefined && !this.#world.s3.objects.has(`${outputPrefix(is, is.output.fencingToken)}model`)) {
         throw unsafe(`${by} calls ${task} done before its output is in the bucket`);
       }
+      if (is.state === 'failed' && !this.#mayFail(is)) throw unsafe(`${by} fails ${task}, whose program is sound`);
       this.completed.set(task, is);
     }
     this.#world.tasks.onLease(is);

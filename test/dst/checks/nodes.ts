@@ -41,6 +41,10 @@ function holdsSlot(machine: Machine | null): boolean {
   return !(hasSingleton && meta.workload === 'starting');
 }
 
+/** A newer node replaces an older one. An older node takes its slot back only if it is still there. */
+const mayReplace = ({ slotLaunch, endedMs }: Node, node: Node): boolean =>
+  slotLaunch.generation > node.slotLaunch.generation || endedMs === null;
+
 export class NodeChecks {
   readonly #world: World;
   /** When each slot began to have more than one holder. */
@@ -122,7 +126,7 @@ export class NodeChecks {
     const { deadlineMs } = drain.drainSteps;
     if (deadlineMs === null && timeoutMs !== WORKER_STOP_MS)
       throw unsafe(`the worker has only ${timeoutMs} ms to stop`);
-    if (this.#wasRemoved(node.slot) || leaving.cause === 'surplus' || leaving.cause === 'superseded') return;
+    if (!slotsOf(spec).has(node.slot) || leaving.cause === 'surplus' || leaving.cause === 'superseded') return;
     const reserveMs = 120_000 - planDrain(120_000, spec.policy, 0).stoppedBy;
     const { wallMs, nowMs } = machine.context();
     const isLate =
@@ -130,7 +134,9 @@ export class NodeChecks {
         ? nowMs - drain.startedMs >= spec.policy.drainMs
         : deadlineMs - wallMs <= WORKER_STOP_MS + reserveMs;
     // Gossip can be out of date, so it is enough that the worker of a replacement has been healthy.
-    const isReplaced = this.#othersInSlot(node).some((other) => other.machine?.services.served.has('worker'));
+    const isReplaced = this.#othersInSlot(node).some(
+      (other) => other.machine?.services.served.has('worker') && mayReplace(other, node),
+    );
     if (!isLate && !isReplaced) throw unsafe(`${node.name} stops its worker before its replacement is ready`);
   }
 

@@ -52,8 +52,24 @@ export const FACTS: Readonly<Record<string, Fact>> = {
   restarts: (world, words) => sum(everyNode(world, words).map(({ machine }) => machine?.services.restarts ?? 0)),
   /** When the last instance ended. */
   'last-node-end': (world, words) => latest(everyNode(world, words).map(({ endedMs }) => endedMs)),
+  /** The time from the end of the last task until the cluster had shrunk. */
+  'shrink-time': ({ nodes, tasks }) =>
+    Math.max(0, ...[...nodes.values()].map(({ endedMs }) => endedMs ?? 0)) -
+    latest([...tasks.all.values()].map(({ doneMs }) => doneMs)),
+  /** The longest time for which the staying nodes, also two in one slot, had more vCPUs than the limit. */
+  'over-limit': ({ nodes, queue, setup }) => {
+    let [withinMs, longestMs] = [0, 0];
+    for (let atMs = 0; atMs <= queue.nowMs; atMs += 1_000) {
+      const staying = [...nodes.values()].filter((node) => node.launchedMs <= atMs && atMs <= node.lastStayedMs);
+      if (sum(staying.map(({ vCpus }) => vCpus)) <= (setup.totalVCpuMax ?? Number.POSITIVE_INFINITY)) withinMs = atMs;
+      longestMs = Math.max(longestMs, atMs - withinMs);
+    }
+    return longestMs;
+  },
   /** What the instances have cost, in dollars. */
   cost: (world, words) => sum(everyNode(world, words).map((node) => node.costUntil(world.queue.nowMs))),
+  /** How often nodes and functions have made the call `op=`, such as `launch`. */
+  calls: ({ cloud }, words) => cloud.calls.get(words.text('op') ?? '') ?? 0,
   /** The number of objects with the prefix `under=`. */
   objects: ({ s3 }, words) => s3.under(words.text('under') ?? '').length,
   /** The keys in `slots/`. */

@@ -5,6 +5,7 @@
 import { UNVERIFIED_BEHAVIOR } from '../../../aws/behavior.js';
 import { MINUTE_MS } from '../../../core/units.js';
 import { Dice, words } from './dice.js';
+import { narrowStory } from './generate-narrow.js';
 import { rareLines } from './generate-rare.js';
 import { taskLines } from './generate-tasks.js';
 import { isSetupLine, type Story } from './play.js';
@@ -33,10 +34,8 @@ const GROUPS: readonly (readonly string[])[] = [
 ];
 
 export function generate(seed: number): Story {
-  // The functions would hide a mistake of the agents, which must recover from losses alone.
-  if (new Dice(seed, 'agents alone').chance(0.03)) {
-    return { title: `seed ${seed}`, lines: ['aws functions=requests', ...generateLosses(seed).lines] };
-  }
+  const narrow = narrowStory(seed);
+  if (narrow !== null) return narrow;
   const dice = new Dice(seed);
   const hasTasks = dice.chance(0.5);
   const scale = hasTasks ? dice.pick('tasks', 'tasks', 'tasks', 'never') : dice.pick('never', 'never', 'load');
@@ -97,22 +96,6 @@ export function generate(seed: number): Story {
   }
   const lines = timed.sort(([a], [b]) => a - b).map(([atMs, line]) => `${timeText(atMs)} ${line}`);
   return { title: `seed ${seed}`, lines: [...setup, ...lines] };
-}
-
-const LOSSES = ['interrupt', 'interrupt', 'crash', 'freeze', 'restart', 'warn', 'partition', 'weather', 'scale'];
-
-/** A plain service that loses nodes, messages, and calls for 100 seconds. Nodes of every release can play it. */
-export function generateLosses(seed: number): Story {
-  const dice = new Dice(seed);
-  const features = { hasTasks: false, hasSchedule: false, hasSingleton: false, hasReplicas: false, hasCriu: false };
-  const events = eventsOf(dice, { ...features, scale: 'never', hasWeb: true, types: 'two', stormMs: 100_000 });
-  const lines = Array.from({ length: dice.integer(2, 7) }, () => {
-    const event = events[dice.pick(...LOSSES)];
-    return `${timeText(dice.ms(25, 100))} ${event ? event() : 'wait'}`;
-  });
-  const cluster = `cluster nodes=${dice.integer(3, 6)} timeouts=short rebalance=${dice.pick('ignore', 'standby', 'replace')}`;
-  const aws = `aws seed=${seed} boot=${dice.integer(1, 16)}s lag=${dice.integer(0, 60)}s`;
-  return { title: `losses ${seed}`, lines: [cluster, aws, ...lines] };
 }
 
 function clusterLine(dice: Dice, shape: Shape): string {

@@ -60,7 +60,17 @@ export interface PlayOptions extends WorldOptions {
 }
 
 const COMMANDS = { ...LOSSES, ...DEFECTS, ...OPERATOR };
-const MOMENTS = ['launch', 'serving', 'draining', 'cordon', 'resize', 'task-start', 'version-failed'] as const;
+const MOMENTS = [
+  'launch',
+  'serving',
+  'draining',
+  'cordon',
+  'resize',
+  'task-start',
+  'version-failed',
+  'poll',
+  'claim',
+] as const;
 
 let rights: Promise<NodeRights> | undefined;
 /** The construct compiles with other options, so this import has no types. */
@@ -156,7 +166,9 @@ class Player {
     world.calmFromMs = Math.max(world.calmFromMs, world.queue.nowMs);
     world.checks.commands++;
     world.stir();
-    if (name in DEFECTS) world.checks.hasOnlyLosses = false;
+    // The size of a node for tasks depends on earlier shortages, but a service only has to launch again.
+    const isBriefShortage = name === 'shortage' && words.has('for') && world.setup.scale !== 'tasks';
+    if (name in DEFECTS && !isBriefShortage) world.checks.hasOnlyLosses = false;
     command({ world, words, it, rng: seededRng(`${world.setup.seed} ${line} ${world.queue.nowMs}`) });
     words.rejectUnread();
   }

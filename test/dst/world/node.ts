@@ -22,6 +22,8 @@ export class Node {
   /** The first and the last second in which it served. */
   firstServedMs: number | null = null;
   lastServedMs: number | null = null;
+  /** The last second in which it was staying. */
+  lastStayedMs: number;
   /** Why it drained, in the words of its log. */
   cause: string | null = null;
   hasRunTask = false;
@@ -35,6 +37,7 @@ export class Node {
     this.id = instance.instanceId;
     this.slotLaunch = slotLaunch;
     this.launchedMs = nowMs;
+    this.lastStayedMs = nowMs;
     this.vCpus = sizeOf(instance.record.instanceType).vCpus;
   }
 

@@ -12,7 +12,8 @@ import { choosePools } from '../../../core/slots/pools.js';
 import { launchFromTags, TAG } from '../../../core/slots/tags.js';
 import { parseSpec } from '../../../core/spec/parse.js';
 import { type Spec, slotsOf } from '../../../core/spec/spec.js';
-import type { WorkerEffect } from '../../../core/tasks/worker/port.js';
+import { LEASES, OPEN } from '../../../core/tasks/queue/keys.js';
+import type { StoreCall, WorkerEffect } from '../../../core/tasks/worker/port.js';
 import { type Context, monoMs, type Rng, wallMs } from '../../../core/time.js';
 import { MINUTE_MS, SECOND_MS } from '../../../core/units.js';
 import { advance, shutDownFromInside } from '../../../tools/emulator/ec2/model/life.js';
@@ -50,7 +51,16 @@ export interface Breakage {
   readonly defect: Defect | 'boot';
 }
 
-export type Moment = 'launch' | 'serving' | 'draining' | 'cordon' | 'resize' | 'task-start' | 'version-failed';
+export type Moment =
+  | 'launch'
+  | 'serving'
+  | 'draining'
+  | 'cordon'
+  | 'resize'
+  | 'task-start'
+  | 'version-failed'
+  | 'poll'
+  | 'claim';
 
 /** Nodes reject datagrams from a clock that differs by more. */
 const MAX_SKEW_MS = 2 * MINUTE_MS;
@@ -230,6 +240,7 @@ export class World {
     const effects = this.#options.tamperWithWorker?.(original, machine, this) ?? [original];
     for (const effect of effects) {
       if (effect.type === 'log') this.log(machine.node.name, effect.code, effect.fields);
+      if (effect.type === 'store') this.#announceRequest(effect.call, machine.node);
       if (effect.type !== 'run-task') continue;
       const { node } = machine;
       node.hasRunTask = true;
@@ -252,6 +263,11 @@ export class World {
     const due = this.#waiters.filter((waiter) => waiter.moment === moment);
     this.#waiters = this.#waiters.filter((waiter) => waiter.moment !== moment);
     for (const { run } of due) run(node);
+  }
+
+  #announceRequest(call: StoreCall, node: Node): void {
+    if (call.op === 'list' && call.prefix === OPEN) this.announce('poll', node);
+    if (call.op === 'put' && call.etag === null && call.key.startsWith(LEASES)) this.announce('claim', node);
   }
 
   #writeSpec(json: object): Spec {
@@ -341,6 +357,7 @@ export class World {
     let serving = 0;
     for (const node of this.live) {
       node.machine?.poll();
+      if (node.isStaying) node.lastStayedMs = nowMs;
       if (!node.machine?.isServing) continue;
       serving++;
       node.lastServedMs = nowMs;

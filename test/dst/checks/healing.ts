@@ -1,0 +1,36 @@
+/**
+ * Agents alone make a service whole again soon after losses and brief shortages. Without a reconciler, nothing else moves
+ * their nodes, so one short bound covers all that is left to do.
+ */
+import { isCurrent } from '../../../core/spec/revision.js';
+import { MINUTE_MS } from '../../../core/units.js';
+import type { World } from '../world/world.js';
+import type { Concern } from './concern.js';
+import { names, type Situation, serviceConcerns } from './service-concerns.js';
+import { isPausedNow } from './supply.js';
+
+/** For all nodes together. A handover needs a launch and a drain, and only the first one needs a proof. */
+const UPDATE_MS = 20 * MINUTE_MS;
+
+export function* healingConcerns(situation: Situation): Iterable<Concern> {
+  const { world, bounds, hasOnlyLosses } = situation;
+  const { setup, machines, spec } = world;
+  const isPlain = setup.maxTasks === 0 && setup.maxNodeAgeMs === undefined && !isPausedNow(world);
+  if (setup.functions !== 'requests' || !hasOnlyLosses || !isPlain || machines.length === 0) return;
+  if (machines.some(({ controller }) => !isCurrent(controller.revision, spec))) {
+    yield { check: 'Progress', text: 'the update does not end', boundMs: bounds.lossMs + UPDATE_MS };
+    return;
+  }
+  const [text = sharedSlot(world)] = [...serviceConcerns(situation)].map((concern) => concern.text);
+  if (text === undefined) return;
+  // A singleton waits until EC2 shows that its last holder has ended.
+  const boundMs = bounds.lossMs + (text.includes('singleton') ? 2 * MINUTE_MS : 0);
+  yield { check: 'Progress', text: 'the cluster does not become whole', detail: text, boundMs };
+}
+
+/** The general checks let a standby node stay. */
+function sharedSlot({ machines }: World): string | undefined {
+  const nodes = machines.map(({ node }) => node);
+  const doubled = nodes.filter((node) => nodes.some((other) => other !== node && other.slot === node.slot));
+  return doubled.length === 0 ? undefined : `${names(doubled)} share a slot`;
+}
