@@ -23,6 +23,8 @@ const harmless = (effect: NodeEffect, instanceId: string): NodeEffect[] =>
 
 const ALONE = 'cluster nodes=3 timeouts=short spot-only\naws functions=requests\n';
 const NOTICE = `${ALONE}30s interrupt notice=1m`;
+/** After an outage, only the general bounds apply, and not those of checks/healing.ts. */
+const AFTER_OUTAGE = `${ALONE}25s outage of=elb for=1s\n`;
 const REPLICAS = `${ALONE}cluster replicas=2,2\n`;
 
 it('publishes each event once, although agents and functions act and messages are repeated', async () => {
@@ -67,8 +69,15 @@ describe('the checks report', () => {
       /No harm: the cause superseded drains the healthy 0\.1/,
     ],
     [
-      'a node that stays after its drain',
+      'a cluster that is slow to become whole',
       `${ALONE}30s scale nodes=2`,
+      (e, { id }) => (isCall(e, 'terminate') ? harmless(e, id) : [e]),
+      /At 3m.*does not become whole.*2\.1. has no slot/,
+    ],
+    ['a slow update', `${ALONE}30s deploy web=good`, without((e) => isCall(e, 'readSpec')), /the update does not end/],
+    [
+      'a node that stays after its drain',
+      `${AFTER_OUTAGE}30s scale nodes=2`,
       (e, { id }) => (isCall(e, 'terminate') ? harmless(e, id) : [e]),
       /No waste: 2\.1. has no slot/,
     ],
@@ -92,7 +101,7 @@ describe('the checks report', () => {
     ],
     [
       'an update that neither completes nor is reported',
-      `${ALONE}30s deploy web=good`,
+      `${AFTER_OUTAGE}30s deploy web=good`,
       // The node that updates believes in a replacement that the status does not see.
       without((e) => isCall(e, 'readSpec')),
       /Progress: the update does not replace/,
