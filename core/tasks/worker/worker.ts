@@ -128,6 +128,7 @@ const emptyQueueView = (nowMs: MonoMs): QueueView => ({
   nextPollMs: NEVER,
   lastPollStartMs: null,
   lastPollEndMs: nowMs,
+  lastArrivalMs: nowMs,
   pageLimit: 1,
   claimsAtPollStart: 0,
   emptyPolls: 0,

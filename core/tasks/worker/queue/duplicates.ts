@@ -1,6 +1,6 @@
 /**
  * Keeps a node from claiming a task that has the ID of a blocked one (gates/duplicates.ts). The gate is older than such a
- * task, so one listing of the gates after a poll is enough for all tasks of that poll.
+ * task, so one listing of the gates is enough for all tasks that polls have found before it.
  */
 import { after, earliest, type MonoMs } from '../../../time.js';
 import { listGates } from '../../gates/advance.js';
@@ -28,7 +28,7 @@ export function hasOwnId(state: WorkerState, spec: TaskSpec): boolean {
   if (!mayBeDuplicate(spec)) return true;
   const { queue, duplicates } = state;
   const { listing } = duplicates;
-  if (listing === null || listing.sentMs < queue.lastPollEndMs) {
+  if (listing === null || listing.sentMs < queue.lastArrivalMs) {
     const sentMs = state.nowMs;
     check(state, listGates(), (gates) => {
       duplicates.listing = { sentMs, gates, cleared: new Set() };

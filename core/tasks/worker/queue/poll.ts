@@ -254,7 +254,9 @@ function finishPoll(state: WorkerState, poll: QueuePoll): void {
   const { queue } = state;
   invariant(queue.poll === poll, 'Only the poll in progress updates the view of the queue.');
   queue.poll = null;
+  const knownKeys = new Set(queue.entries.map(({ key }) => key));
   queue.entries = withoutDuplicates(poll.entries);
+  if (queue.entries.some(({ key }) => !knownKeys.has(key))) queue.lastArrivalMs = state.nowMs;
   queue.lastPollStartMs = poll.startedMs;
   queue.lastPollEndMs = state.nowMs;
   queue.isComplete = poll.isComplete;

@@ -46,6 +46,8 @@ export interface QueueView {
   lastPollStartMs: MonoMs | null;
   /** When that poll ended. The view's age counts from here, or a slow poll would be outdated as soon as it ended. */
   lastPollEndMs: MonoMs;
+  /** The end of the last poll that found a new open object. */
+  lastArrivalMs: MonoMs;
   /** How many pages of open tasks the current or last poll may list. */
   pageLimit: number;
   /** The value of the `claims` counter when that poll started. It shows whether the poll led to a claim. */
