@@ -149,6 +149,8 @@ export class Checks {
     const world = this.#world;
     const { nowMs } = world.queue;
     if (world.verdict === 'proven') this.#proven = world.spec;
+    // Nothing knows the last version that worked if its record is deleted while no agent runs.
+    else if (!this.hasKeptRecords && world.releaseRecord === null && world.machines.length === 0) this.#proven = null;
     this.largestMax = Math.max(this.largestMax, world.spec.scaling?.max ?? 0);
     if (this.leases.starts > this.#starts) [this.#starts, this.#lastStartMs] = [this.leases.starts, nowMs];
     const situation = {

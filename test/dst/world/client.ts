@@ -144,7 +144,7 @@ function sessionOf(world: World): Session {
 /** What `synkti status` shows. */
 export async function readStatus(world: World): Promise<ClusterView> {
   const session = sessionOf(world);
-  const spec = sizedSpec(world.spec, world.sizes.at(-1) ?? null);
+  const spec = sizedSpec(world.spec, world.size);
   const answers = await readAnswers(session, spec, { prices: [], reports: [] });
   const times = { atMs: world.context().wallMs, specChangedMs: world.cloud.parameter?.changedMs ?? null };
   const view = await withWaitingTasks(session, viewOf(spec, REGION, { ...answers, ...times }));

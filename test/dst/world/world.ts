@@ -108,7 +108,7 @@ export class World {
   readonly #byHost = new Map<string, Machine>();
   #waiters: { readonly moment: Moment; readonly run: (node: Node | undefined) => void }[] = [];
   #ec2DueMs = Number.POSITIVE_INFINITY;
-  #sized: { readonly spec: Spec; readonly sizes: number; readonly slots: ReadonlySet<number> } | null = null;
+  #sized: { readonly spec: Spec; readonly size: SizeRecord | null; readonly slots: ReadonlySet<number> } | null = null;
   #summary = '';
 
   /** @param types all instance types that EC2 offers */
@@ -130,11 +130,18 @@ export class World {
     this.queue.every(SECOND_MS, () => this.#everySecond());
   }
 
+  /** The size record that applies. After a deletion, only an agent that knows the record can restore it. */
+  get size(): SizeRecord | null {
+    const last = this.sizes.at(-1) ?? null;
+    const isDeleted = last !== null && !this.checks.hasKeptRecords && this.s3.under(SIZE_KEY).length === 0;
+    return isDeleted && this.machines.every(({ controller }) => controller.scaling.record === null) ? null : last;
+  }
+
   /** The slots that the cluster should have now. */
   get slots(): ReadonlySet<number> {
-    const { spec, sizes } = this;
-    if (this.#sized?.spec !== spec || this.#sized.sizes !== sizes.length) {
-      this.#sized = { spec, sizes: sizes.length, slots: slotsOf(sizedSpec(spec, sizes.at(-1) ?? null)) };
+    const { spec, size } = this;
+    if (this.#sized?.spec !== spec || this.#sized.size !== size) {
+      this.#sized = { spec, size, slots: slotsOf(sizedSpec(spec, size)) };
     }
     return this.#sized.slots;
   }
