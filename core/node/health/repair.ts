@@ -30,7 +30,7 @@ import { shouldRunHere } from '../replicas/replicas.js';
 import { runsEverywhere } from '../replicas/reported-replicas.js';
 import type { Step } from '../step.js';
 import type { WorkloadHistory } from './repair-state.js';
-import { failsAtLoadBalancer } from './target-health.js';
+import { failsAtLoadBalancer } from './targets.js';
 import type { WorkloadState } from './workload-state.js';
 
 /** If a workload needs more consecutive restarts than this, restarts do not help. */

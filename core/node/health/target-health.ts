@@ -9,7 +9,7 @@ import type { ReadonlyState, Writable } from '../access.js';
 import { isCallPending, sendCall } from '../calls.js';
 import { shouldRunHere } from '../replicas/replicas.js';
 import type { Step } from '../step.js';
-import { isInSpec } from './targets.js';
+import { isCheckedByLoadBalancerOnly, isInSpec } from './targets.js';
 import type { Target } from './workload-state.js';
 
 /**
@@ -42,9 +42,6 @@ function pollDelayMs({ timings, spec, release }: ReadonlyState, isUrgent: boolea
 const isActive = (state: ReadonlyState, target: Target): boolean =>
   target.state === 'registered' && shouldRunHere(state, target.workload) && isInSpec(state, target);
 
-const isCheckedByLoadBalancerOnly = ({ workloads }: ReadonlyState, name: string): boolean =>
-  workloads.get(name)?.hasHealthCheck === false;
-
 function handleTargetHealth(
   state: Writable<'targets'>,
   target: Target,
@@ -72,16 +69,6 @@ const isPassing = ({ state, reason, description }: TargetHealth): boolean =>
 /** Finds an active target that the load balancer does not report as healthy, or not yet. */
 export const findUnconfirmedTarget = (state: ReadonlyState): Target | undefined =>
   state.targets.find((target) => isActive(state, target) && (target.health === null || !isPassing(target.health)));
-
-/** True if only the load balancer checks the workload, and now reports it as unhealthy after it was healthy before. */
-export function failsAtLoadBalancer(state: ReadonlyState, name: string): boolean {
-  if (!isCheckedByLoadBalancerOnly(state, name)) return false;
-  for (const target of state.targets) {
-    const isFailing = target.workload === name && target.wasHealthy && target.health?.state === 'unhealthy';
-    if (isFailing && isInSpec(state, target)) return true;
-  }
-  return false;
-}
 
 /** Describes the load balancer's last check for an operator, or returns null if there was none. */
 export function describeTargetHealth({ port, health }: Target): string | null {

@@ -86,3 +86,16 @@ function handleResponse(
 /** True if the target or its group does not exist, or if the node has lost its permission along with the group. */
 const countsAsDeregistered = (state: ReadonlyState, target: Target, { kind }: CloudError): boolean =>
   kind === 'not-found' || (kind === 'configuration' && !isInSpec(state, target));
+
+export const isCheckedByLoadBalancerOnly = ({ workloads }: ReadonlyState, name: string): boolean =>
+  workloads.get(name)?.hasHealthCheck === false;
+
+/** True if only the load balancer checks the workload, and now reports it as unhealthy after it was healthy before. */
+export function failsAtLoadBalancer(state: ReadonlyState, name: string): boolean {
+  if (!isCheckedByLoadBalancerOnly(state, name)) return false;
+  for (const target of state.targets) {
+    const isFailing = target.workload === name && target.wasHealthy && target.health?.state === 'unhealthy';
+    if (isFailing && isInSpec(state, target)) return true;
+  }
+  return false;
+}

@@ -4,8 +4,7 @@ import { after } from '../../time.js';
 import type { ReadonlyState } from '../access.js';
 import { shouldRunHere } from '../replicas/replicas.js';
 import type { Step } from '../step.js';
-import { failsAtLoadBalancer } from './target-health.js';
-import { isInSpec } from './targets.js';
+import { failsAtLoadBalancer, isInSpec } from './targets.js';
 
 /**
  * The health that this node reports to its peers. A node on trial reports `starting`, so that no node drains for it and

@@ -9,7 +9,7 @@ import { isCurrent } from '../../spec/revision.js';
 import { type Spec, slotsOf } from '../../spec/spec.js';
 import type { MonoMs } from '../../time.js';
 import type { ReadonlyState } from '../access.js';
-import { failsAtLoadBalancer } from '../health/target-health.js';
+import { failsAtLoadBalancer } from '../health/targets.js';
 import { isRunning } from '../health/workload-state.js';
 import { healthyReplicaNames, runningReplicaNames, runsEverywhere, workloadNames } from './reported-replicas.js';
 import { isFallbackNode, isWithdrawn, shouldMoveToNewestVersion } from './singletons.js';

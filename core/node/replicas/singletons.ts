@@ -15,7 +15,7 @@ import { isCurrent } from '../../spec/revision.js';
 import type { WorkloadSpec } from '../../spec/spec.js';
 import { after, type MonoMs } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
-import { failsAtLoadBalancer } from '../health/target-health.js';
+import { failsAtLoadBalancer } from '../health/targets.js';
 import type { Step } from '../step.js';
 import { healthyReplicaNames, runningReplicaNames } from './reported-replicas.js';
 import { Singleton } from './singleton-state.js';
