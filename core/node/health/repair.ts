@@ -160,7 +160,7 @@ function repairWorkload(
   if (!isBeyondRestarts) return null;
   if (predecessors(state).some(({ status, meta }) => status === 'alive' && meta.workload === 'healthy'))
     return 'yielding';
-  return mayLaunchReplacement(state) ? 'replacing' : null;
+  return mayLaunchReplacement(state, unhealthySinceMs, step) ? 'replacing' : null;
 }
 
 function restartDueMs(
@@ -207,11 +207,17 @@ function restartWorkload(
 }
 
 /**
- * A replacement helps only if the version has worked before. A node that is itself still a replacement or a standby
- * node launches none, so that failures cannot cause a chain of launches.
+ * A node that is itself still a replacement or a standby node launches none, so that failures cannot cause a chain of
+ * launches. A version without a proof may be the cause, so its nodes are replaced only as often as those that never serve.
  */
-const mayLaunchReplacement = (state: ReadonlyState): boolean =>
-  predecessors(state).length === 0 && hasWorked(state.revision, state.spec, state.release.record);
+function mayLaunchReplacement(state: ReadonlyState, unhealthySinceMs: MonoMs, step: Step): boolean {
+  const { revision, spec, release } = state;
+  if (predecessors(state).length > 0) return false;
+  return (
+    hasWorked(revision, spec, release.record) ||
+    !step.scheduleIfFuture(after(unhealthySinceMs, spec.policy.bootTimeoutMs))
+  );
+}
 
 /** The older nodes in this slot that do not drain. */
 const predecessors = (state: ReadonlyState): readonly Member[] =>
