@@ -10,7 +10,7 @@
  */
 
 import { liveMembers } from '../../gossip/gossip.js';
-import type { Meta } from '../../gossip/member.js';
+import type { Member, Meta } from '../../gossip/member.js';
 import { formerVersion, releaseState } from '../../release/record.js';
 import { isCurrent, isDisplaced, wantedRevision } from '../../spec/revision.js';
 import { slotsOf } from '../../spec/spec.js';
@@ -73,7 +73,7 @@ function makesWayForSecondTrial(state: ReadonlyState): boolean {
   if (state.phase !== 'serving' || !state.release.isOnTrial) return false;
   const release = releaseState(state.spec, state.release.record);
   const hasFailedFirst = release.state === 'pending' && release.trial?.firstFailure?.instanceId === state.identity.id;
-  return hasFailedFirst && isOutdatedReplacement(state);
+  return hasFailedFirst && nodesToReplace(state).length > 0;
 }
 
 /** Returns the update to the spec's revision, and starts it if necessary. Returns null while the node must wait. */
@@ -163,14 +163,15 @@ function superviseReplacement(
  * True if an earlier update launched this node, and the node that it was to replace still serves. This node then makes
  * way for a replacement with the newest version.
  */
-export function isOutdatedReplacement(state: ReadonlyState): boolean {
+export const isOutdatedReplacement = (state: ReadonlyState): boolean =>
+  nodesToReplace(state).some(({ meta }) => meta.workload === 'healthy');
+
+/** The older nodes of another version that are still in this slot, because this node has not taken over from them. */
+function nodesToReplace(state: ReadonlyState): readonly Member[] {
   const { generation } = state.identity.slotLaunch;
-  return othersInSlot(state).some(
+  return othersInSlot(state).filter(
     ({ meta }) =>
-      meta.slotLaunch.generation < generation &&
-      meta.revision !== state.meta.revision &&
-      meta.workload === 'healthy' &&
-      meta.leaving === null,
+      meta.slotLaunch.generation < generation && meta.revision !== state.meta.revision && meta.leaving === null,
   );
 }
 
