@@ -64,7 +64,7 @@ export function reconcileUpdate(
   } else if (update.isHalted) {
     blockDisruption(state, 'update', 'stopped', haltReason(update), step);
   } else {
-    superviseReplacement(state, update, release.state === 'pending' && release.former !== null, step);
+    superviseReplacement(state, update, release.state === 'pending', step);
   }
 }
 

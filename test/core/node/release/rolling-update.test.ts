@@ -5,6 +5,7 @@ import type { Meta } from '../../../../core/gossip/member.js';
 import { wantedRevision } from '../../../../core/spec/revision.js';
 import { wallMs } from '../../../../core/time.js';
 import { EPOCH_MS, memberOf, nodeViewOf, policyOf, slotLaunchOf, specOf } from '../../fixtures.js';
+import { provenOf, recordOf } from '../../release-fixtures.js';
 import { type Host, type OpenCall, servingHost } from '../host.js';
 
 const BOOT_TIMEOUT_MS = 60_000;
@@ -14,7 +15,7 @@ const stops = (host: Host): number =>
   host.done('log').filter((effect) => effect.type === 'log' && effect.code === 'update-halted').length;
 
 /**
- * The node in slot 1 of three is next. The others already run the new version. A standby node was launched before the
+ * The node in slot 1 of three is next. The others already run the new version, which is proven. A standby node was launched before the
  * update.
  */
 function rolling(
@@ -37,6 +38,7 @@ function rolling(
   }
   const before = wantedRevision(spec);
   host.state.spec = { ...spec, version: spec.version + 1, launch: { ...spec.launch, templateVersion: 9 } };
+  host.state.release.record = recordOf({ proven: provenOf(host.state.spec) });
   host.state.membersChanged = true;
   const revision = wantedRevision(host.state.spec);
   for (const [id, slot] of [
