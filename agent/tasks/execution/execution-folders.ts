@@ -14,6 +14,7 @@
 import { chmodSync, existsSync, readdirSync, statSync } from 'node:fs';
 import { lstat, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import type { DockerEngine } from '../../drivers/docker-engine.js';
 import { workloadPidFile } from '../../drivers/process-group.js';
 import { removeAsRoot } from '../program/container.js';
@@ -55,11 +56,25 @@ export function executionFolders(stateDir: string, executionName: string, separa
   };
 }
 
+/** Adds the checkpoint folder and the output folder. For a task that lacks one, the working folder stands in. */
+export function withTaskFolders(folders: ExecutionFolders, spec: TaskSpec): ExecutionFolders & TaskFolders {
+  return {
+    ...folders,
+    checkpointFolder: join(folders.workFolder, spec.checkpoint?.folder ?? '.'),
+    outputFolder: join(folders.workFolder, spec.output ?? '.'),
+  };
+}
+
 export async function createFolders({ root, home, workFolder, markerFolder }: ExecutionFolders): Promise<void> {
   await mkdir(root, { recursive: true, mode: 0o700 });
   await mkdir(home, { recursive: true, mode: 0o711 });
   await mkdir(workFolder, { mode: 0o700 });
   await mkdir(markerFolder, { mode: 0o700 });
+}
+
+export async function createOutputFolder(folders: TaskFolders, output: string | undefined): Promise<void> {
+  if (output !== undefined) await rejectLinks(folders.workFolder, output);
+  await mkdir(folders.outputFolder, { recursive: true });
 }
 
 /**

@@ -33,11 +33,13 @@ import { changeOwner } from '../program/task-users.js';
 import { VISIBLE_HOME } from '../suspend/sandbox.js';
 import {
   createFolders,
+  createOutputFolder,
   type ExecutionFolders,
   executionFolders,
   rejectLinks,
   removeFolders,
   type TaskFolders,
+  withTaskFolders,
 } from './execution-folders.js';
 import { type Environment, ExecutionInputs } from './execution-inputs.js';
 import type { ExecutionOptions } from './execution-options.js';
@@ -232,7 +234,7 @@ export class Execution {
       this.#isNodeProblem = error instanceof Unavailable;
       throw error;
     });
-    await this.#createOutputFolder();
+    await createOutputFolder(folders, spec.output);
 
     const network = this.#isProcess || workload.needsInstanceMetadata ? 'host' : 'bridge';
     const access = await inputs.requestAccess(network, variables);
@@ -277,7 +279,7 @@ export class Execution {
     const fillWorkFolder = async (): Promise<void> => {
       this.#isNodeProblem = false;
       await this.#copyWorkdir(workdir, {});
-      await this.#createOutputFolder();
+      await createOutputFolder(folders, spec.output);
       this.#isNodeProblem = true;
     };
     // An image does not tell which files of the output folder were submitted.
@@ -311,12 +313,6 @@ export class Execution {
     if (this.#options.spec.output !== undefined)
       this.#providedFiles = await readProvidedFiles(outputFolder, workFolder);
     return variables;
-  }
-
-  async #createOutputFolder(): Promise<void> {
-    const { output } = this.#options.spec;
-    if (output !== undefined) await rejectLinks(this.#folders.workFolder, output);
-    await mkdir(this.#folders.outputFolder, { recursive: true });
   }
 
   async #createEmptyFolders(): Promise<void> {
@@ -387,12 +383,7 @@ export class Execution {
 
   #foldersWithHome(home: string | undefined): ExecutionFolders & TaskFolders {
     const { spec, stateDir, fencingToken } = this.#options;
-    const folders = executionFolders(stateDir, `${this.#task}.${fencingToken}`, home);
-    return {
-      ...folders,
-      checkpointFolder: join(folders.workFolder, spec.checkpoint?.folder ?? '.'),
-      outputFolder: join(folders.workFolder, spec.output ?? '.'),
-    };
+    return withTaskFolders(executionFolders(stateDir, `${this.#task}.${fencingToken}`, home), spec);
   }
 
   #warn(code: string, reason: string): void {
