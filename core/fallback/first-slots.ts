@@ -84,7 +84,7 @@ export function* planSlots(
   );
   const held = new Set(booting.map(({ slot }) => slot));
   const unbootable = new Set([...slotsOf(spec)].filter((slot) => failsToBoot(spec, slot, nodes, startMs)));
-  const emptySlots = { ...(yield* readEmptySlots(spec, held, head.isComplete)), unbootable };
+  const emptySlots = { ...(yield* readEmptySlots(spec, held, nodes, head.isComplete)), unbootable };
   const release = (yield* readReleaseRecord(spec)) ?? null;
   const { nowMs, wallMs } = yield* now();
   // Tasks of a refused size must not use up the places of those that can start.
@@ -115,7 +115,12 @@ function failsToBoot(spec: Spec, slot: number, nodes: readonly NodeView[], wallM
 }
 
 /** @param knowsDemand false if a slot may be needed by a task that was not read */
-function* readEmptySlots(spec: Spec, held: ReadonlySet<number>, knowsDemand: boolean): Script<EmptySlots> {
+function* readEmptySlots(
+  spec: Spec,
+  held: ReadonlySet<number>,
+  nodes: readonly NodeView[],
+  knowsDemand: boolean,
+): Script<EmptySlots> {
   const slots = [...slotsOf(spec)].filter((slot) => !held.has(slot)).slice(0, MAX_RECORD_READS);
   const responses = yield* callAll(slots.map((slot) => ({ op: 'readSlotRecord', bucket: spec.bucket, slot }) as const));
   const { wallMs } = yield* now();
@@ -126,9 +131,10 @@ function* readEmptySlots(spec: Spec, held: ReadonlySet<number>, knowsDemand: boo
     if (!outcome.ok || outcome.value === null) continue;
     const record = outcome.value;
     records.set(read.slot, record);
-    // EC2 lists a new node only some seconds after its launch.
     const isClaimed = record.claim !== undefined && wallMs - record.claim.atMs < CLAIM_TIMEOUT_MS;
-    if (knowsDemand && !isClaimed && !hasRecentLaunch(record, spec, wallMs)) vacant.add(read.slot);
+    // EC2 lists a new node only some seconds after its launch. One that it lists, and that holds no slot, will not come.
+    const isListed = nodes.some(({ instanceId }) => instanceId === record.launched?.instanceId);
+    if (knowsDemand && !isClaimed && (isListed || !hasRecentLaunch(record, spec, wallMs))) vacant.add(read.slot);
   }
   return { wallMs, records, vacant };
 }
