@@ -27,7 +27,7 @@ const unsafe = (problem: string): Violation => new Violation('Safety', problem);
 function holdsSlot(machine: Machine | null): boolean {
   if (!machine?.isWorking || !machine.isResponsive || machine.isLeaving) return false;
   // Older releases lack some of these fields.
-  const { release, standby, targets, blockedDisruption, replicas, meta, taskWait } = machine.controller;
+  const { release, standby, targets, blockedDisruption, replicas, meta, taskWait, spec } = machine.controller;
   // A node on trial runs beside the older node until its version has proved itself. So does a standby node, on purpose.
   if (release?.isOnTrial || standby !== 'none') return false;
   // A node serves until its replacement is a target, which takes long if AWS loses the calls.
@@ -36,8 +36,10 @@ function holdsSlot(machine: Machine | null): boolean {
   if (blockedDisruption?.cause === 'on-demand-request' || taskWait != null) return false;
   // A node waits up to the boot timeout for another one to take its replicas, and until a singleton has proved its version.
   const hasSingleton = replicas.singletons?.size > 0;
-  if (blockedDisruption?.cause === 'service' && (hasSingleton || machine.workloads.some((one) => 'replicas' in one)))
-    return false;
+  if (blockedDisruption?.cause === 'service') {
+    const mayWait = machine.context().nowMs - blockedDisruption.sinceMs <= spec.policy.bootTimeoutMs;
+    if (hasSingleton || (mayWait && machine.workloads.some((one) => 'replicas' in one))) return false;
+  }
   return !(hasSingleton && meta.workload === 'starting');
 }
 

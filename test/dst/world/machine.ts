@@ -9,11 +9,11 @@ import type { Exchange } from '../../../core/gossip/member.js';
 import type { NodeEffect, NodeEvent, WorkloadStatus } from '../../../core/node/port.js';
 import type { NodeState } from '../../../core/node/state.js';
 import { specToRun } from '../../../core/release/versions.js';
-import { chance, randomBetween } from '../../../core/rng.js';
+import { chance, hash32, randomBetween } from '../../../core/rng.js';
 import type { SlotLaunch } from '../../../core/slots/slot-generation.js';
 import { TAG } from '../../../core/slots/tags.js';
 import type { Spec } from '../../../core/spec/spec.js';
-import type { Context } from '../../../core/time.js';
+import { after, type Context } from '../../../core/time.js';
 import { shutDownFromInside } from '../../../tools/emulator/ec2/model/life.js';
 import * as current from '../../formats/core.js';
 import type { Release } from '../../formats/release.js';
@@ -57,6 +57,8 @@ export class Machine {
   workloads: Spec['workloads'] = [];
   /** What the place or the image of this machine does to its first workload. */
   readonly #ownDefect: Defect | undefined;
+  /** Monotonic clocks start at different times, so their values mean nothing on another machine. */
+  readonly monoOffsetMs: number;
   readonly #world: World;
   readonly #reported = new Map<string, WorkloadStatus>();
   readonly #replies = new Map<number, (exchange: Exchange) => void>();
@@ -80,6 +82,7 @@ export class Machine {
     this.host = node.record.privateIp;
     this.slotLaunch = node.slotLaunch;
     this.skewMs = Math.round(randomBetween(world.rng, -50, 50));
+    this.monoOffsetMs = (hash32(node.id) % 256) * SLEEPY_MS;
     this.release = world.releaseOf(Number(node.record.tags[TAG.template]));
     this.services = new Services(world, this);
     this.controller = this.#boot();
@@ -117,7 +120,8 @@ export class Machine {
   }
 
   context(): Context {
-    return this.#world.context(this.skewMs);
+    const { nowMs, wallMs, rng } = this.#world.context(this.skewMs);
+    return { nowMs: after(nowMs, this.monoOffsetMs), wallMs, rng };
   }
 
   stir(): void {
@@ -253,7 +257,8 @@ export class Machine {
 
   #scheduleTick(): void {
     const { queue, setup, live } = this.#world;
-    const wakeMs = Math.max(this.release.nextDeadlineMs(this.controller, this.context()), queue.nowMs + 1);
+    const deadlineMs = this.release.nextDeadlineMs(this.controller, this.context());
+    const wakeMs = Math.max(deadlineMs - this.monoOffsetMs, queue.nowMs + 1);
     this.#isCoarse = this.#isCalm();
     // All nodes wake up together. Otherwise, the probe of each one would wake the others.
     const reportsLoad = setup.scale !== 'never' && live.length > 1;

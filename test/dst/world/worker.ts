@@ -53,7 +53,7 @@ export class Worker {
       world,
       deliver: (event) => this.deliver(event),
       after: (delayMs, run) => machine.after(delayMs, run),
-      nowMs: () => world.queue.nowMs,
+      nowMs: () => machine.context().nowMs,
       isDraining: () => machine.isLeaving,
       deadly: () => world.changeEc2((ec2, ctx) => fail(ec2, id, 5_000, ctx)),
     });
@@ -75,7 +75,7 @@ export class Worker {
       for (const effect of this.#world.onWorkerEffect(this.#machine, original)) this.#carryOut(effect);
     }
     const { nowMs } = this.#world.queue;
-    const dueMs = Math.max(Math.ceil(this.state.wakeMs), nowMs + 1);
+    const dueMs = Math.max(Math.ceil(this.state.wakeMs - this.#machine.monoOffsetMs), nowMs + 1);
     if (dueMs === this.#timerMs || dueMs === Number.POSITIVE_INFINITY) return;
     this.#timerMs = dueMs;
     this.#machine.after(dueMs - nowMs, () => {
