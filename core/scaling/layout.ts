@@ -1,7 +1,7 @@
 /** Describes each slot of a cluster as a bin with the tasks that run in it, for the sizer. */
 import { type Spec, slotsOf } from '../spec/spec.js';
 import type { TaskDemand } from './demand.js';
-import { type NodeSize, sizeOfSlot } from './node-sizes.js';
+import { type NodeSize, sizeOfNode, sizeOfSlot } from './node-sizes.js';
 import { Bin, type Item, largestFirst, type Packer } from './packing.js';
 
 export interface LiveNode {
@@ -41,15 +41,16 @@ export function layOut(spec: Spec, nodes: readonly LiveNode[], demand: TaskDeman
   const displaced: Item[] = [];
   for (const { need, node: id, isMovable } of demand.running) {
     const node = nodeById.get(id);
-    const item = packer.item(need, isMovable);
-    if (item === null) continue;
-    if (node !== undefined && (wanted.has(node.slot) || !(node.isLeaving || isMovable)))
+    // After a deployment has removed the large types, a task may fit no node but its own.
+    const placeable = packer.item(need, isMovable);
+    const item = placeable ?? { need, value: 0, isMovable: false };
+    if (node !== undefined && (wanted.has(node.slot) || !(node.isLeaving || item.isMovable)))
       tasksBySlot.get(node.slot)?.push(item);
-    else displaced.push(item);
+    else if (placeable !== null) displaced.push(placeable);
   }
   const all = [...tasksBySlot].map(([slot, tasks]): SlotBin => {
     const holder = holders.get(slot);
-    const held = catalog.byType.get(holder?.instanceType ?? '');
+    const held = holder && sizeOfNode(catalog, spec, holder.instanceType);
     const recorded = (wanted.has(slot) ? undefined : held) ?? sizeOfSlot(catalog, spec, slot);
     const bin = new Bin(held ?? recorded, maxTasks);
     for (const task of tasks) bin.add(task);

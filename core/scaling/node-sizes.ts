@@ -103,6 +103,13 @@ export const mayStandIn = (size: InstanceSize, wanted: InstanceSize, scaling: Si
 
 export const cheapestSize = ({ sizes }: Catalog): NodeSize => sizes[0] as NodeSize;
 
+/** Returns the size of a running node, also if a deployment has removed its type. It is absent if it is unknown. */
+export function sizeOfNode({ byType }: Catalog, spec: SizesSpec, instanceType: string): NodeSize | undefined {
+  const listed = byType.get(instanceType);
+  const instance = listed === undefined && byType.size > 0 ? instanceSize(instanceType) : null;
+  return instance === null ? listed : nodeSize(instance, spec);
+}
+
 export const fewestVCpus = ({ sizes }: Catalog): number => Math.min(...sizes.map(({ instance }) => instance.vCpus));
 
 /** Returns the vCPUs that the limit leaves to one node, if the other nodes of the minimum are as small as possible. */

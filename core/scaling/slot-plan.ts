@@ -4,7 +4,7 @@ import type { Change } from './change.js';
 import type { Refusals } from './empty-slots.js';
 import type { InstanceSize } from './instance-sizes.js';
 import type { LiveNode } from './layout.js';
-import { type Catalog, cheapestSize, isSameSize, type NodeSize, sizeOfSlot } from './node-sizes.js';
+import { type Catalog, cheapestSize, isSameSize, type NodeSize, sizeOfNode, sizeOfSlot } from './node-sizes.js';
 import { type SizeLimit, type SizeRecord, withSlots } from './size.js';
 
 export type SlotPlan = Pick<
@@ -27,7 +27,7 @@ export function numberSlots(
     if (sizeBySlot.has(slot)) return false;
     // The launch for a slot that was just removed may be in progress, with the former size.
     if (holder === undefined) return !previous.has(slot) || sizeOfSlot(catalog, spec, slot) === size;
-    const held = catalog.byType.get(holder.instanceType) ?? size;
+    const held = sizeOfNode(catalog, spec, holder.instanceType) ?? size;
     return catalog.isMixed ? isSameSize(held.instance, size.instance) && !holder.isLeaving : held.price >= size.price;
   };
   // A refused slot that is planned again keeps its number, so that its launch continues with its backoff. So does a
