@@ -58,12 +58,14 @@ def write_mapped():
     for path in options[0]:
         put(path, "\0" * PAGES * 4096)
         views.append(memoryview(mmap.mmap(os.open(path, os.O_RDWR), 0)).cast("q"))
+    started = time.monotonic()
     for step in steps():
         for view in views:
             for page in range(PAGES):
                 view[page * 512] = step
         if "resting" in options:
-            time.sleep(0.3)
+            # A gap must outlast the flush and the copy, so the gaps grow until they do on any machine.
+            time.sleep(0.3 * max(1, (time.monotonic() - started) / 5))
 
 
 def check_mapped():

@@ -8,9 +8,14 @@ import { LONG } from '../../../campaign.js';
 import { PYTHON } from '../../../programs.js';
 import { openCluster } from '../live-cluster.js';
 
+/**
+ * Without reflinks, a snapshot must fit between two events of the program, such as markers or restarts of a write-ahead
+ * log. After five seconds, `rest` therefore gets ever longer, until that is possible on any machine.
+ */
 const LIB = `import glob, mmap, os, signal, sqlite3, sys, threading, time
 D, OUT = os.environ.get("SYNKTI_CHECKPOINT_DIR"), os.environ.get("SYNKTI_OUTPUT_DIR")
 N = int(os.environ["SYNKTI_FENCING_TOKEN"])
+STARTED = time.monotonic()
 if D: os.chdir(D)
 def put(path, text):
     with open(path + ".new", "w") as file: file.write(str(text))
@@ -18,6 +23,7 @@ def put(path, text):
 def get(path): return open(path).read() if os.path.exists(path) else "nothing"
 def mark(progress=""): put(os.environ["SYNKTI_CHECKPOINT_MARKER"], progress)
 def say(*words): print(*words, file=open(os.environ["DIARY"], "a"), flush=True)
+def rest(seconds): time.sleep(seconds * max(1, (time.monotonic() - STARTED) / 5))
 def told(): return os.path.exists(os.environ["DIARY"] + ".go")
 `;
 const EACH_MARKER = { folder: 'state', interval: 'none' };
@@ -50,8 +56,9 @@ async function afterInterruption(context: TestContext, script: string, checkpoin
   const { cluster, submit, savedTimes, ended } = await run(context, script, { checkpoint, retries: 0 });
   await submit();
   const node = cluster.start();
-  await savedTimes(node, saves);
   await context.expect.poll(cluster.diary).toContain('ready');
+  // A program that starts slowly is saved before it has written anything.
+  await savedTimes(node, node.logged('checkpoint-saved').length + saves);
   node.interrupt();
   await context.expect.poll(cluster.lease).toMatchObject({ state: 'free' });
   cluster.start();
@@ -72,7 +79,7 @@ rows = mmap.mmap(os.open("rows", os.O_RDWR), 0)
 for row in range(4000):
     rows[row] = 1; put("position", row + 1); ${mark}
     if row == 0: say("ready")
-    time.sleep(0.05)`;
+    rest(0.05)`;
     context.expect(await afterInterruption(context, script, { folder: 'state', interval: '1s' })).toBe('True');
   });
 
@@ -82,7 +89,7 @@ put("vocabulary", "x"); os.utime("vocabulary", (0, time.time() + 3600))
 log = open("log", "a", buffering=1); say("ready")
 for step in range(10**6):
     put("step", step); mark()
-    for _ in range(40): print("line", file=log); time.sleep(0.01)`;
+    for _ in range(40): print("line", file=log); rest(0.01)`;
     context.expect(Number(await afterInterruption(context, script, EACH_MARKER))).toBeGreaterThanOrEqual(1);
   });
 
@@ -97,11 +104,10 @@ if N > 1:
     say(db.execute("pragma integrity_check").fetchone()[0], total, count > 0); sys.exit()
 db.execute("pragma journal_mode=${mode}"); db.execute("pragma synchronous=off")
 db.execute("create table moves (amount, padding)")
-due = 0
-while True:
+for step in range(10**9):
     with db: db.executemany("insert into moves values (?, randomblob(300))", [(7,), (-7,)])
-    if time.time() > due: due = time.time() + 0.4; ${mark}; say("ready")
-    time.sleep(0.001)`;
+    if step % 350 == 0: ${mark}; say("ready")
+    rest(0.001)`;
     // Without fsync, the transactions of a rollback journal are shorter than a copy of the growing database.
     const checkpoint = { folder: 'state', interval: '1s', pause: mode === 'DELETE' };
     context.expect(await afterInterruption(context, script, checkpoint)).toBe('ok 0 True');
@@ -156,9 +162,10 @@ for item in range(10**9):
     [false, 'False'],
     [true, 'True'],
   ] as const)('stops a task that writes all the time only on request: %s', async ([pause, wasStopped], context) => {
+    // A program that gets no processor during a snapshot needs no pause, so it is ready only after its first one.
     const script = `if N > 1: say(os.path.exists("stopped")); sys.exit()
-signal.signal(signal.SIGCONT, lambda *_: os.path.exists("stopped") or put("stopped", ""))
-log = open("log", "a", buffering=1); say("ready")
+signal.signal(signal.SIGCONT, lambda *_: (open("stopped", "w").close(), say("ready")))
+log = open("log", "a", buffering=1); ${pause ? '' : 'say("ready")'}
 while True: print("line", file=log); time.sleep(0.001)`;
     const checkpoint = { folder: 'state', interval: '1s', notify: 'none', pause };
     context.expect(await afterInterruption(context, script, checkpoint)).toBe(wasStopped);
@@ -170,7 +177,7 @@ rows = open("rows.tmp", "a"); say("ready")
 for row in range(1, 10**9):
     print(file=rows, flush=True)
     if row % 100 == 0: put("position", row); mark()
-    time.sleep(0.003)`;
+    rest(0.003)`;
     context.expect(await afterInterruption(context, script, EACH_MARKER)).toBe('True');
   });
 
