@@ -47,8 +47,8 @@ export interface BlockedDisruption {
 
 /** A node has released its idle replacement, and owes its slot another one: see postponed-replacement.ts. */
 export interface Postponement {
-  /** The version of the spec at the release. */
-  readonly specVersion: number;
+  /** The revision that the spec asked for at the release. */
+  readonly revision: string;
   /** When the node gives up on the next replacement and takes tasks again, or `NEVER` while the launch is postponed. */
   readonly cordonEndMs: MonoMs;
 }

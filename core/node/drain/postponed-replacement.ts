@@ -1,8 +1,9 @@
 /**
  * Saves the cost of a replacement that is idle while this node waits for tasks without checkpoints. The sizer finds such
  * slots (scaling/sizer.ts). This node then releases the replacement like a standby node, and stays cordoned. It launches
- * another one when its wait ends, when the sizer finds a task for it, or when the spec changes, which can need a trial.
+ * another one when its wait ends, when the sizer finds a task for it, or when a new version needs a trial.
  */
+import { wantedRevision } from '../../spec/revision.js';
 import { slotsOf } from '../../spec/spec.js';
 import { after, earliest, NEVER } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
@@ -31,17 +32,17 @@ export function reconcilePostponement(
   const isIdle = replacement?.meta.workload === 'healthy' && isWaitingForTasks(state);
   if (mayWait && isIdle && state.standby === 'none' && !areTasksMovable(state, 'replace', step)) {
     state.standby = 'release';
-    state.postponement = { specVersion: spec.version, cordonEndMs: NEVER };
+    state.postponement = { revision: wantedRevision(spec), cordonEndMs: NEVER };
     // The replacement has not failed, so the next launch does not back off.
     state.failedReplacements = { ...state.failedReplacements, generation: replacement.meta.slotLaunch.generation };
     step.log('info', 'replacement-postponed', { instance: replacement.id });
   }
   if (state.postponement === null) return;
-  const { specVersion, cordonEndMs } = state.postponement;
+  const { revision, cordonEndMs } = state.postponement;
   const isWaiting = !areTasksMovable(state, 'replace', step);
-  if (cordonEndMs === NEVER && mayWait && isWaiting && specVersion === spec.version) return;
+  if (cordonEndMs === NEVER && mayWait && isWaiting && revision === wantedRevision(spec)) return;
   // If no replacement comes, this node is better than none.
   const endMs = earliest(cordonEndMs, after(step.nowMs, spec.policy.bootTimeoutMs));
-  state.postponement = step.scheduleIfFuture(endMs) ? { specVersion, cordonEndMs: endMs } : null;
+  state.postponement = step.scheduleIfFuture(endMs) ? { revision, cordonEndMs: endMs } : null;
   if (replacement === null && state.postponement !== null) launchOwnReplacement(state, step);
 }
