@@ -13,6 +13,7 @@ import {
   parseLeaseKey,
   parseOpenKey,
 } from '../../../core/tasks/queue/keys.js';
+import { countConsecutiveLosses, MAX_LOST } from '../../../core/tasks/queue/leases.js';
 import { parseLease, parseRecordLine } from '../../../core/tasks/queue/parse.js';
 import { type Lease, parseTaskKey, type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
 import { freeResources } from '../../../core/tasks/worker/resources.js';
@@ -95,11 +96,15 @@ export class LeaseChecks {
   }
 
   /** Lost nodes and requests must not use up the retries of a task. */
-  #mayFail({ id }: Lease): boolean {
-    const spec = this.#world.tasks.all.get(id)?.spec;
+  #mayFail(lease: Lease): boolean {
+    const { all } = this.#world.tasks;
+    const spec = all.get(lease.id)?.spec;
     if (spec === undefined) return true;
     const { exit, deadly, reaction } = behaviorOf(spec);
-    return exit > 0 || deadly || reaction !== undefined;
+    // The manual says that a task fails after so many lost nodes, also if another task has crashed them.
+    const hasLostTooOften = countConsecutiveLosses(lease) >= MAX_LOST;
+    const isBystander = hasLostTooOften && [...all.values()].some((other) => behaviorOf(other.spec).deadly);
+    return exit > 0 || deadly || reaction !== undefined || isBystander;
   }
 
   #checkThrottle({ id }: Lease): void {
