@@ -5,13 +5,19 @@
 import { liveMembers } from '../../gossip/gossip.js';
 import type { Member } from '../../gossip/member.js';
 import { placeReplicas, type ReplicaLayout, type ReplicaRequest } from '../../placement/replicas.js';
-import { isCurrent } from '../../spec/revision.js';
+import { digestOf, isCurrent } from '../../spec/revision.js';
 import { type Spec, slotsOf } from '../../spec/spec.js';
 import type { MonoMs } from '../../time.js';
 import type { ReadonlyState } from '../access.js';
 import { failsAtLoadBalancer } from '../health/targets.js';
 import { isRunning } from '../health/workload-state.js';
-import { healthyReplicaNames, runningReplicaNames, runsEverywhere, workloadNames } from './reported-replicas.js';
+import {
+  healthyReplicaNames,
+  recordedNames,
+  runningReplicaNames,
+  runsEverywhere,
+  workloadNames,
+} from './reported-replicas.js';
 import { isFallbackNode, isWithdrawn, shouldMoveToNewestVersion } from './singletons.js';
 
 /** The spec's workloads that have a number of replicas, with the memory that each replica needs. */
@@ -27,6 +33,9 @@ export function computeLayout(state: ReadonlyState, requests: readonly ReplicaRe
   const live = liveMembers(state.gossip);
   const requested = new Set(requests.map(({ name }) => name));
   const candidates = live.filter((member) => canHostReplicas(member, live, state.spec));
+  // Peers cannot read the replicas of a version that the record lacks, and fill the count among themselves.
+  const recorded = recordedNames(state);
+  const isUnseen = !isCurrent(state.revision, state.spec) && !recorded.has(digestOf(state.revision));
   const hosts = candidates.map((member) => {
     const { replicaMemoryMiB: memoryMiB, replicaGpuMemoryMiB: gpuMemoryMiB, revision } = member.meta;
     const current = isCurrent(revision, state.spec);
@@ -38,7 +47,8 @@ export function computeLayout(state: ReadonlyState, requests: readonly ReplicaRe
     );
     const serves = healthyReplicaNames(state, member);
     const isSick = member.meta.workload === 'unhealthy';
-    return { id: member.id, memoryMiB, gpuMemoryMiB, takes, holds, serves, current, isSick };
+    const goesFirst = current || (isUnseen && recorded.has(digestOf(revision)));
+    return { id: member.id, memoryMiB, gpuMemoryMiB, takes, holds, serves, current: goesFirst, isSick };
   });
   return placeReplicas(requests, hosts);
 }
