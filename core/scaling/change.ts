@@ -105,6 +105,15 @@ export class Change {
     this.#replan(slot.bin.items.slice(0, wasClosed ? slot.running : undefined).filter(({ isMovable }) => isMovable));
   }
 
+  /** Removes an idle slot if a removed one can take its place, whose node has to stay for its tasks anyway. */
+  swapForBusy(idle: SlotBin): void {
+    const busy = [...this.#lingering].find(({ running }) => running > 0);
+    if (busy === undefined) return;
+    this.remove(idle);
+    this.#lingering.delete(busy);
+    this.kept.add(busy);
+  }
+
   #replan(items: readonly Item[]): void {
     if (items.length === 0) return;
     let rest: readonly Item[] = largestFirst(items);

@@ -127,8 +127,8 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
   const isSurveyed = ({ slot, hasNode }: SlotBin): boolean =>
     !hasNode || view.demandSeenMs - (sizer.closedSince.get(slot) ?? nowMs) >= CLOSING_MS;
   // If all nodes are alike and only their number is limited, a removed node waits for its tasks by itself.
-  const isRemovable = (slot: SlotBin): boolean =>
-    (!catalog.isMixed && totalVCpuMax === undefined) || (isSurveyed(slot) && !hasImmovableTasks(slot));
+  const areAlike = !catalog.isMixed && totalVCpuMax === undefined;
+  const isRemovable = (slot: SlotBin): boolean => areAlike || (isSurveyed(slot) && !hasImmovableTasks(slot));
 
   // The scaler's count lags behind the tasks, and would keep launching small nodes that nothing needs.
   const followsOnlyTasks = targets.length === 1 && spec.scaling?.overprovision === 0;
@@ -144,6 +144,7 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
     const isOversized = catalog.isMixed && lingering.length === 0 && leastPrice <= WORTH_MOVING * size.price;
     const isBase = slot.slot < (spec.launch.onDemandBase ?? 0);
     if (change.kept.size - change.closed.size > minSlots || (isOversized && !isBase)) change.giveUp(slot);
+    else if (areAlike && !isBase && slot.hasNode && slot.bin.items.length === 0) change.swapForBusy(slot);
   }
   // A deployment or a user has lowered the limits.
   for (const slot of order) {
