@@ -142,8 +142,10 @@ function repairWorkload(
   if (history.unhealthySince === null) return null;
   const { restartAfterMs } = state.timings;
   if (areMostNodesUnhealthy(state)) state.repair.lastSharedFailureMs = step.nowMs;
+  // A node whose slot has a working older node needs no replacement, so a shared cause is no reason to keep it.
+  const canYield = predecessors(state).some(({ status, meta }) => status === 'alive' && meta.workload === 'healthy');
   // A shared failure is remembered for a while, because workloads in a crash loop look healthy for moments.
-  const isShared = step.scheduleIfFuture(after(state.repair.lastSharedFailureMs, restartAfterMs));
+  const isShared = !canYield && step.scheduleIfFuture(after(state.repair.lastSharedFailureMs, restartAfterMs));
   const unhealthySinceMs = history.unhealthySince.nowMs;
   const isLasting = !step.scheduleIfFuture(after(unhealthySinceMs, restartAfterMs));
   if (!state.spec.policy.repair) return isShared && isLasting ? 'shared' : null;
@@ -158,8 +160,7 @@ function repairWorkload(
   if (isShared) return isLasting || isCrashLooping ? 'shared' : null;
   const isBeyondRestarts = history.consecutiveRestarts > MAX_RESTARTS || isCrashLoopLasting(state, history, step);
   if (!isBeyondRestarts) return null;
-  if (predecessors(state).some(({ status, meta }) => status === 'alive' && meta.workload === 'healthy'))
-    return 'yielding';
+  if (canYield) return 'yielding';
   return mayLaunchReplacement(state, unhealthySinceMs, step) ? 'replacing' : null;
 }
 
