@@ -5,6 +5,7 @@ import { slotRange } from '../../../core/scaling/scaler.js';
 import { BLOCKED, ENDED, LEASES, OPEN } from '../../../core/tasks/queue/keys.js';
 import { type TaskSpec, taskGpuRequest } from '../../../core/tasks/queue/task.js';
 import type { Issue } from '../../../tools/client/view/view.js';
+import { poolKey } from '../../../tools/emulator/ec2/model/state.js';
 import type { Node } from '../world/node.js';
 import { behaviorOf } from '../world/program.js';
 import { priceOf, sizeOf } from '../world/setup.js';
@@ -191,7 +192,13 @@ function* idleNodes({ world, bounds, pools, hasOnlyLosses }: Situation): Iterabl
   const large = working.filter(
     ({ vCpus, record }) => vCpus > leastVCpus(world) && leastPrice <= 0.75 * priceOf(record.instanceType, 'spot'),
   );
-  if (isFree && large.length > 0 && !isAboveMinimum) {
+  // A launch takes a larger type on spot before it falls back to on-demand capacity.
+  const hasSmallSpot = pools.some(
+    ({ instanceType, zone }) =>
+      sizeOf(instanceType).vCpus === leastVCpus(world) &&
+      world.cloud.ec2.pools.get(poolKey(instanceType, zone))?.capacity.spot !== 0,
+  );
+  if (isFree && hasSmallSpot && large.length > 0 && !isAboveMinimum) {
     yield {
       check: 'No waste',
       text: `the idle minimum keeps the large ${names(large)}`,
