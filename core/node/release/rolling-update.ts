@@ -39,7 +39,7 @@ export function reconcileUpdate(
   else state.unhealthySinceMs ??= step.nowMs;
   if (isCurrent(state.revision, state.spec)) {
     state.update = null;
-    if (makesWayForSecondTrial(state)) leave(state, 'surplus', null, step);
+    if (makesWayForSecondTrial(state) || cannotTakeOver(state, step)) leave(state, 'surplus', null, step);
     return;
   }
   // A node that is draining, or whose slot was removed, will be gone without an update.
@@ -74,6 +74,25 @@ function makesWayForSecondTrial(state: ReadonlyState): boolean {
   const release = releaseState(state.spec, state.release.record);
   const hasFailedFirst = release.state === 'pending' && release.trial?.firstFailure?.instanceId === state.identity.id;
   return hasFailedFirst && nodesToReplace(state).length > 0;
+}
+
+/**
+ * True if this node's version has failed, and it has stayed unhealthy beside a healthy older node for the boot timeout.
+ * If both have that version, no update sends this node away. The slot's next node gets the version that worked.
+ */
+function cannotTakeOver(state: ReadonlyState, step: Step): boolean {
+  const { phase, spec, release, unhealthySinceMs, identity } = state;
+  if (phase !== 'serving' || unhealthySinceMs === null) return false;
+  if (releaseState(spec, release.record).state !== 'failed' || formerVersion(spec, release.record) === null)
+    return false;
+  const keepsSlot = ({ status, meta }: Member): boolean =>
+    status === 'alive' &&
+    meta.slotLaunch.generation < identity.slotLaunch.generation &&
+    meta.workload === 'healthy' &&
+    meta.leaving === null;
+  return (
+    othersInSlot(state).some(keepsSlot) && !step.scheduleIfFuture(after(unhealthySinceMs, spec.policy.bootTimeoutMs))
+  );
 }
 
 /** Returns the update to the spec's revision, and starts it if necessary. Returns null while the node must wait. */
