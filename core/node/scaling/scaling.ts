@@ -21,7 +21,7 @@ import { HOUR_MS } from '../../units.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { awsTimeMs } from '../aws-time.js';
 import { isCallPending } from '../calls.js';
-import { countRunningTasks, workloadHealth } from '../health/workload-health.js';
+import { countRunningTasks, isBroken, workloadHealth } from '../health/workload-health.js';
 import { writeMeasurement, writeOwnTag } from '../peers/own-tags.js';
 import type { WorkloadStatus } from '../port.js';
 import { shouldRunHere } from '../replicas/replicas.js';
@@ -67,7 +67,7 @@ export function reconcileScaling(state: Writable<'scaling' | 'calls'>, step: Ste
   const decider = deciderAmong(live, spec);
   const values = spec.scaling.targets.map(({ metric }) => measureLoad(state, metric, step));
   const load = { running: countRunningTasks(state), values };
-  scaling.isDecider = decider?.id === identity.id;
+  scaling.isDecider = decider === null ? decidesWhileStarting(state, live, step) : decider.id === identity.id;
   if (scaling.isDecider) {
     scaling.reports.set(identity.id, { ...load, atMs: step.nowMs });
     for (const [id, { atMs }] of scaling.reports) {
@@ -257,6 +257,13 @@ export function deciderAmong(live: readonly Member[], spec: Spec): Member | null
     if (decider === null || (rank(member) - rank(decider) || bySlotThenId(member, decider)) < 0) decider = member;
   }
   return decider;
+}
+
+/** A replica that never finishes its start can keep all nodes `starting`, although they serve. The first one then decides. */
+function decidesWhileStarting(state: ReadonlyState, live: readonly Member[], step: Step): boolean {
+  if (!state.phaseTag.hasServed || !isBroken(state, step)) return false;
+  const [first] = live.filter(({ status, meta }) => status === 'alive' && meta.leaving === null).sort(bySlotThenId);
+  return first?.id === state.identity.id;
 }
 
 const bySlotThenId = (a: Member, b: Member): number =>
