@@ -21,7 +21,7 @@ import type { RollingUpdate } from '../drain/disruption-state.js';
 import { type LeaveFields, leave } from '../drain/draining.js';
 import { replacementSettledMs } from '../drain/interruption.js';
 import { blockDisruption, isDisruptionAllowed } from '../drain/safety.js';
-import { isBroken } from '../health/workload-health.js';
+import { isBroken, workloadHealth } from '../health/workload-health.js';
 import { launchOwnReplacement } from '../launch/own-replacement.js';
 import { haltUpdate } from '../launch/provisioning.js';
 import { hasOtherZoneToTry } from '../launch/zones.js';
@@ -44,7 +44,7 @@ export function reconcileUpdate(
   }
   // A node that is draining, or whose slot was removed, will be gone without an update.
   if (state.phase !== 'serving' || !slotsOf(state.spec).has(state.identity.slotLaunch.slot)) return;
-  if (isBroken(state, step) && isOutdatedReplacement(state)) {
+  if (isBroken(state, step) && (isOutdatedReplacement(state) || isFailingTrial(state))) {
     leave(state, 'surplus', null, step);
     return;
   }
@@ -184,6 +184,13 @@ function superviseReplacement(
  */
 export const isOutdatedReplacement = (state: ReadonlyState): boolean =>
   nodesToReplace(state).some(({ meta }) => meta.workload === 'healthy');
+
+/**
+ * True if this node fails its trial beside the older node. Even if that one is sick, it must launch the next node itself,
+ * because it would take a trial that it does not know for its repair.
+ */
+const isFailingTrial = (state: ReadonlyState): boolean =>
+  state.release.isOnTrial && workloadHealth(state) === 'unhealthy' && nodesToReplace(state).length > 0;
 
 /** The older nodes of another version that are still in this slot, because this node has not taken over from them. */
 function nodesToReplace(state: ReadonlyState): readonly Member[] {
