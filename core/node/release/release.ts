@@ -80,7 +80,7 @@ const hasRecentExits = ({ workloads }: ReadonlyState): boolean =>
  */
 function updateAdmission(state: Writable<'release'>, hasPassedWithoutProof: boolean, step: Step): void {
   const { release, spec, revision, identity } = state;
-  if (release.isAdmitted) return;
+  if (release.isAdmitted && !hasMissedTrial(state)) return;
   // After a rollback, the node that tried other instance types or subnets has a version that worked only elsewhere.
   const hasTriedPool = identity.trial != null && isDisplaced(revision);
   const isTrusted = hasPassedWithoutProof || (!hasTriedPool && hasWorked(revision, spec, release.record));
@@ -91,6 +91,12 @@ function updateAdmission(state: Writable<'release'>, hasPassedWithoutProof: bool
   release.isOnTrial = isOnTrial;
   release.isAdmitted = isTrusted || (!isOnTrial && workloadHealth(state) === 'healthy');
 }
+
+/** A partition can hide the slot's older node at first. It must not drain for one that never passed the load balancer. */
+const hasMissedTrial = (state: ReadonlyState): boolean =>
+  state.targets.some(({ wasHealthy, health }) => !wasHealthy && health?.state === 'unhealthy') &&
+  isCurrent(state.revision, state.spec) &&
+  othersInSlot(state).some(({ meta }) => meta.leaving === null && !isCurrent(meta.revision, state.spec));
 
 /** True if this node runs the spec's version, and a live peer does not. */
 const hasOutdatedPeers = ({ revision, spec, gossip }: ReadonlyState): boolean =>
