@@ -139,7 +139,7 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
   for (const slot of unneeded.filter(isDue)) {
     // A slot that the minimum requires is only exchanged for a much cheaper one.
     const idleMs = slot.bin.items.length === 0 ? nowMs - (sizer.unneededSince.get(slot.slot) ?? nowMs) : 0;
-    const size = idleMs > patienceMs(slot, view) ? slot.bin.size : slot.nextSize;
+    const size = idleMs > patienceMs(slot, view, leastPrice) ? slot.bin.size : slot.nextSize;
     // The node of an earlier exchange must drain first, so that a minimum that does not serve collects no nodes.
     const isOversized = catalog.isMixed && lingering.length === 0 && leastPrice <= WORTH_MOVING * size.price;
     const isBase = slot.slot < (spec.launch.onDemandBase ?? 0);
@@ -207,7 +207,9 @@ function findPostponed(
 const priceToKeep = ({ bin, nextSize }: SlotBin): number => Math.min(bin.size.price, nextSize.price);
 
 /** Returns how long an idle node may be larger than its slot's size. A new launch could get the same type again. */
-function patienceMs({ slot, bin }: SlotBin, { spec, catalog }: SizerView): number {
+function patienceMs({ slot, bin, nextSize }: SlotBin, { spec, catalog }: SizerView, leastPrice: number): number {
+  // The new launch would ask for a cheaper size than this slot did.
+  if (nextSize.price > leastPrice) return 0;
   const hasSize = (types: readonly string[]): boolean => types.some((type) => catalog.byType.get(type) === bin.size);
   const request = typesOfSlot(spec, slot)?.findIndex(hasSize) ?? 0;
   // Only a shortage leads to the later requests.
