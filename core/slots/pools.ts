@@ -85,6 +85,8 @@ export function choosePools(spec: PoolsSpec, wanted: WantedNode, facts: PoolFact
   const calm = pools.filter((pool) => zones.includes(pool.zone) && !reclaimedPools.has(poolName(pool)));
   const requests = balancesZones(spec) ? spread(spec, wanted, facts, calm) : [];
   if (facts.purpose !== 'move') {
+    const nextZones = zonesInTurn(zones, wanted.slot, facts);
+    if (nextZones.length < zones.length) requests.unshift(calm.filter(({ zone }) => nextZones.includes(zone)));
     requests.push(
       calm,
       pools.filter(({ zone }) => zones.includes(zone)),
@@ -103,6 +105,18 @@ function workingZones(zones: readonly string[], slot: number, { nodes, failedZon
   if (working.length > 0) return working;
   const [last] = nodes.filter((node) => node.slot === slot).sort((a, b) => b.generation - a.generation);
   return zones.length > 1 ? zones.filter((zone) => zone !== last?.zone) : zones;
+}
+
+/**
+ * Among failed zones, a slot first asks for those that it has not used for the longest time. Otherwise it could alternate
+ * between two broken zones, and never return to one that has recovered.
+ */
+function zonesInTurn(zones: readonly string[], slot: number, { nodes, failedZones }: PoolFacts): readonly string[] {
+  if (!zones.every((zone) => failedZones.includes(zone))) return zones;
+  const lastUse = (zone: string): number =>
+    Math.max(0, ...nodes.filter((node) => node.slot === slot && node.zone === zone).map((node) => node.generation));
+  const earliest = Math.min(...zones.map(lastUse));
+  return zones.filter((zone) => lastUse(zone) === earliest);
 }
 
 function toChoice(request: readonly PoolSpec[], pools: readonly PoolSpec[]): PoolChoice {
