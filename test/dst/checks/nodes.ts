@@ -52,6 +52,7 @@ export class NodeChecks {
   /** When each slot began to have more than one holder. */
   readonly #doubledSince = new Map<number, number>();
   readonly #onceRemoved = new Set<number>();
+  readonly #leftWithoutDeadline = new Set<Node>();
 
   constructor(world: World) {
     this.#world = world;
@@ -76,6 +77,8 @@ export class NodeChecks {
 
   onEffect(machine: Machine, effect: NodeEffect): void {
     const { node } = machine;
+    if (effect.type === 'log' && effect.code === 'leaving' && effect.fields.deadlineMs === null)
+      this.#leftWithoutDeadline.add(node);
     if (effect.type === 'start-workload') this.#onStart(machine, effect.name);
     else if (effect.type === 'stop-workload') {
       if (effect.name === 'worker') this.#onWorkerStop(machine, effect.timeoutMs);
@@ -131,10 +134,10 @@ export class NodeChecks {
     if (!slotsOf(spec).has(node.slot) || leaving.cause === 'surplus' || leaving.cause === 'superseded') return;
     const reserveMs = 120_000 - planDrain(120_000, spec.policy, 0).stoppedBy;
     const { wallMs, nowMs } = machine.context();
+    // A notice during a drain does not extend the time that the drain had.
     const isLate =
-      deadlineMs === null
-        ? nowMs - drain.startedMs >= spec.policy.drainMs
-        : deadlineMs - wallMs <= WORKER_STOP_MS + reserveMs;
+      (this.#leftWithoutDeadline.has(node) && nowMs - drain.startedMs >= spec.policy.drainMs) ||
+      (deadlineMs !== null && deadlineMs - wallMs <= WORKER_STOP_MS + reserveMs);
     // Gossip can be out of date, so it is enough that the worker of a replacement has been healthy.
     const isReplaced = this.#othersInSlot(node).some(
       (other) => other.machine?.services.served.has('worker') && mayReplace(other, node),
