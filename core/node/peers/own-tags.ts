@@ -89,7 +89,9 @@ export function writeOwnTag(state: Writable<'calls'>, tag: OwnTag, value: string
   if (value === written) return;
   // Wait for the first write of the phase, which clears these tags, because two calls could arrive in the wrong order.
   // The exception is a node that has never been healthy. It writes no phase, but must still report its failing check.
-  const isExempt = tag === 'failedCheck' && state.phaseTag.wanted === null;
+  // If it served under an earlier agent process, it must also report its repair.
+  const reportsProblem = tag === 'failedCheck' || (tag === 'repair' && state.repair.hasServedBefore);
+  const isExempt = reportsProblem && state.phaseTag.wanted === null;
   if (state.phaseTag.written === null && !isExempt) return;
   if ((value !== '' || lastWriteFailed) && step.scheduleIfFuture(dueMs)) return;
   const purpose = `tag ${tag}`;
