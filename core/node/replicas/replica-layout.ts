@@ -101,11 +101,14 @@ export function isReplicaReplaced(state: ReadonlyState, name: string, isSlotRead
 
 /** True if each workload with replicas is healthy on a node of the newest version, unless it fits on no node. */
 export function areReplicasCurrent(state: ReadonlyState): boolean {
-  const upToDate = liveMembers(state.gossip).filter(({ meta }) => isCurrent(meta.revision, state.spec));
+  const live = liveMembers(state.gossip);
+  const upToDate = live.filter(({ meta }) => isCurrent(meta.revision, state.spec));
+  // While all of these nodes are being replaced, a replica has no node although it may fit.
+  const hasHost = upToDate.some((member) => canHostReplicas(member, live, state.spec));
   return requestedReplicas(state.spec).every(({ name }) => {
     const singleton = state.replicas.singletons.get(name);
     if (singleton !== undefined && state.replicas.isFallingBack) return false;
-    if (assignedNodes(state, name).length === 0) return true;
+    if (hasHost && assignedNodes(state, name).length === 0) return true;
     return singleton?.isProven ?? upToDate.some((member) => healthyReplicaNames(state, member).includes(name));
   });
 }
