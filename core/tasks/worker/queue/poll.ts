@@ -60,9 +60,15 @@ export function pollSoon(state: WorkerState, delayMs: number): void {
   queue.emptyPolls = 0;
 }
 
-/** A full node has no reason to poll, unless it watches the deadlines of waiting tasks or surveys their needs. */
-const shouldPoll = (state: WorkerState): boolean =>
-  acceptsTasks(state) && (hasSpareCapacity(freeResources(state)) || isWatcher(state) || state.role.surveysDemand);
+/**
+ * A full or cordoned node has no reason to poll, unless it watches the deadlines of waiting tasks or surveys their needs.
+ * Every node polls once, because its worker counts as healthy only after a listing.
+ */
+function shouldPoll(state: WorkerState): boolean {
+  if (!acceptsTasks(state)) return false;
+  const isFirst = state.queue.lastPollStartMs === null;
+  return isFirst || hasSpareCapacity(freeResources(state)) || isWatcher(state) || state.role.surveysDemand;
+}
 
 function startPoll(state: WorkerState): void {
   const { queue } = state;
