@@ -210,7 +210,8 @@ export interface Spec extends ReadBy<typeof SPEC> {
   readonly criuFailure?: CriuFailure;
 }
 
-export const runsOnlyTasks = ({ workloads }: Spec): boolean => workloads.every(({ kind }) => kind === 'tasks');
+export const runsOnlyTasks = ({ workloads }: { readonly workloads: readonly { readonly kind: string }[] }): boolean =>
+  workloads.every(({ kind }) => kind === 'tasks');
 
 /** Callers ask for each member or node, and the slots change only with the spec. */
 const slotsBySpec = new WeakMap<object, ReadonlySet<number>>();

@@ -1,6 +1,7 @@
 import { availableParallelism } from 'node:os';
 import type { AwsBehavior } from '../../aws/behavior.js';
 import { seededRng } from '../../core/rng.js';
+import { runsOnlyTasks } from '../../core/spec/spec.js';
 import { countText, wrap } from '../../core/text/format.js';
 import { UserError } from '../../core/text/user-error.js';
 import { showDuration } from '../../core/text/values.js';
@@ -294,7 +295,7 @@ function readScenario(flags: Flags, traces: readonly Trace[], settings: Pick<Set
     return { title, acts, atStart: [], lengthMs: 0 };
   }
   if (script.length > 0) return { title: 'script', acts: script, atStart: [], lengthMs: quietMs };
-  const hasOnlyQueue = stack?.cluster.workloads.every(({ kind }) => kind === 'tasks') === true;
+  const hasOnlyQueue = stack != null && runsOnlyTasks(stack.cluster);
   const hasNoWork = hasOnlyQueue && tasks === null && flags.run === undefined;
   if (flags.keep === true && (flags.ui === true || hasNoWork)) {
     return { title: 'your own scenario', acts: [], atStart: [], lengthMs: 0 };

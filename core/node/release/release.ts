@@ -24,6 +24,7 @@ import {
 } from '../../release/record.js';
 import { hasWorked, subnetsOf } from '../../release/versions.js';
 import { isCurrent, isDisplaced, storedWorkloads } from '../../spec/revision.js';
+import { runsOnlyTasks } from '../../spec/spec.js';
 import { after } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { noteAwsTime } from '../aws-time.js';
@@ -112,7 +113,7 @@ function recordToWrite(state: Writable<'release'>, hasProof: boolean, step: Step
   if (isAtZero && isSizeOutdated(state)) return null;
   // Forget the proven version if the cluster must not return to it later: when it has only tasks, which can wait for a
   // fix, and will restart from zero, or when agents of release 0.2.0 take it over.
-  if ((isAtZero && state.spec.workloads.every(({ kind }) => kind === 'tasks')) || isSupersededWithoutProof(state)) {
+  if ((isAtZero && runsOnlyTasks(state.spec)) || isSupersededWithoutProof(state)) {
     return proven === null ? null : { ...known, ...EMPTY_RECORD };
   }
   if (isAtZero)

@@ -1,5 +1,6 @@
 import { basename } from 'node:path';
 import { misfit, type Room } from '../../../aws/tasks/room.js';
+import { runsOnlyTasks } from '../../../core/spec/spec.js';
 import { DEFAULT_TASKS } from '../../../core/spec/workloads.js';
 import { type GatePlan, planGates } from '../../../core/tasks/gates/plan.js';
 import { namedTypes } from '../../../core/tasks/node-types.js';
@@ -84,11 +85,7 @@ export function readTasks(
     const lonely = firstGiven(flags, [...OF_TASKS, 'tasksPerNode', 'taskLimit', 'criu']);
     if (lonely === undefined) {
       // A job can submit its own tasks, and so can the user of a cluster that stays up.
-      if (
-        flags.run === undefined &&
-        flags.keep !== true &&
-        stack?.cluster.workloads.every(({ kind }) => kind === 'tasks')
-      ) {
+      if (flags.run === undefined && flags.keep !== true && stack != null && runsOnlyTasks(stack.cluster)) {
         throw new UserError(
           `The cluster ${stack.cluster.cluster} has only a task queue. Add --tasks 200 or --task-file FILE, so that it has work, or submit tasks with --run COMMAND. To submit them yourself, add --keep.`,
         );
