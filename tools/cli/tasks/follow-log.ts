@@ -12,9 +12,9 @@ import { liveLogKey } from '../../../core/tasks/queue/keys.js';
 import type { LogPlace } from '../../../core/tasks/queue/live-log.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { readChunk, taskLog } from '../../client/change/live-log.js';
+import { readableChunks } from '../../client/tasks/readable-log.js';
 import type { CommandSession } from '../session.js';
 import { change } from './follow.js';
-import { readableChunks } from './readable-log.js';
 import type { WaitReporter } from './wait-reasons.js';
 
 interface FollowLogOptions {

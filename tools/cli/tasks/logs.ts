@@ -5,8 +5,8 @@ import type { QueueStore } from '../../../aws/tasks/store.js';
 import { isFinal, type TaskView } from '../../../aws/tasks/view.js';
 import { visible } from '../../../core/text/printable.js';
 import { UserError } from '../../../core/text/user-error.js';
+import { readableChunks, readableLog } from '../../client/tasks/readable-log.js';
 import { jsonLines } from './json-lines.js';
-import { readableChunks, readableLog } from './readable-log.js';
 
 interface LogOutput {
   /** True for a terminal: control characters are replaced with `?`. */

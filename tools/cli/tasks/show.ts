@@ -5,7 +5,7 @@ import { endedMs, isFinal, reusedIdText, type TaskView } from '../../../aws/task
 import type { NoticeWarning } from '../../../core/tasks/notice-fit.js';
 import { isQuietState } from '../../../core/tasks/queue/checkpoint-states.js';
 import { keepsCheckpoints, resumePoint } from '../../../core/tasks/queue/leases.js';
-import type { Attempt, TaskSpec, TaskWork } from '../../../core/tasks/queue/task.js';
+import type { Attempt, TaskSpec } from '../../../core/tasks/queue/task.js';
 import { optionFacts } from '../../../core/tasks/queue/task-options.js';
 import { type UnchangedFiles, unchangedText } from '../../../core/tasks/queue/unchanged-files.js';
 import { totalUsage } from '../../../core/tasks/usage.js';
@@ -15,9 +15,10 @@ import { printable } from '../../../core/text/printable.js';
 import { wrapAroundCommands } from '../../client/suggestions.js';
 import type { Cost } from '../../client/tasks/cost.js';
 import { failureCause } from '../../client/tasks/failure.js';
+import { readableLog } from '../../client/tasks/readable-log.js';
+import { workText } from '../../client/tasks/work-text.js';
 import type { Colors } from '../flags.js';
 import { type Column, tableLines } from '../table.js';
-import { readableLog } from './readable-log.js';
 
 /** A literal text comes from the user, so what looks like a command in it is no suggestion. */
 export type Fact = [name: string, text: string, kind?: 'literal'];
@@ -158,12 +159,6 @@ function outputFacts({ id, run, state, lease }: TaskView, spec: TaskSpec | null,
   if (spec?.output === undefined) return [];
   if (isOutputLost(spec.output, lease)) return [['Output', `none: ${OUTPUT_LOST}`]];
   return [['Output', isFinal(state) ? 'none, because the task is not done' : `${spec.output}, when the task is done`]];
-}
-
-function workText(work: TaskWork): string {
-  const words = work.kind === 'process' ? work.command : [work.image, ...work.args];
-  const text = words.map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : JSON.stringify(word))).join(' ');
-  return `${work.kind === 'process' ? '' : 'container '}${printable(text.length > 150 ? `${text.slice(0, 147)}...` : text)}`;
 }
 
 const attemptColumns = (nowMs: number): Column<Attempt>[] => [
