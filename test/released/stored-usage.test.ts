@@ -22,8 +22,10 @@ const ENDING = { signal: null, problem: null, tail: '', longLog: false, usage };
 
 /** Runs a task that fails once, and then succeeds. */
 function play(change: Partial<TaskSpec> = {}): Scene {
-  const scene = new Scene({ checkpoint: null, ...change });
+  const scene = new Scene({ checkpoint: { folder: 'ck', intervalMs: null, notify: { by: 'none' } }, ...change });
   for (const exitCode of [1, 0]) {
+    scene.mark();
+    scene.saved();
     scene.send({ type: 'task-usage', ...scene.execution, usage: { ...usage, cpuMs: 1 } });
     scene.pass(90_000);
     scene.exit(exitCode, ENDING);
@@ -38,12 +40,14 @@ const writtenBy = (scene: Scene, prefix = ''): string[] =>
     .effects('store')
     .flatMap(({ call }) => (call.op === 'put' && call.key.startsWith(prefix) ? call.body.trimEnd().split('\n') : []));
 
-async function shownUsage(scene: Scene, name: string) {
+async function shownAttempts(scene: Scene, name: string) {
   const store = new FakeQueue();
   for (const [key, { body }] of scene.s3.objects) store.put(key, body);
   const tasks = await withReportedUsage(store, (await queueReader(store, 60_000).read([name])).tasks);
-  return tasks.flatMap(({ lease }) => lease?.attempts.map((attempt) => attempt.usage) ?? []);
+  return tasks.flatMap(({ lease }) => lease?.attempts ?? []);
 }
+
+const shownUsage = async (scene: Scene, name: string) => (await shownAttempts(scene, name)).map(({ usage }) => usage);
 
 describe.each([
   ['a task that each release knows', {}, '0.1.0'],
@@ -55,6 +59,7 @@ describe.each([
     expect(writtenBy(scene, ENDED)).toHaveLength(1);
     expect(writtenBy(scene).flatMap(repeatedKeys)).toEqual([]);
     expect(await shownUsage(scene, 'a')).toEqual([usage, usage]);
+    expect(await shownAttempts(scene, 'a')).toMatchObject(Array(2).fill({ checkpoints: { count: 1 } }));
     expect(scene.s3.under(usagePrefix('a')).length > 0).toBe(since === '0.1.0');
   });
 
@@ -87,6 +92,26 @@ it('needs few writes for the members of an array, and loses none', async () => {
   expect(await shownUsage(scene, 'b-7')).toContainEqual(usage);
   expect(writtenBy(scene, usagePrefix('b')).length).toBeLessThan(5);
   expect(scene.bench.state.usageReports).toEqual([]);
+});
+
+it('needs no request for the times of checkpoints, and reports the last checkpoint of a slow drain', async () => {
+  const scene = new Scene({ checkpoint: { folder: 'ck', intervalMs: null, notify: { by: 'none' } } });
+  scene.send({ type: 'task-usage', ...scene.execution, usage: { ...usage, cpuMs: 1 } });
+  for (let n = 0; n < 5; n++) {
+    scene.pass(70_000);
+    scene.mark();
+    scene.saved();
+  }
+  expect(writtenBy(scene, usagePrefix('a'))).toHaveLength(1);
+  scene.leave();
+  scene.send({ type: 'stop', timeoutMs: 100_000 });
+  scene.mark();
+  scene.exit(null, { ...ENDING, signal: 'SIGTERM' });
+  scene.pass(30_000);
+  scene.saved();
+  scene.pass(1_000);
+  expect(writtenBy(scene, usagePrefix('a'))).toHaveLength(2);
+  expect(await shownAttempts(scene, 'a')).toMatchObject([{ usage, checkpoints: { count: 6 } }]);
 });
 
 describe('the form of release 0.4.0', () => {

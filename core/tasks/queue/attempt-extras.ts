@@ -1,5 +1,7 @@
 /** The fields of an attempt that only inform users. No decision depends on them. */
 import { type Field, optional, type ReadBy, type Readers } from '../../spec/field.js';
+import type { WallMs } from '../../time.js';
+import { wallTime } from './fields.js';
 
 /** The maximum length of a lease's `saveProblem`. */
 export const MAX_SAVE_PROBLEM = 200;
@@ -14,6 +16,34 @@ const USAGE = {
 /** What an execution has used, as far as the node's samples show. */
 export interface Usage extends ReadBy<typeof USAGE> {}
 
+/** The most checkpoints of one execution whose times are recorded. */
+export const MAX_CHECKPOINT_TIMES = 24;
+
+const CHECKPOINTS = {
+  count: (field) => field.integer(1, Number.MAX_SAFE_INTEGER),
+  /** The moments whose states were saved, oldest first. If `count` is higher, this is a sample with the first and last. */
+  atMs: (field) => field.list(1, MAX_CHECKPOINT_TIMES).map(wallTime),
+  /** The progress of the last checkpoint. It is absent if the task reports none. */
+  progress: optional((field) => field.number(0, 1)),
+} satisfies Readers;
+
+/** The checkpoints that an execution has uploaded. */
+export interface SavedCheckpoints extends ReadBy<typeof CHECKPOINTS> {}
+
+/** Adds a checkpoint. If the list is full, it drops the time with the closest neighbors, so the others stay spread out. */
+export function withCheckpoint(
+  saved: SavedCheckpoints | undefined,
+  atMs: WallMs,
+  progress: number | null,
+): SavedCheckpoints {
+  const times = [...(saved?.atMs ?? []), atMs];
+  if (times.length > MAX_CHECKPOINT_TIMES) {
+    const gaps = times.slice(2).map((laterMs, index) => laterMs - (times[index] ?? 0));
+    times.splice(1 + gaps.indexOf(Math.min(...gaps)), 1);
+  }
+  return { count: (saved?.count ?? 0) + 1, atMs: times, ...(progress !== null && { progress }) };
+}
+
 export const saveProblem = (field: Field): string =>
   field.text(/^[\s\S]{0,200}$/, `text of at most ${MAX_SAVE_PROBLEM} characters`);
 
@@ -23,6 +53,15 @@ export const ATTEMPT_EXTRAS = {
   usage: optional((field): Usage => field.kept(USAGE)),
   /** Why the last checkpoint of the execution could not be saved, if that cost work. */
   saveProblem: optional(saveProblem),
+  /** This is absent if the execution has saved no checkpoint, or if its node is older than 0.5. */
+  checkpoints: optional((field): SavedCheckpoints => field.kept(CHECKPOINTS)),
 } satisfies Readers;
 
 export interface AttemptExtras extends ReadBy<typeof ATTEMPT_EXTRAS> {}
+
+/** Returns only the extras that are set. */
+export const extrasOf = ({ usage, saveProblem, checkpoints }: AttemptExtras): AttemptExtras => ({
+  ...(usage && { usage }),
+  ...(saveProblem !== undefined && { saveProblem }),
+  ...(checkpoints && { checkpoints }),
+});

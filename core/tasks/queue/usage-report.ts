@@ -10,7 +10,7 @@ import { FORMAT } from '../../formats.js';
 import type { Result } from '../../result.js';
 import type { ReadBy, Readers } from '../../spec/field.js';
 import { MIB } from '../../units.js';
-import { ATTEMPT_EXTRAS } from './attempt-extras.js';
+import { ATTEMPT_EXTRAS, extrasOf } from './attempt-extras.js';
 import { BOUNDS, fencingToken, readBounded, taskId } from './fields.js';
 import { LOGS } from './keys.js';
 import { type Lease, type Run, type TaskSpec, taskKey } from './task.js';
@@ -52,8 +52,9 @@ export const parseUsageReport = (text: string): Result<readonly ReportedExecutio
 export function splitExtras(lease: Lease): { readonly lease: Lease; readonly executions: ReportedExecution[] } {
   const { id, run } = lease;
   const executions: ReportedExecution[] = [];
-  const attempts = lease.attempts.map(({ usage, saveProblem, ...attempt }) => {
-    const extras = { ...(usage && { usage }), ...(saveProblem !== undefined && { saveProblem }) };
+  const attempts = lease.attempts.map((whole) => {
+    const { usage: _usage, saveProblem: _problem, checkpoints: _checkpoints, ...attempt } = whole;
+    const extras = extrasOf(whole);
     if (Object.keys(extras).length > 0) executions.push({ id, run, fencingToken: attempt.fencingToken, ...extras });
     return attempt;
   });
@@ -63,8 +64,8 @@ export function splitExtras(lease: Lease): { readonly lease: Lease; readonly exe
 /** The inverse of {@link splitExtras}. @param reported by {@link executionKey} */
 export function joinExtras(lease: Lease, reported: ReadonlyMap<string, ReportedExecution>): Lease {
   const attempts = lease.attempts.map((attempt) => {
-    const { usage, saveProblem } = reported.get(executionKey({ ...lease, fencingToken: attempt.fencingToken })) ?? {};
-    return { ...attempt, ...(usage && { usage }), ...(saveProblem !== undefined && { saveProblem }) };
+    const found = reported.get(executionKey({ ...lease, fencingToken: attempt.fencingToken })) ?? {};
+    return { ...attempt, ...extrasOf(found) };
   });
   return { ...lease, attempts };
 }

@@ -77,10 +77,13 @@ export function changedLease(state: WorkerState, lease: Lease, change: LeaseChan
 /** The next holder clears the lease's `saveProblem`, so an attempt that loses work keeps its own. */
 function withOwnExtras(state: WorkerState, lease: Lease, end: AttemptEnd | null): readonly Attempt[] {
   const task = state.tasks.get(taskKey(lease));
-  const { usage, fencingToken, saves, restartReason } = task ?? {};
+  const { checkpoints, fencingToken, saves, restartReason } = task ?? {};
+  // The last usage waits for the last checkpoint, so that one report can carry both (usage-reports.ts).
+  const usage = end === null && saves?.upload?.isFinal === true ? undefined : task?.usage;
   const saveProblem = end !== null && end.redoneMs > 0 ? saves?.problem : null;
   const extras = {
     ...(usage && { usage }),
+    ...(checkpoints && { checkpoints }),
     ...(saveProblem && { saveProblem }),
     ...(restartReason && { restartReason: restartReason.slice(0, MAX_RESTART_REASON) }),
   };

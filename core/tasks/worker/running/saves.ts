@@ -7,8 +7,9 @@
  *     prune      The host deletes older checkpoints.
  */
 import { invariant } from '../../../invariant.js';
-import { after, earliest, type MonoMs, NEVER } from '../../../time.js';
+import { after, earliest, type MonoMs, NEVER, wallMs } from '../../../time.js';
 import { HOUR_MS } from '../../../units.js';
+import { withCheckpoint } from '../../queue/attempt-extras.js';
 import { manifestKey } from '../../queue/keys.js';
 import { withLine } from '../../queue/leases.js';
 import { type Lease, MAX_SAVE_PROBLEM } from '../../queue/task.js';
@@ -144,6 +145,8 @@ export function handleSaved(
     progress: checkpoint.progress ?? saves.progress,
     doneMs: Math.round(savedWorkMs(task, upload, stateDoneMs)),
   };
+  const snapshotWallMs = wallMs(Math.max(0, Math.round(state.wallMs - (state.nowMs - upload.snapshotMs))));
+  task.checkpoints = withCheckpoint(task.checkpoints, snapshotWallMs, saves.uncommitted.progress);
   saves.hasNewState ||= saves.uncommitted.doneMs > (task.restoredFrom?.doneMs ?? 0);
   log(state, upload.isFinal || state.drain !== null ? 'info' : 'debug', 'checkpoint-saved', {
     ...executionId(task),

@@ -1,5 +1,6 @@
 /** The state that the worker keeps for each task on this node. holding.ts describes the life cycle of such a task. */
 import type { MonoMs } from '../../../time.js';
+import type { SavedCheckpoints } from '../../queue/attempt-extras.js';
 import type { CheckpointRef, Lease, OutputRef, TaskSpec, Usage } from '../../queue/task.js';
 import type { CheckpointOrigin } from '../port.js';
 
@@ -34,6 +35,8 @@ export interface OwnedTask {
   exit: ProgramExit | null;
   /** What the program has used. It is absent until the host reports it, and each write of the lease records it. */
   usage?: Usage;
+  /** When this execution has saved checkpoints. It is absent until the first, and each write of the lease records it. */
+  checkpoints?: SavedCheckpoints;
   /** Why the worker stopped the program or decided not to start it, or null if it has done neither. */
   stopReason: StopReason | null;
   /**

@@ -6,6 +6,7 @@ import {
   executionKey,
   MAX_REPORTED,
   needsUsageReport,
+  type ReportedExecution,
   splitExtras,
   usagePrefix,
   writeUsageReport,
@@ -26,12 +27,17 @@ export function moveExtrasToReport(state: WorkerState, spec: TaskSpec, next: Lea
   for (const execution of executions) {
     const key = executionKey(execution);
     const report = reportFor(state, nameOf(spec), key);
-    if (JSON.stringify(report.executions.get(key)) === JSON.stringify(execution)) continue;
-    report.executions.set(key, execution);
-    report.dueMs = earliest(report.dueMs, dueMs(state, spec, lease, report));
+    const known = report.executions.get(key);
+    report.executions.set(key, { ...known, ...execution });
+    if (hasNews(execution, known)) report.dueMs = earliest(report.dueMs, dueMs(state, spec, lease, report));
   }
   return lease;
 }
+
+/** The times of checkpoints are not worth a request, so they wait for the next change of the usage. */
+const hasNews = ({ usage, saveProblem }: ReportedExecution, known: ReportedExecution | undefined): boolean =>
+  (usage !== undefined && JSON.stringify(usage) !== JSON.stringify(known?.usage)) ||
+  (saveProblem !== undefined && saveProblem !== known?.saveProblem);
 
 /** A user may look at a task as soon as it has ended. Only members of an array that others will follow can wait. */
 function dueMs(state: WorkerState, spec: TaskSpec, lease: Lease, { sentMs }: UsageReport): MonoMs {

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { idleDevices } from '../../../../../core/gpus.js';
+import { MAX_CHECKPOINT_TIMES } from '../../../../../core/tasks/queue/attempt-extras.js';
 import { parseLease } from '../../../../../core/tasks/queue/parse.js';
 import type { TaskSpec } from '../../../../../core/tasks/queue/task.js';
 import { Scene } from '../scene.js';
@@ -62,4 +63,21 @@ it('keeps the reason in the attempt if a failed save costs work', () => {
   scene.send({ type: 'save-failed', ...scene.execution, why: 'S3 did not respond', isBlocked: true });
   scene.pass(1_000);
   expect(scene.lease).toMatchObject({ state: 'free', attempts: [{ saveProblem: 'S3 did not respond' }] });
+});
+
+it('records when the saved states were marked, and keeps an even sample of many', () => {
+  const scene = new Scene({ checkpoint: { folder: 'ck', intervalMs: null, notify: { by: 'none' } }, output: 'out' });
+  const markedMs: number[] = [];
+  for (let n = 0; n < 100; n++) {
+    scene.pass(7_000);
+    scene.mark();
+    markedMs.push(scene.bench.state.wallMs);
+    scene.pass(3_000);
+    scene.saved();
+  }
+  const { count, atMs = [] } = scene.lease.attempts[0]?.checkpoints ?? {};
+  expect([count, atMs.length]).toEqual([100, MAX_CHECKPOINT_TIMES]);
+  expect([atMs[0], atMs.at(-1)]).toEqual([markedMs[0], markedMs.at(-1)]);
+  expect(markedMs).toEqual(expect.arrayContaining([...atMs]));
+  expect(Math.max(...atMs.slice(1).map((ms, index) => ms - (atMs[index] ?? 0)))).toBeLessThanOrEqual(80_000);
 });
