@@ -8,7 +8,7 @@
  *
  * A program that is starting or loading a model gets the whole boot timeout, even after an exit. A workload that was
  * never healthy on this node is left to the reconciler, which replaces the node. The tag `synkti:repair` reports each
- * repair.
+ * repair. A task worker is part of the agent and has no restarts, so its node drains if it does not start again.
  *
  * A node on trial that has lost the older node of its slot is replaced in the same way, so that the slot serves again.
  * After a start from zero, that waits until the version has failed.
@@ -18,7 +18,7 @@ import { liveMembers } from '../../gossip/gossip.js';
 import type { Member } from '../../gossip/member.js';
 import { type Repair, repairTag } from '../../release/repair-tag.js';
 import { hasWorked, isTriedFromZero } from '../../release/versions.js';
-import { slotsOf } from '../../spec/spec.js';
+import { runsOnlyTasks, slotsOf } from '../../spec/spec.js';
 import { after, type MonoMs } from '../../time.js';
 import { MINUTE_MS } from '../../units.js';
 import type { ReadonlyState, Writable } from '../access.js';
@@ -47,6 +47,10 @@ type Verdict = 'replacing' | 'shared' | 'yielding';
 
 export function reconcileRepair(state: Writable<'repair' | LeaveFields>, step: Step): void {
   if (state.phase !== 'serving') return;
+  if (hasLostWorker(state, step)) {
+    leave(state, 'repair', null, step);
+    return;
+  }
   const { repair } = state;
   // The tag has room for one workload. One with a verdict takes precedence over one that was only restarted.
   let report: Repair | null = null;
@@ -78,6 +82,17 @@ export function reconcileRepair(state: Writable<'repair' | LeaveFields>, step: S
     launchOwnReplacement(state, step);
   }
   writeOwnTag(state, 'repair', report === null ? '' : repairTag(report), step);
+}
+
+/**
+ * True if this node has only a task worker, and that has not been healthy since the agent restarted. The state tag still
+ * says `serving`, so the reconciler would neither replace the node nor size the cluster in its place.
+ */
+function hasLostWorker({ spec, repair, workloads, startedMs, timings }: ReadonlyState, step: Step): boolean {
+  if (!repair.hasServedBefore || !spec.policy.repair || !runsOnlyTasks(spec)) return false;
+  const hasNeverStarted = [...workloads.values()].some(({ unhealthySinceMs }) => unhealthySinceMs === startedMs);
+  // The node first records the failure of its version, which is due at the boot timeout.
+  return hasNeverStarted && !step.scheduleIfFuture(after(startedMs, spec.policy.bootTimeoutMs + timings.brokenMs));
 }
 
 const ownSlot = ({ identity }: ReadonlyState): number => identity.slotLaunch.slot;
