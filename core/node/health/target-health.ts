@@ -1,6 +1,6 @@
 /**
  * Reads what the load balancer's health check says about this node. Elastic Load Balancing rate-limits these calls per
- * account, so a node asks only while it proves its version, and for workloads that the agent does not check itself.
+ * account, so a node asks only until its version has passed, and for workloads that the agent does not check itself.
  */
 import type { Outcome, TargetHealth } from '../../cloud.js';
 import { randomInt } from '../../rng.js';
@@ -9,7 +9,7 @@ import type { ReadonlyState, Writable } from '../access.js';
 import { isCallPending, sendCall } from '../calls.js';
 import { shouldRunHere } from '../replicas/replicas.js';
 import type { Step } from '../step.js';
-import { isCheckedByLoadBalancerOnly, isInSpec } from './targets.js';
+import { isCheckedByLoadBalancerOnly, isInSpec, isUnprovenTarget } from './targets.js';
 import type { Target } from './workload-state.js';
 
 /**
@@ -21,7 +21,9 @@ const FULL_RATE_NODES = 10;
 export function pollTargetHealth(state: Writable<'targets' | 'calls'>, isProving: boolean, step: Step): void {
   for (const target of state.targets) {
     if (target.state !== 'registered') target.health = null;
-    if (!isActive(state, target) || !(isProving || isCheckedByLoadBalancerOnly(state, target.workload))) continue;
+    if (!isActive(state, target)) continue;
+    if (!isProving && !isCheckedByLoadBalancerOnly(state, target.workload) && !isUnprovenTarget(state, target))
+      continue;
     const purpose = `health ${target.workload} ${target.arn}`;
     if (step.scheduleIfFuture(target.healthDueMs) || isCallPending(state, purpose)) continue;
     target.healthDueMs = step.wakeIn(pollDelayMs(state, isProving || !target.wasHealthy, step));
@@ -39,7 +41,7 @@ function pollDelayMs({ timings, spec, release }: ReadonlyState, isUrgent: boolea
 }
 
 /** True if the target is registered and should be receiving requests. */
-const isActive = (state: ReadonlyState, target: Target): boolean =>
+export const isActive = (state: ReadonlyState, target: Target): boolean =>
   target.state === 'registered' && shouldRunHere(state, target.workload) && isInSpec(state, target);
 
 function handleTargetHealth(

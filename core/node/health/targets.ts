@@ -5,6 +5,8 @@
 import { backoffMs } from '../../backoff.js';
 import type { CloudError, Outcome } from '../../cloud.js';
 import { invariant } from '../../invariant.js';
+import { hasWorked } from '../../release/versions.js';
+import { isCurrent } from '../../spec/revision.js';
 import { type MonoMs, NEVER } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { isCallPending, sendCall } from '../calls.js';
@@ -86,6 +88,10 @@ function handleResponse(
 /** True if the target or its group does not exist, or if the node has lost its permission along with the group. */
 const countsAsDeregistered = (state: ReadonlyState, target: Target, { kind }: CloudError): boolean =>
   kind === 'not-found' || (kind === 'configuration' && !isInSpec(state, target));
+
+/** True if the target has never passed the load balancer's check, and a deployment has cut short its version's proof. */
+export const isUnprovenTarget = ({ revision, spec, release }: ReadonlyState, { wasHealthy }: Target): boolean =>
+  !wasHealthy && !isCurrent(revision, spec) && !hasWorked(revision, spec, release.record);
 
 export const isCheckedByLoadBalancerOnly = ({ workloads }: ReadonlyState, name: string): boolean =>
   workloads.get(name)?.hasHealthCheck === false;

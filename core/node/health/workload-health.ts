@@ -4,7 +4,8 @@ import { after } from '../../time.js';
 import type { ReadonlyState } from '../access.js';
 import { shouldRunHere } from '../replicas/replicas.js';
 import type { Step } from '../step.js';
-import { failsAtLoadBalancer, isInSpec } from './targets.js';
+import { isActive } from './target-health.js';
+import { failsAtLoadBalancer, isInSpec, isUnprovenTarget } from './targets.js';
 
 /**
  * The health that this node reports to its peers. A node on trial reports `starting`, so that no node drains for it and
@@ -12,8 +13,15 @@ import { failsAtLoadBalancer, isInSpec } from './targets.js';
  */
 export function reportedHealth(state: ReadonlyState): WorkloadHealth {
   const health = workloadHealth(state);
-  return state.release.isOnTrial && health !== 'stopped' ? 'starting' : health;
+  if (state.release.isOnTrial && health !== 'stopped') return 'starting';
+  return health === 'healthy' && hasNeverPassed(state) ? 'unhealthy' : health;
 }
+
+/** True if the load balancer has always refused this outdated node. No node that works may make way for it. */
+const hasNeverPassed = (state: ReadonlyState): boolean =>
+  state.targets.some(
+    (target) => target.health?.state === 'unhealthy' && isUnprovenTarget(state, target) && isActive(state, target),
+  );
 
 /**
  * The worst health among the workloads that should run here. A serving node is healthy only once their targets are
