@@ -21,6 +21,7 @@ import { parseLease, parseTaskSpec } from '../tasks/queue/parse.js';
 import { EXECUTION_VARIABLE, type TaskSpec } from '../tasks/queue/task.js';
 import { lacksCriu } from '../tasks/suspend/failure.js';
 import type { WallMs } from '../time.js';
+import { MINUTE_MS } from '../units.js';
 import { call, callAll, now, type Script } from './script.js';
 import { readReleaseRecord } from './versions.js';
 
@@ -36,6 +37,8 @@ const MAX_LEASES = 1_000;
 const MAX_RECORD_READS = 200;
 /** Each failed boot moves a slot to another zone, so after this many, the size is the likely cause. */
 const MAX_FAILED_BOOTS = 2;
+/** For this long after its end, a task that was not archived gets a node. If that is not enough, nodes do not start. */
+const ARCHIVING_MS = 20 * MINUTE_MS;
 
 /** The first open tasks. */
 export interface QueueHead {
@@ -158,7 +161,7 @@ export function* readQueueHead(spec: Spec, wallMs: WallMs): Script<QueueHead> {
       outcome.ok && outcome.value !== null ? tasksIn(key, outcome.value) : null,
     );
     const open = found.flatMap((some) => some ?? []);
-    const read = yield* withoutCanceled(open, leased, bucket);
+    const read = yield* withoutEnded(open, leased, bucket, wallMs);
     for (const task of read) tasks.push(task);
     if (found.includes(null)) break;
     if (!more) return { tasks, isComplete: pages > 0 || open.length > 0 };
@@ -186,25 +189,33 @@ function tasksIn(key: string, body: string): OpenTask[] | null {
   return expandOpenKey(key, part.value.open).map((member) => ({ task: part.value.task, lease: leaseKey(member) }));
 }
 
-/** Returns the keys of the first leases that are not free. */
-function* listLeased(bucket: string): Script<ReadonlySet<string>> {
+/** Returns when the first leases that are not free were written, by their keys. */
+function* listLeased(bucket: string): Script<ReadonlyMap<string, number>> {
   const page = yield* call({ op: 'findObjects', bucket, prefix: LEASES, after: LEASES, limit: MAX_LEASES });
-  return new Set(page.ok ? page.value.objects.flatMap(({ key, bytes }) => (isApparentlyFree(bytes) ? [] : key)) : []);
+  const leases = page.ok ? page.value.objects.filter(({ bytes }) => !isApparentlyFree(bytes)) : [];
+  return new Map(leases.map(({ key, writtenMs }) => [key, writtenMs]));
 }
 
 /**
- * A cancellation that was interrupted leaves its tasks in the queue until a node archives them. They are not worth a
- * node, unless a Step Functions execution waits for their records.
+ * A lost node or an interrupted cancellation leaves ended tasks in the queue until a node archives them. A canceled task
+ * is not worth a node, and any other only for a while, unless a Step Functions execution waits for its record.
  */
-function* withoutCanceled(open: readonly OpenTask[], leased: ReadonlySet<string>, bucket: string): Script<TaskSpec[]> {
+function* withoutEnded(
+  open: readonly OpenTask[],
+  leased: ReadonlyMap<string, number>,
+  bucket: string,
+  wallMs: WallMs,
+): Script<TaskSpec[]> {
   const doubtful = open.filter(({ task, lease }) => leased.has(lease) && !(EXECUTION_VARIABLE in task.environment));
   const responses = yield* callAll(
     doubtful.map(({ lease: key }) => ({ op: 'readObject', bucket, key, maxBytes: MAX_OBJECT_BYTES }) as const),
   );
-  const canceled = new Set<string>();
+  const ended = new Set<string>();
   for (const { call: read, outcome } of responses) {
     const lease = parseLease((outcome.ok && outcome.value) || '');
-    if (lease.ok && lease.value.state === 'canceled') canceled.add(read.key);
+    const state = lease.ok ? lease.value.state : null;
+    const isOld = wallMs - (leased.get(read.key) ?? wallMs) > ARCHIVING_MS;
+    if (state === 'canceled' || (isOld && (state === 'done' || state === 'failed'))) ended.add(read.key);
   }
-  return open.flatMap(({ task, lease }) => (canceled.has(lease) ? [] : task));
+  return open.flatMap(({ task, lease }) => (ended.has(lease) ? [] : task));
 }
