@@ -29,13 +29,18 @@ export function requestedReplicas(spec: Spec): readonly ReplicaRequest[] {
   });
 }
 
+/** True if this node is outdated, and the release record lacks its version. */
+export const isUnrecorded = (state: ReadonlyState): boolean =>
+  !isCurrent(state.revision, state.spec) && !recordedNames(state).has(digestOf(state.revision));
+
 export function computeLayout(state: ReadonlyState, requests: readonly ReplicaRequest[]): ReplicaLayout {
   const live = liveMembers(state.gossip);
   const requested = new Set(requests.map(({ name }) => name));
   const candidates = live.filter((member) => canHostReplicas(member, live, state.spec));
-  // Peers cannot read the replicas of a version that the record lacks, and fill the count among themselves.
+  // Nodes of recorded and of later versions cannot read an unrecorded node's replicas, and fill the count without them.
   const recorded = recordedNames(state);
-  const isUnseen = !isCurrent(state.revision, state.spec) && !recorded.has(digestOf(state.revision));
+  const isUnseen = isUnrecorded(state);
+  const ignoresThisNode = (digest: string): boolean => recorded.has(digest) || state.replicas.laterNames.has(digest);
   const hosts = candidates.map((member) => {
     const { replicaMemoryMiB: memoryMiB, replicaGpuMemoryMiB: gpuMemoryMiB, revision } = member.meta;
     const current = isCurrent(revision, state.spec);
@@ -47,7 +52,7 @@ export function computeLayout(state: ReadonlyState, requests: readonly ReplicaRe
     );
     const serves = healthyReplicaNames(state, member);
     const isSick = member.meta.workload === 'unhealthy';
-    const goesFirst = current || (isUnseen && recorded.has(digestOf(revision)));
+    const goesFirst = current || (isUnseen && ignoresThisNode(digestOf(revision)));
     return { id: member.id, memoryMiB, gpuMemoryMiB, takes, holds, serves, current: goesFirst, isSick };
   });
   return placeReplicas(requests, hosts);

@@ -23,6 +23,8 @@ export class ReplicaState {
   readonly names: readonly string[];
   /** The same list for each revision that takes part in this node's layout, by the digest of their workloads. */
   namesByDigest: ReadonlyMap<string, readonly string[]> = new Map();
+  /** The same list for each version that was deployed after this node's own. The release record may lack them. */
+  readonly laterNames = new Map<string, readonly string[]>();
 
   constructor({ workloads }: Spec) {
     this.names = workloads.map(({ name }) => name);

@@ -17,7 +17,7 @@ import type { ReadonlyState, Writable } from '../access.js';
 import { changeRegistration } from '../health/targets.js';
 import { NOT_STARTED, type WorkloadState } from '../health/workload-state.js';
 import type { Step } from '../step.js';
-import { assignedNodes, computeLayout, isServedElsewhere, requestedReplicas } from './replica-layout.js';
+import { assignedNodes, computeLayout, isServedElsewhere, isUnrecorded, requestedReplicas } from './replica-layout.js';
 import {
   hasReplicas,
   ownReplicaReport,
@@ -60,12 +60,16 @@ export function reconcileReplicas(state: Writable<ReplicaFields>, step: Step): v
 function refreshLayout(state: Writable<'replicas'>, requests: readonly ReplicaRequest[]): void {
   const { replicas, spec } = state;
   if (replicas.isLayoutStale && requests.length > 0) {
+    const names = spec.workloads.map(({ name }) => name);
+    if (digestOf(state.revision) === workloadsDigest(spec)) replicas.laterNames.clear();
+    else replicas.laterNames.set(workloadsDigest(spec), names);
     // A node of the newest version ignores the older ones, and so tries all replicas. Outdated nodes must know each
     // other, because they stay side by side if that version fails.
     replicas.namesByDigest = new Map([
       ...(isCurrent(state.revision, spec) ? [] : recordedNames(state)),
+      ...(isUnrecorded(state) ? replicas.laterNames : []),
       [digestOf(state.revision), replicas.names],
-      [workloadsDigest(spec), spec.workloads.map(({ name }) => name)],
+      [workloadsDigest(spec), names],
     ]);
     replicas.layout = computeLayout(state, requests);
   }
