@@ -6,6 +6,7 @@
  * To add a kind, add a row here, its name in slots/replacement-reasons.ts, and a line in docs/fallback-functions.md.
  */
 import type { NodeView } from '../cloud.js';
+import { hasOnlyFailedVersion } from '../release/versions.js';
 import { checkSafety, poolName, type SafetyView } from '../safety/check.js';
 import { generationOf, inSlot, isHolder, isLiveNode, isReclaimed, nextSlotLaunch } from '../slots/nodes.js';
 import { REPLACEMENT_REASONS, type ReplacementReason } from '../slots/replacement-reasons.js';
@@ -67,7 +68,7 @@ interface Facts extends CandidateFacts {
   readonly allSlotsServe: boolean;
 }
 
-type Check = 'serving' | 'update' | 'pause' | 'blocked' | 'failure' | 'safety';
+type Check = 'serving' | 'update' | 'pause' | 'blocked' | 'failure' | 'version' | 'safety';
 
 /** Each check returns why the replacement must not start, or null if it may. */
 const CHECKS: Readonly<Record<Check, (node: NodeView, row: Replacement, facts: Facts) => string | null>> = {
@@ -91,6 +92,9 @@ const CHECKS: Readonly<Record<Check, (node: NodeView, row: Replacement, facts: F
     const failed = inSlot(node.slotLaunch?.slot ?? -1, nodes).find(isFailure);
     return failed ? blockedText(reason, `the last replacement, ${failed.instanceId}, did not take over`) : null;
   },
+  // If the only version has failed, the next replacement would probably fail like the last, in whichever zone.
+  version: (node, row, facts) =>
+    hasOnlyFailedVersion(facts.spec, facts.release ?? null) ? CHECKS.failure(node, row, facts) : null,
   safety: ({ instanceId }, { launch }, { spec, live }) => {
     const type = launch === 'return' ? 'return' : 'replace';
     const result = checkSafety({ type, node: instanceId }, safetyView(spec, live));

@@ -85,6 +85,12 @@ export function isTriedFromZero(spec: Spec, record: ReleaseRecord | null): boole
   return release.state === 'pending' && release.former?.isDormant === true && release.trial?.firstFailure === undefined;
 }
 
+/** True if the spec's version has failed, and every launch uses it, because no earlier version has proved itself. */
+export function hasOnlyFailedVersion(spec: Spec, record: ReleaseRecord | null): boolean {
+  const release = releaseState(spec, record);
+  return release.state === 'failed' && release.former === null;
+}
+
 /** True if the next node of a slot should get the spec's version, although that has not proved itself. */
 export function prefersNewest(spec: Spec, record: ReleaseRecord | null, inSlot: readonly NodeView[]): boolean {
   // The spec's version is having its turn, and a second node with it would only delay the former version.

@@ -11,6 +11,7 @@
 import type { Member } from '../../gossip/member.js';
 import { readImds, type Signal } from '../../interruption/signals.js';
 import { expire, type InterruptionChange, type InterruptionStep, learn } from '../../interruption/tracker.js';
+import { hasOnlyFailedVersion } from '../../release/versions.js';
 import { catalogOf, scaledTasks } from '../../scaling/node-sizes.js';
 import { decideAmongMembers } from '../../slots/surplus.js';
 import { isPaused, runsOnlyTasks, slotsOf } from '../../spec/spec.js';
@@ -146,6 +147,8 @@ function replaceEarly(
 function leaveAvoidedZone(state: Writable<'standby' | 'provisionings'>, step: Step): void {
   if (!isNextToLeaveZone(state)) return;
   if (state.standby === 'keep') state.standby = 'none';
+  // The zone can be why the only version has failed, so one node tries it elsewhere. The reconciler makes later attempts.
+  if (state.failedReplacements.count > 0 && hasOnlyFailedVersion(state.spec, state.release.record)) return;
   // A node that has not taken over yet launches nothing, so that a slot never has a chain of replacements.
   const isAlone = othersInSlot(state).every(({ meta }) => meta.leaving !== null);
   if (isAlone) launchOwnReplacement(state, step);

@@ -78,13 +78,12 @@ function makesWayForSecondTrial(state: ReadonlyState): boolean {
 
 /**
  * True if this node's version has failed, and it has stayed unhealthy beside a healthy older node for the boot timeout.
- * If both have that version, no update sends this node away. The slot's next node gets the version that worked.
+ * If both have that version, no update sends this node away.
  */
 function cannotTakeOver(state: ReadonlyState, step: Step): boolean {
   const { phase, spec, release, unhealthySinceMs, identity } = state;
   if (phase !== 'serving' || unhealthySinceMs === null) return false;
-  if (releaseState(spec, release.record).state !== 'failed' || formerVersion(spec, release.record) === null)
-    return false;
+  if (releaseState(spec, release.record).state !== 'failed') return false;
   const keepsSlot = ({ status, meta }: Member): boolean =>
     status === 'alive' &&
     meta.slotLaunch.generation < identity.slotLaunch.generation &&
