@@ -77,6 +77,7 @@ const CODES: Readonly<Record<Exclude<CloudErrorKind, 'unknown'>, readonly string
     'AccessDenied',
     'AuthFailure',
     'OptInRequired',
+    'PendingVerification',
     'MissingAuthenticationToken',
     'InvalidClientTokenId',
     'UnrecognizedClient',
@@ -132,8 +133,15 @@ export function classify(error: unknown): CloudError {
   const code = codeOf(error);
   const message = error instanceof Error ? error.message : typeof error === 'string' ? error : 'no message';
   const kind = isUnknownTarget(code, message) ? 'not-found' : (kindOfCode(code) ?? kindOfAnswer(code, statusOf(error)));
-  return { kind, code, message: message.slice(0, 500) };
+  return { kind, code, message: withShortPools(message).slice(0, 500) };
 }
+
+/** EC2 describes each pool whose type the Region lacks. The names of the types are enough, and must all fit. */
+const withShortPools = (message: string): string =>
+  message.replace(/\[ResourcePoolType\(.*\]/s, (pools) => {
+    const types = new Set(pools.match(/(?<=instanceType=)[\w.-]+/g));
+    return types.size === 0 ? pools : ` [${[...types].join(', ')}]`;
+  });
 
 /** Load balancers use one code for all invalid values. Only the message shows that an instance does not exist. */
 const isUnknownTarget = (code: string, message: string): boolean =>

@@ -142,6 +142,18 @@ export const isNotOffered = ({ code }: Pick<CloudError, 'code'>): boolean =>
  */
 export const isUnfulfillable = ({ code }: Pick<CloudError, 'code'>): boolean => code === 'UnfulfillableCapacity';
 
+/** True while AWS verifies an account after its first launch in a Region. That ends by itself, within four hours. */
+export const isPendingVerification = ({ code }: Pick<CloudError, 'code'>): boolean => code === 'PendingVerification';
+
+/**
+ * Returns the instance types for which EC2 has refused a whole call, because the Region lacks them. Only the message names
+ * them, and its wording differs between EC2's operations.
+ */
+export const lackingTypesIn = ({ code, message }: CloudError): string[] =>
+  /^Invalid(FleetConfig|ParameterValue|InstanceType)$/.test(code)
+    ? (message.match(/\b[a-z][a-z0-9-]*\.(?:nano|micro|small|medium|\d*x?large|metal(?:-\d+xl)?)\b/g) ?? [])
+    : [];
+
 /** True if the caller lacks a permission, whether for the whole call or for one pool of a fleet. */
 export const isDenied = ({ code }: Pick<CloudError, 'code'>): boolean =>
   /^(UnauthorizedOperation|AccessDenied)/.test(code);

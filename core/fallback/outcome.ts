@@ -1,5 +1,5 @@
 /** Summarizes the results of a function's actions for its metrics, and decides whether its event must be retried. */
-import type { CloudError, CloudErrorKind } from '../cloud.js';
+import { type CloudError, type CloudErrorKind, isPendingVerification } from '../cloud.js';
 import type { MetricName } from '../metrics.js';
 import type { ActionResults } from './carry-out.js';
 
@@ -46,8 +46,9 @@ export function assess({ successes, failures, filled }: ActionResults): Assessme
   const unfilled = filled.filter(({ instanceId }) => instanceId === null);
   for (const { error, optional } of unfilled) {
     if (error !== null) errorCounts[classifyError(error.kind)]++;
-    // The reconciler keeps trying while capacity or quota is short, so retrying the event would add nothing.
-    const isShortage = error?.kind === 'capacity' || error?.kind === 'quota';
+    // The reconciler keeps trying until a shortage or a verification ends, so retrying the event would add nothing.
+    const isShortage =
+      error !== null && (error.kind === 'capacity' || error.kind === 'quota' || isPendingVerification(error));
     if (!optional && !isShortage) retryError ??= error ?? OUT_OF_TIME;
   }
   const launched = filled.length - unfilled.length;

@@ -3,7 +3,8 @@
  * custom resources, and builds the responses, including the messages that users see in their stack's events.
  */
 
-import { type CloudError, isNotOffered } from '../cloud.js';
+import { type CloudError, isNotOffered, isPendingVerification } from '../cloud.js';
+import { ACCOUNT_LOCKS, findLock, readableMessage } from '../slots/account-locks.js';
 import { CLUSTER_NAME } from '../spec/spec.js';
 import { countText } from '../text/format.js';
 import { isObject } from '../text/json.js';
@@ -121,10 +122,10 @@ export const failed = (reason: string): StackResponse => ({ status: 'FAILED', re
 export const succeeded = (reason: string): StackResponse => ({ status: 'SUCCESS', reason });
 
 /**
- * Builds the response after a deployment's launches. A lack of capacity does not fail the deployment, because the
- * agents and the reconciler keep trying. A configuration error fails a new cluster, but it fails an update only if the
- * cluster has no node at all. CloudFormation rolls back with another update, and that one must not fail for the same
- * reason.
+ * Builds the response after a deployment's launches. Neither a lack of capacity nor a verification of the account
+ * fails the deployment, because the agents and the reconciler keep trying. A configuration error fails a new cluster,
+ * but it fails an update only if the cluster has no node at all. CloudFormation rolls back with another update, and that
+ * one must not fail for the same reason.
  *
  * @param alreadyRunning the number of slots that needed no launch
  */
@@ -138,7 +139,9 @@ export function launchResponse(
   const nodeCount = launched + alreadyRunning;
   const mistake = unfilled.flatMap(({ error }) => error ?? []).find(isMisconfiguration);
   if (mistake !== undefined && (type === 'Create' || nodeCount === 0)) {
-    return failed(`Cannot launch the nodes: ${mistake.code}: ${mistake.message}`);
+    const lock = findLock({ ...mistake, kind: 'configuration' });
+    const message = lock === undefined ? mistake.message : `${readableMessage(mistake.message)} ${lock.wayOut}`;
+    return failed(`Cannot launch the nodes: ${mistake.code}: ${message}`);
   }
   const summary = `${countText(launched, 'node')} launched, ${alreadyRunning} already running`;
   const Nodes = String(nodeCount);
@@ -147,14 +150,18 @@ export function launchResponse(
   const codes = [...new Set(unfilled.map(({ error }) => error?.code ?? 'OutOfTime'))].sort().join(', ');
   const lacksQuota = unfilled.some(({ error }) => error?.kind === 'quota');
   const advice = lacksQuota ? ' Request a higher quota: see synkti doctor.' : '';
-  const outlook = `The reconciler continues to launch them.${advice}`;
+  const isUnverified = unfilled.some(({ error }) => error !== null && isPendingVerification(error));
+  const cause = isUnverified ? `${ACCOUNT_LOCKS.verification.problem}. ` : '';
+  const outlook = `${cause}The reconciler continues to launch them.${advice}`;
   const desired = countText(filled.length + alreadyRunning, 'node');
   const Shortage = `${unfilled.length} of ${desired} could not be launched (${codes}). ${outlook}`;
   return { ...succeeded(`${summary}, ${unfilled.length} missing (${codes}). ${outlook}`), data: { Shortage, Nodes } };
 }
 
 const isMisconfiguration = (error: CloudError): boolean =>
-  error.kind === 'configuration' || error.kind === 'not-found' || isNotOffered(error);
+  (error.kind === 'configuration' && !isPendingVerification(error)) ||
+  error.kind === 'not-found' ||
+  isNotOffered(error);
 
 /**
  * CloudFormation accepts a response of at most 4,096 bytes. This limit for the reason in a response without attributes

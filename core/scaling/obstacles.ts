@@ -2,10 +2,12 @@
 import type { WallMs } from '../time.js';
 import type { InstanceSize } from './instance-sizes.js';
 
-/** The kind and the code of an error with which EC2 has refused a launch. */
+/** An error with which EC2 has refused a launch. */
 export interface RefusalCause {
   readonly kind: 'capacity' | 'quota' | 'configuration' | 'not-found';
   readonly code: string;
+  /** EC2's words. They are absent for a lack of capacity, and in the records of earlier releases. */
+  readonly message?: string | undefined;
 }
 
 /** See refused-sizes.ts. */

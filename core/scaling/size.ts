@@ -6,7 +6,7 @@
 
 import { FORMAT } from '../formats.js';
 import type { Result } from '../result.js';
-import { type Field, read } from '../spec/field.js';
+import { type Field, optional, read } from '../spec/field.js';
 import {
   SCALING_METRICS,
   type ScalingMetric,
@@ -111,7 +111,11 @@ const amount = (field: Field): number => field.integer(0, Number.MAX_SAFE_INTEGE
 const time = (field: Field): WallMs => wallMs(field.integer(0, 8_640_000_000_000_000));
 const word = (field: Field): string => field.text(/^.{0,200}$/s, 'a short text');
 export const INSTANCE_SIZE = { vCpus: amount, memoryMiB: amount, gpus: amount, gpuMemoryMiB: amount };
-export const REFUSAL_CAUSE = { kind: (field: Field) => field.word<RefusalCause['kind']>(), code: word };
+export const REFUSAL_CAUSE = {
+  kind: (field: Field) => field.word<RefusalCause['kind']>(),
+  code: word,
+  message: optional((field) => field.text(/^/, 'text')),
+};
 const REFUSED_SIZE = {
   ...REFUSAL_CAUSE,
   size: (field: Field) => field.fields(INSTANCE_SIZE),

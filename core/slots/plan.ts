@@ -13,7 +13,7 @@ import type { Spec } from '../spec/spec.js';
 import { cpuGeneration } from '../tasks/suspend/cpu.js';
 import type { WallMs } from '../time.js';
 import { type CapacityType, regularCapacityType } from './launch.js';
-import { choosePools, ofTypes, type PoolFacts, type WantedNode } from './pools.js';
+import { choosePools, ofTypes, type PoolFacts, poolsIn, type WantedNode } from './pools.js';
 import type { Provisioning } from './provisioning-state.js';
 import { currentAnswers, refusalFor } from './refusal.js';
 import type { SlotLaunch } from './slot-generation.js';
@@ -61,7 +61,15 @@ export function planAttempt(
   const [choice] = round.choices;
   if (choice === undefined) return { ...state, stage: 'over' };
   const isNarrow = round.choices.length > 1 || round.isMove;
-  return { ...state, round, plan: { generation, attempt, ...choice, isNarrow } };
+  return { ...state, round, plan: { generation, attempt, ...withoutLacking(choice, state, spec), isNarrow } };
+}
+
+/** A choice with nothing but lacking types stays as it is, and then fails like one that its zones do not offer. */
+function withoutLacking(choice: PoolChoice, { lackingTypes }: Provisioning, { launch }: Spec): PoolChoice {
+  if (lackingTypes === undefined) return choice;
+  const wanted = new Set(poolsIn(choice, launch.pools).map(({ instanceType }) => instanceType));
+  const types = [...wanted].filter((type) => !lackingTypes.includes(type));
+  return types.length === 0 ? choice : { ...choice, types };
 }
 
 /**

@@ -12,10 +12,20 @@
  * If the attempt asked for only some of the pools, and those lack capacity or have another problem, the next stage is
  * `claim`, for an attempt with the same capacity type and other pools. Otherwise, a best-effort provisioning gives up
  * after capacity, quota, and configuration errors, and releases its claim.
+ *
+ * EC2 can refuse a whole request because the Region lacks one of its instance types. The next stage is then `claim` too,
+ * for the same pools without the types that EC2 has named.
  */
 
 import { backoffMs } from '../backoff.js';
-import { type CloudError, isDenied, type LaunchResponse, type Outcome } from '../cloud.js';
+import {
+  type CloudError,
+  isDenied,
+  isPendingVerification,
+  type LaunchResponse,
+  lackingTypesIn,
+  type Outcome,
+} from '../cloud.js';
 import { invariant } from '../invariant.js';
 import type { Spec } from '../spec/spec.js';
 import { after, type Context } from '../time.js';
@@ -44,10 +54,17 @@ export function handleLaunchResult(
   if (instanceId !== undefined) return recordNode(before, instanceId, ctx);
 
   // A launch fails in one of two ways: the call itself fails, or it succeeds and lists the errors of the pools.
-  const error = outcome.ok ? decisiveError(outcome.value) : outcome.error;
+  const lacking = outcome.ok ? [] : lackingTypesIn(outcome.error);
+  const answer = outcome.ok ? decisiveError(outcome.value) : outcome.error;
+  const error: CloudError = lacking.length === 0 ? answer : { ...answer, kind: 'capacity', code: 'Unsupported' };
+  const known = before.lackingTypes ?? [];
+  const lackingTypes = [...new Set([...known, ...lacking])];
+  if (lackingTypes.length > known.length) {
+    return claimAtOnce(withNextToken({ ...before, lackingTypes }, spec), error, ctx);
+  }
   const hasOtherPools = isNarrow(before) && isAboutPools(error, outcome.ok);
-  // A configuration error of the whole call has nothing to do with the size.
-  const isAboutSize = !hasOtherPools && (outcome.ok || !isConfigurationError(error));
+  // Neither a configuration error of the whole call nor a verification of the account has to do with the size.
+  const isAboutSize = !hasOtherPools && !isPendingVerification(error) && (outcome.ok || !isConfigurationError(error));
   const state = withRefusal(before, error, isAboutSize, ctx);
   if (hasOtherPools) return tryOtherPools(state, error, spec, ctx);
   const retry = outcome.ok ? withFreshToken(state, outcome.value, spec) : state;
@@ -89,17 +106,24 @@ const isNarrow = ({ plan, slotLaunch }: Provisioning): boolean => planFor(plan, 
 const isAboutPools = (error: CloudError, isPoolError: boolean): boolean =>
   error.kind === 'capacity' ||
   error.kind === 'quota' ||
-  (isPoolError && isConfigurationError(error) && !isDenied(error));
+  (isPoolError && isConfigurationError(error) && !isDenied(error) && !isPendingVerification(error));
 
-/** Continues without a backoff. The next claim also tells the other callers that this attempt is over. */
 function tryOtherPools(state: Provisioning, error: CloudError, spec: Spec, ctx: Context): Provisioning {
-  const attempt = nextAttemptOfSameType(state.slotLaunch.attempt, spec.launch.onDemandAfter);
-  const next: Provisioning = { ...state, slotLaunch: { ...state.slotLaunch, attempt } };
+  const next = withNextToken(state, spec);
   const widened = widen(next, error.kind === 'quota');
-  if (widened === null) return giveUp(next, error, ctx);
+  return widened === null ? giveUp(next, error, ctx) : claimAtOnce(widened, error, ctx);
+}
+
+function withNextToken(state: Provisioning, spec: Spec): Provisioning {
+  const attempt = nextAttemptOfSameType(state.slotLaunch.attempt, spec.launch.onDemandAfter);
+  return { ...state, slotLaunch: { ...state.slotLaunch, attempt } };
+}
+
+/** Continues without a backoff. The next claim also tells the other callers that the previous attempt is over. */
+function claimAtOnce(state: Provisioning, error: CloudError, ctx: Context): Provisioning {
   const { ignoresOnDemandRequest } = state;
   return {
-    ...resetAttempt(widened),
+    ...resetAttempt(state),
     ignoresOnDemandRequest,
     stage: 'claim',
     lastError: error,
@@ -156,7 +180,7 @@ function handleConfigurationError(state: Provisioning, error: CloudError, ctx: C
   const next: Provisioning = state.mayHaveLaunched
     ? retryLaunchAfter(delayMs, state, error, ctx)
     : { ...state, stage: 'release', lastError: error, dueMs: ctx.nowMs };
-  return { ...next, event: 'operator-action-required' };
+  return { ...next, event: isPendingVerification(error) ? 'nothing-launched' : 'operator-action-required' };
 }
 
 function handleTransientError(state: Provisioning, error: CloudError, ctx: Context): Provisioning {

@@ -52,6 +52,8 @@ export interface Provisioning extends AttemptState {
   readonly plan: LaunchPlan | null;
   /** The requests that this caller has yet to try, or null before its first plan. */
   readonly round: Round | null;
+  /** The instance types that the Region lacks, as far as EC2 has named them. Later plans leave them out. */
+  readonly lackingTypes?: readonly string[];
   /** The nodes that EC2 last listed to this caller. They show which pools are in use, and which zones have failed. */
   readonly listed: readonly NodeView[];
 }

@@ -243,8 +243,10 @@ function handleRecordUnavailable(state: Provisioning, ctx: Context): Provisionin
   const wasDenied = state.lastError !== null && isDenied(state.lastError);
   const timeoutMs = wasDenied ? DENIED_RECORD_TIMEOUT_MS : RECORD_TIMEOUT_MS;
   if (ctx.nowMs - sinceMs >= timeoutMs) {
-    // Callers that cannot share a plan agree on all pools, unless the attempt may have been sent with one.
-    const plan = state.capacityType !== null || state.mayHaveLaunched ? state.plan : null;
+    // Callers that cannot share a plan agree on all pools, unless the attempt may have been sent with one, or EC2
+    // refuses a request for all pools.
+    const keepsPlan = state.capacityType !== null || state.mayHaveLaunched || state.lackingTypes !== undefined;
+    const plan = keepsPlan ? state.plan : null;
     return { ...next, plan, stage: stageAfterClaim(state), dueMs: ctx.nowMs };
   }
   return { ...next, stage: 'slot-record', dueMs: after(ctx.nowMs, backoffMs(1, ctx.rng)) };

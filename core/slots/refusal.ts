@@ -11,6 +11,7 @@ import type { Spec } from '../spec/spec.js';
 import { countText, elapsedText } from '../text/format.js';
 import type { WallMs } from '../time.js';
 import { MINUTE_MS } from '../units.js';
+import { ACCOUNT_LOCKS, findLock, lockAdvice, readableMessage } from './account-locks.js';
 import type { SlotLaunch } from './slot-generation.js';
 
 /** A launch that continues is refused more often than this. An older answer belongs to an earlier use of the slot. */
@@ -18,9 +19,10 @@ const CURRENT_MS = 3 * MINUTE_MS;
 const MAX_CODE_LENGTH = 80;
 
 /** Returns null for an error that says nothing about the next launch, such as a lost response. */
-export function refusalOf({ kind, code }: CloudError, { generation }: SlotLaunch): LaunchRefusal | null {
+export function refusalOf({ kind, code, message }: CloudError, { generation }: SlotLaunch): LaunchRefusal | null {
   if (kind !== 'capacity' && kind !== 'quota' && kind !== 'configuration' && kind !== 'not-found') return null;
-  return { generation, kind, code: code.slice(0, MAX_CODE_LENGTH) };
+  const words = kind === 'capacity' || message === code ? '' : readableMessage(message);
+  return { generation, kind, code: code.slice(0, MAX_CODE_LENGTH), ...(words !== '' && { message: words }) };
 }
 
 /** Nodes of 0.3.0 copy unknown fields to later records, so a refusal counts only for the generation that it names. */
@@ -55,7 +57,10 @@ export function finalRefusal(
   const rejection = causes.find((cause) => cause?.kind === 'configuration');
   if (rejection === undefined && causes.includes(undefined)) return null;
   const cause = rejection ?? causes.find((one) => one?.kind === 'capacity') ?? causes[0];
-  return cause === undefined ? null : { size, kind: cause.kind, code: cause.code, sinceMs: atMs, atMs };
+  if (cause === undefined) return null;
+  // The record has room for only the last message.
+  const message = refusal?.kind === cause.kind ? refusal.message : undefined;
+  return { size, kind: cause.kind, code: cause.code, ...(message !== undefined && { message }), sinceMs: atMs, atMs };
 }
 
 /** EC2 has launched the nodes, but they have ended before they served. */
@@ -75,8 +80,12 @@ export interface DescribedRefusal extends RefusalCause {
   readonly isRetried?: boolean;
 }
 
-/** Says what EC2 has refused, and how to change that. */
-export function refusalSummary(refusal: DescribedRefusal): string {
+/** Says what EC2 has refused, in EC2's words too, and how to change that. */
+export const refusalSummary = (refusal: DescribedRefusal): string =>
+  [refusalProblem(refusal), ...lockAdvice(refusal)].join(' ');
+
+/** Says only what EC2 has refused. */
+export function refusalProblem(refusal: DescribedRefusal): string {
   const { kind, code, sized, isRetried = true } = refusal;
   if (code === BOOT_FAILURE.code) return 'Such nodes fail to boot.';
   const node = sized === undefined ? 'node' : `node with ${countText(sized.size.vCpus, 'vCPU')}`;
@@ -84,7 +93,8 @@ export function refusalSummary(refusal: DescribedRefusal): string {
     const outlook = isRetried ? 'keeps trying' : `plans such a node again within ${elapsedText(DISTRUST_MS)}`;
     return `EC2 has no capacity for a new ${node} (${code}). The cluster ${outlook}. More instance types or zones make this rarer.`;
   }
-  if (kind !== 'quota') return `EC2 refuses to launch a ${node} (${code}).`;
+  const lock = findLock(refusal);
+  if (lock !== ACCOUNT_LOCKS.quota) return `${lock?.problem ?? `EC2 refuses to launch a ${node}`} (${code}).`;
   const causes = [sized?.spot, sized?.onDemand, refusal].flatMap((cause) => (cause?.kind === 'quota' ? cause : []));
   const codes = [...new Set(causes.map((cause) => cause.code))].join(', ');
   const [spot, onDemand] = [causes.some(isSpotQuota), causes.some(isOnDemandQuota)];
@@ -93,14 +103,15 @@ export function refusalSummary(refusal: DescribedRefusal): string {
     spot && (onDemand || refusal.isForBoth === true)
       ? 'The spot and on-demand quotas of the account allow'
       : `${one} of the account allows`;
-  return `${limit} no new ${node} (${codes}). Request an increase in Service Quotas.`;
+  return `${limit} no new ${node} (${codes}).`;
 }
 
 /** The summary, and the command that shows more. */
 export function refusalText(refusal: DescribedRefusal): string {
   const summary = refusalSummary(refusal);
-  if (refusal.kind === 'capacity') return summary;
-  return `${summary} To see ${refusal.kind === 'quota' ? 'the quotas' : 'why'}, run: synkti doctor`;
+  if (refusal.kind === 'quota') return `${summary} To see the quotas, run: synkti doctor`;
+  if (refusal.kind === 'capacity' || findLock(refusal) !== undefined) return summary;
+  return `${summary} To see why, run: synkti doctor`;
 }
 
 /** The size record keeps only one answer, but a size counts as refused only after all capacity types were tried. */

@@ -3,7 +3,7 @@
  * follows the way that it has to go: a type must hold it, a limit must allow the node, EC2 must launch the node, and
  * the node must have room.
  */
-import type { LaunchRefusal } from '../cloud.js';
+import { isPendingVerification, type LaunchRefusal } from '../cloud.js';
 import type { Resources } from '../resources.js';
 import { type InstanceSize, instanceSize, isKnown, unknownSize } from '../scaling/instance-sizes.js';
 import { catalogOf, mostVCpusOfNode } from '../scaling/node-sizes.js';
@@ -174,9 +174,10 @@ function smallerNodeRefused(facts: WaitFacts, holds: (size: InstanceSize | null)
   return refusedSizeReason({ ...facts, spec: { ...facts.spec, refusedSizes } }, holds, false);
 }
 
-function refusalReason({ kind }: RefusalCause, text: string): WaitReason {
+function refusalReason(cause: RefusalCause, text: string): WaitReason {
+  const { kind } = cause;
   if (kind === 'capacity') return reason('no-capacity', text);
-  return reason(kind === 'quota' ? 'quota' : 'launch-failed', text, true);
+  return reason(kind === 'quota' ? 'quota' : 'launch-failed', text, !isPendingVerification(cause));
 }
 
 function beyondVCpuLimit({ spec, nowMs }: WaitFacts, holds: (size: InstanceSize | null) => boolean): string | null {

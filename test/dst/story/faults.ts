@@ -109,6 +109,19 @@ export const DEFECTS: Commands = {
     }
     endLater(call, () => Object.assign(ec2.quotas, { spot: none, 'on-demand': none }));
   },
+  /** AWS locks the account. With `per-pool`, a fleet lists the error for each pool, and its call succeeds. */
+  lock(call) {
+    const { ec2 } = call.world.cloud;
+    const kind = call.words.choice('by', 'verification', 'free-plan', 'policy');
+    ec2.lock = { kind, isPerPool: call.words.has('per-pool') };
+    endLater(call, () => {
+      ec2.lock = null;
+    });
+  },
+  /** The Region lacks these `families` of instance types. */
+  lacks({ world, words }) {
+    for (const family of words.list('families') ?? []) world.cloud.ec2.lackingFamilies.add(family);
+  },
   /** New nodes in a zone, or of a type, get a defect. */
   break(call) {
     const { world, words } = call;

@@ -6,7 +6,7 @@ import { scaledTasks } from '../../../core/scaling/node-sizes.js';
 import { slotRange } from '../../../core/scaling/scaler.js';
 import { attemptCapacityType } from '../../../core/slots/launch.js';
 import { isBootOverdue, partitionedNodes } from '../../../core/slots/nodes.js';
-import { isSpotQuota, refusalSummary } from '../../../core/slots/refusal.js';
+import { isSpotQuota, refusalProblem, refusalSummary } from '../../../core/slots/refusal.js';
 import { slotLabel } from '../../../core/slots/slot-generation.js';
 import { FAILED_PULL, STOPPED_UPDATE } from '../../../core/slots/tags.js';
 import { isPaused, runsOnlyTasks, type Spec, slotsOf } from '../../../core/spec/spec.js';
@@ -120,10 +120,18 @@ function duplicates({ slot, nodes }: SlotRow): Issue[] {
   return [issueOf('standby', `Slot ${slot} has a standby node: ${idOf(first)} beside ${idOf(second)}.`, nodes)];
 }
 
-function slotRecordText({ slot, hint }: SlotRow, { spec, refusals }: Observed): string {
+function slotRecordText({ slot, hint }: SlotRow, { spec, slots, refusals }: Observed): string {
   if (hint === null) return '';
   const refused = refusals?.get(slot);
-  if (refused?.hasLaunched === false) return `. ${refusalSummary(refused.refusal).replace(/\.$/, '')}`;
+  if (refused?.hasLaunched === false) {
+    // EC2's message and the way out are long, so only the first slot with the same error has them.
+    const first = slots.find((row) => {
+      const other = row.hint === null || row.state !== 'empty' ? undefined : refusals?.get(row.slot);
+      return other?.hasLaunched === false && other.refusal.code === refused.refusal.code;
+    });
+    const describe = (first?.slot ?? slot) === slot ? refusalSummary : refusalProblem;
+    return `. ${describe(refused.refusal).replace(/\.$/, '')}`;
+  }
   // Narrow requests skip attempt numbers, so the number is not a count.
   const failed = hint.attempt === 0 ? 'No launch attempt has failed' : 'Its launch attempts have failed';
   return `. ${failed}, and the next one requests ${attemptCapacityType(hint.attempt, spec.launch.onDemandAfter)} capacity`;

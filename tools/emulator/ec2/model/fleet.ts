@@ -1,6 +1,7 @@
 import type { FleetLaunchTemplateOverridesRequest } from '@aws-sdk/client-ec2';
 import type { Context } from '../../../../core/time.js';
 import { AwsError } from '../../wire/error.js';
+import { lockError, refuseFleet } from './account.js';
 import { instanceTags, launch } from './launch.js';
 import { type Candidate, ranked, roomIn, shortageMessage } from './pools.js';
 import { bound, isEnded, newId, poolKey } from './state.js';
@@ -44,6 +45,10 @@ export function createFleet(
     if (answer !== null) return answer;
   }
   const candidates = checked(model, request);
+  refuseFleet(
+    model,
+    candidates.map(({ instanceType }) => instanceType),
+  );
   const fleetId = newId('fleet', ctx.rng);
   for (const template of new Set(candidates.map((one) => one.template))) {
     instanceTags({ template, own: request, fleetId });
@@ -291,8 +296,10 @@ function shortageOf(
   { pool, source, instanceType, zone }: Candidate,
   capacityType: CapacityType,
 ): PoolError | null {
+  const locked = lockError(model, instanceType);
+  if (locked !== null) return locked;
   const { count, code } = pool === null ? { count: 0, code: 'Unsupported' } : roomIn(model, pool, capacityType);
-  if (count === 0) return { code, message: shortageMessage(code, instanceType, zone, capacityType) };
+  if (count === 0) return { code, message: shortageMessage(model, code, instanceType, zone, capacityType) };
   const maxPrice = Number(source.Overrides.MaxPrice ?? Number.POSITIVE_INFINITY);
   if (pool === null || capacityType !== 'spot' || maxPrice >= pool.spotPrice) return null;
   const message = `Your Spot request price of ${maxPrice} is lower than the minimum required Spot request fulfillment price of ${pool.spotPrice}.`;

@@ -6,7 +6,7 @@ import type {
 } from '@aws-sdk/client-ec2';
 import type { Context } from '../../../../core/time.js';
 import { AwsError } from '../../wire/error.js';
-import { QUOTA_CODE, quotaRoom } from './quotas.js';
+import { QUOTA_CODE, quotaOf, quotaRoom } from './quotas.js';
 import { newPool, poolKey } from './state.js';
 import type { ResolvedTemplate } from './templates.js';
 import type { CapacityType, Ec2Model, Pool, PoolOptions } from './types.js';
@@ -159,13 +159,19 @@ export function setSpotPrice(model: Ec2Model, instanceType: string, zone: string
   if (pool.prices.length > MAX_PRICES) pool.prices.length = MAX_PRICES;
 }
 
-/** Uses the error codes of AWS with other messages. Programs read only the code. */
-export function shortageMessage(code: string, instanceType: string, zone: string, capacityType: CapacityType): string {
+/** The messages for quotas are EC2's own, because users see them. For the others, programs read only the code. */
+export function shortageMessage(
+  model: Ec2Model,
+  code: string,
+  instanceType: string,
+  zone: string,
+  capacityType: CapacityType,
+): string {
   switch (code) {
     case 'MaxSpotInstanceCountExceeded':
-      return `The account's limit for Spot Instances does not allow another ${instanceType}`;
+      return 'Max spot instance count exceeded';
     case 'VcpuLimitExceeded':
-      return `The account's vCPU limit does not allow another ${capacityType} ${instanceType}`;
+      return `You have requested more vCPU capacity than your current vCPU limit of ${quotaOf(model, instanceType, capacityType) ?? 0} allows for the instance bucket that the specified instance type belongs to. Please visit http://aws.amazon.com/contact-us/ec2-request to request an adjustment to this limit.`;
     case 'Unsupported':
       return `Instance type ${instanceType} is not offered in ${zone}`;
     default:

@@ -38,10 +38,14 @@ export function vCpusOf(instanceType: string): number {
   );
 }
 
+/** Returns the quota that applies to a type, in vCPUs, or null if there is none. */
+export const quotaOf = (model: Ec2Model, instanceType: string, capacityType: CapacityType): number | null =>
+  model.quotas[capacityType][groupOf(instanceType) === 'standard' ? 'standard' : 'other'];
+
 /** Returns how many further instances of a type the quota allows. Only pending and running instances use it. */
 export function quotaRoom(model: Ec2Model, instanceType: string, capacityType: CapacityType): number {
   const group = groupOf(instanceType);
-  let free = model.quotas[capacityType][group === 'standard' ? 'standard' : 'other'];
+  let free = quotaOf(model, instanceType, capacityType);
   if (free === null) return Number.POSITIVE_INFINITY;
   for (const { record } of model.instances.values()) {
     const isActive = record.state === 'pending' || record.state === 'running';

@@ -38,13 +38,13 @@ export function runInstances(model: Ec2Model, request: RunInstancesRequest, ctx:
   const pool = model.pools.get(poolKey(instanceType, zone));
   const capacityType = InstanceMarketOptions?.MarketType === 'spot' ? 'spot' : 'on-demand';
   if (pool === undefined) {
-    throw new AwsError('Unsupported', shortageMessage('Unsupported', instanceType, zone, capacityType));
+    throw new AwsError('Unsupported', shortageMessage(model, 'Unsupported', instanceType, zone, capacityType));
   }
   const { count: room, code } = roomIn(model, pool, capacityType);
   if (room < MinCount) {
     throw new AwsError(
       code,
-      shortageMessage(code, instanceType, zone, capacityType),
+      shortageMessage(model, code, instanceType, zone, capacityType),
       code === 'InsufficientInstanceCapacity' ? 500 : 400,
     );
   }

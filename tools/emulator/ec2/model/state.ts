@@ -36,6 +36,8 @@ export function createModel(options: Ec2Options, ctx: Context): Ec2Model {
     instances: new Map(),
     pools: new Map(options.pools.map((pool) => [poolKey(pool.instanceType, pool.zone), newPool(pool, ctx)])),
     quotas: { spot: { standard: null, other: null }, 'on-demand': { standard: null, other: null } },
+    lock: null,
+    lackingFamilies: new Set(),
     fleets: new Map(),
     templates: new Map(),
     tokens: new Map(),

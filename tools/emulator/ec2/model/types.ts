@@ -234,6 +234,10 @@ export interface Ec2Model {
   readonly instances: Map<string, Instance>;
   readonly pools: Map<string, Pool>;
   readonly quotas: Record<CapacityType, VCpuQuotas>;
+  /** What keeps the account from launching instances, apart from its quotas. See account.ts. */
+  lock: { readonly kind: 'verification' | 'free-plan' | 'policy'; readonly isPerPool: boolean } | null;
+  /** The families of instance types that no zone of the Region has, such as `c6i`. */
+  readonly lackingFamilies: Set<string>;
   readonly fleets: Map<string, Fleet>;
   readonly templates: Map<string, LaunchTemplate>;
   readonly tokens: Map<string, TokenRecord>;
