@@ -45,6 +45,7 @@ export const TASK_FEATURES: readonly string[] = [
   'throttle',
   'suspend',
   'checkpointPause',
+  'each',
 ];
 
 /**

@@ -215,6 +215,7 @@ const WHOLE = { rounding: SizeRoundingBehavior.FLOOR };
 
 /** Returns NaN for a value from the input of the state. */
 function mebibytesIn(size = ''): number {
-  const [, amount, prefix = '', binary] = /^([\d.]+) ?([MGT])(i?)B$/.exec(size) ?? [];
-  return (Number(amount) * (binary === 'i' ? 1_024 : 1_000) ** (2 + 'MGT'.indexOf(prefix))) / 1_048_576;
+  const [, amount, prefix = ''] = /^([\d.]+) ?([KMGT])i?B?$/i.exec(size) ?? [];
+  const base = /[MGT]B$/.test(size) ? 1_000 : 1_024;
+  return (Number(amount) * base ** (1 + 'KMGT'.indexOf(prefix.toUpperCase()))) / 1_048_576;
 }

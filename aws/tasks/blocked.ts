@@ -9,6 +9,7 @@ import {
   openKeyAt,
   parseGate,
   specAt,
+  templateAt,
 } from '../../core/tasks/gates/gate.js';
 import { hasIndex, indexesIn } from '../../core/tasks/gates/ranges.js';
 import { BLOCKED } from '../../core/tasks/queue/keys.js';
@@ -17,7 +18,7 @@ import type { Run } from '../../core/tasks/queue/task.js';
 import { MINUTE_MS } from '../../core/units.js';
 import { inParallel } from '../parallel.js';
 import type { QueueStore } from './store.js';
-import { openView, type TaskView } from './view.js';
+import { openView, type TaskView, valuesField } from './view.js';
 
 /** A submission writes its gates before the tasks that they wait for, so these may be missing for a while. */
 const SUBMISSION_MS = 15 * MINUTE_MS;
@@ -88,6 +89,7 @@ export function gateViews(
         const hadDuplicate = hasIndex(batch.refused ?? [], index);
         return {
           ...openView({ ...entry, key: openKeyAt(batch, index) }, null, 0, 0),
+          ...valuesField(templateAt(batch, index), entry.id),
           // Each member has its own copy of the variables, and the copies of a whole array can take gigabytes.
           get spec() {
             return specAt(key, batch, index);

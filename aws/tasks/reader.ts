@@ -27,7 +27,15 @@ import { explainBatches, gatesBehind, gateViews } from './blocked.js';
 import { type HistoryOptions, TaskHistory } from './history.js';
 import { byName } from './ids.js';
 import { etagOf, type QueueStore } from './store.js';
-import { moreRecent, openView, readJournal, type TaskView, withReusedIds } from './view.js';
+import {
+  moreRecent,
+  openView,
+  readJournal,
+  type TaskView,
+  valuesField,
+  withArraysOfRetries,
+  withReusedIds,
+} from './view.js';
 
 export interface Snapshot {
   /** One entry for each run, sorted by ID and run. */
@@ -81,7 +89,7 @@ export function queueReader(store: QueueStore, leaseMs: number, options: History
     const { views, leased, problems, nowMs } = await readQueue(null);
     const records = [...(await store.list(ENDED)).entries, ...(await store.list(FAILED)).entries];
     await journals.read(records, problems);
-    const tasks = merged(withReusedIds([...views, ...records.flatMap(({ key }) => journals.get(key) ?? [])]));
+    const tasks = runsOf([...views, ...records.flatMap(({ key }) => journals.get(key) ?? [])]);
     return { tasks, leftovers: leftoversOf(leased, tasks), problems, nowMs };
   }
 
@@ -94,7 +102,7 @@ export function queueReader(store: QueueStore, leaseMs: number, options: History
     );
     const ended = await history.records(ids);
     for (const problem of ended.problems) note(problems, problem);
-    const tasks = merged(withReusedIds([...views, ...ended.runs, ...failed.flat()]));
+    const tasks = runsOf([...views, ...ended.runs, ...failed.flat()]);
     // Only for these IDs does a missing record mean that there is none.
     const searched = new Set([...ids, ...tasks.flatMap(({ id, array }) => (ids.has(array ?? '') ? id : []))]);
     const leftovers = leftoversOf(
@@ -196,7 +204,8 @@ function openReader(
     await leases.read([...current.values()], problems);
     const views = [...waiting].map(([key, entry]) => {
       const ageMs = held.nowMs - (current.get(key)?.modifiedMs ?? held.nowMs);
-      return openView(entry, leases.get(key) ?? null, ageMs, leaseMs);
+      const view = openView(entry, leases.get(key) ?? null, ageMs, leaseMs);
+      return { ...view, ...valuesField(parts.get(entry.key)?.task, entry.id) };
     });
     const batches = gates.flatMap(({ gate }) => gate.batches);
     const blockages = await explainBatches(batches, findsObstacles ? outcomesOf : null, nowMs);
@@ -224,6 +233,8 @@ function merged<T extends Mergeable>(views: readonly T[]): T[] {
   }
   return [...tasks.values()].sort(byKey);
 }
+
+const runsOf = (views: readonly TaskView[]): TaskView[] => withArraysOfRetries(merged(withReusedIds(views)));
 
 function leftoversOf(leased: readonly Run[], tasks: readonly TaskView[]): ReadonlyMap<string, number> {
   const known = new Set(tasks.map(({ key }) => key));

@@ -2,6 +2,7 @@
 import type { Blockage } from '../../core/tasks/gates/blockage.js';
 import { mayBeDuplicate } from '../../core/tasks/gates/duplicates.js';
 import { parentArrayId } from '../../core/tasks/queue/arrays.js';
+import { taskValues, type Values } from '../../core/tasks/queue/each.js';
 import { type OpenEntry, parseArrayKey } from '../../core/tasks/queue/keys.js';
 import { parseRecordLine } from '../../core/tasks/queue/parse.js';
 import { type Lease, type TaskRecord, type TaskSpec, taskKey } from '../../core/tasks/queue/task.js';
@@ -24,6 +25,8 @@ export interface TaskView {
   readonly openKey: string | null;
   /** ID of the array. Null: the task was submitted alone. */
   readonly array: string | null;
+  /** This is present if the array is a sweep. */
+  readonly values?: Values;
   /** The holder has not renewed its lease in time, so another node can claim the task. */
   readonly overdue: boolean;
   /** This is present while the task waits for others, or for its turn in its array. */
@@ -72,8 +75,27 @@ function endedView({ spec, lease }: TaskRecord): TaskView {
     spec,
     openKey: null,
     array: parentArrayId(spec),
+    ...valuesField(spec, spec.id),
     overdue: false,
   };
+}
+
+/** @param spec the spec of the task, or of its array */
+export function valuesField(spec: TaskSpec | undefined, id: string): Pick<TaskView, 'values'> {
+  const values = spec && taskValues(spec, id);
+  return values === undefined ? {} : { values };
+}
+
+/**
+ * A member that is retried gets an open object of its own, whose key shows neither its array nor its values. This takes
+ * both from the run before. @param views sorted by ID and run
+ */
+export function withArraysOfRetries(views: readonly TaskView[]): TaskView[] {
+  return views.map((view, at) => {
+    const before = views[at - 1];
+    if (view.array !== null || view.spec !== null || before?.id !== view.id) return view;
+    return { ...view, array: before.array, ...(before.values && { values: before.values }) };
+  });
 }
 
 /** No release writes a journal with this many lines. A submitter can, and each error costs time. */

@@ -42,13 +42,14 @@ export const getTaskLogs = (ids: readonly string[], options: TaskQueryOptions = 
     });
   });
 
-export const statusOf = ({ id, run, state, lease, blocked }: TaskView, bucket: string): TaskStatus => ({
+export const statusOf = ({ id, run, state, lease, blocked, values }: TaskView, bucket: string): TaskStatus => ({
   id,
   run,
   state,
   exitCode: lease?.attempts.at(-1)?.exitCode ?? null,
   output: lease?.tail ?? '',
   outputUri: outputUriOf(bucket, lease),
+  ...(values && { values }),
   ...(blocked === undefined ? {} : { blocked: { after: blocked.after, by: blocked.obstacle?.id ?? null } }),
 });
 

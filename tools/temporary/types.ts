@@ -86,8 +86,13 @@ export interface TaskOptions {
   readonly stopTimeout?: string;
   /** Submits an array of this many equal tasks. Each gets its index in SYNKTI_ARRAY_INDEX. */
   readonly count?: number;
-  /** Range of indexes instead of `count`, such as `100-199`. With `0-99%5`, at most five tasks run at once. */
+  /** Indexes instead of `count`, such as `100-199` or `1,3,5`. With `0-99%5`, at most five tasks run at once. */
   readonly array?: string;
+  /**
+   * Submits an array with one task for each combination of these variables, such as `{ LR: [0.1, 0.01], SEED: [1, 2] }`.
+   * `array` then selects some of the combinations, or limits them with `%5`.
+   */
+  readonly each?: Readonly<Record<string, readonly (string | number)[]>>;
 }
 
 /** How a batch task ended. */
@@ -102,6 +107,8 @@ export interface TaskResult {
   readonly output: string;
   /** The S3 address of the output folder, which another task can take as `data`. Null: no files were kept. */
   readonly outputUri: string | null;
+  /** The variables that the task got from `each`. This is absent if the task is not part of a sweep. */
+  readonly values?: Readonly<Record<string, string>>;
 }
 
 /** A task at one moment. It has the fields of a result, which are empty until an execution has ended. */

@@ -17,6 +17,7 @@ import { FORMAT } from '../../formats.js';
 import type { Result } from '../../result.js';
 import { type Field, optional, Problem, type ReadBy, type Readers } from '../../spec/field.js';
 import { arrayMemberSpec, MAX_TASKS_PER_PART, memberId } from '../queue/arrays.js';
+import { storedEach } from '../queue/each.js';
 import { BOUNDS, GATE_KEY, readBounded, taskId } from '../queue/fields.js';
 import { arrayKey, BLOCKED, openKey, timeDigits } from '../queue/keys.js';
 import { checkpointRef, type Run, type TaskSpec, taskKey, taskSpec } from '../queue/task.js';
@@ -45,7 +46,9 @@ const AWAITED = {
 
 export interface Awaited extends ReadBy<typeof AWAITED> {}
 
-const RESUME = { index: (field) => field.integer(0, BOUNDS.arrayIndex), from: checkpointRef } satisfies Readers;
+const arrayIndex = (field: Field): number => field.integer(0, BOUNDS.arrayIndex);
+const RESUME = { index: arrayIndex, from: checkpointRef } satisfies Readers;
+const COMBINATION = { index: arrayIndex, each: storedEach } satisfies Readers;
 
 const BATCH = {
   /** A task, or the template of an array's members. */
@@ -60,6 +63,8 @@ const BATCH = {
   refused: optional(readRanges),
   /** The checkpoints from which retried members start. */
   resumes: optional((field) => field.list(0, MAX_ENTRIES).map((entry) => entry.kept(RESUME))),
+  /** The values of the retried members of a sweep, whose records do not have the whole sweep. */
+  combinations: optional((field) => field.list(0, MAX_ENTRIES).map((entry) => entry.kept(COMBINATION))),
 } satisfies Readers;
 
 /** Equal tasks that were submitted or retried together. */
@@ -121,17 +126,18 @@ export const countBlocked = ({ batches }: Pick<Gate, 'batches'>): number =>
   batches.reduce((sum, { blocked }) => sum + countIndexes(blocked), 0);
 
 /** The range of a member's open object. It depends only on what never changes, so all writers create the same key. */
-function partRange({ task, resumes }: Batch, [first, last]: Range, index: number): Range {
-  if (task.maxRunning !== undefined || resumes !== undefined) return [index, index];
+function partRange({ task, resumes, combinations }: Batch, [first, last]: Range, index: number): Range {
+  if (task.maxRunning !== undefined || resumes !== undefined || combinations !== undefined) return [index, index];
   const from = index - (index % MAX_TASKS_PER_PART);
   return [Math.max(first, from), Math.min(last, from + MAX_TASKS_PER_PART - 1)];
 }
 
-const templateAt = (key: string, { task, resumes }: Batch, index: number): TaskSpec => ({
-  ...task,
-  gate: key,
-  resume: resumes?.find((resume) => resume.index === index)?.from ?? task.resume,
-});
+/** Returns the spec from which the task with this index is built, without its gate. */
+export function templateAt({ task, resumes, combinations }: Batch, index: number): TaskSpec {
+  const resume = resumes?.find((one) => one.index === index)?.from ?? task.resume;
+  const each = combinations?.find((one) => one.index === index)?.each;
+  return { ...task, resume, ...(each && { each }) };
+}
 
 /** Returns the key of the open object that a task of a batch has once it is released. */
 export const openKeyAt = (batch: Batch, index: number): string =>
@@ -139,7 +145,7 @@ export const openKeyAt = (batch: Batch, index: number): string =>
 
 /** Returns the spec that a task of the gate with this key has once it is released. */
 export function specAt(key: string, batch: Batch, index: number): TaskSpec {
-  const task = templateAt(key, batch, index);
+  const task = { ...templateAt(batch, index), gate: key };
   return batch.range === undefined ? task : arrayMemberSpec({ task }, idAt(batch, index), openKeyAt(batch, index));
 }
 
@@ -161,7 +167,7 @@ export function* openObjects(
     const next = indexes[at + 1];
     if (next !== undefined && openKeyAt(batch, next) === objectKey) continue;
     if (!existing.has(objectKey)) {
-      const task = templateAt(key, batch, index);
+      const task = { ...templateAt(batch, index), gate: key };
       const object = batch.range === undefined ? task : { format: FORMAT.taskWithFeatures, task, open };
       yield { key: objectKey, body: JSON.stringify(object) };
     }

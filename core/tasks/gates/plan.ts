@@ -3,9 +3,10 @@
 import { FORMAT } from '../../formats.js';
 import { failure, type Result, success } from '../../result.js';
 import { wallMs } from '../../time.js';
-import { ARRAY_INDEX_VARIABLE, memberId, parentArrayId } from '../queue/arrays.js';
+import { memberId, parentArrayId, sharedEnvironment } from '../queue/arrays.js';
 import { producerOf } from '../queue/fields.js';
 import { splitMemberId, withoutIndex } from '../queue/member-id.js';
+import { MAX_SPEC_TEXT } from '../queue/parse.js';
 import type { Run, TaskSpec } from '../queue/task.js';
 import { hasRoom } from './advance.js';
 import type { Awaited, Batch, Gate } from './gate.js';
@@ -42,6 +43,9 @@ export interface PlanProblem {
   readonly problem: string;
 }
 
+/** The room that a spec needs for the keys of its gate and its part. */
+const KEYS_TEXT = 2_048;
+
 export function planGates(tasks: readonly TaskSpec[], facts: PlanFacts): Result<GatePlan, PlanProblem> {
   if (tasks.every((task) => task.after === undefined && task.maxRunning === undefined)) {
     return success({ open: tasks, gates: [] });
@@ -63,6 +67,9 @@ export function planGates(tasks: readonly TaskSpec[], facts: PlanFacts): Result<
     if (barren !== undefined) {
       const problem = `reads task:${barren}, but that has no output folder. Give it one with "output" or --output, or only wait for it with "after" or --after.`;
       return failure({ index, problem });
+    }
+    if (task !== given && JSON.stringify(task).length > MAX_SPEC_TEXT - KEYS_TEXT) {
+      return failure({ index, problem: 'reads an array with too many gaps between its indexes. Use fewer gaps.' });
     }
     const awaited = (task.after ?? []).flatMap((name) => named.get(name)?.awaited ?? []);
     if (awaited.length === 0 && task.maxRunning === undefined) open.push(task);
@@ -173,18 +180,22 @@ function batchesOf(held: readonly Held[], arrays: PlanFacts['arrays']): Map<Batc
       batches.set(batchOf(task, awaited, arrays.get(task.id)), index);
       continue;
     }
-    const { [ARRAY_INDEX_VARIABLE]: _, ...environment } = task.environment;
-    const template = { ...task, id: array, environment, resume: null };
+    const { each: _, ...shared } = task;
+    const template = { ...shared, id: array, environment: sharedEnvironment(task), resume: null };
     const key = JSON.stringify(template);
     if (!retried.has(key)) retried.set(key, { ...one, task: template, members: [] });
     retried.get(key)?.members.push(task);
   }
   for (const [n, { task, awaited, index, members }] of [...retried.values()].entries()) {
-    const indexOf = ({ environment }: TaskSpec): number => Number(environment[ARRAY_INDEX_VARIABLE]);
+    const indexOf = ({ id }: TaskSpec): number => splitMemberId(id)?.index ?? 0;
     const resumes = members.flatMap((one) => (one.resume === null ? [] : [{ index: indexOf(one), from: one.resume }]));
+    const combinations = members.flatMap((one) => (one.each ? [{ index: indexOf(one), each: one.each }] : []));
     // The time is part of the keys of a batch's objects, which must differ from those of the other batches.
     const batch = batchOf({ ...task, submittedMs: wallMs(task.submittedMs + n) }, awaited, members.map(indexOf));
-    batches.set(resumes.length === 0 ? batch : { ...batch, resumes }, index);
+    batches.set(
+      { ...batch, ...(resumes.length > 0 && { resumes }), ...(combinations.length > 0 && { combinations }) },
+      index,
+    );
   }
   return batches;
 }

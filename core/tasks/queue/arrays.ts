@@ -1,7 +1,7 @@
 /**
- * A task array is a set of tasks, its members, that differ only in SYNKTI_ARRAY_INDEX. To keep the queue small, the
- * members do not get one open object each. The array is split into parts instead, and each part is one open object that
- * lists the indexes of up to {@link MAX_TASKS_PER_PART} members.
+ * A task array is a set of tasks, its members, that differ only in SYNKTI_ARRAY_INDEX and in the values of a sweep
+ * (each.ts). To keep the queue small, the members do not get one open object each. The array is split into parts instead,
+ * and each part is one open object that lists the indexes of up to {@link MAX_TASKS_PER_PART} members.
  *
  * Each member still has its own lease, checkpoints, and record, as if it had been submitted alone. To archive a member,
  * a node removes its index from the part.
@@ -10,6 +10,8 @@
 import { FORMAT } from '../../formats.js';
 import type { Result } from '../../result.js';
 import type { ReadBy, Readers } from '../../spec/field.js';
+import { indexesIn, rangesOf } from '../gates/ranges.js';
+import { eachOf, taskValues } from './each.js';
 import { BOUNDS, readBounded } from './fields.js';
 import { type ArrayEntry, arrayKey, type OpenEntry, parseArrayKey, parseOpenKey } from './keys.js';
 import { memberId, splitMemberId } from './member-id.js';
@@ -19,6 +21,7 @@ import { type Run, type TaskRecord, type TaskSpec, taskSpec } from './task.js';
 export { memberId };
 
 export const MAX_TASKS_PER_PART = 500;
+const MAX_SPLIT_RANGES = 200;
 export const ARRAY_INDEX_VARIABLE = 'SYNKTI_ARRAY_INDEX';
 /** The maximum length of an array's ID. It leaves room for the hyphen and the index in a member's ID. */
 export const MAX_ARRAY_ID_LENGTH = 57;
@@ -40,21 +43,34 @@ export const parseArrayPart = (text: string): Result<ArrayPart> =>
     ...field.kept(PART),
   }));
 
-/** Splits an array into parts, and returns them by their keys in the bucket. */
+/**
+ * Splits an array into parts, and returns them by their keys in the bucket. The status and the reconciler count tasks by
+ * the ranges in the keys, so a part ends at a gap between the indexes, unless that would take too many objects.
+ */
 export function arrayParts(task: TaskSpec, indexes: readonly number[]): ReadonlyMap<string, ArrayPart> {
   const parts = new Map<string, ArrayPart>();
   const format = task.requires === undefined ? FORMAT.array : FORMAT.taskWithFeatures;
-  for (let start = 0; start < indexes.length; start += MAX_TASKS_PER_PART) {
-    const open = indexes.slice(start, start + MAX_TASKS_PER_PART);
-    parts.set(arrayKey(task, open[0] ?? 0, open.at(-1) ?? 0), { format, task, open });
+  const ranges = rangesOf(indexes);
+  for (const group of ranges.length <= MAX_SPLIT_RANGES ? ranges.map((range) => indexesIn([range])) : [indexes]) {
+    for (let start = 0; start < group.length; start += MAX_TASKS_PER_PART) {
+      const open = group.slice(start, start + MAX_TASKS_PER_PART);
+      parts.set(arrayKey(task, open[0] ?? 0, open.at(-1) ?? 0), { format, task, open });
+    }
   }
   return parts;
 }
 
 /** Builds the spec of the member with this ID from the part's template. */
 export function arrayMemberSpec({ task }: Pick<ArrayPart, 'task'>, id: string, partKey: string): TaskSpec {
-  const environment = { ...task.environment, [ARRAY_INDEX_VARIABLE]: id.slice(task.id.length + 1) };
-  return { ...task, id, environment, array: partKey };
+  const values = taskValues(task, id);
+  const environment = { ...task.environment, ...values, [ARRAY_INDEX_VARIABLE]: String(splitMemberId(id)?.index) };
+  return { ...task, id, environment, array: partKey, ...(values && { each: eachOf(values) }) };
+}
+
+/** Returns the variables of a task without those in which the members of an array differ. */
+export function sharedEnvironment({ environment, each = {} }: TaskSpec): TaskSpec['environment'] {
+  const isShared = (name: string): boolean => name !== ARRAY_INDEX_VARIABLE && !Object.hasOwn(each, name);
+  return Object.fromEntries(Object.entries(environment).filter(([name]) => isShared(name)));
 }
 
 /**
@@ -85,8 +101,8 @@ export function countInOpenKey(key: string): number {
 
 /** Returns the ID of the task's array, or null if it was submitted alone. This also works for a retried member. */
 export function parentArrayId({ id, environment }: Pick<TaskSpec, 'id' | 'environment'>): string | null {
-  const suffix = `-${environment[ARRAY_INDEX_VARIABLE]}`;
-  return environment[ARRAY_INDEX_VARIABLE] !== undefined && id.endsWith(suffix) ? id.slice(0, -suffix.length) : null;
+  const member = splitMemberId(id);
+  return member !== null && environment[ARRAY_INDEX_VARIABLE] === String(member.index) ? member.array : null;
 }
 
 /** Serializes a record without the keys of its objects. Readers do not need them, and those of 0.1.0 reject unknown fields. */

@@ -13,6 +13,7 @@ export const FEATURES = {
   throttle: '0.4.0',
   suspend: '0.4.0',
   checkpointPause: '0.5.0',
+  each: '0.5.0',
 } as const;
 export type Feature = keyof typeof FEATURES;
 

@@ -15,7 +15,7 @@ import { type Field, optional, Problem, type ReadBy, type Readers } from '../../
 import { MIB, MINUTE_MS } from '../../units.js';
 import { BOUNDS, readBounded, taskId } from './fields.js';
 import { ENDED, INDEX, timeDigits } from './keys.js';
-import { withoutIndex } from './member-id.js';
+import { memberId, splitMemberId, withoutIndex } from './member-id.js';
 
 /** This is part of the format. With a million ended tasks, a shard has about a megabyte. */
 export const SHARDS = 64;
@@ -84,16 +84,16 @@ export interface IndexedJournal {
 export type Shard = ReadonlyMap<string, IndexedJournal>;
 
 /** A run is one short text, because an array can put 100,000 of them into one shard. A `+` marks an array's index. */
-const RUN_TEXT = /^([a-z0-9-]{1,63})(?:\+([a-z0-9-]{1,61}))?\.([1-9][0-9]{0,5}) (done|failed|canceled) ([0-9]{1,10})$/;
+const RUN_TEXT = /^([a-z0-9-]{1,63})(?:\+([0-9]{1,5}))?\.([1-9][0-9]{0,5}) (done|failed|canceled) ([0-9]{1,10})$/;
 
 function runText({ id, run, state, fencingToken, array }: IndexedRun): string {
-  return `${array === null ? id : `${array}+${id.slice(array.length + 1)}`}.${run} ${state} ${fencingToken}`;
+  return `${array === null ? id : `${array}+${splitMemberId(id)?.index}`}.${run} ${state} ${fencingToken}`;
 }
 
 function indexedRun(field: Field): IndexedRun {
   const [, name = '', index, run, state, token] = RUN_TEXT.exec(field.text(RUN_TEXT, 'a run')) ?? [];
   return {
-    id: index === undefined ? name : `${name}-${index}`,
+    id: index === undefined ? name : memberId(name, Number(index)),
     run: Number(run),
     state: state as IndexedRun['state'],
     fencingToken: Number(token),

@@ -14,6 +14,7 @@
 import type { Result } from '../../result.js';
 import { Field, jsonOf, Problem, parsed } from '../../spec/field.js';
 import { show } from '../../text/format.js';
+import { arrayIndexes } from './array-input.js';
 import { ARRAY_INDEX_VARIABLE, MAX_ARRAY_ID_LENGTH, memberId } from './arrays.js';
 import { BOUNDS, producerOf } from './fields.js';
 import { MAX_SPEC_TEXT } from './parse.js';
@@ -104,7 +105,11 @@ function readTask(value: unknown, location: string, ctx: SubmissionContext): Tas
     rejectUnknownKeys(input, readers);
     checkKeyCombinations((key) => !input.at(key).absent);
     const task = toTaskSpec(withProducers(input.fields(readers)), ctx);
-    if (JSON.stringify(task).length > MAX_SPEC_TEXT) throw new Problem('the task is too long.');
+    // The values of a sweep count twice, because a member repeats its own in its environment.
+    const length = JSON.stringify(task).length + (JSON.stringify(task.each)?.length ?? 0);
+    if (length > MAX_SPEC_TEXT) {
+      throw new Problem(task.each === undefined ? 'the task is too long.' : '"each" is too long. Split the sweep.');
+    }
     return task;
   } catch (error) {
     if (!(error instanceof Problem)) throw error;
@@ -121,6 +126,7 @@ const tidyMessage = (message: string): string => message.replace(/^\.([\w.[\]]+)
 /** This runs before the values are read, because a wrong combination of keys is the more useful error to report. */
 function checkKeyCombinations(has: (key: keyof TaskInput) => boolean): void {
   if (has('count') && has('array')) throw new Problem('has a "count" and an "array". Use one.');
+  if (has('count') && has('each')) throw new Problem('has a "count" and "each", which sets the count. Use one.');
   if (has('command') && has('image')) {
     throw new Problem('has a "command" and an "image". For a container, specify the command as "args".');
   }
@@ -150,14 +156,13 @@ function withProducers(input: TaskInput): TaskInput {
 
 /** Checks the rules that involve several values. */
 function toTaskSpec(input: TaskInput, ctx: SubmissionContext): TaskSpec {
-  const { id = ctx.newId(), env, secrets, expected: expectedMs, deadline } = input;
+  const { id = ctx.newId(), expected: expectedMs, deadline } = input;
   const indexes = arrayIndexes(input);
   if (indexes !== null) {
-    checkArrayLimits(id, env);
+    checkArrayLimits(id, input);
     ctx.arrays?.set(id, indexes);
   }
-  const duplicate = Object.keys(secrets ?? {}).find((name) => name in env);
-  if (duplicate !== undefined) throw new Problem(`"secrets" and "env" both set ${duplicate}. Remove one of them.`);
+  checkVariableNames(input);
   if (deadline !== null && ctx.wallMs + (expectedMs ?? 0) > deadline.atMs) {
     throw new Problem('cannot meet its "deadline", because its "expected" duration is longer.');
   }
@@ -189,22 +194,28 @@ function imageCheckpoint(input: TaskInput): { readonly checkpoint?: CheckpointSp
   return { checkpoint: { folder: 'image', intervalMs: input.suspendInterval, notify: { by: 'none' } } };
 }
 
-/** Returns the indexes for `"count": 3` or `"array": "0-2"`, or null if the task is not an array. */
-function arrayIndexes({ count, array }: TaskInput): readonly number[] | null {
-  if (count === undefined && array === undefined) return null;
-  const { from, to } = array ?? { from: 0, to: (count ?? 0) - 1 };
-  return Array.from({ length: to - from + 1 }, (_, i) => from + i);
-}
-
-/** Each member adds its index to the ID and to the environment, so both need room for it. */
-function checkArrayLimits(id: string, env: TaskInput['env']): void {
+/** Each member adds its index to the ID, and its index and its values to the environment, so both need room. */
+function checkArrayLimits(id: string, { env, each = {} }: TaskInput): void {
   if (id.length > MAX_ARRAY_ID_LENGTH) {
     throw new Problem(`has an id of more than ${MAX_ARRAY_ID_LENGTH} characters, but is an array.`);
   }
-  if (Object.keys(env).length >= BOUNDS.variables) {
+  const count = Object.keys({ ...env, ...each }).length;
+  if (count >= BOUNDS.variables) {
     throw new Problem(
-      `"env" has ${BOUNDS.variables} variables, and an array adds ${ARRAY_INDEX_VARIABLE}. Remove one.`,
+      `has ${count} variables, and an array adds ${ARRAY_INDEX_VARIABLE}. The limit is ${BOUNDS.variables}.`,
     );
+  }
+}
+
+/** A variable must get its value from one option. */
+function checkVariableNames(input: TaskInput): void {
+  const optionByName = new Map<string, string>();
+  for (const option of ['env', 'secrets', 'each'] as const) {
+    for (const name of Object.keys(input[option] ?? {})) {
+      const other = optionByName.get(name);
+      if (other !== undefined) throw new Problem(`"${option}" and "${other}" both set ${name}. Remove one of them.`);
+      optionByName.set(name, option);
+    }
   }
 }
 
@@ -214,8 +225,8 @@ const toTaskWork = ({ command = [], image, args = [], gpus = 0 }: TaskInput): Ta
     : { kind: 'container', image, args, gpus };
 
 function packWorkdir(folder: string, input: TaskInput, ctx: SubmissionContext): Workdir {
-  const { command = [], args = [], env, setup, setupFiles } = input;
-  const texts = [command.join(' '), args.join(' '), setup ?? '', ...Object.values(env)];
+  const { command = [], args = [], env, each = {}, setup, setupFiles } = input;
+  const texts = [command.join(' '), args.join(' '), setup ?? '', ...Object.values({ ...env, ...each }).flat()];
   const packed = ctx.pack(folder, texts, setupFiles);
   if (!packed.ok) throw new Problem(`"workdir": ${packed.error}.`);
   return { ...packed.value, ...(setup === undefined ? {} : { setup }), ...(setupFiles && { setupFiles }) };

@@ -8,7 +8,7 @@ import type { WallMs } from '../../time.js';
 import { MINUTE_MS, SECOND_MS } from '../../units.js';
 import { BOUNDS, DATA_URL, HOOK_URL, pathProblem, taskId } from './fields.js';
 import { type CheckpointSpec, DEFAULT_STOP_TIMEOUT_MS, type TaskDeadline } from './task.js';
-import { readDuration, readMiB, readPointInTime } from './units.js';
+import { readDuration, readMiB, readPointInTime, sizeNote } from './units.js';
 
 /** The defaults for keys that a task leaves out. */
 export const TASK_DEFAULTS = {
@@ -26,6 +26,8 @@ export interface InputContext {
   readonly wallMs: WallMs;
   /** Returns the value of a variable in the user's environment. */
   variable(name: string): string | undefined;
+  /** Receives a sentence about a value that is valid, but may not mean what the user expects. */
+  note?(text: string): void;
 }
 
 export function readCommand(field: Field): readonly string[] {
@@ -66,7 +68,7 @@ export const readSecrets = (field: Field): Readonly<Record<string, string>> =>
     }),
   );
 
-function readVariableNames(field: Field): readonly string[] {
+export function readVariableNames(field: Field): readonly string[] {
   const names = field.absent ? [] : field.keys;
   if (names.length > BOUNDS.variables) throw new Problem(`${field.name} has more than ${BOUNDS.variables} variables.`);
   for (const name of names) {
@@ -141,34 +143,36 @@ export function readDataUrls(field: Field): readonly string[] {
   return urls.map((url) => url.text(DATA_URL, 'an S3 URL such as "s3://bucket/prefix", or "task:ID"'));
 }
 
-/** Accepts one ID, or a list of them. An empty list is the same as none. */
+/** Accepts one text or a list, and IDs that are separated by commas. An empty list is the same as none. */
 export function readAfter(field: Field): readonly string[] | undefined {
-  const ids = typeof field.json === 'string' ? [field] : readList(field, BOUNDS.after, `at most ${BOUNDS.after} IDs`);
-  return ids.length === 0 ? undefined : ids.map(taskId);
+  const most = `at most ${BOUNDS.after} IDs`;
+  const texts = typeof field.json === 'string' ? [field] : readList(field, BOUNDS.after, most);
+  const ids = texts.flatMap(({ name, json }) =>
+    (typeof json === 'string' ? json.split(/, ?/) : [json]).map((id) => taskId(new Field(name, id))),
+  );
+  if (ids.length > BOUNDS.after) throw field.wrong(most);
+  return ids.length === 0 ? undefined : ids;
+}
+
+/** Docker writes whole CPUs as `2.0`. */
+export function readCpus(field: Field): number {
+  const { name, json } = field;
+  const isWhole = typeof json === 'string' && /^\d{1,9}\.0+$/.test(json);
+  return (isWhole ? new Field(name, Number(json)) : field).integer(1, BOUNDS.cpus);
+}
+
+/** Reads a size, and tells the user what it means if its spelling has several readings. */
+export function readSize(field: Field, ctx: Pick<InputContext, 'note'>): number {
+  const mib = readMiB(field);
+  const note = sizeNote(field);
+  if (note !== null) ctx.note?.(note);
+  return mib;
 }
 
 export function readStopTimeout(field: Field): number {
   const ms = readDuration(field);
   if (ms > BOUNDS.timeoutMs) throw new Problem(`${field.name} must be at most one hour.`);
   return ms;
-}
-
-export interface IndexRange {
-  readonly from: number;
-  readonly to: number;
-  readonly maxRunning?: number;
-}
-
-export function readIndexRange(field: Field): IndexRange {
-  const text = typeof field.json === 'string' ? field.json : '';
-  const [, from, to, limit] = /^([0-9]{1,5})-([0-9]{1,5})(?:%(.*))?$/.exec(text) ?? [];
-  if (from === undefined || Number(from) > Number(to)) {
-    throw field.wrong(`a range of indexes up to ${BOUNDS.arrayIndex}, such as "0-99"`);
-  }
-  const range = { from: Number(from), to: Number(to) };
-  if (limit === undefined) return range;
-  if (/^[1-9][0-9]*$/.test(limit) && Number(limit) <= BOUNDS.maxRunning) return { ...range, maxRunning: Number(limit) };
-  throw field.wrong(`a range with a limit from 1 to ${BOUNDS.maxRunning} after the %, such as "0-99%5"`);
 }
 
 /** An unknown key in user input is probably a typo, so the error suggests the most similar valid key. */
@@ -189,7 +193,8 @@ function readStrictly<R extends Readers>(field: Field, readers: R): ReadBy<R> {
   return field.fields(readers);
 }
 
-export const readPositiveMiB = (field: Field): number => requirePositive(field, 'size', readMiB(field));
+export const readPositiveSize = (field: Field, ctx: Pick<InputContext, 'note'>): number =>
+  requirePositive(field, 'size', readSize(field, ctx));
 export const readPositiveDuration = (field: Field): number => requirePositive(field, 'time', readDuration(field));
 
 function requirePositive(field: Field, quantity: 'size' | 'time', value: number): number {

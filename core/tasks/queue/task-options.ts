@@ -5,18 +5,19 @@
  */
 import { type Field, optional, orNull, type ReadBy } from '../../spec/field.js';
 import { several, showSpan, timeText } from '../../text/format.js';
+import { readArray, readEach } from './array-input.js';
+import { taskValues, valuesText } from './each.js';
 import type { Feature } from './features.js';
 import { BOUNDS, IMAGE, taskId } from './fields.js';
 import type { TaskSpec } from './task.js';
 import * as input from './task-input.js';
 import { type InputContext, TASK_DEFAULTS } from './task-input.js';
-import { readMiB } from './units.js';
 
-/** A flag, its help, and the form of its value, which is text by default. The last three forms are repeatable. */
+/** A flag, its help, and the form of its value, which is text by default. The last four forms are repeatable. */
 export type TaskFlag = readonly [
   usage: string,
   help: string,
-  form?: 'switch' | 'number' | 'list' | 'variables' | 'secrets',
+  form?: 'switch' | 'number' | 'list' | 'variables' | 'secrets' | 'sweep',
 ];
 
 export interface TaskOption {
@@ -68,7 +69,7 @@ const OPTIONS = {
   },
   args: { read: optional(input.readArguments) },
   cpus: {
-    read: optional((field) => field.integer(1, BOUNDS.cpus)),
+    read: optional(input.readCpus),
     flag: ['--cpus <number>', 'Number of vCPUs to reserve, and of threads for libraries (default: none).', 'number'],
     stored: 'cpus',
     feature: 'cpus',
@@ -78,12 +79,12 @@ const OPTIONS = {
     flag: ['--gpus <number>', 'Number of GPUs (default: 0).', 'number'],
   },
   memory: {
-    read: (field) => (field.absent ? TASK_DEFAULTS.memoryMiB : input.readPositiveMiB(field)),
-    flag: ['--memory <size>', 'Memory on the node, for example 4GiB (default: 512MiB).', 'number'],
+    read: (field, ctx) => (field.absent ? TASK_DEFAULTS.memoryMiB : input.readPositiveSize(field, ctx)),
+    flag: ['--memory <size>', 'Memory on the node, for example 4GiB or 4G (default: 512MiB).', 'number'],
     stored: 'memoryMiB',
   },
   gpuMemory: {
-    read: (field) => (field.absent ? 0 : readMiB(field)),
+    read: (field, ctx) => (field.absent ? 0 : input.readSize(field, ctx)),
     flag: ['--gpu-memory <size>', 'GPU memory on the node (default: none).', 'number'],
     stored: 'gpuMemoryMiB',
   },
@@ -95,7 +96,10 @@ const OPTIONS = {
   },
   timeLimit: {
     read: optional(input.readPositiveDuration),
-    flag: ['--time-limit <time>', 'Longest computing time over all executions, such as 10h; then the task fails.'],
+    flag: [
+      '--time-limit <time>',
+      'Longest computing time over all executions, such as 10h or 10:00:00; then the task fails.',
+    ],
     stored: 'timeLimitMs',
     shown: ['Time limit', timeLimitText],
   },
@@ -160,7 +164,7 @@ const OPTIONS = {
   },
   after: {
     read: optional(input.readAfter),
-    flag: ['--after <id>', 'Start when this task or whole array is done (repeatable).', 'list'],
+    flag: ['--after <id>', 'Start when this task or whole array is done (repeatable, or a,b).', 'list'],
     stored: 'after',
     feature: 'after',
     shown: ['After', ({ after }) => (after === undefined ? null : several(after))],
@@ -207,12 +211,23 @@ const OPTIONS = {
   },
   count: { read: optional((field) => field.integer(1, BOUNDS.arrayIndex + 1)) },
   array: {
-    read: optional(input.readIndexRange),
+    read: optional(readArray),
     flag: [
       '--array <range>',
-      'Submit equal tasks with these indexes in SYNKTI_ARRAY_INDEX, such as 0-9999. With 0-99%5, at most 5 run at once.',
+      'Submit equal tasks with these indexes in SYNKTI_ARRAY_INDEX, such as 0-9999, 1,3,5, or 0-20:5. With 0-99%5, at most 5 run at once.',
     ],
     shown: ['Array', ({ maxRunning }) => (maxRunning === undefined ? null : `runs at most ${maxRunning} at once`)],
+  },
+  each: {
+    read: optional(readEach),
+    flag: [
+      '--each <name=values>',
+      'Submit an array with one task for each value of a variable, such as LR=0.1,0.01. If repeated: for each combination. --array then selects some, or limits them with %5.',
+      'sweep',
+    ],
+    stored: 'each',
+    feature: 'each',
+    shown: ['Values', (spec) => valuesText(taskValues(spec)) || null],
   },
   stopTimeout: {
     read: (field) => (field.absent ? TASK_DEFAULTS.stopTimeoutMs : input.readStopTimeout(field)),

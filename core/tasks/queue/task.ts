@@ -15,6 +15,7 @@ import { secretReferences } from '../../spec/secrets.js';
 import { after, type MonoMs } from '../../time.js';
 import { readInputArrays } from '../gates/input-arrays.js';
 import { ATTEMPT_EXTRAS, saveProblem } from './attempt-extras.js';
+import { storedEach } from './each.js';
 import { featureNames, rejectUnknownFeatures } from './features.js';
 import {
   ARRAY_KEY,
@@ -200,6 +201,8 @@ const TASK = {
   resume: orNull(checkpointRef),
   /** For a member of an array, the key of the part that lists it (see arrays.ts). */
   array: optional((field) => field.text(ARRAY_KEY, 'the key of a task array')),
+  /** The variables of a sweep. A member has only its own values, which are also in its environment (see each.ts). */
+  each: optional(storedEach),
   /** The IDs of the tasks and arrays that must be done before this task starts. */
   after: optional((field) => field.list(1, BOUNDS.after + BOUNDS.data).map(taskId)),
   /** The members that each array in `data` had at the submission. The task reads the outputs of exactly these. */

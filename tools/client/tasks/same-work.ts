@@ -7,7 +7,8 @@ import { inParallel } from '../../../aws/parallel.js';
 import { specOf } from '../../../aws/tasks/end.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
-import { ARRAY_INDEX_VARIABLE, memberId } from '../../../core/tasks/queue/arrays.js';
+import { memberId, sharedEnvironment } from '../../../core/tasks/queue/arrays.js';
+import { taskValues } from '../../../core/tasks/queue/each.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { several } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
@@ -15,10 +16,7 @@ import { UserError } from '../../../core/text/user-error.js';
 /** What decides the results of a task. Its memory, priority, retries, and times may change. */
 const WORK: Readonly<Record<string, (task: TaskSpec) => unknown>> = {
   'command or image': ({ work }) => work,
-  'environment variables': ({ environment: { [ARRAY_INDEX_VARIABLE]: _, ...others }, secrets = {} }) => [
-    others,
-    secrets,
-  ],
+  'environment variables': (task) => [sharedEnvironment(task), task.secrets ?? {}],
   'files in the working folder': ({ workdir }) => workdir?.sha256,
   setup: ({ workdir }) => [workdir?.setup, workdir?.setupFiles],
   data: ({ data }) => data,
@@ -53,9 +51,12 @@ export async function refuseOtherWork(
         return [key, differs.map(([name]) => name)] as const;
       }),
     );
-    const names = [...new Set([...differences.values()].flat())];
+    const hasOtherValues = (view: TaskView): boolean => !isDeepStrictEqual(view.values, taskValues(task, view.id));
+    const names = [...new Set([...differences.values()].flat()), ...(existing.some(hasOtherValues) ? ['values'] : [])];
     if (names.length === 0) continue;
-    const ids = existing.filter((view) => differences.get(objectOf(view))?.length !== 0).map(({ id }) => id);
+    const ids = existing
+      .filter((view) => differences.get(objectOf(view))?.length !== 0 || hasOtherValues(view))
+      .map(({ id }) => id);
     throw new UserError(
       `The array "${task.id}" already has ${several(ids, 3)}, and its tasks differ from these in: ${names.join(', ')}. Use other indexes, or another ID.`,
     );

@@ -27,6 +27,8 @@ export interface Submission {
   readonly madeUpIds: ReadonlySet<string>;
   /** Working folders of the tasks, which must be uploaded first. */
   readonly folders: readonly PackedFolder[];
+  /** Sentences about values that may not mean what the user expects. */
+  readonly notes: ReadonlySet<string>;
 }
 
 /** Names a task as the subject of an error message. */
@@ -56,8 +58,10 @@ function collect(
     return id;
   };
   const variable = (name: string): string | undefined => process.env[name];
-  const tasks = parse({ wallMs: wallMs(nowMs), newId, variable, pack: packer.pack, arrays });
-  return { tasks, givenIds: madeUpIds.size < tasks.length, madeUpIds, folders: packer.folders, arrays };
+  const notes = new Set<string>();
+  const note = (text: string): void => void notes.add(text);
+  const tasks = parse({ wallMs: wallMs(nowMs), newId, variable, note, pack: packer.pack, arrays });
+  return { tasks, givenIds: madeUpIds.size < tasks.length, madeUpIds, folders: packer.folders, arrays, notes };
 }
 
 /**

@@ -1,5 +1,6 @@
 /** Turns the flags of `synkti submit` into the keys of a line in a task file, by the table of task options. */
 import { TASK_OPTIONS, type TaskFlag } from '../../../core/tasks/queue/task-options.js';
+import { show } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { readVariable } from '../../../core/text/values.js';
 
@@ -60,10 +61,27 @@ function readFlag(flag: TaskFlag, flags: TaskFlags): unknown {
       return Object.fromEntries(list.map(readVariable));
     case 'secrets':
       return Object.fromEntries(list.map(readSecret));
+    case 'sweep':
+      return readSweep(list);
     case 'switch':
     case undefined:
       return value;
   }
+}
+
+/** Commas separate the values, and `\,` stands for a comma in a value. All other characters are taken as they are. */
+function readSweep(texts: readonly string[]): Record<string, readonly string[]> {
+  const each = new Map<string, readonly string[]>();
+  for (const text of texts) {
+    const [, name, values = ''] = /^([^=]+)=(.+)$/s.exec(text) ?? [];
+    if (name === undefined) throw new UserError(`Invalid --each ${show(text)}. Use NAME=VALUE,VALUE,...`);
+    if (each.has(name)) {
+      throw new UserError(`--each has ${show(name)} twice. List all its values at once, separated by commas.`);
+    }
+    const parts = values.split(/(?<!\\),/).map((value) => value.replaceAll('\\,', ','));
+    each.set(name, parts);
+  }
+  return Object.fromEntries(each);
 }
 
 function readSecret(pair: string): readonly [name: string, arn: string] {

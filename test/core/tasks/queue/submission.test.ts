@@ -171,7 +171,10 @@ describe('a submission', () => {
       { ...C, checkpoint: { folder: 's', notify: 'http://10.0.0.1/x' } },
       expect.stringMatching(/^"checkpoint.notify" must be/) as unknown as string,
     ],
-    [{ ...C, array: ['0-3'] }, '"array" must be a range of indexes up to 99999, such as "0-99", not a list of 1.'],
+    [
+      { ...C, array: ['0-3'] },
+      '"array" must be a range of indexes up to 99999, such as "0-99", "1,3,5", or "0-20:5", not a list of 1.',
+    ],
     [{ ...C, retries: 1.5 }, '"retries" must be a whole number from 0 to 100, not 1.5.'],
     [{ ...C, priority: 10 }, '"priority" must be a whole number from 0 to 9, not 10.'],
     [
