@@ -99,7 +99,9 @@ async function startIfNeeded(parts: HandlerParts, cluster: ClusterSnapshot, hasN
   const { spec, resize, queueError } = await runScript(startFromZero(cluster.spec, hasNewTasks, cluster.nodes), parts);
   if (resize !== null) parts.telemetry.log('info', 'resized', { from: 0, ...resize });
   if (queueError !== undefined) parts.telemetry.log('error', 'sqs-queue-not-read', { ...queueError });
-  return { snapshot: { ...cluster, spec }, isStartFromZero: resize !== null };
+  // The agents get their time to drain after this run has removed all slots.
+  const specChangedMs = spec.desired === 0 && cluster.spec.desired > 0 ? parts.clock().wallMs : cluster.specChangedMs;
+  return { snapshot: { ...cluster, spec, specChangedMs }, isStartFromZero: resize !== null };
 }
 
 const repair = (parts: HandlerParts, snapshot: ClusterSnapshot, untilMs: MonoMs): Promise<ReconciliationResult> =>

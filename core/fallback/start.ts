@@ -2,7 +2,7 @@
  * Starts a cluster that has scaled to zero. Such a cluster has no agent that could scale it out, so the reconciler does
  * it, both after a task submission and on its schedule. SQS does not notify anyone about new messages, so only a
  * scheduled run finds those. For as long as no node serves, the reconciler also plans the empty slots again: EC2 may
- * refuse their sizes, and their tasks may be canceled.
+ * refuse their sizes, and their tasks may be canceled. If no node works, it also scales to zero at a schedule's end.
  *
  * Tasks can also arrive just as the last nodes are about to leave. To close that race, every submission rewrites the
  * size record, even in a running cluster. The conditional write of the node that wanted to scale to zero then fails,
@@ -12,11 +12,11 @@ import type { CloudError, CloudResult, NodeView } from '../cloud.js';
 import { invariant } from '../invariant.js';
 import { success } from '../result.js';
 import { catalogOf } from '../scaling/node-sizes.js';
-import { type Resize, sizeFromZero } from '../scaling/scaler.js';
+import { limitsAt, type Resize, sizeFromZero, slotRange } from '../scaling/scaler.js';
 import { resized, sizedSpec, sizeText } from '../scaling/size.js';
 import { isSamePlan, type SlotPlan, withoutPlan } from '../scaling/slot-plan.js';
-import { inSlot, isServing } from '../slots/nodes.js';
-import { type SizeReason, type Spec, slotsOf } from '../spec/spec.js';
+import { inSlot, isServing, reportsFailure } from '../slots/nodes.js';
+import { isPaused, type SizeReason, type Spec, slotsOf } from '../spec/spec.js';
 import type { WallMs } from '../time.js';
 import { readSize } from './cluster-snapshot.js';
 import { EMPTY_QUEUE, hopelessIn, planSlots, readQueueHead, UNREAD_QUEUE, usableNodes } from './first-slots.js';
@@ -41,6 +41,12 @@ export function isUnattended(spec: Spec, nodes: readonly NodeView[], wallMs: Wal
   return catalogOf(spec) !== null && !holders.some(isServing) && [...slotsOf(spec)].some(isEmpty);
 }
 
+/** True if the schedule or a user has turned the cluster off, and no node works that could remove its slots. */
+function isLeftOn({ scaling, desired, policy }: Spec, nodes: readonly NodeView[], wallMs: WallMs): boolean {
+  if (scaling === undefined || desired === 0 || isPaused(policy, wallMs)) return false;
+  return slotRange(scaling, wallMs).max === 0 && !nodes.some((node) => isServing(node) && !reportsFailure(node));
+}
+
 /**
  * @param isSubmission whether a task submission triggered this run, rather than the schedule
  * @param nodes the cluster's nodes. Without them, only a cluster without slots is planned.
@@ -49,7 +55,8 @@ export function* startFromZero(spec: Spec, isSubmission: boolean, nodes?: readon
   const { scaling, bucket } = spec;
   const { wallMs } = yield* now();
   const needsPlan = (sized: Spec): boolean =>
-    sized.desired === 0 || (nodes !== undefined && isUnattended(sized, nodes, wallMs));
+    sized.desired === 0 ||
+    (nodes !== undefined && (isUnattended(sized, nodes, wallMs) || isLeftOn(sized, nodes, wallMs)));
   let unchanged: StartResult = { spec, resize: null };
   if (scaling === undefined || (!needsPlan(spec) && !isSubmission)) return unchanged;
   for (let attempt = 0; attempt < MAX_WRITE_ATTEMPTS; attempt++) {
@@ -90,6 +97,10 @@ function* decide(
   nodes: readonly NodeView[],
 ): Script<CloudResult<{ readonly plan: SlotPlan; readonly reason: SizeReason } | null>> {
   const { wallMs } = yield* now();
+  if (isLeftOn(spec, nodes, wallMs)) {
+    const cause = limitsAt(scaling, wallMs).max === 0 ? 'schedule' : 'pin';
+    return success({ plan: resized(spec, 0, [...slotsOf(spec)]), reason: { cause, load: null, headroom: 0 } });
+  }
   const isAtZero = spec.desired === 0;
   const count = yield* countTasks(scaling, spec.bucket);
   const isRead = count !== null && (catalogOf(spec) !== null || spec.criuFailure !== undefined);

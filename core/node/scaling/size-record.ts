@@ -68,11 +68,11 @@ export function readSizeIfDue(state: Writable<'scaling' | 'calls'>, step: Step):
   sendCall(state, 'size', { op: 'readSize', bucket: state.spec.bucket }, handleRead, step);
 }
 
-/** One of the nodes that know the record checks from time to time that it still exists. */
+/** One node reads the record from time to time, because someone can delete it, and the reconciler can write it. */
 function planPeriodicRead(state: Writable<'scaling'>, step: Step): void {
   const { scaling } = state;
-  if (scaling.record === null || step.scheduleIfFuture(scaling.pollDueMs)) return;
-  const { revision } = scaling.record;
+  if (step.scheduleIfFuture(scaling.pollDueMs)) return;
+  const revision = adoptedRevision(state);
   scaling.pollDueMs = step.wakeIn(state.timings.specPollMs);
   if (isPoller(state, ({ sizeRevision }) => sizeRevision >= revision)) scaling.readDueMs = step.nowMs;
 }

@@ -152,6 +152,9 @@ function* size({ world, bounds }: Situation): Iterable<Concern> {
     issue.kind === 'below-minimum' || (world.servingSlots === 0 && namesCauseIn([...slots])(issue));
   if (slots.size < min)
     yield { check: 'Progress', text: `the cluster has fewer slots than ${min}`, boundMs, isExplainedBy };
+  // If no node works, the reconciler turns the cluster off. A restarted agent reports its failure after the boot timeout.
+  if (max === 0 && slots.size > 0 && setup.functions === 'all' && !isPausedNow(world))
+    yield { check: 'No waste', text: 'the cluster is not turned off', boundMs: boundMs + bounds.fillMs };
   // Without a node, nothing measures the load.
   if (setup.scale !== 'load' || world.servingSlots < Math.max(1, slots.size)) return;
   const needed =
