@@ -1,4 +1,6 @@
 import { describe, expect, it } from 'vitest';
+import { checkInvariants } from '../../../core/node/invariants.js';
+import type { NodeState } from '../../../core/node/state.js';
 import { servingHost } from './host.js';
 
 describe('a step', () => {
@@ -13,5 +15,17 @@ describe('a step', () => {
     host.interrupt(120_000);
     host.state.standby = 'keep';
     expect(() => host.step()).toThrow('Broken invariant: A draining node keeps no standby node.');
+  });
+
+  it('fails if it changes the standby node or the spec after it has published the gossip record', () => {
+    const checkWith = (change: (state: NodeState) => Partial<NodeState>) => () => {
+      const { state } = servingHost();
+      checkInvariants(Object.assign(state, change(state)));
+    };
+    const broken = 'Broken invariant: The gossip record is up to date at the end of a step.';
+    expect(checkWith(() => ({ standby: 'keep' }))).toThrow(broken);
+    expect(checkWith(({ spec }) => ({ spec: { ...spec, version: spec.version + 1 } }))).toThrow(broken);
+    // A node can announce a version that it has not read itself.
+    expect(checkWith(({ meta }) => ({ meta: { ...meta, specVersion: meta.specVersion + 1 } }))).not.toThrow();
   });
 });

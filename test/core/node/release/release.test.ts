@@ -79,6 +79,19 @@ describe('a node with a new version', () => {
     expect(scene.host.state.leaving?.cause).toBe('surplus');
   });
 
+  it.each([
+    ['a replica beside the older node', 4, true, 'pending'],
+    ['a replica without an older node', 4, false, 'failed'],
+    ['a workload of all nodes without an older node', undefined, false, 'pending'],
+  ])('awaits a second trial only if one can follow: %s', (_, replicas, hasOlderNode, verdict) => {
+    const workloads = NEW.workloads.map((workload) => ({ ...workload, ...(replicas && { replicas }) }));
+    const spec = { ...NEW, workloads };
+    const scene = new Scene(spec, recordOf(OLD), workloadsDigest(spec));
+    if (hasOlderNode) scene.peers['i-4'] = { slotLaunch: slotLaunchOf(1, 3) };
+    scene.pass(12, { health: 'unhealthy', exits: 3 });
+    expect(releaseState(spec, scene.record)).toMatchObject({ state: verdict, trial: { workload: 'api' } });
+  });
+
   it('fails if the second node starts in the same zone, or if the cluster has only one', () => {
     const again = onTrial('us-east-1a');
     const confined = onTrial(null);
