@@ -30,7 +30,7 @@ describe('a task', () => {
   it('fails with a reason if it crashes its nodes', { skip: !LONG }, async () => {
     const { s3 } = await play(`${TASK} deadly\nend expect failed = 1`);
     const [key = ''] = s3.under('tasks/failed/');
-    expect(s3.objects.get(key)?.body).toMatch(/20 executions in a row were lost/);
+    expect(s3.objects.get(key)?.body).toMatch(/20 executions in a row were lost.*Retry the tasks one at a time/);
   });
 
   it('fails after its retries', async () => {

@@ -52,7 +52,9 @@ export function claimedLease(
 
 /** Returns a lease that fails a task for good, because the task has lost its node too often. */
 export function unrecoverableLease(state: WorkerState, previous: Lease, previousRunMs: number | null): Lease {
-  const explanation = `The task failed because ${MAX_LOST} executions in a row were lost because of their node and made no progress.`;
+  const explanation =
+    `The task failed because ${MAX_LOST} executions in a row were lost because of their node and made no progress. ` +
+    'If other tasks failed at the same time, one of them may have crashed these nodes. Retry the tasks one at a time.';
   return {
     ...previous,
     state: 'failed',
