@@ -5,7 +5,8 @@
  * 1. Add a field as optional, and write it only if it is set. Never remove or rename one, and never change its meaning.
  *    Readers ignore fields that they do not know, and programs that write an object back keep them.
  * 2. Change the default of a field freely. No default affects the revision of a spec: see spec/revision.ts.
- * 3. Gossip has a fixed layout, so its new fields have another place: see gossip/codec.ts.
+ * 3. Gossip has a fixed layout, so its new fields have another place: see gossip/codec.ts. A rule on which all nodes must
+ *    agree changes only when all of them know the new one: see gossip/rules.ts.
  * 4. Increase a version only if older releases must not read the data. They then report it and continue without it.
  * 5. A task that older nodes would run wrongly names what it needs in `requires`: see tasks/queue/features.ts.
  * 6. All stored JSON is plain JSON, and hides no data from old readers. If one of them would reject a new field, the data

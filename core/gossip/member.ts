@@ -22,6 +22,7 @@ export interface Meta {
   readonly newestTaskAt: number;
   /**
    * Digests of cached data: at most {@link MAX_CACHED_DATA}, each with at most {@link CACHED_DATA_LENGTH} characters.
+   * The list also carries later fields, such as the entry of rules.ts.
    */
   readonly cachedData: readonly string[];
   /** A task will miss its deadline on spot, so new nodes use on-demand capacity. */

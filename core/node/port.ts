@@ -30,7 +30,7 @@ export type NodeEvent =
 export interface Publication {
   readonly freeMemoryMiB: number;
   readonly freeGpuMemoryMiB: number;
-  /** The digests of the task data in this node's cache. The node publishes the first `MAX_CACHED_DATA` valid ones. */
+  /** The digests of the task data in this node's cache. The node publishes the first valid ones that fit. */
   readonly cachedData: readonly string[];
   /** The time of the newest known task, in seconds since 1970. The name matches the task worker's `publish` effect. */
   readonly work: number;

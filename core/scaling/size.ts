@@ -38,6 +38,8 @@ export interface SizeRecord {
   readonly postponedSlots?: readonly number[];
   /** The limit that keeps the cluster from adding a node for a waiting task or for its minimum, if there is one. */
   readonly limitedBy?: SizeLimit;
+  /** True if the slots may be fewer than the minimum while `totalVCpuMax` is that limit. */
+  readonly waivesMinimum?: boolean;
   /** The sizes that EC2 has refused lately. */
   readonly refused?: readonly RefusedSize[];
   /** This is present if tasks with `suspend` wait, because CRIU works on no node. They then get no nodes. */
@@ -90,6 +92,7 @@ function sizeOf(field: Field): SizeRecord {
     ...(!closedSlots.absent && { closedSlots: slotNumbers(closedSlots) }),
     ...(!postponedSlots.absent && { postponedSlots: slotNumbers(postponedSlots) }),
     ...(!limitedBy.absent && { limitedBy: limitedBy.text(/^\w{1,64}$/, 'the name of a limit') as SizeLimit }),
+    ...(field.at('waivesMinimum').boolean(false) && { waivesMinimum: true }),
     ...(!refused.absent && { refused: refused.list(0, MAX_SLOTS).map((one) => one.fields(REFUSED_SIZE)) }),
     ...(!criuFailure.absent && { criuFailure: criuFailure.fields(CRIU_FAILURE) }),
     specVersion: field.at('specVersion').integer(0, Number.MAX_SAFE_INTEGER),
@@ -139,7 +142,8 @@ export function sizedSpec(
   const { scaling } = spec;
   if (scaling === undefined) return spec;
   // A higher minimum gets its slots only when large nodes have made way for them.
-  const min = record?.limitedBy === 'totalVCpuMax' && scaling.totalVCpuMax !== undefined ? 0 : scaling.min;
+  const isLimited = record?.limitedBy === 'totalVCpuMax' && scaling.totalVCpuMax !== undefined;
+  const min = isLimited && record.waivesMinimum === true ? 0 : scaling.min;
   const desired = Math.min(scaling.max, Math.max(min, record?.desired ?? spec.desired));
   const removedSlots = record?.removedSlots ?? spec.removedSlots ?? [];
   const { slotSizes, sizeLimit, closedSlots, postponedSlots, refusedSizes, criuFailure, ...deployed } = spec;

@@ -7,10 +7,19 @@ import type { LiveNode } from './layout.js';
 import { type Catalog, cheapestSize, isSameSize, type NodeSize, sizeOfNode, sizeOfSlot } from './node-sizes.js';
 import { type SizeLimit, type SizeRecord, withSlots } from './size.js';
 
-export type SlotPlan = Pick<
-  SizeRecord,
-  'desired' | 'removedSlots' | 'sizes' | 'closedSlots' | 'postponedSlots' | 'limitedBy' | 'refused' | 'criuFailure'
->;
+const PLAN_FIELDS = [
+  'desired',
+  'removedSlots',
+  'sizes',
+  'closedSlots',
+  'postponedSlots',
+  'limitedBy',
+  'waivesMinimum',
+  'refused',
+  'criuFailure',
+] as const;
+
+export type SlotPlan = Pick<SizeRecord, (typeof PLAN_FIELDS)[number]>;
 
 /** Gives the new nodes the lowest free slots. A slot that still has a node is free only if that node has the right size. */
 export function numberSlots(
@@ -54,20 +63,18 @@ export function numberSlots(
     ...(Object.keys(sizes).length > 0 && { sizes }),
     ...(closed.size > 0 && { closedSlots: [...closed].map(({ slot }) => slot).sort((a, b) => a - b) }),
     ...(limitedBy !== null && { limitedBy }),
+    ...(limitedBy === 'totalVCpuMax' && { waivesMinimum: true }),
     ...(refused.length > 0 && { refused }),
   };
 }
 
-function planText(plan: SlotPlan): string {
-  const { desired, removedSlots, sizes, closedSlots, postponedSlots, limitedBy, refused, criuFailure } = plan;
-  return JSON.stringify([desired, removedSlots, sizes, closedSlots, postponedSlots, limitedBy, refused, criuFailure]);
-}
+const planText = (plan: SlotPlan): string => JSON.stringify(PLAN_FIELDS.map((field) => plan[field]));
 
 export const isSamePlan = (a: SlotPlan, b: SlotPlan): boolean => planText(a) === planText(b);
 
 /** Returns the fields of a record that a new plan leaves as they are, including those of later releases. */
 export function withoutPlan(record: SizeRecord | null): Partial<SizeRecord> {
-  const { sizes, closedSlots, postponedSlots, limitedBy, refused, criuFailure, ...rest }: Partial<SizeRecord> =
-    record ?? {};
+  const rest = { ...record };
+  for (const field of PLAN_FIELDS) delete rest[field];
   return rest;
 }

@@ -1,6 +1,7 @@
 /** Fixtures for the tests of core/: contexts, a small spec, members, and nodes as EC2 shows them. */
 import type { CloudErrorKind, NodeView, Outcome } from '../../core/cloud.js';
 import type { Member, Meta } from '../../core/gossip/member.js';
+import { RULES_ENTRY } from '../../core/gossip/rules.js';
 import { seededRng } from '../../core/rng.js';
 import type { SlotLaunch } from '../../core/slots/slot-generation.js';
 import { DEFAULT_POLICY } from '../../core/spec/policy.js';
@@ -69,7 +70,7 @@ export function metaOf(change: Partial<Meta> = {}): Meta {
     freeMemoryMiB: 1_024,
     freeGpuMemoryMiB: 0,
     newestTaskAt: 0,
-    cachedData: [],
+    cachedData: [RULES_ENTRY],
     onDemandRequested: false,
     workload: 'healthy',
     runningReplicas: 0,

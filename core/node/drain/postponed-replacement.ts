@@ -3,6 +3,8 @@
  * slots (scaling/sizer.ts). This node then releases the replacement like a standby node, and stays cordoned. It launches
  * another one when its wait ends, when the sizer finds a task for it, or when a new version needs a trial.
  */
+import { liveMembers } from '../../gossip/gossip.js';
+import { hasEarlierRules } from '../../gossip/rules.js';
 import { wantedRevision } from '../../spec/revision.js';
 import { slotsOf } from '../../spec/spec.js';
 import { after, earliest, NEVER } from '../../time.js';
@@ -12,8 +14,9 @@ import { findReplacement } from '../peers/membership.js';
 import type { Step } from '../step.js';
 import { areTasksMovable, isWaitingForTasks } from './tasks.js';
 
-const isPostponed = ({ spec, identity }: ReadonlyState): boolean =>
-  spec.postponedSlots?.includes(identity.slotLaunch.slot) === true;
+/** A deciding node of an earlier release copies the list, and so would never end the postponement for a new task. */
+const isPostponed = ({ spec, identity, gossip }: ReadonlyState): boolean =>
+  spec.postponedSlots?.includes(identity.slotLaunch.slot) === true && !hasEarlierRules(liveMembers(gossip));
 
 export function reconcilePostponement(
   state: Writable<

@@ -7,6 +7,7 @@ import type { NodeView } from '../../cloud.js';
 import { isName } from '../../gossip/bytes.js';
 import { type GossipEvent, member, stepGossip } from '../../gossip/gossip.js';
 import { type Address, CACHED_DATA_LENGTH, MAX_CACHED_DATA, MAX_PROVISIONING, type Meta } from '../../gossip/member.js';
+import { RULES_ENTRY } from '../../gossip/rules.js';
 import { slotLabel } from '../../slots/slot-generation.js';
 import { after } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
@@ -93,7 +94,8 @@ export function handlePublication(
     freeGpuMemoryMiB: roundMemory(report.freeGpuMemoryMiB),
     cachedData: [...new Set(report.cachedData)]
       .filter((digest) => isName(digest, CACHED_DATA_LENGTH))
-      .slice(0, MAX_CACHED_DATA),
+      // The last place is for `RULES_ENTRY`.
+      .slice(0, MAX_CACHED_DATA - 1),
   };
   const hasNewerTask = Number.isSafeInteger(report.work) && report.work > state.newestTaskAt;
   const isUrgent = hasNewerTask || report.onDemandRequested !== state.onDemandRequested;
@@ -133,6 +135,7 @@ export function buildMeta(state: ReadonlyState): Meta {
     instanceType: identity.instanceType,
     lifecycle: identity.lifecycle,
     ...state.resources.published,
+    cachedData: [...state.resources.published.cachedData, RULES_ENTRY],
     newestTaskAt: state.newestTaskAt,
     onDemandRequested: state.onDemandRequested,
     workload: reportedHealth(state),

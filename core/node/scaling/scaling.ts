@@ -6,6 +6,7 @@
 
 import { liveMembers } from '../../gossip/gossip.js';
 import type { Member, Message } from '../../gossip/member.js';
+import { hasEarlierRules } from '../../gossip/rules.js';
 import { poolName } from '../../safety/check.js';
 import { isLargeChange, loadTag, meanLoad } from '../../scaling/measured.js';
 import { catalogOf, scaledTasks } from '../../scaling/node-sizes.js';
@@ -249,7 +250,8 @@ function sumOverServers(state: ReadonlyState, read: (status: WorkloadStatus) => 
 export function deciderAmong(live: readonly Member[], spec: Spec): Member | null {
   // An unhealthy node may decide, because overload can be the cause, and the cluster must then grow. But only a task
   // worker that runs can survey the tasks, so a cluster that scales with them prefers a healthy node.
-  const rank = ({ meta }: Member): number => Number(meta.workload !== 'healthy' && scaledTasks(spec) !== null);
+  const prefersHealthy = scaledTasks(spec) !== null && !hasEarlierRules(live);
+  const rank = ({ meta }: Member): number => Number(prefersHealthy && meta.workload !== 'healthy');
   let decider: Member | null = null;
   for (const member of live) {
     const { workload, leaving } = member.meta;

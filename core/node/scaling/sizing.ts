@@ -1,5 +1,6 @@
 /** Runs the sizer (scaling/sizer.ts) on the deciding node of a cluster that scales with its tasks. */
 import type { Member } from '../../gossip/member.js';
+import { hasEarlierRules } from '../../gossip/rules.js';
 import { catalogOf, scaledTasks, uniformCatalog } from '../../scaling/node-sizes.js';
 import { stepSizer } from '../../scaling/sizer.js';
 import { sizerTerms } from '../../scaling/sizer-terms.js';
@@ -47,7 +48,9 @@ export function planForTasks(
   }));
   const emptySlots = terms.catalog.byType.size === 0 ? {} : { emptySlots: watchEmptySlots(state, live, step) };
   const view = { ...terms, ...emptySlots, spec, nodes, demand, demandSeenMs: seenMs, scalerSlots, removable };
-  const plan = stepSizer(scaling.sizer, view, step.nowMs);
+  const { waivesMinimum, ...slots } = stepSizer(scaling.sizer, view, step.nowMs);
+  // Nodes of earlier releases always fill the minimum. They would launch again each node that drains for the limit.
+  const plan = waivesMinimum === undefined || hasEarlierRules(live) ? slots : { ...slots, waivesMinimum };
   if (demand.withoutCriu === undefined) return plan;
   return { ...plan, criuFailure: criuFailureOf(spec, state.revision, step.wallMs) };
 }

@@ -1,0 +1,82 @@
+/** Nodes of 0.4.0 beside those of this release, where the two have different rules: see core/gossip/rules.ts. */
+import { describe, expect, it } from 'vitest';
+import * as current from '../formats/core.js';
+import { earlierRelease } from '../formats/release.js';
+import { NEEDS_HISTORY, RELEASES } from '../released/releases.js';
+import { type PlayOptions, play } from './story/play.js';
+import type { Machine } from './world/machine.js';
+import type { World } from './world/world.js';
+
+/** The story's `deploy template=good` changes the release. */
+async function playMixed(change: 'upgrade' | 'rollback', story: string, options: PlayOptions = {}): Promise<World> {
+  const earlier = await earlierRelease(RELEASES[3]);
+  return play(story, { ...options, releases: change === 'upgrade' ? [earlier, current] : [current, earlier] });
+}
+
+const namesOf = (machines: readonly Machine[]): string[] =>
+  machines.map(({ node, release }) => `${release === current ? 'new' : 'old'} in slot ${node.slot}`).sort();
+
+/** The pause ends the update after slot 0. */
+const HALF_UPDATED = `
+  2m deploy template=good
+  3m pause
+  6m sicken slot=0`;
+
+describe('a cluster with nodes of 0.4.0', NEEDS_HISTORY, () => {
+  it.each([
+    ['upgrade', ['new in slot 0', 'old in slot 1']],
+    ['rollback', ['new in slot 1', 'old in slot 0']],
+  ] as const)('has one deciding node if its lowest slot is unhealthy during the %s', async (change, nodes) => {
+    const { machines } = await playMixed(
+      change,
+      `cluster scale=tasks web min=2 types=mixed ${HALF_UPDATED}
+      6m30s submit cpus=16 work=10m
+      8m expect started = 1
+      8m stop`,
+    );
+    expect(namesOf(machines.filter(({ node }) => node.slot < 2))).toEqual(nodes);
+    expect(machines.filter(({ controller }) => controller.scaling.isDecider).map(({ node }) => node.slot)).toEqual([0]);
+  });
+
+  it('starts a missing replica while the only new node is sick', async () => {
+    const { machines } = await playMixed(
+      'upgrade',
+      `cluster nodes=3 replicas=1 ${HALF_UPDATED}
+      6m10s deploy replicas=2
+      9m stop`,
+    );
+    expect(namesOf(machines)).toEqual(['new in slot 0', 'old in slot 1', 'old in slot 2']);
+    expect(machines.filter(({ services }) => services.serves('alpha'))).toHaveLength(2);
+  });
+
+  it('starts a task in a slot whose replacement was postponed before a rollback', async () => {
+    await playMixed(
+      'rollback',
+      `cluster scale=tasks min=2 max=2 tasks=2 idle=1m
+      2m drain slot=0
+      2m5s submit id=long cpus=1 work=75m
+      4m replace slot=1
+      9m expect nodes busy slot=1 = 1
+      9m expect nodes = 2
+      10m deploy template=good
+      20m submit id=new cpus=1 count=3 work=30m
+      23m expect started id=new = 3
+      23m stop`,
+    );
+  });
+
+  it.each([1, 2])('launches one node for a higher minimum while %i large tasks use up the vCPUs', async (count) => {
+    const { live } = await playMixed(
+      'upgrade',
+      `cluster scale=tasks types=mixed vcpus=32 idle=1m
+      1s submit cpus=32 count=${count} work=19m
+      5m deploy template=good
+      5m scale min=2
+      19m expect launches size=large = 1
+      end expect starts = ${count}`,
+      // Nodes of 0.4.0 exceed the limit for the minimum, so only the spec keeps it, and the checks do not.
+      { prepare: ({ setup }) => Object.assign(setup, { totalVCpuMax: undefined }) },
+    );
+    expect(live.map(({ vCpus }) => vCpus)).toEqual([2, 2]);
+  });
+});
