@@ -56,21 +56,40 @@ export function zip(entries: readonly ZipEntry[]): Buffer {
   return Buffer.concat([...parts, ...directory, end]);
 }
 
-/** Returns the files in a zip file. @throws RangeError if the file is invalid or a path leaves the target folder */
-export function unzip(file: Buffer): ZipEntry[] {
+/**
+ * Yields the entries of the directory at the end of a zip file.
+ * @param offset where `file` starts in the whole file
+ */
+function* directoryOf(file: Buffer, offset = 0) {
   const end = endOf(file);
-  const entries: ZipEntry[] = [];
-  let at = file.readUInt32LE(end + 16);
-  let total = 0;
+  let at = file.readUInt32LE(end + 16) - offset;
   for (let left = file.readUInt16LE(end + 10); left > 0; left--) {
     if (file.readUInt32LE(at) !== CENTRAL) throw new RangeError('its directory is invalid');
-    const method = file.readUInt16LE(at + 10);
-    const packedSize = file.readUInt32LE(at + 20);
-    const size = file.readUInt32LE(at + 24);
     const nameLength = file.readUInt16LE(at + 28);
-    const start = file.readUInt32LE(at + 42);
-    const path = file.toString('utf8', at + 46, at + 46 + nameLength);
+    yield {
+      method: file.readUInt16LE(at + 10),
+      crc: file.readUInt32LE(at + 16),
+      packedSize: file.readUInt32LE(at + 20),
+      size: file.readUInt32LE(at + 24),
+      start: file.readUInt32LE(at + 42),
+      path: file.toString('utf8', at + 46, at + 46 + nameLength),
+    };
     at += 46 + nameLength + file.readUInt16LE(at + 30) + file.readUInt16LE(at + 32);
+  }
+}
+
+/**
+ * Returns the size and the checksum of each file, by its path. The end of a zip file, from `offset` on, is enough.
+ * @throws RangeError if `tail` lacks a part of the directory
+ */
+export const zipChecksums = (tail: Buffer, offset = 0): ReadonlyMap<string, string> =>
+  new Map([...directoryOf(tail, offset)].map(({ path, size, crc }) => [path, `${size} ${crc}`]));
+
+/** Returns the files in a zip file. @throws RangeError if the file is invalid or a path leaves the target folder */
+export function unzip(file: Buffer): ZipEntry[] {
+  const entries: ZipEntry[] = [];
+  let total = 0;
+  for (const { method, packedSize, size, start, path } of directoryOf(file)) {
     if (path.endsWith('/')) continue;
     if (path.startsWith('/') || path.includes('\\') || path.split('/').includes('..')) {
       throw new RangeError(`the path ${path.slice(0, 100)} leaves the target folder`);

@@ -3,8 +3,8 @@
 import type { QueueReader } from '../../../aws/tasks/reader.js';
 import { reusedIdText } from '../../../aws/tasks/view.js';
 import { indexesIn } from '../../../core/tasks/gates/ranges.js';
-import { memberId } from '../../../core/tasks/queue/arrays.js';
 import { outputPrefix } from '../../../core/tasks/queue/keys.js';
+import { memberId, splitMemberId } from '../../../core/tasks/queue/member-id.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import type { UnchangedFiles } from '../../../core/tasks/queue/unchanged-files.js';
 import { Damaged } from '../bucket/download.js';
@@ -35,7 +35,7 @@ export function outputFinder(reader: Pick<QueueReader, 'read'>, bucket: string):
       if (lease === undefined) throw new Damaged(`the record and the output of the task ${id} have expired`);
       if (lease?.output === undefined) throw new Damaged(`the task ${id} has kept no output folder`);
       const { fencingToken, files, unchanged } = lease.output;
-      const path = id === name ? '' : `${id.slice(name.length + 1)}/`;
+      const path = id === name ? '' : `${splitMemberId(id)?.index}/`;
       return { bucket, prefix: outputPrefix(lease, fencingToken), path, files, unchanged };
     });
   };

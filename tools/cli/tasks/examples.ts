@@ -47,9 +47,10 @@ export const EXAMPLES = {
       '# From its last checkpoint.',
       'synkti tasks retry train-7 --cluster training',
       'synkti tasks retry train-7 --memory 8GiB --cluster training',
-      'synkti tasks retry train-7 train-8 --from-start --cluster training',
+      '# A whole pipeline: name all its tasks and arrays.',
+      'synkti tasks retry prepare sweep report --from-start --cluster training',
     ],
-    '0 the tasks are in the queue again; 1 AWS failed; 2 no such task, or it has not ended. A task that is done needs --from-start.',
+    '0 the tasks are in the queue again; 1 AWS failed; 2 no such task, it has not ended, or a step between two retried steps is missing. A task that is done needs --from-start. A retry does not see your edits: submit edited files with another ID.',
   ),
   logs: examples(
     [

@@ -88,7 +88,9 @@ export function notDoneText({ tasks, deleted }: Followed): string {
   bad.push(...deleted.map((id) => `${id} (deleted)`));
   if (bad.length === 0) return '';
   const all = countText(tasks.length + deleted.length, 'task is', 'tasks are');
-  return `synkti: ${bad.length} of ${all} not done: ${several(bad)}\n${stuckText(tasks)}`;
+  const array = tasks.find((task) => task.state === 'failed' && task.array !== null)?.array;
+  const why = array === undefined ? '' : `To see why:\n  synkti tasks show ${array}\n`;
+  return `synkti: ${bad.length} of ${all} not done: ${several(bad)}\n${why}${stuckText(tasks)}`;
 }
 
 /** The last lines about a single task that was followed. */

@@ -1,12 +1,15 @@
 /** `synkti tasks get`: downloads the files of a task. */
 
-import { resolve } from 'node:path';
+import { join, resolve } from 'node:path';
+import { valuesText } from '../../../core/tasks/queue/each.js';
 import { unchangedText } from '../../../core/tasks/queue/unchanged-files.js';
-import { countText, several, showBytes } from '../../../core/text/format.js';
-import { type GetOptions, type Got, getFiles } from '../../client/tasks/get.js';
+import { columns, countText, several, showBytes } from '../../../core/text/format.js';
+import { printable } from '../../../core/text/printable.js';
+import { type GetOptions, type Got, getFiles, subfolderOf } from '../../client/tasks/get.js';
 import { type CommandSession, printResult } from '../session.js';
 import { stoppable } from '../signals.js';
 import { writeError } from '../terminal.js';
+import { byIndex } from './list.js';
 import { startProgress } from './progress.js';
 
 interface Place extends Pick<GetOptions, 'cluster' | 'store' | 'reader'> {
@@ -37,14 +40,28 @@ export async function get(place: Place, operands: readonly string[], flags: GetF
     return 130;
   }
   const { files, bytes, unchanged, unchangedOutput, missing } = got;
-  const tasks = got.tasks.map(({ id, run }) => ({ id, run }));
+  const tasks = got.tasks.map(({ id, run, values }) => ({ id, run, values }));
   const result = { cluster, folder: resolve(folder), files, bytes, unchanged, unchangedOutput, tasks, missing };
-  printResult(session, result, () => gotText(got, what, folder));
+  printResult(session, result, () => gotText(got, what, folder) + valuesTable(got, name, folder, session));
   if (missing.length === 0) return 0;
   const ids = several(missing.map(({ id }) => id));
   const count = `${missing.length} of ${tasks.length + missing.length} tasks ${missing.length === 1 ? 'has' : 'have'}`;
   writeError(`synkti: ${count} no ${what}: ${ids}.\n${session.suggest(missing[0]?.why ?? '')}\n`);
   return 1;
+}
+
+const MOST_ROWS = 50;
+
+/** Says which folder has the results of which values. Returns an empty text unless the tasks belong to a sweep. */
+function valuesTable({ tasks }: Got, name: string, folder: string, { suggest }: CommandSession): string {
+  const rows = tasks
+    .filter(({ values }) => values !== undefined)
+    .sort(byIndex)
+    .map((task) => [task.array === name ? join(folder, subfolderOf(task)) : folder, valuesText(task.values)]);
+  if (rows.length === 0) return '';
+  const table = `\n${printable(columns([['FOLDER', 'VALUES'], ...rows.slice(0, MOST_ROWS)]))}\n`;
+  if (rows.length <= MOST_ROWS) return table;
+  return `${table}... and ${rows.length - MOST_ROWS} more. To list all:\n${suggest(`  synkti tasks list ${name} --all`)}\n`;
 }
 
 function gotText(

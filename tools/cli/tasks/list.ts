@@ -4,6 +4,8 @@ import { outputUriOf } from '../../../aws/tasks/output.js';
 import type { Snapshot } from '../../../aws/tasks/reader.js';
 import { endedMs, isStuck, nodeOf, STATES, type State, type TaskView } from '../../../aws/tasks/view.js';
 import { blockageNote } from '../../../core/tasks/gates/blockage.js';
+import { valuesText } from '../../../core/tasks/queue/each.js';
+import { splitMemberId } from '../../../core/tasks/queue/member-id.js';
 import { columns, countText, several, showPercent, showSpan } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
 import { UserError } from '../../../core/text/user-error.js';
@@ -36,6 +38,14 @@ export function inOrder(tasks: readonly TaskView[]): TaskView[] {
   return [...tasks].sort((a, b) => rank(a) - rank(b) || within(a, b) || (a.key < b.key ? -1 : 1));
 }
 
+/** Sorts the members of an array by their indexes, so that 2 comes before 10. */
+export const byIndex = (a: TaskView, b: TaskView): number =>
+  (splitMemberId(a.id)?.index ?? 0) - (splitMemberId(b.id)?.index ?? 0);
+
+/** Sorts the tasks of each sweep by their indexes, and keeps the order of the rest. */
+export const inIndexOrder = (tasks: readonly TaskView[]): TaskView[] =>
+  groupsOf(tasks, ({ values }) => values !== undefined).flatMap((group) => group.toSorted(byIndex));
+
 export function countsOf(tasks: readonly TaskView[]): Record<State, number> {
   const counts = { waiting: 0, running: 0, done: 0, failed: 0, canceled: 0 };
   for (const { state } of tasks) counts[state] += 1;
@@ -47,23 +57,29 @@ export const countsText = (counts: Record<State, number>): string =>
     .map((state) => `${counts[state]} ${state}`)
     .join(', ');
 
+/** @param unfoldsSweeps whether each task of a sweep gets a line, as all tasks do with `all` */
 export function listText(
   cluster: string,
   snapshot: Pick<Snapshot, 'tasks' | 'nowMs'>,
   shown: readonly TaskView[],
   all: boolean,
   c: Colors,
+  unfoldsSweeps = false,
 ): string {
   if (snapshot.tasks.length === 0)
     return `Cluster ${cluster} has no tasks. To submit tasks: synkti submit --cluster ${cluster} tasks.jsonl\n`;
   const counted = all ? snapshot.tasks : withArrays(snapshot.tasks).flat();
   const lines = [`${countText(counted.length, 'task')}: ${countsText(countsOf(counted))}`, ''];
   const keys = new Set(counted.map(({ key }) => key));
-  const listed = all ? shown.map((task) => [task]) : withArrays(shown.filter(({ key }) => keys.has(key)));
+  const listed = all
+    ? shown.map((task) => [task])
+    : withArrays(
+        shown.filter(({ key }) => keys.has(key)),
+        unfoldsSweeps,
+      );
   if (listed.length === 0) return `${lines[0]}\nNo task is in the selected states.\n`;
   const some = all ? listed : listed.slice(0, MOST);
-  const rows = some.map((tasks) => row(tasks, snapshot.nowMs));
-  const table = columns([['TASK', 'STATE', 'PROGRESS', 'EXECUTIONS', 'AGE', 'NODE'], ...rows]).split('\n');
+  const table = tableOf(some, snapshot.nowMs).split('\n');
   table.forEach((line, i) => {
     const state = stateOf(some[i - 1] ?? []);
     lines.push(i === 0 ? c.bold(line) : state === 'failed' ? c.red(line) : state === 'running' ? c.green(line) : line);
@@ -72,17 +88,34 @@ export function listText(
   return `${lines.join('\n')}\n`;
 }
 
+/** If all rows have values, those take the place of the node, so that the table stays narrow. */
+function tableOf(groups: readonly (readonly TaskView[])[], nowMs: number): string {
+  const head = ['TASK', 'STATE', 'PROGRESS', 'EXECUTIONS', 'AGE', 'NODE'];
+  const rows = [head, ...groups.map((tasks) => row(tasks, nowMs))];
+  const values = [
+    'VALUES',
+    ...groups.map((tasks) => (tasks.length > 1 ? '' : printable(valuesText(tasks[0]?.values)))),
+  ];
+  if (values.slice(1).every((text) => text === '')) return columns(rows);
+  const kept = values.includes('') ? head.length : head.length - 1;
+  return columns(rows.map((cells, at) => [...cells.slice(0, kept), values[at] ?? '']));
+}
+
 /** Names the IDs that `--ignore-unknown` has left out. */
 export const unknownText = (unknown: readonly string[]): string =>
   unknown.length === 0 ? '' : `Not found: ${several(unknown.map((id) => printable(id.slice(0, 70))))}\n`;
 
-/** Puts the tasks of each array together, at the place of the first one. */
-function withArrays(tasks: readonly TaskView[]): readonly (readonly TaskView[])[] {
+/** Puts the selected tasks of each array together, at the place of the first one. */
+function groupsOf(tasks: readonly TaskView[], isSelected: (task: TaskView) => boolean): TaskView[][] {
   // An ID cannot contain a dot, so an array and a task never have the same name.
-  const groups = new Map(tasks.map(({ array, key }) => [array ?? key, [] as TaskView[]]));
-  for (const task of tasks) groups.get(task.array ?? task.key)?.push(task);
-  return [...groups.values()].map(latestRuns);
+  const nameOf = (task: TaskView): string => (isSelected(task) ? task.array : null) ?? task.key;
+  const groups = new Map(tasks.map((task) => [nameOf(task), [] as TaskView[]]));
+  for (const task of tasks) groups.get(nameOf(task))?.push(task);
+  return [...groups.values()];
 }
+
+const withArrays = (tasks: readonly TaskView[], unfoldsSweeps = false): readonly (readonly TaskView[])[] =>
+  groupsOf(tasks, ({ values }) => !unfoldsSweeps || values === undefined).map(latestRuns);
 
 /** A retry replaces the earlier runs of a task in its array. */
 function latestRuns(tasks: readonly TaskView[]): readonly TaskView[] {
@@ -133,6 +166,7 @@ export const listJson = (task: TaskView, bucket: string): object => ({
   run: task.run,
   state: task.state,
   overdue: task.overdue,
+  ...(task.values && { values: task.values }),
   ...(task.blocked === undefined ? {} : { blocked: task.blocked }),
   priority: task.priority,
   submittedMs: task.submittedMs,

@@ -1,12 +1,17 @@
-/** Shows the sums of an array. */
+/** Shows the sums of an array, and its failed tasks. */
 import { unchangedIn } from '../../../aws/tasks/output.js';
 import { STATES, type State, type TaskView } from '../../../aws/tasks/view.js';
+import { valuesText } from '../../../core/tasks/queue/each.js';
 import type { Attempt, TaskSpec } from '../../../core/tasks/queue/task.js';
 import { totalUsage } from '../../../core/tasks/usage.js';
 import type { WaitReason } from '../../../core/tasks/waiting.js';
 import { countText } from '../../../core/text/format.js';
+import { printable } from '../../../core/text/printable.js';
 import type { Cost } from '../../client/tasks/cost.js';
+import { failureCause } from '../../client/tasks/failure.js';
+import { readableLog } from '../../client/tasks/readable-log.js';
 import type { Colors } from '../flags.js';
+import { byIndex } from './list.js';
 import {
   costText,
   type Fact,
@@ -35,6 +40,37 @@ export interface ShownArray {
 const countsOf = (tasks: readonly TaskView[]): [State, number][] =>
   STATES.map((state) => [state, tasks.filter((task) => task.state === state).length]);
 
+const MOST_FAILURES = 5;
+const LAST_LINES = 3;
+
+const failuresIn = (tasks: readonly TaskView[]) =>
+  tasks
+    .filter(({ state }) => state === 'failed')
+    .sort(byIndex)
+    .map(({ id, run, values, lease }) => ({
+      id,
+      run,
+      values,
+      exitCode: lease?.attempts.at(-1)?.exitCode ?? null,
+      cause: failureCause(lease),
+      lastLines: readableLog(lease?.tail ?? '')
+        .split('\n')
+        .filter((line) => line.trim() !== '')
+        .slice(-LAST_LINES),
+    }));
+
+function failureLines(failure: ReturnType<typeof failuresIn>[number], colors: Colors, width: number): string[] {
+  const { id, values, exitCode, cause, lastLines } = failure;
+  const reason = cause ?? (exitCode === null ? null : `exit code ${exitCode}`);
+  const head = `${id} has failed${reason === null ? '' : ` (${reason})`}`;
+  const shortened = (line: string): string => (line.length > width ? `${line.slice(0, width - 3)}...` : line);
+  return [
+    '',
+    `${colors.bold(head)}${values === undefined ? '' : ` with ${printable(valuesText(values))}`}`,
+    ...lastLines.map((line) => shortened(`  ${line}`)),
+  ];
+}
+
 export function arrayText(array: ShownArray, colors: Colors, options: ShowOptions = {}): string {
   const { id, tasks, attempts, spec, cost, waiting, nowMs } = array;
   const states = countsOf(tasks).flatMap(([state, count]) => (count === 0 ? [] : `${count} ${state}`));
@@ -46,14 +82,23 @@ export function arrayText(array: ShownArray, colors: Colors, options: ShowOption
     ...unchangedFacts(unchangedIn(tasks)),
   ];
   if (attempts.length > 0) facts.push(['Cost', costText(cost)]);
-  facts.push(['One task', `synkti tasks show ${tasks[0]?.id}`]);
+  const failures = failuresIn(tasks);
+  if (tasks.some(({ values }) => values !== undefined)) facts.push(['Values', `synkti tasks list ${id}`]);
+  facts.push(['One task', `synkti tasks show ${(failures[0] ?? tasks[0])?.id}`]);
   const head = colors.bold(`${id}, an array of ${countText(tasks.length, 'task')}`);
-  return `${[head, ...factLines(facts, options)].join('\n')}\n`;
+  const { width = 80, suggest = (text: string) => text } = options;
+  const shown = failures.slice(0, MOST_FAILURES).flatMap((failure) => failureLines(failure, colors, width));
+  if (failures.length > MOST_FAILURES) {
+    const command = suggest(`  synkti tasks list ${id} --state failed --all`);
+    shown.push('', `... and ${failures.length - MOST_FAILURES} more. To list all failed tasks:`, command);
+  }
+  return `${[head, ...factLines(facts, options), ...shown].join('\n')}\n`;
 }
 
 export const arrayJson = ({ id, tasks, attempts, cost, waiting, nowMs }: ShownArray): object => ({
   array: id,
   states: Object.fromEntries(countsOf(tasks)),
+  failed: failuresIn(tasks),
   costUsd: cost.usd,
   costWithout: cost.without,
   usage: totalUsage(attempts, nowMs),

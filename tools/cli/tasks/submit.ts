@@ -1,7 +1,8 @@
 import { existsSync, statSync } from 'node:fs';
-import { isAbsolute } from 'node:path';
+import { basename, isAbsolute } from 'node:path';
 import type { Command } from 'commander';
 import { AwsFailure } from '../../../aws/explain.js';
+import { countCombinations } from '../../../core/tasks/queue/each.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { countText, several, showBytes, wrap } from '../../../core/text/format.js';
 import { shellWord } from '../../../core/text/split-command.js';
@@ -31,9 +32,12 @@ Examples:
   synkti submit --workdir . --setup 'pip install -r requirements.txt' -- python train.py
   # 200 tasks with SYNKTI_ARRAY_INDEX from 0 to 199.
   synkti submit --workdir . --array 0-199 -- python train.py
+  # Four tasks, with each combination of the variables LR and SEED.
+  synkti submit --workdir . --each LR=0.1,0.01 --each SEED=1,2 -- python train.py
   # Continue after interruptions, keep the model, and wait for it.
   synkti submit --workdir . --checkpoint ckpt --output model --wait -- python train.py
 
+In a value of --each, write a comma as \\, and put the argument in quotes.
 Synkti checks all tasks first. If one is invalid, or if it cannot submit all of
 them, it submits none.
 Exit codes: 0 all tasks are in the queue; 1 AWS failed; 2 invalid task or
@@ -66,6 +70,9 @@ export function register(program: Command): void {
     });
 }
 
+/** A file can have a note for each of its lines. */
+const MAX_NOTES = 3;
+
 /** @returns the exit code. @throws UserError, AwsFailure */
 async function submit(operands: readonly string[], argv: readonly string[], flags: SubmitFlags): Promise<number> {
   const { words, command } = splitOperands(operands, argv);
@@ -74,6 +81,8 @@ async function submit(operands: readonly string[], argv: readonly string[], flag
   if (file !== undefined && flags.workdir === undefined && flags.image === undefined) {
     writeError(`Tasks start in an empty folder, without your ${file}. To send this folder, add --workdir .\n`);
   }
+  const notes = [...submission.notes, ...submission.tasks.flatMap((task) => sweepNotes(task, submission))];
+  for (const note of [...new Set(notes)].slice(0, MAX_NOTES)) writeError(`${wrap(`Note: ${note}`, 80).join('\n')}\n`);
   return await withSession(flags, (session) => send(session, submission, flags, words.length > 0));
 }
 
@@ -123,6 +132,19 @@ async function send(
   }
   writeOut(session.json ? jsonOf(name, tasks, existing) : textOf(name, tasks, total, flags));
   return 0;
+}
+
+function sweepNotes({ id, each, work }: TaskSpec, { arrays }: Submission): string[] {
+  if (each === undefined) return [];
+  const [count, all] = [arrays.get(id)?.length ?? 0, countCombinations(each)];
+  const notes = count < all ? [`the array selects ${count} of the ${all} combinations.`] : [];
+  const words = work.kind === 'process' ? work.command : [];
+  const name = Object.keys(each).find((one) => words.some((word) => new RegExp(`\\$\\{?${one}\\b`).test(word)));
+  if (name === undefined || words.some((word) => /^(ba|da|z)?sh$/.test(basename(word)))) return notes;
+  return [
+    ...notes,
+    `the command runs without a shell, so $${name} stays as it is. To replace it with its value, use sh -c '...'.`,
+  ];
 }
 
 /** Users expect to find the files of their last checkpoint. Returns an empty text if no task needs the note. */
@@ -192,7 +214,8 @@ const queuedText = (cluster: string, tasks: readonly TaskSpec[], total: number):
 function textOf(cluster: string, tasks: readonly TaskSpec[], total: number, flags: ClusterFlags): string {
   const ids = tasks.map(({ id }) => id);
   const follow = ids.length <= 3 ? ` ${ids.join(' ')}` : '';
-  const commands = completeCommands(`  synkti tasks\n  synkti tasks follow${follow}`, { ...flags, cluster });
+  const list = follow !== '' && tasks.some(({ each }) => each !== undefined) ? ` list${follow}` : '';
+  const commands = completeCommands(`  synkti tasks${list}\n  synkti tasks follow${follow}`, { ...flags, cluster });
   return `${queuedText(cluster, tasks, total)}\n\n${commands}\n`;
 }
 

@@ -1,16 +1,11 @@
 import { type Command, Option } from 'commander';
-import { inParallel } from '../../../aws/parallel.js';
 import { type FindOptions, findTasks } from '../../../aws/tasks/client.js';
 import { specOf } from '../../../aws/tasks/end.js';
-import { freshRuns } from '../../../aws/tasks/ids.js';
 import type { QueueReader, Snapshot } from '../../../aws/tasks/reader.js';
-import { misfit, roomOf } from '../../../aws/tasks/room.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { withReportedUsage } from '../../../aws/tasks/usage.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
-import { Field, parsed } from '../../../core/spec/field.js';
 import type { Spec } from '../../../core/spec/spec.js';
-import { readMiB } from '../../../core/tasks/queue/units.js';
 import { totalUsage } from '../../../core/tasks/usage.js';
 import { countText, several, showBytes } from '../../../core/text/format.js';
 import { suggestion } from '../../../core/text/nearest.js';
@@ -18,15 +13,10 @@ import { visible } from '../../../core/text/printable.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { readDuration, readWhole } from '../../../core/text/values.js';
 import { openCluster } from '../../client/open.js';
-import { planTasks } from '../../client/tasks/after.js';
 import { remainsOf } from '../../client/tasks/clean.js';
-import { findUnsupported } from '../../client/tasks/cluster-features.js';
 import { costOf } from '../../client/tasks/cost.js';
 import { readNoticeWarning } from '../../client/tasks/notice-fit.js';
-import { putTasks } from '../../client/tasks/put.js';
-import { nextRun } from '../../client/tasks/retry.js';
 import { readWaitReason } from '../../client/tasks/waiting.js';
-import { renewFolders } from '../../client/tasks/workdir.js';
 import { addClusterOptions, addPriceOptions, type ClusterFlags, onDemandPricesIn, type PriceFlags } from '../flags.js';
 import { type CommandSession, withSession } from '../session.js';
 import { stoppable } from '../signals.js';
@@ -38,8 +28,9 @@ import { endText, follow, notDoneText } from './follow.js';
 import { followLog } from './follow-log.js';
 import { type GetFlags, get } from './get.js';
 import { jsonLines } from './json-lines.js';
-import { inOrder, listJson, listText, readStates, unknownText } from './list.js';
+import { inIndexOrder, inOrder, listJson, listText, readStates, unknownText } from './list.js';
 import { writeLog, writeLogs } from './logs.js';
+import { type RetryFlags, readMemory, retry } from './retry.js';
 import { showJson, showText } from './show.js';
 import { arrayJson, arrayText } from './show-array.js';
 import { reportWaits } from './wait-reasons.js';
@@ -73,7 +64,10 @@ export function register(program: Command): void {
     tasks
       .command('list')
       .description('List all tasks, or the tasks with these IDs.')
-      .argument('[id...]', 'IDs of tasks or arrays (default: all tasks).')
+      .argument(
+        '[id...]',
+        'IDs of tasks or arrays (default: all tasks). A sweep is listed with the values of each task.',
+      )
       .option(...IGNORE_UNKNOWN)
       .option('--state <states>', 'Only these states.')
       .option('--all', 'List all tasks, not only the first 50.'),
@@ -83,7 +77,7 @@ export function register(program: Command): void {
       tasks
         .command('show')
         .description('Show why a task waits, what it used and cost, and its last log lines.')
-        .argument('<id>', 'ID of a task, or of an array for its sums.'),
+        .argument('<id>', 'ID of a task, or of an array for its sums and its failed tasks.'),
     ),
   ).action(act(show));
   addClusterOptions(
@@ -103,11 +97,14 @@ export function register(program: Command): void {
   addClusterOptions(
     tasks
       .command('retry')
-      .description('Run ended tasks again from their last checkpoints.')
-      .argument('<id...>')
-      .option('--from-start', 'Start from the beginning, without a checkpoint.')
+      .description('Run ended tasks again from their last checkpoints, with the files that were first submitted.')
+      .argument('<id...>', 'IDs of tasks, or of arrays for their failed and canceled tasks.')
+      .option(
+        '--from-start',
+        'Start from the beginning, without a checkpoint. Also repeats a whole pipeline, with its arrays.',
+      )
       .option('--memory <size>', 'Memory on the node for the new run, for example 8GiB (default: as before).'),
-  ).action(act(retry));
+  ).action(act((place, ids, flags) => retry(place, ids, flags, finding(flags))));
   addClusterOptions(
     tasks
       .command('logs')
@@ -140,13 +137,11 @@ export function register(program: Command): void {
   }
 }
 
-interface Flags extends ClusterFlags, GetFlags, PriceFlags {
+interface Flags extends ClusterFlags, GetFlags, PriceFlags, RetryFlags {
   readonly state?: string;
   readonly all?: boolean;
   readonly ignoreUnknown?: boolean;
   readonly interval?: string;
-  readonly fromStart?: boolean;
-  readonly memory?: string;
   readonly execution?: string;
   readonly fence?: string;
   readonly follow?: boolean;
@@ -200,13 +195,6 @@ function checkFlags(flags: Flags): void {
   if (olderThan !== undefined) readDuration(olderThan, '--older-than', 0, 10 * YEAR_MS);
 }
 
-/** Accepts the same sizes as `synkti submit`. @throws UserError */
-function readMemory(text: string): number {
-  const size = parsed(() => readMiB(new Field('--memory', /^\d{1,15}$/.test(text) ? Number(text) : text)));
-  if (size.ok && size.value > 0) return size.value;
-  throw new UserError(size.ok ? '--memory must be a size above 0.' : size.error);
-}
-
 const YEAR_MS = 365 * 86_400_000;
 
 const write = writeOut;
@@ -225,7 +213,7 @@ async function list(place: Place, ids: readonly string[], flags: Flags): Promise
   const { session, cluster, store, reader } = place;
   const named = ids.length === 0 ? null : await findTasks(place, ids, finding(flags));
   const { nowMs, tasks: all } = named?.snapshot ?? (await look(reader));
-  const tasks = named?.tasks ?? inOrder(all);
+  const tasks = named === null ? inOrder(all) : inIndexOrder(named.tasks);
   const states = readStates(flags.state);
   const shown = tasks.filter(({ state }) => states === null || states.has(state));
   if (session.json) {
@@ -233,7 +221,9 @@ async function list(place: Place, ids: readonly string[], flags: Flags): Promise
     return 0;
   }
   if (named === null || tasks.length > 0) {
-    write(session.suggest(listText(cluster, { tasks, nowMs }, shown, flags.all === true, session.colors)));
+    write(
+      session.suggest(listText(cluster, { tasks, nowMs }, shown, flags.all === true, session.colors, named !== null)),
+    );
   }
   write(unknownText(named?.unknown ?? []));
   return 0;
@@ -266,7 +256,8 @@ async function show(place: Place, ids: readonly string[], flags: Flags): Promise
   }
   const noticeWarning = await readNoticeWarning(place, task, spec);
   const usage = totalUsage(attempts, nowMs);
-  if (session.json) writeJson({ ...showJson(task, spec, cost, store.bucket), usage, waiting, noticeWarning });
+  if (session.json)
+    writeJson({ ...showJson(task, spec, cost, store.bucket), values: task.values, usage, waiting, noticeWarning });
   else write(showText(task, spec, cost, nowMs, session.colors, store.bucket, noticeWarning, options));
   return 0;
 }
@@ -283,59 +274,6 @@ async function followTasks(place: Place, ids: readonly string[], flags: Flags): 
   const notDone = notDoneText(end);
   writeError(session.suggest(notDone));
   return notDone === '' ? 0 : 1;
-}
-
-async function retry(place: Place, ids: readonly string[], flags: Flags): Promise<number> {
-  const { session, cluster, store } = place;
-  const found = await findTasks(place, ids, finding(flags));
-  const { tasks, leftovers } = found.snapshot;
-  // Of an array, only the tasks that failed or were canceled.
-  const isWanted = ({ id, key, state }: TaskView): boolean =>
-    ids.includes(id) || ids.includes(key) || state === 'failed' || state === 'canceled';
-  const picked = found.tasks.filter(isWanted);
-  for (const task of picked) {
-    const newest = tasks.findLast(({ id }) => id === task.id);
-    if (newest !== undefined && newest.run > task.run) {
-      throw new UserError(
-        `${task.key} is not the last run of "${task.id}". The last run is ${newest.run} (${newest.state}).`,
-      );
-    }
-  }
-  const memoryMiB = flags.memory === undefined ? undefined : readMemory(flags.memory);
-  const options = { fromStart: flags.fromStart === true, nowMs: Date.now(), memoryMiB };
-  const next = await inParallel(picked, (task) => nextRun(store, task, options));
-  const runs = freshRuns(
-    next.flatMap((spec) => spec ?? []),
-    leftovers,
-  );
-  if (memoryMiB !== undefined) {
-    const room = await roomOf(session, place.spec);
-    for (const run of runs) {
-      const problem = misfit(run, room, cluster);
-      if (problem !== null) throw new UserError(`${run.id} ${problem}`);
-    }
-  }
-  const unsupported = await findUnsupported(session, cluster, runs);
-  if (unsupported !== null) throw new UserError(`${runs[unsupported.index]?.id} ${unsupported.problem}`);
-  const started = new Set(picked.flatMap(({ id, lease }) => ((lease?.attempts.length ?? 0) > 0 ? id : [])));
-  const plan = await planTasks(place, runs, { arrays: new Map(), started, subjectOf: (i) => `${runs[i]?.id}` });
-  await renewFolders(store, await session.client('s3'), runs);
-  const { signal } = new AbortController();
-  const end = await putTasks(store, runs, { signal, checkIds: true, now: Date.now, plan });
-  if (end.type === 'not-put') {
-    if (end.why === 'failed') throw end.error;
-    throw new UserError(`Another user is retrying ${several(end.duplicates)} now. To check, run: synkti tasks`);
-  }
-  if (session.json) writeJson({ cluster, tasks: runs.map(({ id, run, resume }) => ({ id, run, resume })) });
-  else if (runs.length === 0) write('No task has failed or was canceled, so none is retried.\n');
-  else {
-    for (const { id, run, resume } of runs) {
-      write(
-        `${id} is in the queue again as run ${run}, ${resume === null ? 'from the beginning' : 'from its last checkpoint'}.\n`,
-      );
-    }
-  }
-  return 0;
 }
 
 async function logs(place: Place, ids: readonly string[], flags: Flags): Promise<number> {

@@ -9,6 +9,7 @@ import type { QueueReader } from '../../../aws/tasks/reader.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { isFinal, stateText, type TaskView } from '../../../aws/tasks/view.js';
 import { keepsCheckpoints } from '../../../core/tasks/queue/leases.js';
+import { splitMemberId } from '../../../core/tasks/queue/member-id.js';
 import { joinUnchanged, type UnchangedFiles } from '../../../core/tasks/queue/unchanged-files.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { type Downloaded, type DownloadOptions, FolderDownload } from './download.js';
@@ -58,6 +59,9 @@ export async function getFiles(options: GetOptions): Promise<Got> {
   }
 }
 
+/** Each task of an array gets a subfolder with its index. */
+export const subfolderOf = ({ id }: TaskView): string => String(splitMemberId(id)?.index);
+
 async function findFiles(
   options: GetOptions,
 ): Promise<Pick<Got, 'tasks' | 'missing' | 'unchangedOutput'> & { remote: RemoteFolder }> {
@@ -77,10 +81,10 @@ async function findFiles(
     const none = isArray ? `No task of the array "${name}" has ${what === 'output' ? 'an' : 'a'} ${what}. ` : '';
     throw new UserError(`${none}${missing[0]?.why}`);
   }
-  const byIndex = new Map(found.map(({ task, files }) => [task.id.slice(name.length + 1), files]));
+  const byIndex = new Map(found.map(({ task, files }) => [subfolderOf(task), files]));
   const tasks = found.map(({ task }) => task);
   const unchanged = joinUnchanged(
-    tasks.map(({ id, lease }) => [isArray ? `${id.slice(name.length + 1)}/` : '', lease?.output?.unchanged]),
+    tasks.map((task) => [isArray ? `${subfolderOf(task)}/` : '', task.lease?.output?.unchanged]),
   );
   const unchangedOutput = what === 'output' ? (unchanged ?? null) : null;
   return { remote: isArray ? asSubfolders(byIndex) : first.files, tasks, missing, unchangedOutput };

@@ -1,11 +1,91 @@
-/** Creates the next run of a task that ended. It has the same spec and continues from the last checkpoint. */
+/** Selects the tasks of a retry, and creates their next runs, which have the same spec and continue from the last checkpoint. */
 
+import type { FoundTasks, TaskQueue } from '../../../aws/tasks/client.js';
+import { byName } from '../../../aws/tasks/ids.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { isFinal, type TaskView } from '../../../aws/tasks/view.js';
 import { resumePoint } from '../../../core/tasks/queue/leases.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
+import { several, wrap } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { wallMs } from '../../../core/time.js';
+import { findOutdated, type Pipeline, predecessorsOf, readPipeline } from './outdated.js';
+
+export interface RetrySelection {
+  readonly picked: readonly TaskView[];
+  /** The members of the named arrays that are done, and do not run again. */
+  readonly kept: readonly TaskView[];
+  /** The tasks whose old results the picked tasks would use or join, although an earlier retry has outdated them. */
+  readonly outdated: readonly TaskView[];
+  /** The name of a task or an array that has outdated them. */
+  readonly cause: string | undefined;
+}
+
+/** Returns the names of tasks, with one name for all members of an array. */
+export const stepNames = (tasks: readonly TaskView[]): string[] => [
+  ...new Set(tasks.map(({ array, id }) => array ?? id)),
+];
+
+/**
+ * The ID of an array stands for its failed and canceled tasks. From the start, it also stands for those that are
+ * outdated, and for all tasks of a finished array that is named together with a finished step after it.
+ *
+ * @throws UserError if the retry would leave an old step between two steps that run again
+ */
+export async function selectRetries(
+  queue: Pick<TaskQueue, 'store' | 'reader'>,
+  names: readonly string[],
+  found: Pick<FoundTasks, 'tasks' | 'snapshot'>,
+  fromStart: boolean,
+): Promise<RetrySelection> {
+  const given = new Set(names);
+  const wanted = found.tasks.filter(
+    ({ id, key, state }) => given.has(id) || given.has(key) || state === 'failed' || state === 'canceled',
+  );
+  refuseEarlierRuns(wanted, found.snapshot.tasks);
+  const pipeline = await readPipeline(queue, found.tasks);
+  const retried = new Set(wanted.map(({ id }) => id));
+  if (fromStart) {
+    for (const { id } of finishedPredecessors(pipeline, names, found.snapshot.tasks)) retried.add(id);
+    const outdated = findOutdated(pipeline, retried, true);
+    for (const { id } of found.tasks) if (outdated.has(id)) retried.add(id);
+  }
+  const picked = found.tasks.filter(({ id }) => retried.has(id));
+  const kept = found.tasks.filter(({ id, state }) => state === 'done' && !retried.has(id));
+  const predecessors = predecessorsOf(pipeline, retried);
+  const among = (ids: ReadonlySet<string>, countsEarlierRetries: boolean) => {
+    const causes = [...findOutdated(pipeline, retried, countsEarlierRetries)].filter(([id]) => ids.has(id));
+    return { outdated: causes.flatMap(([id]) => pipeline.tasks.get(id) ?? []), cause: causes[0]?.[1] };
+  };
+  const between = among(predecessors, false);
+  if (between.outdated.length > 0) {
+    const steps = stepNames(between.outdated);
+    const text = `This retry would run ${between.cause} again, and later steps with the old results of ${several(steps, 3)}. To run the steps between them too:`;
+    const all = [...new Set([...names, ...steps])].join(' ');
+    throw new UserError(`${wrap(text, 72).join('\n')}\n  synkti tasks retry --from-start ${all}`);
+  }
+  const joined = picked.length === 0 ? [] : kept.map(({ id }) => id);
+  return { picked, kept, ...among(new Set([...predecessors, ...joined]), true) };
+}
+
+function refuseEarlierRuns(wanted: readonly TaskView[], known: readonly TaskView[]): void {
+  const latest = new Map(known.map((view) => [view.id, view]));
+  for (const task of wanted) {
+    const newest = latest.get(task.id) ?? task;
+    if (newest.run === task.run) continue;
+    throw new UserError(
+      `${task.key} is not the last run of "${task.id}". The last run is ${newest.run} (${newest.state}).`,
+    );
+  }
+}
+
+/** Returns the tasks of the named steps that are completely done, and for which another such step waits. */
+function finishedPredecessors({ after }: Pipeline, names: readonly string[], known: readonly TaskView[]): TaskView[] {
+  const find = byName(known);
+  const finished = names.filter((name) => find(name).every(({ state }) => state === 'done'));
+  const awaited = new Set(finished.flatMap(find).flatMap(({ id }) => after.get(id) ?? []));
+  return finished.filter((name) => awaited.has(name)).flatMap(find);
+}
 
 /** @throws UserError if the task cannot run again */
 export async function nextRun(

@@ -1,6 +1,7 @@
 /**
- * Checks that a submission of existing indexes of an array continues it. Such indexes are not submitted again, so with other
- * work, the user would take their old results for those of the new work. New indexes can do any work.
+ * Compares a submission with the tasks that already have its IDs. Existing indexes of an array are not submitted again,
+ * and a retry repeats what was first submitted. So if the work differs, the user would take old results for those of the
+ * new work. New indexes can do any work.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { inParallel } from '../../../aws/parallel.js';
@@ -9,58 +10,76 @@ import type { QueueStore } from '../../../aws/tasks/store.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
 import { memberId, sharedEnvironment } from '../../../core/tasks/queue/arrays.js';
 import { taskValues } from '../../../core/tasks/queue/each.js';
-import type { TaskSpec } from '../../../core/tasks/queue/task.js';
-import { several } from '../../../core/text/format.js';
+import type { TaskSpec, Workdir } from '../../../core/tasks/queue/task.js';
 import { UserError } from '../../../core/text/user-error.js';
+
+export const FILES = 'files in the working folder';
+export const VALUES = 'values of the sweep';
 
 /** What decides the results of a task. Its memory, priority, retries, and times may change. */
 const WORK: Readonly<Record<string, (task: TaskSpec) => unknown>> = {
   'command or image': ({ work }) => work,
   'environment variables': (task) => [sharedEnvironment(task), task.secrets ?? {}],
-  'files in the working folder': ({ workdir }) => workdir?.sha256,
+  [FILES]: ({ workdir }) => workdir?.sha256,
   setup: ({ workdir }) => [workdir?.setup, workdir?.setupFiles],
   data: ({ data }) => data,
   'tasks that they wait for': ({ after }) => after,
   'output folder': ({ output }) => output,
 };
 
-/** @throws UserError if existing tasks with the submitted indexes do other work */
-export async function refuseOtherWork(
+export interface OtherWork {
+  /** The submitted task or array. */
+  readonly task: TaskSpec;
+  /** The latest runs of the existing tasks that do other work. */
+  readonly existing: readonly TaskView[];
+  /** The names of what differs. */
+  readonly differences: readonly string[];
+  /** The working folder of an existing task, if it is not the submitted one. */
+  readonly oldWorkdir: Workdir | undefined;
+}
+
+/**
+ * Returns the first submitted task whose ID, or the ID of one of whose members, stands for other work.
+ * @param known sorted by ID and run
+ * @throws UserError if a single task has the ID of a member
+ */
+export async function findOtherWork(
   store: QueueStore,
   tasks: readonly TaskSpec[],
   arrays: ReadonlyMap<string, readonly number[]>,
   known: readonly TaskView[],
-): Promise<void> {
-  const firstRuns = new Map([...known].reverse().map((view) => [view.id, view]));
-  for (const task of tasks) {
-    const indexes = arrays.get(task.id);
-    if (indexes === undefined) continue;
-    const existing = indexes.flatMap((index) => firstRuns.get(memberId(task.id, index)) ?? []);
-    const stranger = existing.find((view) => view.array !== task.id);
+): Promise<OtherWork | null> {
+  const latest = new Map(known.map((view) => [view.id, view]));
+  const readSpec = specReader(store);
+  const found = await inParallel(tasks, async (task): Promise<OtherWork[]> => {
+    const members = arrays.get(task.id)?.flatMap((index) => latest.get(memberId(task.id, index)) ?? []);
+    const stranger = members?.find((view) => view.array !== task.id);
     if (stranger !== undefined) {
       throw new UserError(`Task "${stranger.id}" exists, and is not part of an array "${task.id}". Use another ID.`);
     }
-    // The tasks of an open object are equal, so one of them is enough.
-    const members = new Map(existing.map((view) => [objectOf(view), view]));
-    const differences = new Map(
-      await inParallel([...members], async ([key, member]) => {
-        const spec = await specOf(store, member);
-        const differs = Object.entries(WORK).filter(
-          ([, of]) => spec !== null && !isDeepStrictEqual(of(spec), of(task)),
-        );
-        return [key, differs.map(([name]) => name)] as const;
-      }),
-    );
-    const hasOtherValues = (view: TaskView): boolean => !isDeepStrictEqual(view.values, taskValues(task, view.id));
-    const names = [...new Set([...differences.values()].flat()), ...(existing.some(hasOtherValues) ? ['values'] : [])];
-    if (names.length === 0) continue;
-    const ids = existing
-      .filter((view) => differences.get(objectOf(view))?.length !== 0 || hasOtherValues(view))
-      .map(({ id }) => id);
-    throw new UserError(
-      `The array "${task.id}" already has ${several(ids, 3)}, and its tasks differ from these in: ${names.join(', ')}. Use other indexes, or another ID.`,
-    );
-  }
+    const compared = await inParallel(members ?? [latest.get(task.id) ?? []].flat(), async (view) => {
+      const spec = await readSpec(view);
+      const names = Object.entries(WORK).flatMap(([name, of]) =>
+        spec === null || isDeepStrictEqual(of(spec), of(task)) ? [] : name,
+      );
+      if (!isDeepStrictEqual(view.values, taskValues(task, view.id))) names.push(VALUES);
+      return { view, names, workdir: spec?.workdir };
+    });
+    const others = compared.filter(({ names }) => names.length > 0);
+    const differences = [...new Set(others.flatMap(({ names }) => names))];
+    const oldWorkdir = others.find(({ names }) => names.includes(FILES))?.workdir;
+    return others.length === 0 ? [] : [{ task, existing: others.map(({ view }) => view), differences, oldWorkdir }];
+  });
+  return found.flat()[0] ?? null;
 }
 
-const objectOf = (view: TaskView): string => view.openKey ?? view.key;
+/** Returns a function that reads each open object once. For a member of an array, it may return the spec of another. */
+export function specReader(store: QueueStore): (view: TaskView) => Promise<TaskSpec | null> {
+  const specs = new Map<string, Promise<TaskSpec | null>>();
+  return (view) => {
+    if (view.openKey === null) return Promise.resolve(view.spec);
+    const spec = specs.get(view.openKey) ?? specOf(store, view);
+    specs.set(view.openKey, spec);
+    return spec;
+  };
+}

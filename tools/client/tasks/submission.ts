@@ -12,7 +12,7 @@ import { UserError } from '../../../core/text/user-error.js';
 import { wallMs } from '../../../core/time.js';
 import { MIB } from '../../../core/units.js';
 import { decodeText, WHOLE_LINE } from '../../files/decode.js';
-import { firstGivenFlag, lineOfFlags, type TaskFlags } from './task-flags.js';
+import { firstGivenFlag, flagWords, lineOfFlags, type TaskFlags } from './task-flags.js';
 import { createPacker, type PackedFolder } from './workdir.js';
 
 export interface Submission {
@@ -29,6 +29,8 @@ export interface Submission {
   readonly folders: readonly PackedFolder[];
   /** Sentences about values that may not mean what the user expects. */
   readonly notes: ReadonlySet<string>;
+  /** Returns the user's command with other values of some flags. This is absent if the tasks did not come from flags. */
+  readonly commandWith?: (changes: TaskFlags) => string;
 }
 
 /** Names a task as the subject of an error message. */
@@ -107,7 +109,11 @@ function fromCommand(command: readonly string[] | null, flags: TaskFlags, nowMs:
   const line = { ...lineOfFlags(flags), ...(image === undefined ? { command } : { args: command ?? [] }) };
   const word = String(image ?? command?.[0] ?? '');
   const found = collect(word, nowMs, (ctx) => [good(taskFrom(line, 'The task', ctx))]);
-  return { ...found, placeOf: () => 'The task' };
+  const commandWith = (changes: TaskFlags): string => {
+    const words = [...flagWords({ ...flags, ...changes }), ...(command === null ? [] : ['--', ...command])];
+    return `synkti submit ${words.map(shellWord).join(' ')}`;
+  };
+  return { ...found, placeOf: () => 'The task', commandWith };
 }
 
 function good<T>(parsed: Result<T>): T {

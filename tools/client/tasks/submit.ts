@@ -14,9 +14,10 @@ import { type ClusterAccess, openCluster } from '../open.js';
 import type { Session } from '../session.js';
 import { planTasks } from './after.js';
 import { findUnsupported } from './cluster-features.js';
+import { otherWorkText } from './id-in-use.js';
 import { findTooNew } from './older-cluster.js';
 import { type PutEnd, putTasks } from './put.js';
-import { refuseOtherWork } from './same-work.js';
+import { findOtherWork } from './same-work.js';
 import { nameOfTask, type Submission } from './submission.js';
 import { type PackedFolder, uploadFolder } from './workdir.js';
 
@@ -54,21 +55,22 @@ export async function checkTasks(session: Session, access: ClusterAccess, submis
     const problem = whyUnfit(task, spec, room);
     if (problem !== null) throw new UserError(`${nameOfTask(submission, index)} ${problem}`);
   });
+  const client = await session.client('s3');
+  const transfer = transferWith(client, spec.bucket);
   let { arrays } = submission;
   if (givenIds) {
     const members = [...arrays].flatMap(([id, indexes]) => indexes.map((index) => memberId(id, index)));
     const known = await reader.read([...tasks.map(({ id }) => id), ...members]);
+    const other = await findOtherWork(store, tasks, arrays, known.tasks);
+    if (other !== null) throw new UserError(await otherWorkText({ reader, transfer }, other, submission));
     refuseUsed(tasks, known.tasks, name);
-    await refuseOtherWork(store, tasks, arrays, known.tasks);
     arrays = missingMembers(arrays, known.tasks, name);
     tasks = freshRuns(tasks, known.leftovers);
   }
-  const client = await session.client('s3');
   const tooNew = (await findUnsupported(session, name, tasks)) ?? (await findTooNew(client, spec.bucket, tasks));
   if (tooNew !== null) throw new UserError(`${submission.placeOf(tooNew.index)} ${tooNew.problem}`);
   const subjectOf = (index: number): string => `${submission.placeOf(index)}: ${tasks[index]?.id}`;
   const plan = await planTasks({ store, reader }, tasks, { arrays, subjectOf });
-  const transfer = transferWith(client, spec.bucket);
   const existing = [...submission.arrays].reduce(
     (sum, [id, all]) => sum + all.length - (arrays.get(id)?.length ?? 0),
     0,

@@ -29,6 +29,22 @@ function givenValue(flag: TaskFlag, flags: TaskFlags): Value | undefined {
 export const firstGivenFlag = (flags: TaskFlags, candidates: readonly TaskFlag[] = TASK_FLAGS): string | undefined =>
   candidates.filter((flag) => givenValue(flag, flags) !== undefined).map(flagName)[0];
 
+/**
+ * The flags of `synkti submit` that are not options of the task. Those that select the cluster come first, so that
+ * suggestions.ts finds them in a command whatever the later values contain.
+ */
+const OTHER_FLAGS = ['cluster', 'profile', 'region', 'endpoint', 'json', 'wait'].map(
+  (name): TaskFlag => [`--${name}`, ''],
+);
+
+/** Turns parsed flags back into the words of a command. */
+export const flagWords = (flags: TaskFlags): string[] =>
+  [...OTHER_FLAGS, ...TASK_FLAGS].flatMap((flag) =>
+    [givenValue(flag, flags) ?? []]
+      .flat()
+      .flatMap((value) => (typeof value === 'string' ? [flagName(flag), value] : flagName(flag))),
+  );
+
 /** @throws UserError */
 export function lineOfFlags(flags: TaskFlags): Record<string, unknown> {
   const line: Record<string, unknown> = {};

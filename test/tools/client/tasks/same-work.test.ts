@@ -2,14 +2,14 @@ import { describe, expect, it } from 'vitest';
 import { queueReader } from '../../../../aws/tasks/reader.js';
 import { ARRAY_INDEX_VARIABLE, arrayParts } from '../../../../core/tasks/queue/arrays.js';
 import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
-import { refuseOtherWork } from '../../../../tools/client/tasks/same-work.js';
+import { findOtherWork } from '../../../../tools/client/tasks/same-work.js';
 import { FakeQueue, leaseOf, specOf } from './fake-queue.js';
 
 const SWEEP = specOf('sweep', { environment: { SEED: '7' }, workdir: { sha256: 'a'.repeat(64), bytes: 1 } });
 
-async function submit(queue: FakeQueue, change: Partial<TaskSpec>, indexes = [0, 1, 2]): Promise<void> {
+async function submit(queue: FakeQueue, change: Partial<TaskSpec>, indexes = [0, 1, 2]) {
   const { tasks } = await queueReader(queue, 60_000).read();
-  await refuseOtherWork(queue, [{ ...SWEEP, ...change }], new Map([['sweep', indexes]]), tasks);
+  return findOtherWork(queue, [{ ...SWEEP, ...change }], new Map([['sweep', indexes]]), tasks);
 }
 
 describe.each(['open', 'archived'])('a submission for an array whose task is %s', (where) => {
@@ -19,18 +19,18 @@ describe.each(['open', 'archived'])('a submission for an array whose task is %s'
   else for (const _ of queue.archive(member, leaseOf(member, 'done')));
 
   it('continues the same work, also with other resources', async () => {
-    await expect(submit(queue, { memoryMiB: 4_096, priority: 9 })).resolves.toBeUndefined();
+    await expect(submit(queue, { memoryMiB: 4_096, priority: 9 })).resolves.toBeNull();
   });
 
   it.each<[Partial<TaskSpec>, string]>([
     [{ work: { kind: 'process', command: ['other'] } }, 'command or image'],
     [{ environment: { SEED: '8' } }, 'environment variables'],
     [{ workdir: { sha256: 'b'.repeat(64), bytes: 1 } }, 'files in the working folder'],
+    [{ each: { LR: ['1', '2', '3'] } }, 'values of the sweep'],
     [{ data: ['s3://bucket/set'], output: 'out' }, 'data, output folder'],
   ])('rejects other work for an existing index, and accepts it for new ones: %j', async (change, names) => {
-    const refusal = { name: 'UserError', message: expect.stringContaining(`differ from these in: ${names}.`) };
-    await expect(submit(queue, change)).rejects.toMatchObject(refusal);
-    await expect(submit(queue, change, [1, 2])).resolves.toBeUndefined();
+    expect((await submit(queue, change))?.differences.join(', ')).toBe(names);
+    await expect(submit(queue, change, [1, 2])).resolves.toBeNull();
   });
 });
 
@@ -46,6 +46,6 @@ it('an array with two kinds of work refuses only the indexes of the other kind',
   for (const [key, part] of [...arrayParts(SWEEP, [0, 1]), ...arrayParts({ ...SWEEP, ...other }, [2, 3])]) {
     queue.put(key, JSON.stringify(part));
   }
-  await expect(submit(queue, other, [2, 3, 4])).resolves.toBeUndefined();
-  await expect(submit(queue, other, [1, 2, 3])).rejects.toThrow('already has sweep-1, and its tasks differ');
+  await expect(submit(queue, other, [2, 3, 4])).resolves.toBeNull();
+  expect((await submit(queue, other, [1, 2, 3]))?.existing).toMatchObject([{ id: 'sweep-1' }]);
 });

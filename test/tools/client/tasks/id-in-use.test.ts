@@ -1,0 +1,97 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { zip, zipChecksums } from '../../../../aws/zip.js';
+import { splitCommand } from '../../../../core/text/split-command.js';
+import { completeCommands } from '../../../../tools/client/suggestions.js';
+import { otherWorkText } from '../../../../tools/client/tasks/id-in-use.js';
+import { findOtherWork } from '../../../../tools/client/tasks/same-work.js';
+import { readSubmission, type Submission, submissionOf } from '../../../../tools/client/tasks/submission.js';
+import { Cluster } from './pipeline-cluster.js';
+
+let workdir: string;
+let cluster: Cluster;
+let archive: Buffer | undefined;
+
+beforeEach(() => {
+  workdir = mkdtempSync(join(tmpdir(), 'edited-'));
+  for (const name of ['run.sh', 'same', 'gone']) writeFileSync(join(workdir, name), 'version 1');
+  archive = submissionOf([{ command: ['true'], workdir }]).folders[0]?.body;
+  cluster = new Cluster();
+});
+
+afterEach(() => rmSync(workdir, { recursive: true }));
+
+const edit = (): void => writeFileSync(join(workdir, 'run.sh'), 'version 2');
+
+async function refusal(submission: Submission): Promise<string | null> {
+  const { store, reader } = cluster;
+  const other = await findOtherWork(store, submission.tasks, submission.arrays, (await reader.read()).tasks);
+  const get = async () => (archive === undefined ? Promise.reject(new Error('NoSuchKey')) : [archive]);
+  return other && otherWorkText({ reader, transfer: { get } }, other, submission);
+}
+
+it('names the files that differ, and the same command with an unused ID', async () => {
+  await cluster.submit({ id: 'edit', workdir }, { id: 'edit-v2', count: 2 });
+  await cluster.end('edit', 'done');
+  const submit = () => refusal(readSubmission([], ['true'], { id: 'edit', workdir, wait: true }));
+  expect(await submit()).toBeNull();
+  edit();
+  rmSync(join(workdir, 'gone'));
+  writeFileSync(join(workdir, 'added'), '');
+  expect(await submit()).toBe(`Task "edit" is done, and this submission differs from it.
+  Changed: run.sh
+  New: added
+  Removed: gone
+A retry would run the old files. To run the new files, use another ID:
+  synkti submit --wait --id edit-v3 --workdir ${workdir} -- true`);
+  archive = undefined;
+  expect(await submit()).toContain('Other files in the working folder');
+});
+
+it('suggests a command that a shell reads as the same flags', async () => {
+  await cluster.submit({ id: 'a-v7' });
+  const flags = { cluster: 'lab', id: 'a-v7', env: ['A=x.', "B=it's, to $HOME"] };
+  const text = completeCommands(
+    (await refusal(readSubmission([], ['sh', '-c', 'a && b'], flags))) ?? '',
+    flags,
+    {},
+    [],
+  );
+  expect(text).toContain('Other command or image, environment variables');
+  expect(text).toMatch(/To stop the old work:\n {2}synkti tasks cancel a-v7 --cluster lab$/);
+  expect(splitCommand(/synkti submit (.*)/.exec(text)?.[1] ?? '', 'x')).toEqual([
+    ...['--cluster', 'lab', '--id', 'a-v8', '--env', 'A=x.', '--env', "B=it's, to $HOME"],
+    ...['--', 'sh', '-c', 'a && b'],
+  ]);
+});
+
+it('offers to repair only the failed tasks of a sweep, unless its values have changed', async () => {
+  await cluster.submit({ id: 's', workdir, each: { A: [1, 2, 3, 4] }, array: '%4' });
+  await cluster.sweep();
+  for (const index of [0, 1, 2, 3]) await cluster.end(`s-${index}`, index === 1 ? 'done' : 'failed');
+  const submit = (values: string) =>
+    refusal(readSubmission([], ['true'], { id: 's', workdir, array: '%4', each: [values] }));
+  expect(await submit('A=1,2,3,4,5')).toBeNull();
+  edit();
+  expect(await submit('A=1,2,3,4')).toContain('--array 0,2-3%4 --each A=1,2,3,4 -- true');
+  expect(await submit('A=2,1,3,4')).toMatch(/Other values of the sweep\n.*\n.*--array %4 .*$/);
+});
+
+it('finds the edited task of a file behind an unchanged one', async () => {
+  const lines = [{ id: 'first' }, { id: 'second', workdir }].map((line) => ({ ...line, command: ['true'] }));
+  await cluster.submit(...lines);
+  edit();
+  expect(await refusal(submissionOf(lines))).toMatch(/^Task "second" .*Changed: run.sh.*such as\s"second-v2"/s);
+});
+
+it('reads the checksums from the end of an archive', () => {
+  const whole = zip(['a', 'b'].map((path) => ({ path, bytes: Buffer.from(path) })));
+  expect(zipChecksums(whole.subarray(40), 40)).toEqual(
+    new Map([
+      ['a', '1 3904355907'],
+      ['b', '1 1908338681'],
+    ]),
+  );
+});

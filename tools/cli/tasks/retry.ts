@@ -1,0 +1,115 @@
+/** `synkti tasks retry`: runs ended tasks again. */
+import { inParallel } from '../../../aws/parallel.js';
+import { type FindOptions, findTasks, type TaskQueue } from '../../../aws/tasks/client.js';
+import { freshRuns } from '../../../aws/tasks/ids.js';
+import { misfit, roomOf } from '../../../aws/tasks/room.js';
+import type { TaskView } from '../../../aws/tasks/view.js';
+import { Field, parsed } from '../../../core/spec/field.js';
+import type { Spec } from '../../../core/spec/spec.js';
+import type { TaskSpec } from '../../../core/tasks/queue/task.js';
+import { readSize } from '../../../core/tasks/queue/task-input.js';
+import { countText, several, timeText, wrap } from '../../../core/text/format.js';
+import { UserError } from '../../../core/text/user-error.js';
+import { planTasks } from '../../client/tasks/after.js';
+import { findUnsupported } from '../../client/tasks/cluster-features.js';
+import { putTasks } from '../../client/tasks/put.js';
+import { nextRun, type RetrySelection, selectRetries, stepNames } from '../../client/tasks/retry.js';
+import { renewFolders } from '../../client/tasks/workdir.js';
+import { type CommandSession, printResult } from '../session.js';
+import { writeError } from '../terminal.js';
+
+interface Place extends TaskQueue {
+  readonly session: CommandSession;
+  readonly spec: Spec;
+}
+
+export interface RetryFlags {
+  readonly fromStart?: boolean;
+  readonly memory?: string;
+}
+
+/** Accepts the same sizes as `synkti submit`. @throws UserError */
+export function readMemory(text: string, note: (text: string) => void = () => {}): number {
+  const size = parsed(() => readSize(new Field('--memory', /^\d{1,15}$/.test(text) ? Number(text) : text), { note }));
+  if (size.ok && size.value > 0) return size.value;
+  throw new UserError(size.ok ? '--memory must be a size above 0.' : size.error);
+}
+
+/** @returns the exit code. @throws UserError, AwsFailure */
+export async function retry(
+  place: Place,
+  ids: readonly string[],
+  flags: RetryFlags,
+  finding: FindOptions,
+): Promise<number> {
+  const { session, cluster, store } = place;
+  const found = await findTasks(place, ids, finding);
+  const fromStart = flags.fromStart === true;
+  const selection = await selectRetries(place, ids, found, fromStart);
+  const { picked, outdated } = selection;
+  const note = (text: string): void => writeError(`Note: ${text}\n`);
+  const memoryMiB = flags.memory === undefined ? undefined : readMemory(flags.memory, note);
+  const options = { fromStart, nowMs: Date.now(), memoryMiB };
+  const runs = freshRuns(await inParallel(picked, (task) => nextRun(store, task, options)), found.snapshot.leftovers);
+  if (memoryMiB !== undefined) {
+    const room = await roomOf(session, place.spec);
+    for (const run of runs) {
+      const problem = misfit(run, room, cluster);
+      if (problem !== null) throw new UserError(`${run.id} ${problem}`);
+    }
+  }
+  const unsupported = await findUnsupported(session, cluster, runs);
+  if (unsupported !== null) throw new UserError(`${runs[unsupported.index]?.id} ${unsupported.problem}`);
+  const started = new Set(picked.flatMap(({ id, lease }) => ((lease?.attempts.length ?? 0) > 0 ? id : [])));
+  const plan = await planTasks(place, runs, { arrays: new Map(), started, subjectOf: (i) => `${runs[i]?.id}` });
+  await renewFolders(store, await session.client('s3'), runs);
+  const { signal } = new AbortController();
+  const end = await putTasks(store, runs, { signal, checkIds: true, now: Date.now, plan });
+  if (end.type === 'not-put') {
+    if (end.why === 'failed') throw end.error;
+    throw new UserError(`Another user is retrying ${several(end.duplicates)} now. To check, run: synkti tasks`);
+  }
+  const tasks = runs.map(({ id, run, resume }) => ({ id, run, resume }));
+  printResult(session, { cluster, tasks, outdated: outdated.map(({ id }) => id) }, () => runsText(runs));
+  if (!session.json) writeError(filesNote(runs, found.snapshot.tasks) + (fromStart ? keptNote(selection) : ''));
+  writeError(session.suggest(outdatedWarning(selection)));
+  return 0;
+}
+
+function runsText(runs: readonly TaskSpec[]): string {
+  if (runs.length === 0) return 'No task has failed or was canceled, so none is retried.\n';
+  const lines = runs.map(({ id, run, resume }) => {
+    const from = resume === null ? 'the beginning' : 'its last checkpoint';
+    return `${id} is in the queue again as run ${run}, from ${from}.\n`;
+  });
+  return lines.join('');
+}
+
+const paragraph = (text: string): string => `${wrap(text, 80).join('\n')}\n`;
+
+/** Users expect a retry to pick up their edits. @param known sorted by ID and run */
+function filesNote(runs: readonly TaskSpec[], known: readonly TaskView[]): string {
+  const firstRuns = new Map(known.toReversed().map((view) => [view.id, view]));
+  const withFiles = runs.flatMap(({ id, workdir }) => (workdir === undefined ? [] : (firstRuns.get(id) ?? [])));
+  const [time, ...otherTimes] = new Set(withFiles.map(({ submittedMs }) => timeText(submittedMs)));
+  if (time === undefined) return '';
+  const when = otherTimes.length === 0 ? ` at ${time} UTC` : '';
+  return paragraph(
+    `Note: the retry runs the files that were submitted with ${several(stepNames(withFiles), 3)}${when}. To run edited files, submit them with another ID.`,
+  );
+}
+
+function keptNote({ kept }: RetrySelection): string {
+  if (kept.length === 0) return '';
+  const count = countText(kept.length, 'task that is done does', 'tasks that are done do');
+  return paragraph(
+    `Note: in ${several(stepNames(kept), 3)}, ${count} not run again. To repeat a task of an array, name that task, such as ${kept[0]?.id}.`,
+  );
+}
+
+function outdatedWarning({ picked, outdated, cause }: RetrySelection): string {
+  if (outdated.length === 0) return '';
+  const names = stepNames(outdated);
+  const text = `Warning: ${several(names, 3)} ran before the last run of ${cause}, so this retry builds on old results. To repeat those steps too, cancel the retried tasks, and run:`;
+  return `${paragraph(text)}  synkti tasks retry --from-start ${stepNames([...outdated, ...picked]).join(' ')}\n`;
+}

@@ -1,0 +1,112 @@
+/**
+ * Finds the steps of a pipeline whose results are outdated, because a task that they wait for has run again since they
+ * started, or is about to. A retry that builds on such a step would mix old results with new ones.
+ */
+import { inParallel } from '../../../aws/parallel.js';
+import type { TaskQueue } from '../../../aws/tasks/client.js';
+import { byName } from '../../../aws/tasks/ids.js';
+import { isFinal, type TaskView } from '../../../aws/tasks/view.js';
+import { specReader } from './same-work.js';
+
+/** Some tasks, and all that they wait for, directly or through others. */
+export interface Pipeline {
+  /** The names that each task waits for, by its ID. A task that has neither started nor ended has none here. */
+  readonly after: ReadonlyMap<string, readonly string[]>;
+  /** The latest runs that each of those names stands for. */
+  readonly named: ReadonlyMap<string, readonly TaskView[]>;
+  /** The latest run of each task, by its ID. */
+  readonly tasks: ReadonlyMap<string, TaskView>;
+  /** When each task that another one waits for was first submitted, by its ID. */
+  readonly createdMs: ReadonlyMap<string, number>;
+}
+
+/** Each level of predecessors takes about ten requests. For a longer chain, one reading of all tasks is faster. */
+const MAX_LEVELS = 8;
+
+const startedMs = ({ lease }: TaskView): number | undefined => lease?.attempts.at(-1)?.startedMs;
+
+export async function readPipeline(
+  { store, reader }: Pick<TaskQueue, 'store' | 'reader'>,
+  lastSteps: readonly TaskView[],
+): Promise<Pipeline> {
+  const after = new Map<string, readonly string[]>();
+  const named = new Map<string, readonly TaskView[]>();
+  const tasks = new Map<string, TaskView>();
+  const createdMs = new Map<string, number>();
+  const readSpec = specReader(store);
+  let find = byName<TaskView>([]);
+  for (let level = 0, steps = lastSteps; ; level++) {
+    const names = new Set<string>();
+    await inParallel(steps, async (task) => {
+      tasks.set(task.id, task);
+      const spec = isFinal(task.state) || startedMs(task) !== undefined ? await readSpec(task) : null;
+      after.set(task.id, spec?.after ?? []);
+      for (const name of spec?.after ?? []) if (!named.has(name)) names.add(name);
+    });
+    if (names.size === 0) return { after, named, tasks, createdMs };
+    if (level <= MAX_LEVELS) {
+      const { tasks: runs } = await reader.read(level < MAX_LEVELS ? [...names] : undefined);
+      for (const { id, submittedMs } of runs) if (!createdMs.has(id)) createdMs.set(id, submittedMs);
+      find = byName(runs);
+    }
+    for (const name of names) named.set(name, find(name));
+    steps = [...names].flatMap(find).filter(({ id }) => !tasks.has(id));
+  }
+}
+
+/** Returns the IDs of all tasks that these tasks wait for, directly or through others. */
+export function predecessorsOf({ after, named }: Pipeline, ids: Iterable<string>): ReadonlySet<string> {
+  const names = new Set([...ids].flatMap((id) => after.get(id) ?? []));
+  const found = new Set<string>();
+  // The iteration also visits the names that it adds.
+  for (const name of names) {
+    for (const { id } of named.get(name) ?? []) {
+      found.add(id);
+      for (const next of after.get(id) ?? []) names.add(next);
+    }
+  }
+  return found;
+}
+
+/**
+ * Returns the IDs of the outdated tasks, each with the name in its `after` that has a newer or an outdated result.
+ * @param retried the IDs of the tasks that are about to run again
+ * @param countsEarlierRetries whether the retries of earlier commands outdate tasks too
+ */
+export function findOutdated(
+  { after, named, tasks, createdMs }: Pipeline,
+  retried: ReadonlySet<string>,
+  countsEarlierRetries: boolean,
+): ReadonlyMap<string, string> {
+  const outdated = new Map<string, string>();
+  const renewedMs = (task: TaskView): number => {
+    if (retried.has(task.id) || outdated.has(task.id)) return Number.POSITIVE_INFINITY;
+    if (!countsEarlierRetries || task.run === 1) return 0;
+    if (!isFinal(task.state)) return Number.POSITIVE_INFINITY;
+    return task.state === 'done' ? (startedMs(task) ?? 0) : 0;
+  };
+  // A task does not wait for the members that an array got after the task's submission.
+  const lastRenewalMs = (name: string, submittedMs: number): number =>
+    (named.get(name) ?? [])
+      .filter(({ id }) => id === name || (createdMs.get(id) ?? 0) <= submittedMs)
+      .reduce((last, task) => Math.max(last, renewedMs(task)), 0);
+  const followers = new Map([...named.keys()].map((name) => [name, [] as TaskView[]]));
+  for (const task of tasks.values()) {
+    const hasResult = task.state === 'done' || !isFinal(task.state);
+    if (hasResult && !retried.has(task.id))
+      for (const name of after.get(task.id) ?? []) followers.get(name)?.push(task);
+  }
+  const pending = new Set(followers.keys());
+  for (const name of pending) {
+    pending.delete(name);
+    const bySubmission = new Map<number, number>();
+    for (const task of followers.get(name) ?? []) {
+      const renewalMs = bySubmission.get(task.submittedMs) ?? lastRenewalMs(name, task.submittedMs);
+      bySubmission.set(task.submittedMs, renewalMs);
+      if (outdated.has(task.id) || renewalMs <= (startedMs(task) ?? task.submittedMs)) continue;
+      outdated.set(task.id, name);
+      pending.add(task.id).add(task.array ?? task.id);
+    }
+  }
+  return outdated;
+}
