@@ -7,8 +7,8 @@
  *     most nodes are unhealthy, so the cause is shared         -> restart it, but keep the node
  *
  * A program that is starting or loading a model gets the whole boot timeout, even after an exit. A workload that was
- * never healthy on this node is left to the reconciler, which replaces the node. The tag `synkti:repair` reports each
- * repair. A task worker is part of the agent and has no restarts, so its node drains if it does not start again.
+ * never healthy on this node is left to the reconciler, unless it is a replica in a crash loop. The tag `synkti:repair`
+ * reports each repair. A task worker is part of the agent, so its node drains if it does not start again.
  *
  * A node on trial that has lost the older node of its slot is replaced in the same way, so that the slot serves again.
  * After a start from zero, that waits until the version has failed.
@@ -117,6 +117,11 @@ function updateHistory(
   if (isHealthy && !histories.has(name)) histories.set(name, newHistory(step.nowMs - workload.startedMs, exits));
   if (!histories.has(name) && state.repair.hasServedBefore && runsEverywhere(state.spec, name)) {
     histories.set(name, { ...newHistory(0, exits), loadingSinceMs: state.startedMs });
+  }
+  // A replica starts after its node has reported that it serves, so the reconciler does not notice that it fails.
+  const isFailingReplica = exits >= CRASH_LOOP_EXITS && !runsEverywhere(state.spec, name);
+  if (!histories.has(name) && isFailingReplica && hasWorked(state.revision, state.spec, state.release.record)) {
+    histories.set(name, { ...newHistory(0, exits), loadingSinceMs: step.nowMs });
   }
   const history = histories.get(name);
   if (history === undefined) return null;

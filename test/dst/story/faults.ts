@@ -139,6 +139,11 @@ export const DEFECTS: Commands = {
       for (const machine of machines) machine.illness = null;
     });
   },
+  /** The workload `of=` keeps exiting on the chosen nodes. */
+  'crash-loop'(call) {
+    const workload = call.words.text('of');
+    for (const machine of machinesOf(call)) machine.crashing = workload;
+  },
   'database-down'(call) {
     call.world.isDatabaseDown = true;
     endLater(call, () => {

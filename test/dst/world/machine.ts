@@ -51,6 +51,8 @@ export class Machine {
   stopRequestedMs: number | null = null;
   /** Makes `web` fail its checks. A restart cures `hung`, but not `lasting`. */
   illness: 'hung' | 'lasting' | null = null;
+  /** A workload that exits at each start on this machine, whatever its version. */
+  crashing: string | undefined;
   /** How far the machine's clock is ahead. */
   skewMs: number;
   /** The workloads of the version that this machine runs. */
@@ -115,6 +117,7 @@ export class Machine {
   }
 
   defectOf(workload: string): Defect | undefined {
+    if (workload === this.crashing) return 'exits';
     const index = this.workloads.findIndex(({ name }) => name === workload);
     return (index === 0 ? this.#ownDefect : undefined) ?? defectIn(this.workloads[index]);
   }
