@@ -78,10 +78,10 @@ export interface CapacityOptions {
   /**
    * Instance types that nodes can use. Each instance type in each Availability Zone is a separate capacity pool. With
    * more pools, interruptions are rarer and replacements are easier to find. All types must have the same architecture.
+   * A launch leaves out the types that the Region lacks.
    *
-   * @default - twelve types with two vCPUs and at least 8 GiB of memory (ten for arm64). Some opt-in Regions
-   * do not offer all of them: use `requirements` there. For a workload with `gpus` and `gpuMemory`: types with
-   * enough GPU memory.
+   * @default - twelve types with two vCPUs and at least 8 GiB of memory (ten for arm64). For a workload with `gpus`
+   * and `gpuMemory`: types with enough GPU memory.
    */
   readonly instanceTypes?: ec2.InstanceType[];
 
@@ -251,9 +251,9 @@ export function resolveCapacity(options: CapacityOptions, workload: Workload, zo
 }
 
 /**
- * Types with two vCPUs and at least 8 GiB. All Regions that are enabled by default offer them: EC2 can reject a whole
- * launch request if one of its types does not exist in the Region. None is burstable, because CPU credits can cost more
- * than the Spot Instance itself.
+ * Types with two vCPUs and at least 8 GiB. All Regions that are enabled by default offer them: a type that the
+ * Region lacks costs each launch another request. None is burstable, because CPU credits can cost more than the Spot
+ * Instance itself.
  */
 const DEFAULT_TYPES = {
   [ec2.InstanceArchitecture.X86_64]: [

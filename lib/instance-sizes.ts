@@ -42,7 +42,7 @@ export function architectureOf(type: ec2.InstanceType): ec2.InstanceArchitecture
 
 /**
  * Three generations with 2, 4, and 8 GiB for each vCPU. All Regions that are enabled by default offer them in all of these
- * sizes: EC2 can reject a whole launch request if one of its types does not exist in the Region.
+ * sizes: a type that the Region lacks costs each launch another request.
  */
 const RANGES = {
   [ec2.InstanceArchitecture.X86_64]: {

@@ -22,7 +22,7 @@ export interface MachineOptions {
    * uploaded folders, and `setpriv` and `iptables` for tasks. Nodes install missing programs with `dnf`. To test an
    * image, run `synkti rehearse --app --boot IMAGE`.
    *
-   * @default - Amazon Linux 2023; for GPUs, its Deep Learning Base image with NVIDIA drivers and Docker
+   * @default - Amazon Linux 2023 with Linux 6.12; for GPUs, its Deep Learning Base image with NVIDIA drivers and Docker
    */
   readonly image?: ec2.IMachineImage;
   /**
@@ -158,10 +158,14 @@ export function resolveMachine(options: MachineOptions, capacity: Capacity, work
 
 const isArm = (architecture: ec2.InstanceArchitecture): boolean => architecture === ec2.InstanceArchitecture.ARM_64;
 
+/**
+ * The CDK's default has Linux 6.1, whose support ends first. AWS's own default changes its kernel every year, so a
+ * deployment without any change could break CRIU or a workload. `verify-aws` tests the same AMI.
+ */
 const plainImage = (architecture: ec2.InstanceArchitecture): ec2.IMachineImage =>
-  ec2.MachineImage.latestAmazonLinux2023({
-    cpuType: isArm(architecture) ? ec2.AmazonLinuxCpuType.ARM_64 : ec2.AmazonLinuxCpuType.X86_64,
-  });
+  ec2.MachineImage.fromSsmParameter(
+    `/aws/service/ami-amazon-linux-latest/al2023-ami-kernel-6.12-${isArm(architecture) ? 'arm64' : 'x86_64'}`,
+  );
 
 const gpuImage = (architecture: ec2.InstanceArchitecture): ec2.IMachineImage =>
   ec2.MachineImage.fromSsmParameter(

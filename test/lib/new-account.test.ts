@@ -5,6 +5,7 @@ import { expect, it } from 'vitest';
 import { instanceTypes } from '../../lib/capacity.js';
 import { ModelWeights, SynktiCluster, type SynktiClusterProps, Workload } from '../../lib/index.js';
 import { templateDigest } from '../../lib/node/launch-template.js';
+import { IMAGE } from '../../tools/client/verify/template.js';
 import { scriptOf } from './node/boot.js';
 import { newStack, quickly, synth, WEB } from './synth.js';
 
@@ -22,6 +23,18 @@ it.each([{ desired: 2, onDemandBase: 2 }, { desired: 0 }])(
     expect(canCreate(synth().template).filter(Boolean)).toHaveLength(1);
   },
 );
+
+it('has an AMI with Linux 6.12 by default, which each deployment resolves and verify-aws tests', () => {
+  const images = (template: Template) =>
+    Object.values(template.findParameters('*', { Type: 'AWS::SSM::Parameter::Value<AWS::EC2::Image::Id>' })).map(
+      ({ Default }) => Default,
+    );
+  expect(images(synth().template)).toEqual([IMAGE]);
+  // docs.aws.amazon.com/linux/al2023/ug/kernel-update.html lists the names.
+  expect(images(synth({ capacity: { architecture: ec2.InstanceArchitecture.ARM_64 } }).template)).toEqual([
+    '/aws/service/ami-amazon-linux-latest/al2023-ami-kernel-6.12-arm64',
+  ]);
+});
 
 function withGroup(description: string) {
   const { stack, vpc } = newStack();

@@ -46,7 +46,8 @@ export const LAUNCH_TAGS = [
   { Key: CLUSTER_TAGS.clusterUid, Value: CLUSTER.clusterUid },
 ];
 
-const IMAGE = '/aws/service/ami-amazon-linux-latest/al2023-ami-kernel-default-x86_64';
+/** The SSM parameter with the AMI that nodes without GPUs have by default. A test compares it with lib/machine.ts. */
+export const IMAGE = '/aws/service/ami-amazon-linux-latest/al2023-ami-kernel-6.12-x86_64';
 
 /** What a launch needs `ec2:RunInstances` for. */
 const LAUNCHED = ['fleet', 'instance', 'volume', 'network-interface', 'spot-instances-request'] as const;
