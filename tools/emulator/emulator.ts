@@ -16,6 +16,7 @@ import { NEW_ACCOUNT } from './ec2/model/quotas.js';
 import { createModel, DEFAULT_EC2 } from './ec2/model/state.js';
 import type { Ec2Model } from './ec2/model/types.js';
 import { ec2Service } from './ec2/service.js';
+import { serviceQuotasService } from './ec2/service-quotas.js';
 import { Elbv2 } from './elbv2/elbv2.js';
 import { elbv2Service } from './elbv2/service.js';
 import { EventServices } from './event-services.js';
@@ -247,6 +248,7 @@ function servicesOf(
       launchFailed: (code, message) => run.report({ type: 'launch-failed', code, message }),
       consoleOf: (instanceId) => machines?.consoleOf(instanceId) ?? '',
     }),
+    serviceQuotasService(model, clock.wall),
     elbv2Service(elb),
     cloudwatchService({ now: clock.wall, traffic: () => elb.traffic.all(), alarms: parts.alarms }),
     s3.service,
@@ -255,7 +257,7 @@ function servicesOf(
     secretsService(parts.secrets),
     stsService({ iam, credentials, now: clock.wall, sessionMs: options.roleSessionMs }),
     fisService(run, iam, controls.interrupt),
-    iamService(iam),
+    iamService(iam, () => !run.faults.options.isNewAccount || model.serviceRoles.has('spot.amazonaws.com')),
     cloudformationService({ stacks, cloud: parts.emulator }),
     eventsService(bus, deliverer, clock),
     sqsService(queues, iam),

@@ -150,7 +150,8 @@ describe('against the AWS emulator', () => {
     expect(of('subnets')).toBe('fine');
     expect(of('launch template')).toBe('fine');
     expect(of('bucket')).toBe('fine');
-    expect(findings.find(({ check }) => check === 'quotas')?.text).toBe(
+    expect(of('quotas')).toBe('fine');
+    expect(findings.find(({ check }) => check === 'spot placement')?.text).toBe(
       'Not checked: the AWS emulator does not support this API.',
     );
     const after = cloud.calls().filter(({ action }) => /^(Create|Put|Delete|Modify|Run|Terminate)/.test(action));

@@ -104,4 +104,14 @@ refused(
     "ValidationException",
     f"Unable to assume role {ROLE}. Check the trust policy grants access to 'fis.amazonaws.com'",
 )
+
+quotas = client("service-quotas")
+pages = quotas.get_paginator("list_service_quotas").paginate(ServiceCode="ec2", PaginationConfig={"PageSize": 3})
+listed = {quota["QuotaCode"]: quota for page in pages for quota in page["Quotas"]}
+assert listed["L-3819A6DF"]["QuotaName"] == "All G and VT Spot Instance Requests", listed
+assert quotas.get_service_quota(ServiceCode="ec2", QuotaCode="L-7295265B")["Quota"] == listed["L-7295265B"]
+request = quotas.request_service_quota_increase(ServiceCode="ec2", QuotaCode="L-34B43A08", DesiredValue=1e6)["RequestedQuota"]
+assert (request["Status"], request["DesiredValue"]) == ("PENDING", 1e6) and request["Created"].year > 2020, request
+unknown = refused(lambda: quotas.get_service_quota(ServiceCode="ec2", QuotaCode="L-0"), "NoSuchResourceException")
+assert isinstance(unknown, quotas.exceptions.NoSuchResourceException), type(unknown)
 print("boto3 agrees")

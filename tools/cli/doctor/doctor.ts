@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { UserError } from '../../../core/text/user-error.js';
 import { addClusterAction, type ClusterFlags } from '../flags.js';
 
 const EXAMPLES = `
@@ -6,20 +7,35 @@ Examples:
   # The only cluster in the Region.
   synkti doctor
   synkti doctor --cluster web --profile prod --region eu-central-1
+  # Before the first deployment, in the folder of a CDK app.
+  synkti doctor --app
   synkti doctor --json | jq -r '.findings[] | select(.level == "problem") | .fix'
 
 Exit codes: 0 no problem found; 1 problem found; 2 invalid arguments,
-credentials, or permissions. Warnings and skipped checks do not count as
-problems.`;
+credentials, or permissions; 3 with --app, the only problem is the bootstrap
+of the CDK. Warnings and skipped checks do not count as problems.`;
+
+interface DoctorFlags extends ClusterFlags {
+  readonly app?: string | true;
+  readonly stack?: string;
+}
 
 /** `synkti doctor`: reads the whole setup, then evaluates it. It never changes anything. */
 export function register(program: Command): void {
   const command = program
     .command('doctor')
     .description(
-      'Checks credentials, clock, nodes, pools, spot placement scores, quotas, subnets, service-linked roles, launch template, AMI, and files. It also simulates the IAM permissions of the nodes, and checks gossip and target groups. For most problems, it prints the command or the change that fixes them. It changes nothing.',
-    );
-  addClusterAction(command, EXAMPLES, async (flags: ClusterFlags) => {
+      'Checks credentials, clock, nodes, pools, spot placement scores, quotas, subnets, service-linked roles, launch template, AMI, and files. It also simulates the IAM permissions of the nodes, and checks gossip and target groups. For most problems, it prints the command or the change that fixes them. With --app, it checks the account before a deployment. It changes nothing.',
+    )
+    .option('--app [command]', 'CDK app to check the account for (without a value: the app in cdk.json).')
+    .option('--stack <name>', 'Stack of the app, if several contain a SynktiCluster.');
+  addClusterAction(command, EXAMPLES, async (flags: DoctorFlags) => {
+    if (flags.app !== undefined) {
+      const { diagnoseApp } = await import('./app.js');
+      process.exitCode = await diagnoseApp({ ...flags, app: flags.app });
+      return;
+    }
+    if (flags.stack !== undefined) throw new UserError('--stack needs --app.');
     const { diagnose } = await import('./text.js');
     process.exitCode = await diagnose(flags);
   });

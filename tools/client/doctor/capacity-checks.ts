@@ -6,7 +6,7 @@ import { checkOf } from './check.js';
 import type { Facts, readQuotas, readTypes } from './gather.js';
 
 type QuotaFacts = Awaited<ReturnType<typeof readQuotas>>[number];
-type TypeFacts = Awaited<ReturnType<typeof readTypes>>[number];
+type SizedType = Pick<Awaited<ReturnType<typeof readTypes>>[number], 'instanceType' | 'vCpus'>;
 
 type CapacityType = 'spot' | 'on-demand';
 
@@ -39,43 +39,68 @@ function quotaOf(group: string, capacityType: CapacityType, quotas: readonly Quo
 /** A replacement runs beside the node that it replaces. */
 const HEADROOM_NODES = 1;
 
-const largestSize = ({ scaling, desired }: Spec): number => scaling?.max ?? desired;
+/** The parts of a spec that decide how many vCPUs a cluster needs. A template has them before its deployment. */
+export interface QuotaSpec {
+  readonly desired: number;
+  readonly launch: Pick<Spec['launch'], 'onDemandAfter' | 'onDemandBase'>;
+  readonly scaling?:
+    | {
+        readonly max: number;
+        readonly totalVCpuMax?: number | undefined;
+        readonly targets: readonly { readonly metric: string }[];
+      }
+    | undefined;
+}
 
-export const everUsesSpot = (spec: Spec): boolean => usesSpot({ ...spec, desired: largestSize(spec) });
+const largestSize = ({ scaling, desired }: QuotaSpec): number => scaling?.max ?? desired;
 
-export const checkQuotas = checkOf({ name: 'quotas', needs: ['quotas', 'types'] }, (facts, add) => {
-  const { quotas, types, spec, region } = facts;
+export const everUsesSpot = (spec: QuotaSpec): boolean => usesSpot({ ...spec, desired: largestSize(spec) });
+
+/** Returns what a cluster needs from each of its quotas. `isFirstChoice` is false for the fallback to on-demand. */
+export function quotaNeeds(spec: QuotaSpec, types: readonly SizedType[], quotas: readonly QuotaFacts[]) {
   const capacityTypes = [
     ...(everUsesSpot(spec) ? (['spot'] as const) : []),
     ...(spec.launch.onDemandAfter !== null || (spec.launch.onDemandBase ?? 0) > 0 ? (['on-demand'] as const) : []),
   ];
-  for (const capacityType of capacityTypes) {
-    for (const [group, members] of groupsOf(types, capacityType)) {
-      const quota = quotaOf(group, capacityType, quotas);
-      const what = `${capacityType} vCPUs of ${group} types`;
-      if (quota === null) {
-        add.warning(`Service Quotas lists no quota for ${what}.`);
-        continue;
-      }
+  return capacityTypes.flatMap((capacityType) =>
+    [...groupsOf(types, capacityType)].map(([group, members]) => {
       const sizes = members.map(({ vCpus }) => vCpus);
       const [smallest, largest] = [Math.min(...sizes), Math.max(...sizes)];
-      const need = vCpusNeeded(spec, smallest, largest);
-      const request = (value: number): string =>
-        `aws service-quotas request-service-quota-increase --service-code ec2 --quota-code ${quota.code} --desired-value ${value} --region ${region}`;
-      const sum = `The quota allows ${quota.value} ${what}. ${need.text}`;
-      if (quota.value >= need.most) add.fine(`${sum}.`);
-      else if (quota.value < largest) {
-        const which = quota.value < smallest ? 'of these types' : `with more than ${quota.value} vCPUs`;
-        const enough = need.dependsOnTasks ? (1 + HEADROOM_NODES) * largest : need.most;
-        add.problem(`${sum}, so no ${capacityType} node ${which} can launch.`, request(enough));
-      } else {
-        const level = capacityType === capacityTypes[0] && quota.value < need.now ? 'problem' : 'warning';
-        const limit = quota.value - HEADROOM_NODES * largest;
-        if (!need.dependsOnTasks) add[level](`${sum}.`, request(need.most));
-        else if (limit < largest || quota.value < need.now) {
-          add[level](`${sum}.`, request(Math.max(need.now, (1 + HEADROOM_NODES) * largest)));
-        } else add[level](`${sum}.`, `Set capacity.totalVCpuMax to at most ${limit} and deploy, or raise the quota.`);
-      }
+      return {
+        capacityType,
+        isFirstChoice: capacityType === capacityTypes[0],
+        what: `${capacityType} vCPUs of ${group} types`,
+        quota: quotaOf(group, capacityType, quotas),
+        smallest,
+        largest,
+        need: vCpusNeeded(spec, smallest, largest),
+      };
+    }),
+  );
+}
+
+export const quotaRequest = ({ code }: QuotaFacts, value: number, region: string): string =>
+  `aws service-quotas request-service-quota-increase --service-code ec2 --quota-code ${code} --desired-value ${value} --region ${region}`;
+
+export const checkQuotas = checkOf({ name: 'quotas', needs: ['quotas', 'types'] }, (facts, add) => {
+  const { quotas, types, spec, region } = facts;
+  for (const { capacityType, isFirstChoice, what, quota, smallest, largest, need } of quotaNeeds(spec, types, quotas)) {
+    if (quota === null) {
+      add.warning(`Service Quotas lists no quota for ${what}.`);
+      continue;
+    }
+    const request = (value: number): string => quotaRequest(quota, value, region);
+    const sum = `The quota allows ${quota.value} ${what}. ${need.text}`;
+    if (quota.value >= need.most) add.fine(`${sum}.`);
+    else if (quota.value < largest) {
+      const which = quota.value < smallest ? 'of these types' : `with more than ${quota.value} vCPUs`;
+      add.problem(`${sum}, so no ${capacityType} node ${which} can launch.`, request(need.enough));
+    } else {
+      const level = isFirstChoice && quota.value < need.now ? 'problem' : 'warning';
+      const limit = quota.value - HEADROOM_NODES * largest;
+      if (!need.dependsOnTasks || limit < largest || quota.value < need.now) {
+        add[level](`${sum}.`, request(Math.max(need.now, need.enough)));
+      } else add[level](`${sum}.`, `Set capacity.totalVCpuMax to at most ${limit} and deploy, or raise the quota.`);
     }
   }
   return undefined;
@@ -87,11 +112,13 @@ interface VCpuNeed {
   readonly now: number;
   /** True if only the tasks decide how much of a wide range the cluster uses. Then `most` is no advice for a quota. */
   readonly dependsOnTasks: boolean;
+  /** The quota to ask for. */
+  readonly enough: number;
   readonly text: string;
 }
 
 /** With `Scaling.queue`, the tasks select the size of a node. Otherwise, EC2 can select the largest type for each. */
-function vCpusNeeded(spec: Spec, smallest: number, largest: number): VCpuNeed {
+function vCpusNeeded(spec: QuotaSpec, smallest: number, largest: number): VCpuNeed {
   const nodes = largestSize(spec);
   const isSized = spec.scaling?.targets.some(({ metric }) => metric === 'tasks') === true && smallest < largest;
   const total = spec.scaling?.totalVCpuMax;
@@ -103,11 +130,12 @@ function vCpusNeeded(spec: Spec, smallest: number, largest: number): VCpuNeed {
   const amount = dependsOnTasks
     ? `${(nodes + HEADROOM_NODES) * smallest} to ${most}, depending on the tasks`
     : `up to ${most}`;
-  return { most, now, dependsOnTasks, text: `${who} and one replacement need ${amount}` };
+  const enough = dependsOnTasks ? (1 + HEADROOM_NODES) * largest : most;
+  return { most, now, dependsOnTasks, enough, text: `${who} and one replacement need ${amount}` };
 }
 
-function groupsOf(types: readonly TypeFacts[], capacityType: CapacityType): Map<string, TypeFacts[]> {
-  const groups = new Map<string, TypeFacts[]>();
+function groupsOf(types: readonly SizedType[], capacityType: CapacityType): Map<string, SizedType[]> {
+  const groups = new Map<string, SizedType[]>();
   for (const type of types) {
     const name = quotaGroup(type.instanceType, capacityType);
     groups.set(name, [...(groups.get(name) ?? []), type]);

@@ -13,44 +13,51 @@ export interface Finding {
   readonly fix: string | null;
 }
 
-type FactName = { [K in keyof Facts]: Facts[K] extends Fact<unknown> ? K : never }[keyof Facts];
+type FactName<All> = { [K in keyof All]: All[K] extends Fact<unknown> ? K : never }[keyof All];
 type Value<F> = F extends Success<infer V> ? V : never;
 /** The facts with the values of some of them. */
-type Known<K extends FactName> = Omit<Facts, K> & { readonly [N in K]: Value<Facts[N]> };
+type Known<All, K extends keyof All> = Omit<All, K> & { readonly [N in K]: Value<All[N]> };
 
 /** Adds a finding of each level, with the command or change that fixes it. Returns undefined, so that a check can end with it. */
 export type Add = Readonly<Record<Level, (text: string, fix?: string) => undefined>>;
 
-interface CheckOptions<K extends FactName> {
+interface CheckOptions<All, K> {
   readonly name: string;
   /** Facts that the check requires. If one of them cannot be read, its result is unknown. */
   readonly needs?: readonly K[];
-  readonly applies?: (facts: Facts) => boolean;
+  readonly applies?: (facts: All) => boolean;
 }
 
-/** @param find adds findings, and can return sentences that apply if there are none */
-export const checkOf =
-  <K extends FactName = never>(
-    { name, needs = [], applies = () => true }: CheckOptions<K>,
-    find: (facts: Known<K>, add: Add) => string | readonly string[] | undefined,
-  ): ((facts: Facts) => Finding[]) =>
+/**
+ * Returns the function that creates checks of one kind of facts. Its parameter `find` adds findings, and can return
+ * sentences that apply if there are none.
+ */
+export const checksOn =
+  <All>() =>
+  <K extends FactName<All> = never>(
+    { name, needs = [], applies = () => true }: CheckOptions<All, K>,
+    find: (facts: Known<All, K>, add: Add) => string | readonly string[] | undefined,
+  ): ((facts: All) => Finding[]) =>
   (facts) => {
     const findings: Finding[] = [];
     const as = (level: Level) => (text: string, fix?: string) =>
       void findings.push({ check: name, level, text, fix: fix ?? null });
     const add: Add = { fine: as('fine'), warning: as('warning'), problem: as('problem'), unknown: as('unknown') };
     if (!applies(facts)) return [];
-    const values: Partial<Record<FactName, unknown>> = {};
+    const values: Partial<Record<K, unknown>> = {};
     for (const need of needs) {
-      const fact = facts[need];
+      const fact = facts[need] as Fact<unknown>;
       if (fact.ok) values[need] = fact.value;
       else add.unknown(unreadText(fact));
       if (!fact.ok) return findings;
     }
-    const fine = find({ ...facts, ...values } as unknown as Known<K>, add) ?? [];
+    const fine = find({ ...facts, ...values } as unknown as Known<All, K>, add) ?? [];
     if (findings.length === 0) for (const text of [fine].flat()) add.fine(text);
     return findings;
   };
+
+/** Creates a check of a deployed cluster. */
+export const checkOf = checksOn<Facts>();
 
 const unreadText = ({ error }: Failure<ReadError>): string =>
   `Not checked: ${error.kind === 'not-emulated' ? 'the AWS emulator does not support this API.' : error.message}`;

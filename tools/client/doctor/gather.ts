@@ -45,15 +45,30 @@ const NOT_EMULATED: ReadonlySet<string> = new Set([
 
 export type Facts = Awaited<ReturnType<typeof gather>>;
 
-export async function gather(cluster: Cluster) {
-  const { session, spec } = cluster;
-  const fact = async <T>(work: Promise<T>): Promise<Fact<T>> => {
+/** Returns a function that turns the error of a read into a fact, so that the other checks can run. */
+export const factOf =
+  (session: Session) =>
+  async <T>(work: Promise<T>): Promise<Fact<T>> => {
     try {
       return success(await work);
     } catch (error) {
       return failure({ kind: errorKind(session, error), message: session.explain(error).message });
     }
   };
+
+export interface Identity {
+  readonly account: string;
+  readonly arn: string;
+}
+
+export async function readIdentity(session: Session): Promise<Identity> {
+  const { Account = '', Arn = '' } = await (await session.client('sts')).send(new GetCallerIdentityCommand({}));
+  return { account: Account, arn: Arn };
+}
+
+export async function gather(cluster: Cluster) {
+  const { session, spec } = cluster;
+  const fact = factOf(session);
   const template = fact(readTemplate(session, spec));
   const templateOr = async <T>(
     work: (value: NonNullable<Awaited<ReturnType<typeof readTemplate>>>) => Promise<T>,
@@ -63,16 +78,11 @@ export async function gather(cluster: Cluster) {
     if (!read.ok) return read;
     return read.value === null ? success(none) : fact(work(read.value));
   };
-  const identity = fact(
-    session
-      .client('sts')
-      .then((sts) => sts.send(new GetCallerIdentityCommand({})))
-      .then(({ Account, Arn }) => ({ account: Account ?? '', arn: Arn ?? '' })),
-  );
+  const identity = fact(readIdentity(session));
   const view = fact(cluster.readView().then((read) => withFailedRequests(cluster.session, read)));
   const containerImages = readContainerImages(session, spec);
   const [types, subnets, quotas, roles, groups, scores, bucket, image, files, rules, permissions] = await Promise.all([
-    fact(readTypes(session, spec)),
+    fact(readTypes(session, typesOf(spec))),
     fact(readSubnets(session, spec)),
     fact(readQuotas(session)),
     fact(readRoles(session)),
@@ -208,26 +218,28 @@ const typesOf = (spec: Spec): _InstanceType[] => [
   ...new Set(spec.launch.pools.map(({ instanceType }) => instanceType as _InstanceType)),
 ];
 
-/** DescribeInstanceTypes accepts at most 100 names. */
+/** The values of a filter are limited. */
 const TYPES_AT_ONCE = 100;
 
-export async function readTypes(session: Session, spec: Spec) {
+/** Returns the types that the Region has. It uses a filter, because EC2 rejects a list that includes another type. */
+export async function readTypes(session: Session, types: readonly string[]) {
   const ec2 = await session.client('ec2');
-  const types = typesOf(spec);
   const pages = Array.from({ length: Math.ceil(types.length / TYPES_AT_ONCE) }, (_, i) =>
     types.slice(i * TYPES_AT_ONCE, (i + 1) * TYPES_AT_ONCE),
   );
-  const answers = await inParallel(pages, (InstanceTypes) =>
-    ec2.send(new DescribeInstanceTypesCommand({ InstanceTypes })),
+  const answers = await inParallel(pages, (Values) =>
+    allOf(
+      (NextToken) =>
+        ec2.send(new DescribeInstanceTypesCommand({ Filters: [{ Name: 'instance-type', Values }], NextToken })),
+      ({ InstanceTypes = [] }) => InstanceTypes,
+    ),
   );
-  return answers
-    .flatMap((answer) => answer.InstanceTypes ?? [])
-    .flatMap(({ InstanceType, VCpuInfo, ProcessorInfo }) => {
-      const vCpus = VCpuInfo?.DefaultVCpus;
-      if (InstanceType === undefined || vCpus === undefined) return [];
-      const architectures: readonly string[] = ProcessorInfo?.SupportedArchitectures ?? [];
-      return [{ instanceType: InstanceType as string, vCpus, architectures }];
-    });
+  return answers.flat().flatMap(({ InstanceType, VCpuInfo, ProcessorInfo }) => {
+    const vCpus = VCpuInfo?.DefaultVCpus;
+    if (InstanceType === undefined || vCpus === undefined) return [];
+    const architectures: readonly string[] = ProcessorInfo?.SupportedArchitectures ?? [];
+    return [{ instanceType: InstanceType as string, vCpus, architectures }];
+  });
 }
 
 /** Returns the subnets that exist. It uses a filter, because EC2 rejects a list that includes a missing subnet. */

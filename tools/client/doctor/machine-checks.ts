@@ -115,6 +115,8 @@ export const checkPermissions = checkOf({ name: 'permissions', needs: ['permissi
 export const checkRoles = checkOf({ name: 'service-linked roles', needs: ['roles'] }, ({ roles, spec }, add) => {
   if (!everUsesSpot(spec)) return 'The cluster uses no Spot Instances, so it needs no service-linked role.';
   if (roles.some(({ name, there }) => name === SPOT_ROLE && there)) return `${SPOT_ROLE} exists.`;
+  // A cluster that starts from zero may not have launched a node yet, and all its launchers may create the role.
+  if (spec.desired === 0) return `${SPOT_ROLE} does not exist yet. The cluster creates it with its first Spot launch.`;
   const effect = 'The first Spot launch fails, unless the caller is allowed to create it.';
   const fix = 'aws iam create-service-linked-role --aws-service-name spot.amazonaws.com';
   return add.problem(`${SPOT_ROLE} does not exist. ${effect}`, fix);

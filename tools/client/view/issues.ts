@@ -68,8 +68,11 @@ const bootFailures = ({ bootFailures: failures = [] }: Pick<Answers, 'bootFailur
 const isBatch = (spec: Spec): boolean => scaledTasks(spec) !== null && runsOnlyTasks(spec);
 
 /** True if a slot of a batch cluster is on its usual way to a node, which is no outage. */
-function isFilling({ state, hint, emptySinceMs }: SlotRow, { spec, atMs }: Observed): boolean {
-  if (!isBatch(spec) || (hint?.attempt ?? 0) > 0) return false;
+function isFilling({ slot, state, hint, emptySinceMs }: SlotRow, { spec, atMs, refusals }: Observed): boolean {
+  // An error of the whole call does not advance the attempt.
+  const refused = refusals?.get(slot);
+  const isRejected = refused?.hasLaunched === false && refused.refusal.kind === 'configuration';
+  if (!isBatch(spec) || (hint?.attempt ?? 0) > 0 || isRejected) return false;
   if (state !== 'empty') return state === 'starting' || state === 'leaving';
   return atMs - Math.max(emptySinceMs ?? 0, spec.sizeChange?.atMs ?? 0) < spec.policy.bootTimeoutMs;
 }
@@ -78,7 +81,19 @@ function slotIssues(view: Observed): Issue[] {
   const { slots, atMs, spec } = view;
   const nothing = spec.desired > 0 && !slots.some((row) => row.state === 'serving' || isFilling(row, view));
   const text = spec.desired === 1 ? 'The only slot does not serve.' : `None of the ${spec.desired} slots serves.`;
-  const record = (row: SlotRow): string => slotRecordText(row, view);
+  // EC2's message and the way out are long, so only the first slot with an error code has them.
+  const codeOf = ({ slot, state }: SlotRow): string | undefined => {
+    const refused = view.refusals?.get(slot);
+    return refused?.hasLaunched === false && (state === 'empty' || state === 'leaving')
+      ? refused.refusal.code
+      : undefined;
+  };
+  const record = (row: SlotRow): string =>
+    slotRecordText(
+      row,
+      view,
+      slots.find((one) => codeOf(one) === codeOf(row)) === row ? refusalSummary : refusalProblem,
+    );
   // The tasks that wait for a refused size have an issue of their own.
   const awaited = slotsOf(awaitedSpec(view));
   return [
@@ -94,7 +109,9 @@ function slotIssues(view: Observed): Issue[] {
         const text = `Slot ${row.slot} is empty${since}${record(row)}.`;
         // Most empty slots are filled within seconds.
         const isStuck = (row.hint?.attempt ?? 0) > 0 || view.refusals?.get(row.slot)?.hasLaunched === false;
-        const why = isStuck ? { cause: `No node${record(row)}.`, command: 'synkti doctor' } : {};
+        const why = isStuck
+          ? { cause: `No node${slotRecordText(row, view, refusalSummary)}.`, command: 'synkti doctor' }
+          : {};
         found.push({ ...issueOf('empty-slot', text), slots: [row.slot], ...why, ...level });
       }
       if (row.state === 'leaving') {
@@ -120,18 +137,14 @@ function duplicates({ slot, nodes }: SlotRow): Issue[] {
   return [issueOf('standby', `Slot ${slot} has a standby node: ${idOf(first)} beside ${idOf(second)}.`, nodes)];
 }
 
-function slotRecordText({ slot, hint }: SlotRow, { spec, slots, refusals }: Observed): string {
+function slotRecordText(
+  { slot, hint }: SlotRow,
+  { spec, refusals }: Observed,
+  describe: typeof refusalSummary,
+): string {
   if (hint === null) return '';
   const refused = refusals?.get(slot);
-  if (refused?.hasLaunched === false) {
-    // EC2's message and the way out are long, so only the first slot with the same error has them.
-    const first = slots.find((row) => {
-      const other = row.hint === null || row.state !== 'empty' ? undefined : refusals?.get(row.slot);
-      return other?.hasLaunched === false && other.refusal.code === refused.refusal.code;
-    });
-    const describe = (first?.slot ?? slot) === slot ? refusalSummary : refusalProblem;
-    return `. ${describe(refused.refusal).replace(/\.$/, '')}`;
-  }
+  if (refused?.hasLaunched === false) return `. ${describe(refused.refusal).replace(/\.$/, '')}`;
   // Narrow requests skip attempt numbers, so the number is not a count.
   const failed = hint.attempt === 0 ? 'No launch attempt has failed' : 'Its launch attempts have failed';
   return `. ${failed}, and the next one requests ${attemptCapacityType(hint.attempt, spec.launch.onDemandAfter)} capacity`;
@@ -195,8 +208,13 @@ function suspectWorkload(bad: NodeRow['health'], { workloads }: Spec): string | 
   return (failing ?? (services.length === 1 ? services[0] : undefined))?.name;
 }
 
-export const usesSpot = ({ launch, desired }: Pick<Spec, 'launch' | 'desired'>): boolean =>
-  launch.onDemandAfter !== 0 && (launch.onDemandBase ?? 0) < desired;
+export const usesSpot = ({
+  launch,
+  desired,
+}: {
+  launch: Pick<Spec['launch'], 'onDemandAfter' | 'onDemandBase'>;
+  desired: number;
+}): boolean => launch.onDemandAfter !== 0 && (launch.onDemandBase ?? 0) < desired;
 
 function capacity(view: Observed): Issue[] {
   const { pools, nodes, spec, slots } = view;

@@ -8,7 +8,7 @@ import { type ResourceEvent, StackEngine, type StackRequest } from './engine.js'
 import { DeployError } from './errors.js';
 import type { StackFacts } from './forms.js';
 import { NO_NEEDS, type Standing, type TemplateHooks } from './hooks.js';
-import { type Note, parameterValues } from './parameters.js';
+import { type Note, parameterValues, storeBootstrapVersions } from './parameters.js';
 import type { StackContext } from './resource-type.js';
 import { Stubs } from './stubs.js';
 import { notEvaluated, parseTemplate } from './template.js';
@@ -173,6 +173,7 @@ export class Stack implements StackContext {
       for (const asset of files) this.#assets.set(`${asset.bucket}/${asset.key}`, asset);
       if (images > 0) note(null, 'The emulator does not build the container images of the app.');
       await publishAssets(this, assetsToPublish(files, template));
+      storeBootstrapVersions(template, cloud.parameters, this.atEnd);
     }
     const made = parameterValues(template, parameters, (name) => parameterIn(cloud, name), stack);
     for (const { logicalId, text } of made.notes) note(logicalId, text);

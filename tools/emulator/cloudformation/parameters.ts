@@ -1,4 +1,5 @@
 import { isList, type Json } from '../json.js';
+import type { ParameterStore } from '../ssm/service.js';
 import { DeployError } from './errors.js';
 import { idOf, type StackFacts } from './forms.js';
 import type { ParameterDeclaration, Template } from './template.js';
@@ -45,6 +46,21 @@ export function parameterValues(
 
 /** Newer than any version that a template requires. */
 const BOOTSTRAP_VERSION = '30';
+const BOOTSTRAP_PARAMETER = /^\/cdk-bootstrap\/[\w-]+\/version$/;
+
+/** Writes the parameters by which tools recognize the bootstrap stack of a template, as `cdk bootstrap` does. */
+export function storeBootstrapVersions(
+  template: Template,
+  store: ParameterStore,
+  atEnd: (undo: () => unknown) => void,
+): void {
+  for (const { Default } of template.Parameters.values()) {
+    const Name = String(Default);
+    if (!BOOTSTRAP_PARAMETER.test(Name) || store.find(Name) !== null) continue;
+    store.put({ Name, Type: 'String', Value: BOOTSTRAP_VERSION, Overwrite: false });
+    atEnd(() => store.delete(Name));
+  }
+}
 
 /** ARNs of resources that names of parameters contain. `*` is the Region or the account. */
 const ARNS: readonly (readonly [RegExp, string])[] = [
@@ -69,7 +85,7 @@ export function generatedValue(
   type: string,
   { region, accountId }: Pick<StackFacts, 'region' | 'accountId'>,
 ): string {
-  if (/^\/cdk-bootstrap\/[\w-]+\/version$/.test(name)) return BOOTSTRAP_VERSION;
+  if (BOOTSTRAP_PARAMETER.test(name)) return BOOTSTRAP_VERSION;
   const last = name.split('/').at(-1) ?? name;
   const words = `${type.replace(/^(?:String|CommaDelimitedList)$/, '')} ${last}`;
   const seeds = /List<|subnets|subnet-?ids|ids$/i.test(words) ? ['a', 'b', 'c'].map((one) => name + one) : [name];

@@ -11,6 +11,7 @@ import { AwsError, invalidValue, unsupportedValue } from '../wire/error.js';
 import type { QueryAction } from '../wire/query-service.js';
 import { type Principal, sessionOf } from '../wire/service.js';
 import type { Ec2Host } from './host.js';
+import { refuseByPolicy } from './model/account.js';
 import { named, page } from './model/describe.js';
 import { createFleet, UNFULFILLABLE } from './model/fleet.js';
 import { checkTagSpecifications } from './model/tags.js';
@@ -22,6 +23,7 @@ export function fleetActions(host: Ec2Host): [string, QueryAction][] {
   const { model } = host;
   return [
     action(CreateFleetCommand, (input, { principal, launchDenial }) => {
+      refuseByPolicy(model, 'CreateFleet', 'spot');
       // EC2 checks only the permissions of a dry run, not the template.
       refuseDryRun(input);
       const request = fleetRequestIn(model, input);

@@ -12,6 +12,7 @@ import { action, type Output, oneOf, pick, plain, required, supported, whole } f
 import { AwsError, missingParameter } from '../wire/error.js';
 import type { QueryAction } from '../wire/query-service.js';
 import type { Ec2Host } from './host.js';
+import { refuseByPolicy } from './model/account.js';
 import { describe, describeStatus, type StatusRecord } from './model/describe.js';
 import { terminate } from './model/life.js';
 import { runInstances } from './model/run.js';
@@ -35,6 +36,11 @@ export function instanceActions(host: Ec2Host): [string, QueryAction][] {
   return [
     action(RunInstancesCommand, (input) => {
       const request = runRequestIn(input);
+      refuseByPolicy(
+        model,
+        'RunInstances',
+        request.InstanceMarketOptions?.MarketType === 'spot' ? 'spot' : 'on-demand',
+      );
       return () => {
         const records = runInstances(model, request, host.context());
         host.changed();

@@ -9,16 +9,20 @@ import { action, type Output, oneOf, pick, supported } from '../wire/action.js';
 import { AwsError, missingParameter } from '../wire/error.js';
 import type { QueryAction } from '../wire/query-service.js';
 import type { Ec2Host } from './host.js';
+import { regionLacks } from './model/account.js';
 import { CATALOGUE, fits, type TypeInfo } from './model/catalogue.js';
 import { named, page } from './model/describe.js';
+import type { Pool } from './model/types.js';
 
 /** EC2's limit. */
 const MAX_NAMES = 100;
 
 /** Instance types of the emulator's pools, with their attributes from the catalogue. */
 export function typeActions({ model }: Ec2Host): [string, QueryAction][] {
+  const pools = (): Pool[] =>
+    [...model.pools.values()].filter(({ options }) => !regionLacks(model, options.instanceType));
   const known = (): TypeInfo[] =>
-    [...new Set([...model.pools.values()].map(({ options }) => options.instanceType))]
+    [...new Set(pools().map(({ options }) => options.instanceType))]
       .sort()
       .flatMap((name) => CATALOGUE.get(name) ?? []);
   return [
@@ -52,7 +56,7 @@ export function typeActions({ model }: Ec2Host): [string, QueryAction][] {
     }),
     action(DescribeInstanceTypeOfferingsCommand, (input) => {
       const LocationType = supported(input, 'LocationType', ['region', 'availability-zone']) ?? 'region';
-      const places = [...model.pools.values()].map(
+      const places = pools().map(
         ({ options }) => `${options.instanceType} ${LocationType === 'region' ? model.options.region : options.zone}`,
       );
       const rows = [...new Set(places)].sort().map((place) => {

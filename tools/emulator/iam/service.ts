@@ -23,7 +23,7 @@ const SERVICE_ROLE = /^AWSServiceRoleFor[A-Za-z0-9]{1,50}$/;
 const ROLE_ID = 'AROA00000000000000000';
 
 /** IAM's read actions for roles and instance profiles, and the simulation of policies. */
-export function iamService(directory: IamDirectory): Service {
+export function iamService(directory: IamDirectory, hasSpotRole: () => boolean): Service {
   const { accountId } = directory;
   const principal = (id: string): PolicyPrincipal => ({ kind: 'AWS', id, accountId });
   return queryService({
@@ -34,9 +34,10 @@ export function iamService(directory: IamDirectory): Service {
       action(GetRoleCommand, (input) => {
         const name = required(input, 'RoleName');
         const arn = `arn:aws:iam::${accountId}:role/aws-service-role/${name}`;
-        const role = SERVICE_ROLE.test(name)
-          ? { name, arn, roleId: ROLE_ID }
-          : directory.role(`arn:aws:iam::${accountId}:role/${name}`);
+        const role =
+          SERVICE_ROLE.test(name) && (name !== 'AWSServiceRoleForEC2Spot' || hasSpotRole())
+            ? { name, arn, roleId: ROLE_ID }
+            : directory.role(`arn:aws:iam::${accountId}:role/${name}`);
         if (role === null) throw new AwsError('NoSuchEntity', `The role with name ${name} cannot be found.`, 404);
         return { Role: roleOutput(role) };
       }),

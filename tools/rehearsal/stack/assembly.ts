@@ -28,6 +28,8 @@ export interface FoundStack extends StackSource {
   /** Places of all these stacks. */
   readonly places: Pick<Places, 'zones' | 'pools' | 'clusters'>;
   readonly cluster: ClusterSketch;
+  /** The SSM parameter with the version of the bootstrap stack, and the oldest usable version. Absent: it needs none. */
+  readonly bootstrap?: { readonly parameter: string; readonly version: number } | undefined;
   /** Warnings of the CDK about these stacks. */
   readonly warnings: readonly string[];
 }
@@ -63,6 +65,8 @@ const manifestForm = z.looseObject({
             templateFile: z.string().optional(),
             stackName: z.string().optional(),
             directoryName: z.string().optional(),
+            bootstrapStackVersionSsmParameter: z.string().optional(),
+            requiresBootstrapStackVersion: z.number().optional(),
           })
           .default({}),
       }),
@@ -80,6 +84,7 @@ interface StackFile {
   readonly account: string | null;
   readonly file: string;
   readonly needs: readonly string[];
+  readonly bootstrap?: FoundStack['bootstrap'];
   readonly messages: z.output<typeof messages>;
 }
 
@@ -156,6 +161,7 @@ function complete(stack: StackFile, stacks: readonly StackFile[], choice: Choice
   return inScheduledHours({
     ...own,
     region: stack.region,
+    bootstrap: stack.bootstrap,
     before: all.slice(0, -1),
     places: placesOfAll(all),
     cluster,
@@ -193,6 +199,7 @@ function stacksIn(directory: string, usual = DEFAULT_REGION): StackFile[] {
       }
       if (type !== 'aws:cloudformation:stack' || templateFile === undefined) return [];
       const [, account, region] = /^aws:\/\/([^/]+)\/([^/]+)$/.exec(environment ?? '') ?? [];
+      const { bootstrapStackVersionSsmParameter: parameter, requiresBootstrapStackVersion: version = 0 } = properties;
       const more =
         additionalMetadataFile === undefined ? {} : readJson(join(directory, additionalMetadataFile), 'the metadata');
       return [
@@ -204,6 +211,7 @@ function stacksIn(directory: string, usual = DEFAULT_REGION): StackFile[] {
           account: /^\d{12}$/.test(account ?? '') ? (account ?? null) : null,
           file: join(directory, templateFile),
           needs: dependencies,
+          bootstrap: parameter === undefined ? undefined : { parameter, version },
           messages: { ...metadata, ...messages.parse(more) },
         },
       ];

@@ -43,6 +43,10 @@ export interface ClusterSketch {
   /** What limits the tasks that the cluster accepts. Absent: its size is fixed. */
   readonly scaling?: z.infer<typeof scalingSketch>;
   readonly onDemandBase: number;
+  /** As in the spec. */
+  readonly onDemandAfter?: number | null;
+  /** The JSON of the requirements, if the deployment selects the instance types. */
+  readonly requirements?: string;
   /** Empty if the deployment selects the instance types. */
   readonly pools: readonly PoolSketch[];
   readonly workloads: readonly WorkloadSketch[];
@@ -117,11 +121,12 @@ export function placesOf(
     pools: uniquePools(pools),
     subnets: [...subnets.values()],
     targetGroups: specs.flatMap(({ workloads }) => listOf(workloads).filter(isObject).flatMap(targetGroupsOf)),
-    clusters: specs.map(({ cluster, desired, scaling, launch, workloads }) => ({
+    clusters: specs.map(({ cluster, desired, scaling, launch, workloads, requirements }) => ({
       cluster: String(cluster),
       desired: Number(desired),
       ...(isObject(scaling) ? { max: Number(scaling.max), scaling: scalingSketch.parse(scaling) } : {}),
       ...(isObject(launch) ? sketchLaunch(launch) : { onDemandBase: 0, pools: [] }),
+      ...(typeof requirements === 'string' && { requirements }),
       workloads: listOf(workloads)
         .filter(isObject)
         .map((one) => workloadSketch.parse(one)),
@@ -135,8 +140,9 @@ export const uniquePools = (pools: readonly PoolSketch[]): PoolSketch[] =>
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([, pool]) => pool);
 
-const sketchLaunch = (launch: Members): Pick<ClusterSketch, 'onDemandBase' | 'pools'> => ({
+const sketchLaunch = (launch: Members): Pick<ClusterSketch, 'onDemandBase' | 'onDemandAfter' | 'pools'> => ({
   onDemandBase: Number(launch.onDemandBase ?? 0),
+  onDemandAfter: numberOrNull.parse(launch.onDemandAfter),
   pools: (isList(launch.instanceTypes) || isList(launch.pools) ? poolsOf(launch) : []).flatMap(
     ({ instanceType, zone }) =>
       typeof instanceType === 'string' && typeof zone === 'string' ? [{ instanceType, zone }] : [],
@@ -162,13 +168,21 @@ export function poolsOf(launch: Members): Members[] {
   return [...listOf(launch.pools).filter(isObject), ...every];
 }
 
-/** Finds the specs that the template writes to SSM. */
+/** Finds the specs that the template writes to SSM. If the deployment selects a spec's types, it gets `requirements`. */
 function specsIn(template: Template, scope: RoughScope): Members[] {
   return [...template.Resources.values()].flatMap((resource) => {
     if (resource.Type !== 'AWS::SSM::Parameter') return [];
     const value = roughText(resource.Properties.Value ?? null, scope);
     const spec = specIn(value.replaceAll(`:${UNKNOWN},`, ':0,'));
-    return spec === null ? [] : [spec];
+    if (spec === null) return [];
+    const references = JSON.stringify(resource.Properties.Value);
+    const [, selection] =
+      [...template.Resources].find(
+        ([id, { Type }]) => Type === 'Custom::SynktiInstanceTypes' && references.includes(`"${id}"`),
+      ) ?? [];
+    return [
+      { ...spec, ...(selection && { requirements: roughText(selection.Properties.Requirements ?? null, scope) }) },
+    ];
   });
 }
 

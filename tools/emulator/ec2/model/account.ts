@@ -4,13 +4,17 @@
  * or of each pool, so a test can choose.
  */
 import { AwsError } from '../../wire/error.js';
-import type { Ec2Model } from './types.js';
+import type { CapacityType, Ec2Model } from './types.js';
 
 /** The types that the Free plan allows. */
 const FREE_TYPES = ['c7i-flex.large', 'm7i-flex.large', 't3.micro', 't3.small', 't4g.micro', 't4g.small'];
 
 /** Returns the error for a launch of this type, or null if no lock forbids the launch. */
-export function lockError({ lock, options }: Ec2Model, instanceType: string): AwsError | null {
+export function lockError(
+  { lock, options }: Ec2Model,
+  instanceType: string,
+  capacityType: CapacityType,
+): AwsError | null {
   switch (lock?.kind) {
     case undefined:
       return null;
@@ -26,6 +30,8 @@ export function lockError({ lock, options }: Ec2Model, instanceType: string): Aw
         "The specified instance type is not eligible for Free Tier. For a list of Free Tier instance types, run 'describe-instance-types' with the filter 'free-tier-eligible=true'.",
       );
     case 'policy': {
+      // The policy of AWS's new sign-up has one statement against fleets, and another one against Spot Instances.
+      if (lock.isPerPool && capacityType !== 'spot') return null;
       const { accountId, region } = options;
       const [action, resource] = lock.isPerPool ? ['RunInstances', 'instance'] : ['CreateFleet', 'fleet'];
       return new AwsError(
@@ -35,6 +41,17 @@ export function lockError({ lock, options }: Ec2Model, instanceType: string): Aw
       );
     }
   }
+}
+
+/** Policies are the only locks that apply to a dry run too. @throws AwsError */
+export function refuseByPolicy(
+  model: Ec2Model,
+  action: 'CreateFleet' | 'RunInstances',
+  capacityType: CapacityType,
+): void {
+  const isDenied = model.lock?.kind === 'policy' && model.lock.isPerPool === (action === 'RunInstances');
+  const error = isDenied ? lockError(model, '', capacityType) : null;
+  if (error !== null) throw error;
 }
 
 export const regionLacks = ({ lackingFamilies }: Ec2Model, instanceType: string): boolean =>
@@ -55,7 +72,7 @@ export function refuseFleet(model: Ec2Model, types: readonly string[]): void {
   }
   if (model.lock?.isPerPool !== false) return;
   for (const type of types) {
-    const error = lockError(model, type);
+    const error = lockError(model, type, 'spot');
     if (error !== null) throw error;
   }
 }

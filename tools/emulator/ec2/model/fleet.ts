@@ -296,7 +296,7 @@ function shortageOf(
   { pool, source, instanceType, zone }: Candidate,
   capacityType: CapacityType,
 ): PoolError | null {
-  const locked = lockError(model, instanceType);
+  const locked = lockError(model, instanceType, capacityType);
   if (locked !== null) return locked;
   const { count, code } = pool === null ? { count: 0, code: 'Unsupported' } : roomIn(model, pool, capacityType);
   if (count === 0) return { code, message: shortageMessage(model, code, instanceType, zone, capacityType) };

@@ -1,0 +1,96 @@
+/** The checks of `doctor --app`. A finding is a problem only if the deployment would fail, or could launch no node. */
+import { isPendingVerification } from '../../../core/cloud.js';
+import { refusalSummary } from '../../../core/slots/refusal.js';
+import { countText, several } from '../../../core/text/format.js';
+import { quotaNeeds, quotaRequest } from './capacity-checks.js';
+import { checksOn, type Finding } from './check.js';
+import type { AccountFacts } from './gather-account.js';
+import { SPOT_ROLE } from './gather-iam.js';
+
+const checkOf = checksOn<AccountFacts>();
+
+export const BOOTSTRAP_CHECK = 'bootstrap';
+
+const checkCaller = checkOf({ name: 'credentials' }, ({ identity, region }) => `${identity.arn} in ${region}.`);
+
+const checkBootstrap = checkOf({ name: BOOTSTRAP_CHECK, needs: ['bootstrapVersion'] }, (facts, add) => {
+  const { stack, bootstrapVersion: version, identity, region, profile } = facts;
+  if (stack.bootstrap === null) return 'The stack names no bootstrap stack of the CDK.';
+  const qualifier = /^\/cdk-bootstrap\/(?!hnb659fds\/)([\w-]+)\/version$/.exec(stack.bootstrap.parameter)?.[1];
+  const flags = `${qualifier === undefined ? '' : ` --qualifier ${qualifier}`}${profile === null ? '' : ` --profile ${profile}`}`;
+  const fix = `npx cdk bootstrap aws://${identity.account}/${region}${flags}`;
+  if (version === null) return add.problem(`The CDK has not prepared ${region} of this account for deployments.`, fix);
+  const text = `The bootstrap stack of the CDK has version ${version}`;
+  if (version >= stack.bootstrap.version) return `${text}.`;
+  return add.problem(`${text}, but the app needs version ${stack.bootstrap.version}.`, fix);
+});
+
+/** Names the cluster if the stack has several. */
+const prefixOf = (name: string, clusters: readonly unknown[]): string => (clusters.length > 1 ? `${name}: ` : '');
+
+const checkTypes = checkOf({ name: 'instance types', needs: ['clusters'] }, ({ clusters, region }, add) => {
+  for (const { name, offered, lacking } of clusters) {
+    const start = `${prefixOf(name, clusters)}${region}`;
+    const usable = countText(offered.length, 'instance type');
+    if (offered.length === 0) {
+      const text = `${start} has none of the cluster's instance types${lacking.length > 0 ? `: ${several(lacking, 8)}` : ''}.`;
+      add.problem(text, 'Change the capacity of the cluster, or use another Region.');
+    } else if (lacking.length === 0) add.fine(`${start} has the cluster's ${usable}.`);
+    else add.warning(`${start} lacks ${several(lacking, 8)}. The cluster uses the other ${usable}.`);
+  }
+  return undefined;
+});
+
+const checkQuotas = checkOf({ name: 'quotas', needs: ['quotas', 'clusters'] }, ({ quotas, clusters, region }, add) => {
+  for (const cluster of clusters) {
+    const prefix = prefixOf(cluster.name, clusters);
+    const needs = quotaNeeds(cluster, cluster.offered, quotas);
+    const mayLaunch = needs.some(({ quota, smallest }) => quota === null || quota.value >= smallest);
+    for (const { quota, what, smallest, largest, need } of needs) {
+      if (quota === null) {
+        add.unknown(`${prefix}Not checked: Service Quotas lists no quota for ${what}.`);
+        continue;
+      }
+      const nodes = Math.floor(quota.value / smallest);
+      const size = countText(smallest, 'vCPU');
+      const tooLarge =
+        quota.value < largest ? `, and for no node with more than ${countText(quota.value, 'vCPU')}` : '';
+      const today =
+        nodes === 0 ? 'is too little for a node' : `is enough for ${countText(nodes, 'node')} with ${size}${tooLarge}`;
+      const text = `${prefix}The quota allows ${quota.value} ${what}, which ${today}. ${need.text}.`;
+      if (quota.value >= need.enough) add.fine(text);
+      else add[mayLaunch ? 'warning' : 'problem'](text, quotaRequest(quota, need.enough, region));
+    }
+  }
+  return undefined;
+});
+
+const checkSpotRole = checkOf(
+  { name: 'role for Spot', needs: ['roles'], applies: ({ usesSpot }) => usesSpot },
+  ({ roles }) =>
+    roles.some(({ there }) => there)
+      ? `${SPOT_ROLE} exists.`
+      : `${SPOT_ROLE} does not exist yet. The cluster creates it with its first Spot launch.`,
+);
+
+const checkLaunch = checkOf({ name: 'launch', needs: ['launchRefusal'] }, ({ launchRefusal: error }, add) => {
+  if (error === null) return 'No policy denies a dry run of a launch.';
+  return add[isPendingVerification(error) ? 'warning' : 'problem'](refusalSummary({ ...error, kind: 'configuration' }));
+});
+
+/** AWS shows these locks only when it refuses the real call. */
+const checkHiddenLocks = checkOf({ name: 'new account' }, ({ stack }, add) => {
+  const locks = [
+    'the Free plan',
+    'a pending verification',
+    ...(stack.hasLoadBalancer ? ['a ban on load balancers'] : []),
+  ];
+  const list = new Intl.ListFormat('en', { type: 'disjunction' }).format(locks);
+  return add.unknown(
+    `Not checked: a dry run does not show ${list}. See docs/troubleshooting.md#locks-of-new-accounts.`,
+  );
+});
+
+const CHECKS = [checkCaller, checkBootstrap, checkTypes, checkQuotas, checkSpotRole, checkLaunch, checkHiddenLocks];
+
+export const examineAccount = (facts: AccountFacts): Finding[] => CHECKS.flatMap((check) => check(facts));
