@@ -46,6 +46,7 @@ export const TASK_FEATURES: readonly string[] = [
   'suspend',
   'checkpointPause',
   'each',
+  'wholeWorkdir',
 ];
 
 /**

@@ -13,37 +13,33 @@ import type { Transfer } from '../../../aws/transfer.js';
 import { linksAsFolders } from '../../../core/legacy/links-as-folders.js';
 import { failure, type Result, success } from '../../../core/result.js';
 import { isReplacement } from '../../../core/tasks/marked-state.js';
-import { detailsKey, writeDetails } from '../../../core/tasks/queue/checkpoint-details.js';
+import { detailsKey, type Overlay, writeDetails } from '../../../core/tasks/queue/checkpoint-details.js';
 import { quietSeq, statesKey, writeManifest } from '../../../core/tasks/queue/checkpoint-states.js';
 import { manifestKey } from '../../../core/tasks/queue/keys.js';
-import { type LastUpload, lastUploadKey, SLOW_UPLOAD_MS } from '../../../core/tasks/queue/last-upload.js';
-import type { ManifestFile } from '../../../core/tasks/queue/manifest.js';
 import { MAX_MANIFEST_TEXT } from '../../../core/tasks/queue/parse.js';
 import { type CheckpointRef, taskKey } from '../../../core/tasks/queue/task.js';
 import type { SavedCheckpoint } from '../../../core/tasks/worker/port.js';
 import {
   type Contents,
-  findUploadedKey,
-  keyForSave,
   newContents,
   prune,
   recordDeletions,
   recordManifestKeys,
-  recordUpload,
 } from '../../../core/tasks/worker/running/contents.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import { SECOND_MS } from '../../../core/units.js';
-import { mapConcurrently, withDeadline } from '../bucket/requests.js';
+import { withDeadline } from '../bucket/requests.js';
 import { FileChanged, type Uploader } from '../bucket/upload.js';
-import { type FileInfo, hasSameMetadata, isUnchanged, NS_PER_MS, totalBytes } from '../files/file-info.js';
+import { hasSameMetadata, isUnchanged, NS_PER_MS, totalBytes } from '../files/file-info.js';
 import { type FolderScan, quote } from '../files/scan.js';
 import type { Writers } from '../program/pause.js';
+import { FileUploads, type SaveAttempt, type UploadedFile, uploadedBytes } from './file-uploads.js';
 import type { CheckpointOrigin } from './origin.js';
 import { QuietStates } from './quiet.js';
 import type { RestoredFile } from './restore.js';
 import { type Snapshot, type SnapshotOptions, Snapshots } from './snapshot.js';
 import { SnapshotKeeper } from './snapshot-keeper.js';
-import { SMALL_FILE_BYTES, type StagedFile } from './staging.js';
+import { SMALL_FILE_BYTES, type StagedFile, type Staging } from './staging.js';
 import { detailsOf, initialStates, isSameState, type StoredState, type StoredStates } from './stored-state.js';
 
 export interface CompletedSave {
@@ -67,6 +63,8 @@ export interface CheckpointsOptions extends SnapshotOptions {
   readonly origin?: CheckpointOrigin | null;
   /** When the folder was ready, in ms since 1970. Later changes were made by the program. The default is now. */
   readonly preparedMs?: number;
+  /** This is present, like `baseline`, if the checkpoint folder is the whole working folder. */
+  readonly overlay?: Omit<Overlay, 'deleted'>;
   /** The task's processes. Without them, the agent cannot see which files are mapped. */
   readonly writers?: Writers;
   readonly uploader: Uploader;
@@ -76,19 +74,6 @@ export interface CheckpointsOptions extends SnapshotOptions {
   readonly onSkipped: (paths: readonly string[]) => void;
   /** Receives a line for the task's log, at most once. */
   readonly onNote?: (text: string) => void;
-}
-
-/** A local file whose content is in the bucket. */
-interface UploadedFile extends FileInfo {
-  readonly entry: ManifestFile;
-}
-
-interface SaveAttempt {
-  readonly seq: number;
-  readonly deadlineMs: number;
-  /** The size of each upload that this attempt has started, by digest. Identical files share one upload. */
-  readonly uploadSizes: Map<string, number>;
-  readonly signal: AbortSignal;
 }
 
 /** The quiet state may take only this fraction of the remaining time, because the manifests still have to follow. */
@@ -105,10 +90,9 @@ class PermanentSaveError extends Error {}
 
 export class Checkpoints {
   readonly #options: CheckpointsOptions;
-  /** The files of the last save, or the restored files before the first save, by path. */
-  readonly #uploadedFiles: Map<string, UploadedFile>;
   /** Tracks which content is stored under which key, and which keys can be deleted. */
   readonly #contents: Contents;
+  readonly #uploads: FileUploads;
   readonly #snapshots: Snapshots;
   readonly #keeper: SnapshotKeeper;
   readonly #quietStates: QuietStates;
@@ -117,7 +101,6 @@ export class Checkpoints {
   #storedStates: StoredStates;
   #usesMarkers: boolean;
   #isQuietCheckPending = false;
-  #hasHadSlowUpload = false;
   #hasNotedLateChange = false;
   readonly #closeController = new AbortController();
   /** Resolves when the last queued operation has finished. It never rejects. */
@@ -126,11 +109,11 @@ export class Checkpoints {
   constructor(options: CheckpointsOptions) {
     const { task, fencingToken, restored, origin = null, preparedMs = this.#startedMs } = options;
     this.#options = options;
-    this.#uploadedFiles = new Map(restored.map(({ entry, info }) => [entry.path, { ...info, entry }]));
     const inheritedFiles = [...restored.map(({ entry }) => entry), ...(origin?.otherState?.manifest.files ?? [])];
     this.#contents = newContents(task, fencingToken, new Map(inheritedFiles.map(({ sha256, key }) => [sha256, key])));
+    this.#uploads = new FileUploads(options, this.#contents);
     this.#snapshots = new Snapshots(options, options.writers);
-    this.#keeper = new SnapshotKeeper(this.#snapshots, options.markerPath, this.#uploadedFiles);
+    this.#keeper = new SnapshotKeeper(this.#snapshots, options.markerPath, this.#uploads.files);
     this.#quietStates = new QuietStates(this.#snapshots, options.workFolder, BigInt(preparedMs) * NS_PER_MS);
     this.#storedStates = initialStates(origin);
     this.#usesMarkers = origin?.isConfirmed ?? false;
@@ -167,9 +150,11 @@ export class Checkpoints {
   /** Saves checkpoint number `seq`, and gives up when `nowMs` reaches the deadline. It never rejects. */
   save(seq: number, deadlineMs: number, cancellation = this.#closeController.signal): Promise<SaveResult> {
     const save = () =>
-      withDeadline(deadlineMs - this.#options.nowMs(), cancellation, (signal) =>
-        this.#saveWithRetries(seq, deadlineMs, signal),
-      );
+      withDeadline(deadlineMs - this.#options.nowMs(), cancellation, async (signal) => {
+        const result = await this.#saveWithRetries(seq, deadlineMs, signal);
+        if (result.isBlocked && !this.#usesMarkers) await this.#uploadFinishedFiles({ seq, deadlineMs, signal });
+        return result;
+      });
     return this.#enqueue(save).catch((error) => failure(messageOf(error)));
   }
 
@@ -199,7 +184,7 @@ export class Checkpoints {
     for (const file of scan.files.values()) {
       // Small files are often volatile although the task leaves them alone, and they hardly affect an upload's duration.
       const isSame = file.bytes > SMALL_FILE_BYTES ? isUnchanged : hasSameMetadata;
-      if (!isSame(this.#uploadedFiles.get(file.path), file)) changedBytes += file.bytes;
+      if (!isSame(this.#uploads.files.get(file.path), file)) changedBytes += file.bytes;
     }
     return { changedBytes, bytes: scan.bytes };
   }
@@ -258,6 +243,12 @@ export class Checkpoints {
     return failure(reason);
   }
 
+  /** A missed save still uploads the files that rest, so that the save after an interruption has less to do. */
+  async #uploadFinishedFiles(save: Omit<SaveAttempt, 'uploadSizes'>): Promise<void> {
+    const upload = (files: readonly StagedFile[], staging: Staging) => this.#uploads.uploadAhead(files, staging, save);
+    await this.#snapshots.withFinishedFiles(this.#uploads.files, upload).catch(() => {});
+  }
+
   #reportOddities({ scan, lateChanges }: Snapshot): void {
     if (scan.skipped.length > 0) this.#options.onSkipped(scan.skipped);
     const change = lateChanges.find(isReplacement) ?? lateChanges[0];
@@ -271,8 +262,8 @@ export class Checkpoints {
   async #uploadCheckpoint(snapshot: Snapshot, attempt: SaveAttempt): Promise<CompletedSave> {
     const { fencingToken, nowMs } = this.#options;
     const startMs = nowMs();
-    const files = await this.#uploadFiles(snapshot, attempt);
-    this.#recordUploadDuration(attempt, nowMs() - startMs);
+    const files = await this.#uploads.uploadAll(snapshot.files, attempt);
+    this.#uploads.recordDuration(attempt, nowMs() - startMs);
 
     const isConfirmed = snapshot.marker !== null;
     // Without a marker, files stay hard-linked during the upload, and starting over loses nothing.
@@ -282,53 +273,10 @@ export class Checkpoints {
     const { manifest, doneMs } = await this.#uploadManifests(states, isConfirmed, attempt);
 
     this.#storedStates = states;
-    this.#uploadedFiles.clear();
-    for (const file of files) this.#uploadedFiles.set(file.path, file);
+    this.#uploads.onSaved(files);
     const progress = snapshot.marker?.progress ?? null;
     const checkpoint = { fencingToken, seq: attempt.seq, manifest, bytes: snapshot.bytes, progress };
     return { checkpoint, sentBytes: uploadedBytes(attempt), stateDoneMs: doneMs };
-  }
-
-  #uploadFiles(snapshot: Snapshot, attempt: SaveAttempt): Promise<UploadedFile[]> {
-    return mapConcurrently(snapshot.files, (file) => this.#uploadFile(file, attempt));
-  }
-
-  /** Uploads a file's content unless the bucket already has it. */
-  async #uploadFile(file: StagedFile, { seq, uploadSizes, signal }: SaveAttempt): Promise<UploadedFile> {
-    const contents = this.#contents;
-    const previous = this.#uploadedFiles.get(file.path);
-    const isKnown = previous !== undefined && isUnchanged(previous, file);
-    if (isKnown && findUploadedKey(contents, previous.entry.sha256) === previous.entry.key) {
-      return { ...file, entry: { ...previous.entry, mode: file.mode } };
-    }
-    if (file.source === null) throw new Error(`${file.path} was saved, but its content no longer exists`);
-    let ownsUpload = false;
-    const target = {
-      keyFor: (digest: string) => keyForSave(contents, seq, digest),
-      claimUpload(digest: string) {
-        ownsUpload = findUploadedKey(contents, digest) === null && !uploadSizes.has(digest);
-        if (ownsUpload) uploadSizes.set(digest, file.bytes);
-        return ownsUpload;
-      },
-      signal,
-    };
-    const sha256 = await this.#options.uploader.uploadByDigest({ ...(file.copy ?? file), source: file.source }, target);
-    if (ownsUpload) recordUpload(contents, seq, sha256);
-    const { path, bytes, mode } = file;
-    return { ...file, entry: { path, bytes, sha256, key: keyForSave(contents, seq, sha256), mode } };
-  }
-
-  /**
-   * Once any upload of this execution has been slow, stores the size and duration of each upload in the bucket. The
-   * save does not wait for this request, because the record only serves to warn the user.
-   */
-  #recordUploadDuration(attempt: SaveAttempt, durationMs: number): void {
-    const { task, fencingToken, uploader } = this.#options;
-    const record: LastUpload = { bytes: uploadedBytes(attempt), durationMs: Math.max(1, Math.round(durationMs)) };
-    this.#hasHadSlowUpload ||= durationMs >= SLOW_UPLOAD_MS;
-    if (!this.#hasHadSlowUpload || record.bytes === 0) return;
-    const key = lastUploadKey(manifestKey(task, fencingToken, attempt.seq));
-    uploader.putJson(key, JSON.stringify(record), attempt.signal).catch(() => {});
   }
 
   /**
@@ -344,7 +292,7 @@ export class Checkpoints {
     const fallback = this.#quietStates.selectFallbackFor(snapshot);
     if (fallback === null) return { newest, quiet: previous.newest };
     const timeoutMs = (attempt.deadlineMs - this.#options.nowMs()) * QUIET_UPLOAD_FRACTION;
-    const upload = (signal: AbortSignal) => this.#uploadFiles(fallback, { ...attempt, signal });
+    const upload = (signal: AbortSignal) => this.#uploads.uploadAll(fallback.files, { ...attempt, signal });
     const files = await withDeadline(timeoutMs, attempt.signal, upload).catch(() => null);
     return { newest, quiet: files === null ? previous.newest : this.#toStoredState(fallback, files) };
   }
@@ -356,7 +304,7 @@ export class Checkpoints {
     return {
       files: files.map(({ entry }) => entry),
       emptyFolders: [...emptyFolders, ...linksAsFolders(links)],
-      details: detailsOf(snapshot),
+      details: detailsOf(snapshot, this.#options.overlay),
       // The clock may have been set back, so the elapsed time is the upper bound.
       doneMs: restoredDoneMs + Math.min(changedAfterMs, Date.now() - this.#startedMs),
     };
@@ -393,6 +341,3 @@ export class Checkpoints {
     return { fencingToken, seq, manifest, bytes: totalBytes(files), progress: null, doneMs };
   }
 }
-
-const uploadedBytes = ({ uploadSizes }: SaveAttempt): number =>
-  [...uploadSizes.values()].reduce((sum, bytes) => sum + bytes, 0);

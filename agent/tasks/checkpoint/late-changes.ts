@@ -11,6 +11,7 @@ import { basename, dirname } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { isDraft, isTemporaryFile, type LateChange } from '../../../core/tasks/marked-state.js';
 import { storedName, toRaw } from '../../../core/tasks/queue/file-names.js';
+import type { Baseline } from '../files/baseline.js';
 import { type FileInfo, NS_PER_MS } from '../files/file-info.js';
 import { childPath, type FolderScan, openTaskFolder, parentOf } from '../files/scan.js';
 import type { HeldVersions } from './held-versions.js';
@@ -21,6 +22,7 @@ interface WatchedPaths {
   readonly checkpointFolder: string;
   readonly workFolder: string;
   readonly markerPath: string;
+  readonly baseline?: Baseline;
 }
 
 const MAX_WATCHED_FOLDERS = 32;
@@ -79,7 +81,9 @@ export class LateChanges {
     const isNewer = (changedNs: bigint | undefined): boolean => (changedNs ?? 0n) > marker.changedNs;
     const parentChangedNs = (path: string): bigint => scan.folders.get(parentOf(path))?.changedNs ?? 0n;
     const existed = (path: string): boolean =>
-      this.#earlierEvents.has(path) || (this.#previous !== null && hasEntry(this.#previous, path));
+      this.#earlierEvents.has(path) ||
+      (this.#previous !== null && hasEntry(this.#previous, path)) ||
+      this.#paths.baseline?.has(scan.files.get(path)?.rawPath ?? toRaw(path)) === true;
 
     for (const [path, file] of scan.files) {
       const isEntryEvent = this.#events.get(path);

@@ -1,5 +1,5 @@
 /** Restores a checkpoint from the bucket into a task's checkpoint folder, before the task's program starts. */
-import { chmodSync, linkSync, mkdirSync, renameSync, symlinkSync, utimesSync } from 'node:fs';
+import { chmodSync, linkSync, mkdirSync, renameSync, symlinkSync } from 'node:fs';
 import { mkdir, rename, rm } from 'node:fs/promises';
 import { dirname, join, posix } from 'node:path';
 import { readLinks } from '../../../core/legacy/links-as-folders.js';
@@ -16,8 +16,8 @@ import { type CheckpointRef, parseTaskKey } from '../../../core/tasks/queue/task
 import { Damaged, type Downloader } from '../bucket/download.js';
 import { mapConcurrently } from '../bucket/requests.js';
 import type { FileInfo } from '../files/file-info.js';
-import { joinRaw } from '../files/open-folder.js';
-import { childPath, scanFolder } from '../files/scan.js';
+import { joinRaw, setTime } from '../files/open-folder.js';
+import { childPath, type ScanOptions, scanFolder } from '../files/scan.js';
 
 export interface RestoredFile {
   readonly entry: ManifestFile;
@@ -88,6 +88,7 @@ export async function restoreFiles(
   const { folders: emptyFolders, links } = readLinks(manifest.emptyFolders);
   const symlinks = new Map([...links].map(([path, target]) => [path, toRaw(target)]));
   for (const { path, target } of details.symlinks) symlinks.set(path, target);
+  const texts = new Map(details.symlinks.map(({ path, text }) => [path, text]));
   const files = new Map(
     manifest.files.flatMap((file) => (symlinks.has(file.path) ? [] : [[file.path, file] as const])),
   );
@@ -116,8 +117,9 @@ export async function restoreFiles(
   // Symbolic links come after all files and folders. None can take the place of one, so nothing is written through it.
   for (const [path, target] of symlinks) {
     const relativeTarget = posix.relative(dirname(`/${rawPathOf(path)}`), `/${target}`) || '.';
-    symlinkSync(Buffer.from(relativeTarget, 'latin1'), locate(path));
+    symlinkSync(Buffer.from(texts.get(path) ?? relativeTarget, 'latin1'), locate(path));
   }
+  for (const { path, modifiedUs } of details.symlinks) if (modifiedUs !== undefined) setTime(locate(path), modifiedUs);
   for (const { path, modifiedUs } of details.folders) setTime(locate(path), modifiedUs);
   await rm(folder, { recursive: true, force: true });
   await mkdir(dirname(folder), { recursive: true });
@@ -125,8 +127,12 @@ export async function restoreFiles(
 }
 
 /** Reads the metadata of the restored files. A change of their owner alters it, so this must come after that. */
-export async function describeRestored(manifest: Manifest, folder: string): Promise<RestoredFile[]> {
-  const scanned = await scanFolder(folder, dirname(folder));
+export async function describeRestored(
+  manifest: Manifest,
+  folder: string,
+  options: ScanOptions = {},
+): Promise<RestoredFile[]> {
+  const scanned = await scanFolder(folder, dirname(folder), options);
   return manifest.files.flatMap((entry) => {
     const info = scanned.ok ? scanned.value.files.get(entry.path) : undefined;
     return info?.bytes === entry.bytes ? [{ entry, info }] : [];
@@ -145,10 +151,4 @@ function rawPaths({ names }: CheckpointDetails): (path: string) => string {
     });
     return components.join('/');
   };
-}
-
-function setTime(path: Buffer, modifiedUs: number): void {
-  // Node.js cuts a time off after its microseconds, and accepts one before 1970 only as text.
-  const seconds = String((modifiedUs < 0 ? modifiedUs : modifiedUs + 0.5) / 1e6);
-  utimesSync(path, seconds, seconds);
 }

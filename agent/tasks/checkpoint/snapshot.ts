@@ -4,7 +4,7 @@
  *     1. Scan the folder. With a marker, check that it still holds the marked state (late-changes.ts).
  *     2. Hard-link each resting file that the bucket does not have (staging.ts).
  *     3. Copy the files that the task is changing, at one moment (busy-files.ts, moment.ts).
- *     4. Verify that the other files and folders are still as the scan saw them (unchanged.ts).
+ *     4. Verify that the other files and folders are still as the scan saw them (unchanged.ts, baseline.ts).
  *     5. Copy linked files as far as that is cheap, because the task may write into them before they are uploaded.
  *
  * A task can notice a stop, so it keeps running, and the snapshot fails if it cannot be shown to be of one moment. Only
@@ -14,20 +14,13 @@ import { mkdirSync, statfsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { failure, type Result, success } from '../../../core/result.js';
-import {
-  isCreation,
-  isDraft,
-  isNewDraft,
-  judgeState,
-  type LateChange,
-  type MarkerHistory,
-} from '../../../core/tasks/marked-state.js';
+import { isDraft, type LateChange, type MarkerHistory } from '../../../core/tasks/marked-state.js';
 import { SECOND_MS } from '../../../core/units.js';
+import { type Baseline, deletedIn, type Touched } from '../files/baseline.js';
 import { type FileInfo, isUnchanged, NS_PER_MS, totalBytes } from '../files/file-info.js';
 import { isGone } from '../files/open-folder.js';
 import { OwnLinks } from '../files/own-links.js';
 import {
-  editScan,
   type FolderScan,
   openTaskFolder,
   parentOf,
@@ -39,15 +32,13 @@ import {
 import { HIDDEN_WRITERS, MAX_PAUSE_MS, type Pause, type Writers } from '../program/pause.js';
 import { BusyFiles, describeInterference, NO_PLAN } from './busy-files.js';
 import { hasReflinks } from './copies.js';
-import { GrowingFiles } from './growing-files.js';
-import { HeldVersions } from './held-versions.js';
-import { LateChanges } from './late-changes.js';
-import { describeOvertaking, laterStateOf } from './later-state.js';
+import { laterStateOf } from './later-state.js';
 import { linkFiles, remainingFiles } from './link-files.js';
 import { isWalIndex } from './live-database.js';
 import { type Marker, readMarker } from './marker.js';
 import { atOneMoment, type Mapping, withSymlinks } from './moment.js';
 import { copyAsPrecaution } from './precaution.js';
+import { type SnapshotError, StateSelector } from './select-state.js';
 import { CLOCK_TICK_MS, Interference, type StagedFile, Staging, wasJustChanged } from './staging.js';
 import { hasName, verifyUnchanged } from './unchanged.js';
 
@@ -61,13 +52,10 @@ export interface Snapshot {
   readonly lateChanges: readonly LateChange[];
   /** When the task reached this state: the time of the marker, or else that of the folder's last change. */
   readonly changedNs: bigint;
+  /** The raw paths of the baseline's entries that this state lacks. */
+  readonly deleted: readonly string[];
   /** The caller must remove it. */
   readonly staging: Staging;
-}
-
-export interface SnapshotError extends ScanError {
-  /** The marker whose state the folder no longer holds, if that is the problem. */
-  readonly missedMarker?: Marker;
 }
 
 export type SnapshotResult = Result<Snapshot, SnapshotError>;
@@ -83,6 +71,8 @@ export interface SnapshotPaths extends Pick<ScanOptions, 'visibleFolder'> {
 }
 
 export interface SnapshotOptions extends SnapshotPaths {
+  /** Snapshots leave out its untouched entries, and keep all links as they are. */
+  readonly baseline?: Baseline;
   /** True if the task has asked for pauses. */
   readonly mayPause?: boolean;
   /** Is called once if a snapshot fails that a file system with reflinks might have allowed. */
@@ -98,22 +88,16 @@ export interface SnapshotRequest {
   readonly isQuiet?: boolean;
 }
 
-interface SelectedState extends Pick<Snapshot, 'lateChanges'> {
-  readonly content: FolderScan;
-  readonly changes: readonly LateChange[];
-}
-
 const MAX_ATTEMPTS = 5;
 const TMPFS_MAGIC = 0x01021994;
-const FIRST_MARKER: MarkerHistory = { sincePreviousMs: Number.POSITIVE_INFINITY, misses: 0 };
+/** A file that has not changed for this long is probably finished. */
+const FINISHED_MS = 2 * SECOND_MS;
 const NO_WRITERS: Writers = { ...HIDDEN_WRITERS, mappedInodes: () => new Set() };
 
 export class Snapshots {
   readonly #paths: SnapshotOptions;
   readonly #ownLinks = new OwnLinks();
-  readonly #growingFiles: GrowingFiles;
-  readonly #heldVersions: HeldVersions;
-  readonly #lateChanges: LateChanges;
+  readonly #selector: StateSelector;
   #writers: Writers;
   #isDraining = false;
   #skipsOutsideLinks = false;
@@ -132,17 +116,13 @@ export class Snapshots {
   constructor(paths: SnapshotOptions, writers = HIDDEN_WRITERS) {
     this.#paths = paths;
     this.#writers = writers;
-    this.#growingFiles = new GrowingFiles(paths);
-    this.#heldVersions = new HeldVersions(paths, this.#ownLinks);
-    this.#lateChanges = new LateChanges(paths, this.#heldVersions);
+    this.#selector = new StateSelector(paths, this.#ownLinks);
   }
 
   /** Scans the folder outside a snapshot. */
   async measure(): Promise<Result<FolderScan, ScanError>> {
-    const scanned = await this.#scan();
-    if (!scanned.ok) return scanned;
-    this.#growingFiles.observe(scanned.value);
-    this.#lateChanges.follow(scanned.value);
+    const scanned = await this.#scan(await this.#paths.baseline?.refresh());
+    if (scanned.ok) this.#selector.observe(scanned.value);
     return scanned;
   }
 
@@ -151,6 +131,31 @@ export class Snapshots {
     const result = this.#queueTail.then(() => this.#takeWithRetries(request));
     this.#queueTail = result;
     return result;
+  }
+
+  /** Stages the resting files that the bucket lacks, for the duration of `use`. They do not belong to one moment. */
+  async withFinishedFiles(
+    uploadedFiles: SnapshotRequest['uploadedFiles'],
+    use: (files: readonly StagedFile[], staging: Staging) => Promise<void>,
+  ): Promise<void> {
+    const scanned = this.#writers === NO_WRITERS || this.#isInMemory ? null : await this.measure();
+    if (!scanned?.ok) return;
+    const mapped = this.#writers.mappedInodes();
+    const untilNs = BigInt(Date.now() - FINISHED_MS) * NS_PER_MS;
+    const files = [...scanned.value.files.values()].filter(
+      (file) =>
+        file.changedNs < untilNs && !mapped?.has(file.inode) && !isUnchanged(uploadedFiles.get(file.path), file),
+    );
+    const [folder, staging] = this.#newStaging('finished-');
+    const root = openTaskFolder(this.#paths.checkpointFolder, this.#paths.workFolder);
+    try {
+      mkdirSync(folder, { recursive: true });
+      const request = { root, staging, uploadedFiles, previous: new Map(), mustFlush: mapped === null };
+      await use(await linkFiles(files, { ...request, mayVanish: () => true }), staging);
+    } finally {
+      root.close();
+      await staging.remove();
+    }
   }
 
   /** Returns false if the task has written into a hard-linked file. Later snapshots then copy its files. */
@@ -183,19 +188,28 @@ export class Snapshots {
 
   async close(): Promise<void> {
     await this.#queueTail;
-    this.#lateChanges.close();
+    this.#selector.close();
   }
 
-  #scan(): Promise<Result<FolderScan, ScanError>> {
-    const { checkpointFolder, workFolder, visibleFolder } = this.#paths;
+  get #isInMemory(): boolean {
+    return statfsSync(this.#paths.workFolder).type === TMPFS_MAGIC;
+  }
+
+  #scan(touched: Touched = new Set()): Promise<Result<FolderScan, ScanError>> {
+    const { checkpointFolder, workFolder, visibleFolder, baseline } = this.#paths;
     const options = { visibleFolder, ownLinks: this.#ownLinks, skipsOutsideLinks: this.#skipsOutsideLinks };
-    return scanFolder(checkpointFolder, workFolder, options);
+    const overlay = baseline && { followsLinks: false, skips: baseline.skipsFor(touched) };
+    return scanFolder(checkpointFolder, workFolder, { ...options, ...overlay });
+  }
+
+  #newStaging(prefix: string): [folder: string, Staging] {
+    const folder = join(this.#paths.stagingFolder, `${prefix}${++this.#count}`);
+    return [folder, new Staging(folder, this.#ownLinks, (file) => hasName(this.#paths, file))];
   }
 
   async #takeWithRetries(request: SnapshotRequest): Promise<SnapshotResult> {
     for (let attempt = 1; ; attempt++) {
-      const folder = join(this.#paths.stagingFolder, `${request.isQuiet ? 'quiet-' : ''}${++this.#count}`);
-      const staging = new Staging(folder, this.#ownLinks, (file) => hasName(this.#paths, file));
+      const [folder, staging] = this.#newStaging(request.isQuiet ? 'quiet-' : '');
       try {
         mkdirSync(folder, { recursive: true });
         const result = await this.#attempt(request, staging);
@@ -226,15 +240,18 @@ export class Snapshots {
   async #attempt(request: SnapshotRequest, staging: Staging): Promise<SnapshotResult> {
     const startMs = performance.now();
     const { hasInterfered } = this.#busyFiles;
+    const { baseline } = this.#paths;
+    const touched = baseline?.touched ?? new Set<string>();
     const pause = this.#paths.mayPause && hasInterfered && !request.isQuiet ? await this.#writers.pause() : null;
     let result: SnapshotResult;
     try {
-      result = await this.#capture(request, staging, pause);
+      result = await this.#capture(request, staging, pause, touched);
     } finally {
       await pause?.resume();
       if (pause !== null) this.pausedMs += performance.now() - startMs;
     }
     if (!result.ok) return result;
+    if (baseline !== undefined && (await baseline.refresh()) !== touched) throw new Interference('/');
     const isAtRisk = result.value.marker !== null || request.isQuiet === true || hasInterfered;
     const history = { ...request, previous: this.#previous, isDraining: this.#isDraining };
     const files =
@@ -248,9 +265,14 @@ export class Snapshots {
   }
 
   /** Performs the first four steps. */
-  async #capture(request: SnapshotRequest, staging: Staging, pause: Pause | null): Promise<SnapshotResult> {
+  async #capture(
+    request: SnapshotRequest,
+    staging: Staging,
+    pause: Pause | null,
+    touched: Touched,
+  ): Promise<SnapshotResult> {
     const marker = request.ignoresMarker ? null : await readMarker(this.#paths.markerPath);
-    const scanned = await this.#scan();
+    const scanned = await this.#scan(touched);
     if (!scanned.ok && scanned.error.isTransient) throw new Interference('/');
     if (!scanned.ok) return scanned;
     const scan = scanned.value;
@@ -262,7 +284,7 @@ export class Snapshots {
     if (!state.ok) return state;
     const { changes, lateChanges } = state.value;
 
-    const isInMemory = statfsSync(this.#paths.workFolder).type === TMPFS_MAGIC;
+    const isInMemory = this.#isInMemory;
     const isRunning = this.#writers !== NO_WRITERS;
     const isOpenIndex = (file: FileInfo): boolean =>
       (mapped === null ? isRunning : isMapped(file)) && isWalIndex(file, scan);
@@ -317,7 +339,7 @@ export class Snapshots {
       };
       const files = await atOneMoment(moment, async ({ files: copies, vanished, stage }) => {
         const judged = marker && { ...state.value, marker, scan, busy, isMapped };
-        const later = judged && laterStateOf(judged, copies, this.#growingFiles);
+        const later = judged && laterStateOf(judged, copies, this.#selector.growingFiles);
         // With an intact marker, each file only has to be as it was then. A pause can miss a process, so it proves nothing.
         if (later === null || later.hasMovedOn || isWriting || pause !== null) {
           await verifyUnchanged(root, scan, { files: new Set([...unverified, ...vanished]), folders }, this.#ownLinks);
@@ -330,51 +352,15 @@ export class Snapshots {
       }
       const final = withFiles(content, files);
       const changedNs = marker?.changedNs ?? (hasMappedFile ? BigInt(Date.now()) * NS_PER_MS : final.changedNs);
-      return success({ scan: final, files, bytes: totalBytes(files), marker, lateChanges, changedNs, staging });
+      const [bytes, deleted] = [totalBytes(files), deletedIn(final, touched)];
+      return success({ scan: final, files, bytes, marker, lateChanges, changedNs, deleted, staging });
     } finally {
       root.close();
     }
   }
 
-  /** Decides what the snapshot contains. `changes` are those after the marker that it includes. */
-  async #selectState(
-    marker: Marker | null,
-    scan: FolderScan,
-    request: SnapshotRequest,
-    hasMappedFile: boolean,
-  ): Promise<Result<SelectedState, SnapshotError>> {
-    this.#growingFiles.observe(scan);
-    const isAppended = (file: FileInfo): boolean => this.#growingFiles.hasOnlyGrown(file, marker?.changedNs ?? 0n);
-    const found = marker === null ? [] : await this.#lateChanges.find(marker, scan, isAppended);
-    const replaced = found.flatMap(
-      ({ path, kind }) => (kind === 'replaced' && !isDraft(path) && scan.files.get(path)) || [],
-    );
-    const versions = replaced.flatMap((file) => (marker && this.#heldVersions.markedVersionOf(file, marker)) ?? []);
-    this.#lateChanges.follow(scan);
-    for (const file of replaced) if (!scan.symlinks.has(file.path)) this.#lateChanges.hold(file);
-    if (marker === null) return success({ content: scan, changes: [], lateChanges: [] });
-    const current = await readMarker(this.#paths.markerPath);
-    if (current?.id !== marker.id) throw new Interference('/');
-
-    const history = request.historyOf?.(marker) ?? FIRST_MARKER;
-    const sincePreviousMs = Math.min(history.sincePreviousMs, this.#lateChanges.markerSpacingMs);
-    const changes = found.map((change) => ({
-      ...change,
-      hasMarkedVersion: versions.some(({ path }) => path === change.path),
-    }));
-    const verdict = judgeState(changes, { ...history, sincePreviousMs }, hasMappedFile);
-    if (verdict.kind === 'overtaken') {
-      const reason =
-        this.#prevented?.markerId === marker.id ? this.#prevented.reason : describeOvertaking(verdict.change);
-      return failure({ reason, isTransient: true, missedMarker: marker });
-    }
-    const isExact = verdict.kind === 'exact';
-    const isLeftOut = (change: LateChange): boolean => isNewDraft(change) || (isExact && isCreation(change));
-    const leftOut = new Set(changes.filter(isLeftOut).map(({ path }) => path));
-    return success({
-      content: editScan(scan, leftOut, isExact ? versions : []),
-      changes: changes.filter((change) => !isLeftOut(change) && !(isExact && change.hasMarkedVersion)),
-      lateChanges: isExact ? [] : verdict.changes,
-    });
+  #selectState(marker: Marker | null, scan: FolderScan, request: SnapshotRequest, hasMappedFile: boolean) {
+    const prevented = this.#prevented?.markerId === marker?.id ? this.#prevented?.reason : undefined;
+    return this.#selector.select(marker, scan, { historyOf: request.historyOf, hasMappedFile, prevented });
   }
 }

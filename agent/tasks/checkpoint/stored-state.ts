@@ -1,5 +1,5 @@
 /** Describes a state of the checkpoint folder whose files are all in the bucket. */
-import { type CheckpointDetails, NO_DETAILS } from '../../../core/tasks/queue/checkpoint-details.js';
+import { type CheckpointDetails, NO_DETAILS, type Overlay } from '../../../core/tasks/queue/checkpoint-details.js';
 import { isQuietState } from '../../../core/tasks/queue/checkpoint-states.js';
 import type { Manifest } from '../../../core/tasks/queue/manifest.js';
 import type { CheckpointOrigin, StoredCheckpoint } from './origin.js';
@@ -33,12 +33,19 @@ export function initialStates(origin: CheckpointOrigin | null): StoredStates {
 
 /** Compares two states by their paths and contents. */
 export function isSameState(a: StoredState, b: StoredState): boolean {
-  const fingerprint = ({ files, emptyFolders }: StoredState): string =>
-    [...files.map(({ path, sha256 }) => `${path}\0${sha256}`), ...emptyFolders].sort().join('\0');
+  const fingerprint = ({ files, emptyFolders, details }: StoredState): string =>
+    [
+      ...files.map(({ path, sha256 }) => `${path}\0${sha256}`),
+      ...emptyFolders,
+      ...details.symlinks.flatMap(({ path, text }) => (text === undefined ? [] : `${path}\0${text}`)),
+      ...(details.overlay?.deleted ?? []).map((rawPath) => `/${rawPath}`),
+    ]
+      .sort()
+      .join('\0');
   return a.files.length === b.files.length && fingerprint(a) === fingerprint(b);
 }
 
-export function detailsOf({ scan, files }: Snapshot): CheckpointDetails {
+export function detailsOf({ scan, files, deleted }: Snapshot, overlay?: Omit<Overlay, 'deleted'>): CheckpointDetails {
   const firstPaths = new Map<bigint, string>();
   const regularFiles = files.filter(({ path }) => !scan.symlinks.has(path));
   return {
@@ -50,8 +57,14 @@ export function detailsOf({ scan, files }: Snapshot): CheckpointDetails {
     folders: [...scan.folders].flatMap(([path, { modifiedNs }]) =>
       path === '' ? [] : [{ path, modifiedUs: toMicroseconds(modifiedNs) }],
     ),
-    symlinks: [...scan.symlinks].map(([path, { rawTarget }]) => ({ path, target: rawTarget ?? '' })),
+    symlinks: [...scan.symlinks].map(([path, { rawTarget, rawText, modifiedNs }]) => ({
+      path,
+      target: rawTarget ?? '',
+      ...(rawText === undefined ? {} : { text: rawText }),
+      modifiedUs: toMicroseconds(modifiedNs),
+    })),
     names: [...scan.escapedNames].map(([path, name]) => ({ path, name })),
+    ...(overlay && { overlay: { ...overlay, deleted } }),
   };
 }
 

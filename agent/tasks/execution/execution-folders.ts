@@ -15,6 +15,7 @@ import { chmodSync, existsSync, readdirSync, statSync } from 'node:fs';
 import { lstat, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
+import { checkpointPathOf, outputPathOf } from '../../../core/tasks/queue/task-folders.js';
 import type { DockerEngine } from '../../drivers/docker-engine.js';
 import { workloadPidFile } from '../../drivers/process-group.js';
 import { removeAsRoot } from '../program/container.js';
@@ -60,8 +61,8 @@ export function executionFolders(stateDir: string, executionName: string, separa
 export function withTaskFolders(folders: ExecutionFolders, spec: TaskSpec): ExecutionFolders & TaskFolders {
   return {
     ...folders,
-    checkpointFolder: join(folders.workFolder, spec.checkpoint?.folder ?? '.'),
-    outputFolder: join(folders.workFolder, spec.output ?? '.'),
+    checkpointFolder: join(folders.workFolder, checkpointPathOf(spec) ?? '.'),
+    outputFolder: join(folders.workFolder, outputPathOf(spec) ?? '.'),
   };
 }
 
@@ -72,7 +73,8 @@ export async function createFolders({ root, home, workFolder, markerFolder }: Ex
   await mkdir(markerFolder, { mode: 0o700 });
 }
 
-export async function createOutputFolder(folders: TaskFolders, output: string | undefined): Promise<void> {
+export async function createOutputFolder(folders: TaskFolders, spec: TaskSpec): Promise<void> {
+  const output = outputPathOf(spec);
   if (output !== undefined) await rejectLinks(folders.workFolder, output);
   await mkdir(folders.outputFolder, { recursive: true });
 }

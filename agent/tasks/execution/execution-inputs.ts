@@ -14,6 +14,8 @@ export type Environment = Readonly<Record<string, string>>;
 export class ExecutionInputs {
   /** Stays true as long as every folder that the task needs was already in the cache. */
   isWarm = true;
+  /** The paths of the cached folders in use: first the data, then the workdir and its setup. */
+  readonly cachedFolders: string[] = [];
   readonly #options: ExecutionOptions;
   readonly #signal: AbortSignal;
   /** The names of the cached folders that this execution has acquired and must release. */
@@ -87,6 +89,7 @@ export class ExecutionInputs {
     const name = cacheName(source, version);
     const { folder, warm } = await this.#options.cache.acquire(name, fill, this.#signal);
     this.#cacheNames.push(name);
+    this.cachedFolders.push(folder);
     this.isWarm &&= warm;
     return folder;
   }

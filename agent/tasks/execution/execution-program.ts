@@ -3,6 +3,7 @@ import { mkdir, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { deviceVariables } from '../../../core/gpus.js';
 import { type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
+import { checkpointPathOf, outputPathOf } from '../../../core/tasks/queue/task-folders.js';
 import { threadVariables } from '../../../core/tasks/threads.js';
 import type { Access } from '../../roles/access.js';
 import { type ContainerOptions, startContainer } from '../program/container.js';
@@ -30,7 +31,7 @@ interface Preparation {
 }
 
 /** Where a task's folders are mounted in its container. */
-export const CONTAINER_FOLDERS: TaskFolders = {
+const CONTAINER_FOLDERS: TaskFolders = {
   workFolder: '/synkti/work',
   checkpointFolder: '/synkti/checkpoint',
   outputFolder: '/synkti/output',
@@ -41,6 +42,18 @@ export const CONTAINER_FOLDERS: TaskFolders = {
 const DOCKER_DEFAULT_SHM_MIB = 64;
 /** An image has no account for the agent's user, but many programs need a home folder and a user name. */
 const ACCOUNT_VARIABLES = { HOME: '/tmp', USER: 'synkti', LOGNAME: 'synkti' };
+
+/** If the working folder is the checkpoint folder or the output folder, the container sees that folder only once. */
+export function containerFolders(spec: TaskSpec): TaskFolders {
+  const { workFolder } = CONTAINER_FOLDERS;
+  const output = outputPathOf(spec);
+  const isWhole = checkpointPathOf(spec) === '.';
+  return {
+    ...CONTAINER_FOLDERS,
+    ...(isWhole && { checkpointFolder: workFolder }),
+    ...((isWhole || output === '.') && { outputFolder: join(workFolder, output ?? '.') }),
+  };
+}
 
 export async function startProgram(
   options: ExecutionOptions,
@@ -132,18 +145,17 @@ function describeContainer(
 /** A container gets only the folders that its task uses. */
 function listMounts(
   { spec, rehearsal }: ExecutionOptions,
-  { folders, cachedData }: Preparation,
+  { folders, visibleFolders, cachedData }: Preparation,
 ): ContainerOptions['mounts'] {
-  const writable = (name: keyof TaskFolders) => ({
-    source: folders[name],
-    target: CONTAINER_FOLDERS[name],
-    readOnly: false,
-  });
+  const writable = (name: keyof TaskFolders) =>
+    visibleFolders[name] === CONTAINER_FOLDERS[name]
+      ? [{ source: folders[name], target: CONTAINER_FOLDERS[name], readOnly: false }]
+      : [];
   const shared = rehearsal?.shared ?? null;
   return [
-    ...(spec.workdir === undefined ? [] : [writable('workFolder')]),
-    ...(spec.checkpoint === null ? [] : [writable('checkpointFolder'), writable('markerFolder')]),
-    ...(spec.output === undefined ? [] : [writable('outputFolder')]),
+    ...(spec.workdir === undefined ? [] : writable('workFolder')),
+    ...(spec.checkpoint === null ? [] : [...writable('checkpointFolder'), ...writable('markerFolder')]),
+    ...(spec.output === undefined ? [] : writable('outputFolder')),
     ...cachedData.map((source, index) => ({
       source,
       target: `${CONTAINER_FOLDERS.dataFolder}/${index}`,

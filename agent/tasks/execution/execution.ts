@@ -8,9 +8,10 @@
  * worker can still save the last checkpoint, the output, and the log. The worker finally drops the execution, which it
  * may also do in any earlier phase.
  */
-import { appendFile, mkdir } from 'node:fs/promises';
+import { appendFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type CheckpointRef, taskKey, type Workdir } from '../../../core/tasks/queue/task.js';
+import { discardedText } from '../../../core/tasks/queue/discarded-files.js';
+import { type CheckpointRef, taskKey } from '../../../core/tasks/queue/task.js';
 import { violatedRule } from '../../../core/tasks/rules.js';
 import type { WorkerEvent } from '../../../core/tasks/worker/port.js';
 import { messageOf } from '../../../core/text/error-message.js';
@@ -19,37 +20,31 @@ import { MINUTE_MS } from '../../../core/units.js';
 import { readOutput, readTail } from '../../drivers/log-file.js';
 import { Unavailable } from '../bucket/download.js';
 import { withDeadline } from '../bucket/requests.js';
-import { blocked, Checkpoints, type CheckpointsOptions, type SaveResult } from '../checkpoint/checkpoint.js';
-import { type CheckpointOrigin, readOrigin } from '../checkpoint/origin.js';
-import { describeRestored, restoreFiles } from '../checkpoint/restore.js';
+import { blocked, Checkpoints, type SaveResult } from '../checkpoint/checkpoint.js';
 import type { Saver } from '../checkpoint/saver.js';
 import { isDiskFullError, readDiskSpace } from '../files/disk-space.js';
-import { totalBytes } from '../files/file-info.js';
 import { appendSetupOutput } from '../inputs/workdir.js';
-import { type ProvidedFiles, readProvidedFiles, saveOutput } from '../output/output.js';
 import type { Program, ProgramExit } from '../program/program.js';
 import { type CommandWrapper, createMountWrapper, occupy, runningDir, vacate } from '../program/stable-paths.js';
-import { changeOwner } from '../program/task-users.js';
 import { VISIBLE_HOME } from '../suspend/sandbox.js';
 import {
   createFolders,
   createOutputFolder,
   type ExecutionFolders,
   executionFolders,
-  rejectLinks,
   removeFolders,
   type TaskFolders,
   withTaskFolders,
 } from './execution-folders.js';
-import { type Environment, ExecutionInputs } from './execution-inputs.js';
+import { ExecutionInputs } from './execution-inputs.js';
 import type { ExecutionOptions } from './execution-options.js';
-import { buildEnvironment, CONTAINER_FOLDERS, startProgram } from './execution-program.js';
+import { buildEnvironment, containerFolders, startProgram } from './execution-program.js';
 import { withDiskProblem } from './full-disk.js';
 import { Monitor } from './monitor.js';
 import { callHook } from './notify-hook.js';
 import { startSuspendable } from './suspendable.js';
+import { type InitialState, WorkFolder } from './work-folder.js';
 
-type InitialState = Pick<CheckpointsOptions, 'origin' | 'restored' | 'preparedMs'>;
 type TaskStarted = Extract<WorkerEvent, { readonly type: 'task-started' }>;
 
 const LOG_UPLOAD_TIMEOUT_MS = MINUTE_MS;
@@ -64,6 +59,7 @@ export class Execution {
   /** Cancels the preparation, notifications by HTTP, and the upload of the output. */
   readonly #abortController = new AbortController();
   readonly #inputs: ExecutionInputs;
+  readonly #workFolder: WorkFolder;
   /** The ID of the user that is reserved for the program, or null if it runs as the agent's user or in a container. */
   #user: number | null = null;
   /** The running program. It is null before the program starts and after it ends. */
@@ -76,7 +72,8 @@ export class Execution {
   #freeBytesAtStart = 0;
   #logUpload: Promise<void> | null = null;
   #outputUpload: Promise<void> | null = null;
-  #providedFiles: ProvidedFiles = new Map();
+  /** True once the program has been told of a drain, after which exit code 0 does not mean that it is done. */
+  #isNotified = false;
   /** If the preparation throws while this is true, the node is to blame and not the task. */
   #isNodeProblem = false;
   #dropped: Promise<void> | null = null;
@@ -90,7 +87,8 @@ export class Execution {
     this.#inputs = new ExecutionInputs(options, this.#abortController.signal);
     const hasOwnUser = this.#isProcess && users.isEnabled;
     this.#folders = this.#foldersWithHome(hasOwnUser ? join(runningDir(stateDir), spec.id) : undefined);
-    this.#visibleFolders = this.#isProcess ? this.#folders : CONTAINER_FOLDERS;
+    this.#visibleFolders = this.#isProcess ? this.#folders : containerFolders(spec);
+    this.#workFolder = new WorkFolder(options, this.#folders, this.#inputs, this.#abortController.signal);
     this.#finished = this.#runAndReportEnd();
   }
 
@@ -107,8 +105,10 @@ export class Execution {
       const host = await program.host();
       return callHook({ host, url: method.url, task, deadlineMs, signal: this.#abortController.signal });
     };
+    this.#isNotified = true;
     const reason = await send().catch(messageOf);
     if (reason === null) return;
+    this.#isNotified = false;
     log('warn', 'task-not-notified', { task, fencingToken, by: method.by, why: reason });
     onEvent({ type: 'task-not-notified', task, fencingToken });
   }
@@ -132,15 +132,10 @@ export class Execution {
 
   /** Starts to upload the output folder, and reports the outcome as an event. */
   saveOutput(prefix: string): void {
-    const { fencingToken, uploader, onEvent } = this.#options;
+    const { fencingToken, onEvent } = this.#options;
     this.#checkpoints?.onProgramSucceeded?.();
-    const [folders, visible] = [this.#folders, this.#visibleFolders];
-    const mountOf = (name: keyof TaskFolders) => ({ folder: folders[name], visibleFolder: visible[name] });
-    const mounts = [mountOf('checkpointFolder'), mountOf('workFolder')];
-    const { signal } = this.#abortController;
     const id = { task: this.#task, fencingToken };
-    const place = { ...folders, visibleFolder: visible.outputFolder, mounts, providedFiles: this.#providedFiles };
-    this.#outputUpload = saveOutput({ ...place, prefix, uploader, signal }).then((result) => {
+    this.#outputUpload = this.#workFolder.saveOutput(prefix, this.#visibleFolders).then((result) => {
       if (result.ok) {
         const { fileCount: files, bytes, omittedCount: omitted, unchanged, notes } = result.value;
         onEvent({ type: 'output-saved', files, bytes, omitted, unchanged, note: notes.join('\n') || null, ...id });
@@ -201,10 +196,20 @@ export class Execution {
     });
     this.#program = null;
     await this.#monitor?.close();
+    const isDone = exit.exitCode === 0 && !this.#isNotified && this.#stopTimeoutMs === Number.POSITIVE_INFINITY;
+    if (isDone) await this.#noteDiscardedFiles();
     const { tail, longLog } = await readTail(this.#folders.logPath);
     this.#inputs.release();
     const usage = this.#monitor?.usage;
     onEvent({ type: 'task-ended', task: this.#task, fencingToken, ...exit, tail, longLog, ...(usage && { usage }) });
+  }
+
+  async #noteDiscardedFiles(): Promise<void> {
+    const { logPath } = this.#folders;
+    const paths = await this.#workFolder.listDiscarded();
+    if (paths.length === 0) return;
+    const separator = /(^|\n)$/.test((await readTail(logPath)).tail) ? '' : '\n';
+    await appendFile(logPath, `${separator}synkti: ${discardedText(paths)}\n`).catch(() => {});
   }
 
   /** Resolves when the program has ended, and rejects if it could not be started. */
@@ -228,26 +233,23 @@ export class Execution {
     const sharedVariables = await inputs.sharedVariables();
     const taskVariables = await inputs.taskVariables();
     const cachedData = (await inputs.fetchData((text) => this.note(text))).map(({ folder }) => folder);
-    const workdirVariables = await this.#copyWorkdir(spec.workdir, sharedVariables);
+    const workdirVariables = await this.#workFolder.provide(spec.workdir, sharedVariables);
     const variables = { ...sharedVariables, ...taskVariables, ...workdirVariables };
-    const origin = await this.#prepareCheckpointFolder().catch((error) => {
+    const mount = await this.#prepareMount();
+    await this.#workFolder.restore(this.#visibleFolders).catch((error) => {
       this.#isNodeProblem = error instanceof Unavailable;
       throw error;
     });
-    await createOutputFolder(folders, spec.output);
+    await createOutputFolder(folders, spec);
 
     const network = this.#isProcess || workload.needsInstanceMetadata ? 'host' : 'bridge';
     const access = await inputs.requestAccess(network, variables);
     // The user is acquired this late because a setup needs one too, and might otherwise wait for it forever.
     if (this.#isProcess) this.#user = await users.acquire();
     const user = this.#user;
-    const mount = await this.#prepareMount();
     if (signal.aborted) throw new Error('the task was stopped before its start');
-    if (user !== null) await changeOwner("the task's folders", [folders.workFolder, folders.markerFolder], user);
-
-    const restored = origin === null ? [] : await describeRestored(origin.manifest, folders.checkpointFolder);
+    const initial = await this.#workFolder.handOver(user);
     this.#freeBytesAtStart = (await readDiskSpace(folders.root)).freeBytes;
-    const preparedMs = Date.now();
     const prepared = { folders, visibleFolders: this.#visibleFolders, cachedData, variables, access, user, mount };
     const started = await startProgram(this.#options, prepared, signal);
     if (!started.ok) {
@@ -255,7 +257,8 @@ export class Execution {
       throw new Error(started.error.reason);
     }
     const program = started.value;
-    const saver = spec.checkpoint === null ? null : this.#createCheckpoints(program, { origin, restored, preparedMs });
+    const saver = spec.checkpoint === null ? null : this.#createCheckpoints(program, initial);
+    const { origin = null } = initial;
     const otherState = origin?.otherState?.checkpoint ?? null;
     this.#onProgramStarted(
       program,
@@ -278,19 +281,19 @@ export class Execution {
     const workdir = spec.workdir && { sha256: spec.workdir.sha256, bytes: spec.workdir.bytes };
     const fillWorkFolder = async (): Promise<void> => {
       this.#isNodeProblem = false;
-      await this.#copyWorkdir(workdir, {});
-      await createOutputFolder(folders, spec.output);
+      await this.#workFolder.provide(workdir, {});
+      await createOutputFolder(folders, spec);
       this.#isNodeProblem = true;
     };
     // An image does not tell which files of the output folder were submitted.
-    if (restore !== null && spec.output !== undefined) await fillWorkFolder();
+    if (restore !== null && folders.outputFolder !== folders.workFolder) await fillWorkFolder();
     this.#visibleFolders = visibleFolders;
     this.#freeBytesAtStart = (await readDiskSpace(folders.root)).freeBytes;
     // Nothing else in the start of such a program depends on the task.
     this.#isNodeProblem = true;
     if (suspension === undefined) throw new Error('this node cannot suspend tasks');
     this.#user = users.reserve(spec.id);
-    const { program, saver, restart } = await startSuspendable(options, suspension, {
+    const { program, saver, restart, listUntouched } = await startSuspendable(options, suspension, {
       folders,
       data,
       access,
@@ -302,17 +305,9 @@ export class Execution {
       note: (text) => this.note(text),
     });
     this.#isNodeProblem = false;
+    this.#workFolder.listUntouched = listUntouched;
     this.#onProgramStarted(program, saver, restart === undefined ? {} : { restart });
     return program;
-  }
-
-  /** Gives the task its own copy of the user's working folder, and returns the variables that the copy needs. */
-  async #copyWorkdir(workdir: Workdir | undefined, sharedVariables: Environment): Promise<Environment> {
-    const { workFolder, outputFolder } = this.#folders;
-    const variables = workdir === undefined ? {} : await this.#inputs.copyWorkdir(workdir, sharedVariables, workFolder);
-    if (this.#options.spec.output !== undefined)
-      this.#providedFiles = await readProvidedFiles(outputFolder, workFolder);
-    return variables;
   }
 
   async #createEmptyFolders(): Promise<void> {
@@ -323,21 +318,6 @@ export class Execution {
     await createFolders(this.#folders);
     if (!(await cache.hasSpace())) throw new Error('the disk of the node is full');
     this.#isNodeProblem = false;
-  }
-
-  /** Creates the checkpoint folder, and restores the task's checkpoint into it if there is one. */
-  async #prepareCheckpointFolder(): Promise<CheckpointOrigin | null> {
-    const { spec, restore, cache, downloader } = this.#options;
-    const { workFolder, checkpointFolder } = this.#folders;
-    const { signal } = this.#abortController;
-    if (spec.checkpoint !== null) await rejectLinks(workFolder, spec.checkpoint.folder);
-    const origin = restore === null ? null : await readOrigin(downloader, this.#task, restore, signal);
-    if (origin !== null) {
-      await cache.freeUpSpace(totalBytes(origin.manifest.files));
-      await restoreFiles(downloader, origin.manifest, checkpointFolder, signal);
-    }
-    await mkdir(checkpointFolder, { recursive: true });
-    return origin;
   }
 
   /** Lets a process that runs as the agent's user see the same paths in every execution (see stable-paths.ts). */

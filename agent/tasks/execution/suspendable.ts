@@ -22,7 +22,7 @@ import { type Program, processEnvironment } from '../program/program.js';
 import { changeOwner } from '../program/task-users.js';
 import { type CredentialsRelay, openCredentialsRelay } from '../suspend/credentials.js';
 import { criuMessageOf } from '../suspend/criu.js';
-import { IMAGE_FOLDER, TaskFiles } from '../suspend/files.js';
+import { IMAGE_FOLDER, RECORD_PROVIDED_SCRIPT, TaskFiles } from '../suspend/files.js';
 import { Images, readFacts } from '../suspend/images.js';
 import { findChangedFile } from '../suspend/inspect.js';
 import { FENCING_TOKEN_FILE, writeNodeFiles } from '../suspend/node-files.js';
@@ -49,6 +49,7 @@ export interface SuspendablePreparation {
 export interface SuspendableStart {
   readonly program: Program;
   readonly saver: Saver;
+  readonly listUntouched: TaskFiles['listUntouched'];
   /** This is absent if the program continues the image that the worker asked for, or if there was none. */
   readonly restart?: Restart;
 }
@@ -71,6 +72,7 @@ interface Running {
 const SETUP_SCRIPT = `${CREATE_VENV_SCRIPT}
 XDG_CACHE_HOME=/var/tmp/setup-cache sh -c "$1" || { code=$?; echo "synkti: The setup exited with code $code."; exit $code; }
 rm -rf /var/tmp/setup-cache
+(cd .. && ${RECORD_PROVIDED_SCRIPT})
 shift
 exec "$@"`;
 
@@ -97,7 +99,11 @@ export async function startSuspendable(
   const running = restored ?? (await startNew(context, path));
   const { program } = running.process;
   void program.ended.then(running.relay.close);
-  const started = { program, saver: createImages(context, running) };
+  const started = {
+    program,
+    saver: createImages(context, running),
+    listUntouched: () => context.files.listUntouched(),
+  };
   if (problem === null) return started;
   const outcome = restored === null ? 'The task starts over' : 'The task continues from an older image';
   const reason = `${outcome}, because its image cannot be continued: ${problem}.`;
@@ -186,6 +192,7 @@ async function startNew(context: Context, path: string | undefined): Promise<Run
   await files.clear();
   await context.fillWorkFolder();
   if (place.user !== null) await changeOwner("the task's folders", [context.folders.workFolder], place.user);
+  await files.recordProvided(signal);
   signal.throwIfAborted();
   const relay = await openCredentialsRelay(context.access, null);
   const variables = context.environmentWith(relay.access);

@@ -10,7 +10,7 @@
  *
  * Names and relative paths are raw, with one character for each byte (see file-names.ts in the core).
  */
-import { type BigIntStats, closeSync, constants, existsSync, fstatSync, openSync } from 'node:fs';
+import { type BigIntStats, closeSync, constants, existsSync, fstatSync, lutimesSync, openSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { basename, dirname, resolve } from 'node:path';
 
@@ -19,6 +19,13 @@ const HAS_PROC = existsSync('/proc/self/fd');
 /** Appends a raw path to the path of a folder. */
 export const joinRaw = (folder: string | Buffer, rawPath: string): Buffer =>
   Buffer.concat([Buffer.from(folder), Buffer.from(`/${rawPath}`, 'latin1')]);
+
+/** Sets the modification time of an entry itself, also if that is a link. */
+export function setTime(path: string | Buffer, modifiedUs: number): void {
+  // Node.js cuts a time off after its microseconds, and accepts one before 1970 only as text.
+  const seconds = String((modifiedUs < 0 ? modifiedUs : modifiedUs + 0.5) / 1e6);
+  lutimesSync(path, seconds, seconds);
+}
 
 export class OpenFolder {
   readonly #fd: number;

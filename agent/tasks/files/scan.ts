@@ -7,8 +7,8 @@
  * - A link to a file inside the folder also counts as a file with its target's content.
  * - A link that leads outside fails the whole scan.
  */
-import { type BigIntStats, lstatSync, readdirSync } from 'node:fs';
-import { lstat, readlink } from 'node:fs/promises';
+import { type BigIntStats, lstatSync, readdirSync, readlinkSync } from 'node:fs';
+import { lstat } from 'node:fs/promises';
 import { posix, relative } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Links } from '../../../core/legacy/links-as-folders.js';
@@ -34,6 +34,9 @@ export interface FolderInfo {
 export interface SymlinkInfo {
   readonly rawPath: string;
   readonly changedNs: bigint;
+  readonly modifiedNs: bigint;
+  /** The raw text of the link, if the scan does not follow links. */
+  readonly rawText?: string;
   /** The target's raw path relative to the scanned folder, or null if the scan does not follow links. */
   readonly rawTarget: string | null;
 }
@@ -64,6 +67,9 @@ export interface ScanError {
   readonly isTransient: boolean;
 }
 
+/** Says whether a scan leaves out an entry, with everything below it. */
+export type Skips = (rawPath: string) => boolean;
+
 export interface ScanOptions {
   /** The folder's path as the task sees it, which absolute links start with. It defaults to the agent's path. */
   readonly visibleFolder?: string | undefined;
@@ -72,6 +78,7 @@ export interface ScanOptions {
   /** If true, a link that leads outside is skipped, and does not fail the scan. */
   readonly skipsOutsideLinks?: boolean;
   readonly ownLinks?: OwnLinks;
+  readonly skips?: Skips;
 }
 
 const MAX_DEPTH = 64;
@@ -150,6 +157,10 @@ export function withFiles(scan: FolderScan, list: readonly FileInfo[]): FolderSc
 interface Location {
   readonly path: string;
   readonly rawPath: string;
+}
+
+interface Entry extends Location {
+  readonly rawName: string;
 }
 
 class Scanner {
@@ -232,8 +243,9 @@ class Scanner {
   }
 
   /** Records an entry. Returns true if it is a folder, which the caller must then visit. */
-  async #visitEntry(folder: OpenFolder, folderPath: string, entry: Location & { rawName: string }): Promise<boolean> {
+  async #visitEntry(folder: OpenFolder, folderPath: string, entry: Entry): Promise<boolean> {
     const { path, rawPath, rawName } = entry;
+    if (this.#options.skips?.(rawPath)) return false;
     const problem = pathProblem(path);
     if (problem !== null) {
       throw new InvalidFolder(`the checkpoint folder has a file whose name ${problem}: ${quote(path)}`);
@@ -244,7 +256,7 @@ class Scanner {
       return false;
     }
     if (plainName(rawName) === null) this.#escapedNames.set(path, rawName);
-    const content = stats.isSymbolicLink() ? await this.#visitLink(entry, stats) : { rawPath, stats };
+    const content = stats.isSymbolicLink() ? await this.#visitLink(folder, entry, stats) : { rawPath, stats };
     if (content === null) return false;
     this.#nonEmptyFolders.add(folderPath);
     if (stats.isDirectory()) return true;
@@ -255,21 +267,29 @@ class Scanner {
   }
 
   /** Records a symbolic link, and returns the file that it resolves to, or null if there is none. */
-  async #visitLink(link: Location, { ctimeNs }: BigIntStats): Promise<LinkedFile | null> {
+  async #visitLink(folder: OpenFolder, link: Entry, stats: BigIntStats): Promise<LinkedFile | null> {
     const { path, rawPath } = link;
     const { followsLinks = true, skipsOutsideLinks = false } = this.#options;
-    const resolved = followsLinks ? await resolveLink(this.#root, this.#rawVisibleFolder, link) : undefined;
+    if (this.#symlinks.size >= MAX_FILES + MAX_LINKS) throw overLimit(MAX_FILES + MAX_LINKS, 'links');
+    const info = { rawPath, changedNs: stats.ctimeNs, modifiedNs: stats.mtimeNs };
+    if (!followsLinks) {
+      const rawText = readLink(folder.entryPath(link.rawName));
+      this.#symlinks.set(path, { ...info, rawText, rawTarget: null });
+      const target = storedPath(targetOf(rawPath, rawText, this.#rawVisibleFolder));
+      if (pathProblem(target) === null && this.#links.size < MAX_LINKS) this.#links.set(path, target);
+      return null;
+    }
+    const resolved = await resolveLink(this.#root, this.#rawVisibleFolder, link);
     if (resolved === null) {
       if (!skipsOutsideLinks)
         throw new InvalidFolder(`the checkpoint folder has a link to a file outside: ${quote(path)}`);
       if (this.#skipped.length < MAX_SKIPPED) this.#skipped.push(path);
       return null;
     }
-    const { rawTarget = null, file = null } = resolved ?? {};
-    if (this.#symlinks.size >= MAX_FILES + MAX_LINKS) throw overLimit(MAX_FILES + MAX_LINKS, 'links');
-    this.#symlinks.set(path, { rawPath, changedNs: ctimeNs, rawTarget });
-    if (file !== null || rawTarget === null) return file;
-    const target = rawTarget.split('/').map(storedName).join('/');
+    const { rawTarget, file } = resolved;
+    this.#symlinks.set(path, { ...info, rawTarget });
+    if (file !== null) return file;
+    const target = storedPath(rawTarget);
     const problem = target === '' ? null : pathProblem(target);
     if (problem !== null) {
       throw new InvalidFolder(`the checkpoint folder has a link to a path that ${problem}: ${quote(path)}`);
@@ -331,11 +351,9 @@ async function resolveLink(
       const stats = await lstat(entryPath, { bigint: true });
       if (stats.isFile() && hop > 0) return { rawTarget, file: { rawPath, stats } };
       if (!stats.isSymbolicLink() && hop > 0) break;
-      const target = await readlink(entryPath, 'latin1');
-      rawPath = posix.relative(rawVisibleFolder, posix.resolve(rawVisibleFolder, posix.dirname(rawPath), target));
+      rawPath = targetOf(rawPath, readLink(entryPath), rawVisibleFolder);
     } catch (error) {
       // At the first hop, the link itself has just been deleted or replaced, which fails this scan but not the next.
-      if (hop === 0 && (error as NodeJS.ErrnoException).code === 'EINVAL') Object.assign(error as Error, GONE);
       if (!isGone(error) || hop === 0) throw error;
       break;
     } finally {
@@ -347,7 +365,21 @@ async function resolveLink(
   return { rawTarget, file: null };
 }
 
-const GONE = { code: 'ENOENT' };
+/** A link that something else has just replaced counts as gone. */
+function readLink(path: Buffer): string {
+  try {
+    return readlinkSync(path, 'latin1');
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'EINVAL') Object.assign(error as Error, { code: 'ENOENT' });
+    throw error;
+  }
+}
+
+/** Returns the raw path that a link names, relative to the scanned folder. */
+const targetOf = (rawPath: string, rawText: string, rawVisibleFolder: string): string =>
+  posix.relative(rawVisibleFolder, posix.resolve(rawVisibleFolder, posix.dirname(rawPath), rawText));
+
+const storedPath = (rawPath: string): string => rawPath.split('/').map(storedName).join('/');
 
 /** Shortens and escapes a path that the task chose, for use in a message. */
 export const quote = (path: string): string => JSON.stringify(path.slice(0, 100));

@@ -11,6 +11,7 @@ import { joinUnchanged, unchangedText } from '../../../core/tasks/queue/unchange
 import { Damaged, type Downloader, ObjectChanged } from '../bucket/download.js';
 import { mapConcurrently } from '../bucket/requests.js';
 import { totalBytes } from '../files/file-info.js';
+import { setTime } from '../files/open-folder.js';
 import { quote } from '../files/scan.js';
 import type { Fill } from './folder-cache.js';
 import type { OutputFolder } from './producers.js';
@@ -105,16 +106,17 @@ export const fillWithData =
       for (const parent of new Set(missing.map(({ path }) => dirname(path)))) {
         await mkdir(join(folder, parent), { recursive: true });
       }
-      await mapConcurrently(missing, async ({ key, path, bytes, etag }) => {
+      await mapConcurrently(missing, async ({ key, path, bytes, etag, modifiedMs }) => {
         try {
           await downloader.downloadFile({ bucket, key, region, etag }, bytes, null, join(folder, path), signal);
+          setTime(join(folder, path), modifiedMs * 1_000);
           downloaded.set(path, etag);
         } catch (error) {
           if (!(error instanceof ObjectChanged)) throw error;
         }
       });
       const changed = missing.find(({ path }) => !downloaded.has(path));
-      if (changed === undefined) return;
+      if (changed === undefined) return setFolderTimes(folder, objects);
       if (listings >= MAX_LISTINGS) {
         throw new ObjectChanged(
           `s3://${bucket}/${changed.key} changed during the download, and the data did so ${MAX_LISTINGS} times in a row. Copy it to a prefix that nothing writes to`,
@@ -129,6 +131,18 @@ export const fillWithData =
       }
     }
   };
+
+/** Data has the same times on each node, so that results of an earlier execution do not look outdated. */
+function setFolderTimes(folder: string, objects: readonly DataObject[]): void {
+  const newestMs = new Map<string, number>();
+  for (const { path, modifiedMs } of objects) {
+    for (let parent = path; parent !== '.'; ) {
+      parent = dirname(parent);
+      newestMs.set(parent, Math.max(modifiedMs, newestMs.get(parent) ?? 0));
+    }
+  }
+  for (const [path, modifiedMs] of newestMs) setTime(join(folder, path), Math.floor(modifiedMs / 1_000) * 1_000_000);
+}
 
 async function removeWithEmptyParents(folder: string, path: string): Promise<void> {
   await rm(join(folder, path), { force: true });

@@ -118,9 +118,8 @@ export function createFolderCache(options: FolderCacheOptions) {
           const { done } = pendingFills.get(name) ?? startFill(name, fill);
           await unlessAborted(wasAborted ? done.catch(() => {}) : done, signal);
         }
-        // The modification time records the last use, which determines the order of eviction.
-        const now = new Date();
-        await utimes(folder, now, now);
+        // The access time records the last use, which determines the order of eviction. Tasks compare the other time.
+        await utimes(folder, new Date(), (await stat(folder)).mtime);
         return { folder, warm };
       } catch (error) {
         release(name);
@@ -158,7 +157,7 @@ async function listEvictionCandidates(root: string): Promise<EvictionCandidate[]
     const path = join(root, entry);
     // Another task may be evicting this entry at the same time.
     const stats = await stat(path).catch(() => null);
-    if (stats !== null) candidates.push({ name: entry.replace(/\.part$/, ''), path, lastUsedMs: stats.mtimeMs });
+    if (stats !== null) candidates.push({ name: entry.replace(/\.part$/, ''), path, lastUsedMs: stats.atimeMs });
   }
   return candidates.sort((a, b) => a.lastUsedMs - b.lastUsedMs || (a.path < b.path ? -1 : 1));
 }
@@ -207,7 +206,7 @@ export async function listCachedDigests(root: string): Promise<readonly string[]
   for (const name of names) {
     const digest = CACHE_NAME_PATTERN.exec(name)?.[1];
     if (digest === undefined || !(await isComplete(join(root, name)))) continue;
-    folders.push({ digest, lastUsedMs: (await stat(join(root, name))).mtimeMs });
+    folders.push({ digest, lastUsedMs: (await stat(join(root, name))).atimeMs });
   }
   folders.sort((a, b) => b.lastUsedMs - a.lastUsedMs || (a.digest < b.digest ? -1 : 1));
   return folders.slice(0, MAX_CACHED_DATA).map(({ digest }) => digest);

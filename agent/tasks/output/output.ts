@@ -13,7 +13,7 @@ import { mapConcurrently } from '../bucket/requests.js';
 import { FileChanged, type Uploader } from '../bucket/upload.js';
 import { type FileInfo, toFileInfo, totalBytes } from '../files/file-info.js';
 import { joinRaw, openRegularFile } from '../files/open-folder.js';
-import { childPath, type FolderScan, openTaskFolder, quote, scanFolder } from '../files/scan.js';
+import { childPath, type FolderScan, openTaskFolder, quote, type Skips, scanFolder } from '../files/scan.js';
 import { findLinkedFile, type Mount } from './output-links.js';
 
 interface OutputOptions {
@@ -25,6 +25,8 @@ interface OutputOptions {
   /** The other folders to which links may lead. */
   readonly mounts?: readonly Mount[];
   readonly providedFiles?: ProvidedFiles;
+  /** The entries that are no part of the output. */
+  readonly skips?: Skips;
   /** The key prefix for the uploaded objects. */
   readonly prefix: string;
   readonly uploader: Uploader;
@@ -86,7 +88,10 @@ async function digestOf(path: Buffer): Promise<string> {
 
 /** All of the task's processes must have ended, because the files are read in place, without a snapshot. */
 export async function saveOutput(options: OutputOptions): Promise<Result<SavedOutput, OutputError>> {
-  const scanned = await scanFolder(options.outputFolder, options.workFolder, { followsLinks: false });
+  const scanned = await scanFolder(options.outputFolder, options.workFolder, {
+    followsLinks: false,
+    ...(options.skips && { skips: options.skips }),
+  });
   if (!scanned.ok) {
     return failure({ reason: scanned.error.reason.replace('checkpoint folder', 'folder'), isNodeProblem: false });
   }

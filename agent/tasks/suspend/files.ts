@@ -4,6 +4,7 @@
  *     <home>/work/, tmp/, var-tmp/, shm/    the working folder, /tmp, /var/tmp, and /dev/shm
  *     <home>/python/                        the virtual environment of the setup
  *     <home>/exit/status                    the program's exit code
+ *     <home>/exit/provided                  the files of the working folder before the command started
  *     <home>/data/<n>/                      mount points for the input data
  *     <home>/node/                          what the agent writes anew on each node
  *     <home>/image/facts.json               core/tasks/suspend/facts.ts
@@ -32,6 +33,10 @@ const IS_LARGE = `-type f -size +${LARGE_BYTES}c -links 1`;
 const TMPFS_MAGIC = 0x01021994;
 
 const LIST_SCRIPT = `find ${SAVED} -type f \\( ${IS_LARGE} -printf '%s %i %C@ %p\\0' -o -printf '%s\\0' \\)`;
+
+/** An image keeps neither inodes nor change times, so these have to do in place of a baseline (baseline.ts). */
+const STAMPS_SCRIPT = `find work ! -type d -printf '%s %T@ %m %P\\0' 2>/dev/null || true`;
+export const RECORD_PROVIDED_SCRIPT = `{ ${STAMPS_SCRIPT}; } > exit/provided`;
 
 /** Without these two times, unchanged files give the same archive, which is then not uploaded again. */
 const ARCHIVE_SCRIPT = `archive() {
@@ -110,6 +115,18 @@ export class TaskFiles {
     if (user !== null) await changeOwner("the task's image", [state], user);
     await rm(join(home, IMAGE_FOLDER), { recursive: true });
     await rename(folder, join(home, IMAGE_FOLDER));
+  }
+
+  /** Takes the files of the working folder as those that the task did not write. */
+  async recordProvided(signal: AbortSignal): Promise<void> {
+    await this.#run(RECORD_PROVIDED_SCRIPT, signal);
+  }
+
+  /** Returns the raw paths of the provided files that are as they were. It rejects after an image of release 0.4. */
+  async listUntouched(): Promise<ReadonlySet<string>> {
+    const provided = new Set((await this.#run('test -f exit/provided; cat exit/provided')).split('\0'));
+    const stamps = (await this.#run(STAMPS_SCRIPT)).split('\0');
+    return new Set(stamps.filter((stamp) => provided.has(stamp)).map((stamp) => stamp.replace(/^(\S+ ){3}/, '')));
   }
 
   async measure(): Promise<FileSizes> {

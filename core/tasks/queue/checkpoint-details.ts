@@ -7,8 +7,8 @@
  */
 import { FORMAT } from '../../formats.js';
 import type { Result } from '../../result.js';
-import { type Field, optional, Problem, type ReadBy, type Readers } from '../../spec/field.js';
-import { innerPath, readBounded } from './fields.js';
+import { type Field, optional, orNull, Problem, type ReadBy, type Readers } from '../../spec/field.js';
+import { innerPath, readBounded, sha256 } from './fields.js';
 import { plainName } from './file-names.js';
 import { MAX_FILES } from './manifest.js';
 import { MAX_MANIFEST_TEXT } from './parse.js';
@@ -18,10 +18,13 @@ export const MAX_LINKS = 10_000;
 
 export const detailsKey = (manifestKey: string): string => manifestKey.replace(/\.json$/, '.details');
 
+const microseconds = (field: Field): number => field.integer(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
+const rawText = (field: Field): string => field.text(/^[^\0\u0100-\uffff]{1,4096}$/, 'a path');
+
 const TIMED = {
   path: innerPath,
   /** The modification time in microseconds since 1970. */
-  modifiedUs: (field) => field.integer(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER),
+  modifiedUs: microseconds,
 } satisfies Readers;
 
 const FILE = {
@@ -38,6 +41,9 @@ const SYMLINK = {
     if (target.split('/').includes('..')) throw new Problem(`${field.name} leaves the checkpoint folder.`);
     return target;
   },
+  /** In an overlay, the raw text of the link, which can lead anywhere. It takes the place of `target`. */
+  text: optional(rawText),
+  modifiedUs: optional(microseconds),
 } satisfies Readers;
 
 const NAME = {
@@ -55,11 +61,32 @@ const listOf =
   (field: Field): readonly ReadBy<R>[] =>
     field.list(0, 2 * MAX_FILES + MAX_LINKS).map((entry) => entry.fields(readers));
 
+function deletedPath(field: Field): string {
+  const path = rawText(field);
+  if (path.split('/').some((name) => /^\.{0,2}$/.test(name))) throw new Problem(`${field.name} is not an inner path.`);
+  return path;
+}
+
+const OVERLAY = {
+  /** The digest of the workdir, or null if the task has none. */
+  source: orNull(sha256),
+  /** The modification time of all files that the workdir and the setup provide. */
+  providedUs: microseconds,
+  /** The raw paths of the provided entries that the task has deleted. */
+  deleted: (field) => field.list(0, Number.MAX_SAFE_INTEGER).map(deletedPath),
+  /** The raw paths of the task's home and of its cached folders. A restore moves links into them to their new paths. */
+  places: (field) => field.list(0, 100).map(rawText),
+} satisfies Readers;
+
+/** A checkpoint of the whole working folder has only what differs from the files of the workdir and the setup. */
+export interface Overlay extends ReadBy<typeof OVERLAY> {}
+
 const DETAILS = {
   files: listOf(FILE),
   folders: listOf(TIMED),
   symlinks: listOf(SYMLINK),
   names: listOf(NAME),
+  overlay: optional((field): Overlay => field.fields(OVERLAY)),
 } satisfies Readers;
 
 export interface CheckpointDetails extends ReadBy<typeof DETAILS> {}

@@ -14,6 +14,7 @@ export const FEATURES = {
   suspend: '0.4.0',
   checkpointPause: '0.5.0',
   each: '0.5.0',
+  wholeWorkdir: '0.5.0',
 } as const;
 export type Feature = keyof typeof FEATURES;
 

@@ -19,6 +19,7 @@ import { ARRAY_INDEX_VARIABLE, MAX_ARRAY_ID_LENGTH, memberId } from './arrays.js
 import { BOUNDS, producerOf } from './fields.js';
 import { MAX_SPEC_TEXT } from './parse.js';
 import { type CheckpointSpec, newTaskSpec, type TaskSpec, type TaskWork, type Workdir } from './task.js';
+import { storedFolder } from './task-folders.js';
 import { type InputContext, rejectUnknownKeys } from './task-input.js';
 import { requiredFeatures, storedOptions, type TaskInput, taskInputReaders } from './task-options.js';
 import { taskTexts } from './task-texts.js';
@@ -31,9 +32,15 @@ export interface SubmissionContext extends InputContext {
   newId(): string;
   /**
    * Packs one of the user's folders as a working folder. `texts` are the values in which the task can name its files,
-   * and `needed` are paths that the archive must contain.
+   * and `needed` are paths that the archive must contain. With `whole`, the folder is the task's checkpoint, and
+   * must not silently lack an input outside of the output folder.
    */
-  pack(folder: string, texts: readonly string[], needed?: readonly string[]): Result<Workdir>;
+  pack(
+    folder: string,
+    texts: readonly string[],
+    needed?: readonly string[],
+    whole?: { readonly output: string | undefined },
+  ): Result<Workdir>;
   /** The parser adds each task array to this map, with its ID and its indexes. */
   readonly arrays?: Map<string, readonly number[]>;
 }
@@ -174,11 +181,24 @@ function toTaskSpec(input: TaskInput, ctx: SubmissionContext): TaskSpec {
     work: toTaskWork(input),
     workdir,
     ...storedOptions(input),
+    ...storedFolders(input),
     ...imageCheckpoint(input),
   };
   return newTaskSpec(
     new Field('', { ...fields, maxRunning: input.array?.maxRunning, requires: requiredFeatures(input) }),
   );
+}
+
+function storedFolders({ checkpoint, output, image, workdir }: TaskInput): Pick<TaskSpec, 'checkpoint' | 'output'> {
+  if ((checkpoint?.folder === '.' || output === '.') && image !== undefined && workdir === undefined) {
+    throw new Problem(
+      'has the folder ".", but a container without a "workdir" works in a folder of its image. Add a "workdir", or name a subfolder.',
+    );
+  }
+  return {
+    checkpoint: checkpoint && { ...checkpoint, folder: storedFolder(checkpoint.folder) },
+    ...(output === undefined ? {} : { output: storedFolder(output) }),
+  };
 }
 
 /** Returns the field `checkpoint` of a task with `suspend`. Its program is frozen, so it gets no notification. */
@@ -227,7 +247,12 @@ const toTaskWork = ({ command = [], image, args = [], gpus = 0 }: TaskInput): Ta
 function packWorkdir(folder: string, input: TaskInput, ctx: SubmissionContext): Workdir {
   const { command = [], args = [], env, each = {}, setup, setupFiles } = input;
   const texts = [command.join(' '), args.join(' '), setup ?? '', ...Object.values({ ...env, ...each }).flat()];
-  const packed = ctx.pack(folder, texts, setupFiles);
+  const packed = ctx.pack(
+    folder,
+    texts,
+    setupFiles,
+    input.checkpoint?.folder === '.' ? { output: input.output } : undefined,
+  );
   if (!packed.ok) throw new Problem(`"workdir": ${packed.error}.`);
   return { ...packed.value, ...(setup === undefined ? {} : { setup }), ...(setupFiles && { setupFiles }) };
 }

@@ -102,7 +102,7 @@ export function readInterval(field: Field, defaultMs: number): number | null {
 }
 
 const CHECKPOINT = {
-  folder: readSubfolder,
+  folder: readFolder,
   interval: (field) => readInterval(field, TASK_DEFAULTS.checkpointIntervalMs),
   notify: (field): CheckpointSpec['notify'] => {
     if (field.absent || field.json === 'signal') return { by: 'signal' };
@@ -120,8 +120,27 @@ export function readCheckpoint(field: Field): CheckpointSpec {
   return { folder, intervalMs: interval, notify, ...(pause && { pause }) };
 }
 
+/** Like `readSubfolder`, but also accepts the working folder itself, and returns `.` for it. */
+function readFolder(field: Field): string {
+  return field.json === '.' || field.json === './' ? '.' : readSubfolder(field);
+}
+
+/** Folders can have any name, so only the usual endings of results count. */
+const FILE_ENDING =
+  /\.(pt|pth|ckpt|safetensors|onnx|gguf|h5|hdf5|keras|pkl|pickle|joblib|npy|npz|bin|csv|tsv|json|jsonl|txt|log|parquet|db|sqlite|png|jpg|svg|pdf|html|ipynb|rds|bam|vcf|mp4|tar|gz|zip)$/i;
+
+export function readOutput(field: Field, ctx: InputContext): string {
+  const folder = readFolder(field);
+  if (FILE_ENDING.test(folder) && !String(field.json).endsWith('/')) {
+    ctx.note?.(
+      `the output ${show(folder)} is a folder, which exists when the task starts. To keep a file with this name, use the output "." instead.`,
+    );
+  }
+  return folder;
+}
+
 /** Reads a folder inside the task's working folder, and removes a leading `./` and a trailing `/`. */
-export function readSubfolder(field: Field): string {
+function readSubfolder(field: Field): string {
   const folder = field.text(/^/, "a folder in the task's working folder");
   const trimmed = folder.replace(/^(\.\/)+/, '').replace(/\/+$/, '');
   const problem = pathProblem(trimmed);

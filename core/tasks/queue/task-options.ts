@@ -117,7 +117,10 @@ const OPTIONS = {
   },
   checkpoint: {
     read: orNull(input.readCheckpoint),
-    flag: ['--checkpoint <folder>', 'Folder with checkpoints, relative to the working folder.'],
+    flag: [
+      '--checkpoint <folder>',
+      'Folder with checkpoints in the working folder, or . for all that the task writes.',
+    ],
     parts: {
       interval: ['--checkpoint-interval <time>', 'Longest time between two checkpoints, or none (default: 10m).'],
       notify: [
@@ -148,8 +151,11 @@ const OPTIONS = {
     flag: ['--suspend-interval <time>', 'Time between two saves of its memory, or none (default: 30m).'],
   },
   output: {
-    read: optional(input.readSubfolder),
-    flag: ['--output <folder>', 'Folder with the results, relative to the working folder; for synkti tasks get.'],
+    read: (field, ctx) => (field.absent ? undefined : input.readOutput(field, ctx)),
+    flag: [
+      '--output <folder>',
+      'Folder with the results, or . for all files that the task writes; for synkti tasks get.',
+    ],
     stored: 'output',
   },
   retries: {
@@ -264,6 +270,7 @@ export function requiredFeatures(task: TaskInput): readonly Feature[] | undefine
   const features = TASK_OPTIONS.flatMap(([name, { feature }]) => (task[name] === undefined ? [] : (feature ?? [])));
   if (task.array?.maxRunning !== undefined) features.push('throttle');
   if (task.checkpoint?.pause === true) features.push('checkpointPause');
+  if (task.checkpoint?.folder === '.' || task.output === '.') features.push('wholeWorkdir');
   return features.length === 0 ? undefined : [...new Set(features)];
 }
 

@@ -4,6 +4,7 @@ import type { Command } from 'commander';
 import { AwsFailure } from '../../../aws/explain.js';
 import { countCombinations } from '../../../core/tasks/queue/each.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
+import { checkpointPathOf } from '../../../core/tasks/queue/task-folders.js';
 import { countText, several, showBytes, wrap } from '../../../core/text/format.js';
 import { shellWord } from '../../../core/text/split-command.js';
 import { UserError } from '../../../core/text/user-error.js';
@@ -152,7 +153,7 @@ function deletionNote(tasks: readonly TaskSpec[], isFile: boolean): string {
   const affected = tasks.filter(
     ({ checkpoint, output, suspend }) => checkpoint !== null && output === undefined && suspend !== true,
   );
-  const folder = affected[0]?.checkpoint?.folder;
+  const folder = affected[0] && checkpointPathOf(affected[0]);
   if (folder === undefined) return '';
   const which =
     tasks.length === 1
@@ -162,7 +163,8 @@ function deletionNote(tasks: readonly TaskSpec[], isFile: boolean): string {
           3,
         )} ${affected.length === 1 ? 'is' : 'are'}`;
   const fix = isFile ? `"output": ${JSON.stringify(folder)}` : `--output ${shellWord(folder)}`;
-  return `Note: the files in ${folder} are deleted when ${which} done.\nTo keep them, add ${fix}\n`;
+  const files = folder === '.' ? 'that the program writes' : `in ${folder}`;
+  return `Note: the files ${files} are deleted when ${which} done.\nTo keep them, add ${fix}\n`;
 }
 
 function memoryNote(ids: readonly string[]): string {

@@ -3,8 +3,10 @@
 import { findTasks } from '../../../aws/tasks/client.js';
 import { isOutputLost, OUTPUT_LOST, unchangedIn } from '../../../aws/tasks/output.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
+import { DISCARDED_LINE } from '../../../core/tasks/queue/discarded-files.js';
 import { unchangedText } from '../../../core/tasks/queue/unchanged-files.js';
-import { countText, several } from '../../../core/text/format.js';
+import { countText, several, wrap } from '../../../core/text/format.js';
+import { printable } from '../../../core/text/printable.js';
 import { completeCommands } from '../../client/suggestions.js';
 import type { Accepted } from '../../client/tasks/submit.js';
 import type { ClusterFlags } from '../flags.js';
@@ -39,6 +41,8 @@ export async function waitForTasks(session: CommandSession, accepted: Accepted, 
   }
   const unchanged = unchangedIn(tasks);
   if (unchanged !== undefined) writeError(`synkti: ${unchangedText(unchanged)}\n`);
+  // The log of a single task has already shown the line.
+  if (!showsLog(session, accepted)) writeError(discardedNote(tasks));
   const kept = tasks.find(({ lease }) => (lease?.output?.files ?? 0) > 0);
   if (kept !== undefined && !session.json) {
     suggest(`To download the output:\n  synkti tasks get ${kept.array ?? kept.id}\n`);
@@ -46,11 +50,26 @@ export async function waitForTasks(session: CommandSession, accepted: Accepted, 
   return exitCodeOf(tasks) || (deleted.length + lost.length > 0 ? 1 : 0);
 }
 
+const showsLog = ({ json }: CommandSession, { tasks, arrays }: Accepted): boolean =>
+  !json && tasks.length <= 1 && arrays.size === 0;
+
+/** Names the files that the first such task has left behind. Returns an empty text if no task has. */
+function discardedNote(tasks: readonly TaskView[]): string {
+  const found = tasks.flatMap(({ id, state, lease }) => {
+    const text = state === 'done' ? DISCARDED_LINE.exec(lease?.tail ?? '')?.[1] : undefined;
+    return text === undefined ? [] : [`${id}: ${printable(text)}`];
+  });
+  if (found.length === 0) return '';
+  const others =
+    found.length === 1 ? [] : [`The logs of ${countText(found.length - 1, 'other task')} name such files too.`];
+  return `${[...wrap(`synkti: ${found[0]}`, 80), ...others].join('\n')}\n`;
+}
+
 async function followAll(session: CommandSession, accepted: Accepted, signal: AbortSignal): Promise<Followed | null> {
-  const { cluster, store, reader, tasks, arrays } = accepted;
+  const { cluster, store, reader, tasks } = accepted;
   const ids = tasks.map(({ id }) => id);
   const whyWaiting = reportWaits(session, accepted);
-  if (session.json || ids.length > 1 || arrays.size > 0) {
+  if (!showsLog(session, accepted)) {
     const output = session.json ? { write: () => {} } : { write: writeOut, whyWaiting };
     return follow(reader, { ...output, cluster, ids, intervalMs: INTERVAL_MS, signal, explain: session.explain });
   }

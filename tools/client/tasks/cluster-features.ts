@@ -12,6 +12,7 @@ const attributesParameterName = (cluster: string): string => `/synkti/${cluster}
 const OPTION_TEXTS: Readonly<Record<string, string>> = {
   throttle: 'a limit after % in "array"',
   checkpointPause: '"checkpoint.pause"',
+  wholeWorkdir: '"." as a folder',
 };
 
 /** Returns the first such task, with the end of a sentence about it. It makes no call unless a task requires a feature. */

@@ -3,7 +3,16 @@
  * out unless the task uses them. A file that Git tracks is excluded only by `.synktiignore`.
  */
 import { spawnSync } from 'node:child_process';
-import { existsSync, lstatSync, readdirSync, readFileSync, realpathSync, type Stats, statSync } from 'node:fs';
+import {
+  existsSync,
+  lstatSync,
+  opendirSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  type Stats,
+  statSync,
+} from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
 import ignore, { type Ignore } from 'ignore';
 import { MIB } from '../../../core/units.js';
@@ -32,6 +41,8 @@ export interface Selection {
   readonly excludedEnvironments: string[];
   /** Files and folders that a rule excludes only because matching ignores case. */
   readonly otherCase: string[];
+  /** Files and folders with entries that only the rules of Git exclude, other than virtual environments. */
+  readonly ignoredByGit: string[];
 }
 
 interface Rules {
@@ -64,6 +75,7 @@ export function selectFiles(root: string, used: readonly string[] = []): Selecti
     environments: [],
     excludedEnvironments: [],
     otherCase: [],
+    ignoredByGit: [],
   };
   const walk: Walk = { root, tracked: trackedIn(root), used, ...lists };
   visit(walk, root, [...rulesOf(root), ...rulesAbove(root)], null);
@@ -124,6 +136,7 @@ function judge(
       : around === 'tracked' || verdict('allExact') === 'ignored';
     if (!isExact) walk.otherCase.push(isFolder ? `${path}/` : path);
     if (isVirtual) walk.excludedEnvironments.push(path);
+    else if (own !== 'ignored' && !(isFolder && isEmpty(source))) walk.ignoredByGit.push(isFolder ? `${path}/` : path);
     return 'left out';
   }
   if (!isVirtual) return around;
@@ -132,6 +145,18 @@ function judge(
   if (isTracked) return 'tracked';
   walk.environments.push(path);
   return 'left out';
+}
+
+/** An ignored folder need not be readable. */
+function isEmpty(folder: string): boolean {
+  try {
+    const entries = opendirSync(folder);
+    const first = entries.readSync();
+    entries.closeSync();
+    return first === null;
+  } catch {
+    return false;
+  }
 }
 
 /** Without Git, or outside a repository, no file is tracked. */

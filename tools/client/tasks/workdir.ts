@@ -21,6 +21,7 @@ import { countText, showBytes } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { MIB } from '../../../core/units.js';
 import { usesEnvironment } from './environments.js';
+import { missingInputFinder } from './ignored-inputs.js';
 import { type Exception, type Found, type Selection, selectFiles } from './workdir-files.js';
 
 export interface PackedFolder extends Workdir {
@@ -53,9 +54,15 @@ const SECRETS_FILE = /(^|\/)\.env(\.(?!example$|sample$|template$|dist$)[^/]+)?$
 export function createPacker() {
   const plain = new Map<string, Result<Selection>>();
   const packed = new Map<string, Result<PackedFolder>>();
+  const finders = new Map<string, ReturnType<typeof missingInputFinder>>();
   return {
-    /** The task can name its files in `texts`, and its setup reads the paths in `needed`. */
-    pack(folder: string, texts: readonly string[] = [], needed: readonly string[] = []): Result<Workdir> {
+    /** `SubmissionContext.pack` describes the parameters. */
+    pack(
+      folder: string,
+      texts: readonly string[] = [],
+      needed: readonly string[] = [],
+      whole?: { readonly output: string | undefined },
+    ): Result<Workdir> {
       const selection = plain.get(folder) ?? reading(folder, (root) => ({ ok: true, value: selectFiles(root) }));
       plain.set(folder, selection);
       if (!selection.ok) return selection;
@@ -70,6 +77,12 @@ export function createPacker() {
       const missing = needed.find((one) => !paths.some((path) => isAtOrBelow(path, one)));
       if (missing !== undefined) {
         return failure(`the setup needs ${missing}, which is not in ${folder}, or is ignored. Correct "setupFiles"`);
+      }
+      if (whole !== undefined) {
+        const find = finders.get(folder) ?? missingInputFinder(selection.value);
+        finders.set(folder, find);
+        const problem = find(texts, whole.output);
+        if (problem !== null) return failure(problem);
       }
       return { ok: true, value: { sha256, bytes } };
     },

@@ -26,7 +26,8 @@ const OLDER_STATE_NOTE =
   'The task failed soon after it resumed from a checkpoint without a marker, which may be incomplete. Its next execution starts from the older state in which the folder was quiet.';
 const NEWER_STATE_NOTE =
   'The task also failed with the older state of its checkpoint folder. Its next execution starts from the newest state.';
-const NO_OUTPUT_NOTE = 'The output folder is empty, so the checkpoints of the task are kept.';
+const NO_OUTPUT_NOTE = 'The output folder is empty.';
+const NO_OUTPUT_KEPT_NOTE = 'The output folder is empty, so the checkpoints of the task are kept.';
 const keptNote = (lack: string, id: string): string =>
   `The output lacks ${lack}, so the checkpoint is kept. To download it: synkti tasks get ${id} --checkpoint`;
 
@@ -70,7 +71,8 @@ function settleSuccess(state: WorkerState, task: OwnedTask, lease: Lease, { exit
   const checkpoint = newestCheckpoint(task, lease);
   const lack = output?.omitted === undefined ? 'new files' : 'entries';
   const omissionNote = isCheckpointKept && checkpoint !== null ? keptNote(lack, spec.id) : null;
-  const note = output?.files === 0 ? NO_OUTPUT_NOTE : omissionNote;
+  const emptyNote = spec.checkpoint === null ? NO_OUTPUT_NOTE : NO_OUTPUT_KEPT_NOTE;
+  const note = output?.files === 0 ? emptyNote : omissionNote;
   const change: LeaseChange = {
     state: 'done',
     holder: null,

@@ -164,7 +164,7 @@ describe('a submission', () => {
       '"checkpoint.folder" "/x" is absolute, but must be inside the task\'s working folder.',
     ],
     [
-      { ...C, checkpoint: { folder: '.' } },
+      { ...C, checkpoint: { folder: 'a/./b' } },
       expect.stringMatching(/has an empty segment or a segment "\."\.$/) as unknown as string,
     ],
     [

@@ -5,6 +5,7 @@ import {
   type TaskSpec,
   taskKey,
 } from '../../../../core/tasks/queue/task.js';
+import { checkpointPathOf, outputPathOf } from '../../../../core/tasks/queue/task-folders.js';
 import type { TimelineEvent } from '../../../client/checks/timeline.js';
 
 /**
@@ -53,8 +54,8 @@ export interface OwnTaskSpec {
 
 export const ownSpecOf = (spec: TaskSpec): OwnTaskSpec => ({
   key: taskKey(spec),
-  checkpoint: spec.checkpoint,
-  output: spec.output ?? null,
+  checkpoint: spec.checkpoint && { ...spec.checkpoint, folder: checkpointPathOf(spec) ?? '.' },
+  output: outputPathOf(spec) ?? null,
   stopTimeoutMs: spec.stopTimeoutMs,
   // The stop timeout does not limit a dump.
   ...(spec.suspend === true && { suspend: true, stopTimeoutMs: DEFAULT_STOP_TIMEOUT_MS }),

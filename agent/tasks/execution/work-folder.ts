@@ -1,0 +1,152 @@
+/**
+ * The contents of an execution's working folder. The workdir and the setup provide them, a checkpoint adds to them, and
+ * the task changes them. This class fills the folder in that order, and knows which files are the task's own.
+ */
+import { mkdir } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Overlay } from '../../../core/tasks/queue/checkpoint-details.js';
+import { toRaw } from '../../../core/tasks/queue/file-names.js';
+import { taskKey, type Workdir } from '../../../core/tasks/queue/task.js';
+import { checkpointPathOf, outputPathOf } from '../../../core/tasks/queue/task-folders.js';
+import { SECOND_MS } from '../../../core/units.js';
+import type { CheckpointsOptions } from '../checkpoint/checkpoint.js';
+import { type CheckpointOrigin, readOrigin } from '../checkpoint/origin.js';
+import { restoreOverlay } from '../checkpoint/overlay.js';
+import { describeRestored, restoreFiles } from '../checkpoint/restore.js';
+import { CLOCK_TICK_MS } from '../checkpoint/staging.js';
+import { Baseline, isBytecodeCache } from '../files/baseline.js';
+import { totalBytes } from '../files/file-info.js';
+import { type Skips, scanFolder } from '../files/scan.js';
+import { type ProvidedFiles, readProvidedFiles, saveOutput } from '../output/output.js';
+import { changeOwner } from '../program/task-users.js';
+import { type ExecutionFolders, rejectLinks, type TaskFolders } from './execution-folders.js';
+import type { Environment, ExecutionInputs } from './execution-inputs.js';
+import type { ExecutionOptions } from './execution-options.js';
+
+export type InitialState = Pick<CheckpointsOptions, 'origin' | 'restored' | 'preparedMs' | 'baseline' | 'overlay'>;
+
+/** The working folder is also the home folder, in which programs keep their caches and settings under such names. */
+const isHidden: Skips = (rawPath) => /(^|\/)\.[^/]*$/.test(rawPath);
+
+export class WorkFolder {
+  readonly #options: ExecutionOptions;
+  readonly #folders: ExecutionFolders & TaskFolders;
+  readonly #inputs: ExecutionInputs;
+  readonly #signal: AbortSignal;
+  #providedOutput: ProvidedFiles = new Map();
+  #origin: CheckpointOrigin | null = null;
+  /** It is null for a task with `suspend`, whose program runs the setup itself, and keeps its own list. */
+  #baseline: Baseline | null = null;
+  #overlay: Omit<Overlay, 'deleted'> | null = null;
+  /** For a task with `suspend`, returns the raw paths of the provided files that are untouched. */
+  listUntouched: (() => Promise<ReadonlySet<string>>) | null = null;
+
+  constructor(
+    options: ExecutionOptions,
+    folders: ExecutionFolders & TaskFolders,
+    inputs: ExecutionInputs,
+    signal: AbortSignal,
+  ) {
+    this.#options = options;
+    this.#folders = folders;
+    this.#inputs = inputs;
+    this.#signal = signal;
+  }
+
+  /** Gives the task its own copy of the user's folder, and returns the variables that the copy needs. */
+  async provide(workdir: Workdir | undefined, sharedVariables: Environment): Promise<Environment> {
+    const { workFolder, outputFolder } = this.#folders;
+    const variables = workdir === undefined ? {} : await this.#inputs.copyWorkdir(workdir, sharedVariables, workFolder);
+    if (outputFolder !== workFolder) this.#providedOutput = await readProvidedFiles(outputFolder, workFolder);
+    return variables;
+  }
+
+  /** Creates the checkpoint folder, and restores the task's checkpoint into it if there is one. */
+  async restore(visible: TaskFolders): Promise<void> {
+    const { spec, restore, cache, downloader } = this.#options;
+    const { root, workFolder, checkpointFolder } = this.#folders;
+    const signal = this.#signal;
+    const path = checkpointPathOf(spec);
+    if (path !== undefined) await rejectLinks(workFolder, path);
+    const origin = restore === null ? null : await readOrigin(downloader, taskKey(spec), restore, signal);
+    const overlay = path === '.' ? this.#describeOverlay(origin?.manifest.details.overlay, visible) : null;
+    this.#baseline = await Baseline.read(workFolder, overlay?.providedUs);
+    [this.#origin, this.#overlay] = [origin, overlay];
+    if (origin !== null) {
+      await cache.freeUpSpace(totalBytes(origin.manifest.files));
+      const target = overlay && { workFolder, download: join(root, 'download'), places: overlay.places };
+      if (target === null) await restoreFiles(downloader, origin.manifest, checkpointFolder, signal);
+      else await restoreOverlay(downloader, origin.manifest, target, signal);
+    }
+    await mkdir(checkpointFolder, { recursive: true });
+  }
+
+  /** Gives the folders to the task's user. From then on, each change is the task's. */
+  async handOver(user: number | null): Promise<InitialState> {
+    const { workFolder, markerFolder, checkpointFolder } = this.#folders;
+    const [origin, baseline, overlay] = [this.#origin, this.#baseline, this.#overlay];
+    if (user !== null) {
+      await baseline?.ignoring(() => changeOwner("the task's folders", [workFolder, markerFolder], user));
+    }
+    const whole = baseline && overlay && { baseline, overlay };
+    // Otherwise, the task's first write could leave a file's times as they are.
+    if (whole !== null || outputPathOf(this.#options.spec) === '.') await sleep(CLOCK_TICK_MS);
+    const options = whole && { followsLinks: false, skips: await this.#skips() };
+    const restored = origin === null ? [] : await describeRestored(origin.manifest, checkpointFolder, options ?? {});
+    return { origin, restored, preparedMs: Date.now(), ...whole };
+  }
+
+  /** All of the task's processes must have ended. */
+  async saveOutput(prefix: string, visible: TaskFolders): ReturnType<typeof saveOutput> {
+    const folders = this.#folders;
+    const mountOf = (name: keyof TaskFolders) => ({ folder: folders[name], visibleFolder: visible[name] });
+    return saveOutput({
+      ...folders,
+      visibleFolder: visible.outputFolder,
+      mounts: [mountOf('checkpointFolder'), mountOf('workFolder')],
+      providedFiles: this.#providedOutput,
+      ...(folders.outputFolder === folders.workFolder && { skips: await this.#skips().catch(() => isBytecodeCache) }),
+      prefix,
+      uploader: this.#options.uploader,
+      signal: this.#signal,
+    });
+  }
+
+  /**
+   * Returns the files that the task wrote outside its output folder, those nearest to the top first. A checkpoint folder
+   * is left out, because users expect it to be deleted. It never rejects.
+   */
+  async listDiscarded(): Promise<string[]> {
+    const { spec } = this.#options;
+    const { workFolder } = this.#folders;
+    const skipsProvided = outputPathOf(spec) === '.' ? null : await this.#skips().catch(() => null);
+    if (skipsProvided === null) return [];
+    const named = [outputPathOf(spec), spec.suspend === true ? undefined : checkpointPathOf(spec)];
+    const tops = named.flatMap((path) => (path === undefined ? [] : toRaw(path)));
+    const skips: Skips = (rawPath) => skipsProvided(rawPath) || isHidden(rawPath) || tops.includes(rawPath);
+    const scanned = await scanFolder(workFolder, workFolder, { followsLinks: false, skips });
+    // The scan lists the files of a folder before its subfolders.
+    return scanned.ok ? [...scanned.value.files.keys()] : [];
+  }
+
+  async #skips(): Promise<Skips> {
+    if (this.#baseline !== null) return this.#baseline.skipsFor(await this.#baseline.refresh());
+    const untouched = await this.listUntouched?.();
+    return (rawPath) => untouched?.has(rawPath) === true || isBytecodeCache(rawPath);
+  }
+
+  /**
+   * Provided files keep one time in all executions, so that the results of earlier executions do not look outdated.
+   * With another workdir, those results are outdated.
+   */
+  #describeOverlay(earlier: Overlay | undefined, visible: TaskFolders): Omit<Overlay, 'deleted'> {
+    const source = this.#options.spec.workdir?.sha256 ?? null;
+    const nowUs = (Math.floor(Date.now() / SECOND_MS) - 1) * 1_000_000;
+    return {
+      source,
+      providedUs: earlier?.source === source ? earlier.providedUs : nowUs,
+      places: [dirname(visible.workFolder), ...this.#inputs.cachedFolders].map(toRaw),
+    };
+  }
+}

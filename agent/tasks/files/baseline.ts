@@ -1,0 +1,131 @@
+/**
+ * Tells what a task has written, changed, or deleted in its working folder, compared with what its workdir and its setup
+ * have provided. Checkpoints and outputs of the whole folder contain only that difference.
+ *
+ * A provided entry is touched once its metadata differs, and so are the folders above it. A program cannot set a change
+ * time back (file-info.ts), so an entry that is untouched now has been so at every earlier moment. Scans therefore skip
+ * the untouched entries, however many a setup has installed, and a snapshot checks them after its moment.
+ *
+ * All paths are raw, and relative to the working folder.
+ */
+import { type BigIntStats, lstatSync, readdirSync } from 'node:fs';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { joinRaw, setTime } from './open-folder.js';
+import { childPath, type FolderScan, parentOf, type Skips } from './scan.js';
+
+/** The provided entries that are known to be touched. A set never changes, so a snapshot can rely on it. */
+export type Touched = ReadonlySet<string>;
+
+const BATCH_SIZE = 64;
+
+/** Python rebuilds these folders, and writes them beside each module that it imports, also beside those of a setup. */
+export const isBytecodeCache: Skips = (rawPath) => /(^|\/)__pycache__$/.test(rawPath);
+
+export class Baseline {
+  readonly #folder: string;
+  /** The metadata of each provided entry, as one text. */
+  readonly #stamps = new Map<string, string>();
+  #touched: Touched = new Set();
+  #count = 0;
+
+  private constructor(folder: string) {
+    this.#folder = folder;
+  }
+
+  /**
+   * Takes all entries of the folder as provided. None of the task's processes may be running.
+   * @param modifiedUs the modification time to give to each entry first
+   */
+  static async read(folder: string, modifiedUs?: number): Promise<Baseline> {
+    const baseline = new Baseline(folder);
+    await baseline.#addChildren('');
+    if (modifiedUs === undefined) return baseline;
+    // A new time changes the metadata of all hard links to a file, so the times come before all stamps.
+    await baseline.#forEach((rawPath) => setTime(joinRaw(folder, rawPath), modifiedUs));
+    await baseline.#stampAll();
+    return baseline;
+  }
+
+  get touched(): Touched {
+    return this.#touched;
+  }
+
+  has(rawPath: string): boolean {
+    return this.#stamps.has(rawPath);
+  }
+
+  /** Returns the filter for a scan of the task's own entries. */
+  skipsFor(touched: Touched): Skips {
+    return (rawPath) => (this.#stamps.has(rawPath) ? !touched.has(rawPath) : isBytecodeCache(rawPath));
+  }
+
+  /** Looks for entries that were touched since the last call. If there is none, it returns the same set again. */
+  async refresh(): Promise<Touched> {
+    const found: string[] = [];
+    await this.#forEach((rawPath, stamp) => {
+      if (stampOf(this.#stat(rawPath)) !== stamp) found.push(rawPath);
+    });
+    const touched = new Set(this.#touched);
+    for (let rawPath of found) for (; rawPath !== ''; rawPath = parentOf(rawPath)) touched.add(rawPath);
+    if (touched.size > this.#touched.size) this.#touched = touched;
+    return this.#touched;
+  }
+
+  /** Runs an operation of the agent that changes only the metadata of entries, such as a change of their owner. */
+  async ignoring(operation: () => Promise<void>): Promise<void> {
+    await this.refresh();
+    await operation();
+    await this.#stampAll();
+  }
+
+  #stampAll(): Promise<void> {
+    return this.#forEach((rawPath) => this.#stamps.set(rawPath, stampOf(this.#stat(rawPath))));
+  }
+
+  /** Visits the untouched entries. */
+  async #forEach(visit: (rawPath: string, stamp: string) => void): Promise<void> {
+    for (const [rawPath, stamp] of this.#stamps) {
+      if (++this.#count % BATCH_SIZE === 0) await nextTurn();
+      if (!this.#touched.has(rawPath)) visit(rawPath, stamp);
+    }
+  }
+
+  async #addChildren(folder: string): Promise<void> {
+    for (const name of listFolder(joinRaw(this.#folder, folder))) {
+      if (++this.#count % BATCH_SIZE === 0) await nextTurn();
+      const rawPath = childPath(folder, name);
+      const stats = isBytecodeCache(rawPath) ? undefined : this.#stat(rawPath);
+      if (stats !== undefined) this.#stamps.set(rawPath, stampOf(stats));
+      if (stats?.isDirectory()) await this.#addChildren(rawPath);
+    }
+  }
+
+  /** A task can redirect this call with a link, but then learns nothing, and has touched the link's path itself. */
+  #stat(rawPath: string): BigIntStats | undefined {
+    try {
+      return lstatSync(joinRaw(this.#folder, rawPath), { bigint: true, throwIfNoEntry: false });
+    } catch {
+      return undefined;
+    }
+  }
+}
+
+/** Returns the topmost provided entries that a scan with this filter lacks, in sorted order. */
+export function deletedIn({ files, folders, symlinks }: FolderScan, touched: Touched): string[] {
+  const rawPaths = (entries: Iterable<{ readonly rawPath: string }>) => [...entries].map(({ rawPath }) => rawPath);
+  const parents = new Set(rawPaths(folders.values()));
+  const others = new Set(rawPaths([...files.values(), ...symlinks.values()]));
+  return [...touched].filter((one) => parents.has(parentOf(one)) && !parents.has(one) && !others.has(one)).sort();
+}
+
+const stampOf = (stats: BigIntStats | undefined): string =>
+  stats === undefined ? '' : `${stats.ino} ${stats.size} ${stats.mtimeNs} ${stats.ctimeNs}`;
+
+/** What the agent cannot read does not count as provided. */
+function listFolder(path: Buffer): string[] {
+  try {
+    return readdirSync(path, 'latin1');
+  } catch {
+    return [];
+  }
+}

@@ -1,0 +1,18 @@
+/**
+ * The line in a task's log that names the files which the task wrote, and which no output keeps. Clients find the line
+ * in the lease's tail, because release 0.1.0 can run such a task and rejects a lease with a new field.
+ */
+import { countText } from '../../text/format.js';
+import { printable } from '../../text/printable.js';
+
+const PATHS_IN_TEXT = 5;
+const MAX_PATH_LENGTH = 100;
+
+/** Matches the line, and captures what `discardedText` has returned. */
+export const DISCARDED_LINE = /^synkti: (No output keeps \d.* To keep .*--output \.)$/m;
+
+export function discardedText(paths: readonly string[]): string {
+  const shown = paths.slice(0, PATHS_IN_TEXT).map((path) => printable(JSON.stringify(path.slice(0, MAX_PATH_LENGTH))));
+  const list = [...shown, ...(paths.length > shown.length ? [`${paths.length - shown.length} more`] : [])].join(', ');
+  return `No output keeps ${countText(paths.length, 'file')} that the task wrote: ${list}. To keep such files, use --output .`;
+}

@@ -1,0 +1,235 @@
+/** Runs executions whose checkpoint or output is the whole working folder, each on a node of its own. */
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
+import { createMeter } from '../../../../agent/tasks/bucket/bandwidth.js';
+import { createDownloader } from '../../../../agent/tasks/bucket/download.js';
+import { createUploader } from '../../../../agent/tasks/bucket/upload.js';
+import { readManifest } from '../../../../agent/tasks/checkpoint/restore.js';
+import { Execution } from '../../../../agent/tasks/execution/execution.js';
+import { createFolderCache } from '../../../../agent/tasks/inputs/folder-cache.js';
+import { createTaskImages } from '../../../../agent/tasks/inputs/images.js';
+import { createTaskUsers } from '../../../../agent/tasks/program/task-users.js';
+import { workdirKey } from '../../../../core/tasks/queue/keys.js';
+import { taskFrom } from '../../../../core/tasks/queue/submission.js';
+import { type CheckpointRef, type TaskSpec, taskKey } from '../../../../core/tasks/queue/task.js';
+import type { WorkerEvent } from '../../../../core/tasks/worker/port.js';
+import { wallMs } from '../../../../core/time.js';
+import { createPacker } from '../../../../tools/client/tasks/workdir.js';
+import { eventually } from '../../wait.js';
+import { BUCKET, type Bucket, newRoot, openBucket } from '../world.js';
+
+let bucket: Bucket;
+let count = 0;
+const roots: string[] = [];
+const executions: Execution[] = [];
+const signal = new AbortController().signal;
+const nowMs = () => performance.now();
+const meter = createMeter(nowMs, () => {});
+
+beforeAll(async () => {
+  bucket = await openBucket();
+});
+afterAll(() => bucket.close());
+afterEach(async () => {
+  vi.unstubAllEnvs();
+  for (const execution of executions.splice(0)) await execution.drop();
+  for (const root of roots.splice(0)) rmSync(root, { recursive: true, force: true });
+});
+
+function folderWith(files: Readonly<Record<string, string>>): string {
+  const root = newRoot();
+  roots.push(root);
+  for (const [path, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(root, path)), { recursive: true });
+    writeFileSync(join(root, path), text, { mode: 0o755 });
+  }
+  return root;
+}
+
+/** The program runs the script with the number of its execution as `$SYNKTI_FENCING_TOKEN`. */
+async function submit(line: object, scripts: readonly string[], files: Record<string, string>): Promise<TaskSpec> {
+  // Without Python, there is no virtual environment, which takes seconds.
+  vi.stubEnv('PATH', `${folderWith({ python3: '#!/bin/sh\nexit 1\n' })}:${process.env.PATH}`);
+  const cases = scripts.map((script, index) => `${index + 1}) ${script};;`).join('\n');
+  const command = ['sh', '-ec', `case $SYNKTI_FENCING_TOKEN in ${cases} esac`];
+  const packer = createPacker();
+  const context = { wallMs: wallMs(0), newId: () => `job-${++count}`, variable: () => undefined, pack: packer.pack };
+  const task = taskFrom({ command, workdir: folderWith(files), ...line }, 'Task', context);
+  if (!task.ok) throw new Error(task.error);
+  for (const { sha256, body } of packer.folders) await bucket.transfer.put(workdirKey(sha256), body, { signal });
+  return task.value;
+}
+
+function start(spec: TaskSpec, fencingToken = 1, restore: CheckpointRef | null = null) {
+  const stateDir = folderWith({});
+  const events: WorkerEvent[] = [];
+  const engine = (): never => {
+    throw new Error('no Docker in this test');
+  };
+  const downloader = createDownloader(bucket.transfer, meter);
+  const execution = new Execution({
+    spec,
+    fencingToken,
+    restore,
+    stateDir,
+    engine,
+    downloader,
+    nowMs,
+    environment: {},
+    log() {},
+    workload: { environment: {}, processes: true },
+    bucket: BUCKET,
+    users: createTaskUsers([]),
+    images: createTaskImages({ stateDir, engine, isNeeded: () => false, onEvicted() {} }),
+    uploader: createUploader(bucket.transfer, meter),
+    transfer: bucket.transfer,
+    cache: createFolderCache({ root: join(stateDir, 'data'), onEvicted() {} }),
+    readSecret: async () => ({ ok: false, error: 'no secrets in this test' }),
+    onEvent: (event) => events.push(event),
+  });
+  executions.push(execution);
+  const next = <Type extends WorkerEvent['type']>(type: Type) =>
+    eventually(
+      () => events.find((event) => event.type === type),
+      (event) => event !== undefined,
+    ) as Promise<Extract<WorkerEvent, { type: Type }>>;
+  return {
+    next,
+    async log(): Promise<string> {
+      const { exitCode, tail, problem } = await next('task-ended');
+      expect({ exitCode, problem }, tail).toEqual({ exitCode: 0, problem: null });
+      return tail;
+    },
+    async save() {
+      const saved = await execution.save(1, nowMs() + 120_000);
+      if (!saved.ok) throw new Error(saved.error);
+      const ref = { ...saved.value.checkpoint, doneMs: 0 };
+      const { files } = await readManifest(downloader, taskKey(spec), ref, signal);
+      return { ref, paths: files.map(({ path }) => path), sentBytes: saved.value.sentBytes };
+    },
+    async output(): Promise<string[]> {
+      const prefix = `tasks/outputs/${taskKey(spec)}/${fencingToken}/`;
+      execution.saveOutput(prefix);
+      await next('output-saved');
+      return bucket
+        .keys(prefix)
+        .map((key) => key.slice(prefix.length))
+        .sort();
+    },
+  };
+}
+
+const FILES = { 'in/a': 'a', 'in/b': 'b', 'old/x': 'x', 'old/y': 'y', kept: 'k', edited: 'e', kind: 'file' };
+const SETUP = 'mkdir -p env/bin env/locked; echo $$ > env/bin/tool; touch env/locked/gone; chmod 555 env/locked';
+/** Prints each entry with its type, its time in microseconds, and its target or content. */
+const LIST = `'${process.execPath}' -e 'for (const path of fs.readdirSync(".", { recursive: true }).sort()) {
+  const stats = fs.lstatSync(path, { bigint: true });
+  const content = stats.isSymbolicLink() ? fs.readlinkSync(path) : stats.isFile() && !/tool/.test(path) && fs.readFileSync(path, "utf8");
+  console.log(path, stats.mtimeNs / 1000n, content);
+}'`;
+const withoutNotes = (log: string): string => log.replace(/^synkti: .*\n/gm, '');
+
+describe('the working folder as the checkpoint', () => {
+  it('saves only what the task did, and comes back the same on each further node', async () => {
+    const work = `echo new > in/c; echo more >> edited; rm -r old in/b kind; mkdir kind empty; echo 1 > kind/inner
+      chmod u+w env/locked; rm env/locked/gone; ln -s env/bin/tool tool; ln -s /etc/passwd outside; ln -s ./in/../kept near`;
+    const spec = await submit({ checkpoint: '.', output: '.', setup: SETUP }, [`${work}; ${LIST}`, LIST, LIST], FILES);
+    const first = start(spec);
+    const listing = await first.log();
+    expect(listing).toMatch(/^near \d+n \.\/in\/\.\.\/kept$/m);
+    const saved = await first.save();
+    expect(saved.paths).toEqual(['edited', 'in/c', 'kind/inner']);
+    const second = start(spec, 2, saved.ref);
+    expect(await second.log()).toBe(listing);
+    const savedAgain = await second.save();
+    expect(savedAgain).toMatchObject({ paths: saved.paths, sentBytes: 0 });
+    const third = start(spec, 3, savedAgain.ref);
+    expect(await third.log()).toBe(listing);
+    expect(await third.output()).toEqual(['edited', 'in/c', 'kind/inner', 'near', 'tool']);
+  });
+
+  it('notices a file that has kept its size and its time, and leaves out the caches of Python', async () => {
+    const work = 'cp -p in/a in/b; mkdir in/__pycache__; touch in/__pycache__/a.pyc';
+    const spec = await submit({ checkpoint: '.' }, [work, 'cat in/b'], FILES);
+    const first = start(spec);
+    await first.log();
+    const { ref, paths } = await first.save();
+    expect(paths).toEqual(['in/b']);
+    expect(withoutNotes(await start(spec, 2, ref).log())).toBe('a\n');
+  });
+
+  it('keeps links to the data and to the setup, and the times of the data', async () => {
+    await bucket.transfer.put('reference/sub/genome', Buffer.from('acgt\n'), { signal });
+    const link =
+      'ln -s "$SYNKTI_DATA_DIR/0" ref; ln -s "$(cd ref; pwd -P)/sub/genome" real; ln -s "$(cat place)/tool" linked';
+    const times = `'${process.execPath}' -p '["ref", "ref/sub", "real"].map((path) => fs.statSync(path).mtimeMs)'`;
+    const read = `cat ref/sub/genome real linked; ${times}`;
+    const line = { checkpoint: '.', data: `s3://${BUCKET}/reference`, setup: 'pwd > place; echo built > tool' };
+    const spec = await submit(line, [`${link}; ${read}`, read], FILES);
+    const first = start(spec);
+    const log = await first.log();
+    expect(log).toMatch(/^acgt\nacgt\nbuilt\n/);
+    const { ref, paths } = await first.save();
+    expect(paths).toEqual([]);
+    await executions.pop()?.drop();
+    rmSync(roots.pop() ?? '', { recursive: true });
+    expect(await start(spec, 2, ref).log()).toBe(log);
+  });
+
+  it('writes through no link of the setup or of the task', async () => {
+    const victim = folderWith({ file: 'intact' });
+    // Only the second node's setup finds the sign, and puts a link in the place of the folder.
+    const setup = `if [ -e ${victim}/sign ]; then rm -r in; ln -s ${victim} in; else touch in/file; fi`;
+    const work = `rm in/file; echo task > in/new; touch ${victim}/sign`;
+    const spec = await submit({ checkpoint: '.', setup }, [work, `cat in/new; ls ${victim}`], FILES);
+    const first = start(spec);
+    await first.log();
+    expect(withoutNotes(await start(spec, 2, (await first.save()).ref).log())).toBe('task\nfile\nsign\n');
+  });
+
+  it('saves the state of a marker, and keeps an output folder inside', async () => {
+    const mark = 'touch "$SYNKTI_CHECKPOINT_MARKER"';
+    const scripts = [`echo 1 > results/one; rm kept; ${mark}; exec sleep 600`, 'test ! -e kept; echo 2 > results/two'];
+    const spec = await submit({ checkpoint: '.', output: 'results' }, scripts, FILES);
+    const first = start(spec);
+    await first.next('task-marked');
+    const second = start(spec, 2, (await first.save()).ref);
+    expect(await second.log()).toBe('');
+    expect(await second.output()).toEqual(['one', 'two']);
+  });
+
+  it('does not take a provided file that changes after the marker for a new one', async () => {
+    const work = 'echo 1 > draft; mv draft kept; touch "$SYNKTI_CHECKPOINT_MARKER"; echo 2 > draft; mv draft kept';
+    const spec = await submit({ checkpoint: '.' }, [work, 'cat kept'], FILES);
+    const first = start(spec);
+    await first.log();
+    const saved = await first.save().catch((error: Error) => error.message);
+    // On a busy machine, the agent can be faster than the task.
+    if (typeof saved === 'string') expect(saved).toMatch(/after the checkpoint marker/);
+    else expect(await start(spec, 2, saved.ref).log()).toMatch(/^[12]\n/);
+  });
+});
+
+describe('the files that a task writes beside itself', () => {
+  const work =
+    'printf done; echo w > model.pt; echo more >> edited; mkdir -p .cache ck out; touch .cache/c ck/state out/o';
+
+  it('are the output ".", without those of the workdir and the setup', async () => {
+    const execution = start(await submit({ output: '.', setup: SETUP }, [work], FILES));
+    expect(await execution.log()).toBe('done');
+    expect(await execution.output()).toEqual(['.cache/c', 'ck/state', 'edited', 'model.pt', 'out/o']);
+  });
+
+  it('are named in the log if no output keeps them', async () => {
+    const spec = await submit({ output: 'out', checkpoint: 'ck', setup: SETUP }, [work], FILES);
+    expect(await start(spec).log()).toBe(
+      'done\nsynkti: No output keeps 2 files that the task wrote: "edited", "model.pt". To keep such files, use --output .\n',
+    );
+  });
+
+  it('are not named after a failure', async () => {
+    const ended = await start(await submit({}, [`${work}; exit 3`], FILES)).next('task-ended');
+    expect(ended.tail).toBe('done');
+  });
+});
