@@ -20,7 +20,7 @@ export interface LiveCopy extends LogPlace {
  * @throws UserError if the task has no such execution
  */
 export async function copyLog(
-  store: QueueStore,
+  store: Pick<QueueStore, 'list' | 'copy'>,
   task: TaskView,
   fencingToken: number | null,
   write: (chunk: Uint8Array | string) => Promise<void>,
@@ -54,7 +54,11 @@ export async function readLog(store: QueueStore, task: TaskView): Promise<string
 }
 
 /** Returns null if the node has sent no copy, or none that this release can read. */
-export async function readLiveLog(store: QueueStore, task: Run, fencingToken: number): Promise<LiveCopy | null> {
+export async function readLiveLog(
+  store: Pick<QueueStore, 'copy'>,
+  task: Run,
+  fencingToken: number,
+): Promise<LiveCopy | null> {
   const chunks: Uint8Array[] = [];
   await store.copy(liveLogKey(task, fencingToken), async (chunk) => void chunks.push(chunk));
   const body = Buffer.concat(chunks);

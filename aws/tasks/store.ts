@@ -36,8 +36,14 @@ export interface QueueStore {
   announce(): Promise<void>;
   /** Succeeds also if an object does not exist. */
   remove(keys: readonly string[]): Promise<void>;
-  /** Streams the whole object. Returns false if it does not exist. */
-  copy(key: string, write: (chunk: Uint8Array) => Promise<void>): Promise<boolean>;
+  /** Streams the whole object, or a range of it. Returns false if it does not exist. */
+  copy(key: string, write: (chunk: Uint8Array) => Promise<void>, range?: ByteRange): Promise<boolean>;
+}
+
+/** `end` is exclusive. */
+export interface ByteRange {
+  readonly start: number;
+  readonly end: number;
 }
 
 /** Leases expire according to `nowMs`, the time of S3. */
@@ -85,13 +91,14 @@ export function queueStore(client: S3Client, bucket: string, pageKeys = PAGE_KEY
     return { entries, nowMs };
   }
 
-  async function open(key: string, isRetry = false): Promise<GetObjectCommandOutput | null> {
+  async function open(key: string, range?: ByteRange, isRetry = false): Promise<GetObjectCommandOutput | null> {
+    const part = range && { Range: `bytes=${range.start}-${range.end - 1}` };
     try {
-      return await client.send(new GetObjectCommand({ Bucket: bucket, Key: key }));
+      return await client.send(new GetObjectCommand({ Bucket: bucket, Key: key, ...part }));
     } catch (error) {
       if (await isAbsent(client, bucket, key, error)) return null;
       // The object may have been created just after the 403 that stood for its absence.
-      if (isForbidden(error) && !isRetry) return open(key, true);
+      if (isForbidden(error) && !isRetry) return open(key, range, true);
       throw error;
     }
   }
@@ -134,8 +141,8 @@ export function queueStore(client: S3Client, bucket: string, pageKeys = PAGE_KEY
 
     remove: (keys) => remove(client, bucket, keys),
 
-    async copy(key, write) {
-      const answer = await open(key);
+    async copy(key, write, range) {
+      const answer = await open(key, range);
       if (answer === null) return false;
       for await (const chunk of (answer.Body ?? []) as AsyncIterable<Uint8Array>) await write(chunk);
       return true;

@@ -52,12 +52,13 @@ export async function openClusterPage({
     let lookedMs = Date.now();
     let trouble: string | null = null;
     const picture = () =>
-      pictureOf({ ...history.state, ...around, tasks, traffic, everyMs: intervalMs, trouble }, Date.now());
+      pictureOf({ ...history.state, ...around, ...tasks, traffic, everyMs: intervalMs, trouble }, Date.now());
     const colors = colorsOf(flags);
     const report = (json: object, text: string): void =>
       write(flags.json === true ? `${JSON.stringify({ format: 1, ...json })}\n` : text);
     server = await openPageServer({
       first: picture(),
+      tasks: { answers: poller.tasks, flags: around.flags },
       ...(port === undefined ? {} : { port }),
       opened: wake,
     }).catch((error: unknown) => {

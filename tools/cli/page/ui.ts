@@ -14,16 +14,19 @@ Examples:
   synkti ui --endpoint http://127.0.0.1:4566
 
 The command prints an address on 127.0.0.1 with a secret token. The page changes
-nothing: for each node, it shows commands that you can copy.
+nothing: for each node and task, it shows commands that you can copy. Select a
+task to see its log and the timeline of its executions.
 
 Synkti reads from AWS only while a browser shows the page. Each update needs one
 call for the spec, one for the release record, one per 1,000 nodes, and one per
 target group. It reads prices every 5 minutes, and incident reports after each
 loss and every minute. With one target group, that is about 26 calls per minute
-at --every 10s, and 31 while nodes drain. If the cluster runs tasks, it counts
-them every 30 s, with at most 16 list calls and 200 reads. If there are more
-tasks, the numbers end with +. If AWS throttles, the page updates half as often,
-down to once in 5 minutes.
+at --every 10s, and 31 while nodes drain. If AWS throttles, the page updates
+half as often, down to once in 5 minutes.
+
+Tasks add about 24 list calls per minute, and reads of what has changed. So a
+long queue is updated less often, down to once per minute. If more than 25 tasks
+run, the page updates their progress in turn.
 
 Requests, failures, and p99 latency come from CloudWatch and application load
 balancers. They cover the last hour by minute, with some minutes of delay.
@@ -44,7 +47,7 @@ export function register(program: Command): void {
   const command = program
     .command('ui')
     .description(
-      'Shows a cluster as a live page on this machine: nodes by zone and pool, gossip, workloads, traffic, tasks, issues, and incidents with their drain steps. It uses your credentials and changes nothing.',
+      'Shows a cluster as a live page on this machine: tasks with their logs and timelines, nodes by zone and pool, gossip, workloads, traffic, issues, and incidents with their drain steps. It uses your credentials and changes nothing.',
     )
     .option('--every <time>', 'Time between updates while a browser shows the page.', '10s')
     .option('--port <number>', 'Port of 127.0.0.1 (default: any free port).');

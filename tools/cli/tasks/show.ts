@@ -13,7 +13,7 @@ import type { WaitReason } from '../../../core/tasks/waiting.js';
 import { countText, showBytes, showMiB, showPercent, showSpan, timeText, wrap } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
 import { wrapAroundCommands } from '../../client/suggestions.js';
-import type { Cost } from '../../client/tasks/cost.js';
+import { type Cost, dollarText } from '../../client/tasks/cost.js';
 import { failureCause } from '../../client/tasks/failure.js';
 import { readableLog } from '../../client/tasks/readable-log.js';
 import { workText } from '../../client/tasks/work-text.js';
@@ -176,8 +176,7 @@ const attemptColumns = (nowMs: number): Column<Attempt>[] => [
 ];
 
 export function costText({ usd, without }: Cost): string {
-  const sum = usd > 0 && usd < 0.0001 ? 'less than $0.0001' : `$${usd.toFixed(usd > 0 && usd < 0.1 ? 4 : 2)}`;
-  return without === null ? sum : `${sum}, without ${without}`;
+  return without === null ? dollarText(usd) : `${dollarText(usd)}, without ${without}`;
 }
 
 export const showJson = (task: TaskView, spec: TaskSpec | null, cost: Cost, bucket: string): object => ({

@@ -153,6 +153,11 @@ export interface PictureParts {
   /** Null: no data yet. */
   readonly axis: AxisCard | null;
   readonly tasks: TasksCard | null;
+  /**
+   * Null: there is no table of tasks. The page asks for its rows again when `polls` changes. `isMain` says that the
+   * cluster runs nothing else.
+   */
+  readonly board: { readonly polls: number; readonly isMain: boolean } | null;
   readonly incidents: readonly IncidentCard[];
   readonly lines: readonly LogLine[];
 }

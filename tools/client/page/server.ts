@@ -6,9 +6,12 @@ import { isFromOtherSite } from '../../../core/loopback.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import { MIB } from '../../../core/units.js';
 import { embeddedFile } from '../../embedded/files.js';
+import { completeCommands, type Selection } from '../suggestions.js';
 import { pageHtml } from './frame/html.js';
 import { PAGE_STYLE } from './frame/style.js';
 import { changeOf, type Picture } from './picture.js';
+import type { TaskAnswers } from './tasks/board.js';
+import { parseDetailsQuery, parseTableQuery } from './tasks/queries.js';
 
 export interface PageServer {
   /** Includes the token. */
@@ -25,6 +28,8 @@ interface PageOptions {
    * Performs an action and returns one sentence. Throws if the action is not possible. Absent: the page is read-only.
    */
   readonly act?: (body: unknown) => string;
+  /** Answers the queries about tasks. `flags` select the cluster in the commands that it shows. */
+  readonly tasks?: { readonly answers: TaskAnswers; readonly flags: Selection };
   /** Shown until the first update. */
   readonly first: Picture;
   /** Default: any free port. */
@@ -40,7 +45,7 @@ const MAX_BACKLOG_BYTES = 4 * MIB;
 const BEAT_MS = 5_000;
 
 /** Rejects if the port is not available. */
-export async function openPageServer({ act, first, port = 0, opened }: PageOptions): Promise<PageServer> {
+export async function openPageServer({ act, tasks, first, port = 0, opened }: PageOptions): Promise<PageServer> {
   const token = randomBytes(24).toString('base64url');
   const script = embeddedFile('live-page.js');
   const headers = securityHeaders(script);
@@ -52,10 +57,12 @@ export async function openPageServer({ act, first, port = 0, opened }: PageOptio
     if (watcher.writableLength > MAX_BACKLOG_BYTES) watcher.destroy();
     else watcher.write(`event: ${event}\ndata: ${JSON.stringify(data)}\n\n`);
   };
-  const answer = (response: ServerResponse, status: number, text: string): void => {
+  const answerWith = (response: ServerResponse, status: number, body: object): void => {
     response.writeHead(status, { ...headers, 'content-type': 'application/json; charset=utf-8' });
-    response.end(JSON.stringify({ text }));
+    response.end(JSON.stringify(body));
   };
+  const answer = (response: ServerResponse, status: number, text: string): void =>
+    answerWith(response, status, { text });
   const watch = (response: ServerResponse): void => {
     if (watchers.size >= MAX_WATCHERS) {
       answer(response, 503, `Too many open pages. The maximum is ${MAX_WATCHERS}.`);
@@ -81,6 +88,10 @@ export async function openPageServer({ act, first, port = 0, opened }: PageOptio
         return;
       case 'events':
         watch(response);
+        return;
+      case 'table':
+      case 'task':
+        void queryTasks(tasks, passed).then(([status, body]) => answerWith(response, status, body));
         return;
       case 'act':
         void bodyOf(request).then((body) => {
@@ -127,6 +138,25 @@ export async function openPageServer({ act, first, port = 0, opened }: PageOptio
   };
 }
 
+/** Never rejects. */
+async function queryTasks(
+  tasks: PageOptions['tasks'],
+  { type, query }: Query,
+): Promise<[status: number, body: object]> {
+  if (tasks === undefined) return [404, { text: 'This page has no tasks.' }];
+  const complete = (text: string): string => completeCommands(text, tasks.flags);
+  try {
+    if (type === 'table') {
+      const parsed = parseTableQuery(query);
+      return parsed.ok ? [200, await tasks.answers.table(parsed.value, complete)] : [400, { text: parsed.error }];
+    }
+    const parsed = parseDetailsQuery(query);
+    return parsed.ok ? [200, await tasks.answers.details(parsed.value, complete)] : [400, { text: parsed.error }];
+  } catch (error) {
+    return [409, { text: messageOf(error) }];
+  }
+}
+
 /** Returns undefined if the body is too long or not valid JSON. */
 async function bodyOf(request: IncomingMessage): Promise<unknown> {
   const parts: Buffer[] = [];
@@ -145,9 +175,16 @@ async function bodyOf(request: IncomingMessage): Promise<unknown> {
 
 const TOKEN_HEADER = 'x-synkti-token';
 
+interface Query {
+  readonly type: 'table' | 'task';
+  /** JSON from the parameter `query`. */
+  readonly query: string;
+}
+
 /** The purpose of a request, or the reason for its rejection. */
 type Passed =
   | { readonly type: 'page' | 'events' | 'act' }
+  | Query
   | { readonly type: 'refused'; readonly status: 400 | 401 | 403 | 404 | 405 | 415 | 421; readonly why: string };
 
 /**
@@ -172,9 +209,10 @@ function checkRequest(
     if (isFromOtherSite(headers, ['none', 'same-origin'])) return refused(403, 'Open the page with its URL.');
     return { type: 'page' };
   }
-  const wanted = path === '/events' ? 'GET' : path === '/act' && acts ? 'POST' : undefined;
+  const [, asked, search] = /^\/(table|task)\?(.*)$/.exec(path ?? '') ?? [];
+  const wanted = path === '/events' || asked !== undefined ? 'GET' : path === '/act' && acts ? 'POST' : undefined;
   if (wanted === undefined)
-    return refused(404, `Not found. Available paths: ${acts ? '/, /events, and /act' : '/ and /events'}.`);
+    return refused(404, `Not found. Available paths: /, /events, /table, ${acts ? '/task, and /act' : 'and /task'}.`);
   if (method !== wanted) return refused(405, `This path only supports ${wanted}.`);
   if (isFromOtherSite(headers, ['same-origin'])) return refused(403, 'Only the page itself can send this request.');
   const { origin } = headers;
@@ -186,6 +224,8 @@ function checkRequest(
     return refused(401, 'The token is missing or invalid. Open the complete URL from the terminal.');
   }
   if (path === '/events') return { type: 'events' };
+  if (asked === 'table' || asked === 'task')
+    return { type: asked, query: new URLSearchParams(search).get('query') ?? '' };
   if (headers['content-type'] !== 'application/json')
     return refused(415, 'Actions require the content type application/json.');
   return { type: 'act' };

@@ -16,6 +16,9 @@ export interface Cost {
   readonly without: string | null;
 }
 
+export const dollarText = (usd: number): string =>
+  usd > 0 && usd < 0.0001 ? 'less than $0.0001' : `$${usd.toFixed(usd > 0 && usd < 0.1 ? 4 : 2)}`;
+
 /** @param givenPrices on-demand prices from the user, which take precedence over the price list */
 export async function costOf(
   session: Session,

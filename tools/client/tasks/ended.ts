@@ -1,20 +1,19 @@
 /**
- * Caches completed tasks for callers that poll the queue. It reads each journal once, and a limited number on each
- * poll. After the first complete listing, it lists only the newest journals. From time to time, it lists all journals
- * again to find those that the bucket has deleted.
+ * Caches completed tasks for callers that poll the queue. It reads each journal once, the newest first, and a limited
+ * number on each poll. After the first complete listing, it lists only the newest journals. From time to time, it lists
+ * all journals again to find those that the bucket has deleted.
  */
 
 import { inParallel } from '../../../aws/parallel.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
-import { moreRecent, readJournal, type State } from '../../../aws/tasks/view.js';
+import { moreRecent, readJournal, type TaskView } from '../../../aws/tasks/view.js';
 import { ENDED, timeDigits } from '../../../core/tasks/queue/keys.js';
 import { MIB } from '../../../core/units.js';
 
-interface EndedTask {
-  /** `id.run`. */
-  readonly key: string;
-  readonly state: State;
-  readonly lease: { readonly fencingToken: number };
+/** To save memory, it has no spec, and only the last lines of a failure. */
+export interface EndedTask extends TaskView {
+  /** The key of the journal that has the whole record. */
+  readonly journal: string;
 }
 
 interface EndedBounds {
@@ -29,8 +28,8 @@ interface EndedBounds {
 }
 
 export const ENDED_BOUNDS: EndedBounds = {
-  pages: 5,
-  reads: 100,
+  pages: 20,
+  reads: 1_000,
   bytes: 16 * MIB,
   journals: 100_000,
   records: 100_000,
@@ -41,6 +40,13 @@ export const ENDED_BOUNDS: EndedBounds = {
  */
 const LATE_MS = 900_000;
 const WHOLE_MS = 3_600_000;
+const FAILURE_CHARS = 600;
+
+function summaryOf(view: TaskView, journal: string): EndedTask {
+  // A slice would keep its whole text in memory, so this makes a copy.
+  const tail = view.state === 'failed' ? Buffer.from(view.lease?.tail.slice(-FAILURE_CHARS) ?? '').toString() : '';
+  return { ...view, spec: null, lease: view.lease && { ...view.lease, tail }, journal };
+}
 
 export class EndedTasks {
   readonly #bounds: EndedBounds;
@@ -55,6 +61,8 @@ export class EndedTasks {
   /** The last listing was incomplete, or some journals are unreadable or exceed the cache. */
   #more = false;
   #lost = false;
+  /** The last poll has read journals, and has left others for the next one. */
+  #isReading = false;
 
   constructor(bounds = ENDED_BOUNDS) {
     this.#bounds = bounds;
@@ -63,6 +71,11 @@ export class EndedTasks {
   /** True if there are more completed tasks than cached ones. */
   get more(): boolean {
     return this.#more || this.#lost || this.#unread.size > 0;
+  }
+
+  /** True if the next poll will add tasks that had already ended before the last one. */
+  get isBehind(): boolean {
+    return this.#more || this.#isReading;
   }
 
   /** By `id.run`. Two nodes can archive the same task. */
@@ -116,7 +129,7 @@ export class EndedTasks {
     for (const kept of this.#journals.values()) records += kept.length;
     const chosen: string[] = [];
     let bytes = 0;
-    for (const [key, size] of this.#unread) {
+    for (const [key, size] of [...this.#unread].reverse()) {
       bytes += size;
       const enough = chosen.length >= this.#bounds.reads || bytes > this.#bounds.bytes;
       if (enough || records >= this.#bounds.records) break;
@@ -127,15 +140,12 @@ export class EndedTasks {
       this.#unread.delete(key);
       if (stored === null) return;
       const problems: string[] = [];
-      const found = readJournal(stored.body, problems).map((view) => ({
-        key: view.key,
-        state: view.state,
-        lease: { fencingToken: view.lease?.fencingToken ?? 0 },
-      }));
+      const found = readJournal(stored.body, problems).map((view) => summaryOf(view, key));
       const room = Math.max(0, this.#bounds.records - records);
       if (problems.length > 0 || found.length > room) this.#lost = true;
       records += Math.min(found.length, room);
       this.#journals.set(key, found.slice(0, room));
     });
+    this.#isReading = chosen.length > 0 && this.#unread.size > 0;
   }
 }

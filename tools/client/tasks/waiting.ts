@@ -85,16 +85,20 @@ export async function readWaitReason(
   ]);
   const holders = tasks.flatMap(({ state, lease }) => (state === 'running' ? [lease?.holder] : []));
   const facts = { ...cluster, running: holders.length, busyNodes: new Set(holders).size, nowMs };
-  const isAhead = ({ state, priority, submittedMs, blocked }: TaskView): boolean =>
-    state === 'waiting' &&
-    blocked === undefined &&
-    (priority === task.priority ? submittedMs < task.submittedMs : priority > task.priority);
   const waitedMs = nowMs - (task.lease?.attempts.at(-1)?.endedMs ?? task.submittedMs);
-  const { attempts = [], checkpoint } = task.lease ?? {};
-  const imageType =
-    attempts.find(({ fencingToken }) => fencingToken === checkpoint?.fencingToken)?.instanceType ?? null;
-  const suspend = taskSpec?.suspend === true ? { imageType } : undefined;
-  return explainWait({ spec: taskSpec, suspend, waitedMs, ahead: tasks.filter(isAhead).length }, room, facts);
+  const ahead = tasks.filter((other) => isAhead(other, task)).length;
+  return explainWait({ spec: taskSpec, suspend: suspendFacts(task, taskSpec), waitedMs, ahead }, room, facts);
+}
+
+export const isAhead = ({ state, priority, submittedMs, blocked }: TaskView, of: TaskView): boolean =>
+  state === 'waiting' &&
+  blocked === undefined &&
+  (priority === of.priority ? submittedMs < of.submittedMs : priority > of.priority);
+
+export function suspendFacts({ lease }: TaskView, spec: TaskSpec | null): WaitingTask['suspend'] {
+  if (spec?.suspend !== true) return undefined;
+  const maker = lease?.attempts.find(({ fencingToken }) => fencingToken === lease.checkpoint?.fencingToken);
+  return { imageType: maker?.instanceType ?? null };
 }
 
 export interface FollowedQueue {

@@ -110,7 +110,7 @@ interface WaitingQueue {
   readonly nowMs: number;
 }
 
-/** Like tally.ts, this takes a task as running if its lease was renewed in time and is not free. */
+/** This takes a task as running if its lease was renewed in time and is not free. */
 export async function readWaiting(store: QueueStore, leaseMs: number): Promise<WaitingQueue> {
   const open = await store.listSome(OPEN, { pages: MAX_PAGES });
   const { nowMs } = open;

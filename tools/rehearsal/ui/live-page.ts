@@ -24,6 +24,7 @@ import { PageActions } from './actions.js';
 import { incidentCard } from './incident-card.js';
 import { Peek } from './peek.js';
 import { Samples } from './samples.js';
+import { RehearsedTasks } from './tasks.js';
 
 interface PageTools {
   readonly settings: Settings;
@@ -41,6 +42,7 @@ export class LivePage implements Omit<Screen, 'pin' | 'print'> {
   readonly #tools: PageTools;
   readonly #acts: PageActions;
   readonly #peek: Peek;
+  readonly #tasks: RehearsedTasks;
   readonly #lines: LogLine[] = [];
   #server: PageServer | null = null;
   #stage: RehearsalStage = 'booting';
@@ -56,6 +58,7 @@ export class LivePage implements Omit<Screen, 'pin' | 'print'> {
   private constructor(tools: PageTools) {
     this.#tools = tools;
     const { settings, cloud, look, player } = tools;
+    this.#tasks = new RehearsedTasks(cloud.s3, settings.location.pools);
     this.#acts = new PageActions({
       look,
       zones: settings.location.zones,
@@ -79,13 +82,17 @@ export class LivePage implements Omit<Screen, 'pin' | 'print'> {
         return [{ instanceId, address: insideIp, draining: isNoticed(row) }];
       });
     });
-    this.#shown = this.#picture(look(), Date.now(), { tasks: null, requests: new Map() });
+    this.#shown = this.#picture(look(), Date.now(), { requests: new Map() });
   }
 
   /** Rejects when no port is available. */
   static async open(tools: PageTools): Promise<LivePage> {
     const page = new LivePage(tools);
-    page.#server = await openPageServer({ act: (body) => page.#acts.perform(body), first: page.#shown });
+    page.#server = await openPageServer({
+      act: (body) => page.#acts.perform(body),
+      first: page.#shown,
+      tasks: { answers: page.#tasks, flags: { endpoint: tools.cloud.endpoint } },
+    });
     return page;
   }
 
@@ -142,7 +149,7 @@ export class LivePage implements Omit<Screen, 'pin' | 'print'> {
     await server?.close('The rehearsal has ended. The terminal shows the report.');
   }
 
-  #picture(view: ClusterView | null, nowMs: number, stats: Pick<Stats, 'tasks' | 'requests'>): Picture {
+  #picture(view: ClusterView | null, nowMs: number, stats: Pick<Stats, 'requests'>): Picture {
     // Round the traffic per node, because every number would otherwise change with each update.
     const fresh = nowMs === this.#countedMs;
     const requests = fresh
@@ -165,7 +172,7 @@ export class LivePage implements Omit<Screen, 'pin' | 'print'> {
             : zonesOf(view, cards).map((zone) => ({ ...zone, reclaimed: this.#acts.reclaimed.has(zone.name) })),
         traffic: this.#traffic,
         axis: this.#samples?.axis ?? null,
-        tasks: stats.tasks === null ? null : { ...stats.tasks },
+        ...this.#tasks.partsFor(view, (this.#server?.watchers() ?? 0) > 0),
         issues: this.#outage(view),
         incidents: this.#incidentCards(nowMs),
         lines: [...this.#lines],

@@ -86,6 +86,7 @@ export function madeUp(size: number, nowMs: number): Picture {
         nowMs - SAMPLES * 1_000,
       ),
       tasks: { submitted: 200, waiting: 50, running: 24, done: 125, ended: 1 },
+      board: null,
       issues: null,
       incidents: [...announced, ...silent].map((incident) => incidentCard(incident)),
       lines: Array.from({ length: 30 }, (_, i) => ({

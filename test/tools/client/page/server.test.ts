@@ -3,6 +3,7 @@ import { connect } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { openPageServer, type PageServer } from '../../../../tools/client/page/server.js';
 import { madeUp } from './made-up.js';
+import { openBoard, researchQueue } from './task-scene.js';
 
 let server: PageServer;
 let authority: string;
@@ -68,6 +69,26 @@ describe('the server of the page', () => {
     expect(new URL(other.url).host).not.toBe(authority);
     expect(new URL(other.url).hash).not.toBe(`#${token}`);
     await other.close();
+  });
+
+  it('answers queries about tasks only with the token, and explains invalid ones', async () => {
+    const { board } = await openBoard(researchQueue());
+    const own = await openPageServer({ first: madeUp(1, 0), tasks: { answers: board, flags: {} } });
+    const { origin, hash } = new URL(own.url);
+    const status = async (path: string, query: string, given = hash.slice(1)): Promise<number> => {
+      const url = `${origin}${path}?${new URLSearchParams({ query })}`;
+      return (await fetch(url, { headers: { 'x-synkti-token': given } })).status;
+    };
+    const table = JSON.stringify({ state: null, search: '', rows: 5, unfolded: [] });
+    const task = JSON.stringify({ id: 'train', execution: null });
+    try {
+      expect([await status('/table', table), await status('/task', task)]).toEqual([200, 200]);
+      expect([await status('/table', table, token), await status('/task', task, '')]).toEqual([401, 401]);
+      expect([await status('/table', table.replace('5', '5000')), await status('/task', '{')]).toEqual([400, 400]);
+      expect(await status('/task', task.replace('train', 'gone'))).toBe(409);
+    } finally {
+      await own.close();
+    }
   });
 
   it('has no actions when it is read-only', async () => {

@@ -212,7 +212,8 @@ describe('the page of a cluster', () => {
     // A poll reads the spec, the nodes, and the target group. Prices, reports, tasks, and traffic are cached.
     expect(asked.filter((name) => name === 'GetMetricData')).toHaveLength(1);
     expect(asked.filter((name) => name === 'DescribeTargetGroups')).toHaveLength(1);
-    expect(asked.filter((name) => name === 'DescribeSpotPriceHistory')).toHaveLength(1);
+    // The nodes need today's prices, and the tasks those of their executions.
+    expect(asked.filter((name) => name === 'DescribeSpotPriceHistory')).toHaveLength(2);
     const lists = asked.flatMap((name) =>
       name.includes('list-type=2') ? (/prefix=([\w%]+)/.exec(name)?.[1] ?? '') : [],
     );
@@ -223,7 +224,8 @@ describe('the page of a cluster', () => {
       'tasks%2Flease%2F',
       'tasks%2Fopen%2F',
     ]);
-    expect(asked.filter((name) => name.includes('GET') && name.includes('/tasks/'))).toHaveLength(1);
+    // These are the journal and the three leases.
+    expect(asked.filter((name) => name.includes('GET') && name.includes('/tasks/'))).toHaveLength(4);
 
     one.close();
     // The poll that was in progress when the page was closed may still complete.

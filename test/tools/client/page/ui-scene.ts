@@ -12,6 +12,7 @@ import { idOf, NOW_MS, opsNode, view } from '../scene.js';
 
 export const around: Omit<PageState, 'view' | 'removedNodes' | 'losses' | 'lines' | 'healthy'> = {
   tasks: null,
+  board: null,
   traffic: null,
   everyMs: 10_000,
   trouble: null,

@@ -6,8 +6,8 @@ import { selectionOf } from '../../../../tools/cli/page/page.js';
 import { MAX_INCIDENTS, MAX_LINES, MAX_NODES } from '../../../../tools/client/page/picture.js';
 import { nextIntervalMs } from '../../../../tools/client/page/source/cluster-poller.js';
 import { ClusterHistory, describeChanges } from '../../../../tools/client/page/source/history.js';
-import { tasksCard } from '../../../../tools/client/page/source/task-counts.js';
 import { incidentCard } from '../../../../tools/client/page/source/termination-tracker.js';
+import { tasksCard } from '../../../../tools/client/page/tasks/board.js';
 import { completeCommands } from '../../../../tools/client/suggestions.js';
 import type { OpsNode } from '../../../../tools/client/view/answers.js';
 import { specOf, TARGET_GROUP } from '../../../core/fixtures.js';
@@ -154,9 +154,9 @@ describe('the picture of a cluster in AWS', () => {
   });
 
   it('shows a card for tasks, marks minimum counts, and omits the card without tasks', () => {
-    const tally = { waiting: 5, running: 3, done: 100, failed: 1, canceled: 1, least: { open: false, ended: true } };
+    const tally = { waiting: 5, running: 3, done: 100, failed: 1, canceled: 1 };
     const history = new ClusterHistory(view(HEALTHY), NONE);
-    expect(pictureIn(history, { tasks: tasksCard(tally) }).parts.tasks).toEqual({
+    expect(pictureIn(history, { tasks: tasksCard(tally, true) }).parts.tasks).toEqual({
       submitted: 110,
       waiting: 5,
       running: 3,
@@ -164,12 +164,7 @@ describe('the picture of a cluster in AWS', () => {
       ended: 2,
       atLeast: ['submitted', 'done', 'ended'],
     });
-    expect(tasksCard({ ...tally, least: { open: true, ended: false } }).atLeast).toEqual([
-      'submitted',
-      'waiting',
-      'running',
-    ]);
-    expect(tasksCard({ ...tally, least: { open: false, ended: false } })).not.toHaveProperty('atLeast');
+    expect(tasksCard(tally, false)).not.toHaveProperty('atLeast');
   });
 
   it('shows an error in the header and keeps the last data', () => {

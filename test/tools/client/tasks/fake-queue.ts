@@ -1,5 +1,5 @@
 /** A bucket in memory with the conditional writes of S3. Tests can change it before each request. */
-import type { ListBound, QueueStore, Stored } from '../../../../aws/tasks/store.js';
+import type { ByteRange, ListBound, QueueStore, Stored } from '../../../../aws/tasks/store.js';
 import { journalKey, leaseKey, openKey } from '../../../../core/tasks/queue/keys.js';
 import { taskFrom } from '../../../../core/tasks/queue/submission.js';
 import {
@@ -111,10 +111,10 @@ export class FakeQueue implements QueueStore {
     }
   }
 
-  async copy(key: string, write: (chunk: Uint8Array) => Promise<void>): Promise<boolean> {
+  async copy(key: string, write: (chunk: Uint8Array) => Promise<void>, range?: ByteRange): Promise<boolean> {
     await this.#begin('copy', key);
     const stored = this.objects.get(key);
-    if (stored !== undefined) await write(Buffer.from(stored.body));
+    if (stored !== undefined) await write(Buffer.from(stored.body).subarray(range?.start, range?.end));
     return stored !== undefined;
   }
 }

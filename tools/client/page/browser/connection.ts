@@ -3,6 +3,7 @@
  * `fetch`, because `EventSource` cannot send the token in a header.
  */
 import type { Change, Picture } from '../picture.js';
+import type { DetailsQuery, TableQuery, TaskDetails, TaskTable } from '../task-cards.js';
 import { showStatus, showToast } from './status.js';
 
 /** The events that carry data. The first event of each connection is a complete picture. */
@@ -96,6 +97,18 @@ export async function requestAction(action: Action): Promise<boolean> {
   } catch {
     showToast(NO_RESPONSE);
     return false;
+  }
+}
+
+/** Asks the server about tasks. It returns the response, or a sentence that says why there is none. */
+export async function queryTasks(path: 'table', query: TableQuery): Promise<TaskTable | string>;
+export async function queryTasks(path: 'task', query: DetailsQuery): Promise<TaskDetails | string>;
+export async function queryTasks(path: string, query: object): Promise<object | string> {
+  try {
+    const response = await fetch(`/${path}?${new URLSearchParams({ query: JSON.stringify(query) })}`, { headers });
+    return response.ok ? ((await response.json()) as object) : await messageIn(response);
+  } catch {
+    return NO_RESPONSE;
   }
 }
 

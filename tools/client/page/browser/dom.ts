@@ -50,6 +50,8 @@ export class KeyedList<Item extends { readonly id: string | number }> {
   }
 
   draw(items: readonly Item[]): void {
+    // An element that moves loses the focus.
+    const focused = document.activeElement;
     const ids = new Set(items.map(({ id }) => id));
     for (const [id, view] of this.#views) {
       if (ids.has(id)) continue;
@@ -63,5 +65,6 @@ export class KeyedList<Item extends { readonly id: string | number }> {
       if (occupant !== view.root) this.#parent.insertBefore(view.root, occupant);
       view.update(item);
     }
+    if (focused instanceof HTMLElement && focused !== document.activeElement) focused.focus({ preventScroll: true });
   }
 }

@@ -15,6 +15,7 @@ import { drawDetails } from './node-details.js';
 import { allNodes, arrangeTiles, drawCountdowns, drawNode, removeNode, selectedNode } from './nodes.js';
 import { drawHeader, drawIssues, drawLog, drawTasks, drawTraffic } from './panels.js';
 import { syncClock, updateParts } from './state.js';
+import { drawBoard, installTasks } from './tasks.js';
 import { drawZones } from './zones.js';
 
 function handleUpdate({ event, data }: Update): void {
@@ -41,10 +42,11 @@ function drawChange({ nodes, gone, parts: changed }: Change): void {
   for (const id of gone) removeNode(id);
   if (nodes.length > 0 || gone.length > 0) arrangeTiles();
   if (changed.head) drawHeader();
-  // These four parts can also change to null, which hides them.
+  // These parts can also change to null, which hides them.
   if (changed.issues !== undefined) drawIssues();
   if (changed.traffic !== undefined) drawTraffic();
   if (changed.tasks !== undefined) drawTasks();
+  if (changed.board !== undefined) drawBoard();
   if (changed.axis !== undefined) drawCharts();
   if (changed.axis) markers.draw();
   if (changed.incidents || changed.head || changed.issues !== undefined) drawIncidents();
@@ -61,6 +63,7 @@ function tick(): void {
 }
 
 installNodeControls();
+installTasks();
 element('tour').addEventListener('click', toggleTour);
 element('heal').addEventListener('click', () => requestAction({ act: 'heal' }));
 element('end').addEventListener('click', () => requestAction({ act: 'end' }));

@@ -1,9 +1,9 @@
 /** Draws the panel with the details of the selected node. */
 import type { NodeCard } from '../picture.js';
-import { append, appendButton, element, setText } from './dom.js';
+import { drawCommands } from './commands.js';
+import { append, element, setText } from './dom.js';
 import { numberText, secondsText } from './format.js';
 import { parts, serverNowMs } from './state.js';
-import { showToast } from './status.js';
 
 type Fact = NonNullable<NodeCard['facts']>[number];
 
@@ -19,7 +19,10 @@ export function drawDetails(card: NodeCard): void {
     append(list, 'dt', name);
     append(list, 'dd', value, isBad ? 'bad' : '');
   }
-  if (!parts.head.acts && commandsNodeId !== card.id) drawCommands(card.id);
+  if (parts.head.acts || commandsNodeId === card.id) return;
+  commandsNodeId = card.id;
+  const commands = parts.head.commands.map(({ name, text }) => ({ name, text: text.replace('{id}', card.id) }));
+  drawCommands(element('commands'), commands);
 }
 
 function listFacts(card: NodeCard): Fact[] {
@@ -36,28 +39,4 @@ function listFacts(card: NodeCard): Fact[] {
   }
   if (card.deadlineMs !== null) facts.push(['terminates in', secondsText(card.deadlineMs - serverNowMs())]);
   return facts;
-}
-
-function drawCommands(nodeId: string): void {
-  commandsNodeId = nodeId;
-  const list = element('commands');
-  list.replaceChildren();
-  for (const command of parts.head.commands) {
-    const text = command.text.replace('{id}', nodeId);
-    const item = append(list, 'li');
-    append(item, 'small', command.name);
-    append(item, 'code', text);
-    const button = appendButton(item, 'Copy');
-    button.setAttribute('aria-label', `Copy: ${text}`);
-    button.addEventListener('click', () => copyToClipboard(text));
-  }
-}
-
-async function copyToClipboard(text: string): Promise<void> {
-  try {
-    await navigator.clipboard.writeText(text);
-    showToast(`Copied: ${text}`);
-  } catch {
-    showToast('The browser blocked the copy. Select the text and copy it.');
-  }
 }

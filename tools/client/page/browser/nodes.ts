@@ -23,7 +23,7 @@ export interface NodeView {
 const MAX_LARGE_TILES = 40;
 
 const CONDITION_TEXTS: Partial<Record<Condition, string>> = {
-  unwell: 'not responding',
+  unwell: 'unhealthy',
   dead: 'failed',
   ending: 'terminating',
   ended: 'terminated',

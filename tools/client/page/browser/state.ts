@@ -21,6 +21,7 @@ export const parts: PictureParts = {
   traffic: null,
   axis: null,
   tasks: null,
+  board: null,
   incidents: [],
   lines: [],
 };

@@ -1,3 +1,4 @@
+import { MAX_SEARCH } from '../task-cards.js';
 import { PAGE_STYLE } from './style.js';
 
 /** Returns the page without data. Its script, which is in ../browser/, requests the data with the token from the URL. */
@@ -22,6 +23,29 @@ export const pageHtml = (script: string): string => `<!doctype html>
 </dl>
 <div class="actions"><button id="heal" type="button" hidden>Reconnect all nodes</button><button id="tour" type="button" class="main" hidden>Take the one-minute tour</button><button id="end" type="button" hidden>Stop and report</button></div>
 </header>
+<section id="work" aria-label="Tasks" hidden>
+<div id="task-list">
+<div class="row"><h2 id="work-title">Tasks</h2>
+<div id="filters"><div id="states" role="group" aria-label="Show the tasks in one state"></div><input id="search" type="search" placeholder="Find an ID or a value" aria-label="Find an ID or a value" maxlength="${MAX_SEARCH}"></div></div>
+<table id="task-table" aria-labelledby="work-title"><thead><tr><th class="name">Task</th><th class="state">State</th><th class="progress">Progress</th><th class="values">Values</th><th class="interruptions">Interruptions</th><th class="cost">Cost</th><th class="reason">Reason</th></tr></thead><tbody id="task-rows"></tbody></table>
+<p id="task-note" class="soft"></p>
+<p id="keys-tasks" class="keys soft"><kbd>↑</kbd><kbd>↓</kbd> select <kbd>Enter</kbd> open a task, or unfold an array <kbd>Esc</kbd> back</p>
+</div>
+<div id="task" hidden>
+<div class="row"><button id="back" type="button">← All tasks</button><h2 id="task-name" tabindex="-1"></h2><span id="task-state"></span></div>
+<p id="task-reason"></p>
+<figure id="story-of-task" aria-labelledby="task-summary">
+<h3 id="task-summary"></h3>
+<div id="executions"><div id="task-grid" aria-hidden="true"></div><ol id="execution-list" aria-label="Executions. Select one to see its log."></ol></div>
+<figcaption class="legend soft"><span><s class="kept"></s>work</span><span><s class="redone"></s>lost work</span><span><s class="saved"></s>checkpoint</span><span><s class="wait"></s>waiting</span></figcaption>
+<ul id="task-notes" class="soft"></ul>
+</figure>
+<div id="task-parts">
+<div id="output"><h3 id="output-title"></h3><p id="output-note" class="soft"></p><pre id="output-text" tabindex="0" role="region" aria-labelledby="output-title"></pre></div>
+<div><h3>Details</h3><dl id="task-facts"></dl><ul id="task-commands" aria-label="Commands for this task"></ul></div>
+</div>
+</div>
+</section>
 <section id="axis" aria-labelledby="axis-title" hidden>
 <h2 id="axis-title">Timeline</h2>
 <div id="lanes">
@@ -40,7 +64,7 @@ export const pageHtml = (script: string): string => `<!doctype html>
 <div class="column">
 <section id="nodes" tabindex="-1" aria-labelledby="nodes-title">
 <div class="row"><h2 id="nodes-title">Nodes</h2>
-<p class="legend soft"><span><i data-c="serving"></i>serving</span><span><i data-c="booting"></i>booting</span><span class="acting"><i data-c="noticed"></i>interruption pending</span><span class="reading"><i data-c="draining"></i>draining</span><span><i data-c="unwell"></i>not responding</span><span><i data-c="dead"></i>failed</span><span><i data-c="ending"></i>terminating</span><span><u>underlined</u>: On-Demand</span></p></div>
+<p class="legend soft"><span><i data-c="serving"></i>serving</span><span><i data-c="booting"></i>booting</span><span class="acting"><i data-c="noticed"></i>interruption pending</span><span class="reading"><i data-c="draining"></i>draining</span><span><i data-c="unwell"></i>unhealthy</span><span><i data-c="dead"></i>failed</span><span><i data-c="ending"></i>terminating</span><span><u>underlined</u>: On-Demand</span></p></div>
 <div id="zones"></div>
 <p id="keys-read" class="keys soft" hidden>Use the arrow keys to select a node. <kbd>Enter</kbd> show details <kbd>Esc</kbd> close</p>
 <p id="keys-act" class="keys soft" hidden>Select a node to act on it. <span>Keys: <kbd>I</kbd> interrupt <kbd>K</kbd> kill <kbd>C</kbd> disconnect <kbd>H</kbd> suspend its agent <kbd>Z</kbd> reclaim its zone</span></p>

@@ -1,3 +1,5 @@
+import { TASK_STYLE } from './task-style.js';
+
 /** Styles of the live page. Nodes with problems differ by shape and text, not only by color. */
 export const PAGE_STYLE = `
 :root { color-scheme: light dark; --bg: #f7f8fa; --card: #ffffff; --fg: #1b1f24; --soft: #57606a; --line: #d8dee4;
@@ -30,7 +32,7 @@ button { font: inherit; color: inherit; cursor: pointer; background: var(--card)
 button:hover { border-color: var(--accent); } button:disabled { opacity: 0.55; cursor: default; }
 .plain { border: 0; background: none; min-width: 2rem; } .actions { display: flex; gap: 0.5rem; }
 .unseen { position: absolute; clip-path: inset(50%); }
-#axis, .column > section { background: var(--card); border: 1px solid var(--line); border-radius: 0.75rem; padding: 0.9rem 1rem; min-width: 0; }
+#axis, #work, .column > section { background: var(--card); border: 1px solid var(--line); border-radius: 0.75rem; padding: 0.9rem 1rem; min-width: 0; }
 #axis { margin: 0.9rem 1.2rem 0; --name: 12.5rem; }
 #axis-title { font-size: 1.5rem; line-height: 1.25; letter-spacing: -0.01em; margin-bottom: 0.6rem; }
 #lanes { position: relative; padding-bottom: 1.5rem; display: grid; gap: 0.55rem; }
@@ -79,10 +81,10 @@ kbd { border: 1px solid var(--line); border-radius: 0.25rem; padding: 0 0.3rem; 
 .dense { --tile: 4.5rem; } .dense ul { gap: 0.3rem; } .dense .node { min-height: 2.1rem; padding: 0.15rem 0.4rem; gap: 0 0.3rem; font-size: 0.88rem; }
 .dense .node small { display: none; } .dense .node .mark { grid-row: auto; font-size: 0.8rem; } .dense .node[data-c=noticed] { grid-template-columns: auto auto 1fr; } .dense .node[data-c=noticed] small { display: block; grid-column: 3; text-align: right; } .dense .node[data-c=noticed] b span { display: none; }
 @media (min-width: 2400px) { .dense { --tile: 8rem; } .dense .node { min-height: 2.9rem; font-size: 1rem; } .dense .node small { display: block; } .dense .node .mark { grid-row: span 2; } .dense .node[data-c=noticed] { grid-template-columns: auto 1fr; } .dense .node[data-c=noticed] small { grid-column: 2; text-align: left; } }
-#facts { display: grid; grid-template-columns: auto 1fr; gap: 0.15rem 0.8rem; align-items: baseline; margin: 0.5rem 0; font-size: 0.85rem; } #facts dd { overflow-wrap: anywhere; }
+#facts, #task-facts { display: grid; grid-template-columns: auto 1fr; gap: 0.15rem 0.8rem; align-items: baseline; margin: 0.5rem 0; font-size: 0.85rem; } #facts dd, #task-facts dd { overflow-wrap: anywhere; }
 #detail-label { font-size: 0.9rem; } .acts { display: grid; grid-template-columns: 1fr 1fr; gap: 0.4rem; } .acts button { text-align: left; font-size: 0.85rem; display: flex; justify-content: space-between; gap: 0.4rem; }
-#issues, #commands { display: grid; gap: 0.45rem; margin-top: 0.5rem; font-size: 0.85rem; } #issues { max-height: 24rem; overflow-y: auto; } #issues b { display: block; font-size: 0.78rem; font-weight: 600; color: var(--soft); } #issues .down b { color: var(--bad); } #issues .risk b { color: var(--warn); } #issues span { overflow-wrap: anywhere; }
-#commands li { display: grid; grid-template-columns: minmax(0, 1fr) auto; gap: 0.1rem 0.6rem; align-items: center; } #commands small { grid-column: 1 / -1; color: var(--soft); } #commands code { font-size: 0.78rem; overflow-wrap: anywhere; user-select: all; } #commands button { font-size: 0.78rem; padding: 0.15rem 0.6rem; }
+#issues, #commands, #task-commands { display: grid; gap: 0.45rem; margin-top: 0.5rem; font-size: 0.85rem; } #issues { max-height: 24rem; overflow-y: auto; } #issues b { display: block; font-size: 0.78rem; font-weight: 600; color: var(--soft); } #issues .down b { color: var(--bad); } #issues .risk b { color: var(--warn); } #issues span { overflow-wrap: anywhere; }
+:is(#commands, #task-commands) li { display: grid; grid-template-columns: minmax(0, 1fr) auto; gap: 0.1rem 0.6rem; align-items: center; } :is(#commands, #task-commands) small { grid-column: 1 / -1; color: var(--soft); } :is(#commands, #task-commands) code { font-size: 0.78rem; overflow-wrap: anywhere; user-select: all; } :is(#commands, #task-commands) button { font-size: 0.78rem; padding: 0.15rem 0.6rem; }
 #incidents, #log { display: grid; gap: 0.5rem; margin-top: 0.5rem; } #incidents { max-height: 24rem; overflow-y: auto; } #log { overflow-y: auto; gap: 0.25rem; font-size: 0.8rem; }
 #incidents { gap: 0.3rem 1rem; grid-template-columns: repeat(auto-fill, minmax(14rem, 1fr)); } #incidents button { width: 100%; text-align: left; border: 0; border-left: 3px solid var(--ink); border-radius: 0; padding: 0.2rem 0.6rem; background: none; font-size: 0.85rem; } #incidents small { display: block; color: var(--soft); } #incidents .over { border-color: var(--line); } #incidents [aria-pressed=true] { background: var(--bg); border-color: var(--accent); }
 #log li { display: grid; grid-template-columns: 4rem minmax(0, 1fr); gap: 0.5rem; overflow-wrap: anywhere; } #log time { color: var(--soft); text-align: right; } #log .act { font-weight: 600; }
@@ -93,4 +95,4 @@ kbd { border: 1px solid var(--line); border-radius: 0.25rem; padding: 0 0.3rem; 
 @media (hover: none) { #keys-read, #keys-act span { display: none; } }
 @media (prefers-reduced-motion: no-preference) { .node { transition: background-color 0.3s, border-color 0.3s; } }
 @media (forced-colors: active) { .node, .track { border: 1px solid; } }
-`;
+${TASK_STYLE}`;

@@ -14,15 +14,16 @@ import { type ClusterAccess, openCluster } from '../../open.js';
 import { openSession, type Session } from '../../session.js';
 import { type Answers, REPORTS, type ReportHead } from '../../view/answers.js';
 import type { ClusterView } from '../../view/view.js';
-import { MAX_INCIDENTS, type TasksCard } from '../picture.js';
-import { TaskCounts } from './task-counts.js';
+import { MAX_INCIDENTS } from '../picture.js';
+import type { TaskParts } from '../tasks/board.js';
+import { ClusterTasks } from './cluster-tasks.js';
 import { type Traffic, TrafficPoller } from './traffic.js';
 
 interface PollResult {
   readonly view: ClusterView;
   /** The newest reports of the last day, by instance ID. */
   readonly reports: ReadonlyMap<string, Report>;
-  readonly tasks: TasksCard | null;
+  readonly tasks: TaskParts;
   readonly traffic: Traffic | null;
   readonly throttled: boolean;
 }
@@ -45,12 +46,12 @@ interface Kept<T> {
 }
 
 export class ClusterPoller {
+  readonly tasks = new ClusterTasks();
   readonly #flags: ClusterAccess;
   #cluster: string | null = null;
   #session: Session | null = null;
   #prices: Kept<Answers['prices']> | null = null;
   #heads: Kept<Answers['reports']> | null = null;
-  readonly #tasks = new TaskCounts();
   readonly #traffic = new TrafficPoller();
   readonly #reports = new Map<string, Report | null>();
 
@@ -102,9 +103,9 @@ export class ClusterPoller {
     const failed = (error: unknown): void => {
       throttled ||= isThrottle(error);
     };
-    const [read, tasks, traffic] = await Promise.all([
+    const [read, unseenTasks, traffic] = await Promise.all([
       cluster.readView({ prices, reports: heads, failed }),
-      this.#tasks.poll(session, spec, nowMs, failed),
+      this.tasks.poll(session, spec, nowMs, failed),
       this.#traffic.poll(session, spec, nowMs),
     ]);
     if (prices === null && read.prices.length > 0) this.#prices = { value: read.prices, atMs: nowMs };
@@ -112,8 +113,14 @@ export class ClusterPoller {
     if (listed) this.#heads = { value: read.reports, atMs: nowMs };
     const newest = newestOf((this.#heads?.value ?? []).filter(({ writtenMs }) => nowMs - writtenMs < DAY_MS));
     const reports = await this.#readReports(session, spec, newest.slice(0, MAX_INCIDENTS));
-    const unseen = [...read.unseen, ...[tasks.unseen, traffic.unseen].filter((one) => one !== null)];
-    return { view: { ...read, unseen }, reports, tasks: tasks.card, traffic: traffic.traffic, throttled };
+    const unseen = [...read.unseen, ...[unseenTasks, traffic.unseen].filter((one) => one !== null)];
+    return {
+      view: { ...read, unseen },
+      reports,
+      tasks: this.tasks.partsFor(read),
+      traffic: traffic.traffic,
+      throttled,
+    };
   }
 
   /** Reads each report once. Unreadable reports are tried again on the next poll. */

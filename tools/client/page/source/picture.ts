@@ -5,7 +5,7 @@
 import { LOAD_UNITS, reasonText } from '../../../../core/scaling/text.js';
 import { isServing, partitionedNodes } from '../../../../core/slots/nodes.js';
 import { slotLabel } from '../../../../core/slots/slot-generation.js';
-import { slotsOf } from '../../../../core/spec/spec.js';
+import { runsOnlyTasks, slotsOf } from '../../../../core/spec/spec.js';
 import { countText, elapsedText, timeText, usdText } from '../../../../core/text/format.js';
 import { MINUTE_MS } from '../../../../core/units.js';
 import { completeCommands, type Selection } from '../../suggestions.js';
@@ -22,10 +22,10 @@ import {
   type NodeCard,
   type Picture,
   type PictureParts,
-  type TasksCard,
   type ZoneCard,
 } from '../picture.js';
-import { incidentCard, isAnnounced, type Loss } from './termination-tracker.js';
+import type { TaskParts } from '../tasks/board.js';
+import { incidentCard, isAnnounced, type Loss, withoutRequests } from './termination-tracker.js';
 import { MINUTES, type Traffic } from './traffic.js';
 
 /** A removed node in its last known state. */
@@ -34,10 +34,8 @@ export interface RemovedNode {
   readonly announced: boolean;
 }
 
-export interface PageState {
+export interface PageState extends TaskParts {
   readonly view: ClusterView;
-  /** Null: no tasks, or not readable. */
-  readonly tasks: TasksCard | null;
   /** Null: no Application Load Balancer, or not readable. */
   readonly traffic: Traffic | null;
   /** The lowest number of serving slots in each minute since the page was opened, by its start. */
@@ -57,7 +55,7 @@ export interface PageState {
 }
 
 export function pictureOf(state: PageState, nowMs: number): Picture {
-  const { view, tasks, traffic, removedNodes, losses, lines } = state;
+  const { view, tasks, board, traffic, removedNodes, losses, lines } = state;
   const shown = nodeCards(view);
   const gone = removedNodes.map(({ row, announced }) => nodeCard(row, announced ? 'ended' : 'dead', view, null));
   const nodes = [...shown, ...gone].slice(0, MAX_NODES);
@@ -70,8 +68,12 @@ export function pictureOf(state: PageState, nowMs: number): Picture {
       traffic: traffic?.card ?? null,
       axis: axisCard(state),
       tasks,
+      board,
       issues: issueCards(view, shown.length, state.flags),
-      incidents: losses.slice(0, MAX_INCIDENTS).map((loss) => incidentCard(loss, slotsOf(view.spec), view.region)),
+      incidents: losses
+        .slice(0, MAX_INCIDENTS)
+        .map((loss) => incidentCard(loss, slotsOf(view.spec), view.region))
+        .map((card) => (runsOnlyTasks(view.spec) ? withoutRequests(card) : card)),
       lines,
     },
   };

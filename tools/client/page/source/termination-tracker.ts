@@ -147,6 +147,26 @@ export function incidentCard(loss: Loss, slots: ReadonlySet<number>, region: str
   };
 }
 
+/** The steps that have another name in a cluster without a service. Null: the step does nothing there. */
+const TASK_STEPS: Readonly<Partial<Record<StepName, StepName | null>>> = {
+  deregistered: null,
+  'removed by the load balancer': null,
+  'no requests in progress': null,
+  'wait for requests ended': null,
+  stopped: 'tasks stopped',
+  'drained and stopped': 'tasks stopped',
+  'replacement serves': 'replacement polls for tasks',
+};
+
+/** Describes an incident of a cluster that runs only tasks. */
+export const withoutRequests = (card: IncidentCard): IncidentCard => ({
+  ...card,
+  steps: card.steps.flatMap(({ explanation: _requests, ...step }) => {
+    const name = TASK_STEPS[step.name];
+    return name === null ? [] : { ...step, name: name ?? step.name };
+  }),
+});
+
 /** True if the slot gets no new node because of this loss. */
 const isUnreplaced = ({ report, slotLaunch }: Loss, slots: ReadonlySet<number>): boolean =>
   !slots.has(slotLaunch.slot) || (report !== null && !needsReplacement(report.cause));

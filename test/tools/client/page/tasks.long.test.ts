@@ -1,0 +1,119 @@
+import type { Browser, Page } from 'playwright-core';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { arrayMemberSpec, arrayParts } from '../../../../core/tasks/queue/arrays.js';
+import { openPageServer, type PageServer } from '../../../../tools/client/page/server.js';
+import { ClusterHistory } from '../../../../tools/client/page/source/history.js';
+import { launchBrowser } from '../../../browser.js';
+import { BROWSER } from '../../../programs.js';
+import { attemptOf, FakeQueue, leaseOf } from '../tasks/fake-queue.js';
+import { ago, archive, BATCH_CLUSTER, openBoard, pythonTask, researchQueue } from './task-scene.js';
+import { around, pictureIn } from './ui-scene.js';
+
+describe.skipIf(BROWSER === null)('the tasks on the live page', { tags: 'browser' }, () => {
+  let browser: Browser;
+  let page: Page;
+  let server: PageServer | null = null;
+  const faults: string[] = [];
+  beforeAll(async () => {
+    browser = await launchBrowser();
+    page = await browser.newPage();
+    page.on('pageerror', (error) => faults.push(String(error)));
+    page.on('console', (message) => message.type() === 'error' && faults.push(message.text()));
+  });
+  afterAll(() => browser.close());
+  afterEach(async () => {
+    const found = faults.splice(0);
+    await page.goto('about:blank');
+    await server?.close();
+    expect(found).toEqual([]);
+  });
+
+  /** Returns a function that shows the changes of the queue. */
+  async function open(queue: FakeQueue, width = 1280): Promise<() => Promise<void>> {
+    const { board, parts, poll } = await openBoard(queue);
+    const history = new ClusterHistory(BATCH_CLUSTER, new Map());
+    server = await openPageServer({ first: pictureIn(history, parts), tasks: { answers: board, flags: around.flags } });
+    await page.setViewportSize({ width, height: 800 });
+    await page.goto(server.url);
+    await page.waitForSelector('#task-rows tr');
+    return async () => server?.show(pictureIn(history, await poll()));
+  }
+  const names = () => page.locator('#task-rows b').allTextContents();
+  const focused = () => page.locator(':focus').textContent();
+  const overflow = () => page.evaluate('document.documentElement.scrollWidth - innerWidth');
+
+  it('leads from the table to the log of a failed task with the keyboard, and back', async () => {
+    const queue = researchQueue();
+    const update = await open(queue);
+    expect(await page.locator('section').first().locator('h2').first().textContent()).toBe('5 of 11 tasks done');
+    expect(await names()).toEqual(['train', 'sweep', 'evaluate', 'prepare']);
+    await page.locator('#search').press('Tab');
+    for (const key of ['ArrowDown', 'Enter']) await page.keyboard.press(key);
+    await page.waitForSelector('#task-rows .member');
+    for (const key of ['ArrowDown', 'Enter']) await page.keyboard.press(key);
+    await page.locator('#output-text', { hasText: 'ValueError: loss is NaN' }).waitFor();
+    expect(await focused()).toBe('sweep-2');
+    expect(await page.locator('#task-commands code').last().textContent()).toBe(
+      'synkti tasks retry sweep-2 --cluster web --region us-east-1',
+    );
+    await page.keyboard.press('Escape');
+    expect(await focused()).toBe('sweep-2');
+
+    queue.submit(pythonTask('sweep-2', { run: 2 }));
+    await update();
+    await page.locator('#task-rows .member', { hasText: 'run 2' }).waitFor();
+    expect(await focused()).toBe('sweep-2 run 2');
+  });
+
+  it.each([1280, 360])('draws the executions of a task on one time axis at %i px', async (width) => {
+    await open(researchQueue(), width);
+    expect(await overflow()).toBeLessThanOrEqual(0);
+    await page.getByRole('button', { name: 'train' }).click();
+    const lane = page.getByRole('button', {
+      name: /^Execution 2 .* Node failed after 36m 3 checkpoints to 60%, 6m lost$/,
+    });
+    await lane.click();
+    await page.getByText('Log of execution 2').waitFor();
+    const axis = await page.locator('#task-grid').boundingBox();
+    const lost = await lane.locator('.redone').boundingBox();
+    const minutes = (pixels = 0): number => Math.round((110 * pixels) / (axis?.width ?? 1));
+    expect([minutes((lost?.x ?? 0) - (axis?.x ?? 0)), minutes(lost?.width)]).toEqual([73, 6]);
+    expect(await page.locator('#executions .saved').count()).toBe(10);
+    expect(await overflow()).toBeLessThanOrEqual(0);
+  });
+
+  it('shows few rows of 10,000 tasks, and finds one by its value', async () => {
+    const queue = new FakeQueue();
+    const indexes = [...Array(10_000).keys()];
+    const hundred = indexes.slice(0, 100).map(String);
+    const task = pythonTask('grid', { each: { X: hundred, Y: hundred } });
+    for (const [key, part] of arrayParts(task, indexes)) queue.put(key, JSON.stringify(part));
+    await open(queue);
+    await page.getByRole('button', { name: 'grid 10,000 tasks' }).click();
+    await page.getByRole('button', { name: 'Show more (9,975 left)' }).click();
+    await page.getByRole('button', { name: 'Show more (9,875 left)' }).waitFor();
+    await page.locator('#search').fill('X=42 Y=17');
+    await page.getByText('X=42 Y=17').waitFor();
+    expect(await names()).toEqual(['grid', 'grid-4217']);
+  });
+
+  it('shows markup in values, commands, and logs as text', async () => {
+    const queue = new FakeQueue();
+    const markup = `<img/src=x/onerror=alert(1)>${'w'.repeat(90)}`;
+    const task = pythonTask('odd', { each: { X: [markup] }, work: { kind: 'process', command: [markup] } });
+    const spec = arrayMemberSpec({ task }, 'odd-0', '');
+    const attempts = [attemptOf(1, { end: 'failed', endedMs: ago(1), exitCode: 1, saveProblem: markup })];
+    archive(queue, [{ spec, lease: leaseOf(spec, 'failed', { attempts, tail: markup }) }]);
+    await open(queue, 360);
+    await page.getByRole('button', { name: 'odd 1 task' }).click();
+    await page.waitForSelector('#task-rows .member');
+    expect(await overflow()).toBeLessThanOrEqual(0);
+    await page.getByRole('button', { name: 'odd-0' }).click();
+    await page.waitForSelector('#output-text');
+    for (const part of ['.member .values', '#task-reason', '#task-notes', '#output-text', '#task-facts']) {
+      expect(await page.locator(part).textContent()).toContain(markup);
+    }
+    expect(await page.locator('img').count()).toBe(0);
+    expect(await overflow()).toBeLessThanOrEqual(0);
+  });
+});

@@ -1,0 +1,96 @@
+/** Switches between the table of tasks and the view of one task, and keeps the one that is visible current. */
+import { type DetailsQuery, MAX_ROWS, MAX_UNFOLDED, ROWS_PER_STEP, type TableQuery } from '../task-cards.js';
+import { queryTasks } from './connection.js';
+import { element, setText } from './dom.js';
+import { parts } from './state.js';
+import { clearTask, drawTask } from './task-details.js';
+import { drawTable, focusRow, installTable } from './task-table.js';
+
+let tableQuery: TableQuery = { state: null, search: '', rows: ROWS_PER_STEP, unfolded: [] };
+/** Null: the page shows the table. */
+let detailsQuery: DetailsQuery | null = null;
+let isLoading = false;
+let isOutdated = false;
+
+/** Sends one query at a time, and draws a response only if the user has not asked for something else meanwhile. */
+async function refresh(): Promise<void> {
+  isOutdated = true;
+  if (isLoading) return;
+  isLoading = true;
+  try {
+    while (isOutdated) {
+      isOutdated = false;
+      await (detailsQuery === null ? loadTable(tableQuery) : loadTask(detailsQuery));
+    }
+  } finally {
+    isLoading = false;
+  }
+}
+
+async function loadTable(query: TableQuery): Promise<void> {
+  const table = await queryTasks('table', query);
+  if (typeof table === 'string') setText(element('task-note'), table);
+  else if (query === tableQuery) drawTable(table, query);
+}
+
+async function loadTask(query: DetailsQuery): Promise<void> {
+  const details = await queryTasks('task', query);
+  if (query !== detailsQuery) return;
+  if (typeof details === 'string') setText(element('task-reason'), details);
+  else drawTask(details, (execution) => show({ id: query.id, execution }));
+}
+
+export function drawBoard(): void {
+  const { board } = parts;
+  const section = element('work');
+  section.hidden = board === null;
+  document.body.classList.toggle('batch', board?.isMain === true);
+  if (board === null) return;
+  // Beside a service, the tasks follow its timeline.
+  const [first, second] = board.isMain ? [section, element('axis')] : [element('axis'), section];
+  if (first.nextElementSibling !== second) second.before(first);
+  void refresh();
+}
+
+function show(query: DetailsQuery | null): void {
+  const previous = detailsQuery;
+  detailsQuery = query;
+  element('task-list').hidden = query !== null;
+  element('task').hidden = query === null;
+  if (query === null) focusRow(previous?.id ?? '');
+  else if (query.id !== previous?.id) {
+    clearTask(query.id);
+    element('task-name').focus();
+  }
+  void refresh();
+}
+
+function changeTable(change: Partial<TableQuery>): void {
+  tableQuery = { ...tableQuery, ...change };
+  void refresh();
+}
+
+const withMore = (rows: number): number => Math.min(MAX_ROWS, rows + 4 * ROWS_PER_STEP);
+
+export function installTasks(): void {
+  installTable({
+    open: (id) => show({ id, execution: null }),
+    filter: changeTable,
+    toggle(id) {
+      const others = tableQuery.unfolded.filter((array) => array.id !== id);
+      const isUnfolded = others.length < tableQuery.unfolded.length;
+      changeTable({ unfolded: isUnfolded ? others : [...others, { id, rows: ROWS_PER_STEP }].slice(-MAX_UNFOLDED) });
+    },
+    extend(id) {
+      const { rows, unfolded } = tableQuery;
+      if (id === '') changeTable({ rows: withMore(rows) });
+      else changeTable({ unfolded: unfolded.map((one) => (one.id === id ? { id, rows: withMore(one.rows) } : one)) });
+    },
+  });
+  element('back').addEventListener('click', () => show(null));
+  // Escape closes the details of a node first, and this listener runs before that happens.
+  const goBack = ({ key }: KeyboardEvent): void => {
+    if (key === 'Escape' && detailsQuery !== null && element('detail').hidden) show(null);
+  };
+  document.addEventListener('keydown', goBack, { capture: true });
+}

@@ -1,0 +1,199 @@
+/**
+ * Keeps the latest run of each task of a cluster, and answers the page's queries. A poll lists the queue, and reads only
+ * the objects that have changed. What only some rows need, such as specs and logs, is read when the page shows them.
+ */
+import { specOf } from '../../../../aws/tasks/end.js';
+import { type QueueReader, queueReader } from '../../../../aws/tasks/reader.js';
+import { type Room, whyUnfit } from '../../../../aws/tasks/room.js';
+import { moreRecent, type TaskView, withArraysOfRetries } from '../../../../aws/tasks/view.js';
+import { taskNeed } from '../../../../core/scaling/demand.js';
+import { runsOnlyTasks } from '../../../../core/spec/spec.js';
+import type { Attempt, TaskSpec } from '../../../../core/tasks/queue/task.js';
+import { type WaitFacts, whyBlocked, whyWaiting } from '../../../../core/tasks/waiting.js';
+import { UserError } from '../../../../core/text/user-error.js';
+import { dollarText } from '../../tasks/cost.js';
+import { EndedTasks } from '../../tasks/ended.js';
+import { isAhead, slotFacts, suspendFacts } from '../../tasks/waiting.js';
+import { costOf, NO_PRICES, type PriceBook } from '../../view/prices.js';
+import type { ClusterView } from '../../view/view.js';
+import type { PictureParts, TasksCard } from '../picture.js';
+import type { DetailsQuery, StateCounts, TableQuery, TaskDetails, TaskTable } from '../task-cards.js';
+import type { CachedStore } from './cached-store.js';
+import { DetailsReader, detailsOf } from './details.js';
+import { countStates, groupTasks, type RowSources, type TaskGroup, tableRows, taskRow } from './table.js';
+
+export interface BoardSource {
+  readonly store: CachedStore;
+  readonly leaseMs: number;
+  /** Returns the prices that are known for these executions. It never rejects. */
+  prices(attempts: readonly Attempt[], nowMs: number): Promise<PriceBook>;
+  /** Returns null if the capacity of the nodes is unknown. It never rejects. */
+  room(view: ClusterView): Promise<Room | null>;
+}
+
+/** What a page can ask. @param complete adds the flags that select the cluster to the commands in a text */
+export interface TaskAnswers {
+  table(query: TableQuery, complete: (text: string) => string): Promise<TaskTable>;
+  details(query: DetailsQuery, complete: (text: string) => string): Promise<TaskDetails>;
+}
+
+export type TaskParts = Pick<PictureParts, 'tasks' | 'board'>;
+
+export const NO_TASK_PARTS: TaskParts = { tasks: null, board: null };
+
+interface Queue {
+  /** By ID. */
+  readonly tasks: ReadonlyMap<string, TaskView>;
+  readonly groups: readonly TaskGroup[];
+  readonly counts: StateCounts;
+  readonly problems: readonly string[];
+  readonly prices: PriceBook;
+  readonly nowMs: number;
+}
+
+const EMPTY: Queue = {
+  tasks: new Map(),
+  groups: [],
+  counts: countStates([]),
+  problems: [],
+  prices: NO_PRICES,
+  nowMs: 0,
+};
+
+export class TaskBoard implements TaskAnswers {
+  readonly #source: BoardSource;
+  readonly #reader: QueueReader;
+  readonly #details: DetailsReader;
+  readonly #ended = new EndedTasks();
+  #queue = EMPTY;
+  #view: ClusterView | null = null;
+  #polls = 0;
+
+  constructor(source: BoardSource) {
+    this.#source = source;
+    this.#reader = queueReader(source.store, source.leaseMs);
+    this.#details = new DetailsReader(source.store);
+  }
+
+  /** True if the next poll will find further tasks that have ended. */
+  get isBehind(): boolean {
+    return this.#ended.isBehind;
+  }
+
+  /** Reads in the order in which tasks move, so that no task is missed. After an error, the last tasks remain. */
+  async poll(): Promise<void> {
+    const { tasks: open, problems, nowMs } = await this.#reader.readOpen();
+    await this.#ended.poll(this.#source.store);
+    const tasks = new Map<string, TaskView>();
+    for (const task of [...open, ...this.#ended.tasks.values()]) {
+      tasks.set(task.id, latestOf(tasks.get(task.id) ?? task, task));
+    }
+    const attempts = [...tasks.values()].flatMap(({ lease }) => lease?.attempts ?? []);
+    const prices = await this.#source.prices(attempts, nowMs);
+    const [groups, counts] = [groupTasks(tasks.values()), countStates(tasks.values())];
+    this.#queue = { tasks, groups, counts, problems, prices, nowMs };
+    this.#polls++;
+  }
+
+  /** @param view the nodes, which explain why tasks wait */
+  partsFor(view: ClusterView): TaskParts {
+    this.#view = view;
+    if (this.#polls === 0) return NO_TASK_PARTS;
+    const board = { polls: this.#polls, isMain: runsOnlyTasks(view.spec) };
+    return { tasks: tasksCard(this.#queue.counts, this.#ended.more), board };
+  }
+
+  async table(query: TableQuery, complete: (text: string) => string): Promise<TaskTable> {
+    const { groups, counts, problems } = this.#queue;
+    const gap = this.#ended.more ? 'Some tasks that have ended are missing. For all of them, run: synkti tasks' : '';
+    const note = this.isBehind ? 'The page is still reading the tasks that have ended.' : complete(gap);
+    const rows = await tableRows(groups, query, this.#rowSources(complete));
+    return { counts, rows, note: [problems[0] ?? '', note].join(' ').trim() };
+  }
+
+  /** @throws UserError if the task is unknown */
+  async details({ id, execution }: DetailsQuery, complete: (text: string) => string): Promise<TaskDetails> {
+    const { tasks, nowMs } = this.#queue;
+    const task = tasks.get(id);
+    if (task === undefined) throw new UserError(`The cluster no longer has the task ${id}.`);
+    const [read, row] = await Promise.all([
+      this.#details.read(task, execution, nowMs),
+      taskRow(task, 'task', this.#rowSources(complete)),
+    ]);
+    return detailsOf(read, row, { nowMs, nodes: this.#view?.nodes ?? [] }, complete);
+  }
+
+  #rowSources(complete: (text: string) => string): RowSources {
+    const { prices, nowMs } = this.#queue;
+    let explain: ((task: TaskView) => Promise<string>) | undefined;
+    return {
+      costText: (tasks) => costText(tasks, prices, nowMs),
+      waitText: async (task) => {
+        if (task.blocked !== undefined) return complete(whyBlocked(task.blocked).text);
+        explain ??= this.#waitExplainer();
+        return complete(await explain(task));
+      },
+    };
+  }
+
+  #waitExplainer(): (task: TaskView) => Promise<string> {
+    const view = this.#view;
+    if (view === null) return async () => '';
+    const { tasks, nowMs } = this.#queue;
+    const all = [...tasks.values()];
+    const queued = all.filter(({ state, blocked }) => state === 'waiting' && blocked === undefined);
+    const holders = all.flatMap(({ state, lease }) => (state === 'running' ? [lease?.holder] : []));
+    const nodes = view.nodes.map(({ node }) => node);
+    const slots = slotFacts(view.spec, nodes, view.refusals);
+    const facts: WaitFacts = {
+      spec: view.spec,
+      slots,
+      running: holders.length,
+      busyNodes: new Set(holders).size,
+      nowMs,
+    };
+    const rooms = this.#source.room(view);
+    // The tasks of an open object have the same needs and the same place in the queue.
+    const places = new Map<string | null, Promise<{ readonly spec: TaskSpec | null; readonly ahead: number }>>();
+    const placeOf = async (task: TaskView) => ({
+      spec: await specOf(this.#source.store, task).catch(() => null),
+      ahead: queued.filter((other) => isAhead(other, task)).length,
+    });
+    return async (task) => {
+      const place = places.get(task.openKey) ?? placeOf(task);
+      places.set(task.openKey, place);
+      const [{ spec, ahead }, room] = await Promise.all([place, rooms]);
+      const waitedMs = nowMs - (task.lease?.attempts.at(-1)?.endedMs ?? task.submittedMs);
+      const unfit = spec && room && whyUnfit(spec, view.spec, room);
+      const need = spec && taskNeed(spec);
+      return whyWaiting({ need, unfit, waitedMs, ahead, suspend: suspendFacts(task, spec) }, facts).text;
+    };
+  }
+}
+
+function latestOf(a: TaskView, b: TaskView): TaskView {
+  if (a.run === b.run) return moreRecent(a, b);
+  const [earlier, later] = a.run < b.run ? [a, b] : [b, a];
+  // A run that has ended shows its array by itself.
+  return 'journal' in later ? later : (withArraysOfRetries([earlier, later])[1] ?? later);
+}
+
+export function tasksCard({ waiting, running, done, failed, canceled }: StateCounts, lacksEnded: boolean): TasksCard {
+  const ended = failed + canceled;
+  const card = { submitted: waiting + running + done + ended, waiting, running, done, ended };
+  return lacksEnded ? { ...card, atLeast: ['submitted', 'done', 'ended'] } : card;
+}
+
+/** Computes the cost like `synkti tasks show`. If a price is unknown, the sum is marked as a minimum. */
+function costText(tasks: readonly TaskView[], prices: PriceBook, nowMs: number): string {
+  let usd = 0;
+  let [priced, unpriced] = [0, 0];
+  for (const attempt of tasks.flatMap(({ lease }) => lease?.attempts ?? [])) {
+    const ofNode = costOf(attempt, attempt.startedMs, attempt.endedMs ?? nowMs, prices);
+    usd += (ofNode ?? 0) * attempt.share;
+    if (ofNode === null) unpriced++;
+    else priced++;
+  }
+  if (priced === 0) return unpriced === 0 ? '' : 'unknown';
+  return `${dollarText(usd).replace('less than ', '< ')}${unpriced === 0 ? '' : '+'}`;
+}

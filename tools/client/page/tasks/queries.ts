@@ -1,0 +1,20 @@
+/** Reads the queries that the page sends. */
+import type { Result } from '../../../../core/result.js';
+import { type Field, orNull, read } from '../../../../core/spec/field.js';
+import { fencingToken, taskId } from '../../../../core/tasks/queue/fields.js';
+import { type DetailsQuery, MAX_ROWS, MAX_SEARCH, MAX_UNFOLDED, TASK_STATES, type TableQuery } from '../task-cards.js';
+
+const rows = (field: Field): number => field.integer(1, MAX_ROWS);
+
+export const parseTableQuery = (json: string): Result<TableQuery> =>
+  read('query', json, (query) =>
+    query.fields({
+      state: orNull((field) => field.oneOf(...TASK_STATES)),
+      search: (field) => field.text(/^.*$/s, 'text').slice(0, MAX_SEARCH),
+      rows,
+      unfolded: (field) => field.list(0, MAX_UNFOLDED).map((array) => array.fields({ id: taskId, rows })),
+    }),
+  );
+
+export const parseDetailsQuery = (json: string): Result<DetailsQuery> =>
+  read('query', json, (query) => query.fields({ id: taskId, execution: orNull(fencingToken) }));

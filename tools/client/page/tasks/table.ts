@@ -1,0 +1,174 @@
+/** Folds tasks into their arrays, and builds the rows that a query asks for. */
+import { endedMs, isStuck, type TaskView } from '../../../../aws/tasks/view.js';
+import { valuesText } from '../../../../core/tasks/queue/each.js';
+import { splitMemberId } from '../../../../core/tasks/queue/member-id.js';
+import { compareText, countText, showPercent } from '../../../../core/text/format.js';
+import { printable } from '../../../../core/text/printable.js';
+import { failureCause } from '../../tasks/failure.js';
+import { readableLog } from '../../tasks/readable-log.js';
+import {
+  type MoreRow,
+  type StateCounts,
+  TASK_STATES,
+  type TableQuery,
+  type TaskRow,
+  type TaskState,
+} from '../task-cards.js';
+import { countInterruptions } from './timeline.js';
+
+/** A task that was submitted alone, or the tasks of an array. */
+export interface TaskGroup {
+  readonly array: string | null;
+  /** Those that need attention come first, and the others follow by their index. */
+  readonly tasks: readonly [TaskView, ...TaskView[]];
+  readonly counts: StateCounts;
+}
+
+/** The parts of a row that need more than the task. */
+export interface RowSources {
+  costText(tasks: readonly TaskView[]): string;
+  waitText(task: TaskView): Promise<string>;
+}
+
+const MEMBER_ORDER: readonly TaskState[] = ['failed', 'running', 'waiting', 'canceled', 'done'];
+const MAX_LINE = 200;
+
+export function countStates(tasks: Iterable<TaskView>): StateCounts {
+  const counts = { running: 0, waiting: 0, failed: 0, canceled: 0, done: 0 };
+  for (const { state } of tasks) counts[state] += 1;
+  return counts;
+}
+
+/** An array has the state in which most remains to be done. */
+const stateOf = ({ counts }: TaskGroup): TaskState => TASK_STATES.find((state) => counts[state] > 0) ?? 'done';
+
+/** Sorts like `synkti tasks`: running tasks first, then the queue in its order, then ended tasks from newest to oldest. */
+export function groupTasks(tasks: Iterable<TaskView>): TaskGroup[] {
+  const members = new Map<string, [TaskView, ...TaskView[]]>();
+  for (const task of tasks) {
+    // An ID cannot contain a dot, so an array and a task never have the same name.
+    const name = task.array ?? task.key;
+    const others = members.get(name);
+    if (others === undefined) members.set(name, [task]);
+    else others.push(task);
+  }
+  const placed = [...members.values()].map((list) => {
+    if (list.length > 1) sortMembers(list);
+    const group = { array: list[0].array, tasks: list, counts: countStates(list) };
+    return { group, place: placeOf(group) };
+  });
+  placed.sort(
+    ({ place: a, group: one }, { place: b, group: other }) =>
+      a[0] - b[0] || a[1] - b[1] || a[2] - b[2] || compareText(one.tasks[0].id, other.tasks[0].id),
+  );
+  return placed.map(({ group }) => group);
+}
+
+function sortMembers(tasks: TaskView[]): void {
+  const indexes = new Map(tasks.map((task) => [task, splitMemberId(task.id)?.index ?? 0]));
+  const rank = ({ state }: TaskView): number => MEMBER_ORDER.indexOf(state);
+  tasks.sort((a, b) => rank(a) - rank(b) || (indexes.get(a) ?? 0) - (indexes.get(b) ?? 0));
+}
+
+function placeOf(group: TaskGroup): readonly [number, number, number] {
+  const [{ priority, submittedMs }] = group.tasks;
+  const state = stateOf(group);
+  if (state === 'running') return [0, 0, submittedMs];
+  if (state === 'waiting') return [1, -priority, submittedMs];
+  return [2, 0, -group.tasks.reduce((last, task) => Math.max(last, endedMs(task) ?? task.submittedMs), 0)];
+}
+
+export async function tableRows(
+  groups: readonly TaskGroup[],
+  query: TableQuery,
+  sources: RowSources,
+): Promise<(TaskRow | MoreRow)[]> {
+  const matches = matcherOf(query);
+  const found = groups.filter(({ tasks }) => tasks.some(matches));
+  const more = (name: string, hidden: number): MoreRow[] => (hidden > 0 ? [{ kind: 'more', name, hidden }] : []);
+  const rows = found.slice(0, query.rows).flatMap((group): (Promise<TaskRow> | MoreRow)[] => {
+    const { array, tasks } = group;
+    if (array === null) return [taskRow(tasks[0], 'task', sources)];
+    const most = query.unfolded.find(({ id }) => id === array)?.rows;
+    if (most === undefined) return [arrayRow(array, group, sources)];
+    const members = tasks.filter(matches);
+    const shown = members.slice(0, most).map((task) => taskRow(task, 'member', sources));
+    return [arrayRow(array, group, sources), ...shown, ...more(array, members.length - most)];
+  });
+  return [...(await Promise.all(rows)), ...more('', found.length - query.rows)];
+}
+
+function matcherOf({ state, search }: TableQuery): (task: TaskView) => boolean {
+  const words = search.toLowerCase().match(/\S+/g) ?? [];
+  return (task) => {
+    if (state !== null && task.state !== state) return false;
+    if (words.length === 0) return true;
+    const text = `${task.id} ${valuesOf(task)}`.toLowerCase();
+    return words.every((word) => text.includes(word));
+  };
+}
+
+const valuesOf = ({ values }: TaskView): string => (values === undefined ? '' : printable(valuesText(values)));
+
+export async function taskRow(task: TaskView, kind: 'task' | 'member', sources: RowSources): Promise<TaskRow> {
+  const { id, run, state, lease } = task;
+  const progress = state === 'done' ? 1 : (lease?.progress ?? lease?.checkpoint?.progress ?? null);
+  return {
+    kind,
+    name: id,
+    aside: run === 1 ? '' : `run ${run}`,
+    state,
+    bar: progress === null ? [] : [[state, progress]],
+    progress: progress === null ? '' : showPercent(progress),
+    values: valuesOf(task),
+    interruptions: countInterruptions(lease),
+    cost: sources.costText([task]),
+    reason: await reasonOf(task, sources),
+  };
+}
+
+async function arrayRow(name: string, group: TaskGroup, sources: RowSources): Promise<TaskRow> {
+  const { tasks, counts } = group;
+  const [first] = tasks;
+  const waiting = tasks.find(isStuck) ?? tasks.find(({ state }) => state === 'waiting');
+  const others = (['failed', 'running', 'waiting', 'canceled'] as const).filter((state) => counts[state] > 0);
+  const failure = first.state === 'failed' ? `${first.id}: ${failureText(first)}` : null;
+  const reason = failure ?? (waiting === undefined ? '' : await sources.waitText(waiting));
+  const numbers = others.map((state) => `${counts[state].toLocaleString('en')} ${state}`).join(', ');
+  return {
+    kind: 'array',
+    name,
+    aside: `${tasks.length.toLocaleString('en')} ${tasks.length === 1 ? 'task' : 'tasks'}`,
+    state: stateOf(group),
+    bar: (['done', 'failed', 'canceled', 'running'] as const).map((state) => [state, counts[state] / tasks.length]),
+    progress: showPercent(counts.done / tasks.length),
+    values: printable(Object.keys(first.values ?? {}).join(', ')),
+    interruptions: tasks.reduce((sum, { lease }) => sum + countInterruptions(lease), 0),
+    cost: sources.costText(tasks),
+    reason: numbers === '' ? '' : `${numbers}. ${reason}`.trim(),
+  };
+}
+
+async function reasonOf(task: TaskView, sources: RowSources): Promise<string> {
+  const { state, lease, overdue } = task;
+  if (state === 'failed') return failureText(task);
+  if (overdue) return 'Its node failed, and another node will run it.';
+  if (state !== 'running' && state !== 'waiting') return '';
+  const failures = lease?.failures ?? 0;
+  const parts = [
+    failures === 0 ? '' : `It runs again after ${countText(failures, 'failure')}.`,
+    lease?.saveProblem == null ? '' : `Its checkpoint is not saved: ${printable(lease.saveProblem)}`,
+    state === 'waiting' ? await sources.waitText(task) : '',
+  ];
+  return parts.filter((part) => part !== '').join(' ');
+}
+
+/** Names the cause. If the program has exited by itself, its last line usually explains why. */
+function failureText({ lease }: TaskView): string {
+  const cause = failureCause(lease);
+  if (cause !== null) return cause;
+  const exitCode = lease?.attempts.at(-1)?.exitCode ?? null;
+  const lines = readableLog(lease?.tail ?? '').split('\n');
+  const line = lines.findLast((one) => one.trim() !== '' && !one.startsWith('synkti: '))?.trim();
+  return [exitCode === null ? [] : `exit code ${exitCode}`, line?.slice(0, MAX_LINE) ?? []].flat().join(': ');
+}

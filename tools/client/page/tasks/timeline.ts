@@ -1,0 +1,126 @@
+/** Converts the executions in a task's lease into its timeline. It shows only what the nodes have recorded. */
+import { isFinal, type TaskView } from '../../../../aws/tasks/view.js';
+import { type Attempt, type Lease, MAX_ATTEMPTS } from '../../../../core/tasks/queue/task.js';
+import { countText, secondsText, showPercent, showSpan, timeText } from '../../../../core/text/format.js';
+import { printable } from '../../../../core/text/printable.js';
+import { SECOND_MS } from '../../../../core/units.js';
+import type { ExecutionCard, TimelineCard } from '../task-cards.js';
+
+const MAX_TICKS = 6;
+const TICK_SECONDS = [1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1_200, 1_800, 3_600, 7_200, 14_400, 21_600, 43_200];
+const DAY_SECONDS = 86_400;
+
+/** A lease does not say whether EC2 or a voluntary disruption has caused an interruption. */
+const ENDS: Readonly<Record<string, readonly [end: ExecutionCard['end'], text: string]>> = {
+  done: ['done', 'Done'],
+  failed: ['failed', 'Failed'],
+  canceled: ['canceled', 'Canceled'],
+  interrupted: ['interrupted', 'Interrupted'],
+  'handed-off': ['interrupted', 'Interrupted'],
+  lost: ['lost', 'Node failed'],
+};
+
+export const countInterruptions = (lease: Lease | null): number =>
+  lease?.attempts.filter(({ end }) => end === 'interrupted' || end === 'handed-off' || end === 'lost').length ?? 0;
+
+const spanText = (ms: number): string => (ms < 10 * SECOND_MS ? secondsText(ms).replace(' ', '') : showSpan(ms));
+
+/** Returns null if the task has not run yet. */
+export function timelineOf(task: TaskView, nowMs: number): TimelineCard | null {
+  const { lease } = task;
+  if (lease === null || lease.attempts.length === 0) return null;
+  // The clocks of nodes can differ, so the first execution need not have the earliest time.
+  const zeroMs = Math.min(...lease.attempts.map(({ startedMs }) => startedMs));
+  const executions = lease.attempts.map((attempt) => executionCard(attempt, task, zeroMs, nowMs));
+  const lengthMs = Math.max(SECOND_MS, ...executions.map(({ endMs }) => endMs));
+  return {
+    summary: summaryOf(task, executions),
+    lengthMs,
+    ticks: ticksOf(lengthMs),
+    executions,
+    notes: notesOf(lease),
+  };
+}
+
+function executionCard(attempt: Attempt, task: TaskView, zeroMs: number, nowMs: number): ExecutionCard {
+  const { fencingToken, instanceId, instanceType, lifecycle, zone, startedMs, checkpoints, exitCode } = attempt;
+  const isRunning = attempt.end === null && task.state === 'running' && attempt === task.lease?.attempts.at(-1);
+  // The receiver of a handoff can save a checkpoint before its execution is in the lease.
+  const times = (checkpoints?.atMs ?? []).map((atMs) => Math.max(atMs, startedMs));
+  // Without a recorded end, the bar ends with the last sign of life.
+  const endedMs = attempt.endedMs ?? Math.max(isRunning ? nowMs : startedMs, startedMs, ...times);
+  const lengthMs = Math.max(0, endedMs - startedMs);
+  const [end, verb] = isRunning ? (['running', 'Running'] as const) : endOf(attempt, task);
+  const length = isRunning ? ` for ${spanText(lengthMs)}` : ` after ${spanText(lengthMs)}`;
+  const code = end === 'failed' && exitCode !== null ? `, exit code ${exitCode}` : '';
+  const lost = attempt.redoneMs > 0 ? [`${spanText(attempt.redoneMs)} lost`] : [];
+  return {
+    number: fencingToken,
+    pool: `${instanceType} ${printable(lifecycle)}, ${zone}`,
+    hint: `${instanceId}, since ${timeText(startedMs)} UTC`,
+    startMs: startedMs - zeroMs,
+    endMs: startedMs + lengthMs - zeroMs,
+    lostMs: Math.min(attempt.redoneMs, lengthMs),
+    checkpointsMs: times.map((atMs) => Math.min(atMs, startedMs + lengthMs) - zeroMs),
+    end,
+    endText: `${verb}${isRunning || attempt.endedMs !== null ? length : ''}${code}`,
+    savedText: [...checkpointText(attempt, task.lease), ...lost].join(', '),
+  };
+}
+
+function endOf({ end }: Attempt, { overdue }: TaskView): readonly [ExecutionCard['end'], string] {
+  if (end === null) return overdue ? ['lost', 'Node does not respond'] : ['unknown', 'End not recorded'];
+  return (Object.hasOwn(ENDS, end) ? ENDS[end] : undefined) ?? ['unknown', 'Ended'];
+}
+
+function checkpointText({ checkpoints, fencingToken }: Attempt, lease: Lease | null): string[] {
+  if (checkpoints === undefined) {
+    return lease?.checkpoint?.fencingToken === fencingToken ? ['checkpoint at an unknown time'] : [];
+  }
+  const { count, progress } = checkpoints;
+  return [`${countText(count, 'checkpoint')}${progress === undefined ? '' : ` to ${showPercent(progress)}`}`];
+}
+
+function summaryOf({ state, lease, overdue }: TaskView, executions: readonly ExecutionCard[]): string {
+  const interruptions = countInterruptions(lease);
+  const name = `${state.charAt(0).toUpperCase()}${state.slice(1)}`;
+  if (overdue) return 'Its node does not respond. Another node will run it.';
+  if (interruptions === 0) return `${name}, with no interruption${isFinal(state) ? '' : ' so far'}.`;
+  const sum = (of: (execution: ExecutionCard) => number): number => executions.reduce((ms, one) => ms + of(one), 0);
+  const lostMs = sum((one) => one.lostMs);
+  const totalMs = sum(({ startMs, endMs }) => endMs - startMs);
+  const loss = lostMs === 0 ? 'No work was lost.' : `It lost ${spanText(lostMs)} of its ${spanText(totalMs)} of work.`;
+  // An interruption is not the cause of a failure or a cancellation.
+  const link = state === 'failed' || state === 'canceled' ? ', with' : ' after';
+  return `${name}${link} ${countText(interruptions, 'interruption')}. ${loss}`;
+}
+
+function notesOf({ attempts, checkpoint }: Lease): string[] {
+  const notes = attempts
+    .flatMap(({ fencingToken, saveProblem, restartReason }) => [
+      ...(restartReason === undefined ? [] : [`Execution ${fencingToken}: ${restartReason}`]),
+      ...(saveProblem === undefined ? [] : [`Execution ${fencingToken} could not save its checkpoint: ${saveProblem}`]),
+    ])
+    .map(printable);
+  if (attempts.length === MAX_ATTEMPTS && (attempts.at(-1)?.fencingToken ?? 0) > MAX_ATTEMPTS) {
+    notes.push(`The record keeps only ${MAX_ATTEMPTS} executions. The numbers above leave out the others.`);
+  }
+  if (attempts.some(({ checkpoints }) => checkpoints !== undefined && checkpoints.count > checkpoints.atMs.length)) {
+    notes.push('An execution with many checkpoints shows a sample of them.');
+  }
+  if (attempts.some((one) => one.checkpoints === undefined && one.fencingToken === checkpoint?.fencingToken)) {
+    notes.push('The times of checkpoints are missing. Nodes report them with a delay, and not at all before 0.5.0.');
+  }
+  return notes;
+}
+
+function ticksOf(lengthMs: number): TimelineCard['ticks'] {
+  const least = lengthMs / SECOND_MS / MAX_TICKS;
+  const seconds = TICK_SECONDS.find((one) => one >= least) ?? Math.ceil(least / DAY_SECONDS) * DAY_SECONDS;
+  // The text is to the right of its tick, so the last one needs room.
+  const count = Math.floor((lengthMs * 0.92) / SECOND_MS / seconds) + 1;
+  return Array.from({ length: count }, (_, index) => index * seconds * SECOND_MS).map((atMs) => ({
+    atMs,
+    text: showSpan(atMs),
+  }));
+}
