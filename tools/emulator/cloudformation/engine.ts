@@ -371,7 +371,10 @@ async function inParallel(order: readonly string[], graph: Graph, make: (id: str
 
 /** @throws DeployError for types that AWS does not have */
 function refuseUnknown(resources: Template['Resources']): void {
-  const unknown = [...resources].find(([, { Type }]) => /^AWS::/.test(Type) && schemaOf(Type).ref.length === 0);
+  // `cdk synth` adds AWS::CDK::Metadata, for which AWS publishes no schema.
+  const unknown = [...resources].find(
+    ([, { Type }]) => /^AWS::(?!CDK::Metadata$)/.test(Type) && schemaOf(Type).ref.length === 0,
+  );
   if (unknown === undefined) return;
   const [id, { Type }] = unknown;
   throw new DeployError('TEMPLATE', `${id}: AWS has no resource type ${Type}.`, id);

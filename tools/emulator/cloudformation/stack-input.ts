@@ -5,7 +5,7 @@ import { messageOf } from '../../../core/text/error-message.js';
 import { MIB } from '../../../core/units.js';
 import { isObject, type JsonObject, parseJson } from '../json.js';
 import type { AwsEmulator } from '../types.js';
-import { oneOf, required, whole } from '../wire/action.js';
+import { oneOf, required, supported, whole } from '../wire/action.js';
 import { AwsError } from '../wire/error.js';
 import type { StackRequest } from './stack-record.js';
 import { parseTemplate, type Template } from './template.js';
@@ -43,6 +43,8 @@ export function requestOf(
   if (disabled === true || onFailure === 'DO_NOTHING') {
     throw invalid('The emulator always rolls back failed stacks. Set OnFailure to ROLLBACK or DELETE.');
   }
+  // The CDK's command line names the default mode.
+  supported(input.DeploymentConfig ?? {}, 'Mode', ['STANDARD']);
   if ([previous, body, input.TemplateURL].filter((one) => one !== undefined).length !== 1) {
     throw invalid('Either Template URL or Template Body must be specified.');
   }

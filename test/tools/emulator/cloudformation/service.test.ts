@@ -169,6 +169,17 @@ describe("CloudFormation's API", () => {
     await waitUntilStackDeleteComplete(waiting(), { StackName: id });
   });
 
+  test("accepts only the standard mode of a deployment, which the CDK's command line names", async () => {
+    const TemplateBody = JSON.stringify({ Resources: { One: parameter('/mode/one', 'a') } });
+    const createIn = (Mode: 'STANDARD' | 'EXPRESS') =>
+      client.send(new CreateStackCommand({ StackName: 'mode', TemplateBody, DeploymentConfig: { Mode } }));
+    await expect(createIn('EXPRESS')).rejects.toThrow(/EXPRESS/);
+    const { StackId: StackName } = await createIn('STANDARD');
+    await waitUntilStackCreateComplete(waiting(), { StackName });
+    await client.send(new DeleteStackCommand({ StackName }));
+    await waitUntilStackDeleteComplete(waiting(), { StackName });
+  });
+
   test('deletes a failed stack with OnFailure=DELETE', async () => {
     const id = await create('Gone', { Bad: { Type: 'AWS::Braket::Thing' } }, { OnFailure: 'DELETE' });
     await expect.poll(async () => (await describeStack(id))?.StackStatus).toBe('DELETE_COMPLETE');
