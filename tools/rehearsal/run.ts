@@ -21,6 +21,7 @@ import { type LlmTraffic, startAnswers, startRelay } from './llm/traffic.js';
 import type { RunFigures } from './report/figures.js';
 import { openSession, READY_TEXT, type RunOptions, type Session } from './report/session.js';
 import { leftoversOf, UsageWatch } from './report/usage.js';
+import type { PlannedAction } from './scenario/plan.js';
 import type { Player } from './scenario/player.js';
 import { FixedPortWatch } from './service/fixed-port.js';
 import {
@@ -194,7 +195,7 @@ async function cleanUp(
   }
   // The proof that the deletion is complete takes time, so it is only for the user's stack.
   if (settings.stack !== null && !settings.ignoresNotices) {
-    if (!deployed.isDeleted) display.note('>> deletion of the stack, to check that nothing remains');
+    if (!deployed.isDeleted) display.note('>> deletion of the stack, to check what remains');
     await deployed.delete();
   }
   const stack = await deployed.facts();
@@ -297,7 +298,8 @@ async function startRequests(
 ): Promise<LlmTraffic | null> {
   const { llm, load, rate, seed } = settings;
   const [one, several] = READY_TEXT[settings.readiness];
-  const ready = settings.nodes === 1 ? `the node ${one}` : `all ${settings.nodes} nodes ${several}`;
+  const ready =
+    ['the cluster starts without nodes', `the node ${one}`][settings.nodes] ?? `all ${settings.nodes} nodes ${several}`;
   if (target === null) {
     display.note(ready);
     return null;
@@ -333,7 +335,14 @@ async function playScenario(session: Session, stack: StackRun, tasks: TaskRun | 
   const { scenario, timings } = settings;
   const { page, startedMs } = display;
   atEnd(() => player.stop());
-  player.start(scenario.acts);
+  // In a cluster that starts without nodes, an action on a slot would come before the node or its task.
+  const waitsForTask = ({ act }: PlannedAction): boolean => settings.nodes === 0 && tasks !== null && 'slots' in act;
+  player.start(scenario.acts.filter((one) => !waitsForTask(one)));
+  if (tasks !== null && scenario.acts.some(waitsForTask)) {
+    const hasBegun = (): boolean => tasks.counts.running > 0 || tasks.over || tasks.late || page?.endAsked === true;
+    await until(hasBegun, Number.POSITIVE_INFINITY, signal);
+    player.start(scenario.acts.filter(waitsForTask));
+  }
   const isOver = (): boolean =>
     isStopped(stack) || (player.done && Date.now() - startedMs >= Math.max(scenario.lengthMs, 0));
   // When all tasks are done, the remaining actions have no effect.

@@ -52,7 +52,7 @@ const CHECK_TEXT = {
   'drained-in-time': 'A drain completes and is reported before the deadline',
   'no-self-termination': 'No node terminates itself after an interruption notice',
   'failure-detected': 'A node failure is detected and a replacement is requested',
-  'nothing-left': 'No resources are left at the end',
+  'nothing-left': 'No surplus node, process, or file is left at the end',
 } as const;
 
 type CheckId = keyof typeof CHECK_TEXT;

@@ -8,7 +8,11 @@ import { isHurried, isShortened } from '../timings.js';
 export function openingText(settings: Settings): string {
   const { nodes, stack, seed, timings, compares } = settings;
   const what = stack === null ? 'starts a cluster' : `deploys the stack ${stack.name}`;
-  const steps = [`${what} with ${countText(nodes, 'node')}`, ...workOf(settings), ...eventsOf(settings)];
+  const steps = [
+    nodes === 0 ? what : `${what} with ${countText(nodes, 'node')}`,
+    ...workOf(settings),
+    ...eventsOf(settings),
+  ];
   const list = steps.length < 3 ? steps.join(' and ') : `${steps.slice(0, -1).join(', ')}, and ${steps.at(-1)}`;
   const notice = `a notice lasts ${timings.noticeMs / 1_000} s instead of 120 s`;
   const sentences = [

@@ -256,7 +256,8 @@ function stackDeleted({ left, kept, resources, deletedMs }: StackFacts): Finding
   if (left === null) return null;
   const retained = kept.length === 0 ? '' : `; retained by the template: ${kept.join(', ')}`;
   return {
-    figure: `${countText(resources, 'resource')} deleted in ${seconds(deletedMs ?? 0)}${retained}`,
+    ...(kept.length === 0 ? {} : { text: 'Deletion of the stack leaves only what the app retains' }),
+    figure: `${countText(resources - kept.length, 'resource')} deleted in ${seconds(deletedMs ?? 0)}${retained}`,
     because: left.map((one) => `not deleted: ${one}`),
   };
 }

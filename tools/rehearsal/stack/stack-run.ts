@@ -331,9 +331,7 @@ export class StackRun {
       ...there.filter((one) => !retained.some(({ physicalId }) => one.endsWith(` ${physicalId}`))),
     ];
     this.#removed = { left, kept, deletedMs: Date.now() - started };
-    report(
-      `stack deleted: ${left.length === 0 ? 'no resources remain' : countText(left.length, 'resource remains', 'resources remain')}`,
-    );
+    report(`stack deleted: ${remainsText(left.length, kept.length)}`);
     if (problem !== null) throw new Error(problem);
   }
 
@@ -352,6 +350,12 @@ export class StackRun {
   get #eventsLost(): boolean {
     return (this.#options.settings.faults.events?.lossRate ?? 0) > 0;
   }
+}
+
+function remainsText(left: number, retained: number): string {
+  if (left > 0) return countText(left + retained, 'resource remains', 'resources remain');
+  if (retained === 0) return 'no resources remain';
+  return `only ${countText(retained, 'retained resource remains', 'retained resources remain')}`;
 }
 
 /** Converts `rate(5 minutes)` to seconds. Returns 0 for other texts. */

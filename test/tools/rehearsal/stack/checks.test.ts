@@ -62,7 +62,7 @@ describe('stack checks', () => {
     expect(state(stackTimeline(goodEvents(), { left: ['queue web'] }), 'stack-deleted')).toBe('fail');
     expect(state(stackTimeline(goodEvents(), { left: null }), 'stack-deleted')).toBe('skip');
     const kept = check(stackTimeline(goodEvents(), { kept: ['Bucket'] }), 'stack-deleted');
-    expect(kept).toMatchObject({ state: 'pass' });
+    expect(kept).toMatchObject({ state: 'pass', text: 'Deletion of the stack leaves only what the app retains' });
     expect(kept.figure).toContain('Bucket');
   });
 

@@ -138,6 +138,8 @@ describe('instance cost', () => {
     expect(cost.usd).toBeCloseTo(0.5 * 0.03 + 0.5 * 0.08, 10);
     expect(cost.instanceSeconds).toBe(3_600);
     expect(cost.onDemandUsd).toBeCloseTo(2 * 0.08, 10);
+    // A cluster that starts without nodes is compared with its own instances.
+    expect(costOf(events, pools, 0, 3_600_000, 0).onDemandUsd).toBeCloseTo(0.08, 10);
   });
 });
 
