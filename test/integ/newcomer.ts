@@ -1,8 +1,8 @@
 /**
  * Tests the package like a new user. It installs the result of `npm pack` into a new folder with the CDK and cdk-nag,
  * and uses the first example of docs/construct.md. It compiles all examples of the package, its pages, and its doc
- * comments. It synthesizes the apps of the pages, and rehearses the first one with the installed CLI. Run it with `npx tsx test/integ/newcomer.ts`. It
- * requires a package registry, and is skipped without one.
+ * comments. It synthesizes the apps of the pages. Run it with `npx tsx test/integ/newcomer.ts`. It requires a package
+ * registry, and is skipped without one.
  */
 import { spawnSync } from 'node:child_process';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -11,11 +11,6 @@ import { basename, join } from 'node:path';
 
 const ROOT = join(import.meta.dirname, '../..');
 const NO_REGISTRY = /ENOTFOUND|ECONNREFUSED|ECONNRESET|ETIMEDOUT|EAI_AGAIN|ENETUNREACH|ERR_SOCKET_TIMEOUT/;
-
-/** Arguments of a new user for the CDK and the rehearsal. */
-const APP = 'npx tsx app.ts';
-/** Takes about one minute on an idle machine. */
-const REHEARSAL_MS = 300_000;
 
 const say = (line: string): boolean => process.stdout.write(`${line}\n`);
 
@@ -75,16 +70,13 @@ function run(
   cwd: string,
   [command = '', ...args]: readonly string[],
   env: NodeJS.ProcessEnv = {},
-  timeoutMs = 300_000,
 ): string {
   const { status, stdout, stderr, error } = spawnSync(command, args, {
     cwd,
     env: { ...process.env, NO_COLOR: '1', ...env },
     encoding: 'utf8',
     maxBuffer: 64 * 1_048_576,
-    timeout: timeoutMs,
-    // Like Ctrl-C: a rehearsal stops its processes.
-    killSignal: 'SIGINT',
+    timeout: 300_000,
   });
   if (status === 0) return stdout;
   const why = error === undefined ? `exit code ${status}` : error.message;
@@ -125,13 +117,15 @@ function tryIt(folder: string): void {
   run('tsc', folder, [process.execPath, compiler, ...options, 'app.ts', ...examples.keys(), ...copied]);
   say(`${examples.size} examples in pages and doc comments compile, and so do ${copied.length} programs in examples/.`);
 
+  // The app of docs/web-service.md uploads this folder.
+  cpSync(join(installed, 'examples/init/server'), join(folder, 'server'), { recursive: true });
   const apps = [...programs].filter(([, source]) => source.includes('new App()'));
   for (const [name] of apps) {
     run(name, folder, ['npx', '--no-install', 'tsx', name], { CDK_OUTDIR: join(folder, `${name}.out`) });
   }
   say(`The ${apps.length} apps in the pages synthesize.`);
 
-  const said = run('synth', folder, ['npx', '--no-install', ...APP.split(' ').slice(1)], {
+  const said = run('synth', folder, ['npx', '--no-install', 'tsx', 'app.ts'], {
     CDK_OUTDIR: join(folder, 'cdk.out'),
     CDK_CONTEXT_JSON: JSON.stringify({ '@aws-cdk/core:validateAgainstDefaultRules': true }),
   });
@@ -139,11 +133,6 @@ function tryIt(folder: string): void {
   const own = Object.keys(template.Resources).filter((id) => id.startsWith('Web'));
   if (own.length === 0 || own.length > 60) throw new Error(`The cluster has ${own.length} resources.\n${said}`);
   say(`The app of a new user synthesizes and passes cdk-nag: the cluster has ${own.length} resources.`);
-
-  const startedMs = performance.now();
-  const report = run('rehearse', folder, ['npx', '--no-install', 'synkti', 'rehearse', '--app', APP], {}, REHEARSAL_MS);
-  if (!/^All \d+ checks passed/m.test(report)) throw new Error(`The report of the rehearsal is incomplete:\n${report}`);
-  say(`The rehearsal passes all checks: ${((performance.now() - startedMs) / 1000).toFixed(0)} s.`);
 }
 
 const folder = mkdtempSync(join(tmpdir(), 'synkti-newcomer-'));

@@ -9,13 +9,13 @@ import {
   aws_sns as sns,
   Validations,
 } from 'aws-cdk-lib';
-import { gpuBatch } from '../../examples/cdk/gpu-batch.js';
 import { pipeline } from '../../examples/cdk/pipeline.js';
 import { processBehindAlb } from '../../examples/cdk/process-behind-alb.js';
 import { severalWorkloads } from '../../examples/cdk/several-workloads.js';
 import { vllm } from '../../examples/cdk/vllm.js';
 import { webService } from '../../examples/cdk/web-service.js';
 import type { SynktiCluster } from '../../lib/index.js';
+import { gpuBatch } from './gpu-batch.js';
 
 /** Each example in its own stack. It imports other resources, so that cdk-nag checks only Synkti. */
 export const EXAMPLES: Readonly<Record<string, (app: App) => SynktiCluster>> = {

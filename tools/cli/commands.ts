@@ -11,6 +11,12 @@ interface CommandFile {
 
 /** The files of the commands by the heading of their group in the help. */
 const GROUPS: Readonly<Record<string, readonly CommandFile[]>> = {
+  'Start a project:': [
+    {
+      names: { init: 'Write a CDK app for batch tasks or for a web service.' },
+      load: () => import('./init/init.js'),
+    },
+  ],
   'Inspect a cluster:': [
     {
       names: { status: 'Show nodes, slots, pools, prices, health, and issues.' },

@@ -13,6 +13,8 @@ const EXAMPLES = `
 Examples:
   # Rehearse interruptions on this machine, without an AWS account.
   synkti rehearse
+  # Write an app for batch tasks into this folder.
+  synkti init tasks
   # Rehearse your CDK app, and then deploy it with the CDK.
   synkti rehearse --app && npx cdk deploy
   # Watch a cluster in AWS.
@@ -88,17 +90,15 @@ const withVersion = (argv: readonly string[]): string[] =>
   /^(-v|-V|version)$/.test(argv.join(' ')) ? ['--version'] : [...argv];
 
 const DEPLOY = 'A cluster is a construct in your AWS CDK app. To deploy it, run:\n  npx cdk deploy';
-const START = `A cluster is a construct in an AWS CDK app. To start an app, run:
-  npx aws-cdk init app --language typescript
-Then add a SynktiCluster (see docs/web-service.md in the package), and run:
-  npx synkti rehearse --app
-  npx cdk deploy`;
+const START = `A cluster is a construct in an AWS CDK app. To write an app, run one of these:
+  npx synkti init tasks
+  npx synkti init service`;
 const DESTROY = 'A cluster is a construct in your AWS CDK app. To delete its stack, run:\n  npx cdk destroy';
 
 /** Commands that users know from other tools, with the way that works here. */
 const OF_THE_CDK: ReadonlyMap<string, string> = new Map([
   ...['deploy', 'up', 'apply', 'launch'].map((name) => [name, DEPLOY] as const),
-  ...['init', 'new', 'create'].map((name) => [name, START] as const),
+  ...['new', 'create'].map((name) => [name, START] as const),
   ...['destroy', 'down', 'delete'].map((name) => [name, DESTROY] as const),
 ]);
 

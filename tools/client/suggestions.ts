@@ -56,9 +56,8 @@ const flagsText = (flags: Readonly<Record<string, string | undefined>>, command:
     )
     .join('');
 
-/** A program that npx has started is usually not on the user's PATH. */
-const runsInNpx = (env: NodeJS.ProcessEnv): boolean =>
-  env.npm_lifecycle_event === 'npx' && /^["']?synkti\b/.test(env.npm_lifecycle_script ?? '');
+/** A program that npx or a script of package.json has started is usually not on the user's PATH. */
+const runsInNpx = (env: NodeJS.ProcessEnv): boolean => /(^|&& )["']?synkti\b/.test(env.npm_lifecycle_script ?? '');
 
 /** Adds npx to the commands that follow a colon or stand in a line of their own, if they need it. */
 export const withNpx = (text: string, env = process.env): string =>

@@ -1,5 +1,5 @@
 /**
- * A new user follows docs/web-service.md: adds its server and its stack to the TypeScript app of `cdk init`, rehearses it,
+ * A user adds a cluster to the TypeScript app of `cdk init`, which has the CDK's feature flags. The user rehearses the app,
  * sends a request, and forecasts its cost. It needs a package registry.
  */
 import { readFileSync } from 'node:fs';
@@ -8,21 +8,27 @@ import { check, checkReport, journey, ROOT } from './shell.js';
 
 const CDK = join(ROOT, 'node_modules/.bin/cdk');
 
-/** The first code block of docs/web-service.md in this language. */
-function blockOfPage(language: string): string {
-  const page = readFileSync(join(ROOT, 'docs/web-service.md'), 'utf8');
-  const [, block] = new RegExp(`^\`\`\`${language}\\n([\\s\\S]*?)^\`\`\``, 'm').exec(page) ?? [];
-  if (block === undefined) throw new Error(`docs/web-service.md has no code in ${language}.`);
-  return block;
+const sample = (path: string): string => readFileSync(join(ROOT, 'examples/init', path), 'utf8');
+
+/** The cluster of docs/web-service.md, in the class that `cdk init` writes. */
+const STACK = sample('service.ts').replace(
+  /^const stack = .*\n([\s\S]*)/m,
+  `export class ShopStack extends Stack {
+  constructor(scope: App, id: string, props?: object) {
+    super(scope, id, props);
+    const stack = this;
+$1  }
 }
+`,
+);
 
 await journey(async (user) => {
   const packed = user.pack();
   const cwd = join(user.folder, 'shop');
   user.shell(`mkdir shop && cd shop && ${CDK} init app --language typescript --generate-only`);
   user.shell(`npm install --loglevel=error --no-audit --no-fund --prefer-offline ${packed}`, { cwd });
-  user.write('shop/lib/shop-stack.ts', blockOfPage('ts'));
-  user.write('shop/server/server.mjs', blockOfPage('js'));
+  user.write('shop/lib/shop-stack.ts', STACK);
+  user.write('shop/server/server.mjs', sample('server/server.mjs'));
   const report = await user.during(
     // Without npx, which does not forward Ctrl-C.
     'node_modules/.bin/synkti rehearse --app',
@@ -33,7 +39,7 @@ await journey(async (user) => {
         'npx --no-install synkti forecast --app --runs 2 --history 1 --on-demand-price m5.large=0.1',
         { cwd },
       );
-      check(forecast.includes('shopstack-web'), 'forecast --app needs no deployed cluster', forecast);
+      check(/\bshop\b/.test(forecast), 'forecast --app needs no deployed cluster', forecast);
     },
     cwd,
   );

@@ -20,7 +20,7 @@ const ELSEWHERE: readonly (readonly [command: RegExp, test: string])[] = [
   [/--docker/, 'test/integ/company.ts'],
   [/--run /, 'test/integ/engines.ts'],
   [/--app "python/, 'test/integ/journeys/cdk-python.ts'],
-  [/--app/, 'test/integ/journeys/cdk-typescript.ts'],
+  [/--app/, 'test/integ/journeys/init.ts'],
   [/^synkti rehearse --workload /, 'test/integ/journeys/web-server.ts'],
   [/--task-file/, 'test/integ/journeys/frameworks.ts'],
   [/^synkti rehearse( --llm)?$/, '.ci/run'],
@@ -76,11 +76,11 @@ async function openPage(user: User, command: string): Promise<void> {
   }
 }
 
-/** Starts the rehearsal of docs/first-task.md, and runs the commands that name its endpoint. Other tests can use that port. */
-async function useEndpoint(user: User, rehearsal: string): Promise<void> {
+/** Starts a cluster for tasks, and runs the commands that name its endpoint. Other tests can use the port of the manual. */
+async function useEndpoint(user: User): Promise<void> {
   const port = String(await freePort());
   const own = { ...user.environment };
-  await user.during(rehearsal.replace(' --keep', '').replace('4566', port), async () => {
+  await user.during(`synkti rehearse --tasks 1 --endpoint-port ${port}`, async () => {
     for (const name of Object.keys(user.environment)) if (!(name in own)) delete user.environment[name];
     user.environment.SYNKTI_CLUSTER = 'rehearsal';
     for (const written of [...commands].filter((one) => one.includes(ENDPOINT))) {
@@ -89,7 +89,7 @@ async function useEndpoint(user: User, rehearsal: string): Promise<void> {
       else check(user.shell(command) !== '', written);
     }
     const model = readFileSync(join(user.folder, 'model/model.json'), 'utf8');
-    check(JSON.parse(model).steps === 60, 'the model of the tutorial is complete', model);
+    check(JSON.parse(model).steps === 20, 'the model of the tutorial is complete', model);
   });
   delete user.environment.SYNKTI_CLUSTER;
 }
@@ -101,7 +101,6 @@ await journey(async (user) => {
     const [, test] = ELSEWHERE.find(([kind]) => kind.test(command)) ?? [];
     if (test !== undefined) say(`Left to ${test}: ${command}`);
     else if (command.includes('model.gguf') && LLAMA === null) say(`Skipped without llama.cpp: ${command}`);
-    else if (command.includes('--endpoint-port')) await useEndpoint(user, command);
     else if (command.includes('--ui')) await openPage(user, command);
     else if (/^synkti (rehearse|drill)/.test(command)) {
       const output = user.shell(command, REHEARSED);
@@ -111,4 +110,5 @@ await journey(async (user) => {
       check(user.shell(command, { cwd }) !== '', command);
     }
   }
+  await useEndpoint(user);
 });

@@ -39,7 +39,7 @@ it('accepts logs -f', async () => {
 
 it.each([
   ['deploy', 'npx cdk deploy'],
-  ['init', 'npx cdk deploy'],
+  ['create', 'npx synkti init tasks'],
   ['destroy', 'npx cdk destroy'],
 ])('points from synkti %s to the CDK', async (name, command) => {
   expect(await run(name)).toEqual({ code: 2, text: expect.stringContaining(command) });

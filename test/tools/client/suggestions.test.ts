@@ -35,9 +35,11 @@ it('repeats only the flags that a command takes and lacks', () => {
   expect(completeCommands('synkti verify-aws', selection, {})).toBe(`synkti verify-aws ${rest}`);
 });
 
-it('adds npx only if npx has started Synkti', () => {
+it('adds npx only if npx or a script of npm has started Synkti', () => {
   const npx = { npm_lifecycle_event: 'npx', npm_lifecycle_script: "'synkti'" };
   expect(withNpx('Next:\n  synkti rehearse --app', npx)).toBe('Next:\n  npx synkti rehearse --app');
+  const script = { npm_lifecycle_event: 'rehearse', npm_lifecycle_script: 'npm install && synkti rehearse --app' };
+  expect(withNpx('Run: synkti rehearse', script)).toBe('Run: npx synkti rehearse');
   expect(withNpx('Run: synkti rehearse', {})).toBe('Run: synkti rehearse');
   expect(complete(complete('Run: synkti status', npx), npx)).toBe(`Run: npx synkti status ${E}`);
   expect(complete('synkti status', { ...npx, npm_lifecycle_script: 'vitest' })).toBe(`synkti status ${E}`);

@@ -1,12 +1,7 @@
-/**
- * GPU batch tasks on spot nodes. The data is in a bucket, and a role for CI can submit tasks with `synkti submit
- * --cluster training`:
- *
- *     {"id": "tune-7b", "image": "...", "gpus": 1, "gpuMemory": "20GiB", "checkpoint": "ckpt", "expected": "10h"}
- */
+/** GPU batch tasks on a fixed number of nodes. The data is in a bucket, and a role for CI can submit tasks. */
 import { Duration, aws_ec2 as ec2, type aws_iam as iam, Size, type aws_s3 as s3 } from 'aws-cdk-lib';
 import type { Construct } from 'constructs';
-import { RebalancePolicy, SynktiCluster, Workload } from 'synkti';
+import { RebalancePolicy, SynktiCluster, Workload } from '../../lib/index.js';
 
 export function gpuBatch(scope: Construct, vpc: ec2.IVpc, data: s3.IBucket, ci: iam.IRole): SynktiCluster {
   const cluster = new SynktiCluster(scope, 'Training', {

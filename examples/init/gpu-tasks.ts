@@ -1,0 +1,22 @@
+import { App, aws_ec2 as ec2, Size, Stack } from 'aws-cdk-lib';
+import { Scaling, SynktiCluster, Workload } from 'synkti';
+
+const name = 'training';
+// The stack goes to the account and the Region of your AWS settings.
+const stack = new Stack(new App(), `synkti-${name}`);
+// Public subnets need no NAT gateway. The nodes accept connections only from each other.
+const subnets = { subnetType: ec2.SubnetType.PUBLIC };
+new SynktiCluster(stack, 'Tasks', {
+  clusterName: name,
+  vpc: new ec2.Vpc(stack, 'Vpc', { subnetConfiguration: [{ name: 'Public', ...subnets }] }),
+  subnets,
+  capacity: {
+    min: 0, // Without tasks, the cluster has no nodes.
+    max: 4, // This limits the bill. More tasks wait.
+    // Each type has one GPU, 4 vCPUs, and 16 GiB of memory.
+    instanceTypes: ['g4dn.xlarge', 'g5.xlarge', 'g6.xlarge'].map((type) => new ec2.InstanceType(type)),
+  },
+  scaling: Scaling.queue(),
+  // The smallest GPU, that of g4dn, has 15 GiB. The other two have 22 GiB.
+  workload: Workload.tasks({ python: '3.12', gpuMemory: Size.gibibytes(15) }),
+});

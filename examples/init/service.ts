@@ -1,0 +1,24 @@
+import { App, CfnOutput, aws_ec2 as ec2, Stack } from 'aws-cdk-lib';
+import { FileSource, LoadBalancing, SynktiCluster, Workload } from 'synkti';
+
+const name = 'shop';
+// The stack goes to the account and the Region of your AWS settings.
+const stack = new Stack(new App(), `synkti-${name}`);
+// Public subnets need no NAT gateway. The nodes accept requests only from the load balancer.
+const subnets = { subnetType: ec2.SubnetType.PUBLIC };
+const cluster = new SynktiCluster(stack, 'Web', {
+  clusterName: name,
+  vpc: new ec2.Vpc(stack, 'Vpc', { subnetConfiguration: [{ name: 'Public', ...subnets }] }),
+  subnets,
+  capacity: { desired: 2 },
+  loadBalancing: LoadBalancing.ownBalancer({ internetFacing: true }),
+  workload: Workload.process({
+    files: [{ source: FileSource.asset('server'), path: '/opt/server' }],
+    // Each node has Node.js at this path.
+    command: ['/usr/local/bin/synkti-node', '/opt/server/server.mjs'],
+    port: 8080,
+    healthCheck: { path: '/' },
+    needsInstanceMetadata: false,
+  }),
+});
+new CfnOutput(stack, 'Url', { value: `http://${cluster.loadBalancer?.loadBalancerDnsName}` });

@@ -1,0 +1,75 @@
+/** Synthesizes the apps that `synkti init` writes, and compares the tutorials with them. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { aws_ec2, CfnOutput, Size, Stack } from 'aws-cdk-lib';
+import { Template } from 'aws-cdk-lib/assertions';
+import { expect, it } from 'vitest';
+import { FileSource, LoadBalancing, Scaling, SynktiCluster, Workload } from '../../lib/index.js';
+import { idleCost, sumOf, usdText } from './cost.js';
+import { messages, newApp } from './synth.js';
+
+const APPS = join(import.meta.dirname, '../../examples/init');
+const source = (name: string): string => readFileSync(join(APPS, name), 'utf8');
+const page = (name: string): string => readFileSync(join(import.meta.dirname, '../../docs', name), 'utf8');
+
+const stacks = new Map<string, Stack>();
+
+function stackOf(name: string): Stack {
+  const cdk = { newApp, CfnOutput, Size, Stack, ec2: aws_ec2 };
+  const names = { ...cdk, FileSource, LoadBalancing, Scaling, SynktiCluster, Workload };
+  const body = source(name)
+    .replaceAll(/^import .*$/gm, '')
+    .replace('new App()', 'newApp()')
+    .replace("'server'", JSON.stringify(join(APPS, 'server')));
+  const stack =
+    stacks.get(name) ?? new Function(...Object.keys(names), `${body}\nreturn stack;`)(...Object.values(names));
+  stacks.set(name, stack);
+  return stack;
+}
+
+it.each([
+  ['first-task.md', 'python', 'job/train.py'],
+  ['first-task.md', 'ts', 'tasks.ts'],
+  ['web-service.md', 'js', 'server/server.mjs'],
+  ['web-service.md', 'ts', 'service.ts'],
+])('shows in %s the %s of %s', (name, language, file) => {
+  expect(page(name)).toContain(`\`\`\`${language}\n${source(file)}\`\`\``);
+});
+
+it('shows in first-task.md all that differs in the app with GPUs', () => {
+  const [common, settings = ''] = source('gpu-tasks.ts').split(/(?=^ {2}capacity:)|^\}\);\n/m);
+  expect(source('tasks.ts').split(/^ {2}capacity:/m)[0]).toBe(common);
+  expect(page('first-task.md')).toContain(`\`\`\`ts\n${settings.replaceAll(/^ {2}/gm, '')}\`\`\``);
+});
+
+it.each(['tasks.ts', 'gpu-tasks.ts'])('has no message for %s, whose cluster scales to zero', (name) => {
+  expect(messages(stackOf(name))).toEqual([]);
+  const template = Template.fromStack(stackOf(name));
+  const [parameter] = Object.values(
+    template.findResources('AWS::SSM::Parameter', { Properties: { Name: '/synkti/training/spec' } }),
+  );
+  const spec = JSON.stringify(parameter?.Properties.Value).replaceAll('\\', '');
+  expect(spec).toMatch(/"desired":0\b/);
+  expect(spec).toMatch(/"scaling":\{[^{}]*"min":0\b/);
+  template.resourceCountIs('AWS::EC2::NatGateway', 0);
+});
+
+it('warns only of plain HTTP for service.ts', () => {
+  expect(messages(stackOf('service.ts'))).toEqual([expect.stringContaining('HTTP')]);
+});
+
+it('has a cluster for tasks that only its own nodes can reach, and that costs less than $5 a month while it is idle', () => {
+  const template = Template.fromStack(stackOf('tasks.ts'));
+  template.allResourcesProperties('AWS::EC2::Subnet', { MapPublicIpOnLaunch: true });
+  const groups = JSON.stringify(template.findResources('AWS::EC2::SecurityGroup'));
+  expect(groups).not.toContain('SecurityGroupIngress');
+  for (const { Properties } of Object.values(template.findResources('AWS::EC2::SecurityGroupIngress'))) {
+    expect(Properties.SourceSecurityGroupId).toEqual(Properties.GroupId);
+  }
+
+  const lines = idleCost(template.toJSON().Resources);
+  expect(sumOf(lines)).toBeLessThan(5);
+  const rows = lines.map(({ what, how, usd }) => `| ${what} | ${how} | ${usdText(usd)} |`).join('\n');
+  expect(page('cost.md')).toContain(rows);
+  expect(page('cost.md')).toContain(`costs **${usdText(sumOf(lines))}** in a month without tasks`);
+});

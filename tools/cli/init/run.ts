@@ -1,0 +1,109 @@
+/** `synkti init`: finds all obstacles before it writes the first file, and then says what to do next. */
+import { appendFileSync, existsSync, lstatSync, mkdirSync, statSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { messageOf } from '../../../core/text/error-message.js';
+import { wrap } from '../../../core/text/format.js';
+import { UserError } from '../../../core/text/user-error.js';
+import { readText } from '../../client/files.js';
+import { openSession } from '../../client/session.js';
+import { writeOut } from '../terminal.js';
+import { type App, type AppFile, type AppKind, appOf } from './apps.js';
+import { ownPackage, packInto } from './own-package.js';
+import { dependsOn, manifestText, missingIgnores, parseManifest, scriptPrefix, withAdditions } from './project.js';
+
+/** npm would damage a project of another package manager. */
+const INSTALL_BY_LOCK_FILE: Readonly<Record<string, string>> = {
+  'pnpm-lock.yaml': 'pnpm install',
+  'yarn.lock': 'yarn install',
+  'bun.lock': 'bun install',
+  'bun.lockb': 'bun install',
+};
+const NPM_INSTALL = 'npm install --no-audit --no-fund';
+
+type Change = readonly [path: string, what: string];
+
+/** @throws UserError */
+export async function initialize(kind: AppKind, folder: string, own = ownPackage()): Promise<void> {
+  const app = appOf(kind, folder, own.root);
+  const at = (path: string): string => join(folder, path);
+  const textOf = (path: string): string | null => (existsSync(at(path)) ? readText(at(path), 'the file') : null);
+  const files = missingFiles(app, folder, kind);
+  const former = textOf('package.json');
+  const manifest = parseManifest(former);
+  const install = Object.entries(INSTALL_BY_LOCK_FILE).find(([name]) => existsSync(at(name)))?.[1] ?? NPM_INSTALL;
+  const commands = Object.entries(app.scripts).map(([name, command]) => [name, `${install} && ${command}`]);
+  const prefix = scriptPrefix(manifest, Object.fromEntries(commands));
+  const scripts = Object.fromEntries(commands.map(([name, command]) => [prefix + name, command]));
+  const updated = withAdditions(manifest, scripts, { ...own.companions, synkti: `file:${own.packedName}` });
+  const ignores = missingIgnores(textOf('.gitignore') ?? '');
+
+  const changes: Change[] = files.map(({ path, purpose }) => [path, purpose]);
+  if (!dependsOn(manifest, 'synkti') && !existsSync(at(own.packedName))) {
+    packInto(folder, own);
+    changes.push([own.packedName, 'a copy of Synkti, which is not on npm']);
+  }
+  try {
+    for (const { path, text } of files) {
+      mkdirSync(dirname(at(path)), { recursive: true });
+      writeFileSync(at(path), text, { flag: 'wx' });
+    }
+    if (JSON.stringify(updated) !== JSON.stringify(manifest)) {
+      writeFileSync(at('package.json'), manifestText(updated, former ?? ''));
+      changes.push(['package.json', 'added the scripts below, and the packages that they need']);
+    }
+    if (ignores !== '') {
+      appendFileSync(at('.gitignore'), ignores);
+      changes.push(['.gitignore', `added ${ignores.trim().split(/\s+/).join(' and ')}`]);
+    }
+  } catch (error) {
+    throw new UserError(`Cannot write the app: ${messageOf(error)}.\nFix that, and run this command again.`);
+  }
+  writeOut(summary(app, changes, prefix, await regionText(app)));
+}
+
+/** Returns the files that the folder lacks. @throws UserError if it has something else in the place of one */
+function missingFiles({ files }: App, folder: string, kind: AppKind): AppFile[] {
+  const exists = (path: string): boolean => lstatSync(join(folder, path), { throwIfNoEntry: false }) !== undefined;
+  const statOf = (path: string) => statSync(join(folder, path), { throwIfNoEntry: false });
+  const isSame = ({ path, text }: AppFile): boolean =>
+    statOf(path)?.isFile() === true && readText(join(folder, path), 'the file').replaceAll('\r\n', '\n') === text;
+  const obstacles = files.flatMap((file) => {
+    const parent = dirname(file.path);
+    if (exists(parent) && statOf(parent)?.isDirectory() !== true) return [parent];
+    return exists(file.path) && !isSame(file) ? [file.path] : [];
+  });
+  if (obstacles.length === 0) return files.filter(({ path }) => !exists(path));
+  const problem = `Nothing was written, because this folder already has a different ${obstacles.join(', ')}. Use a new folder, whose name becomes the name of the cluster:`;
+  const command = `mkdir NAME && cd NAME && npx synkti init ${kind === 'gpu-tasks' ? 'tasks --gpu' : kind}`;
+  throw new UserError(`${wrap(problem, 72).join('\n')}\n  ${command}`);
+}
+
+/** The app names no Region, so that the CDK and the commands of Synkti always choose the same one. */
+async function regionText({ cluster }: App): Promise<string> {
+  try {
+    const { region, close } = await openSession({});
+    close();
+    return `The cluster "${cluster}" will run in ${region}, the Region of your AWS settings.`;
+  } catch (error) {
+    if (!(error instanceof UserError)) throw error;
+    return `A rehearsal needs no AWS account. Before you deploy the cluster "${cluster}", choose its Region and your credentials: run aws configure, or set AWS_PROFILE or AWS_REGION.`;
+  }
+}
+
+function summary({ firstUse }: App, changes: readonly Change[], prefix: string, region: string): string {
+  const script = (name: string, what: string): string => `  npm run ${prefix}${name.padEnd(8)}    # ${what}`;
+  return [
+    changes.length === 0 ? 'This folder already has the app. Nothing was changed.' : 'Wrote an app that you can edit:',
+    ...changes.map(([path, what]) => `  ${path.padEnd(18)} ${what}`),
+    '',
+    ...wrap(region, 80),
+    ...(prefix === '' ? [] : [`The names of the scripts start with "${prefix}", because package.json has others.`]),
+    '',
+    'Next, run:',
+    script('rehearse', 'interrupts the sample on this machine'),
+    script('deploy', 'checks your AWS account, and deploys'),
+    `  ${firstUse}`,
+    script('destroy', 'deletes the cluster'),
+    '',
+  ].join('\n');
+}
