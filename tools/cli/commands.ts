@@ -80,7 +80,7 @@ const GROUPS: Readonly<Record<string, readonly CommandFile[]>> = {
       names: { simulate: 'Compare the cost of policies on spot capacity.' },
       load: () => import('./simulate/simulate.js'),
     },
-    { names: { sweep: 'Simulate every combination of a grid.' }, load: () => import('./simulate/sweep.js') },
+    { names: { sweep: 'Simulate costs for every combination of a grid.' }, load: () => import('./simulate/sweep.js') },
   ],
   'Synkti itself:': [
     {

@@ -46,7 +46,9 @@ export async function main(argv: readonly string[]): Promise<void> {
       selection = selectionOf(command);
     });
     // Without arguments, print the help to stdout.
-    await program.parseAsync(argv.length === 0 ? ['--help'] : withVersion(argv), { from: 'user' });
+    await program.parseAsync(argv.length === 0 ? ['--help'] : withVersion(withSubcommandHelp(argv, program)), {
+      from: 'user',
+    });
   } catch (error) {
     process.exitCode = exitCodeOf(error, selection);
   }
@@ -102,13 +104,36 @@ const OF_THE_CDK: ReadonlyMap<string, string> = new Map([
   ...['destroy', 'down', 'delete'].map((name) => [name, DESTROY] as const),
 ]);
 
+const SUBMIT = `To run a batch task, enter its command after --:
+  synkti submit --workdir . -- python train.py
+To run a command on the nodes, see: synkti help exec`;
+
+/** Commands that users expect for batch tasks, with the command that has this job. */
+const OF_TASKS: ReadonlyMap<string, string> = new Map([
+  ...['run', 'sbatch'].map((name) => [name, SUBMIT] as const),
+  ...['cancel', 'retry', 'follow', 'show', 'get'].map(
+    (name) => [name, `For a batch task, run:\n  synkti tasks ${name} ID`] as const,
+  ),
+]);
+
+/** The parser takes only one name after `help`, and would print the help of `tasks` for `help tasks retry`. */
+function withSubcommandHelp(argv: readonly string[], program: Command): readonly string[] {
+  const words = argv.slice(0, 3);
+  if (!words.slice(0, 2).includes('help')) return argv;
+  const [name, wanted] = words.filter((word) => word !== 'help');
+  const names = program.commands.find((one) => one.name() === name)?.commands.map((one) => one.name()) ?? [];
+  if (name === undefined || wanted === undefined || !names.includes(wanted)) return argv;
+  return [name, wanted, '--help'];
+}
+
 /**
- * Points from `synkti deploy` to the CDK. Also reports an unknown command in `synkti help X`, for which the parser would print
- * the whole list. @throws UserError
+ * Points from `synkti deploy` to the CDK, and from `synkti cancel` to the tasks.
+ * Also reports an unknown command in `synkti help X`, for which the parser would print the whole list. @throws UserError
  */
 function checkCommand(argv: readonly string[]): void {
   const name = wantedCommand(argv) ?? '';
-  if (OF_THE_CDK.has(name)) throw new UserError(`There is no command "${name}".\n${OF_THE_CDK.get(name)}`);
+  const way = OF_THE_CDK.get(name) ?? OF_TASKS.get(name);
+  if (way !== undefined) throw new UserError(`There is no command "${name}".\n${way}`);
   const [first, wanted] = argv.filter((word) => !word.startsWith('-'));
   const names = [...commandNames(), 'help'];
   if (first !== 'help' || wanted === undefined || names.includes(wanted)) return;

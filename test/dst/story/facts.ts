@@ -83,6 +83,11 @@ export const FACTS: Readonly<Record<string, Fact>> = {
     tasksOf(world, words)
       .flatMap(({ starts }) => starts.map(({ node }) => node.record.instanceType))
       .join(' '),
+  /** The values with which the tasks of a sweep have started, in the order of the tasks. */
+  'started-with': (world, words) =>
+    tasksOf(world, words)
+      .flatMap(({ starts }) => starts.map(({ value }) => value))
+      .join(','),
   done: (world, words) => tasksOf(world, words).filter(({ doneMs }) => doneMs !== null).length,
   failed: (world, words) => tasksOf(world, words).filter(({ lease }) => lease?.state === 'failed').length,
   /** The most tasks of the throttled array `id=` that were active at once. */

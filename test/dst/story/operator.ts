@@ -179,6 +179,7 @@ function taskLine(words: Words): object {
     suspend: words.has('suspend') || undefined,
     output: words.has('output') ? 'out' : undefined,
     after: words.list('after'),
+    each: words.has('each') ? { VALUE: words.list('each') } : undefined,
     priority: words.number('priority'),
     retries: words.number('retries'),
     stopTimeout: seconds(words.time('stop-timeout')),

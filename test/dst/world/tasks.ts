@@ -27,7 +27,8 @@ export interface Task {
   /** For a member of an array, the spec of the array. */
   spec: TaskSpec;
   lease: Lease | null;
-  readonly starts: { readonly atMs: number; readonly node: Node }[];
+  /** `value` is the variable VALUE, which a sweep sets. */
+  readonly starts: { readonly atMs: number; readonly node: Node; readonly value?: string | undefined }[];
   doneMs: number | null;
 }
 

@@ -251,7 +251,9 @@ export class World {
       if (effect.type !== 'run-task') continue;
       const { node } = machine;
       node.hasRunTask = true;
-      this.tasks.all.get(effect.spec.id)?.starts.push({ atMs: this.queue.nowMs, node });
+      this.tasks.all
+        .get(effect.spec.id)
+        ?.starts.push({ atMs: this.queue.nowMs, node, value: effect.spec.environment.VALUE });
       this.checks.leases.onStart(machine, effect.spec);
       this.announce('task-start', node);
     }

@@ -6,9 +6,10 @@
 import { CreateSecretCommand, SecretsManagerClient } from '@aws-sdk/client-secrets-manager';
 import { GetParameterCommand, SSMClient } from '@aws-sdk/client-ssm';
 import { zip } from '../../../aws/zip.js';
+import { FOLDER, researchersDay } from './researchers-day.js';
 import { check, journey, type User } from './shell.js';
 
-const STEPS = 40;
+const STEPS = 20;
 
 const TRAIN = `import json, os, sys, time
 import pace
@@ -51,7 +52,7 @@ await journey(async (user) => {
   user.write('train.py', TRAIN);
   user.write('config.txt', 'the first configuration\n');
   user.write('requirements.txt', './wheels/pace-1.0-py3-none-any.whl\n');
-  user.write('.gitignore', 'node_modules\n*.tgz\n');
+  user.write('.gitignore', `node_modules\n*.tgz\n${FOLDER}/\n`);
   user.write('wheels/pace-1.0-py3-none-any.whl', wheel());
   await user.during('synkti rehearse --nodes 3 --tasks 1 --task-length 1s', () => train(user));
 });
@@ -93,6 +94,8 @@ async function train(user: User): Promise<void> {
   const state = user.shell('synkti tasks show train --cluster rehearsal --json');
   const node = /"instanceId": "(i-[0-9a-f]+)"/.exec(state)?.[1];
   user.shell(`synkti drain ${node} --cluster rehearsal --yes`);
+  // The drain and the rest of the training only wait, so another journey uses the cluster meanwhile.
+  researchersDay(user);
   const { code, output: printed } = await log.ended;
   const starts = [...printed.matchAll(/^start at step (\d+) with the first configuration and 7 characters$/gm)];
   check(starts.length === 2 && Number(starts[1]?.[1]) >= 5, 'the task continues on another node', printed);

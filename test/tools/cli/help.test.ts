@@ -28,6 +28,18 @@ it.each([[[]], [['status']], [['tasks', 'logs']]])('prints the help of %j for -h
   expect(short.text).toContain(`Usage: ${['synkti', ...words].join(' ')}`);
 });
 
+it.each(['help tasks retry', 'tasks help retry'])('prints the help of the subcommand for %s', async (words) => {
+  expect(await run(...words.split(' '))).toEqual({ code: 0, text: (await run('tasks', 'retry', '--help')).text });
+});
+
+it.each([
+  ['cancel train', 2, 'synkti tasks cancel ID'],
+  ['run train.py', 2, 'synkti submit --workdir . --'],
+  ['help sweep', 0, '--each'],
+])('points from synkti %s to the command for tasks', async (words, code, command) => {
+  expect(await run(...words.split(' '))).toEqual({ code, text: expect.stringContaining(command) });
+});
+
 it('prints the version for -v', async () => {
   expect(await run('-v')).toEqual(await run('--version'));
 });

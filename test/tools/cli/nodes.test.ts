@@ -130,6 +130,14 @@ describe('logs', () => {
     expect(() => pickLogger('9', seen)).toThrow(/its only slot is 0\.$/);
   });
 
+  it('points from the ID of a task to tasks logs, if the cluster runs tasks', () => {
+    const seen = view([opsNode(0)], {}, { desired: 1 });
+    const withTasks = { ...seen, spec: { ...seen.spec, workloads: [{ kind: 'tasks' } as never] } };
+    expect(() => pickLogger('train-7', withTasks)).toThrow('\n  synkti tasks logs train-7');
+    expect(() => pickLogger('9', withTasks)).toThrow(/its only slot is 0\.$/);
+    expect(() => pickLogger('train-7', seen)).toThrow(/to list the nodes\.$/);
+  });
+
   it('reads the latest lines first, and then only new lines', () => {
     expect(journalLine(null, { lines: 50 }, null)).toContain('--show-cursor -n 50)');
     expect(journalLine(null, { lines: 50 }, 1_500)).toContain('--since @1 -n 50');

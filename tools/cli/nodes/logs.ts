@@ -19,7 +19,8 @@ Examples:
 
 This command reads the journal of synkti.service through SSM, so the nodes need
 no log shipper. If the lines exceed the limit of SSM, it omits the oldest ones
-and prints "(truncated)" instead.
+and prints "(truncated)" instead. For the log of a batch task, use
+synkti tasks logs.
 Exit codes: 0 every node answered; 1 a node did not; 2 invalid arguments,
 credentials, or permissions; 130 canceled (Ctrl-C).`;
 

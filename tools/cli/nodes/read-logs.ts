@@ -8,6 +8,7 @@ import { pause } from '../../../aws/pause.js';
 import { listPage } from '../../../aws/s3.js';
 import { workloadLogKey } from '../../../core/node/port.js';
 import type { Spec, WorkloadSpec } from '../../../core/spec/spec.js';
+import { TASK_ID, TASK_KEY } from '../../../core/tasks/queue/fields.js';
 import { printable } from '../../../core/text/printable.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { readChunk, workloadLog } from '../../client/change/live-log.js';
@@ -117,12 +118,18 @@ const newest = (text: string, { lines }: LogsSettings): string[] =>
     .filter((line) => line !== '')
     .slice(-lines);
 
-/** @throws UserError that explains how to read the log of a terminated node. Exported for its tests. */
+/** @throws UserError that explains how to read the log of a terminated node or of a task. Exported for its tests. */
 export function pickLogger(text: string, view: ClusterView): NodeRow {
   try {
     return pickNode(text, view);
   } catch (error) {
-    if (!(error instanceof UserError) || !/^i-[0-9a-f]{2,17}$/.test(text)) throw error;
+    if (!(error instanceof UserError)) throw error;
+    if (!/^i-[0-9a-f]{2,17}$/.test(text)) {
+      const mayBeTask = (TASK_ID.test(text) || TASK_KEY.test(text)) && !/^\d+$/.test(text);
+      if (!mayBeTask || !view.spec.workloads.some(({ kind }) => kind === 'tasks')) throw error;
+      const what = `${text} is not a node of cluster "${view.spec.cluster}".`;
+      throw new UserError(`${what}\nFor the log of a task, run:\n  synkti tasks logs ${text}`, { cause: error });
+    }
     const hint =
       text.length === 19
         ? 'It has no final log, or the bucket has already deleted it.'
