@@ -9,7 +9,7 @@ import { zip } from '../../../aws/zip.js';
 import { FOLDER, researchersDay } from './researchers-day.js';
 import { check, journey, type User } from './shell.js';
 
-const STEPS = 20;
+const STEPS = 40;
 
 const TRAIN = `import json, os, sys, time
 import pace
@@ -94,7 +94,7 @@ async function train(user: User): Promise<void> {
   const state = user.shell('synkti tasks show train --cluster rehearsal --json');
   const node = /"instanceId": "(i-[0-9a-f]+)"/.exec(state)?.[1];
   user.shell(`synkti drain ${node} --cluster rehearsal --yes`);
-  // The drain and the rest of the training only wait, so another journey uses the cluster meanwhile.
+  // The rest of the training only sleeps, so another journey uses the cluster meanwhile.
   researchersDay(user);
   const { code, output: printed } = await log.ended;
   const starts = [...printed.matchAll(/^start at step (\d+) with the first configuration and 7 characters$/gm)];

@@ -37,6 +37,12 @@ it('refuses checkpoint.pause on a cluster of 0.4.0, unless it is false', async (
   expect(await check(`${older} checkpointPause`, withPause(true))).toBeNull();
 });
 
+it('refuses a sweep on a cluster of 0.4.0, whose nodes would not set its variables', async () => {
+  const sweep = submissionOf([{ command: ['a'], each: { A: [1, 2] } }]).tasks;
+  const older = 'b,r,s,features=cpus timeLimitFor after throttle suspend';
+  expect((await check(older, sweep))?.problem).toMatch(/Deploy the cluster with Synkti 0\.5\.0 or later/);
+});
+
 it('reads the parameter only for tasks that require a feature, and does not hide other failures', async () => {
   expect(await check(new Error('down'), tasks.slice(0, 1))).toBeNull();
   await expect(check(new Error('down'))).rejects.toThrow('down');
