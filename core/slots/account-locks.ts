@@ -43,10 +43,14 @@ export const findLock = (cause: RefusalCause): AccountLock | undefined =>
 /** Earlier releases read at most 4,096 bytes of a slot record, and the pools of a launch can take most of them. */
 const MAX_MESSAGE_LENGTH = 450;
 
-/** Returns the part of EC2's message that a person can read, on one line. Nodes write it, so it can be any text. */
+/**
+ * Returns the part of EC2's message that a person can read, on one line. A caller is shortened to the name of its role,
+ * because the cause comes after it. Nodes write the message, so it can be any text.
+ */
 export const readableMessage = (message: string): string =>
   message
     .replace(/\s*Encoded authorization failure message.*/s, '')
+    .replace(/arn:[\w-]+:sts::\d+:assumed-role\/([^\s/]+)\/\S+/g, '$1')
     .replace(/[^!-~]+/g, ' ')
     .slice(0, MAX_MESSAGE_LENGTH)
     .trim();

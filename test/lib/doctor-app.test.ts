@@ -125,6 +125,11 @@ describe('doctor --app', () => {
     expect(of('launch')[0]?.text).toMatch(new RegExp(`ec2:${action} .* service control policy"\\. .* new sign-up`));
   });
 
+  it('warns if the stack is for another account', async () => {
+    const { of } = await (await account()).examine({ ...cpus, account: '111122223333' });
+    expect(of('credentials')).toMatchObject([{ level: 'warning', fix: expect.stringContaining('111122223333') }]);
+  });
+
   it('rejects a stack for another Region', async () => {
     await expect(readStack({ app }, 'us-east-2')).rejects.toThrow('is for eu-west-1. Add --region eu-west-1.');
   });

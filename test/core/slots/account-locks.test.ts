@@ -41,7 +41,10 @@ const unfilled = (error: CloudError) => [{ slotLaunch: slotLaunchOf(0), instance
 describe('a locked account', () => {
   it.each([
     [VERIFICATION, /^AWS is still verifying .* EC2 says: "Your request .* up to 4 hours .*"\. Wait\./],
-    [POLICY, /^A policy of .* deny in a service control policy"\. Ask .* new sign-up/],
+    [
+      POLICY,
+      /^A policy of .* User: karpeter-controller-role is not .* deny in a service control policy"\. Ask .* new sign-up/,
+    ],
     [FREE_PLAN, /^The account's Free plan .* not eligible for Free Tier.* Upgrade the account/],
     [SPOT_QUOTA, /^The spot quota .* "Max spot instance count exceeded"\. Request an increase/],
     [ON_DEMAND_QUOTA, /^The on-demand quota .* vCPU limit of 0 allows .* Request an increase/],

@@ -149,6 +149,21 @@ describe('machines', () => {
     expect(levels(checkRoles(facts({ roles: withoutFleet })))).toEqual(['fine']);
   });
 
+  it('advises no deployment if the organization denies launches', () => {
+    const denial = { EvalActionName: 'ec2:CreateFleet', EvalDecision: 'explicitDeny' } as const;
+    const decision = decisionOf({ ...denial, OrganizationsDecisionDetail: { AllowedByOrganizations: false } });
+    const permissions = ok([{ action: 'ec2:CreateFleet', resource: 'fleet/*', ...decision }]);
+    expect(mends(checkPermissions(facts({ permissions })))).toMatch(/^Ask the organization's administrator/);
+  });
+
+  it('does not miss the role for Spot in a cluster that starts from zero', () => {
+    const roles = ok([{ name: 'AWSServiceRoleForEC2Spot', there: false }]);
+    const scaling = { min: 0, max: 3, targets: [] } as never;
+    expect(checkRoles(facts({ roles }, { scaling }))).toMatchObject([
+      { level: 'fine', text: expect.stringContaining('not exist yet') },
+    ]);
+  });
+
   it('does not report permissions as fine when the nodes have no role', async () => {
     const iam = { send: async () => ({ InstanceProfile: { Roles: [] } }) };
     const session = { region: 'us-east-1', client: async () => iam } as unknown as Session;

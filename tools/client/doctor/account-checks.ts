@@ -5,13 +5,21 @@ import { countText, several } from '../../../core/text/format.js';
 import { quotaNeeds, quotaRequest } from './capacity-checks.js';
 import { checksOn, type Finding } from './check.js';
 import type { AccountFacts } from './gather-account.js';
-import { SPOT_ROLE } from './gather-iam.js';
+import { SPOT_ROLE, SPOT_ROLE_FOLLOWS } from './gather-iam.js';
 
 const checkOf = checksOn<AccountFacts>();
 
 export const BOOTSTRAP_CHECK = 'bootstrap';
 
-const checkCaller = checkOf({ name: 'credentials' }, ({ identity, region }) => `${identity.arn} in ${region}.`);
+const checkCaller = checkOf({ name: 'credentials' }, ({ identity, region, stack }, add) => {
+  const text = `${identity.arn} in ${region}.`;
+  if (stack.account === null || stack.account === identity.account) return text;
+  const fix = `To check account ${stack.account}, select its credentials with --profile.`;
+  return add.warning(
+    `${text} The stack is for account ${stack.account}, so the checks are about another account.`,
+    fix,
+  );
+});
 
 const checkBootstrap = checkOf({ name: BOOTSTRAP_CHECK, needs: ['bootstrapVersion'] }, (facts, add) => {
   const { stack, bootstrapVersion: version, identity, region, profile } = facts;
@@ -67,10 +75,7 @@ const checkQuotas = checkOf({ name: 'quotas', needs: ['quotas', 'clusters'] }, (
 
 const checkSpotRole = checkOf(
   { name: 'role for Spot', needs: ['roles'], applies: ({ usesSpot }) => usesSpot },
-  ({ roles }) =>
-    roles.some(({ there }) => there)
-      ? `${SPOT_ROLE} exists.`
-      : `${SPOT_ROLE} does not exist yet. The cluster creates it with its first Spot launch.`,
+  ({ roles }) => (roles.some(({ there }) => there) ? `${SPOT_ROLE} exists.` : SPOT_ROLE_FOLLOWS),
 );
 
 const checkLaunch = checkOf({ name: 'launch', needs: ['launchRefusal'] }, ({ launchRefusal: error }, add) => {

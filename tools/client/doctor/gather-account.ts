@@ -28,6 +28,8 @@ export interface PlannedCluster extends QuotaSpec {
 }
 
 export interface PlannedStack {
+  /** Null if the stack can be deployed to any account. */
+  readonly account: string | null;
   readonly clusters: readonly PlannedCluster[];
   /** The SSM parameter with the version of the bootstrap stack, and the oldest usable version. Null: it needs none. */
   readonly bootstrap: { readonly parameter: string; readonly version: number } | null;

@@ -26,6 +26,7 @@ export interface ReadError {
 export type Fact<T> = Result<T, ReadError>;
 
 export const SPOT_ROLE = 'AWSServiceRoleForEC2Spot';
+export const SPOT_ROLE_FOLLOWS = `${SPOT_ROLE} does not exist yet. The cluster creates it with its first Spot launch.`;
 
 /** Fleets of the type instant need no role of their own. */
 export async function readRoles(session: Session): Promise<{ name: string; there: boolean }[]> {
@@ -143,6 +144,8 @@ interface Decision {
   readonly allowed: boolean;
   /** Condition keys that have no value in the simulation. With missing keys, a denial proves nothing. */
   readonly missingKeys: readonly string[];
+  /** This is present if a service control policy denies the action. */
+  readonly isDeniedByOrganization?: true;
 }
 
 /**
@@ -158,5 +161,6 @@ export function decisionOf(result: EvaluationResult | undefined, context: readon
     (one) => one?.MissingContextValues ?? [],
   );
   const missingKeys = decision === 'implicitDeny' ? [...new Set([...missing, ...ignored])] : [];
-  return { allowed: decision === 'allowed', missingKeys };
+  const isDeniedByOrganization = result?.OrganizationsDecisionDetail?.AllowedByOrganizations === false;
+  return { allowed: decision === 'allowed', missingKeys, ...(isDeniedByOrganization && { isDeniedByOrganization }) };
 }

@@ -1,10 +1,11 @@
 /** Checks that a node can boot and join the cluster: launch template, image, files, permissions, and gossip. */
 import { BlockList } from 'node:net';
+import { ACCOUNT_LOCKS } from '../../../core/slots/account-locks.js';
 import { imagesOf, parseImageName } from '../../../core/spec/images.js';
 import { everUsesSpot } from './capacity-checks.js';
 import { checkOf, type Finding } from './check.js';
 import type { Facts } from './gather.js';
-import { SPOT_ROLE } from './gather-iam.js';
+import { SPOT_ROLE, SPOT_ROLE_FOLLOWS } from './gather-iam.js';
 
 const DEPLOY = 'Deploy the stack again: cdk deploy';
 
@@ -99,11 +100,15 @@ export const checkPermissions = checkOf({ name: 'permissions', needs: ['permissi
       ? add.problem('The instance profile has no role, so agents have no credentials.', DEPLOY)
       : add.unknown('Not checked: the launch template has no instance profile.');
   }
-  for (const { action, resource, allowed, missingKeys } of permissions) {
+  for (const { action, resource, allowed, missingKeys, isDeniedByOrganization } of permissions) {
     if (allowed) continue;
     if (missingKeys.length > 0) {
       const why = `because it has no value for ${missingKeys.join(', ')}`;
       add.unknown(`The IAM policy simulator cannot evaluate ${action} on ${resource}, ${why}.`);
+      continue;
+    }
+    if (isDeniedByOrganization && /^ec2:(CreateFleet|RunInstances)$/.test(action)) {
+      add.problem(`${ACCOUNT_LOCKS.policy.problem}: ${action} on ${resource}.`, ACCOUNT_LOCKS.policy.wayOut);
       continue;
     }
     const fix = `${DEPLOY}. If the problem remains, check the permissions boundary and the service control policies.`;
@@ -116,7 +121,7 @@ export const checkRoles = checkOf({ name: 'service-linked roles', needs: ['roles
   if (!everUsesSpot(spec)) return 'The cluster uses no Spot Instances, so it needs no service-linked role.';
   if (roles.some(({ name, there }) => name === SPOT_ROLE && there)) return `${SPOT_ROLE} exists.`;
   // A cluster that starts from zero may not have launched a node yet, and all its launchers may create the role.
-  if (spec.desired === 0) return `${SPOT_ROLE} does not exist yet. The cluster creates it with its first Spot launch.`;
+  if ((spec.scaling?.min ?? spec.desired) === 0) return SPOT_ROLE_FOLLOWS;
   const effect = 'The first Spot launch fails, unless the caller is allowed to create it.';
   const fix = 'aws iam create-service-linked-role --aws-service-name spot.amazonaws.com';
   return add.problem(`${SPOT_ROLE} does not exist. ${effect}`, fix);

@@ -23,6 +23,8 @@ export interface StackSource {
 
 export interface FoundStack extends StackSource {
   readonly region: string;
+  /** Absent or null: the stack names no account. */
+  readonly account?: string | null;
   /** Stacks that must exist first, in the order of their deployment. */
   readonly before: readonly StackSource[];
   /** Places of all these stacks. */
@@ -161,6 +163,7 @@ function complete(stack: StackFile, stacks: readonly StackFile[], choice: Choice
   return inScheduledHours({
     ...own,
     region: stack.region,
+    account: stack.account,
     bootstrap: stack.bootstrap,
     before: all.slice(0, -1),
     places: placesOfAll(all),
