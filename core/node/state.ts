@@ -72,6 +72,9 @@ export interface WatchedVacancy {
   readonly dueMs: MonoMs;
 }
 
+/** The last generation that has failed in each zone. */
+type FailedGenerations = Readonly<Record<string, number>>;
+
 export class NodeState {
   // Fixed at the start
 
@@ -153,7 +156,7 @@ export class NodeState {
   /** The launches that this node is carrying out or watching, by slot. */
   readonly provisionings = new Map<number, Provisioning>();
   /** The newer nodes in this slot that have left again since the spec last changed: see own-replacement.ts. */
-  failedReplacements = { count: 0, generation: 0, atMs: LONG_AGO, specVersion: 0, zones: [] as readonly string[] };
+  failedReplacements = { count: 0, generation: 0, atMs: LONG_AGO, specVersion: 0, zones: {} as FailedGenerations };
   /** True if the last node of this slot failed to start, and this node's workloads have not been healthy yet. */
   followsFailedStart = false;
   /** The empty slots, by slot. */

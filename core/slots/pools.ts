@@ -7,7 +7,7 @@
  *     1. The zone with the fewest nodes, without the pools that hold most of its nodes. Then the same in the next zone.
  *     2. All zones.
  *     3. Also the pools that were just reclaimed.
- *     4. Also the zones in which a node has just failed.
+ *     4. Also the zones in which a node has just failed. The one that the slot has not used for longest comes first.
  *
  * Agents, fallback functions, and the simulator all call {@link choosePools}. plan.ts makes the callers agree.
  */
@@ -37,6 +37,8 @@ export interface PoolFacts {
   readonly nodes: readonly PlacedNode[];
   /** The zones in which a node has failed to boot or to serve. */
   readonly failedZones: readonly string[];
+  /** The slot's last generation that failed in each zone, if the caller remembers nodes that `nodes` may lack. */
+  readonly failedGenerations?: Readonly<Record<string, number>>;
   /**
    * - fill: the node goes where the balance needs it
    * - stay: it stays in the zone of its predecessor if it can, because the caller cannot know which other zones work
@@ -91,7 +93,12 @@ export function choosePools(spec: PoolsSpec, wanted: WantedNode, facts: PoolFact
       calm,
       pools.filter(({ zone }) => zones.includes(zone)),
     );
-    if (wanted.isLastResort) requests.push([...pools]);
+    if (wanted.isLastResort) {
+      const failed = zonesOf(pools).filter((zone) => !zones.includes(zone));
+      const nextFailed = zonesInTurn(failed, wanted.slot, facts);
+      if (nextFailed.length < failed.length) requests.push(pools.filter(({ zone }) => nextFailed.includes(zone)));
+      requests.push([...pools]);
+    }
   }
   const choices = requests.filter((request) => request.length > 0).map((request) => toChoice(request, pools));
   // Of equal requests, the last one stays, because the list must end with the widest.
@@ -100,10 +107,10 @@ export function choosePools(spec: PoolsSpec, wanted: WantedNode, facts: PoolFact
 }
 
 /** If nodes have failed in all zones, the zones are not the cause. A slot then only leaves the zone of its last node. */
-function workingZones(zones: readonly string[], slot: number, { nodes, failedZones }: PoolFacts): readonly string[] {
-  const working = zones.filter((zone) => !failedZones.includes(zone));
+function workingZones(zones: readonly string[], slot: number, facts: PoolFacts): readonly string[] {
+  const working = zones.filter((zone) => !facts.failedZones.includes(zone));
   if (working.length > 0) return working;
-  const [last] = nodes.filter((node) => node.slot === slot).sort((a, b) => b.generation - a.generation);
+  const [last] = usesOf(slot, facts);
   return zones.length > 1 ? zones.filter((zone) => zone !== last?.zone) : zones;
 }
 
@@ -111,12 +118,18 @@ function workingZones(zones: readonly string[], slot: number, { nodes, failedZon
  * Among failed zones, a slot first asks for those that it has not used for the longest time. Otherwise it could alternate
  * between two broken zones, and never return to one that has recovered.
  */
-function zonesInTurn(zones: readonly string[], slot: number, { nodes, failedZones }: PoolFacts): readonly string[] {
-  if (!zones.every((zone) => failedZones.includes(zone))) return zones;
-  const lastUse = (zone: string): number =>
-    Math.max(0, ...nodes.filter((node) => node.slot === slot && node.zone === zone).map((node) => node.generation));
+function zonesInTurn(zones: readonly string[], slot: number, facts: PoolFacts): readonly string[] {
+  if (!zones.every((zone) => facts.failedZones.includes(zone))) return zones;
+  const uses = usesOf(slot, facts);
+  const lastUse = (zone: string): number => uses.find((use) => use.zone === zone)?.generation ?? 0;
   const earliest = Math.min(...zones.map(lastUse));
   return zones.filter((zone) => lastUse(zone) === earliest);
+}
+
+/** The zones of a slot's nodes, newest first. */
+function usesOf(slot: number, { nodes, failedGenerations = {} }: PoolFacts): Pick<PlacedNode, 'zone' | 'generation'>[] {
+  const remembered = Object.entries(failedGenerations).map(([zone, generation]) => ({ zone, generation }));
+  return [...nodes.filter((node) => node.slot === slot), ...remembered].sort((a, b) => b.generation - a.generation);
 }
 
 function toChoice(request: readonly PoolSpec[], pools: readonly PoolSpec[]): PoolChoice {

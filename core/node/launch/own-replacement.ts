@@ -24,7 +24,7 @@ export function launchOwnReplacement(state: Writable<'provisionings'>, step: Ste
 export function trackFailedReplacements(state: Writable<'failedReplacements'>, step: Step): void {
   const { version: specVersion } = state.spec;
   if (state.failedReplacements.specVersion !== specVersion) {
-    state.failedReplacements = { ...state.failedReplacements, specVersion, count: 0, zones: [] };
+    state.failedReplacements = { ...state.failedReplacements, specVersion, count: 0, zones: {} };
   }
   const own = state.identity.slotLaunch;
   for (const { status, meta } of members(state.gossip)) {
@@ -35,7 +35,7 @@ export function trackFailedReplacements(state: Writable<'failedReplacements'>, s
     if (!isEnded) continue;
     // A node that is sent away says nothing about its zone.
     const blamesZone = meta.workload !== 'healthy' && meta.leaving?.cause !== 'surplus';
-    const failed = blamesZone ? [...new Set([...zones, meta.zone])] : zones;
+    const failed = blamesZone ? { ...zones, [meta.zone]: generation } : zones;
     state.failedReplacements = { specVersion, generation, count: count + 1, atMs: step.nowMs, zones: failed };
   }
 }

@@ -33,7 +33,8 @@ export function poolFacts(state: ReadonlyState, { slot, listed }: Provisioning, 
   if (slot !== state.identity.slotLaunch.slot) return { nodes, failedZones, purpose: 'fill' };
   if (state.repair.isReplacing || isStoppedUnhealthy(state)) failedZones.push(state.identity.zone);
   // A new launch in this slot has no list from EC2 yet, and gossip soon forgets a node that has ended.
-  if (ctx.nowMs - state.failedReplacements.atMs < HOUR_MS) failedZones.push(...state.failedReplacements.zones);
+  const failedGenerations = ctx.nowMs - state.failedReplacements.atMs < HOUR_MS ? state.failedReplacements.zones : {};
+  failedZones.push(...Object.keys(failedGenerations));
   // The reconciler stops a replacement that does not become healthy.
   const { generation } = state.identity.slotLaunch;
   for (const { meta } of known) {
@@ -48,7 +49,7 @@ export function poolFacts(state: ReadonlyState, { slot, listed }: Provisioning, 
     );
     failedZones.push(...zonesFailedInUpdate(state), ...failed.map(({ meta }) => meta.zone));
   }
-  return { nodes, failedZones, purpose: 'stay' };
+  return { nodes, failedZones, failedGenerations, purpose: 'stay' };
 }
 
 /** True if this node was already unhealthy when it was told to stop. */
