@@ -24,6 +24,8 @@ export interface TaskStory {
   readonly handedOver: number;
   /** Number of executions that resumed from a checkpoint. */
   readonly resumed: number;
+  /** The steps of each execution of an example task: those that it found done, and those that it left done. */
+  readonly steps: readonly Pick<Execution, 'from' | 'to'>[];
   readonly torn: number;
   /** Run time that was repeated. */
   readonly redoneMs: number;
@@ -89,6 +91,7 @@ function storyOf(
     interruptions: attempts.filter(({ end }) => end === 'interrupted' || end === 'handed-off' || end === 'lost').length,
     handedOver: attempts.filter(({ end }) => end === 'handed-off').length,
     resumed: executions.filter(({ from }) => from > 0).length,
+    steps: executions.map(({ from, to }) => ({ from, to })),
     torn: executions.filter(({ state }) => state === 'torn').length,
     redoneMs: redoneOf(task, executions, last),
     cutShort:
