@@ -42,15 +42,23 @@ export interface Body {
   readonly bytes: number;
   /** If it is present, S3 verifies this digest. Otherwise, it verifies and stores a CRC32 that follows the bytes. */
   readonly sha256?: string | undefined;
+  readonly isExecutable?: boolean | undefined;
   /** Each piece is valid until the next one is requested. If it throws, the request ends with that error. */
   readonly pieces: IterableIterator<Buffer>;
 }
 
+/** This key of an object's user-defined metadata is `true` if the output file had the executable bit. */
+export const EXECUTABLE = 'synkti-executable';
+const EXECUTABLE_HEADER = `x-amz-meta-${EXECUTABLE}`;
+
 export interface ObjectClient {
   put(key: string, body: Body, attempt: Attempt): Promise<void>;
   putPart(key: string, uploadId: string, number: number, body: Body, attempt: Attempt): Promise<UploadedPart>;
-  /** A chunk is valid only during the call. If `onChunk` throws, the request ends with that error. */
-  get(from: ObjectName, range: ByteRange, onChunk: (chunk: Buffer) => void, attempt: Attempt): Promise<void>;
+  /**
+   * A chunk is valid only during the call. If `onChunk` throws, the request ends with that error. An empty range stands
+   * for an empty object. Resolves to true if the object is executable.
+   */
+  get(from: ObjectName, range: ByteRange, onChunk: (chunk: Buffer) => void, attempt: Attempt): Promise<boolean>;
 }
 
 type Headers = Readonly<Record<string, string>>;
@@ -87,8 +95,7 @@ const CHECKSUM = 'x-amz-checksum-crc32';
 export function createObjectClient(accessTo: (bucket: string | null) => BucketAccess): ObjectClient {
   const connections = new Connections();
 
-  /** Returns the ETag. */
-  async function send(request: ObjectRequest, { signal, stallMs }: Attempt): Promise<string> {
+  async function send(request: ObjectRequest, { signal, stallMs }: Attempt): Promise<ResponseHead['headers']> {
     const { method, object, query, bytes, body, onChunk } = request;
     const access = accessTo(object.bucket);
     const path = access.path + object.key.split('/').map(encode).join('/');
@@ -101,26 +108,29 @@ export function createObjectClient(accessTo: (bucket: string | null) => BucketAc
     }
     const { status, headers } = await connections.send(access, { head, body, onBody, bytes, stallMs }, signal);
     if (status >= 300) throw new S3Error(status, errorText);
-    return headers.get('etag') ?? '';
+    return headers;
   }
 
   return {
     async put(key, content, attempt) {
       const { headers, body } = encoded(content);
-      const typed = { ...headers, 'content-type': 'application/octet-stream' };
+      const metadata: Headers = content.isExecutable ? { [EXECUTABLE_HEADER]: 'true' } : {};
+      const typed = { ...headers, ...metadata, 'content-type': 'application/octet-stream' };
       await send({ method: 'PUT', object: { bucket: null, key }, headers: typed, bytes: content.bytes, body }, attempt);
     },
     async putPart(key, uploadId, number, content, attempt) {
       const query = `partNumber=${number}&uploadId=${encode(uploadId)}`;
       const { headers, body, checksum } = encoded(content);
       const object = { bucket: null, key };
-      const etag = await send({ method: 'PUT', object, query, headers, bytes: content.bytes, body }, attempt);
-      return { number, etag, crc32: checksum() };
+      const response = await send({ method: 'PUT', object, query, headers, bytes: content.bytes, body }, attempt);
+      return { number, etag: response.get('etag') ?? '', crc32: checksum() };
     },
     async get(object, { first, last }, onChunk, attempt) {
       const condition: Headers = object.etag === undefined ? {} : { 'if-match': object.etag };
-      const headers = { ...condition, range: `bytes=${first}-${last}`, [PAYLOAD]: 'UNSIGNED-PAYLOAD' };
-      await send({ method: 'GET', object, headers, bytes: last + 1 - first, onChunk }, attempt);
+      const range: Headers = last < first ? {} : { range: `bytes=${first}-${last}` };
+      const headers = { ...condition, ...range, [PAYLOAD]: 'UNSIGNED-PAYLOAD' };
+      const response = await send({ method: 'GET', object, headers, bytes: last + 1 - first, onChunk }, attempt);
+      return response.get(EXECUTABLE_HEADER) === 'true';
     },
   };
 }

@@ -11,7 +11,7 @@ import {
 import { MIB } from '../core/units.js';
 import type { ClientConfig } from './client.js';
 import { classify } from './errors.js';
-import { type ByteRange, crc32Text, type ObjectName, type UploadedPart } from './object-client.js';
+import { type ByteRange, crc32Text, EXECUTABLE, type ObjectName, type UploadedPart } from './object-client.js';
 import { PersistentS3Client } from './persistent-s3.js';
 import { NODE_RETRIES, type RetryPolicy } from './retry.js';
 import { deleteObjects, listPage, type ObjectPage, readChunks, s3Options } from './s3.js';
@@ -26,15 +26,21 @@ export interface Transfer {
   /** The policy for the requests that callers send in another way. */
   readonly retryPolicy: RetryPolicy;
   put(key: string, body: Buffer, options: PutOptions): Promise<void>;
-  createUpload(key: string, signal: AbortSignal): Promise<string>;
+  createUpload(key: string, signal: AbortSignal, isExecutable?: boolean): Promise<string>;
   putPart(key: string, uploadId: string, number: number, body: Buffer, signal: AbortSignal): Promise<UploadedPart>;
   completeUpload(key: string, uploadId: string, parts: readonly UploadedPart[], signal: AbortSignal): Promise<void>;
   abortUpload(key: string, uploadId: string, signal: AbortSignal): Promise<void>;
   /**
    * Reads the bytes from `first` to `last`, inclusive. Without a range, reads the whole object. Returns the chunks as
-   * they arrived, because a copy into one buffer slows down large downloads.
+   * they arrived, because a copy into one buffer slows down large downloads. It calls `onExecutable` for such an object.
    */
-  get(from: ObjectName, range: ByteRange | null, maxBytes: number, signal: AbortSignal): Promise<Buffer[]>;
+  get(
+    from: ObjectName,
+    range: ByteRange | null,
+    maxBytes: number,
+    signal: AbortSignal,
+    onExecutable?: () => void,
+  ): Promise<Buffer[]>;
   /** Deletes at most 1,000 keys. Missing keys are not an error. */
   remove(keys: readonly string[], signal: AbortSignal): Promise<void>;
   /** Lists at most 1,000 objects of a bucket in any Region. `token` is `next` of the previous page. */
@@ -53,6 +59,7 @@ export interface PutOptions {
   /** The SHA-256 digest in hexadecimal. If it is present, the SDK does not hash the body again for its signature. */
   readonly sha256?: string;
   readonly contentType?: string;
+  readonly isExecutable?: boolean | undefined;
 }
 
 /** S3 allows 10,000 parts of at least 5 MiB. */
@@ -99,24 +106,26 @@ export function transferWith(
   return {
     retryPolicy: NODE_RETRIES,
 
-    async put(key, body, { signal, sha256, contentType = 'application/octet-stream' }) {
+    async put(key, body, { signal, sha256, isExecutable, contentType = 'application/octet-stream' }) {
       const command = new PutObjectCommand({
         Bucket,
         Key: key,
         Body: body,
         ContentType: contentType,
         ChecksumCRC32: crc32Of(body),
+        ...metadataOf(isExecutable),
       });
       if (sha256 !== undefined) payloadDigest(command, sha256);
       await client.send(command, { abortSignal: signal });
     },
 
-    async createUpload(key, signal) {
+    async createUpload(key, signal, isExecutable) {
       const command = new CreateMultipartUploadCommand({
         Bucket,
         Key: key,
         ChecksumAlgorithm: 'CRC32',
         ContentType: 'application/octet-stream',
+        ...metadataOf(isExecutable),
       });
       const { UploadId } = await client.send(command, { abortSignal: signal });
       if (UploadId === undefined) throw new Error(`S3 returned no ID for the upload of ${key}`);
@@ -161,10 +170,11 @@ export function transferWith(
       await client.send(command, { abortSignal: signal });
     },
 
-    async get({ bucket, key, region, etag }, range, maxBytes, signal) {
+    async get({ bucket, key, region, etag }, range, maxBytes, signal, onExecutable) {
       const Range = range === null ? {} : { Range: `bytes=${range.first}-${range.last}` };
       const command = new GetObjectCommand({ Bucket: bucket ?? Bucket, Key: key, IfMatch: etag, ...Range });
-      const { Body } = await clientIn(region).send(command, { abortSignal: signal });
+      const { Body, Metadata } = await clientIn(region).send(command, { abortSignal: signal });
+      if (Metadata?.[EXECUTABLE] === 'true') onExecutable?.();
       return readChunks(Body, maxBytes);
     },
 
@@ -212,5 +222,7 @@ function payloadDigest(command: PutObjectCommand | UploadPartCommand, digest: st
     { step: 'build' },
   );
 }
+
+const metadataOf = (isExecutable = false) => (isExecutable ? { Metadata: { [EXECUTABLE]: 'true' } } : {});
 
 const crc32Of = (body: Buffer): string => crc32Text(crc32(body));

@@ -14,10 +14,20 @@ export function createInProcessRunner(transfer: Pick<Transfer, 'get'> & Partial<
   const { put, putPart } = transfer as Transfer;
   const client: ObjectClient = {
     put: (key, body, { signal }) =>
-      put(key, toBuffer(body), { signal, ...(body.sha256 === undefined ? {} : { sha256: body.sha256 }) }),
+      put(key, toBuffer(body), {
+        signal,
+        isExecutable: body.isExecutable,
+        ...(body.sha256 === undefined ? {} : { sha256: body.sha256 }),
+      }),
     putPart: (key, uploadId, number, body, { signal }) => putPart(key, uploadId, number, toBuffer(body), signal),
     async get(from, range, onChunk, { signal }) {
-      for (const chunk of await transfer.get(from, range, range.last + 1 - range.first, signal)) onChunk(chunk);
+      const bytes = range.last + 1 - range.first;
+      let isExecutable = false;
+      const chunks = await transfer.get(from, bytes === 0 ? null : range, bytes, signal, () => {
+        isExecutable = true;
+      });
+      for (const chunk of chunks) onChunk(chunk);
+      return isExecutable;
     },
   };
   return { maxConcurrentRequests: 8, cores: 1, run: (job, signal, written) => runJob(client, job, signal, written) };

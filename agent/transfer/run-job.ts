@@ -7,7 +7,7 @@
  * compares the open file with the one that the agent saw before it reads or writes a single byte.
  */
 import { createHash } from 'node:crypto';
-import { closeSync, constants, fstatSync, openSync, readSync, writeSync } from 'node:fs';
+import { closeSync, constants, fchmodSync, fstatSync, openSync, readSync, writeSync } from 'node:fs';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Attempt, Body, ObjectClient } from '../../aws/object-client.js';
 import { NODE_RETRIES } from '../../aws/retry.js';
@@ -49,7 +49,7 @@ export async function runJob(client: ObjectClient, job: Job, signal: AbortSignal
       return withVerifiedFile(job.file, constants.O_RDONLY, (fd) => hashFile(fd, job.file, signal, written));
     case 'put':
       await uploadRange(job.file, { first: 0, last: job.file.bytes - 1 }, (body) =>
-        client.put(job.key, { ...body, sha256: job.sha256 }, attempt),
+        client.put(job.key, { ...body, sha256: job.sha256, isExecutable: job.isExecutable }, attempt),
       );
       return null;
     case 'putPart':
@@ -125,7 +125,9 @@ async function downloadToNewFile(client: ObjectClient, job: JobOfType<'get'>, at
   const fd = fileOperation(() => openSync(path, 'wx'));
   try {
     const range = { first: 0, last: bytes - 1 };
-    if (bytes > 0) await downloadRange(client, from, range, fd, attempt, (piece) => hash?.update(piece));
+    // Only outputs can be executable, and those have no digest.
+    if (bytes > 0 || sha256 === null)
+      await downloadRange(client, from, range, fd, attempt, (piece) => hash?.update(piece));
   } finally {
     fileOperation(() => closeSync(fd));
   }
@@ -169,9 +171,10 @@ function downloadRange(
         if (bufferedBytes === buffer.length) flush();
       }
     }
-    await client.get(from, range, onChunk, attempt);
+    const isExecutable = await client.get(from, range, onChunk, attempt);
     if (position + bufferedBytes !== range.last + 1) throw contentMismatch(from);
     flush();
+    if (isExecutable) fileOperation(() => fchmodSync(fd, 0o755));
   });
 }
 

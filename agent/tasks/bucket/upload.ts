@@ -6,7 +6,14 @@ import { withRetries } from '../../../aws/retry.js';
 import { partBytes, rangesOf, type Transfer } from '../../../aws/transfer.js';
 import { MIB, SECOND_MS } from '../../../core/units.js';
 import { createInProcessRunner } from '../../transfer/in-process.js';
-import { type FileRef, type Job, type JobResult, type JobRunner, policyForJobs } from '../../transfer/jobs.js';
+import {
+  type FileRef,
+  type Job,
+  type JobOfType,
+  type JobResult,
+  type JobRunner,
+  policyForJobs,
+} from '../../transfer/jobs.js';
 import type { FileInfo } from '../files/file-info.js';
 import type { BandwidthMeter } from './bandwidth.js';
 import { mapConcurrently, RequestLimiter, withDeadline } from './requests.js';
@@ -24,6 +31,8 @@ interface DigestTarget {
   readonly claimUpload: (sha256: string) => boolean;
   readonly signal: AbortSignal;
 }
+
+type ObjectDetails = Pick<JobOfType<'put'>, 'sha256' | 'isExecutable'>;
 
 /** Larger files use a multipart upload, where parts travel in parallel and a lost connection costs only one part. */
 const MULTIPART_THRESHOLD_BYTES = 16 * MIB;
@@ -58,13 +67,13 @@ export function createUploader(
     return limiter.run(signal, () => runWithRetries({ type: 'digest', file }, signal));
   }
 
-  async function sendFile(file: FileRef, key: string, sha256: string | undefined, signal: AbortSignal) {
-    if (file.bytes > MULTIPART_THRESHOLD_BYTES) await sendMultipart(file, key, signal);
-    else await request({ type: 'put', file, key, sha256 }, file.bytes, signal);
+  async function sendFile(file: FileRef, key: string, details: ObjectDetails, signal: AbortSignal) {
+    if (file.bytes > MULTIPART_THRESHOLD_BYTES) await sendMultipart(file, key, details, signal);
+    else await request({ type: 'put', file, key, ...details }, file.bytes, signal);
   }
 
-  async function sendMultipart(file: FileRef, key: string, signal: AbortSignal): Promise<void> {
-    const uploadId = await transfer.createUpload(key, signal);
+  async function sendMultipart(file: FileRef, key: string, details: ObjectDetails, signal: AbortSignal): Promise<void> {
+    const uploadId = await transfer.createUpload(key, signal, details.isExecutable);
     try {
       const ranges = rangesOf(file.bytes, partBytes(file.bytes));
       const parts = await mapConcurrently([...ranges.entries()], ([index, range]) => {
@@ -89,13 +98,15 @@ export function createUploader(
       meter.trackTransfer(async () => {
         const file = toFileRef(source);
         const sha256 = await hashFile(file, signal);
-        if (claimUpload(sha256)) await sendFile(file, keyFor(sha256), sha256, signal);
+        if (claimUpload(sha256)) await sendFile(file, keyFor(sha256), { sha256 }, signal);
         return sha256;
       }),
 
-    /** Uploads a file to a key that does not depend on its content. */
+    /** Uploads a file to a key that does not depend on its content. The object keeps the owner's executable bit. */
     uploadTo: (key: string, source: SourceFile, { signal }: { readonly signal: AbortSignal }): Promise<void> =>
-      meter.trackTransfer(() => sendFile(toFileRef(source), key, undefined, signal)),
+      meter.trackTransfer(() =>
+        sendFile(toFileRef(source), key, { isExecutable: (source.mode & 0o100) !== 0 }, signal),
+      ),
 
     putJson: (key: string, text: string, signal: AbortSignal): Promise<void> =>
       transfer.put(key, Buffer.from(text), { contentType: 'application/json', signal }),

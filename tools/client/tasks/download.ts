@@ -9,7 +9,7 @@ import { AwsFailure } from '../../../aws/explain.js';
 import { inParallel } from '../../../aws/parallel.js';
 import { several } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
-import { downloadObject, hasContent, type ObjectSource, RANGE_BYTES } from './objects.js';
+import { compare, downloadObject, makeExecutable, type ObjectSource, RANGE_BYTES } from './objects.js';
 import { foldersOf, type RemoteFile, type RemoteFolder, totalBytes } from './remote-files.js';
 
 export interface DownloadOptions extends ObjectSource {
@@ -75,6 +75,7 @@ export class FolderDownload {
         createFolders(folder, remote);
         for (const file of plan.files) this.#move(file, plan);
       }
+      for (const path of plan.executables) makeExecutable(join(folder, path));
       for (const [path, target] of plan.links) symlinkSync(target, makeRoom(folder, path, plan));
       const files = remote.files.length;
       return { files, bytes: totalBytes(remote.files), unchanged: files - plan.files.length };
@@ -101,12 +102,15 @@ interface Plan {
   readonly links: ReadonlyMap<string, string>;
   /** The paths of existing files and links that differ. */
   readonly replaced: ReadonlySet<string>;
+  /** The paths of existing, equal files that must have the executable bit. */
+  readonly executables: readonly string[];
 }
 
 /** Changes nothing. @throws UserError */
 async function planDownload(remote: RemoteFolder, options: DownloadOptions): Promise<Plan> {
   const { folder, force } = options;
   const replaced = new Set<string>();
+  const executables: string[] = [];
   const existingFolders = new Set(['.']);
   const existing = (path: string): Stats | undefined =>
     existingFolders.has(posix.dirname(path)) ? lstatSync(join(folder, path), { throwIfNoEntry: false }) : undefined;
@@ -124,7 +128,9 @@ async function planDownload(remote: RemoteFolder, options: DownloadOptions): Pro
   const files = await inParallel(remote.files, async (file): Promise<RemoteFile[]> => {
     const stats = existing(file.path);
     const mayBeEqual = stats?.isFile() === true && stats.size === file.bytes;
-    if (mayBeEqual && (await hasContent(options, file, join(folder, file.path))) === true) return [];
+    const found = mayBeEqual ? await compare(options, file, join(folder, file.path)) : null;
+    if (found?.isEqual && found.isExecutable) executables.push(file.path);
+    if (found?.isEqual) return [];
     replace(file.path, stats);
     return [file];
   });
@@ -142,7 +148,7 @@ async function planDownload(remote: RemoteFolder, options: DownloadOptions): Pro
       `${folder} has other versions of ${paths}. To replace them, add --force, or name another folder.`,
     );
   }
-  return { files: files.flat(), links, replaced };
+  return { files: files.flat(), links, replaced, executables };
 }
 
 /** A file or link in the place of a folder is one that the plan replaces. */

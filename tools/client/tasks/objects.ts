@@ -1,10 +1,11 @@
 /** Downloads single objects of any size to files, and compares files with objects. Memory use does not grow with them. */
 import { createHash } from 'node:crypto';
-import { createReadStream } from 'node:fs';
+import { chmodSync, createReadStream, statSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
 import { GetObjectCommand, HeadObjectCommand, type S3Client } from '@aws-sdk/client-s3';
 import { AwsFailure } from '../../../aws/explain.js';
+import { EXECUTABLE } from '../../../aws/object-client.js';
 import { inParallel } from '../../../aws/parallel.js';
 import { isAbsent } from '../../../aws/tasks/store.js';
 import { partBytes } from '../../../aws/transfer.js';
@@ -38,9 +39,17 @@ export async function downloadObject(
   } finally {
     await handle.close();
   }
-  if ((await hasContent(source, file, path)) === false) {
+  const { isEqual, isExecutable } = await compare(source, file, path);
+  if (isEqual === false) {
     throw new AwsFailure(`The download of s3://${source.bucket}/${file.key} does not match its checksum. Try again.`);
   }
+  if (isExecutable) makeExecutable(path);
+}
+
+/** Everyone who may read the file may run it, so the umask decides, as for a new program. */
+export function makeExecutable(path: string): void {
+  const mode = statSync(path).mode & 0o777;
+  chmodSync(path, mode | ((mode & 0o444) >> 2));
 }
 
 /** `end` is exclusive. After a lost connection, the client continues with the next byte: see aws/persistent-s3.ts. */
@@ -66,17 +75,34 @@ async function copyRange(
   if (at < end) throw new AwsFailure(`Cannot download s3://${bucket}/${key}: the response was too short.`);
 }
 
-/** Compares a file of the right size with the checksum of the object. Null: the object has no known checksum. */
-export async function hasContent(source: ObjectSource, file: RemoteFile, path: string): Promise<boolean | null> {
+interface Comparison {
+  /** Null: the object has no known checksum. */
+  readonly isEqual: boolean | null;
+  /** True for an output file that had the executable bit. The files of a checkpoint have their own modes. */
+  readonly isExecutable: boolean;
+}
+
+/** Compares a file of the right size with the checksum of the object. */
+export async function compare(source: ObjectSource, file: RemoteFile, path: string): Promise<Comparison> {
   const { client, bucket, signal } = source;
   if (file.sha256 !== null) {
     const hash = createHash('sha256');
     for await (const chunk of chunksOf(path, signal)) hash.update(chunk);
-    return hash.digest('hex') === file.sha256;
+    return { isEqual: hash.digest('hex') === file.sha256, isExecutable: false };
   }
   const command = new HeadObjectCommand({ Bucket: bucket, Key: file.key, ChecksumMode: 'ENABLED' });
   const head = await client.send(command, { abortSignal: signal }).catch(explainAbsence(source, file.key));
-  const [expected, parts] = head.ChecksumCRC32?.split('-') ?? [];
+  const isEqual = await hasChecksum(head.ChecksumCRC32, file, path, signal);
+  return { isEqual, isExecutable: head.Metadata?.[EXECUTABLE] === 'true' };
+}
+
+async function hasChecksum(
+  checksum: string | undefined,
+  file: RemoteFile,
+  path: string,
+  signal: AbortSignal,
+): Promise<boolean | null> {
+  const [expected, parts] = checksum?.split('-') ?? [];
   if (expected === undefined) return null;
   if (parts === undefined) return (await crc32Of(chunksOf(path, signal))).toString('base64') === expected;
   // The checksum of a multipart upload is that of the checksums of its parts.

@@ -14,6 +14,7 @@ import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { queueReader } from '../../../../aws/tasks/reader.js';
+import { transferWith } from '../../../../aws/transfer.js';
 import { ARRAY_INDEX_VARIABLE } from '../../../../core/tasks/queue/arrays.js';
 import { checkpointPrefix, outputPrefix } from '../../../../core/tasks/queue/keys.js';
 import { UserError } from '../../../../core/text/user-error.js';
@@ -80,6 +81,21 @@ describe('the output of a task', () => {
     expect(await get('train')).toMatchObject({ files: 5, bytes: 12, unchanged: 0, missing: [] });
     expect(contents()).toEqual(files);
     expect(readdirSync(folder)).toHaveLength(5);
+  });
+
+  it('keeps the executable bit, also for a file that the folder already has', async () => {
+    await bucket.complete(TRAIN, { tool: 'run', old: 'run', plain: 'text' });
+    for (const { key } of bucket.s3.objects().filter((object) => /\/(tool|old)$/.test(object.key))) {
+      await transferWith(bucket.client, 'synkti-training').put(key, Buffer.from('run'), {
+        signal: AbortSignal.timeout(60_000),
+        isExecutable: true,
+      });
+    }
+    mkdirSync(folder);
+    writeFileSync(join(folder, 'old'), 'run', { mode: 0o640 });
+    await get('train');
+    const modeOf = (name: string): number => statSync(join(folder, name)).mode & 0o7777;
+    expect([modeOf('tool') & 0o7700, modeOf('old'), modeOf('plain') & 0o7711]).toEqual([0o700, 0o750, 0o600]);
   });
 
   it('continues a large file after lost connections, and verifies its parts', async () => {
