@@ -12,7 +12,7 @@ import { type Interference, SMALL_FILE_BYTES } from './staging.js';
 
 /** A file or folder that has changed within this time will probably change again. */
 const RECENT_MS = 10 * SECOND_MS;
-/** A large file is costly to copy, so it must have changed within this time. */
+/** A large file is costly to copy, so it must have grown, or have changed within this time. */
 const IN_PROGRESS_MS = SECOND_MS;
 const MAX_RECENT_FILES = 256;
 const MAX_RECENT_BYTES = 8 * MIB;
@@ -28,6 +28,9 @@ export class BusyFiles {
   readonly #written = new Set<string>();
   /** The identity of the last file that was overwritten during a moment. */
   #overwritten: string | null = null;
+  /** The files of the last scan, and the identities of those that have grown since an earlier one. */
+  #scanned: FolderScan['files'] = new Map();
+  #grown = new Set<string>();
   #planCount = 0;
   hasInterfered = false;
 
@@ -35,6 +38,21 @@ export class BusyFiles {
     this.hasInterfered = true;
     if (file !== null) this.#written.add(identityOf(file));
     if (file !== null && isOverwritten) this.#overwritten = identityOf(file);
+  }
+
+  /** An attempt fails at one file only, so the attempts alone would not find the results of many running jobs. */
+  observe({ files }: FolderScan): void {
+    const hasGrown = (file: FileInfo): boolean => {
+      const earlier = this.#scanned.get(file.path);
+      const isLonger = earlier !== undefined && identityOf(earlier) === identityOf(file) && earlier.bytes < file.bytes;
+      return isLonger || this.#grown.has(identityOf(file));
+    };
+    this.#grown = new Set(
+      mostRecent([...files.values()], MAX_RECENT_FILES)
+        .filter(hasGrown)
+        .map(identityOf),
+    );
+    this.#scanned = files;
   }
 
   /**
@@ -55,7 +73,8 @@ export class BusyFiles {
     for (const file of guesses && this.hasInterfered ? mostRecent(candidates, MAX_RECENT_FILES) : []) {
       const isCheap = file.bytes <= Math.min(SMALL_FILE_BYTES, budgetBytes);
       if (isCheap) budgetBytes -= file.bytes;
-      if (isCheap || file.changedNs > BigInt(Date.now() - IN_PROGRESS_MS) * NS_PER_MS) selected.add(file);
+      const isInProgress = file.changedNs > BigInt(Date.now() - IN_PROGRESS_MS) * NS_PER_MS;
+      if (isCheap || isInProgress || this.#grown.has(identityOf(file))) selected.add(file);
     }
     const inodes = new Set([...selected].flatMap(({ path }) => familyOf(path, scan)).map(({ inode }) => inode));
     return [...scan.files.values()].filter(({ inode, path }) => inodes.has(inode) && !scan.symlinks.has(path));

@@ -195,11 +195,13 @@ export class Snapshots {
     return statfsSync(this.#paths.workFolder).type === TMPFS_MAGIC;
   }
 
-  #scan(touched: Touched = new Set()): Promise<Result<FolderScan, ScanError>> {
+  async #scan(touched: Touched = new Set()): Promise<Result<FolderScan, ScanError>> {
     const { checkpointFolder, workFolder, visibleFolder, baseline } = this.#paths;
     const options = { visibleFolder, ownLinks: this.#ownLinks, skipsOutsideLinks: this.#skipsOutsideLinks };
     const overlay = baseline && { followsLinks: false, skips: baseline.skipsFor(touched) };
-    return scanFolder(checkpointFolder, workFolder, { ...options, ...overlay });
+    const scanned = await scanFolder(checkpointFolder, workFolder, { ...options, ...overlay });
+    if (scanned.ok) this.#busyFiles.observe(scanned.value);
+    return scanned;
   }
 
   #newStaging(prefix: string): [folder: string, Staging] {
