@@ -124,8 +124,11 @@ export class TaskFiles {
 
   /** Returns the raw paths of the provided files that are as they were. It rejects after an image of release 0.4. */
   async listUntouched(): Promise<ReadonlySet<string>> {
-    const provided = new Set((await this.#run('test -f exit/provided; cat exit/provided')).split('\0'));
-    const stamps = (await this.#run(STAMPS_SCRIPT)).split('\0');
+    // A large file comes back with the microseconds of its time.
+    const read = async (script: string): Promise<string[]> =>
+      (await this.#run(script)).split('\0').map((stamp) => stamp.replace(/(?<=^\d+ -?\d+\.\d{6})\d+/, ''));
+    const provided = new Set(await read('test -f exit/provided; cat exit/provided'));
+    const stamps = await read(STAMPS_SCRIPT);
     return new Set(stamps.filter((stamp) => provided.has(stamp)).map((stamp) => stamp.replace(/^(\S+ ){3}/, '')));
   }
 

@@ -2,6 +2,7 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
+import type { DockerEngine } from '../../../../agent/drivers/docker-engine.js';
 import { createMeter } from '../../../../agent/tasks/bucket/bandwidth.js';
 import { createDownloader } from '../../../../agent/tasks/bucket/download.js';
 import { createUploader } from '../../../../agent/tasks/bucket/upload.js';
@@ -10,6 +11,7 @@ import { Execution } from '../../../../agent/tasks/execution/execution.js';
 import { createFolderCache } from '../../../../agent/tasks/inputs/folder-cache.js';
 import { createTaskImages } from '../../../../agent/tasks/inputs/images.js';
 import { createTaskUsers } from '../../../../agent/tasks/program/task-users.js';
+import { failure, success } from '../../../../core/result.js';
 import { workdirKey } from '../../../../core/tasks/queue/keys.js';
 import { taskFrom } from '../../../../core/tasks/queue/submission.js';
 import { type CheckpointRef, type TaskSpec, taskKey } from '../../../../core/tasks/queue/task.js';
@@ -64,9 +66,16 @@ async function submit(line: object, scripts: readonly string[], files: Record<st
 function start(spec: TaskSpec, fencingToken = 1, restore: CheckpointRef | null = null) {
   const stateDir = folderWith({});
   const events: WorkerEvent[] = [];
-  const engine = (): never => {
-    throw new Error('no Docker in this test');
+  const containers: unknown[] = [];
+  const docker = {
+    connect: async () => success(null),
+    hasImage: async () => success(true),
+    async create(_name: string, request: unknown) {
+      containers.push(request);
+      return failure({ message: 'no Docker in this test', status: 400 });
+    },
   };
+  const engine = () => docker as unknown as DockerEngine;
   const downloader = createDownloader(bucket.transfer, meter);
   const execution = new Execution({
     spec,
@@ -96,6 +105,7 @@ function start(spec: TaskSpec, fencingToken = 1, restore: CheckpointRef | null =
     ) as Promise<Extract<WorkerEvent, { type: Type }>>;
   return {
     next,
+    containers,
     async log(): Promise<string> {
       const { exitCode, tail, problem } = await next('task-ended');
       expect({ exitCode, problem }, tail).toEqual({ exitCode: 0, problem: null });
@@ -199,6 +209,16 @@ describe('the working folder as the checkpoint', () => {
     expect(await second.output()).toEqual(['one', 'two']);
   });
 
+  it('is one mount of a container, with the output folder inside', async () => {
+    const line = { command: undefined, image: 'trainer:3', checkpoint: '.', output: 'results' };
+    const execution = start(await submit(line, [], FILES));
+    await execution.next('task-ended');
+    const request = JSON.stringify(execution.containers);
+    expect(request).toContain('"SYNKTI_CHECKPOINT_DIR=/synkti/work"');
+    expect(request).toContain('"SYNKTI_OUTPUT_DIR=/synkti/work/results"');
+    expect(request.match(/(?<=[:"])\/synkti\/\w+/g)).toEqual(['/synkti/work', '/synkti/work', '/synkti/marker']);
+  });
+
   it('does not take a provided file that changes after the marker for a new one', async () => {
     const work = 'echo 1 > draft; mv draft kept; touch "$SYNKTI_CHECKPOINT_MARKER"; echo 2 > draft; mv draft kept';
     const spec = await submit({ checkpoint: '.' }, [work, 'cat kept'], FILES);
@@ -219,6 +239,19 @@ describe('the files that a task writes beside itself', () => {
     const execution = start(await submit({ output: '.', setup: SETUP }, [work], FILES));
     expect(await execution.log()).toBe('done');
     expect(await execution.output()).toEqual(['.cache/c', 'ck/state', 'edited', 'model.pt', 'out/o']);
+  });
+
+  it('reach the next task with their executable bit, and no other part of their mode', async () => {
+    const make =
+      'cd out; echo a > tool; touch empty plain; head -c 17000000 /dev/zero > large; chmod 4700 tool empty large; chmod 666 plain';
+    const spec = await submit({ output: 'out' }, [make], FILES);
+    const producer = start(spec);
+    await producer.log();
+    await producer.output();
+    const data = `s3://${BUCKET}/tasks/outputs/${taskKey(spec)}/1/`;
+    const list = 'cd "$SYNKTI_DATA_DIR/0"; ls -l empty large plain tool | cut -c 1-10';
+    const log = await start(await submit({ data }, [list], FILES)).log();
+    expect(log).toMatch(/^-rwxr-xr-x\n-rwxr-xr-x\n-rw-r.-r--\n-rwxr-xr-x\n$/);
   });
 
   it('are named in the log if no output keeps them', async () => {

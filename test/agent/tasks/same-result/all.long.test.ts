@@ -24,7 +24,7 @@ describe('with suspend', OPTIONS, () => {
   const reasons = new Map<string, string | null>();
   const hazards = PROGRAMS.filter(({ traits }) => traits.includes('documented-hazard'));
 
-  it.for(PROGRAMS.filter((program) => !hazards.includes(program)))(
+  it.for(PROGRAMS.filter((program) => !hazards.includes(program) && !program.traits.includes('saves-beside')))(
     '$name has the same result',
     async (program, context) => {
       reasons.set(program.name, await compare({ program, mode: 'suspend', isFaithful: true }, context));

@@ -62,7 +62,10 @@ export async function compare(comparison: Comparison, { onTestFinished }: TestCo
   if (!plainRuns.has(key)) plainRuns.set(key, runPlainly(machine, program));
   const plain = await plainRuns.get(key);
 
-  const line = { command: COMMAND, output: 'out', retries: 0, ...MODES[mode] };
+  const beside = program.traits.includes('saves-beside') && {
+    checkpoint: { ...MODES.checkpoint.checkpoint, folder: '.' },
+  };
+  const line = { command: COMMAND, output: 'out', retries: 0, ...MODES[mode], ...beside };
   const task = await submit(bucket, line, program.files);
   const mustContinue = mode === 'suspend' && program.traits.includes('continues');
   const mustSave = mode === 'checkpoint' || mustContinue;

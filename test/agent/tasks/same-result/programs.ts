@@ -25,6 +25,8 @@ const TRAITS = [
   'documented-hazard',
   /** It keeps its state in `$STATE`. After a checkpoint, it must log `resumes at N` with a number above 0. */
   'resumes',
+  /** Its checkpoint folder is the working folder. Only ordinary checkpoints have such a folder. */
+  'saves-beside',
 ] as const;
 
 export interface Program {

@@ -9,6 +9,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { processesOfUser, suspendUserOf } from '../../../../agent/tasks/program/task-users.js';
 import { zip } from '../../../../aws/zip.js';
 import { workdirKey } from '../../../../core/tasks/queue/keys.js';
+import { storedFolder } from '../../../../core/tasks/queue/task-folders.js';
 import { MIB } from '../../../../core/units.js';
 import { eventually } from '../../wait.js';
 import { BUCKET } from '../world.js';
@@ -82,6 +83,21 @@ print(sorted(os.listdir(".")), len(os.listdir("/dev/shm")))`);
     second.allow('first');
     await second.prints('awaits go');
     expect((await cluster.finish(spec, await second.suspend())).tail).toBe('True True\n');
+  });
+
+  it('keeps what it wrote beside itself before and after a move, without the files of the workdir and the setup', async () => {
+    const body = zip(['given', 'edited'].map((path) => ({ path, bytes: Buffer.from('a') })));
+    const sha256 = createHash('sha256').update(body).digest('hex');
+    await cluster.bucket.transfer.put(workdirKey(sha256), body, { signal: AbortSignal.timeout(60_000) });
+    const setup = 'echo b > built; head -c 5000000 /dev/zero > large; ln -s built link';
+    const code = 'open("early", "w").close(); open("edited", "w").write("b"); wait("go"); open("late", "w").close()';
+    const whole = { output: storedFolder('.'), requires: ['wholeWorkdir'] };
+    const spec = python(code, { workdir: { sha256, bytes: body.length, setup }, ...whole });
+    const { node } = await cluster.finish(spec, await (await cluster.runUntil(spec)).suspend());
+    await node.saveOutput();
+    const keys = cluster.bucket.keys('outputs/');
+    expect(keys.toSorted()).toEqual(['early', 'edited', 'go', 'late'].map((name) => `outputs/${name}`));
+    await cluster.bucket.transfer.remove(keys, AbortSignal.timeout(60_000));
   });
 
   it('runs its setup once, takes the virtual environment along, and names the output that it did not write', async () => {

@@ -205,3 +205,45 @@ describe('a working folder', () => {
     }
   });
 });
+
+describe('a working folder that is the checkpoint', () => {
+  const submit = (checkpoint = '.') =>
+    submissionOf([{ command: ['flow'], workdir: root, checkpoint, output: 'results' }]);
+  const FLOW = { rules: 'inputs = glob("data/{sample}.txt"); output = "results/all"', 'data/a.txt': 'a' };
+
+  it.each([
+    ['data/', 'data/'],
+    ['*.txt', 'data/a.txt'],
+  ])('is refused if the rule %s of Git hides an input, until the user decides', (rule, path) => {
+    write({ ...FLOW, '.gitignore': rule });
+    expect(submit).toThrow(`the task may read ${path}, which would not be sent. Git ignores it.`);
+    expect(submit('state').tasks).toHaveLength(1);
+    write({ '.synktiignore': `!${path}` });
+    expect(submit().folders[0]?.paths).toContain('data/a.txt');
+    write({ '.synktiignore': path });
+    expect(submit().folders[0]?.paths).not.toContain('data/a.txt');
+  });
+
+  it('is refused if an input is a link to another place', () => {
+    write({ rules: FLOW.rules });
+    symlinkSync(tmpdir(), join(root, 'data'));
+    expect(submit).toThrow('the task may read data, which would not be sent. It links to another place.');
+  });
+
+  it('may lack its old results, caches, and ignored files that nothing names', () => {
+    const ignored = {
+      'results/all': 'old',
+      '.snakemake/log': '',
+      '__pycache__/a.pyc': '',
+      'notes.txt2': '',
+      'build/x': '',
+    };
+    write({
+      ...FLOW,
+      ...ignored,
+      'README.md': 'See build/.',
+      '.gitignore': 'results\n.snakemake\n__pycache__\n*.txt2\nbuild',
+    });
+    expect(submit().folders[0]?.paths).toEqual(['.gitignore', 'README.md', 'data/a.txt', 'rules']);
+  });
+});

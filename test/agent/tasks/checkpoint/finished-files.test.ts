@@ -1,0 +1,43 @@
+import { mkdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { HIDDEN_WRITERS } from '../../../../agent/tasks/program/pause.js';
+import { eventually } from '../../wait.js';
+import { contents, openBucket, openPlace, restored } from '../world.js';
+
+it('uploads finished files at a missed save, so that the last save sends only the rest', async ({ onTestFinished }) => {
+  const bucket = await openBucket();
+  let folders = 0;
+  // The agent reads the mappings after each scan, so this task disturbs every snapshot.
+  function mappedInodes(): Set<bigint> {
+    mkdirSync(join(place.folder, `job-${++folders}`));
+    return new Set();
+  }
+  const place = openPlace({ bucket, writers: { ...HIDDEN_WRITERS, mappedInodes } });
+  onTestFinished(() => place.close().finally(() => bucket.close()));
+  place.write('finished', 'a large result');
+  let seq = 0;
+  const save = () => place.checkpoints.save(++seq, performance.now() + 120_000);
+  await eventually(
+    async () => {
+      expect(await save()).toMatchObject({ ok: false, isBlocked: true });
+      return bucket.keys();
+    },
+    (keys) => keys.length > 0,
+  );
+  expect(bucket.keys()).toEqual([expect.stringContaining('/files/')]);
+
+  place.write('recent', 'new');
+  place.checkpoints.onProgramEnded();
+  const last = await save();
+  if (!last.ok) throw new Error(last.error);
+  expect(last.value.sentBytes).toBe('new'.length);
+  const copy = await restored(
+    bucket,
+    { ...last.value.checkpoint, doneMs: 0 },
+    undefined,
+    undefined,
+    join(place.root, 'copy'),
+  );
+  expect(contents(copy.folder)).toEqual({ finished: 'a large result', recent: 'new' });
+});

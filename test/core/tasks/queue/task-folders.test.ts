@@ -1,0 +1,32 @@
+import { expect, it } from 'vitest';
+import { pathProblem } from '../../../../core/tasks/queue/fields.js';
+import { taskFrom } from '../../../../core/tasks/queue/submission.js';
+import { checkpointPathOf, outputPathOf } from '../../../../core/tasks/queue/task-folders.js';
+import { wallMs } from '../../../../core/time.js';
+import { USER } from '../worker/samples.js';
+
+function submit(line: object) {
+  const notes: string[] = [];
+  const note = (text: string): void => void notes.push(text);
+  const task = taskFrom(line, 'The task', { ...USER, wallMs: wallMs(0), newId: () => 'job', note });
+  if (!task.ok) throw new Error(task.error);
+  return { spec: task.value, notes };
+}
+
+it('keeps older nodes away from ".", and leaves them a record that they can read', () => {
+  const { spec } = submit({ command: ['true'], checkpoint: './', output: '.' });
+  expect(spec).toMatchObject({ format: 2, requires: ['wholeWorkdir'] });
+  expect([checkpointPathOf(spec), outputPathOf(spec)]).toEqual(['.', '.']);
+  expect([spec.checkpoint?.folder ?? '', spec.output ?? ''].map(pathProblem)).toEqual([null, null]);
+  expect(outputPathOf(submit({ command: ['true'], output: spec.output }).spec)).toBe(spec.output);
+});
+
+it('refuses "." for a container that does not start in a working folder', () => {
+  expect(() => submit({ image: 'trainer:3', output: '.' })).toThrow('Add a "workdir", or name a subfolder.');
+});
+
+it('notes an output that looks like a file', () => {
+  const notesFor = (output: string): string[] => submit({ command: ['true'], output }).notes;
+  expect(notesFor('model.pt')).toEqual([expect.stringContaining('"model.pt" is a folder')]);
+  expect(['model', 'lr-0.1', 'run.v2', 'model.pt/', '.'].flatMap(notesFor)).toEqual([]);
+});
