@@ -13,7 +13,7 @@ import { UserError } from '../../../core/text/user-error.js';
 import { planTasks } from '../../client/tasks/after.js';
 import { findUnsupported } from '../../client/tasks/cluster-features.js';
 import { putTasks } from '../../client/tasks/put.js';
-import { nextRun, type RetrySelection, selectRetries, stepNames } from '../../client/tasks/retry.js';
+import { earlyFollowers, nextRun, type RetrySelection, selectRetries, stepNames } from '../../client/tasks/retry.js';
 import { renewFolders } from '../../client/tasks/workdir.js';
 import { type CommandSession, printResult } from '../session.js';
 import { writeError } from '../terminal.js';
@@ -63,6 +63,7 @@ export async function retry(
   const started = new Set(picked.flatMap(({ id, lease }) => ((lease?.attempts.length ?? 0) > 0 ? id : [])));
   const plan = await planTasks(place, runs, { arrays: new Map(), started, subjectOf: (i) => `${runs[i]?.id}` });
   await renewFolders(store, await session.client('s3'), runs);
+  const early = await earlyFollowers(store, picked);
   const { signal } = new AbortController();
   const end = await putTasks(store, runs, { signal, checkIds: true, now: Date.now, plan });
   if (end.type === 'not-put') {
@@ -72,7 +73,7 @@ export async function retry(
   const tasks = runs.map(({ id, run, resume }) => ({ id, run, resume }));
   printResult(session, { cluster, tasks, outdated: outdated.map(({ id }) => id) }, () => runsText(runs));
   if (!session.json) writeError(filesNote(runs, found.snapshot.tasks) + (fromStart ? keptNote(selection) : ''));
-  writeError(session.suggest(outdatedWarning(selection)));
+  writeError(session.suggest(outdatedWarning(selection) + earlyWarning(early)));
   return 0;
 }
 
@@ -105,6 +106,12 @@ function keptNote({ kept }: RetrySelection): string {
   return paragraph(
     `Note: in ${several(stepNames(kept), 3)}, ${count} not run again. To repeat a task of an array, name that task, such as ${kept[0]?.id}.`,
   );
+}
+
+function earlyWarning(ids: readonly string[]): string {
+  if (ids.length === 0) return '';
+  const text = `Warning: the new runs do not hold back ${several(ids, 3)}, which can therefore start with old results. To prevent that, run:`;
+  return `${paragraph(text)}  synkti tasks cancel ${ids.join(' ')}\n  synkti tasks retry ${ids.join(' ')}\n`;
 }
 
 function outdatedWarning({ picked, outdated, cause }: RetrySelection): string {

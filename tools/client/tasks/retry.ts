@@ -2,8 +2,10 @@
 
 import type { FoundTasks, TaskQueue } from '../../../aws/tasks/client.js';
 import { byName } from '../../../aws/tasks/ids.js';
+import { runStoreScript } from '../../../aws/tasks/run-script.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { isFinal, type TaskView } from '../../../aws/tasks/view.js';
+import { listGates, readGates } from '../../../core/tasks/gates/advance.js';
 import { resumePoint } from '../../../core/tasks/queue/leases.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { several, wrap } from '../../../core/text/format.js';
@@ -66,6 +68,21 @@ export async function selectRetries(
   }
   const joined = picked.length === 0 ? [] : kept.map(({ id }) => id);
   return { picked, kept, ...among(new Set([...predecessors, ...joined]), true) };
+}
+
+/**
+ * Returns the IDs of the blocked tasks and arrays that come after a task that is done and runs again. A gate forgets a
+ * task once it is done, so they do not wait for the new run.
+ */
+export async function earlyFollowers(store: QueueStore, picked: readonly TaskView[]): Promise<string[]> {
+  const names = new Set(picked.flatMap(({ id, array, state }) => (state === 'done' ? [id, array ?? id] : [])));
+  if (names.size === 0) return [];
+  const keys = ((await runStoreScript(store, listGates())) ?? []).map(({ key }) => key);
+  const batches = ((await runStoreScript(store, readGates(keys))) ?? []).flatMap(({ gate }) => gate.batches);
+  const early = batches.filter(
+    ({ task, blocked }) => blocked.length > 0 && task.after?.some((name) => names.has(name)),
+  );
+  return [...new Set(early.map(({ task }) => task.id))];
 }
 
 function refuseEarlierRuns(wanted: readonly TaskView[], known: readonly TaskView[]): void {

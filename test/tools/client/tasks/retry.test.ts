@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { findTasks } from '../../../../aws/tasks/client.js';
+import { cancelNamed, findTasks } from '../../../../aws/tasks/client.js';
 import { wallMs } from '../../../../core/time.js';
-import { selectRetries } from '../../../../tools/client/tasks/retry.js';
+import { earlyFollowers, selectRetries } from '../../../../tools/client/tasks/retry.js';
 import { attemptOf, NOW_MS } from './fake-queue.js';
 import { Cluster } from './pipeline-cluster.js';
 
@@ -94,6 +94,19 @@ describe('a retry after a failure', () => {
     await lab.retry('a');
     await lab.run('a');
     expect(await lab.select('b')).toEqual({ picked: 'b-1', outdated: 'b-0' });
+  });
+
+  it('names a waiting task that has already counted a retried task as done, until it is retried too', async () => {
+    const lab = await pipeline('a b-0 b-1!');
+    const early = async (...ids: string[]) => earlyFollowers(lab.store, (await findTasks(lab, ids)).tasks);
+    expect(await early('b-1')).toEqual([]);
+    expect(await early('a', 'b')).toEqual(['c']);
+    await lab.retry('a', 'b');
+    await cancelNamed(lab, ['c']);
+    await lab.retry('c');
+    await lab.run('a b-1');
+    await lab.sweep();
+    expect((await lab.view('c')).blocked).toMatchObject({ count: 1 });
   });
 
   it('ignores the tasks that an array got later', async () => {
