@@ -15,7 +15,7 @@ import { action, type Output, required } from '../wire/action.js';
 import { AwsError } from '../wire/error.js';
 import { queryService } from '../wire/query-service.js';
 import type { Principal, Service } from '../wire/service.js';
-import { requestOf } from './stack-input.js';
+import { checkMode, requestOf } from './stack-input.js';
 import type { StackEvent, StackRecord } from './stack-record.js';
 import type { Stacks } from './stacks.js';
 
@@ -48,6 +48,7 @@ export function cloudformationService({ stacks, cloud }: CloudformationOptions):
       }),
       action(DeleteStackCommand, (input, { principal }) => {
         const { RoleARN: roleArn = null, ClientRequestToken: _ } = input;
+        checkMode(input);
         const name = required(input, 'StackName');
         return () => {
           stacks.delete(name, roleOf(principal), roleArn);

@@ -43,8 +43,7 @@ export function requestOf(
   if (disabled === true || onFailure === 'DO_NOTHING') {
     throw invalid('The emulator always rolls back failed stacks. Set OnFailure to ROLLBACK or DELETE.');
   }
-  // The CDK's command line names the default mode.
-  supported(input.DeploymentConfig ?? {}, 'Mode', ['STANDARD']);
+  checkMode(input);
   if ([previous, body, input.TemplateURL].filter((one) => one !== undefined).length !== 1) {
     throw invalid('Either Template URL or Template Body must be specified.');
   }
@@ -66,6 +65,11 @@ export function requestOf(
     checkCapabilities(parsed, Capabilities);
     return { ...settings, templateText, template };
   };
+}
+
+/** The CDK's command line names the default mode in each operation. @throws AwsError for another mode */
+export function checkMode({ DeploymentConfig = {} }: Pick<CreateStackCommandInput, 'DeploymentConfig'>): void {
+  supported(DeploymentConfig, 'Mode', ['STANDARD']);
 }
 
 function checkName(name: string): void {

@@ -176,7 +176,7 @@ describe("CloudFormation's API", () => {
     await expect(createIn('EXPRESS')).rejects.toThrow(/EXPRESS/);
     const { StackId: StackName } = await createIn('STANDARD');
     await waitUntilStackCreateComplete(waiting(), { StackName });
-    await client.send(new DeleteStackCommand({ StackName }));
+    await client.send(new DeleteStackCommand({ StackName, DeploymentConfig: { Mode: 'STANDARD' } }));
     await waitUntilStackDeleteComplete(waiting(), { StackName });
   });
 
