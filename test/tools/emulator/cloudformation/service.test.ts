@@ -169,8 +169,8 @@ describe("CloudFormation's API", () => {
     await waitUntilStackDeleteComplete(waiting(), { StackName: id });
   });
 
-  test("accepts only the standard mode of a deployment, which the CDK's command line names", async () => {
-    const TemplateBody = JSON.stringify({ Resources: { One: parameter('/mode/one', 'a') } });
+  test("accepts the standard mode and the metadata that the CDK's command line sends", async () => {
+    const TemplateBody = JSON.stringify({ Resources: { CDKMetadata: { Type: 'AWS::CDK::Metadata' } } });
     const createIn = (Mode: 'STANDARD' | 'EXPRESS') =>
       client.send(new CreateStackCommand({ StackName: 'mode', TemplateBody, DeploymentConfig: { Mode } }));
     await expect(createIn('EXPRESS')).rejects.toThrow(/EXPRESS/);

@@ -186,11 +186,6 @@ describe('a stack', () => {
     expect(await read('/t/b')).toBe('ParameterNotFound');
   });
 
-  test("accepts the metadata that the CDK's command line adds", async () => {
-    const stack = await make({ CDKMetadata: { Type: 'AWS::CDK::Metadata', Properties: { Analytics: 'v2' } } });
-    expect([Object.keys(stack.resources()), stack.notes()]).toEqual([['CDKMetadata'], []]);
-  });
-
   test('notes properties that the emulator ignores', async () => {
     const Properties = { ReplicationConfiguration: {}, Tags: [{ Key: 'Cost Center', Value: '7' }] };
     const stack = await make({ B: { Type: 'AWS::S3::Bucket', Properties } });
