@@ -17,6 +17,8 @@ import type { PoolSettings } from '../pools.js';
 
 /** The emulator shares this process, so polls may take only this share of its time. */
 const BUSY_SHARE = 0.05;
+/** On a busy machine, a poll also waits for other programs. */
+const MAX_INTERVAL_MS = 5 * SECOND_MS;
 
 export class RehearsedTasks implements TaskAnswers {
   readonly #s3: AwsEmulator['s3'];
@@ -67,7 +69,7 @@ export class RehearsedTasks implements TaskAnswers {
     this.#nextMs = Number.POSITIVE_INFINITY;
     // A poll fails only while the bucket is being deleted. The page then keeps the last tasks.
     await board.poll().catch(() => undefined);
-    this.#nextMs = startMs + Math.max(SECOND_MS, (Date.now() - startMs) / BUSY_SHARE);
+    this.#nextMs = startMs + Math.min(MAX_INTERVAL_MS, Math.max(SECOND_MS, (Date.now() - startMs) / BUSY_SHARE));
   }
 }
 

@@ -145,8 +145,10 @@ export function handleSaved(
     progress: checkpoint.progress ?? saves.progress,
     doneMs: Math.round(savedWorkMs(task, upload, stateDoneMs)),
   };
-  const snapshotWallMs = wallMs(Math.max(0, Math.round(state.wallMs - (state.nowMs - upload.snapshotMs))));
-  task.checkpoints = withCheckpoint(task.checkpoints, snapshotWallMs, saves.uncommitted.progress);
+  // The saved state is older than the snapshot if the program has worked on without changing its files.
+  const ageMs = state.nowMs - upload.snapshotMs + workDoneMs(task, upload.snapshotMs) - saves.uncommitted.doneMs;
+  const stateWallMs = wallMs(Math.max(0, Math.round(state.wallMs - ageMs)));
+  task.checkpoints = withCheckpoint(task.checkpoints, stateWallMs, saves.uncommitted.progress);
   saves.hasNewState ||= saves.uncommitted.doneMs > (task.restoredFrom?.doneMs ?? 0);
   log(state, upload.isFinal || state.drain !== null ? 'info' : 'debug', 'checkpoint-saved', {
     ...executionId(task),

@@ -183,6 +183,14 @@ describe('the view of a task', () => {
     });
   });
 
+  it('counts no work before the last checkpoint of a failed node as lost, unless its image was given up', async () => {
+    const checkpoints = { count: 1, atMs: [ago(2)] };
+    const lost = attemptOf(1, { end: 'lost', endedMs: ago(1), redoneMs: 100_000, checkpoints });
+    const restarted = attemptOf(2, { restartReason: 'The CPU differs.' });
+    expect((await timelineOf('held', [lost, attemptOf(2)]))?.executions[0]?.lostMs).toBe(60_000);
+    expect((await timelineOf('held', [lost, restarted]))?.executions[0]?.lostMs).toBe(100_000);
+  });
+
   it('invents no checkpoint time for an older node, and no end for a silent one', async () => {
     const checkpoint = checkpointOf(specOf('a'));
     expect(await timelineOf('done', [attemptOf(1, { end: 'done', endedMs: ago(0) })], { checkpoint })).toMatchObject({

@@ -53,19 +53,30 @@ function executionCard(attempt: Attempt, task: TaskView, zeroMs: number, nowMs: 
   const [end, verb] = isRunning ? (['running', 'Running'] as const) : endOf(attempt, task);
   const length = isRunning ? ` for ${spanText(lengthMs)}` : ` after ${spanText(lengthMs)}`;
   const code = end === 'failed' && exitCode !== null ? `, exit code ${exitCode}` : '';
-  const lost = attempt.redoneMs > 0 ? [`${spanText(attempt.redoneMs)} lost`] : [];
+  const lostMs = lostWorkMs(attempt, task.lease, lengthMs);
+  const lost = lostMs > 0 ? [`${spanText(lostMs)} lost`] : [];
   return {
     number: fencingToken,
     pool: `${instanceType} ${printable(lifecycle)}, ${zone}`,
     hint: `${instanceId}, since ${timeText(startedMs)} UTC`,
     startMs: startedMs - zeroMs,
     endMs: startedMs + lengthMs - zeroMs,
-    lostMs: Math.min(attempt.redoneMs, lengthMs),
+    lostMs,
     checkpointsMs: times.map((atMs) => Math.min(atMs, startedMs + lengthMs) - zeroMs),
     end,
     endText: `${verb}${isRunning || attempt.endedMs !== null ? length : ''}${code}`,
     savedText: [...checkpointText(attempt, task.lease), ...lost].join(', '),
   };
+}
+
+/**
+ * After a node has failed, the next holder estimates the lost work, and includes the time that the program needed to
+ * start. The last checkpoint gives a better limit, unless an execution has given up an image.
+ */
+function lostWorkMs({ end, startedMs, redoneMs, checkpoints }: Attempt, lease: Lease | null, lengthMs: number): number {
+  const hasRestarted = lease?.attempts.some(({ restartReason }) => restartReason !== undefined) === true;
+  const savedMs = end === 'lost' && !hasRestarted ? (checkpoints?.atMs.at(-1) ?? startedMs) - startedMs : 0;
+  return Math.max(0, Math.min(redoneMs, lengthMs - Math.max(0, savedMs)));
 }
 
 function endOf({ end }: Attempt, { overdue }: TaskView): readonly [ExecutionCard['end'], string] {

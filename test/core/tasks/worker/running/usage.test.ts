@@ -81,3 +81,11 @@ it('records when the saved states were marked, and keeps an even sample of many'
   expect(markedMs).toEqual(expect.arrayContaining([...atMs]));
   expect(Math.max(...atMs.slice(1).map((ms, index) => ms - (atMs[index] ?? 0)))).toBeLessThanOrEqual(80_000);
 });
+
+it('dates an unmarked checkpoint by the last change of its files', () => {
+  const scene = new Scene({ output: 'out' });
+  scene.pass(600_000);
+  scene.saved({ stateDoneMs: 100_000 });
+  const { startedMs = 0, checkpoints } = scene.lease.attempts[0] ?? {};
+  expect(checkpoints?.atMs.map((ms) => Math.round((ms - startedMs) / 10_000))).toEqual([10]);
+});
