@@ -9,12 +9,12 @@ import { join } from 'node:path';
 import { IMAGES, withRehearsalPage } from './rehearsal-page.js';
 
 const SIZE = { width: 880, height: 900 };
-const MARGIN = 14;
+const MARGIN = 10;
 
 /** It saves every 8 steps, and when it is stopped. */
 const PROGRAM = `import json, os, signal, sys, time
 
-STEPS = 90
+STEPS = 72
 state = os.path.join(os.environ["SYNKTI_CHECKPOINT_DIR"], "state.json")
 step = json.load(open(state)) if os.path.exists(state) else 0
 stopped = []
@@ -38,25 +38,28 @@ const folder = mkdtempSync(join(tmpdir(), 'synkti-picture-'));
 const [workdir, file] = [join(folder, 'job'), join(folder, 'tasks.jsonl')];
 mkdirSync(workdir);
 writeFileSync(join(workdir, 'train.py'), PROGRAM);
-const task = { id: 'train', workdir, command: ['python3', 'train.py'], checkpoint: 'ckpt', output: 'model' };
+const checkpoint = { folder: 'ckpt', interval: '10s' };
+const task = { id: 'train', workdir, command: ['python3', 'train.py'], checkpoint, output: 'model' };
 writeFileSync(file, JSON.stringify(task));
 
 try {
   await withRehearsalPage(['--task-file', file, '--nodes', '2', '--notice', '20s'], SIZE, async (page) => {
     await page.getByRole('button', { name: 'train' }).click();
-    for (const [index, [key, checkpoints]] of [['i', 2] as const, ['k', 3] as const].entries()) {
+    for (const [index, key] of ['i', 'k'].entries()) {
       const lane = page.locator('#execution-list li').nth(index);
-      await lane.getByText(`${checkpoints} checkpoints`).waitFor();
-      await page.waitForTimeout(3_000);
+      await lane.locator('.saved').nth(1).waitFor();
+      await page.waitForTimeout(4_000);
       const slot = /in slot (\d+)/.exec((await page.locator('#task-facts').textContent()) ?? '')?.[1];
       await page.getByRole('button', { name: new RegExp(`^Slot ${slot}: serving`) }).press(key);
     }
     await page.locator('#task-state', { hasText: 'done' }).waitFor();
+    const first = await page.locator('#execution-list .outcome b').first().textContent();
+    if (!first?.startsWith('Interrupted')) throw new Error(`${first}. Run the script on an idle machine.`);
     const box = await page.locator('#story-of-task').boundingBox();
     if (box === null) throw new Error('The page has no timeline.');
     const { x, y, width, height } = box;
     const top = y + Number(await page.evaluate('scrollY'));
-    const clip = { x: x - MARGIN, y: top - MARGIN, width: width + 2 * MARGIN, height: height + 2 * MARGIN - 2 };
+    const clip = { x: x - MARGIN, y: top - MARGIN, width: width + 2 * MARGIN, height: height + 2 * MARGIN };
     const picture = await page.screenshot({ path: join(IMAGES, 'task-timeline.png'), clip, fullPage: true });
     process.stdout.write(
       `${await page.locator('#task-summary').textContent()} ${Math.ceil(picture.length / 1_024)} KiB\n`,
