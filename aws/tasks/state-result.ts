@@ -1,4 +1,5 @@
 /** Decides what Step Functions is told about the end of a task. */
+import { withoutDiscardedLine } from '../../core/tasks/queue/discarded-files.js';
 import { logKey } from '../../core/tasks/queue/keys.js';
 import { type Lease, MAX_TAIL } from '../../core/tasks/queue/task.js';
 import { jsonIn } from '../../core/text/json.js';
@@ -47,7 +48,7 @@ export async function answerFor(
   const result = jsonIn(line) ?? null;
   const outputUri = outputUriOf(store.bucket, lease) ?? undefined;
   // The result matters more than the end of the log, which repeats it.
-  for (const text of [tail, '']) {
+  for (const text of [withoutDiscardedLine(tail), '']) {
     const output = JSON.stringify({ id, result, output: text, outputUri });
     if (Buffer.byteLength(output) <= MAX_RESULT_BYTES) return { output };
   }

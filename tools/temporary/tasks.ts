@@ -1,9 +1,11 @@
 /** Reads and cancels batch tasks from a program, like `synkti tasks list`, `cancel`, and `logs`. */
+
 import { inParallel } from '../../aws/parallel.js';
 import { cancelNamed, findTasks, type TaskQueue } from '../../aws/tasks/client.js';
 import { readLog } from '../../aws/tasks/logs.js';
 import { outputUriOf } from '../../aws/tasks/output.js';
 import type { TaskView } from '../../aws/tasks/view.js';
+import { withoutDiscardedLine } from '../../core/tasks/queue/discarded-files.js';
 import { openCluster } from '../client/open.js';
 import type { Session } from '../client/session.js';
 import { TemporaryClusterError } from './error.js';
@@ -47,7 +49,7 @@ export const statusOf = ({ id, run, state, lease, blocked, values }: TaskView, b
   run,
   state,
   exitCode: lease?.attempts.at(-1)?.exitCode ?? null,
-  output: lease?.tail ?? '',
+  output: withoutDiscardedLine(lease?.tail ?? ''),
   outputUri: outputUriOf(bucket, lease),
   ...(values && { values }),
   ...(blocked === undefined ? {} : { blocked: { after: blocked.after, by: blocked.obstacle?.id ?? null } }),

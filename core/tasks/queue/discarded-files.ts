@@ -11,6 +11,10 @@ const MAX_PATH_LENGTH = 100;
 /** Matches the line, and captures what `discardedText` has returned. */
 export const DISCARDED_LINE = /^synkti: (No output keeps \d.* To keep .*--output \.)$/m;
 
+/** Programs parse what their tasks print, so they get the tail without the line. */
+export const withoutDiscardedLine = (tail: string): string =>
+  tail.replace(new RegExp(`${DISCARDED_LINE.source}\\n`, 'm'), '');
+
 export function discardedText(paths: readonly string[]): string {
   const shown = paths.slice(0, PATHS_IN_TEXT).map((path) => printable(JSON.stringify(path.slice(0, MAX_PATH_LENGTH))));
   const list = [...shown, ...(paths.length > shown.length ? [`${paths.length - shown.length} more`] : [])].join(', ');

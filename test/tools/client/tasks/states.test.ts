@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { misfit } from '../../../../aws/tasks/room.js';
 import { answerStates, checkStates, type StatesParts, startState } from '../../../../aws/tasks/states.js';
+import { discardedText } from '../../../../core/tasks/queue/discarded-files.js';
 import { ENDED, failedKey, logKey, OPEN } from '../../../../core/tasks/queue/keys.js';
 import type { Lease, TaskSpec } from '../../../../core/tasks/queue/task.js';
 import { checkpointOf, FakeQueue, leaseOf, NOW_MS } from './fake-queue.js';
@@ -126,6 +127,12 @@ it.each([
   const { finish } = await stateWith({ command: ['train'], output: 'out' });
   const told = await finish({ output: UPLOADED, tail: `[7]\n${note}more words.\n${note}again.\n` });
   expect(told).toMatchObject([{ output: expect.stringContaining('"result":[7]') }]);
+});
+
+it('gives a state the output of its task without the line about discarded files', async () => {
+  const { finish } = await stateWith({ command: ['train'] });
+  const told = await finish({ tail: `[7]\nsynkti: ${discardedText(['model.pt'])}\n` });
+  expect(told).toMatchObject([{ output: expect.stringContaining('"result":[7],"output":"[7]\\n"') }]);
 });
 
 describe('a retry of a state', () => {
