@@ -25,8 +25,9 @@ export function register(program: Command): void {
     .usage('tasks|service [options]')
     .argument('[kind]', 'tasks for batch tasks, or service for a web server.')
     .option('--gpu', 'With tasks: use nodes with a GPU.')
+    .option('--json', 'Print JSON instead of text.')
     .addHelpText('after', EXAMPLES)
-    .action(async (kind: string | undefined, { gpu }: { readonly gpu?: boolean }) => {
+    .action(async (kind: string | undefined, { gpu, json }: { readonly gpu?: boolean; readonly json?: boolean }) => {
       if (kind !== 'tasks' && kind !== 'service') {
         const problem = kind === undefined ? 'The kind of app is missing' : `Unknown kind "${kind.slice(0, 40)}"`;
         throw new UserError(`${problem}. Run one of these commands:\n${KINDS}`);
@@ -35,6 +36,6 @@ export function register(program: Command): void {
         throw new UserError('--gpu applies only to tasks. To serve an LLM, see docs/llm.md.');
       }
       const { initialize } = await import('./run.js');
-      await initialize(gpu === true ? 'gpu-tasks' : kind, process.cwd());
+      await initialize(gpu === true ? 'gpu-tasks' : kind, process.cwd(), json === true);
     });
 }

@@ -23,7 +23,7 @@ const NPM_INSTALL = 'npm install --no-audit --no-fund';
 type Change = readonly [path: string, what: string];
 
 /** @throws UserError */
-export async function initialize(kind: AppKind, folder: string, own = ownPackage()): Promise<void> {
+export async function initialize(kind: AppKind, folder: string, json: boolean, own = ownPackage()): Promise<void> {
   const app = appOf(kind, folder, own.root);
   const at = (path: string): string => join(folder, path);
   const textOf = (path: string): string | null => (existsSync(at(path)) ? readText(at(path), 'the file') : null);
@@ -58,7 +58,8 @@ export async function initialize(kind: AppKind, folder: string, own = ownPackage
   } catch (error) {
     throw new UserError(`Cannot write the app: ${messageOf(error)}.\nFix that, and run this command again.`);
   }
-  writeOut(summary(app, changes, prefix, await regionText(app)));
+  const result = { format: 1, cluster: app.cluster, files: changes.map(([path]) => path), scripts };
+  writeOut(json ? `${JSON.stringify(result, null, 2)}\n` : summary(app, changes, prefix, await regionText(app)));
 }
 
 /** Returns the files that the folder lacks. @throws UserError if it has something else in the place of one */

@@ -34,13 +34,13 @@ const read = (path: string): string => readFileSync(join(folder, path), 'utf8');
 const manifest = () => JSON.parse(read('package.json'));
 const names = (): string[] => readdirSync(folder, { recursive: true, encoding: 'utf8' }).sort();
 
-async function init(kind: AppKind = 'tasks', own = ownPackage()): Promise<string> {
+async function init(kind: AppKind = 'tasks', own = ownPackage(), json = false): Promise<string> {
   let text = '';
   const spy = vi.spyOn(process.stdout, 'write').mockImplementation((part) => {
     text += part;
     return true;
   });
-  await initialize(kind, folder, own).finally(() => spy.mockRestore());
+  await initialize(kind, folder, json, own).finally(() => spy.mockRestore());
   return text;
 }
 
@@ -107,6 +107,12 @@ it.each([
   write('package.json', text);
   await expect(init()).rejects.toThrow(message);
   expect([names(), read('package.json')]).toEqual([['package.json'], text]);
+});
+
+it('lists the written files and the scripts as JSON', async () => {
+  const files = ['app.ts', 'cdk.json', 'deploy.mjs', 'server/server.mjs', 'package.json', '.gitignore'];
+  const result = JSON.parse(await init('service', ownPackage(), true));
+  expect(result).toEqual({ format: 1, cluster: 'lab', files, scripts: manifest().scripts });
 });
 
 it('installs with the package manager of the project', async () => {
