@@ -5,6 +5,7 @@ import {
   type CreateFleetError,
   CreateTagsCommand,
   DescribeInstanceStatusCommand,
+  DescribeInstanceTypeOfferingsCommand,
   EC2Client,
   type Filter,
   type Instance,
@@ -12,7 +13,15 @@ import {
   type Tag,
   TerminateInstancesCommand,
 } from '@aws-sdk/client-ec2';
-import type { CloudCalls, CloudResult, LaunchRequest, NodeView, PoolError } from '../core/cloud.js';
+import {
+  type CloudCalls,
+  type CloudResult,
+  type LaunchRequest,
+  lackingTypesIn,
+  mayLackTypes,
+  type NodeView,
+  type PoolError,
+} from '../core/cloud.js';
 import { ALLOCATION_STRATEGY } from '../core/slots/launch.js';
 import { readNodeTags, TAG } from '../core/slots/tags.js';
 import { wallMs } from '../core/time.js';
@@ -32,7 +41,11 @@ export const ec2Client = (config: ClientConfig): EC2Client => new EC2Client(clie
 export const ec2Calls = (client: () => EC2Client) =>
   ({
     async launch({ request }, options) {
-      const answer = await client().send(new CreateFleetCommand(fleetInput(request)), options);
+      const answer = await client()
+        .send(new CreateFleetCommand(fleetInput(request)), options)
+        .catch(async (error: unknown) => {
+          throw await withLackingTypes(error, client(), request, options);
+        });
       return {
         instanceIds: (answer.Instances ?? []).flatMap((instance) => instance.InstanceIds ?? []),
         errors: (answer.Errors ?? []).map((error) => poolError(error, request)),
@@ -74,6 +87,25 @@ export const ec2Calls = (client: () => EC2Client) =>
       return null;
     },
   }) satisfies Partial<Handlers<CloudCalls>>;
+
+/** AWS does not promise that a refusal names the instance types that the Region lacks. This adds them to its message. */
+async function withLackingTypes(
+  error: unknown,
+  client: EC2Client,
+  { overrides }: LaunchRequest,
+  options: { readonly abortSignal?: AbortSignal },
+): Promise<unknown> {
+  const refusal = classify(error);
+  if (!(error instanceof Error) || !mayLackTypes(refusal) || lackingTypesIn(refusal).length > 0) return error;
+  const types = [...new Set(overrides.map(({ instanceType }) => instanceType))];
+  const command = new DescribeInstanceTypeOfferingsCommand({ Filters: [{ Name: 'instance-type', Values: types }] });
+  const answer = await client.send(command, options).catch(() => null);
+  if (answer === null || answer.NextToken !== undefined) return error;
+  const offered = new Set<string | undefined>(answer.InstanceTypeOfferings?.map(({ InstanceType }) => InstanceType));
+  const lacking = types.filter((type) => !offered.has(type));
+  if (lacking.length > 0) error.message = `The Region lacks ${lacking.join(', ')}. ${error.message}`;
+  return error;
+}
 
 const TAGS_TIMEOUT_MS = 5_000;
 

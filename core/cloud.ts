@@ -145,12 +145,16 @@ export const isUnfulfillable = ({ code }: Pick<CloudError, 'code'>): boolean => 
 /** True while AWS verifies an account after its first launch in a Region. That ends by itself, within four hours. */
 export const isPendingVerification = ({ code }: Pick<CloudError, 'code'>): boolean => code === 'PendingVerification';
 
+/** True for the codes with which EC2 may refuse a whole call because the Region lacks one of its instance types. */
+export const mayLackTypes = ({ code }: Pick<CloudError, 'code'>): boolean =>
+  /^Invalid(FleetConfig|ParameterValue|InstanceType)$/.test(code);
+
 /**
  * Returns the instance types for which EC2 has refused a whole call, because the Region lacks them. Only the message names
- * them, and its wording differs between EC2's operations.
+ * them. If EC2's own message does not, aws/ec2.ts adds them.
  */
 export const lackingTypesIn = ({ code, message }: CloudError): string[] =>
-  /^Invalid(FleetConfig|ParameterValue|InstanceType)$/.test(code)
+  mayLackTypes({ code })
     ? (message.match(/\b[a-z][a-z0-9-]*\.(?:nano|micro|small|medium|\d*x?large|metal(?:-\d+xl)?)\b/g) ?? [])
     : [];
 

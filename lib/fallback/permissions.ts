@@ -69,7 +69,6 @@ export const READ_ORPHANS: readonly string[] = [
 export const READ_TYPES: readonly string[] = [
   'ec2:GetInstanceTypesFromInstanceRequirements',
   'ec2:DescribeInstanceTypes',
-  'ec2:DescribeInstanceTypeOfferings',
 ];
 
 /** Find out whether ECR still has the images of the workloads. Neither action reads their contents. */

@@ -23,7 +23,7 @@ export const launchPermissions = (
   ...startPermissions(cluster, subnets, instanceTypes),
   ...newNodePermissions(cluster),
   ...spotRolePermissions(cluster),
-  allow('DescribeResources', ['ec2:DescribeInstances', ...reads], ['*'], {
+  allow('DescribeResources', ['ec2:DescribeInstances', 'ec2:DescribeInstanceTypeOfferings', ...reads], ['*'], {
     wildcards: 'EC2 does not support resource ARNs for Describe actions, which change nothing.',
   }),
   allow(

@@ -36,6 +36,7 @@ const NEEDED: readonly Call[] = [
     { ...on(SELF), 'aws:RequestTag/synkti:state': 'x', 'aws:TagKeys': ['synkti:state'] },
   ],
   ['look', 'ec2:DescribeInstances', '*'],
+  ['find lacking types', 'ec2:DescribeInstanceTypeOfferings', '*'],
   ['read status checks', 'ec2:DescribeInstanceStatus', '*'],
   ['register', 'elasticloadbalancing:RegisterTargets', '$TARGETS'],
   ['deregister', 'elasticloadbalancing:DeregisterTargets', '$TARGETS'],

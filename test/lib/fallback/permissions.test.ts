@@ -35,7 +35,7 @@ const OURS = tagged('aws:ResourceTag');
 
 /** IAM requests for each call of the fallback functions. */
 const ASKED: Readonly<Record<Op, readonly Call[]>> = {
-  launch: launchCalls(),
+  launch: [...launchCalls(), ['find lacking types', 'ec2:DescribeInstanceTypeOfferings', '*']],
   findNodes: [['find nodes', 'ec2:DescribeInstances', '*']],
   describeNode: [
     ['describe a node', 'ec2:DescribeInstances', '*'],
