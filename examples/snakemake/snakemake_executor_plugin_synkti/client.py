@@ -31,9 +31,18 @@ class Client:
         return {task["id"]: task for answer in answers for task in answer["tasks"]}
 
     def cancel(self, ids):
-        for part in parts(ids):
-            # The command also fails if a task has just ended, but then it prints its result.
-            self.run(["tasks", "cancel", "--ignore-unknown", *part], output_suffices=True)
+        """Returns the answers for the tasks that had not ended."""
+        # The command also fails if a task has just ended, but then it prints its result.
+        words = ["tasks", "cancel", "--ignore-unknown"]
+        answers = [json.loads(self.run([*words, *part], output_suffices=True)) for part in parts(ids)]
+        return [task for answer in answers for task in answer["tasks"] if task["type"] == "canceled"]
+
+    def is_reachable(self):
+        try:
+            self.describe(["none"])
+            return True
+        except Failure:
+            return False
 
     def logs(self, ids):
         """Returns the lines of each task's log by ID."""

@@ -1,5 +1,6 @@
 """Turns a job of Snakemake into a line of a task file."""
 
+import hashlib
 import json
 import math
 import re
@@ -17,6 +18,12 @@ GPU_RESOURCES = ("gpu", "gpus", "nvidia_gpu")
 RESERVED_OPTIONS = ("id", "command", "image", "args", "array", "count")
 # Everyone who submits tasks can read their variables, and tasks have a role instead.
 CREDENTIALS = tuple(f"SNAKEMAKE_STORAGE_S3_{name}" for name in ("ACCESS_KEY", "SECRET_KEY", "TOKEN"))
+# An argument of a task has at most this many characters.
+ARGUMENT_LENGTH = 32_768
+CONDA_FOLDER = "synkti-conda"
+# Snakemake looks for these files beside the file of an environment.
+CONDA_EXTRAS = (".post-deploy.sh", ".linux-64.pin.txt", ".linux-aarch64.pin.txt")
+USE_CONDA = 'PATH="$PATH:$VIRTUAL_ENV/snakemake/conda/condabin"; {} --conda-prefix "$VIRTUAL_ENV/snakemake/envs"'
 
 CHECK_PYTHON = """\
 "$VIRTUAL_ENV/bin/python" -c 'import sys; sys.exit(sys.version_info < (3, 11))' || {
@@ -81,6 +88,37 @@ def files_named_in(command):
     return sorted(str(path) for path in words if not path.is_absolute() and ".." not in path.parts and path.is_file())
 
 
+def shell_command(text):
+    """The command of a large group is longer than one argument, so the shell joins it."""
+    if len(text.encode()) <= ARGUMENT_LENGTH:
+        return ["sh", "-c", text]
+    size = ARGUMENT_LENGTH // 2
+    return ["sh", "-c", 'eval "$(printf %s "$@")"', "sh", *(text[at : at + size] for at in range(0, len(text), size))]
+
+
+def environment_files(workflow):
+    """Returns the local files of conda environments. Snakemake omits their extras, and those behind a checkpoint."""
+    rules = [rule for rule in workflow.rules if isinstance(rule.conda_env, str)]
+    files = [Path(rule.basedir.get_path_or_uri(secret_free=True), rule.conda_env) for rule in rules]
+    files = [file for file in files if file.suffix in (".yaml", ".yml")]
+    return [path for file in files for path in (file, *map(file.with_suffix, CONDA_EXTRAS)) if path.is_file()]
+
+
+def contents_of(environments):
+    """Returns the files from which a setup builds the environments. Equal environments get equal names."""
+    contents = {}
+    for environment in environments:
+        files = {".yaml": environment.content}
+        for suffix in CONDA_EXTRAS:
+            extra = environment.file.replace_suffix([".yaml", ".yml"], suffix)
+            if extra is not None and environment.workflow.sourcecache.exists(extra):
+                with environment.workflow.sourcecache.open(extra, "rb") as file:
+                    files[suffix] = file.read()
+        name = hashlib.sha256(b"\0".join(files.values())).hexdigest()[:16]
+        contents.update({f"{CONDA_FOLDER}/{name}{suffix}": content for suffix, content in files.items()})
+    return contents
+
+
 class TaskWriter:
     def __init__(self, options, variables, folder):
         self.options = options
@@ -89,13 +127,22 @@ class TaskWriter:
         self.install = install_command()
         self.workdirs = {}
 
-    def task(self, name, threads, resources, command):
+    def task(self, name, threads, resources, command, environments):
         options = {**self.options, **needs_of(threads, resources), **rule_options(resources)}
         for key in RESERVED_OPTIONS:
             if key in options:
                 raise WorkflowError(f'A job cannot have the task option "{key}". Remove it.')
         own_setup = options.get("setup")
         files = options.get("setupFiles", files_named_in(own_setup or ""))
+        if not isinstance(files, list):
+            raise WorkflowError(f'"setupFiles" must be a list of paths, not {files!r}.')
+        # The user's part comes first, because it can replace Python.
+        setup = f"(\n{own_setup}\n) || exit\n{self.install}" if own_setup else self.install
+        # With a `workdir` of the user, the setup cannot get these files, so the job builds its environment itself.
+        environments = frozenset([] if options.get("workdir") else environments)
+        if environments:
+            setup += f" && python {CONDA_FOLDER}/build_conda.py"
+            command = USE_CONDA.format(command)
         variables = {key: value for key, value in self.variables.items() if key not in options.get("secrets", {})}
         # After SIGTERM, Snakemake waits for its job, which would only delay the start on another node.
         stop = {} if options.get("checkpoint") or options.get("suspend") else {"stopTimeout": "1s"}
@@ -106,19 +153,16 @@ class TaskWriter:
             **stop,
             **options,
             "id": f"{label}-{secrets.token_hex(6)}",
-            "command": ["sh", "-c", command],
+            "command": shell_command(command),
             "env": {**variables, **options.get("env", {})},
-            "workdir": options.get("workdir") or self.workdir_with(files),
-            # The user's part comes first, because it can replace Python.
-            "setup": f"(\n{own_setup}\n) || exit\n{self.install}" if own_setup else self.install,
-            "setupFiles": files,
+            "workdir": options.get("workdir") or self.workdir_with(files, environments),
+            "setup": setup,
+            "setupFiles": [*files, CONDA_FOLDER] if environments else files,
         }
 
-    def workdir_with(self, files):
+    def workdir_with(self, files, environments):
         """Returns a folder with only the files of the setup. Snakemake sends the workflow itself, through S3."""
-        if not isinstance(files, list):
-            raise WorkflowError(f'"setupFiles" must be a list of paths, not {files!r}.')
-        key = tuple(files)
+        key = (tuple(files), environments)
         if key not in self.workdirs:
             folder = self.folder / str(len(self.workdirs))
             folder.mkdir(exist_ok=True)
@@ -132,5 +176,10 @@ class TaskWriter:
                     shutil.copytree(path, folder / path, dirs_exist_ok=True)
                 else:
                     shutil.copyfile(path, folder / path)
+            if environments:
+                (folder / CONDA_FOLDER).mkdir()
+                shutil.copy(Path(__file__).parent / "node/build_conda.py", folder / CONDA_FOLDER)
+                for name, content in contents_of(environments).items():
+                    (folder / name).write_bytes(content)
             self.workdirs[key] = str(folder)
         return self.workdirs[key]

@@ -1,0 +1,26 @@
+"""Describes the inputs of jobs, so that a node can compare its view of the workflow with that of the submitter."""
+
+import hashlib
+import json
+import os
+
+from snakemake.io import get_flag_value
+
+
+def input_names(files):
+    """Returns names that are equal on all machines. They are sorted, because file systems list in different orders."""
+
+    def name(file):
+        # The local path of a source file is in a cache, and an absolute path can start with the working directory.
+        if source := get_flag_value(file, "sourcecache_entry"):
+            return os.path.basename(str(source))
+        text = file.storage_object.query if file.is_storage else str(file)
+        return text.replace(f"{os.getcwd()}/", "./")
+
+    return sorted(map(name, files))
+
+
+def summary(jobs):
+    """Returns the number of inputs and their digest. The list itself could exceed the length of a command."""
+    names = sorted([job.rule.name, name] for job in jobs for name in input_names(job.input))
+    return f"{len(names)}:{hashlib.sha256(json.dumps(names).encode()).hexdigest()[:16]}"

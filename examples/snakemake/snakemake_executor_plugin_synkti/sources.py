@@ -1,0 +1,83 @@
+"""Sends the workflow to the nodes, after a trial has shown that they will read it as this machine does."""
+
+import json
+import os
+import shlex
+import shutil
+import subprocess
+import tempfile
+from pathlib import Path
+
+from snakemake.io import is_flagged
+
+from .node.inputs import input_names
+
+NODE_PROGRAMS = Path(__file__).parent / "node"
+# Snakemake leaves out larger files.
+MAX_SOURCE_BYTES = 10_000_000
+
+
+class Sources:
+    def __init__(self, workflow):
+        self.workflow = workflow
+        # Several runs can share a working directory.
+        self.folder = Path(os.path.relpath(tempfile.mkdtemp(prefix="synkti.", dir=".snakemake")))
+        for name in ("job.py", "inputs.py", "storage.py"):
+            shutil.copyfile(NODE_PROGRAMS / name, self.folder / name)
+        self.files = {*workflow.dag.get_sources(), *map(str, self.folder.iterdir())}
+
+    def program(self, inputs, python="python"):
+        """Returns what takes the place of `python` in the command of a job."""
+        return shlex.join([python, str(self.folder / "job.py"), inputs])
+
+    def add(self, paths):
+        self.files.update(os.path.relpath(path) for path in paths)
+
+    def above(self):
+        """Returns the sources that Snakemake does not send, because they are outside the working directory."""
+        return sorted(path for path in self.files if path.startswith(".."))
+
+    def try_out(self, command, jobs, more_files):
+        """Evaluates the Snakefile with only the files that a node gets. Returns Snakemake's error, or None."""
+        known = [
+            [job.rule.name, job.wildcards_dict, input_names(job.input)]
+            for job in jobs
+            # The inputs of the others depend on a checkpoint or on the group, so only the node can compare them.
+            if not (job.is_updated or job.incomplete_input_expand or job.group or job.has_queue_input())
+            and not any(is_flagged(file, "checkpoint_target") for file in job.input)
+        ]
+        with tempfile.TemporaryDirectory(prefix="synkti-trial-") as temporary:
+            # A path that starts with .. must not find the other files of the temporary directory.
+            copy = Path(temporary, "node/work")
+            for path in {*self.files, *more_files}.difference(self.above()):
+                (copy / path).parent.mkdir(parents=True, exist_ok=True)
+                if os.path.isdir(path):
+                    shutil.copytree(path, copy / path, dirs_exist_ok=True)
+                elif os.path.getsize(path) <= MAX_SOURCE_BYTES:
+                    shutil.copyfile(path, copy / path)
+            Path(temporary, "command").write_text(command)
+            variables = {name: value for name, value in os.environ.items() if name != "SNAKEMAKE_PROFILE"}
+            ended = subprocess.run(
+                ["sh", Path(temporary, "command")],
+                input=json.dumps({"folder": os.getcwd(), "jobs": known}),
+                cwd=copy,
+                env=variables,
+                stdout=subprocess.DEVNULL,
+                stderr=subprocess.PIPE,
+                text=True,
+            )
+            if (globs := copy / self.folder / "globs.json").exists():
+                self.add([shutil.copy(globs, self.folder)])
+            return None if ended.returncode == 0 else ended.stderr.replace(f"{copy}/", "").strip()
+
+    def upload(self):
+        # With --job-deploy-sources, Snakemake has uploaded an archive without the added files.
+        self.workflow.cleanup_source_archive()
+        self.workflow.dag.get_sources = lambda: self.files
+        self.workflow.upload_sources()
+        # From now on, the command of each job starts with the download.
+        self.workflow.remote_execution_settings.job_deploy_sources = True
+
+    def cleanup(self):
+        shutil.rmtree(self.folder, ignore_errors=True)
+        self.workflow.cleanup_source_archive()
