@@ -2,11 +2,13 @@
  * A scientist runs a Snakefile that knows nothing of Synkti, as docs/snakemake.md says. The nodes of a rehearsal install
  * Snakemake from PyPI, and MAFFT and datamash from conda-forge. Run it with `npx tsx test/integ/journeys/snakemake.ts`
  * after `npm run prepack`. It needs Python 3.11, Git, and micromamba. With `all`, it also edits the Snakefile, lets rules
- * fail, and cancels 200 jobs.
+ * fail, cancels 200 jobs, and runs the workflows of the other snakemake-*.ts files.
  */
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { check, journey, ROOT, say, type User } from './shell.js';
+import { runDifficultJobs } from './snakemake-jobs.js';
+import { runWholeWorkflows } from './snakemake-whole.js';
 
 const PROGRAMS = 'mafft=7.526 datamash=1.9';
 const RESULTS = ['aligned.fa', 'lengths.tsv', 'report.txt'];
@@ -66,19 +68,23 @@ with open(snakemake.output[0], "w") as out:
 `;
 
 /** The nodes of a rehearsal do not get the variables of the shell, and these select and pin the packages. */
-const PASSED = Object.entries(process.env).filter(([name]) => /^(PIP_|SSL_CERT_|https?_proxy|no_proxy)/i.test(name));
+const PASSED = Object.entries(process.env).filter(([name]) =>
+  /^(PIP_|SSL_CERT_|REQUESTS_CA_|https?_proxy|no_proxy)/i.test(name),
+);
 
 const APP = `import { App, Stack, aws_ec2 as ec2, aws_iam as iam, aws_s3 as s3 } from 'aws-cdk-lib';
 import { SynktiCluster, Workload } from 'synkti';
 
 const stack = new Stack(new App(), 'Lab', { env: { region: 'eu-west-1' } });
 const role = new iam.Role(stack, 'Jobs', { assumedBy: new iam.ServicePrincipal('ecs-tasks.amazonaws.com') });
-new s3.Bucket(stack, 'Files', { bucketName: 'lab-files' }).grantReadWrite(role);
+const files = new s3.Bucket(stack, 'Files', { bucketName: 'lab-files' });
+files.grantReadWrite(role);
+new s3.Bucket(stack, 'Empty', { bucketName: 'lab-empty' });
 new SynktiCluster(stack, 'Lab', {
   vpc: new ec2.Vpc(stack, 'Vpc', { natGateways: 1 }),
   clusterName: 'lab',
   capacity: { desired: 1 },
-  workload: Workload.tasks({ role, environment: ${JSON.stringify(Object.fromEntries(PASSED))} }),
+  workload: Workload.tasks({ role, dataBuckets: [files], environment: ${JSON.stringify(Object.fromEntries(PASSED))} }),
 });
 `;
 
@@ -186,6 +192,8 @@ await journey(async (user) => {
   user.shell(`micromamba create --yes --quiet --prefix ./programs --channel conda-forge ${PROGRAMS}`);
   user.shell('touch gate && PATH=$PATH:$PWD/programs/bin snakemake --cores 2 -s local/Snakefile -d local && rm gate*');
 
+  if (process.argv[2] === 'all') say(user.shell('npx tsx test/integ/journeys/snakemake-kills.ts', { cwd: ROOT }));
+
   const rehearsal = user.start(`synkti rehearse --app 'node app.mjs' --run '${JOB}' --run-limit 1h`);
   try {
     await rehearsal.shows(/the job is ready/);
@@ -198,6 +206,8 @@ await journey(async (user) => {
       edit(user);
       fail(user);
       await cancel(user);
+      await runDifficultJobs(user);
+      await runWholeWorkflows(user);
     }
   } finally {
     user.write('end', '');

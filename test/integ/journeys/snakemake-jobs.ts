@@ -1,0 +1,157 @@
+/** Workflows that need more than Snakemake's S3 storage gives. With the executor, each is right or refused with its cause. */
+import { chmodSync } from 'node:fs';
+import { join } from 'node:path';
+import { check, type User } from './shell.js';
+
+/** A sample sheet by listing, a directory behind a checkpoint, a pipe, and a rule that needs more memory for its retry. */
+const DIFFICULT = `(SAMPLES,) = glob_wildcards("reads/{sample}.txt")
+
+def pieces(wildcards):
+    folder = checkpoints.cut.get().output[0]
+    return expand(f"{folder}/{{n}}.txt", n=sorted(glob_wildcards(f"{folder}/{{n}}.txt").n)) and ["lines", "grown", folder]
+
+rule result:
+    input: pieces
+    output: "result"
+    params: samples=sorted(SAMPLES)
+    shell: "(echo {params.samples}; cat {input[0]} {input[1]}; ls {input[2]}) | xargs > {output}"
+
+checkpoint cut:
+    output: directory("pieces")
+    shell: "mkdir -p {output}/empty; touch {output}/1.txt {output}/2.txt"
+
+rule stream:
+    output: pipe("stream")
+    shell: "seq 7 > {output}"
+
+rule lines:
+    input: "stream"
+    output: "lines"
+    shell: "wc -l < {input} > {output}"
+
+rule grow:
+    output: "grown"
+    retries: 1
+    resources: mem_mib=lambda wildcards, attempt: 300 * attempt
+    shell: "test {resources.mem_mib} = 600; echo {resources.mem_mib} > {output}"
+`;
+
+const IN_CONDA = `rule all:
+    input: "a", "b"
+
+rule place:
+    output: "{name,a|b}"
+    conda: "tools.yaml"
+    shell: "command -v datamash > {output}"
+`;
+
+const GATED = `envvars: "GATE"
+rule value:
+    output: "value"
+    params: text=config["text"]
+    shell: 'if [ {params.text} = old ]; then until [ -e "$GATE" ]; do sleep 1; done; fi; echo {params.text} > {output}'
+`;
+
+/** The first submission loses its answer, after it has reached the queue. */
+const LOSSY = `#!/bin/sh
+if [ "$1" = submit ] && mkdir lost; then synkti "$@"; exit 1; fi
+exec synkti "$@"
+`;
+
+const GROUPED = `import hashlib
+rule all:
+    input: [hashlib.shake_128(bytes([n])).hexdigest(100) for n in range(170)]
+rule member:
+    output: "{n}"
+    log: "{n}.log"
+    group: "many"
+    shell: "echo the index is $((6 * 7)) days old > {log}; false"
+`;
+
+const ONE_RULE = 'rule one:\n    input: NAMES\n    output: "out"\n    shell: "cat {input} > {output}"\n';
+const LISTING = `import glob\nNAMES = glob.glob("reads/*")\n${ONE_RULE}`;
+const LITERAL = `def NAMES(wildcards):
+    checkpoints.cut.get()
+    return expand("pieces/{n}", n=glob_wildcards("pieces/{n}").n)
+${ONE_RULE}checkpoint cut:\n    output: directory("pieces")\n    shell: "mkdir -p {output}; touch {output}/1"\n`;
+
+/** The name of a workflow, its Snakefile, its flags, its error, and whether a task starts before the error. */
+const REFUSED = [
+  [
+    'sheet',
+    `NAMES = "reads/" + open("reads/a.txt").read() + ".txt"\n${ONE_RULE}`,
+    '',
+    /No such file.*reads\/a.txt/,
+    false,
+  ],
+  ['listing', LISTING, '', /has 2 inputs here, and would have 0/, false],
+  ['setup', LISTING, '--synkti-setup true', /other inputs on the node \(0 files\)/, true],
+  ['moved', `workdir: "below"\nNAMES = []\n${ONE_RULE}`, '', /the Snakefile is outside/, false],
+  ['at-once', `NAMES = []\n${ONE_RULE}`, '--immediate-submit --notemp', /before their inputs exist/, false],
+  ['written', `shell("echo new > reads/a.txt")\nNAMES = "reads/a.txt"\n${ONE_RULE}`, '', /has changed reads/, false],
+  ['literal', LITERAL, '', /lists pieces, but the files of the checkpoint cut/, true],
+] as const;
+
+const python = (user: User, code: string): string =>
+  user.shell(`python -c "import boto3; s3 = boto3.client('s3'); ${code}"`);
+const read = (user: User, key: string): string =>
+  python(user, `print(s3.get_object(Bucket='lab-files', Key='${key}')['Body'].read().decode())`).trim();
+const command = (name: string, flags: string): string =>
+  `snakemake --profile "$(synkti snakemake-profile)" --default-storage-prefix s3://lab-files/${name} ${flags}`;
+const taskIds = (output: string): string[] => [...output.matchAll(/is the task ([\w-]+)\./g)].map(([, id = '']) => id);
+
+function prepare(user: User, name: string, snakefile: string): string {
+  user.write(`${name}/Snakefile`, snakefile);
+  for (const sample of ['a', 'b']) user.write(`${name}/reads/${sample}.txt`, sample);
+  python(user, `[s3.put_object(Bucket='lab-files', Key=f'${name}/reads/{n}.txt', Body=n) for n in 'ab']`);
+  return join(user.folder, name);
+}
+
+async function restart(user: User): Promise<void> {
+  const cwd = prepare(user, 'restart', GATED);
+  const first = user.start(command('restart', '--config text=old'), cwd);
+  const [orphan] = taskIds(await first.shows(/is the task .*\./).finally(() => first.child.kill('SIGKILL')));
+  user.write('restart/lossy', LOSSY);
+  chmodSync(join(cwd, 'lossy'), 0o755);
+  const output = user.shell(command('restart', '--nolock --synkti-program ./lossy --config text=new'), { cwd });
+  const [{ state }] = JSON.parse(user.shell(`synkti tasks list ${orphan} --json`)).tasks;
+  check(state === 'canceled' && read(user, 'restart/value') === 'new', 'a restart cancels the earlier task', output);
+  check(/will try again/.test(output) && taskIds(output).length === 1, 'a lost answer submits no second task', output);
+}
+
+function keepBucket(user: User): void {
+  const cwd = prepare(user, 'bucket', 'rule one:\n    output: "only"\n    shell: "touch {output}"\n');
+  python(user, "s3.put_object(Bucket='lab-empty', Key='only', Body='')");
+  user.shell(command('bucket', '--default-storage-prefix s3://lab-empty --delete-all-output'), { cwd });
+  const left = python(user, "print(s3.list_objects_v2(Bucket='lab-empty')['KeyCount'])");
+  check(left.trim() === '0', 'the bucket outlives its last object', left);
+}
+
+export async function runDifficultJobs(user: User): Promise<void> {
+  let output = user.shell(command('difficult', ''), { cwd: prepare(user, 'difficult', DIFFICULT) });
+  const result = read(user, 'difficult/result');
+  check(result === 'a b 7 600 1.txt 2.txt empty', 'listings, directories, pipes, and retries are right', result);
+  check(taskIds(output).filter((id) => id.startsWith('grow')).length === 2, 'a retry is a new task', output);
+
+  const cwd = prepare(user, 'conda', IN_CONDA);
+  user.write('conda/tools.yaml', 'channels: [conda-forge]\ndependencies: [datamash=1.9]\n');
+  user.shell(command('conda', '--sdm conda'), { cwd });
+  const [a, b] = [read(user, 'conda/a'), read(user, 'conda/b')];
+  check(a === b && a.includes('/python/snakemake/envs/'), "jobs share the conda environment of their node's setup", a);
+
+  const flags = '--group-components many=170 --cores 1';
+  output = user.shell(command('grouped', flags), { cwd: prepare(user, 'grouped', GROUPED), codes: [1] });
+  check(
+    /\| the index is 42 days old/.test(output),
+    'a large group starts, and shows the log of its failed job',
+    output,
+  );
+
+  for (const [name, snakefile, more, cause, startsTask] of REFUSED) {
+    output = user.shell(command(name, more), { cwd: prepare(user, name, snakefile), codes: [1] });
+    const isRight = cause.test(output) && /as one task/.test(output) && taskIds(output).length > 0 === startsTask;
+    check(isRight, `the workflow "${name}" stops with its cause`, output);
+  }
+  await restart(user);
+  keepBucket(user);
+}
