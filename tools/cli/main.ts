@@ -82,7 +82,10 @@ export async function programFor(wanted: string | null): Promise<Command> {
   for (const command of program.commands) {
     command.exitOverride().copyInheritedSettings(program);
     for (const one of [command, ...command.commands]) one.helpOption('-h, --help', 'Print this help.');
-    command.configureOutput({ outputError: (text, write) => write(complaint(text, `synkti help ${command.name()}`)) });
+    // The parser takes `--region` for a typo of the program's `--version` if a command has no such flag.
+    const own = (text: string): string => text.replace('\n(Did you mean --version?)', '');
+    const help = `synkti help ${command.name()}`;
+    command.configureOutput({ outputError: (text, write) => write(complaint(own(text), help)) });
   }
   return program;
 }

@@ -20,7 +20,7 @@ export function register(program: Command): void {
   program
     .command('init')
     .description(
-      'Writes a small CDK app and a sample program into this folder, and adds the scripts rehearse, deploy, and destroy to package.json. It overwrites nothing, and calls neither AWS nor a registry. The name of the folder becomes the name of the cluster.',
+      'Writes a small CDK app and a sample program into this folder, and adds the scripts rehearse, deploy, and destroy to package.json. It overwrites nothing, and calls neither AWS nor a registry. The name of the folder becomes the name of the cluster. The app is deployed to the Region of your AWS settings.',
     )
     .usage('tasks|service [options]')
     .argument('[kind]', 'tasks for batch tasks, or service for a web server.')

@@ -9,7 +9,9 @@ export interface OwnPackage {
   readonly root: string;
   /** The name of the file that `npm pack` writes. */
   readonly packedName: string;
-  /** The other packages that an app needs, with ranges of versions. */
+  /** The packages that the construct imports, with the ranges of versions that it accepts. */
+  readonly peers: Readonly<Record<string, string>>;
+  /** All other packages that an app needs, with ranges of versions. */
   readonly companions: Readonly<Record<string, string>>;
 }
 
@@ -20,7 +22,7 @@ export function ownPackage(): OwnPackage {
   const { version, peerDependencies, devDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   const programs = ['aws-cdk', 'tsx'].map((name) => [name, `^${devDependencies[name]}`]);
   const companions = { ...peerDependencies, ...Object.fromEntries(programs) };
-  return { root, packedName: `synkti-${version}.tgz`, companions };
+  return { root, packedName: `synkti-${version}.tgz`, peers: peerDependencies, companions };
 }
 
 /**

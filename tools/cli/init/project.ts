@@ -26,6 +26,27 @@ const membersIn = (manifest: Members, field: string): Members => (manifest[field
 export const dependsOn = (manifest: Members, name: string): boolean =>
   DEPENDENCY_FIELDS.some((field) => name in membersIn(manifest, field));
 
+/** True if a range such as `2.100.0`, `~2.100.0`, or `^1.0.0` ends below the start of another. Other forms count as recent. */
+function endsBelow(range: unknown, other: string): boolean {
+  const [, sign, ...parts] = /^([~^=]?)(\d+)\.(\d+)\.(\d+)$/.exec(String(range)) ?? [];
+  const fixed = parts.slice(0, sign === '^' ? 1 : sign === '~' ? 2 : 3);
+  const least = other.match(/\d+/g) ?? [];
+  const differences = fixed.map((part, index) => Number(part) - Number(least[index]));
+  return (differences.find((difference) => difference !== 0) ?? 0) < 0;
+}
+
+/** The project keeps its versions, and npm would refuse to install Synkti beside one that is too old. @throws UserError */
+export function requireRecent(manifest: Members, peers: Readonly<Record<string, string>>): void {
+  const lines = Object.entries(peers).flatMap(([name, needed]) =>
+    DEPENDENCY_FIELDS.map((field) => membersIn(manifest, field)[name])
+      .filter((range) => endsBelow(range, needed))
+      .map((range) => `  ${name}: ${range}, but Synkti needs ${needed}`),
+  );
+  if (lines.length === 0) return;
+  const problem = 'Nothing was written, because package.json has versions that are too old:';
+  throw new UserError([problem, ...lines, 'Raise them, and run this command again.'].join('\n'));
+}
+
 /** Returns the prefix with which the names of all scripts are free, or already have these commands. @throws UserError */
 export function scriptPrefix(manifest: Members, scripts: Readonly<Record<string, string>>): string {
   const existing = membersIn(manifest, 'scripts');

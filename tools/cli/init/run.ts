@@ -6,10 +6,19 @@ import { wrap } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { readText } from '../../client/files.js';
 import { openSession } from '../../client/session.js';
+import { withNpx } from '../../client/suggestions.js';
 import { writeOut } from '../terminal.js';
 import { type App, type AppFile, type AppKind, appOf } from './apps.js';
 import { ownPackage, packInto } from './own-package.js';
-import { dependsOn, manifestText, missingIgnores, parseManifest, scriptPrefix, withAdditions } from './project.js';
+import {
+  dependsOn,
+  manifestText,
+  missingIgnores,
+  parseManifest,
+  requireRecent,
+  scriptPrefix,
+  withAdditions,
+} from './project.js';
 
 /** npm would damage a project of another package manager. */
 const INSTALL_BY_LOCK_FILE: Readonly<Record<string, string>> = {
@@ -30,6 +39,7 @@ export async function initialize(kind: AppKind, folder: string, json: boolean, o
   const files = missingFiles(app, folder, kind);
   const former = textOf('package.json');
   const manifest = parseManifest(former);
+  requireRecent(manifest, own.peers);
   const install = Object.entries(INSTALL_BY_LOCK_FILE).find(([name]) => existsSync(at(name)))?.[1] ?? NPM_INSTALL;
   const commands = Object.entries(app.scripts).map(([name, command]) => [name, `${install} && ${command}`]);
   const prefix = scriptPrefix(manifest, Object.fromEntries(commands));
@@ -74,9 +84,12 @@ function missingFiles({ files }: App, folder: string, kind: AppKind): AppFile[] 
     return exists(file.path) && !isSame(file) ? [file.path] : [];
   });
   if (obstacles.length === 0) return files.filter(({ path }) => !exists(path));
-  const problem = `Nothing was written, because this folder already has a different ${obstacles.join(', ')}. Use a new folder, whose name becomes the name of the cluster:`;
-  const command = `mkdir NAME && cd NAME && npx synkti init ${kind === 'gpu-tasks' ? 'tasks --gpu' : kind}`;
-  throw new UserError(`${wrap(problem, 72).join('\n')}\n  ${command}`);
+  const problem = `Nothing was written, because this folder already has a different ${new Intl.ListFormat('en').format(obstacles)}.`;
+  // Outside the project, npx would look for Synkti on npm.
+  const advice = `Use a subfolder, whose name becomes the name of the cluster:
+  mkdir NAME && cd NAME
+  synkti init ${kind === 'gpu-tasks' ? 'tasks --gpu' : kind}`;
+  throw new UserError([...wrap(problem, 72), withNpx(advice)].join('\n'));
 }
 
 /** The app names no Region, so that the CDK and the commands of Synkti always choose the same one. */
@@ -91,19 +104,23 @@ async function regionText({ cluster }: App): Promise<string> {
   }
 }
 
+const SAME_NAME = 'A deployment replaces any app of the same name in that Region. To rename this app, edit app.ts.';
+
 function summary({ firstUse }: App, changes: readonly Change[], prefix: string, region: string): string {
-  const script = (name: string, what: string): string => `  npm run ${prefix}${name.padEnd(8)}    # ${what}`;
+  const step = (command: string, comment?: string): string =>
+    `  ${comment === undefined ? command : `${command.padEnd(prefix.length + 20)}# ${comment}`}`;
+  const script = (name: string, comment: string): string => step(`npm run ${prefix}${name}`, comment);
   return [
     changes.length === 0 ? 'This folder already has the app. Nothing was changed.' : 'Wrote an app that you can edit:',
     ...changes.map(([path, what]) => `  ${path.padEnd(18)} ${what}`),
     '',
-    ...wrap(region, 80),
+    ...wrap(`${region} ${SAME_NAME}`, 80),
     ...(prefix === '' ? [] : [`The names of the scripts start with "${prefix}", because package.json has others.`]),
     '',
     'Next, run:',
     script('rehearse', 'interrupts the sample on this machine'),
     script('deploy', 'checks your AWS account, and deploys'),
-    `  ${firstUse}`,
+    step(...firstUse),
     script('destroy', 'deletes the cluster'),
     '',
   ].join('\n');

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { type AppKind, appOf } from '../../../../tools/cli/init/apps.js';
 import { ownPackage } from '../../../../tools/cli/init/own-package.js';
 import { initialize } from '../../../../tools/cli/init/run.js';
-import { programFor } from '../../../../tools/cli/main.js';
+import { main, programFor } from '../../../../tools/cli/main.js';
 
 const INSTALLED = { dependencies: { synkti: 'file:../synkti.tgz' } };
 
@@ -72,6 +72,52 @@ it.each(['app.ts', 'cdk.json', 'deploy.mjs', 'job/train.py', 'job'])(
     expect([names(), read(path), manifest()]).toEqual([before, 'mine', INSTALLED]);
   },
 );
+
+it.each([
+  ['synkti', 'npx synkti'],
+  ['', 'synkti'],
+])('names all files in the way, and suggests npx only after npx (script %j)', async (script, program) => {
+  await init();
+  vi.stubEnv('npm_lifecycle_script', script);
+  const message = new RegExp(`app.ts\\sand\\stasks.jsonl.\nUse a subfolder.*\n.*\n  ${program} init tasks --gpu$`);
+  await expect(init('gpu-tasks')).rejects.toThrow(message);
+});
+
+it.each([
+  ['aws-cdk-lib', '2.100.0'],
+  ['aws-cdk-lib', '~2.99.9'],
+  ['constructs', '^3.3.0'],
+  ['constructs', '10.5.0'],
+])('writes nothing beside %s %s, which is too old', async (name, range) => {
+  write('package.json', JSON.stringify({ ...INSTALLED, devDependencies: { [name]: range } }));
+  await expect(init()).rejects.toThrow(`  ${name}: ${range}, but Synkti needs ${ownPackage().peers[name]}\n`);
+  expect(names()).toEqual(['package.json']);
+});
+
+it.each(['^2.100.0', '~2.1000.0', '>=2.0.0', 'latest', 'file:../cdk'])('accepts aws-cdk-lib %s', async (range) => {
+  write('package.json', JSON.stringify({ ...INSTALLED, devDependencies: { 'aws-cdk-lib': range } }));
+  expect(await init()).toContain('Wrote an app');
+});
+
+it.each([{}, { deploy: 'mine' }])(
+  'aligns its comments beside the scripts %j, and explains the name',
+  async (scripts) => {
+    write('package.json', JSON.stringify({ ...INSTALLED, scripts }));
+    const text = await init('service');
+    const columns = text.match(/^.*#/gm)?.map(({ length }) => length) ?? [];
+    expect(columns).toEqual(Array(4).fill(columns[0]));
+    expect(text.replaceAll('\n', ' ')).toContain('replaces any app of the same name');
+  },
+);
+
+it('does not take --region for a typo of --version', async () => {
+  const spy = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  await main(['init', 'tasks', '--region', 'eu-west-1']);
+  const result = [process.exitCode, spy.mock.calls.map(([text]) => text).join('')];
+  spy.mockRestore();
+  process.exitCode = undefined;
+  expect(result).toEqual([2, "synkti: unknown option '--region'; see: synkti help init\n"]);
+});
 
 it('does not write through a link to a missing file', async () => {
   symlinkSync(join(parent, 'elsewhere'), join(folder, 'app.ts'));
@@ -154,10 +200,12 @@ it("names the Region of the user's profile, or says how to set one", async () =>
 
 it.each([
   ['My Project_2', 'my-project-2'],
-  ['2026-Übung', 'ubung'],
+  ['_Übung.', 'ubung'],
+  ['2026-Übung', 'ubung-967f'],
+  ['2027-Übung', 'ubung-ea25'],
   ["a'; b", 'a-b'],
-  ['a-very-long-name-of-the-folder', 'a-very-long-name-of-the'],
-  ['実験', 'training'],
+  ['a-very-long-name-of-the-folder', 'a-very-long-name-of-8464'],
+  ['実験', 'training-8d20'],
 ])('derives from the folder %s the cluster %s', (name, cluster) => {
   expect(appOf('tasks', join(parent, name), ownPackage().root).cluster).toBe(cluster);
 });
