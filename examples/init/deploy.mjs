@@ -8,13 +8,18 @@ const NEEDS_BOOTSTRAP = 3;
 const BOOTSTRAP = `The CDK needs a bootstrap once in each account and Region: a stack with a bucket
 for uploads, and with IAM roles that deploy as an administrator.`;
 
-// Every step must use the same account and Region.
-const options = { profile: { type: 'string' }, region: { type: 'string' } };
-const { profile, region } = parseArgs({ options, strict: false }).values;
+// Every step must use the same app, account, and Region.
+const type = 'string';
+const options = { profile: { type }, region: { type }, app: { type, short: 'a' }, context: { type, short: 'c' } };
+const args = process.argv.slice(2);
+const { profile, region, app, context } = parseArgs({ args, options, strict: false }).values;
 const account = [...(profile ? ['--profile', profile] : []), ...(region ? ['--region', region] : [])];
 
 // With --no-install, npx runs only the programs of this project.
 const run = (...words) => spawnSync('npx', ['--no-install', ...words], { stdio: 'inherit' }).status ?? 1;
+
+const quoted = (word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
+const line = (words) => `  npx ${words.map(quoted).join(' ')}`;
 
 function stop(code, message) {
   if (message) process.stderr.write(`\n${message}\n`);
@@ -31,17 +36,21 @@ async function agrees(question) {
   return /^y(es)?$/i.test(answer.trim());
 }
 
-const checked = run('synkti', 'doctor', '--app', ...account);
+if (context) process.stderr.write('The check of the account ignores --context, and reads only cdk.json.\n');
+const bootstrap = ['cdk', 'bootstrap', ...account];
+const deploy = ['cdk', 'deploy', ...args];
+const checked = run('synkti', 'doctor', '--app', ...(app ? [app] : []), ...account);
 if (checked === NEEDS_BOOTSTRAP) {
   process.stderr.write(`\n${BOOTSTRAP}\n`);
-  const bootstrap = ['cdk', 'bootstrap', ...account];
   if (!(await agrees('Run cdk bootstrap now?'))) {
-    stop(2, `Nothing was deployed. Run this command, and then deploy again:\n  npx ${bootstrap.join(' ')}`);
+    stop(2, `Nothing was deployed. Run this command, and then deploy again:\n${line(bootstrap)}`);
   }
   if (run(...bootstrap) !== 0) stop(1);
-} else if (checked === 1) {
-  stop(1, `Nothing was deployed. To deploy despite the problem, run:\n  npx ${['cdk deploy', ...account].join(' ')}`);
+} else if (checked === 1 || (checked === 2 && args.length > 0)) {
+  // The check can also fail because the app needs arguments that only `cdk deploy` gets.
+  const first = `${line(bootstrap)}    # only if the account lacks the bootstrap`;
+  stop(checked, `Nothing was deployed. To deploy despite the problem, run:\n${first}\n${line(deploy)}`);
 } else if (checked !== 0) {
   stop(checked);
 }
-stop(run('cdk', 'deploy', ...process.argv.slice(2)));
+stop(run(...deploy));

@@ -65,7 +65,22 @@ async function account({ isNewAccount = false, bootstrap = '30' as string | null
     const findings = examineAccount(await gatherAccount(session, await readIdentity(session), stack));
     return { exitCode: exitCodeOf(findings), of: (name: string) => findings.filter(({ check }) => check === name) };
   };
-  return { cloud, examine };
+  /** Lets a policy of the organization deny the calls of EC2 whose name and input match. */
+  const deny = async (calls: RegExp): Promise<void> =>
+    (await session.client('ec2')).middlewareStack.add(
+      (next, { commandName }) =>
+        async (call) => {
+          if (!calls.test(`${commandName} ${JSON.stringify(call.input)}`)) return next(call);
+          const message =
+            'User: me is not authorized to perform: ec2:Any with an explicit deny in a service control policy';
+          throw Object.assign(new Error(message), {
+            name: 'UnauthorizedOperation',
+            $metadata: { httpStatusCode: 403 },
+          });
+        },
+      { step: 'initialize', priority: 'low' },
+    );
+  return { cloud, examine, deny };
 }
 
 describe('doctor --app', () => {
@@ -76,6 +91,7 @@ describe('doctor --app', () => {
     const checks = ['credentials', 'bootstrap', 'instance types', 'quotas', 'role for Spot', 'launch'];
     expect(checks.flatMap(of).map(({ level }) => level)).toEqual(Array(7).fill('fine'));
     expect(of('new account')).toMatchObject([{ level: 'unknown', text: expect.stringContaining('the Free plan') }]);
+    expect(of('new account')[0]?.fix).toContain(' node_modules/synkti/docs/troubleshooting.md');
     expect(cloud.instances()).toEqual([]);
   });
 
@@ -111,7 +127,8 @@ describe('doctor --app', () => {
       { level: 'warning', text: 'eu-west-1 lacks m6i.large. The cluster uses the other 2 instance types.' },
     ]);
     cloud.removeFamily('m5');
-    expect((await examine(cpus)).exitCode).toBe(1);
+    const { exitCode, of } = await examine(cpus);
+    expect([exitCode, of('quotas')]).toMatchObject([1, [{ level: 'unknown' }]]);
   });
 
   it.each([
@@ -123,6 +140,31 @@ describe('doctor --app', () => {
     const { exitCode, of } = await examine(cpus);
     expect(exitCode).toBe(1);
     expect(of('launch')[0]?.text).toMatch(new RegExp(`ec2:${action} .* service control policy"\\. .* new sign-up`));
+    expect(of('Region')).toEqual([]);
+  });
+
+  it.each([
+    [/t3\.micro/, 'fine'],
+    [/^RunInstances.*"m5\./, 'warning'],
+    [/^RunInstances.*"m\d/, 'problem'],
+    [/^CreateFleet.*"m\d/, 'problem'],
+    [/^RunInstances/, 'fine'],
+  ])("tries the app's own instance types against a policy that denies %s", async (calls, level) => {
+    const { examine, deny } = await account();
+    await deny(calls);
+    expect((await examine(cpus)).of('launch')).toMatchObject([{ level, text: expect.stringMatching(/ m5\./) }]);
+  });
+
+  it('suggests another Region if a policy denies every call', async () => {
+    const { examine, deny } = await account();
+    await deny(/./);
+    expect((await examine(cpus)).of('Region')).toMatchObject([{ fix: expect.stringContaining('--region') }]);
+  });
+
+  it('reports the progress of the synthesis', async () => {
+    const lines: string[] = [];
+    await readStack({ app }, region, (line) => lines.push(line));
+    expect(lines[0]).toBe(`Synthesizing ${app}`);
   });
 
   it('warns if the stack is for another account', async () => {

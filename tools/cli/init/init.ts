@@ -33,7 +33,7 @@ export function register(program: Command): void {
         throw new UserError(`${problem}. Run one of these commands:\n${KINDS}`);
       }
       if (kind === 'service' && gpu === true) {
-        throw new UserError('--gpu applies only to tasks. To serve an LLM, see docs/llm.md.');
+        throw new UserError('--gpu applies only to tasks. To serve an LLM, see\nnode_modules/synkti/docs/llm.md.');
       }
       const { initialize } = await import('./run.js');
       await initialize(gpu === true ? 'gpu-tasks' : kind, process.cwd(), json === true);

@@ -1,5 +1,6 @@
 /** The checks of `doctor --app`. A finding is a problem only if the deployment would fail, or could launch no node. */
 import { isPendingVerification } from '../../../core/cloud.js';
+import { ACCOUNT_LOCKS } from '../../../core/slots/account-locks.js';
 import { refusalSummary } from '../../../core/slots/refusal.js';
 import { countText, several } from '../../../core/text/format.js';
 import { quotaNeeds, quotaRequest } from './capacity-checks.js';
@@ -53,6 +54,7 @@ const checkQuotas = checkOf({ name: 'quotas', needs: ['quotas', 'clusters'] }, (
   for (const cluster of clusters) {
     const prefix = prefixOf(cluster.name, clusters);
     const needs = quotaNeeds(cluster, cluster.offered, quotas);
+    if (needs.length === 0) add.unknown(`${prefix}Not checked: the cluster has no instance type in ${region}.`);
     const mayLaunch = needs.some(({ quota, smallest }) => quota === null || quota.value >= smallest);
     for (const { quota, what, smallest, largest, need } of needs) {
       if (quota === null) {
@@ -78,9 +80,27 @@ const checkSpotRole = checkOf(
   ({ roles }) => (roles.some(({ there }) => there) ? `${SPOT_ROLE} exists.` : SPOT_ROLE_FOLLOWS),
 );
 
-const checkLaunch = checkOf({ name: 'launch', needs: ['launchRefusal'] }, ({ launchRefusal: error }, add) => {
-  if (error === null) return 'No policy denies a dry run of a launch.';
-  return add[isPendingVerification(error) ? 'warning' : 'problem'](refusalSummary({ ...error, kind: 'configuration' }));
+/** A policy that forbids a Region denies all calls there, while one that forbids launches lets the user read. */
+function seemsForbidden({ launch, clusters }: AccountFacts): boolean {
+  const refusal = launch.ok ? launch.value.refusal : null;
+  const isPolicy = refusal !== null && ACCOUNT_LOCKS.policy.matches({ ...refusal, kind: 'configuration' });
+  return isPolicy && !clusters.ok && clusters.error.kind === 'denied';
+}
+
+const checkRegion = checkOf({ name: 'Region', applies: seemsForbidden }, ({ region }, add) =>
+  add.problem(
+    `Even calls that only read are denied, so a policy may forbid all of ${region}. An account of AWS's new sign-up can use only one Region.`,
+    'First, select an allowed Region with --region or AWS_REGION, and check again.',
+  ),
+);
+
+const checkLaunch = checkOf({ name: 'launch', needs: ['launch'] }, ({ launch: { tried, refusal } }, add) => {
+  if (refusal === null) {
+    const text = `No policy denies a dry run of a launch of ${tried.at(-1)}.`;
+    return tried.length === 1 ? text : add.warning(`EC2 refuses a dry run of ${several(tried.slice(0, -1))}. ${text}`);
+  }
+  const text = `${refusalSummary({ ...refusal, kind: 'configuration' })} The dry runs used ${several(tried)}.`;
+  return add[isPendingVerification(refusal) ? 'warning' : 'problem'](text);
 });
 
 /** AWS shows these locks only when it refuses the real call. */
@@ -92,10 +112,20 @@ const checkHiddenLocks = checkOf({ name: 'new account' }, ({ stack }, add) => {
   ];
   const list = new Intl.ListFormat('en', { type: 'disjunction' }).format(locks);
   return add.unknown(
-    `Not checked: a dry run does not show ${list}. See docs/troubleshooting.md#locks-of-new-accounts.`,
+    `Not checked: a dry run does not show ${list}.`,
+    'See node_modules/synkti/docs/troubleshooting.md#locks-of-new-accounts.',
   );
 });
 
-const CHECKS = [checkCaller, checkBootstrap, checkTypes, checkQuotas, checkSpotRole, checkLaunch, checkHiddenLocks];
+const CHECKS = [
+  checkCaller,
+  checkRegion,
+  checkBootstrap,
+  checkTypes,
+  checkQuotas,
+  checkSpotRole,
+  checkLaunch,
+  checkHiddenLocks,
+];
 
 export const examineAccount = (facts: AccountFacts): Finding[] => CHECKS.flatMap((check) => check(facts));

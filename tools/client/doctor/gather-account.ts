@@ -41,15 +41,17 @@ export type AccountFacts = Awaited<ReturnType<typeof gatherAccount>>;
 export async function gatherAccount(session: Session, identity: Identity, stack: PlannedStack) {
   const fact = factOf(session);
   const usesSpot = stack.clusters.some(everUsesSpot);
-  const [bootstrapVersion, clusters, quotas, roles, launchRefusal] = await Promise.all([
+  const sized = fact(Promise.all(stack.clusters.map((cluster) => readClusterTypes(session, cluster))));
+  const types = sized.then((read) => (read.ok ? read.value.flatMap(({ offered }) => offered) : []));
+  const [bootstrapVersion, clusters, quotas, roles, launch] = await Promise.all([
     fact(readBootstrapVersion(session, stack.bootstrap)),
-    fact(Promise.all(stack.clusters.map((cluster) => readClusterTypes(session, cluster)))),
+    sized,
     fact(readQuotas(session)),
     fact(readRoles(session)),
-    fact(tryLaunch(session, usesSpot)),
+    fact(types.then((offered) => tryLaunch(session, offered, usesSpot))),
   ]);
   const { region, profile } = session;
-  return { region, profile, identity, stack, usesSpot, bootstrapVersion, clusters, quotas, roles, launchRefusal };
+  return { region, profile, identity, stack, usesSpot, bootstrapVersion, clusters, quotas, roles, launch };
 }
 
 /** Returns null if there is no bootstrap stack. */
@@ -76,8 +78,10 @@ async function readClusterTypes(session: Session, cluster: PlannedCluster) {
   const names = wanted.filter((type) => inRegion.includes(type));
   const described = await readTypes(session, names);
   const offered = names.flatMap((instanceType) => {
-    const size = described.find((one) => one.instanceType === instanceType) ?? instanceSize(instanceType);
-    return size === null ? [] : { instanceType, vCpus: size.vCpus };
+    const known = described.find((one) => one.instanceType === instanceType);
+    const size = known ?? instanceSize(instanceType);
+    const isArm = known?.architectures.includes('arm64') === true;
+    return size === null ? [] : { instanceType, vCpus: size.vCpus, isArm };
   });
   return { ...cluster, offered, lacking: wanted.filter((type) => !names.includes(type)) };
 }
@@ -93,11 +97,29 @@ async function selectTypes(session: Session, json: string): Promise<readonly str
   );
 }
 
-/** Every Region has this type. A dry run only checks permissions, so the cluster's types would show no more. */
-const ANY_TYPE: _InstanceType = 't3.micro';
+interface LaunchType {
+  readonly instanceType: string;
+  readonly isArm: boolean;
+}
+
+/** Every Region has this type. */
+const COMMON_TYPE: LaunchType = { instanceType: 't3.micro', isArm: false };
+const MAX_TRIED_TYPES = 5;
+
+/** A policy can depend on the instance type, and a cluster needs only one allowed type. A null refusal means success. */
+async function tryLaunch(session: Session, types: readonly LaunchType[], usesSpot: boolean) {
+  let refusal: CloudError | null = null;
+  const tried: string[] = [];
+  for (const type of types.length === 0 ? [COMMON_TYPE] : types.slice(0, MAX_TRIED_TYPES)) {
+    refusal = await refusalOf(session, type, usesSpot);
+    tried.push(type.instanceType);
+    if (refusal === null) break;
+  }
+  return { tried, refusal };
+}
 
 /** Returns the lock with which EC2 refuses a dry run, or null if there is none. @throws any other error of the call */
-async function tryLaunch(session: Session, usesSpot: boolean): Promise<CloudError | null> {
+async function refusalOf(session: Session, type: LaunchType, usesSpot: boolean): Promise<CloudError | null> {
   const ec2 = await session.client('ec2');
   // A dry run of a fleet does not look up the template or the subnet.
   const fleet = new CreateFleetCommand({
@@ -107,25 +129,31 @@ async function tryLaunch(session: Session, usesSpot: boolean): Promise<CloudErro
     LaunchTemplateConfigs: [
       {
         LaunchTemplateSpecification: { LaunchTemplateId: 'lt-1234567890abcdef0', Version: '1' },
-        Overrides: [{ InstanceType: ANY_TYPE, SubnetId: 'subnet-1234567890abcdef0' }],
+        Overrides: [{ InstanceType: type.instanceType as _InstanceType, SubnetId: 'subnet-1234567890abcdef0' }],
       },
     ],
   });
   const refusal = await lockOf(ec2.send(fleet));
-  if (refusal !== null || !usesSpot) return refusal;
+  if (refusal !== null) return refusal;
 
-  // A fleet's dry run does not authorize its instances. A policy can deny the instance below for many settings that nodes
-  // do not have, such as an unencrypted volume, so a denial counts only if it depends on Spot.
-  const ImageId = `resolve:ssm:${IMAGE}`;
-  const instance = { DryRun: true, ImageId, InstanceType: ANY_TYPE, MinCount: 1, MaxCount: 1 };
-  const [spot, onDemand] = await Promise.all(
-    [{ InstanceMarketOptions: { MarketType: 'spot' } } as const, {}].map((market) =>
-      lockOf(ec2.send(new RunInstancesCommand({ ...instance, ...market }))).catch(() => null),
-    ),
-  );
-  const isPolicy = (error?: CloudError | null): boolean =>
-    error != null && findLock({ ...error, kind: 'configuration' }) === ACCOUNT_LOCKS.policy;
-  return isPolicy(spot) && !isPolicy(onDemand) ? (spot ?? null) : null;
+  const denialOf = async ({ instanceType, isArm }: LaunchType, isSpot: boolean): Promise<CloudError | null> => {
+    const instance = new RunInstancesCommand({
+      DryRun: true,
+      ImageId: `resolve:ssm:${isArm ? IMAGE.replace('x86_64', 'arm64') : IMAGE}`,
+      InstanceType: instanceType as _InstanceType,
+      MinCount: 1,
+      MaxCount: 1,
+      ...(isSpot && { InstanceMarketOptions: { MarketType: 'spot' } }),
+    });
+    const error = await lockOf(ec2.send(instance)).catch(() => null);
+    return error !== null && findLock({ ...error, kind: 'configuration' }) === ACCOUNT_LOCKS.policy ? error : null;
+  };
+  // A fleet's dry run does not authorize its instances. A policy can deny this instance for many settings that nodes do
+  // not have, such as an unencrypted volume, so a denial counts only if it depends on Spot or on the type.
+  const denial = await denialOf(type, usesSpot);
+  if (denial === null) return null;
+  const others = await Promise.all([denialOf(type, false), denialOf(COMMON_TYPE, false)]);
+  return others.includes(null) ? denial : null;
 }
 
 async function lockOf(dryRun: Promise<unknown>): Promise<CloudError | null> {

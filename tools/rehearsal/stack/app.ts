@@ -7,6 +7,7 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { messageOf } from '../../../core/text/error-message.js';
+import { elapsedText } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { readJson } from '../../client/files.js';
 import { signal } from '../../emulator/index.js';
@@ -85,6 +86,21 @@ export async function synthesize(
     const [why] = answeredText(answers);
     throw why === undefined ? error : new UserError(`${messageOf(error)}\n${why}`);
   }
+}
+
+/** Synthesizes the app of the current folder, which can take minutes. @param report prints one line. @throws UserError */
+export async function synthesizeWithProgress(
+  command: string | null,
+  region: string,
+  report: (text: string) => void,
+  ssm: Readonly<Record<string, string>> = {},
+): Promise<Synthesized> {
+  report(`Synthesizing ${command ?? 'the app of cdk.json'}`);
+  const startedMs = Date.now();
+  const progress = setInterval(() => report(`Still synthesizing, ${elapsedText(Date.now() - startedMs)}`), 10_000);
+  const made = await synthesize(command, process.cwd(), region, ssm).finally(() => clearInterval(progress));
+  report(`Synthesized in ${elapsedText(Date.now() - startedMs)}`);
+  return made;
 }
 
 const answeredText = (answers: object): readonly string[] => {

@@ -1,13 +1,13 @@
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { elapsedText, wrap } from '../../../core/text/format.js';
+import { wrap } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { examplePrices } from '../../emulator/index.js';
 import { type Flags, firstGiven, optionOf } from '../flags.js';
 import type { Location } from '../pools.js';
 import { readProgram, type WorkloadFlags, type WorkloadSettings } from '../service/workload.js';
 import { type Stub, stubFor } from './adapt-spec.js';
-import { synthesize } from './app.js';
+import { synthesizeWithProgress } from './app.js';
 import { type Choice, type FoundStack, placesOfAll, stackOfAssembly, stackOfTemplate } from './assembly.js';
 import type { QueueSketch } from './places.js';
 import { protocolRemarks } from './protocols.js';
@@ -103,12 +103,7 @@ export async function readStack(
     if (!existsSync(path)) throw new UserError(`--template ${template}: the file does not exist.`);
     found = stackOfTemplate(path, choice);
   } else {
-    const command = typeof app === 'string' ? app : null;
-    report(`Synthesizing ${command ?? 'the app of cdk.json'}`);
-    const startedMs = Date.now();
-    const progress = setInterval(() => report(`Still synthesizing, ${elapsedText(Date.now() - startedMs)}`), 10_000);
-    const made = await synthesize(command, process.cwd(), region, ssm).finally(() => clearInterval(progress));
-    report(`Synthesized in ${elapsedText(Date.now() - startedMs)}`);
+    const made = await synthesizeWithProgress(typeof app === 'string' ? app : null, region, report, ssm);
     remove = made.remove;
     for (const remark of made.remarks) report(remark);
     printed = made.remarks.join('\n');

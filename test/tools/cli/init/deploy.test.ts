@@ -55,8 +55,15 @@ it('checks the same account that it deploys to', () => {
   expect(deploy({ doctor: 0, args })).toMatchObject({ status: 0, calls });
 });
 
+it.each([1, 2])('checks the app of the arguments, and repeats them all after the exit code %i', (doctor) => {
+  const { status, calls, text } = deploy({ doctor, args: ['Lab', '-a', 'node lab.js', '-c', "who=o'neil"] });
+  expect([status, calls]).toEqual([doctor, [`${CHECK} node lab.js`]]);
+  expect(text).toContain('ignores --context');
+  expect(text).toContain(String.raw`  npx cdk deploy Lab -a 'node lab.js' -c 'who=o'\''neil'`);
+});
+
 it.each([
-  [1, 1, /despite the problem, run:\n {2}npx cdk deploy\n$/],
+  [1, 1, /despite the problem, run:\n {2}npx cdk bootstrap +# only if .*\n {2}npx cdk deploy\n$/],
   [2, 2, /^$/],
   [3, 2, /deploy again:\n {2}npx cdk bootstrap\n$/],
 ])('changes nothing without a terminal if the check exits with %i', (doctor, status, text) => {
