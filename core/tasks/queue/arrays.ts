@@ -44,8 +44,8 @@ export const parseArrayPart = (text: string): Result<ArrayPart> =>
   }));
 
 /**
- * Splits an array into parts, and returns them by their keys in the bucket. The status and the reconciler count tasks by
- * the ranges in the keys, so a part ends at a gap between the indexes, unless that would take too many objects.
+ * Splits an array into parts, and returns them by their keys in the bucket. The reconciler counts tasks by the
+ * ranges in the keys, so a part ends at a gap between the indexes, unless that would take too many objects.
  */
 export function arrayParts(task: TaskSpec, indexes: readonly number[]): ReadonlyMap<string, ArrayPart> {
   const parts = new Map<string, ArrayPart>();

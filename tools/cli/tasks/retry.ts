@@ -73,7 +73,7 @@ export async function retry(
   const tasks = runs.map(({ id, run, resume }) => ({ id, run, resume }));
   printResult(session, { cluster, tasks, outdated: outdated.map(({ id }) => id) }, () => runsText(runs));
   if (!session.json) writeError(filesNote(runs, found.snapshot.tasks) + (fromStart ? keptNote(selection) : ''));
-  writeError(session.suggest(outdatedWarning(selection) + earlyWarning(early)));
+  writeError(session.suggest(outdatedNote(selection) + earlyNote(early)));
   return 0;
 }
 
@@ -108,15 +108,15 @@ function keptNote({ kept }: RetrySelection): string {
   );
 }
 
-function earlyWarning(ids: readonly string[]): string {
+function earlyNote(ids: readonly string[]): string {
   if (ids.length === 0) return '';
-  const text = `Warning: the new runs do not hold back ${several(ids, 3)}, which can therefore start with old results. To prevent that, run:`;
+  const text = `Note: the new runs do not hold back ${several(ids, 3)}, which can therefore start with old results. To prevent that, run:`;
   return `${paragraph(text)}  synkti tasks cancel ${ids.join(' ')}\n  synkti tasks retry ${ids.join(' ')}\n`;
 }
 
-function outdatedWarning({ picked, outdated, cause }: RetrySelection): string {
+function outdatedNote({ picked, outdated, cause }: RetrySelection): string {
   if (outdated.length === 0) return '';
   const names = stepNames(outdated);
-  const text = `Warning: ${several(names, 3)} ran before the last run of ${cause}, so this retry builds on old results. To repeat those steps too, cancel the retried tasks, and run:`;
+  const text = `Note: ${several(names, 3)} ran before the last run of ${cause}, so this retry builds on old results. To repeat those steps too, cancel the retried tasks, and run:`;
   return `${paragraph(text)}  synkti tasks retry --from-start ${stepNames([...outdated, ...picked]).join(' ')}\n`;
 }

@@ -71,17 +71,15 @@ export function predecessorsOf({ after, named }: Pipeline, ids: Iterable<string>
 /**
  * Returns the IDs of the outdated tasks, each with the name in its `after` that has a newer or an outdated result.
  * @param retried the IDs of the tasks that are about to run again
- * @param countsEarlierRetries whether the retries of earlier commands outdate tasks too
  */
 export function findOutdated(
   { after, named, tasks, createdMs }: Pipeline,
   retried: ReadonlySet<string>,
-  countsEarlierRetries: boolean,
 ): ReadonlyMap<string, string> {
   const outdated = new Map<string, string>();
   const renewedMs = (task: TaskView): number => {
     if (retried.has(task.id) || outdated.has(task.id)) return Number.POSITIVE_INFINITY;
-    if (!countsEarlierRetries || task.run === 1) return 0;
+    if (task.run === 1) return 0;
     if (!isFinal(task.state)) return Number.POSITIVE_INFINITY;
     return task.state === 'done' ? (startedMs(task) ?? 0) : 0;
   };

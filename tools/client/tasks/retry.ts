@@ -8,7 +8,6 @@ import { isFinal, type TaskView } from '../../../aws/tasks/view.js';
 import { listGates, readGates } from '../../../core/tasks/gates/advance.js';
 import { resumePoint } from '../../../core/tasks/queue/leases.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
-import { several, wrap } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { wallMs } from '../../../core/time.js';
 import { findOutdated, type Pipeline, predecessorsOf, readPipeline } from './outdated.js';
@@ -17,7 +16,7 @@ export interface RetrySelection {
   readonly picked: readonly TaskView[];
   /** The members of the named arrays that are done, and do not run again. */
   readonly kept: readonly TaskView[];
-  /** The tasks whose old results the picked tasks would use or join, although an earlier retry has outdated them. */
+  /** The tasks whose old results the picked tasks would use or join, although a retry outdates them. */
   readonly outdated: readonly TaskView[];
   /** The name of a task or an array that has outdated them. */
   readonly cause: string | undefined;
@@ -32,7 +31,7 @@ export const stepNames = (tasks: readonly TaskView[]): string[] => [
  * The ID of an array stands for its failed and canceled tasks. From the start, it also stands for those that are
  * outdated, and for all tasks of a finished array that is named together with a finished step after it.
  *
- * @throws UserError if the retry would leave an old step between two steps that run again
+ * @throws UserError if a name stands for an earlier run
  */
 export async function selectRetries(
   queue: Pick<TaskQueue, 'store' | 'reader'>,
@@ -49,25 +48,15 @@ export async function selectRetries(
   const retried = new Set(wanted.map(({ id }) => id));
   if (fromStart) {
     for (const { id } of finishedPredecessors(pipeline, names, found.snapshot.tasks)) retried.add(id);
-    const outdated = findOutdated(pipeline, retried, true);
+    const outdated = findOutdated(pipeline, retried);
     for (const { id } of found.tasks) if (outdated.has(id)) retried.add(id);
   }
   const picked = found.tasks.filter(({ id }) => retried.has(id));
   const kept = found.tasks.filter(({ id, state }) => state === 'done' && !retried.has(id));
-  const predecessors = predecessorsOf(pipeline, retried);
-  const among = (ids: ReadonlySet<string>, countsEarlierRetries: boolean) => {
-    const causes = [...findOutdated(pipeline, retried, countsEarlierRetries)].filter(([id]) => ids.has(id));
-    return { outdated: causes.flatMap(([id]) => pipeline.tasks.get(id) ?? []), cause: causes[0]?.[1] };
-  };
-  const between = among(predecessors, false);
-  if (between.outdated.length > 0) {
-    const steps = stepNames(between.outdated);
-    const text = `This retry would run ${between.cause} again, and later steps with the old results of ${several(steps, 3)}. To run the steps between them too:`;
-    const all = [...new Set([...names, ...steps])].join(' ');
-    throw new UserError(`${wrap(text, 72).join('\n')}\n  synkti tasks retry --from-start ${all}`);
-  }
   const joined = picked.length === 0 ? [] : kept.map(({ id }) => id);
-  return { picked, kept, ...among(new Set([...predecessors, ...joined]), true) };
+  const used = new Set([...predecessorsOf(pipeline, retried), ...joined]);
+  const causes = [...findOutdated(pipeline, retried)].filter(([id]) => used.has(id));
+  return { picked, kept, outdated: causes.flatMap(([id]) => pipeline.tasks.get(id) ?? []), cause: causes[0]?.[1] };
 }
 
 /**

@@ -29,7 +29,10 @@ export interface Submission {
   readonly folders: readonly PackedFolder[];
   /** Sentences about values that may not mean what the user expects. */
   readonly notes: ReadonlySet<string>;
-  /** Returns the user's command with other values of some flags. This is absent if the tasks did not come from flags. */
+  /**
+   * Tells the user how to repeat the command with other values of some flags. This is absent if the tasks did not come
+   * from flags.
+   */
   readonly commandWith?: (changes: TaskFlags) => string;
 }
 
@@ -109,7 +112,10 @@ function fromCommand(command: readonly string[] | null, flags: TaskFlags, nowMs:
   const line = { ...lineOfFlags(flags), ...(image === undefined ? { command } : { args: command ?? [] }) };
   const word = String(image ?? command?.[0] ?? '');
   const found = collect(word, nowMs, (ctx) => [good(taskFrom(line, 'The task', ctx))]);
+  // A value of --env can be a secret, which must not reach a build log.
+  const hasEnvValues = [flags.env ?? []].flat().some((variable) => String(variable).includes('='));
   const commandWith = (changes: TaskFlags): string => {
+    if (hasEnvValues) return `Repeat your command with ${flagWords(changes).map(shellWord).join(' ')}`;
     const words = [...flagWords({ ...flags, ...changes }), ...(command === null ? [] : ['--', ...command])];
     return `synkti submit ${words.map(shellWord).join(' ')}`;
   };

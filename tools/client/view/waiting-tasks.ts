@@ -11,8 +11,22 @@ import { finalLease } from '../../../aws/tasks/view.js';
 import { isHolder } from '../../../core/slots/nodes.js';
 import { obstacleAdvice } from '../../../core/tasks/gates/blockage.js';
 import { blockedRuns } from '../../../core/tasks/gates/gate.js';
-import { arrayMemberSpec, expandOpenKey, parseArrayPart } from '../../../core/tasks/queue/arrays.js';
-import { LEASES, leaseKey, OPEN, type OpenEntry, parseArrayKey } from '../../../core/tasks/queue/keys.js';
+import {
+  arrayMemberSpec,
+  countInOpenKey,
+  coversTask,
+  expandOpenKey,
+  MAX_TASKS_PER_PART,
+  parseArrayPart,
+} from '../../../core/tasks/queue/arrays.js';
+import {
+  LEASES,
+  leaseKey,
+  OPEN,
+  type OpenEntry,
+  parseArrayKey,
+  parseLeaseKey,
+} from '../../../core/tasks/queue/keys.js';
 import { isApparentlyFree } from '../../../core/tasks/queue/leases.js';
 import { parseLease, parseTaskSpec } from '../../../core/tasks/queue/parse.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
@@ -122,8 +136,16 @@ export async function readWaiting(store: QueueStore, leaseMs: number): Promise<W
       .map(({ key }) => key),
   );
   const openKeys = new Set(open.entries.flatMap(({ key }) => expandOpenKey(key).map(leaseKey)));
+  // The range of a part with gaps can be longer than what `expandOpenKey` returns without the part's body.
+  const sparse = open.entries
+    .flatMap(({ key }) => parseArrayKey(key) ?? [])
+    .filter(({ from, to }) => to - from >= MAX_TASKS_PER_PART);
+  const mayBeOpen = (key: string): boolean => {
+    const run = parseLeaseKey(key);
+    return openKeys.has(key) || (run !== null && sparse.some((part) => coversTask(part, run)));
+  };
   const expired = leases.entries.filter(
-    ({ key, bytes }) => openKeys.has(key) && !held.has(key) && !isApparentlyFree(bytes),
+    ({ key, bytes }) => !held.has(key) && !isApparentlyFree(bytes) && mayBeOpen(key),
   );
   const ended = await finalLeases(
     store,
@@ -131,7 +153,7 @@ export async function readWaiting(store: QueueStore, leaseMs: number): Promise<W
   );
   const waits = (entry: OpenEntry): boolean => !held.has(leaseKey(entry)) && !ended.has(leaseKey(entry));
   const candidates = open.entries
-    .flatMap(({ key }) => expandOpenKey(key).find(waits) ?? [])
+    .flatMap(({ key }) => expandOpenKey(key).find(waits) ?? sparse.find((part) => part.key === key) ?? [])
     .sort((a, b) => a.submittedMs - b.submittedMs);
   const groupOf = (entries: readonly OpenEntry[], spec: TaskSpec | null): WaitingGroup[] =>
     entries[0] === undefined
@@ -151,9 +173,9 @@ export async function readWaiting(store: QueueStore, leaseMs: number): Promise<W
     if (!part.ok) return unreadable(expandOpenKey(key).filter(waits), part.error);
     return groupOf(expandOpenKey(key, part.value.open).filter(waits), arrayMemberSpec(part.value, id, key));
   });
-  // The key of an array's part does not tell which of its tasks have ended.
+  // The key of a part with several tasks does not tell which of them exist.
   const unread = candidates.slice(MAX_READS);
-  const singles = unread.filter(({ key }) => parseArrayKey(key) === null);
+  const singles = unread.filter(({ key }) => countInOpenKey(key) === 1);
   const groups = [...read.flat(), ...singles.flatMap((entry) => groupOf([entry], null))];
   return { groups, hasMore: open.more || singles.length < unread.length, running: held.size, nowMs };
 }

@@ -52,7 +52,7 @@ A retry would run the old files. To run the new files, use another ID:
 
 it('suggests a command that a shell reads as the same flags', async () => {
   await cluster.submit({ id: 'a-v7' });
-  const flags = { cluster: 'lab', id: 'a-v7', env: ['A=x.', "B=it's, to $HOME"] };
+  const flags = { cluster: 'lab', id: 'a-v7', env: ['PATH'], workdir, setup: "it's, to $HOME x." };
   const text = completeCommands(
     (await refusal(readSubmission([], ['sh', '-c', 'a && b'], flags))) ?? '',
     flags,
@@ -62,9 +62,21 @@ it('suggests a command that a shell reads as the same flags', async () => {
   expect(text).toContain('Other command or image, environment variables');
   expect(text).toMatch(/To stop the old work:\n {2}synkti tasks cancel a-v7 --cluster lab$/);
   expect(splitCommand(/synkti submit (.*)/.exec(text)?.[1] ?? '', 'x')).toEqual([
-    ...['--cluster', 'lab', '--id', 'a-v8', '--env', 'A=x.', '--env', "B=it's, to $HOME"],
+    ...['--cluster', 'lab', '--id', 'a-v8', '--workdir', workdir, '--setup', "it's, to $HOME x.", '--env', 'PATH'],
     ...['--', 'sh', '-c', 'a && b'],
   ]);
+});
+
+it('prints no value of --env, and names the flags to change instead', async () => {
+  await cluster.submit({ id: 's', count: 2 });
+  await cluster.end('s-1', 'failed');
+  const text = await refusal(readSubmission([], ['true'], { id: 's', array: '0-1', env: ['PATH', 'TOKEN=hunter2'] }));
+  expect(text).not.toContain('hunter2');
+  expect(text).toContain(`use another ID:
+  Repeat your command with --id s-v2
+To run only the tasks that have failed:
+  Repeat your command with --id s-v2 --array 1
+`);
 });
 
 it('offers to repair only the failed tasks of a sweep, unless its values have changed', async () => {

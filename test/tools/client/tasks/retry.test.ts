@@ -46,9 +46,12 @@ describe('a retry of a finished pipeline', () => {
     expect(await (await pipeline()).select(`--from-start ${names}`)).toEqual({ picked, outdated: '' });
   });
 
-  it.each(['a c', 'a b-0 c'])('--from-start %s is refused, with a command that works', async (names) => {
+  it.each([
+    ['a c', 'b-0 b-1'],
+    ['a b-0 c', 'b-1'],
+  ])('--from-start %s runs only these tasks, and names the old step between them', async (names, outdated) => {
     const lab = await pipeline();
-    await expect(lab.select(`--from-start ${names}`)).rejects.toThrow(`retry --from-start ${names} b`);
+    expect(await lab.select(`--from-start ${names}`)).toEqual({ picked: names, outdated });
     expect((await lab.select(`--from-start ${names} b`)).outdated).toBe('');
   });
 
@@ -72,7 +75,7 @@ describe('a retry of a finished pipeline', () => {
     const ids = Array.from({ length: 12 }, (_, n) => `s${n}`);
     await lab.submit(...ids.map((id, n) => ({ id, after: ids[n - 1] })));
     await lab.run(ids.join(' '));
-    await expect(lab.select('--from-start s0 s11')).rejects.toThrow(`s0 s11 ${ids.slice(1, -1).join(' ')}`);
+    expect((await lab.select('--from-start s0 s11')).outdated).toBe(ids.slice(1, -1).join(' '));
   });
 });
 

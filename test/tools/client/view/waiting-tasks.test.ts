@@ -6,6 +6,7 @@ import { wallMs } from '../../../../core/time.js';
 import { readWaiting, waitingIssues } from '../../../../tools/client/view/waiting-tasks.js';
 import { opsNode, view } from '../scene.js';
 import { FakeQueue, leaseOf, NOW_MS, specOf } from '../tasks/fake-queue.js';
+import { Cluster } from '../tasks/pipeline-cluster.js';
 
 const FULL = { kind: 'no-room', text: 'No room.', needsAction: false } as const;
 const NEVER = { kind: 'cannot-run', text: 'Too large.', needsAction: true } as const;
@@ -57,6 +58,42 @@ describe('the waiting tasks in the status', () => {
     expect((await issuesOf(queue)).map(({ text }) => text)).toEqual([
       '2 tasks wait (a-2, a-3). The oldest was submitted 10m ago. No room.',
     ]);
+  });
+});
+
+describe('an array with gaps in the status', () => {
+  const everyOther = (length: number): number[] => Array.from({ length }, (_, n) => 2 * n);
+  const countIn = async (queue: FakeQueue) => (await issuesOf(queue)).map(({ text }) => text.replace(/ \(.*/, ''));
+
+  function queueWith(indexes: readonly number[]): FakeQueue {
+    const queue = new FakeQueue();
+    for (const [key, part] of arrayParts(specOf('a'), indexes)) queue.put(key, JSON.stringify(part));
+    return queue;
+  }
+
+  it.each([3, 50, 700])('has %i tasks', async (count) => {
+    expect(await countIn(queueWith(everyOther(count)))).toEqual([`${count} tasks wait`]);
+  });
+
+  it('has only its own tasks after a gate has released it', async () => {
+    const cluster = new Cluster();
+    await cluster.submit({ id: 'first' }, { id: 'a', array: '1,3,400,900', after: 'first' });
+    await cluster.end('first', 'done');
+    await cluster.sweep();
+    expect(await countIn(cluster.store)).toEqual(['4 tasks wait']);
+  });
+
+  it('leaves out a task with a high index that has ended', async () => {
+    const queue = queueWith(everyOther(300));
+    queue.put(leaseKey(specOf('a-598')), serializeLease(leaseOf(specOf('a-598'), 'canceled')));
+    queue.nowMs += 120_000;
+    expect(await countIn(queue)).toEqual(['299 tasks wait']);
+  });
+
+  it('waits although all low indexes run, some of them from another submission', async () => {
+    const queue = queueWith(everyOther(300));
+    for (let index = 0; index < 500; index++) queue.hold(leaseOf(specOf(`a-${index}`), 'held'));
+    expect(await countIn(queue)).toEqual(['50 tasks wait']);
   });
 });
 
