@@ -13,7 +13,7 @@ const MAX_RESULT_BYTES = 262_144;
 /** A node uploads the log at about the same time as the record. After this time, the log is lost. */
 const LOG_LATE_MS = 120_000;
 /** The lines that a node adds to the log about checkpoints and discarded files, and to the tail after it has uploaded the output folder. */
-const NODE_NOTES = /(\nThe output (?:folder is empty|lacks)\b.*|\n?synkti: (?:The checkpoint|No output keeps) .*)$/;
+const NODE_NOTES = /(\nThe output (?:folder is empty|lacks)\b.*|\n?synkti: (?:The checkpoint|Discarded \d+) .*)$/;
 /** A tail starts with a whole character, so it can be this much shorter than its limit. */
 const CHARACTER_BYTES = 4;
 

@@ -6,9 +6,10 @@ import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Overlay } from '../../../core/tasks/queue/checkpoint-details.js';
+import { discardedText } from '../../../core/tasks/queue/discarded-files.js';
 import { toRaw } from '../../../core/tasks/queue/file-names.js';
 import { taskKey, type Workdir } from '../../../core/tasks/queue/task.js';
-import { checkpointPathOf, outputPathOf } from '../../../core/tasks/queue/task-folders.js';
+import { checkpointPathOf, outputPathOf, savesPartOfOutput } from '../../../core/tasks/queue/task-folders.js';
 import { SECOND_MS } from '../../../core/units.js';
 import type { CheckpointsOptions } from '../checkpoint/checkpoint.js';
 import { type CheckpointOrigin, readOrigin } from '../checkpoint/origin.js';
@@ -17,7 +18,7 @@ import { describeRestored, restoreFiles } from '../checkpoint/restore.js';
 import { CLOCK_TICK_MS } from '../checkpoint/staging.js';
 import { Baseline, isBytecodeCache } from '../files/baseline.js';
 import { totalBytes } from '../files/file-info.js';
-import { type Skips, scanFolder } from '../files/scan.js';
+import { quote, type Skips, scanFolder } from '../files/scan.js';
 import { type ProvidedFiles, readProvidedFiles, saveOutput } from '../output/output.js';
 import { changeOwner } from '../program/task-users.js';
 import { type ExecutionFolders, rejectLinks, type TaskFolders } from './execution-folders.js';
@@ -106,6 +107,7 @@ export class WorkFolder {
       visibleFolder: visible.outputFolder,
       mounts: [mountOf('checkpointFolder'), mountOf('workFolder')],
       providedFiles: this.#providedOutput,
+      hasWorkdir: this.#options.spec.workdir !== undefined,
       ...(folders.outputFolder === folders.workFolder && { skips: await this.#skips().catch(() => isBytecodeCache) }),
       prefix,
       uploader: this.#options.uploader,
@@ -113,11 +115,21 @@ export class WorkFolder {
     });
   }
 
+  /** Returns a sentence for the log about the files that a task which is done loses, or null. It never rejects. */
+  async describeLosses(): Promise<string | null> {
+    const { spec } = this.#options;
+    if (this.#origin !== null && savesPartOfOutput(spec)) {
+      return `The checkpoint has only ${quote(checkpointPathOf(spec) ?? '')}, so the output lacks the other files of earlier executions. To keep them, use "--checkpoint .".`;
+    }
+    const paths = await this.#listDiscarded();
+    return paths.length === 0 ? null : discardedText(paths);
+  }
+
   /**
    * Returns the files that the task wrote outside its output folder, those nearest to the top first. A checkpoint folder
-   * is left out, because users expect it to be deleted. It never rejects.
+   * is left out, because users expect it to be deleted.
    */
-  async listDiscarded(): Promise<string[]> {
+  async #listDiscarded(): Promise<string[]> {
     const { spec } = this.#options;
     const { workFolder } = this.#folders;
     const skipsProvided = outputPathOf(spec) === '.' ? null : await this.#skips().catch(() => null);

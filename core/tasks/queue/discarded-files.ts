@@ -9,7 +9,7 @@ const PATHS_IN_TEXT = 5;
 const MAX_PATH_LENGTH = 100;
 
 /** Matches the line, and captures what `discardedText` has returned. */
-export const DISCARDED_LINE = /^synkti: (No output keeps \d.* To keep .*--output \.)$/m;
+export const DISCARDED_LINE = /^synkti: (Discarded \d.* To keep .*"--output \."\.)$/m;
 
 /** Programs parse what their tasks print, so they get the tail without the line. */
 export const withoutDiscardedLine = (tail: string): string =>
@@ -18,5 +18,5 @@ export const withoutDiscardedLine = (tail: string): string =>
 export function discardedText(paths: readonly string[]): string {
   const shown = paths.slice(0, PATHS_IN_TEXT).map((path) => printable(JSON.stringify(path.slice(0, MAX_PATH_LENGTH))));
   const list = [...shown, ...(paths.length > shown.length ? [`${paths.length - shown.length} more`] : [])].join(', ');
-  return `No output keeps ${countText(paths.length, 'file')} that the task wrote: ${list}. To keep such files, use --output .`;
+  return `Discarded ${countText(paths.length, 'file')} that the task wrote: ${list}. To keep such files, use "--output .".`;
 }

@@ -225,7 +225,7 @@ const OPTIONS = {
     shown: ['Array', ({ maxRunning }) => (maxRunning === undefined ? null : `runs at most ${maxRunning} at once`)],
   },
   each: {
-    read: optional(readEach),
+    read: (field, ctx) => (field.absent ? undefined : readEach(field, ctx)),
     flag: [
       '--each <name=values>',
       'Submit an array with one task for each value of a variable, such as LR=0.1,0.01. If repeated: for each combination. --array then selects some, or limits them with %5.',

@@ -87,7 +87,7 @@ export function notDoneText({ tasks, deleted }: Followed): string {
   const bad = tasks.filter(({ state }) => state !== 'done').map(({ id, state }) => `${id} (${state})`);
   bad.push(...deleted.map((id) => `${id} (deleted)`));
   if (bad.length === 0) return '';
-  const all = countText(tasks.length + deleted.length, 'task is', 'tasks are');
+  const all = `${countText(tasks.length + deleted.length, 'task')} ${bad.length === 1 ? 'is' : 'are'}`;
   const array = tasks.find((task) => task.state === 'failed' && task.array !== null)?.array;
   const why = array === undefined ? '' : `To see why:\n  synkti tasks show ${array}\n`;
   return `synkti: ${bad.length} of ${all} not done: ${several(bad)}\n${why}${stuckText(tasks)}`;
@@ -134,6 +134,7 @@ export function change(before: TaskView | undefined, now: TaskView, nowMs: numbe
     return `${name} runs on ${nodeOf(now) ?? '?'}${at}${attempts > 1 ? `, execution ${attempts}` : ''}`;
   }
   if (now.state === 'waiting' && before?.state === 'running') {
+    if (!now.overdue && last?.end === 'failed') return `${name} waits again: its execution failed`;
     return `${name} waits again: its node ${now.overdue ? 'failed' : `released it (${last?.end ?? 'no reason'})`}`;
   }
   const tenth = (view: TaskView | undefined): number => Math.floor((view?.lease?.progress ?? 0) * 10);

@@ -12,8 +12,9 @@ import { countText, several, timeText, wrap } from '../../../core/text/format.js
 import { UserError } from '../../../core/text/user-error.js';
 import { planTasks } from '../../client/tasks/after.js';
 import { findUnsupported } from '../../client/tasks/cluster-features.js';
+import { outdatedNote, stepNames } from '../../client/tasks/outdated.js';
 import { putTasks } from '../../client/tasks/put.js';
-import { earlyFollowers, nextRun, type RetrySelection, selectRetries, stepNames } from '../../client/tasks/retry.js';
+import { earlyFollowers, nextRun, type RetrySelection, selectRetries } from '../../client/tasks/retry.js';
 import { renewFolders } from '../../client/tasks/workdir.js';
 import { type CommandSession, printResult } from '../session.js';
 import { writeError } from '../terminal.js';
@@ -73,7 +74,7 @@ export async function retry(
   const tasks = runs.map(({ id, run, resume }) => ({ id, run, resume }));
   printResult(session, { cluster, tasks, outdated: outdated.map(({ id }) => id) }, () => runsText(runs));
   if (!session.json) writeError(filesNote(runs, found.snapshot.tasks) + (fromStart ? keptNote(selection) : ''));
-  writeError(session.suggest(outdatedNote(selection) + earlyNote(early)));
+  writeError(session.suggest(outdatedNote(outdated, selection.cause, stepNames(picked)) + earlyNote(early)));
   return 0;
 }
 
@@ -112,11 +113,4 @@ function earlyNote(ids: readonly string[]): string {
   if (ids.length === 0) return '';
   const text = `Note: the new runs do not hold back ${several(ids, 3)}, which can therefore start with old results. To prevent that, run:`;
   return `${paragraph(text)}  synkti tasks cancel ${ids.join(' ')}\n  synkti tasks retry ${ids.join(' ')}\n`;
-}
-
-function outdatedNote({ picked, outdated, cause }: RetrySelection): string {
-  if (outdated.length === 0) return '';
-  const names = stepNames(outdated);
-  const text = `Note: ${several(names, 3)} ran before the last run of ${cause}, so this retry builds on old results. To repeat those steps too, cancel the retried tasks, and run:`;
-  return `${paragraph(text)}  synkti tasks retry --from-start ${stepNames([...outdated, ...picked]).join(' ')}\n`;
 }

@@ -9,6 +9,7 @@ import { countText, several, showBytes, wrap } from '../../../core/text/format.j
 import { shellWord } from '../../../core/text/split-command.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { completeCommands } from '../../client/suggestions.js';
+import { predecessorNotes } from '../../client/tasks/outdated.js';
 import type { PutEnd } from '../../client/tasks/put.js';
 import { readSubmission, type Submission } from '../../client/tasks/submission.js';
 import { checkTasks, submitTasks } from '../../client/tasks/submit.js';
@@ -127,6 +128,8 @@ async function send(
       `${countText(existing, 'task')} of the array already existed, and ${existing === 1 ? 'is' : 'are'} not submitted again.\n`,
     );
   writeError(deletionNote(tasks, isFile) + memoryNote(accepted.tight));
+  // The tasks are in the queue, so a failed read must not fail the command.
+  writeError(session.suggest(await predecessorNotes(accepted, tasks).catch(() => '')));
   if (flags.wait === true) {
     if (!session.json) writeError(`${queuedText(name, tasks, total)}\n`);
     return await waitForTasks(session, accepted, flags);

@@ -14,6 +14,7 @@ import { joinUnchanged, type UnchangedFiles } from '../../../core/tasks/queue/un
 import { UserError } from '../../../core/text/user-error.js';
 import { type Downloaded, type DownloadOptions, FolderDownload } from './download.js';
 import { asSubfolders, listCheckpoint, listOutput, ObjectGone, type RemoteFolder } from './remote-files.js';
+import { refuseOtherValues, saveValues, type ValuesByFolder } from './saved-values.js';
 
 export interface GetOptions extends Omit<DownloadOptions, 'bucket' | 'isAtomic'> {
   readonly cluster: string;
@@ -38,13 +39,16 @@ const MAX_ATTEMPTS = 5;
 
 /** @throws UserError if no task has such files, AwsFailure, and errors of the SDK */
 export async function getFiles(options: GetOptions): Promise<Got> {
-  const { store, name, what } = options;
+  const { store, name, what, folder, force } = options;
   const download = new FolderDownload({ ...options, bucket: store.bucket, isAtomic: what === 'checkpoint' });
   try {
     for (let attempt = 1; ; attempt++) {
-      const { remote, ...found } = await findFiles(options);
+      const { remote, values, ...found } = await findFiles(options);
+      if (!force) refuseOtherValues(folder, values);
       try {
-        return { ...(await download.download(remote)), ...found };
+        const downloaded = await download.download(remote);
+        saveValues(folder, values);
+        return { ...downloaded, ...found };
       } catch (error) {
         const mayHaveSaved = what === 'checkpoint' && found.tasks.some(({ state }) => !isFinal(state));
         if (!(error instanceof ObjectGone && mayHaveSaved)) throw error;
@@ -64,7 +68,7 @@ export const subfolderOf = ({ id }: TaskView): string => String(splitMemberId(id
 
 async function findFiles(
   options: GetOptions,
-): Promise<Pick<Got, 'tasks' | 'missing' | 'unchangedOutput'> & { remote: RemoteFolder }> {
+): Promise<Pick<Got, 'tasks' | 'missing' | 'unchangedOutput'> & { remote: RemoteFolder; values: ValuesByFolder }> {
   const { name, what } = options;
   const { tasks: picked } = await findTasks(options, [name]);
   const isArray = !picked.some(({ id, key }) => name === id || name === key);
@@ -87,7 +91,8 @@ async function findFiles(
     tasks.map((task) => [isArray ? `${subfolderOf(task)}/` : '', task.lease?.output?.unchanged]),
   );
   const unchangedOutput = what === 'output' ? (unchanged ?? null) : null;
-  return { remote: isArray ? asSubfolders(byIndex) : first.files, tasks, missing, unchangedOutput };
+  const values = new Map(tasks.flatMap((task) => (isArray && task.values ? [[subfolderOf(task), task.values]] : [])));
+  return { remote: isArray ? asSubfolders(byIndex) : first.files, values, tasks, missing, unchangedOutput };
 }
 
 /** Returns the files, or the reason why there are none. */

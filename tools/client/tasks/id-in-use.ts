@@ -36,7 +36,7 @@ export async function otherWorkText(
   const body = folders.find(({ sha256 }) => sha256 === task.workdir?.sha256)?.body;
   const files = oldWorkdir === undefined || body === undefined ? [] : await fileChanges(place, oldWorkdir, body);
   const rest = differences.filter((name) => name !== FILES || files.length === 0);
-  const changes = [...files, ...(rest.length === 0 ? [] : [`Other ${rest.join(', ')}`])];
+  const changes = [...files, ...(rest.length === 0 ? [] : [`Different: ${rest.join('; ')}`])];
   const id = await freeId(place, task.id);
   const what = differences.includes(FILES) ? 'files' : 'task';
   const lines = [...wrap(head, WIDTH), ...changes.flatMap((line) => wrap(line, WIDTH, '  '))];
@@ -49,7 +49,8 @@ export async function otherWorkText(
       `  ${commandWith({ id })}`,
     );
     const array = failedIndexes(other);
-    if (array !== null) lines.push('To run only the tasks that have failed:', `  ${commandWith({ id, array })}`);
+    const which = other.added.length === 0 ? 'have failed' : 'have failed or are new';
+    if (array !== null) lines.push(`To run only the tasks that ${which}:`, `  ${commandWith({ id, array })}`);
   }
   if (existing.some(({ state }) => !isFinal(state)))
     lines.push('To stop the old work:', `  synkti tasks cancel ${task.id}`);
@@ -57,10 +58,10 @@ export async function otherWorkText(
 }
 
 /** Returns a value for `--array`, or null unless it would select a proper part of the same tasks. */
-function failedIndexes({ task, existing, differences }: OtherWork): string | null {
+function failedIndexes({ task, existing, added, differences }: OtherWork): string | null {
   const failed = existing.flatMap(({ id, state }) => (state === 'failed' ? (splitMemberId(id)?.index ?? []) : []));
   if (failed.length === 0 || failed.length === existing.length || differences.includes(VALUES)) return null;
-  const list = rangesOf(failed).map(([from, to]) => (from === to ? from : `${from}-${to}`));
+  const list = rangesOf([...failed, ...added]).map(([from, to]) => (from === to ? from : `${from}-${to}`));
   return `${list.join(',')}${task.maxRunning === undefined ? '' : `%${task.maxRunning}`}`;
 }
 

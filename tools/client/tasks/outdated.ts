@@ -6,6 +6,8 @@ import { inParallel } from '../../../aws/parallel.js';
 import type { TaskQueue } from '../../../aws/tasks/client.js';
 import { byName } from '../../../aws/tasks/ids.js';
 import { isFinal, type TaskView } from '../../../aws/tasks/view.js';
+import type { TaskSpec } from '../../../core/tasks/queue/task.js';
+import { several, wrap } from '../../../core/text/format.js';
 import { specReader } from './same-work.js';
 
 /** Some tasks, and all that they wait for, directly or through others. */
@@ -107,4 +109,51 @@ export function findOutdated(
     }
   }
   return outdated;
+}
+
+/** Returns the names of tasks, with one name for all members of an array. */
+export const stepNames = (tasks: readonly TaskView[]): string[] => [
+  ...new Set(tasks.map(({ array, id }) => array ?? id)),
+];
+
+/**
+ * Returns an empty text if no task is outdated.
+ * @param cause the name of a task or an array that has outdated them
+ * @param names the tasks and arrays that a command has just put into the queue
+ */
+export function outdatedNote(
+  outdated: readonly TaskView[],
+  cause: string | undefined,
+  names: readonly string[],
+): string {
+  if (outdated.length === 0) return '';
+  const steps = stepNames(outdated);
+  const text = `Note: ${several(steps, 3)} ran before the last run of ${cause}, so the tasks of this command build on old results. To repeat those steps too, cancel the tasks of this command, and run:`;
+  return `${wrap(text, 80).join('\n')}\n  synkti tasks retry --from-start ${[...new Set([...steps, ...names])].join(' ')}\n`;
+}
+
+/** Returns the notes for new tasks that wait for a failed task or build on an outdated step, or an empty text. */
+export async function predecessorNotes(
+  queue: Pick<TaskQueue, 'store' | 'reader'>,
+  submitted: readonly TaskSpec[],
+): Promise<string> {
+  const own = new Set(submitted.map(({ id }) => id));
+  const followers = submitted.filter(({ after }) => after !== undefined);
+  const names = [...new Set(followers.flatMap(({ after = [] }) => after))].filter((name) => !own.has(name));
+  if (names.length === 0) return '';
+  const steps = names.flatMap(byName((await queue.reader.read(names)).tasks));
+  const stuck = steps.flatMap(({ id, state }) => (state === 'failed' || state === 'canceled' ? id : []));
+  const text = `Note: the new tasks cannot start until a retry of ${several(stuck, 3)} is done. A repair under another ID does not count.`;
+  const waits = stuck.length === 0 ? '' : `${wrap(text, 80).join('\n')}\n`;
+  const pipeline = await readPipeline(queue, steps);
+  const causes = [...findOutdated(pipeline, new Set())];
+  const outdated = causes.flatMap(([id]) => pipeline.tasks.get(id) ?? []);
+  return (
+    waits +
+    outdatedNote(
+      outdated,
+      causes[0]?.[1],
+      followers.map(({ id }) => id),
+    )
+  );
 }

@@ -22,11 +22,6 @@ export interface RetrySelection {
   readonly cause: string | undefined;
 }
 
-/** Returns the names of tasks, with one name for all members of an array. */
-export const stepNames = (tasks: readonly TaskView[]): string[] => [
-  ...new Set(tasks.map(({ array, id }) => array ?? id)),
-];
-
 /**
  * The ID of an array stands for its failed and canceled tasks. From the start, it also stands for those that are
  * outdated, and for all tasks of a finished array that is named together with a finished step after it.

@@ -32,6 +32,8 @@ export interface OtherWork {
   readonly task: TaskSpec;
   /** The latest runs of the existing tasks that do other work. */
   readonly existing: readonly TaskView[];
+  /** The submitted indexes of an array that no task has yet. */
+  readonly added: readonly number[];
   /** The names of what differs. */
   readonly differences: readonly string[];
   /** The working folder of an existing task, if it is not the submitted one. */
@@ -68,7 +70,9 @@ export async function findOtherWork(
     const others = compared.filter(({ names }) => names.length > 0);
     const differences = [...new Set(others.flatMap(({ names }) => names))];
     const oldWorkdir = others.find(({ names }) => names.includes(FILES))?.workdir;
-    return others.length === 0 ? [] : [{ task, existing: others.map(({ view }) => view), differences, oldWorkdir }];
+    if (others.length === 0) return [];
+    const added = arrays.get(task.id)?.filter((index) => !latest.has(memberId(task.id, index))) ?? [];
+    return [{ task, existing: others.map(({ view }) => view), added, differences, oldWorkdir }];
   });
   return found.flat()[0] ?? null;
 }

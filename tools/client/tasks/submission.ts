@@ -82,6 +82,14 @@ export function readSubmission(
 ): Submission {
   const [file, extra] = words;
   const given = firstGivenFlag(flags);
+  // A shell turns SEED={1..3} into three arguments.
+  const swept = [flags.each ?? []].flat().map((text) => `${String(text).split('=')[0]}=`);
+  const stray = words.find((word) => swept.some((start) => word.startsWith(start)));
+  if (stray !== undefined) {
+    throw new UserError(
+      `Unexpected argument "${stray}".\nSeparate the values of --each by commas, as in --each SEED=1,2,3`,
+    );
+  }
   if (extra !== undefined) {
     throw new UserError(
       `Unexpected argument "${extra}". Enter a command after --, for example: synkti submit -- ${words.map(shellWord).join(' ')}`,

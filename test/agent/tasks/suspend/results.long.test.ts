@@ -29,7 +29,10 @@ describe('Python that writes into a full pipe', NEEDS_CRIU, () => {
     const node = await cluster.runUntil(pipeline('-u'));
     expect(await node.save()).toMatchObject(refusal('unbuffered Python is writing into a pipe'));
     node.allow();
-    expect(await node.next('task-ended')).toMatchObject({ exitCode: 0, tail: 'awaits go\n1000000\n' });
+    expect(await node.next('task-ended')).toMatchObject({
+      exitCode: 0,
+      tail: expect.stringMatching(/^awaits go\n1000000\nsynkti: Discarded 2 files .*\n$/),
+    });
   });
 
   it('moves without a buffer while it computes, unnoticed by a shell with job control', async () => {

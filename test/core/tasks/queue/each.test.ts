@@ -30,6 +30,21 @@ describe('a sweep', () => {
     );
   });
 
+  it.each([
+    ['A=1,2,', 'an empty value'],
+    ['A=1, 2', 'the value " 2"'],
+    ['A=x,x', 'a value twice'],
+    ['A=1-3', 'takes no ranges'],
+    ['A=1-3,4-6', null],
+  ])('notes a probable slip in --each %s', (text, note) => {
+    const { notes } = readSubmission([], ['true'], { each: [text] });
+    expect([...notes]).toEqual(note === null ? [] : [expect.stringContaining(note)]);
+  });
+
+  it('explains the arguments that a shell makes of SEED={1..3}', () => {
+    expect(() => readSubmission(['SEED=2', 'SEED=3'], ['true'], { each: ['SEED=1'] })).toThrow('by commas');
+  });
+
   it('stores only its own values with each task, and is not for older nodes', () => {
     const member = membersOf({ each: EACH })[4];
     expect(member).toMatchObject({ format: 2, requires: ['each'] });

@@ -30,3 +30,9 @@ it('notes an output that looks like a file', () => {
   expect(notesFor('model.pt')).toEqual([expect.stringContaining('"model.pt" is a folder')]);
   expect(['model', 'lr-0.1', 'run.v2', 'model.pt/', '.'].flatMap(notesFor)).toEqual([]);
 });
+
+it('notes that an interruption keeps only the checkpoint folder of the output "."', () => {
+  const notesFor = (checkpoint: string): string[] => submit({ command: ['true'], output: '.', checkpoint }).notes;
+  expect(notesFor('ck')).toEqual([expect.stringContaining('an interruption keeps only "ck"')]);
+  expect(notesFor('.')).toEqual([]);
+});

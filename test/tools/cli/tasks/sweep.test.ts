@@ -62,4 +62,7 @@ it('shows the failed tasks with their values and last lines', async () => {
     failed: { length: 6, 5: { id: 's-10', exitCode: 3, values: { SEED: '3' } } },
   });
   expect(notDoneText({ tasks, deleted: [] })).toContain('To see why:\n  synkti tasks show s\n');
+  expect(notDoneText({ tasks: [...tasks.slice(0, 1), ...tasks.slice(2, 3)], deleted: [] })).toContain(
+    '1 of 2 tasks is not',
+  );
 });

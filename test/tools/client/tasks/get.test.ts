@@ -201,6 +201,24 @@ describe('the output of a task', () => {
     await get('sweep-1', { folder: join(folder, 'alone') });
     expect(contents(join(folder, 'alone'))).toEqual({ model: 'one' });
   });
+
+  it('of a sweep joins that of a repair, but not the results of other values', async () => {
+    const complete = (id: string, index: number, LR: string) => {
+      const environment = { LR, [ARRAY_INDEX_VARIABLE]: String(index) };
+      return bucket.complete(specOf(`${id}-${index}`, { output: 'out', environment, each: { LR: [LR] } }), {
+        [id]: LR,
+      });
+    };
+    await complete('sweep', 0, '1');
+    await complete('repair', 1, '2');
+    await complete('other', 1, '3');
+    for (const name of ['sweep', 'repair', 'repair']) await get(name);
+    await expect(get('other')).rejects.toThrow('In the folder: LR=2\n  In this sweep: LR=3');
+    const { 'synkti-values.json': saved = '', ...files } = contents();
+    expect(files).toEqual({ '0/sweep': '1', '1/repair': '2' });
+    expect(JSON.parse(saved)).toEqual({ 0: { LR: '1' }, 1: { LR: '2' } });
+    expect(await get('other', { force: true })).toMatchObject({ files: 1 });
+  });
 });
 
 describe('the checkpoint of a task', () => {

@@ -47,7 +47,7 @@ it('names the files that differ, and the same command with an unused ID', async 
 A retry would run the old files. To run the new files, use another ID:
   synkti submit --wait --id edit-v3 --workdir ${workdir} -- true`);
   archive = undefined;
-  expect(await submit()).toContain('Other files in the working folder');
+  expect(await submit()).toContain('Different: files in the working folder');
 });
 
 it('suggests a command that a shell reads as the same flags', async () => {
@@ -59,7 +59,7 @@ it('suggests a command that a shell reads as the same flags', async () => {
     {},
     [],
   );
-  expect(text).toContain('Other command or image, environment variables');
+  expect(text).toContain('Different: command or image; environment variables');
   expect(text).toMatch(/To stop the old work:\n {2}synkti tasks cancel a-v7 --cluster lab$/);
   expect(splitCommand(/synkti submit (.*)/.exec(text)?.[1] ?? '', 'x')).toEqual([
     ...['--cluster', 'lab', '--id', 'a-v8', '--workdir', workdir, '--setup', "it's, to $HOME x.", '--env', 'PATH'],
@@ -88,7 +88,8 @@ it('offers to repair only the failed tasks of a sweep, unless its values have ch
   expect(await submit('A=1,2,3,4,5')).toBeNull();
   edit();
   expect(await submit('A=1,2,3,4')).toContain('--array 0,2-3%4 --each A=1,2,3,4 -- true');
-  expect(await submit('A=2,1,3,4')).toMatch(/Other values of the sweep\n.*\n.*--array %4 .*$/);
+  expect(await submit('A=1,2,3,4,5')).toMatch(/failed or are new:\n.*--array 0,2-4%4 /);
+  expect(await submit('A=2,1,3,4')).toMatch(/Different: values of the sweep\n.*\n.*--array %4 .*$/);
 });
 
 it('finds the edited task of a file behind an unchanged one', async () => {

@@ -1,7 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { cancelNamed, findTasks } from '../../../../aws/tasks/client.js';
 import { wallMs } from '../../../../core/time.js';
+import { predecessorNotes } from '../../../../tools/client/tasks/outdated.js';
 import { earlyFollowers, selectRetries } from '../../../../tools/client/tasks/retry.js';
+import { submissionOf } from '../../../../tools/client/tasks/submission.js';
 import { attemptOf, NOW_MS } from './fake-queue.js';
 import { Cluster } from './pipeline-cluster.js';
 
@@ -63,6 +65,16 @@ describe('a retry of a finished pipeline', () => {
     expect(await lab.select('--from-start b c')).toEqual({ picked: 'b-0 b-1 c', outdated: '' });
   });
 
+  it('makes a new task after an old step get a note', async () => {
+    const lab = await pipeline();
+    const note = (after: string) => predecessorNotes(lab, submissionOf([{ id: 'd', command: ['true'], after }]).tasks);
+    expect(await note('b')).toBe('');
+    await lab.retry('a');
+    await lab.run('a');
+    expect(await note('b')).toMatch(/^Note: b ran before the last run of a,.*retry --from-start b d\n$/s);
+    expect(await note('a')).toBe('');
+  });
+
   it('finds nothing outdated after the whole pipeline has run again', async () => {
     const lab = await pipeline();
     await lab.retry('a', 'b', 'c');
@@ -80,6 +92,11 @@ describe('a retry of a finished pipeline', () => {
 });
 
 describe('a retry after a failure', () => {
+  it('is what a new task after the failed array waits for', async () => {
+    const { tasks } = submissionOf([{ id: 'd', command: ['true'], after: 'b' }]);
+    expect(await predecessorNotes(await pipeline('a b-0 b-1!'), tasks)).toContain('until a retry of b-1 is done');
+  });
+
   it('repeats no task that is done, even from the start', async () => {
     expect((await (await pipeline('a b-0 b-1!')).select('--from-start b')).picked).toBe('b-1');
     expect((await (await pipeline('a b-0 b-1 c!')).select('--from-start b c')).picked).toBe('c');
