@@ -9,6 +9,8 @@ export interface ZipEntry {
   /** A relative path with `/` separators. */
   readonly path: string;
   readonly bytes: Buffer;
+  /** This is absent for an executable file, and if the archive does not say. */
+  readonly isData?: true;
 }
 
 const LOCAL = 0x04034b50;
@@ -26,7 +28,7 @@ export function zip(entries: readonly ZipEntry[]): Buffer {
   const parts: Buffer[] = [];
   const directory: Buffer[] = [];
   let offset = 0;
-  for (const { path, bytes } of entries) {
+  for (const { path, bytes, isData } of entries) {
     const name = Buffer.from(path, 'utf8');
     const packed = deflateRawSync(bytes);
     const common = Buffer.alloc(26);
@@ -40,8 +42,8 @@ export function zip(entries: readonly ZipEntry[]): Buffer {
     common.writeUInt16LE(name.length, 22);
     parts.push(uint32(LOCAL), common, name, packed);
     const where = Buffer.alloc(14);
-    // A regular file that all users can read and execute.
-    where.writeUInt32LE(((0o100755 << 16) >>> 0) as number, 6);
+    // A regular file that all users can read.
+    where.writeUInt32LE(((isData ? 0o100644 : 0o100755) << 16) >>> 0, 6);
     where.writeUInt32LE(offset, 10);
     directory.push(uint32(CENTRAL), Buffer.from([20, 3]), common, where, name);
     offset += 30 + name.length + packed.length;
@@ -71,6 +73,7 @@ function* directoryOf(file: Buffer, offset = 0) {
       crc: file.readUInt32LE(at + 16),
       packedSize: file.readUInt32LE(at + 20),
       size: file.readUInt32LE(at + 24),
+      mode: file.readUInt16LE(at + 40),
       start: file.readUInt32LE(at + 42),
       path: file.toString('utf8', at + 46, at + 46 + nameLength),
     };
@@ -89,7 +92,7 @@ export const zipChecksums = (tail: Buffer, offset = 0): ReadonlyMap<string, stri
 export function unzip(file: Buffer): ZipEntry[] {
   const entries: ZipEntry[] = [];
   let total = 0;
-  for (const { method, packedSize, size, start, path } of directoryOf(file)) {
+  for (const { method, packedSize, size, mode, start, path } of directoryOf(file)) {
     if (path.endsWith('/')) continue;
     if (path.startsWith('/') || path.includes('\\') || path.split('/').includes('..')) {
       throw new RangeError(`the path ${path.slice(0, 100)} leaves the target folder`);
@@ -102,7 +105,7 @@ export function unzip(file: Buffer): ZipEntry[] {
     // Otherwise, many entries could each copy the whole file without counting toward the limit.
     if (method === 0 && packedSize !== size) throw new RangeError(`${path} has two different sizes`);
     const bytes = method === 0 ? Buffer.from(packed) : inflateRawSync(packed, { maxOutputLength: Math.max(size, 1) });
-    entries.push({ path, bytes });
+    entries.push({ path, bytes, ...(mode !== 0 && (mode & 0o100) === 0 && { isData: true }) });
   }
   return entries;
 }

@@ -15,6 +15,7 @@ import {
   policyForJobs,
 } from '../../transfer/jobs.js';
 import type { FileInfo } from '../files/file-info.js';
+import { isExecutable } from '../files/modes.js';
 import type { BandwidthMeter } from './bandwidth.js';
 import { mapConcurrently, RequestLimiter, withDeadline } from './requests.js';
 
@@ -104,9 +105,7 @@ export function createUploader(
 
     /** Uploads a file to a key that does not depend on its content. The object keeps the owner's executable bit. */
     uploadTo: (key: string, source: SourceFile, { signal }: { readonly signal: AbortSignal }): Promise<void> =>
-      meter.trackTransfer(() =>
-        sendFile(toFileRef(source), key, { isExecutable: (source.mode & 0o100) !== 0 }, signal),
-      ),
+      meter.trackTransfer(() => sendFile(toFileRef(source), key, { isExecutable: isExecutable(source.mode) }, signal)),
 
     putJson: (key: string, text: string, signal: AbortSignal): Promise<void> =>
       transfer.put(key, Buffer.from(text), { contentType: 'application/json', signal }),

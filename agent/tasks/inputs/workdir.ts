@@ -24,6 +24,7 @@ import { workdirName } from '../../../core/tasks/worker/queue/cached-data.js';
 import { MIB, SECOND_MS } from '../../../core/units.js';
 import { workloadPidFile } from '../../drivers/process-group.js';
 import { Damaged, type Downloader } from '../bucket/download.js';
+import { RUNNABLE_DATA_MODE } from '../files/modes.js';
 import { type Program, startProcess } from '../program/program.js';
 import { changeOwner, cleanUpUser, runCommand, type TaskUsers } from '../program/task-users.js';
 import type { Fill, FillTarget } from './folder-cache.js';
@@ -114,11 +115,11 @@ async function unpack(archive: string): Promise<Files> {
 async function writeFiles(files: Files, folder: string): Promise<void> {
   await mkdir(folder, { mode: 0o700 });
   const createdFolders = new Set<string>();
-  for (const { path, bytes } of files) {
+  for (const { path, bytes, isData } of files) {
     const parent = join(folder, dirname(path));
     if (!createdFolders.has(parent)) await mkdir(parent, { recursive: true });
     createdFolders.add(parent);
-    await writeFile(join(folder, path), bytes, { mode: 0o755 });
+    await writeFile(join(folder, path), bytes, { mode: isData ? RUNNABLE_DATA_MODE : 0o755 });
   }
 }
 

@@ -17,9 +17,9 @@ import { findUnsupported } from './cluster-features.js';
 import { otherWorkText } from './id-in-use.js';
 import { findTooNew } from './older-cluster.js';
 import { type PutEnd, putTasks } from './put.js';
-import { findOtherWork } from './same-work.js';
+import { findOtherWork, type OtherWork } from './same-work.js';
 import { nameOfTask, type Submission } from './submission.js';
-import { type PackedFolder, uploadFolder } from './workdir.js';
+import { type PackedFolder, uploadFolder, withoutModes } from './workdir.js';
 
 /** Tasks that the cluster accepts. */
 export interface Accepted extends Pick<Submission, 'folders' | 'givenIds' | 'arrays'> {
@@ -62,6 +62,8 @@ export async function checkTasks(session: Session, access: ClusterAccess, submis
     const members = [...arrays].flatMap(([id, indexes]) => indexes.map((index) => memberId(id, index)));
     const known = await reader.read([...tasks.map(({ id }) => id), ...members]);
     const other = await findOtherWork(store, tasks, arrays, known.tasks);
+    const asEarlier = other && packedAsEarlier(submission, other);
+    if (asEarlier !== null) return checkTasks(session, access, asEarlier);
     if (other !== null) throw new UserError(await otherWorkText({ reader, transfer }, other, submission));
     refuseUsed(tasks, known.tasks, name);
     arrays = missingMembers(arrays, known.tasks, name);
@@ -77,6 +79,19 @@ export async function checkTasks(session: Session, access: ClusterAccess, submis
   );
   const tight = tasks.filter((task) => room.allowed !== undefined && mayNotFit(task, room.allowed)).map(({ id }) => id);
   return { cluster: name, tasks, plan, store, reader, existing, transfer, tight, folders, givenIds, arrays };
+}
+
+/** An array of an earlier release has the same files in another archive. Returns null if more differs than that. */
+export function packedAsEarlier(submission: Submission, { task, oldWorkdir }: OtherWork): Submission | null {
+  const folder = submission.folders.find(({ sha256 }) => sha256 === task.workdir?.sha256);
+  const earlier = folder !== undefined && oldWorkdir?.bytes === folder.bytes ? withoutModes(folder) : null;
+  if (earlier === null || earlier.sha256 !== oldWorkdir?.sha256) return null;
+  const repack = (one: TaskSpec): TaskSpec =>
+    one.workdir !== undefined && one.workdir.sha256 === folder?.sha256
+      ? { ...one, workdir: { ...one.workdir, sha256: earlier.sha256 } }
+      : one;
+  const folders = submission.folders.map((one) => (one === folder ? earlier : one));
+  return { ...submission, tasks: submission.tasks.map(repack), folders };
 }
 
 /** @throws errors of the SDK while it uploads the folders */

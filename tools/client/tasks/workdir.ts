@@ -10,7 +10,7 @@ import { inParallel } from '../../../aws/parallel.js';
 import { renewObject } from '../../../aws/renew-object.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import type { Transfer, UploadedPart } from '../../../aws/transfer.js';
-import { zip } from '../../../aws/zip.js';
+import { unzip, zip } from '../../../aws/zip.js';
 import { failure, type Result } from '../../../core/result.js';
 import { BOUNDS } from '../../../core/tasks/queue/fields.js';
 import { isAtOrBelow } from '../../../core/tasks/queue/file-names.js';
@@ -118,7 +118,13 @@ function pack(folder: string, selection: Selection, used: readonly string[]): Re
     const least = choices.findLast((one) => one.length > 0) ?? files;
     return failure(tooLarge(folder, least, bytesOf(least)));
   }
-  const body = zip(found.map(({ path, source }) => ({ path, bytes: readFileSync(source) })));
+  const body = zip(
+    found.map(({ path, source }) => ({
+      path,
+      bytes: readFileSync(source),
+      ...((statSync(source).mode & 0o100) === 0 && { isData: true as const }),
+    })),
+  );
   const sha256 = createHash('sha256').update(body).digest('hex');
   const sent = new Set(found);
   const omitted = pathsOf(files.filter((file) => !sent.has(file)));
@@ -135,6 +141,12 @@ function pack(folder: string, selection: Selection, used: readonly string[]): Re
     ok: true,
     value: { folder, files: found.length, paths: pathsOf(found), sha256, bytes: body.length, body, ...notes },
   };
+}
+
+/** Returns the same files as a release before 0.5 packed them, which marked all of them as executable. */
+export function withoutModes(packed: PackedFolder): PackedFolder {
+  const body = zip(unzip(packed.body).map(({ path, bytes }) => ({ path, bytes })));
+  return { ...packed, body, sha256: createHash('sha256').update(body).digest('hex') };
 }
 
 /** Names the largest entries, because a forgotten data set or environment is the usual reason. */

@@ -20,7 +20,13 @@ export async function submit(bucket: Bucket, line: object, files: Readonly<Recor
   // The ID decides the user of a task with `suspend`, whose processes a node ends.
   const parsed = taskFrom(line, 'the task', { ...USER, wallMs: wallMs(Date.now()), newId: () => crypto.randomUUID() });
   if (!parsed.ok) throw new Error(parsed.error);
-  const archive = zip(Object.entries(files).map(([path, text]) => ({ path, bytes: Buffer.from(text) })));
+  const archive = zip(
+    Object.entries(files).map(([path, text]) => ({
+      path,
+      bytes: Buffer.from(text),
+      ...(!text.startsWith('#!') && { isData: true as const }),
+    })),
+  );
   const sha256 = createHash('sha256').update(archive).digest('hex');
   const spec = { ...parsed.value, workdir: { sha256, bytes: archive.length } };
   await transfer.put(workdirKey(sha256), archive, { signal: signal() });

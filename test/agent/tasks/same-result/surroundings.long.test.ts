@@ -48,7 +48,7 @@ const ANY = expect.any(String);
 const OF_ALL_TASKS = {
   NoNewPrivs: '1',
   'mode of the working folder': '700',
-  'mode of a submitted file': '755',
+  'mode of a submitted file': '745',
   'a submitted file is new': 'yes',
   'variable HOME': ANY,
   'variable SYNKTI_TASK_ID': ANY,
