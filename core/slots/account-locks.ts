@@ -1,7 +1,7 @@
 /**
  * The ways in which AWS keeps an account from launching nodes, most of all a new account. Deployments, `submit --wait`,
  * `status`, and `doctor` all take their advice from this table. docs/troubleshooting.md lists the same locks, and
- * tools/emulator/ec2/model/account.ts has EC2's messages.
+ * test/core/slots/account-locks.test.ts has EC2's messages.
  */
 import { isPendingVerification } from '../cloud.js';
 import type { RefusalCause } from '../scaling/obstacles.js';
@@ -18,6 +18,11 @@ export const ACCOUNT_LOCKS = {
     matches: isPendingVerification,
     problem: 'AWS is still verifying the account for this Region',
     wayOut: 'Wait. The cluster keeps trying until the verification ends.',
+  },
+  block: {
+    matches: ({ message = '' }) => message.includes('not recognized as a valid account'),
+    problem: 'AWS has blocked the account',
+    wayOut: 'Ask AWS Support to verify the account.',
   },
   policy: {
     matches: ({ message = '' }) => message.includes('service control policy'),

@@ -14,6 +14,7 @@ import { openSession } from '../../tools/client/session.js';
 import { startEmulator } from '../../tools/emulator/emulator.js';
 import { newApp, newStack, quickly } from './synth.js';
 
+const DENIAL = 'User: me is not authorized to perform: ec2:Any with an explicit deny in a service control policy';
 const region = 'eu-west-1';
 const root = mkdtempSync(join(tmpdir(), 'synkti-doctor-'));
 afterAll(() => rmSync(root, { recursive: true }));
@@ -65,14 +66,12 @@ async function account({ isNewAccount = false, bootstrap = '30' as string | null
     const findings = examineAccount(await gatherAccount(session, await readIdentity(session), stack));
     return { exitCode: exitCodeOf(findings), of: (name: string) => findings.filter(({ check }) => check === name) };
   };
-  /** Lets a policy of the organization deny the calls of EC2 whose name and input match. */
-  const deny = async (calls: RegExp): Promise<void> =>
+  /** Denies the calls of EC2 whose name and input match. */
+  const deny = async (calls: RegExp, message = DENIAL): Promise<void> =>
     (await session.client('ec2')).middlewareStack.add(
       (next, { commandName }) =>
         async (call) => {
           if (!calls.test(`${commandName} ${JSON.stringify(call.input)}`)) return next(call);
-          const message =
-            'User: me is not authorized to perform: ec2:Any with an explicit deny in a service control policy';
           throw Object.assign(new Error(message), {
             name: 'UnauthorizedOperation',
             $metadata: { httpStatusCode: 403 },
@@ -159,6 +158,18 @@ describe('doctor --app', () => {
     const { examine, deny } = await account();
     await deny(/./);
     expect((await examine(cpus)).of('Region')).toMatchObject([{ fix: expect.stringContaining('--region') }]);
+  });
+
+  it.each([
+    ['This account is currently blocked and not recognized as a valid account.', 'blocked account'],
+    ['The specified instance type is not eligible for Free Tier.', 'Free plan'],
+  ])('has a problem, and no doubt about that lock, if a dry run says: %s', async (message, name) => {
+    const { examine, deny } = await account();
+    expect((await examine(cpus)).of('new account')[0]?.text).toContain(name);
+    await deny(/^CreateFleet/, message);
+    const { exitCode, of } = await examine(cpus);
+    expect([exitCode, of('launch')[0]?.level]).toEqual([1, 'problem']);
+    expect(of('new account')[0]?.text).not.toContain(name);
   });
 
   it('reports the progress of the synthesis', async () => {

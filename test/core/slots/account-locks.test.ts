@@ -25,6 +25,11 @@ const FREE_PLAN = errorOf(
   'InvalidParameterCombination',
   "The specified instance type is not eligible for Free Tier. For a list of Free Tier instance types, run 'describe-instance-types' with the filter 'free-tier-eligible=true'.",
 );
+/** As Packer reports it. */
+const BLOCKED = errorOf(
+  'Blocked',
+  'This account is currently blocked and not recognized as a valid account. Please contact aws-verification@amazon.com if you have questions.',
+);
 const SPOT_QUOTA = errorOf('MaxSpotInstanceCountExceeded', 'Max spot instance count exceeded');
 const ON_DEMAND_QUOTA = errorOf(
   'VcpuLimitExceeded',
@@ -46,6 +51,7 @@ describe('a locked account', () => {
       /^A policy of .* User: karpeter-controller-role is not .* deny in a service control policy"\. Ask .* new sign-up/,
     ],
     [FREE_PLAN, /^The account's Free plan .* not eligible for Free Tier.* Upgrade the account/],
+    [BLOCKED, /^AWS has blocked the account .* valid account.* Ask AWS Support/],
     [SPOT_QUOTA, /^The spot quota .* "Max spot instance count exceeded"\. Request an increase/],
     [ON_DEMAND_QUOTA, /^The on-demand quota .* vCPU limit of 0 allows .* Request an increase/],
   ])('gets the message and the way out for $code', (error, text) => expect(textOf(error)).toMatch(text));
@@ -68,6 +74,7 @@ describe('a locked account', () => {
   it.each([
     [POLICY, /service control policy\. Ask/],
     [FREE_PLAN, /Free Tier.* Upgrade/],
+    [BLOCKED, /valid account.* Ask AWS Support/],
   ])('fails a deployment with the way out for $code', (error, reason) => {
     expect(launchResponse(unfilled(error), 0, 'Create')).toEqual({
       status: 'FAILED',

@@ -75,6 +75,12 @@ describe('a slot whose launches fail', () => {
     ]);
   });
 
+  it('appears in doctor only once if its size counts as refused too', () => {
+    const sized = { size, atMs: NOW_MS, spot: SPOT, onDemand: ON_DEMAND };
+    const texts = doctor(view(TWO, refusing(2, { ...ON_DEMAND, sized }), REFUSED));
+    expect(texts.filter((text) => text.includes(SPOT.code))).toHaveLength(1);
+  });
+
   it('explains the wait of a drain, which ends if the cluster drops the slot', () => {
     const old = pickNode('1', view(TWO, {}, SIZED));
     expect(handedOver(old, view([opsNode(0)], refusing(1, ON_DEMAND), SIZED), false).text).toContain(

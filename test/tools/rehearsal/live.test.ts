@@ -118,7 +118,12 @@ describe('recorder', () => {
 
   it('reports each kind of failed launch once, and whether a retry can help', () => {
     const recorder = new Recorder();
-    for (const code of ['InvalidAMIID.Malformed', 'InsufficientInstanceCapacity', 'InvalidAMIID.Malformed'])
+    for (const code of [
+      'InvalidAMIID.Malformed',
+      'InsufficientInstanceCapacity',
+      'InvalidAMIID.Malformed',
+      'DryRunOperation',
+    ])
       recorder.observe({ atMs: 5, type: 'launch-failed', code, message: 'no' } as EmulatorEvent);
     expect(recorder.launchFailures).toMatchObject([
       { text: 'EC2 refused a launch: InvalidAMIID.Malformed: no', isLasting: true },

@@ -1,6 +1,6 @@
 /** The checks of `doctor --app`. A finding is a problem only if the deployment would fail, or could launch no node. */
 import { isPendingVerification } from '../../../core/cloud.js';
-import { ACCOUNT_LOCKS } from '../../../core/slots/account-locks.js';
+import { ACCOUNT_LOCKS, type AccountLock } from '../../../core/slots/account-locks.js';
 import { refusalSummary } from '../../../core/slots/refusal.js';
 import { countText, several } from '../../../core/text/format.js';
 import { quotaNeeds, quotaRequest } from './capacity-checks.js';
@@ -103,16 +103,20 @@ const checkLaunch = checkOf({ name: 'launch', needs: ['launch'] }, ({ launch: { 
   return add[isPendingVerification(refusal) ? 'warning' : 'problem'](text);
 });
 
-/** AWS shows these locks only when it refuses the real call. */
-const checkHiddenLocks = checkOf({ name: 'new account' }, ({ stack }, add) => {
+/** AWS may show these locks only when it refuses the real call. */
+const checkHiddenLocks = checkOf({ name: 'new account' }, ({ stack, launch }, add) => {
+  const refusal = launch.ok ? launch.value.refusal : null;
+  const unlessFound = ({ matches }: AccountLock, name: string): string[] =>
+    refusal !== null && matches({ ...refusal, kind: 'configuration' }) ? [] : [name];
   const locks = [
-    'the Free plan',
-    'a pending verification',
+    ...unlessFound(ACCOUNT_LOCKS.freePlan, 'the Free plan'),
+    ...unlessFound(ACCOUNT_LOCKS.verification, 'a pending verification'),
+    ...unlessFound(ACCOUNT_LOCKS.block, 'a blocked account'),
     ...(stack.hasLoadBalancer ? ['a ban on load balancers'] : []),
   ];
   const list = new Intl.ListFormat('en', { type: 'disjunction' }).format(locks);
   return add.unknown(
-    `Not checked: a dry run does not show ${list}.`,
+    `Not checked: a dry run can miss ${list}.`,
     'See node_modules/synkti/docs/troubleshooting.md#locks-of-new-accounts.',
   );
 });

@@ -96,23 +96,30 @@ export const checkClock = checkOf({ name: 'clock' }, ({ clockAheadMs }, add) => 
 
 const checkHealth = checkOf({ name: 'nodes', needs: ['view'] }, ({ view }, add) => {
   // The gossip check reports network partitions.
-  for (const { level, text, command } of diagnose(view.issues.filter(({ kind }) => kind !== 'partition'))) {
+  const issues = diagnose(view.issues.filter(({ kind }) => kind !== 'partition'));
+  for (const { level, text, command } of issues) {
     // For a slot without a node, the other checks are the next step.
     const fix = command === null || command === 'synkti doctor' ? undefined : command;
     if (level !== 'waiting') add[level === 'down' ? 'problem' : 'warning'](text, fix);
   }
-  for (const text of refusedSizeTexts(view)) add.warning(text);
+  const reported = issues.flatMap(({ level, text }) => (level === 'waiting' ? [] : text));
+  for (const text of refusedSizeTexts(view, reported)) add.warning(text);
   if (view.unknownHealth !== null) return add.unknown(`Not checked: ${view.unknownHealth}`);
   const serving = view.slots.filter(({ state }) => state === 'serving').length;
   return `${servedText(serving, view.spec.desired)}.`;
 });
 
-/** The sizer drops the slots of a refused size, so no empty slot need show it. Each error names its smallest size. */
-function refusedSizeTexts({ spec, nodes, atMs }: ClusterView): string[] {
+/**
+ * The sizer drops the slots of a refused size, so no empty slot need show it. Each error names its smallest size.
+ * @param reported the texts of other findings, whose refusals are not repeated
+ */
+function refusedSizeTexts({ spec, nodes, atMs }: ClusterView, reported: readonly string[]): string[] {
   const recent = (spec.refusedSizes ?? []).filter((refusal) => atMs - refusal.atMs < AVOID_MS);
   const byCode = new Map<string, RefusedSize>();
   for (const refusal of recent.toSorted((a, b) => b.size.vCpus - a.size.vCpus)) byCode.set(refusal.code, refusal);
-  return [...byCode.values()].map((refusal) => {
+  const isNew = ({ code, size }: RefusedSize): boolean =>
+    !reported.some((text) => text.includes(code) && text.includes(`with ${countText(size.vCpus, 'vCPU')} `));
+  return [...byCode.values()].filter(isNew).map((refusal) => {
     const isRetried = awaitedSpec({ spec, nodes }).desired < spec.desired;
     return refusalSummary({ ...describeRefusedSize(spec, refusal), sized: refusal, isRetried });
   });

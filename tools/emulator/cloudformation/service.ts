@@ -36,6 +36,8 @@ export function cloudformationService({ stacks, cloud }: CloudformationOptions):
     name: 'cloudformation',
     protocol: 'query',
     namespace: 'http://cloudformation.amazonaws.com/doc/2010-05-15/',
+    workaround: (name) =>
+      name.endsWith('ChangeSet') ? 'To do without change sets, give cdk deploy --method=direct.' : null,
     actions: new Map([
       action(CreateStackCommand, (input) => {
         const request = requestOf(input, cloud(), null);

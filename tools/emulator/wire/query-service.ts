@@ -17,6 +17,8 @@ interface QueryServiceOptions {
   readonly actions: ReadonlyMap<string, QueryAction>;
   /** Error code for an invalid parameter. Default `InvalidParameterValue`, as in EC2. */
   readonly invalidCode?: string;
+  /** Returns a sentence on how to do without an action that the service lacks, or null. */
+  readonly workaround?: (action: string) => string | null;
 }
 
 /**
@@ -43,7 +45,8 @@ export function queryService(options: QueryServiceOptions): Service {
       if (action === null) throw new AwsError('MissingAction', 'The request must contain the parameter Action');
       const run = options.actions.get(action);
       if (run === undefined) {
-        throw new AwsError('InvalidAction', `The emulator has no action ${action.slice(0, 100)}`);
+        const sentences = [`The emulator has no action ${action.slice(0, 100)}`, options.workaround?.(action) ?? []];
+        throw new AwsError('InvalidAction', sentences.flat().join('. '));
       }
       const params = Params.parse(pairs);
       params.string('Action');

@@ -110,8 +110,8 @@ export class Recorder {
 
   #launchFailed(code: string, message: string): void {
     const kind = kindOfCode(code);
-    // The callers retry after a throttled call, and a denial has its own event.
-    if (kind === 'throttle' || code === 'UnauthorizedOperation') return;
+    // The callers retry after a throttled call, a denial has its own event, and a dry run succeeds with an error.
+    if (kind === 'throttle' || code === 'UnauthorizedOperation' || code === 'DryRunOperation') return;
     if (this.launchFailures.some((one) => one.code === code)) return;
     const text = `EC2 refused a launch: ${code}${message === '' ? '' : `: ${message}`}`;
     const failure = { code, text, isLasting: kind === 'configuration' };

@@ -2,6 +2,7 @@
 import { createRequire } from 'node:module';
 import {
   CloudFormationClient,
+  CreateChangeSetCommand,
   CreateStackCommand,
   type CreateStackCommandInput,
   DeleteStackCommand,
@@ -374,4 +375,9 @@ test('has one default VPC with a subnet in each zone and an internet gateway', a
   const { RouteTables } = await ec2.send(new DescribeRouteTablesCommand({ Filters: filters.slice(0, 1) }));
   expect(RouteTables?.[0]?.Routes?.map(({ GatewayId }) => GatewayId)).toEqual(['local', 'igw-00000000000000001']);
   expect(await failure(ec2.send(new DescribeVpcsCommand({ VpcIds: ['vpc-2'] })))).toMatch(/^InvalidVpcID.NotFound/);
+});
+
+test('says how the CDK deploys without change sets', async () => {
+  const command = new CreateChangeSetCommand({ StackName: 'a', ChangeSetName: 'b' });
+  await expect(client.send(command)).rejects.toThrow(/no action CreateChangeSet\. .* cdk deploy --method=direct/);
 });
