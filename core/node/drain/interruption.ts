@@ -40,6 +40,8 @@ import { areTasksMovable } from './tasks.js';
 const UNCLEAR_RESPONSES_TO_LOG = 3;
 /** A step that comes this much later than planned shows that the agent has not run, for example on a machine that swaps. */
 const STALLED_MS = 20_000;
+/** After this many failed replacements, a node in an avoided zone leaves its move to the reconciler, which is slower. */
+const MAX_MOVES = 3;
 
 /** The fields that a notice, or the start or end of a risk, changes. */
 type SignalFields = 'interruption' | 'isRiskUnhandled' | 'wantsEarlyReplacement' | LeaveFields;
@@ -148,7 +150,8 @@ function leaveAvoidedZone(state: Writable<'standby' | 'provisionings'>, step: St
   if (!isNextToLeaveZone(state)) return;
   if (state.standby === 'keep') state.standby = 'none';
   // The zone can be why the only version has failed, so one node tries it elsewhere. The reconciler makes later attempts.
-  if (state.failedReplacements.count > 0 && hasOnlyFailedVersion(state.spec, state.release.record)) return;
+  const attempts = hasOnlyFailedVersion(state.spec, state.release.record) ? 1 : MAX_MOVES;
+  if (state.failedReplacements.count >= attempts) return;
   // A node that has not taken over yet launches nothing, so that a slot never has a chain of replacements.
   const isAlone = othersInSlot(state).every(({ meta }) => meta.leaving !== null);
   if (isAlone) launchOwnReplacement(state, step);
