@@ -48,6 +48,8 @@ export function boundsOf(setup: Setup) {
     resizeMs: node.specPollMs + reconcileMs + cooldownMs + node.queueKnownMs,
     /** An idle node outlasts the cooldown, perhaps again under another deciding node, and then drains. */
     idleMs: 2 * cooldownMs + node.queueKnownMs + reconcileMs + AGENT_GRACE_MS + idleDrainMs,
+    /** In a drain that can wait, a task gets its stop timeout after the notification, and again after SIGTERM. */
+    slowStopMs: 2 * TASK_STOP_MS,
     /** No node makes way for a size that EC2 has refused within this time. */
     distrustMs: 30 * MINUTE_MS,
     /** A lease expires, the task backs off and waits for its turn, an idle node makes way, and a new one serves. */

@@ -1,6 +1,9 @@
 /** Progress, waste, and silence of slots: each one serves, with the version and in the place that the user has asked for. */
 import { hasWorked } from '../../../core/release/versions.js';
+import { typesOfSlot } from '../../../core/scaling/node-sizes.js';
 import { slotRange } from '../../../core/scaling/scaler.js';
+import { sizedSpec } from '../../../core/scaling/size.js';
+import { ofTypes } from '../../../core/slots/pools.js';
 import { isCurrent } from '../../../core/spec/revision.js';
 import type { PoolSpec } from '../../../core/spec/spec.js';
 import type { Issue } from '../../../tools/client/view/view.js';
@@ -58,7 +61,12 @@ function* emptySlots({ world, bounds, pools, hasOnlyLosses }: Situation): Iterab
     world.sizes.at(-1)?.sizes?.[slot] !== undefined && serving.length >= Math.max(1, world.spec.scaling?.min ?? 0);
   const empty = [...world.slots].filter((slot) => !serving.some((node) => node.slot === slot) && !isForTasks(slot));
   if (empty.length === 0) return;
-  const isPossible = !world.isDatabaseDown && pools.some((pool) => wouldLaunch(world, pool, world.live));
+  const available = world.isDatabaseDown ? [] : pools.filter((pool) => wouldLaunch(world, pool, world.live));
+  // A slot gets another size only if its node is given up, and a paused cluster gives up no node.
+  const fixedTypes = (slot: number): readonly string[] | undefined =>
+    isPausedNow(world) && world.live.some((node) => node.slot === slot)
+      ? typesOfSlot(sizedSpec(world.spec, world.sizes.at(-1) ?? null), slot)?.at(-1)
+      : undefined;
   const lossMs = bounds.lossMs + (serving.length === 0 ? world.setup.reconcileMs : 0);
   // Only an update replaces a node whose version has never worked, and a pause stops updates.
   const awaitsUpdate = ({ controller: { revision } }: Machine): boolean =>
@@ -68,6 +76,7 @@ function* emptySlots({ world, bounds, pools, hasOnlyLosses }: Situation): Iterab
   // A task can crash 20 nodes in a row before it fails. Each of these is a new loss.
   const progress = [...world.nodes.values()].filter((node) => node.hasRunTask && node.failedMs !== null).length;
   for (const slot of empty) {
+    const isPossible = ofTypes(available, fixedTypes(slot)).length > 0;
     yield {
       check: isPossible ? 'Progress' : 'No silence',
       text: `slot ${slot} does not serve`,

@@ -4,6 +4,7 @@ import { isCordoned } from '../../../core/node/drain/tasks.js';
 import { slotRange } from '../../../core/scaling/scaler.js';
 import { BLOCKED, ENDED, LEASES, OPEN } from '../../../core/tasks/queue/keys.js';
 import { type TaskSpec, taskGpuRequest } from '../../../core/tasks/queue/task.js';
+import { SAVE_WAIT_MS } from '../../../core/tasks/worker/drain/stop-times.js';
 import type { Issue } from '../../../tools/client/view/view.js';
 import { poolKey } from '../../../tools/emulator/ec2/model/state.js';
 import type { Node } from '../world/node.js';
@@ -17,6 +18,9 @@ import { isAskedFor, names, type Situation } from './service-concerns.js';
 import { isPausedNow, wouldLaunch } from './supply.js';
 
 const isBusy = ({ machine }: Node): boolean => (machine?.bridge?.worker.state.tasks.size ?? 0) > 0;
+const isStoppingSlowly = ({ machine }: Node): boolean =>
+  machine?.isLeaving === true &&
+  [...(machine.bridge?.worker.state.tasks.values() ?? [])].some(({ spec }) => spec.stopTimeoutMs > SAVE_WAIT_MS);
 const vCpusOf = (nodes: readonly Node[]): number => nodes.reduce((sum, { vCpus }) => sum + vCpus, 0);
 const leastVCpus = ({ spec }: World): number =>
   Math.min(...spec.launch.pools.map(({ instanceType }) => sizeOf(instanceType).vCpus));
@@ -178,7 +182,9 @@ function* idleNodes({ world, bounds, pools, hasOnlyLosses }: Situation): Iterabl
     const mayStay = isNeeded || (setup.hasWeb && isAskedFor(live.filter(({ slot }) => slot === node.slot)));
     const isExplainedBy = namesCauseIn(isNeeded ? [node.slot, ...lackingSlots(world)] : [node.slot]);
     const lasting = { check: 'No waste', progress, boundMs, ...(mayStay && { isExplainedBy }) } as const;
-    if (isAboveMinimum) yield { text: `${node.name} is idle`, ...lasting };
+    if (isAboveMinimum && live.some(isStoppingSlowly)) {
+      yield { ...lasting, text: `${node.name} is idle during a drain`, boundMs: boundMs + bounds.slowStopMs };
+    } else if (isAboveMinimum) yield { text: `${node.name} is idle`, ...lasting };
     else if (node.machine !== null && isCordoned(node.machine.controller)) {
       yield { text: `${node.name} is idle and cordoned`, ...lasting };
     }
