@@ -51,11 +51,27 @@ export function findBrokenNodes(facts: ClusterState & HealthFacts): ReadonlyMap<
     const isUnresponsive = (node.phase ?? null) === null && targets !== null && !healthyTargets.has(node.instanceId);
     if (impaired.has(node.instanceId)) {
       broken.set(node.instanceId, 'impaired');
-    } else if (isUnresponsive && isBootOverdue(node, { bootTimeoutMs: bootTimeoutMs(node, spec) }, wallMs)) {
+    } else if (
+      isUnresponsive &&
+      !isKeptForTasks(node, facts) &&
+      isBootOverdue(node, { bootTimeoutMs: bootTimeoutMs(node, spec) }, wallMs)
+    ) {
       broken.set(node.instanceId, node.slotLaunch === null ? 'no-slot' : 'never-served');
     }
   }
   return broken;
+}
+
+/**
+ * A node whose service never starts still runs tasks. It reports long ones only if the nodes before it have failed too.
+ * While no other node is healthy either, a replacement would only make those tasks start again.
+ */
+function isKeptForTasks(
+  { longTasksSinceMs = null, launchTimeMs }: NodeView,
+  facts: ClusterState & HealthFacts,
+): boolean {
+  if (longTasksSinceMs === null || facts.wallMs - launchTimeMs > facts.spec.policy.taskWaitMs) return false;
+  return !facts.nodes.some((other) => isLiveNode(other) && isHealthy(other, facts));
 }
 
 /** A node that tries a new version gets extra time, in which it proves the version or records why it fails. */

@@ -157,8 +157,8 @@ export class NodeState {
   readonly provisionings = new Map<number, Provisioning>();
   /** The newer nodes in this slot that have left again since the spec last changed: see own-replacement.ts. */
   failedReplacements = { count: 0, generation: 0, atMs: LONG_AGO, specVersion: 0, zones: {} as FailedGenerations };
-  /** True if the last node of this slot failed to start, and this node's workloads have not been healthy yet. */
-  followsFailedStart = false;
+  /** How many nodes of this slot in a row failed to start before this one, or 0 once its workloads have been healthy. */
+  failedStartsBefore = 0;
   /** The empty slots, by slot. */
   readonly vacancies = new Map<number, WatchedVacancy>();
 

@@ -207,7 +207,7 @@ function watchUnreachableReplacement(state: Writable<'provisionings'>, step: Ste
  */
 function needsReplacement(state: ReadonlyState): boolean {
   if (!slotsOf(state.spec).has(state.identity.slotLaunch.slot) || isFailedMove(state)) return false;
-  if (state.leaving?.cause === 'stop' && !state.phaseTag.hasServed && state.followsFailedStart) return false;
+  if (state.leaving?.cause === 'stop' && !state.phaseTag.hasServed && state.failedStartsBefore > 0) return false;
   return state.leaving === null || CAUSES[state.leaving.cause].replacement !== 'never';
 }
 

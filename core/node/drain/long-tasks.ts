@@ -9,6 +9,12 @@ import { SECOND_MS } from '../../units.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import type { Step } from '../step.js';
 
+/** After this many nodes of a slot in a row have failed to start, a further one would probably fail too. */
+const FUTILE_STARTS = 2;
+
+/** True if this node's service does not start, like those before it. Its tasks then ask the reconciler to spare it. */
+export const isInLaunchLoop = ({ failedStartsBefore }: ReadonlyState): boolean => failedStartsBefore >= FUTILE_STARTS;
+
 /** @param keys the running tasks that cannot move */
 export function trackImmovableTasks(
   state: Writable<'longTasks'>,
@@ -38,5 +44,7 @@ export function longTasksTag(state: ReadonlyState, step: Step): string {
   if (sinceMs === null) return '';
   const hasReason =
     spec.launch.maxNodeAgeMs !== undefined || spec.policy.rebalance === 'replace' || balancesZones(spec);
-  return hasReason || identity.lifecycle === 'on-demand' ? String(Math.floor(sinceMs / SECOND_MS)) : '';
+  return hasReason || isInLaunchLoop(state) || identity.lifecycle === 'on-demand'
+    ? String(Math.floor(sinceMs / SECOND_MS))
+    : '';
 }

@@ -7,7 +7,7 @@ import { backoffMs } from '../../backoff.js';
 import type { Outcome } from '../../cloud.js';
 import { liveMembers } from '../../gossip/gossip.js';
 import { invariant } from '../../invariant.js';
-import { failedStarts, findNodes, inSlot, isServing } from '../../slots/nodes.js';
+import { failedStarts, findNodes, inSlot, isHolder, isServing } from '../../slots/nodes.js';
 import { decideBeforeServing } from '../../slots/surplus.js';
 import { after } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
@@ -37,7 +37,7 @@ function checkEc2(state: Writable<'calls'>, step: Step): void {
 }
 
 function handleEc2Check(
-  state: Writable<'ec2CheckDueMs' | 'followsFailedStart' | 'repair' | LeaveFields>,
+  state: Writable<'ec2CheckDueMs' | 'failedStartsBefore' | 'repair' | LeaveFields>,
   outcome: Outcome<'findNodes'>,
   step: Step,
 ): void {
@@ -48,13 +48,15 @@ function handleEc2Check(
   const { identity, spec } = state;
   const others = outcome.value.filter((node) => node.instanceId !== identity.id && node.state === 'running');
   gossip(state, { type: 'join', seeds: seedAddresses(others, spec.gossip.port) }, step);
-  state.ec2CheckDueMs = after(step.nowMs, ec2CheckIntervalMs(state, step));
+  // A partition can hide a node that EC2 lists.
+  const intervalMs = others.some(isHolder) ? state.timings.recheckMs : ec2CheckIntervalMs(state, step);
+  state.ec2CheckDueMs = after(step.nowMs, intervalMs);
   if (!state.phaseTag.hasServed) {
     state.repair.hasServedBefore ||= outcome.value.some((node) => node.instanceId === identity.id && isServing(node));
     state.repair.isPastKnown = state.repair.hasServedBefore || !isNewAgent(state, step);
   }
   if (state.phase !== 'checking') return;
-  state.followsFailedStart = failedStarts(inSlot(identity.slotLaunch.slot, outcome.value)).length > 0;
+  state.failedStartsBefore = failedStarts(inSlot(identity.slotLaunch.slot, outcome.value)).length;
   const decision = decideBeforeServing({ id: identity.id, slotLaunch: identity.slotLaunch }, outcome.value);
   startServing(state, step);
   if (decision !== 'stay') leave(state, decision, null, step);
@@ -84,11 +86,11 @@ function startServing(state: Writable<'phase' | 'ec2CheckDueMs'>, step: Step): v
 
 /** Starts the workloads that run on every node, and registers all workloads that are ready. */
 export function reconcileServing(
-  state: Writable<'workloads' | 'targets' | 'calls' | 'followsFailedStart'>,
+  state: Writable<'workloads' | 'targets' | 'calls' | 'failedStartsBefore'>,
   step: Step,
 ): void {
   if (state.phase !== 'serving') return;
-  state.followsFailedStart &&= workloadHealth(state) !== 'healthy';
+  if (state.failedStartsBefore > 0 && workloadHealth(state) === 'healthy') state.failedStartsBefore = 0;
   // A node without peers checks EC2 again, because all nodes may have started at the same moment. In a cluster with one
   // slot, the only peer can be a standby node or a replacement, which EC2 may list only a minute after its launch.
   if (state.ec2CheckDueMs <= step.nowMs && (liveMembers(state.gossip).length === 1 || mustCheckPast(state, step))) {

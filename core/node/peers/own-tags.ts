@@ -12,7 +12,7 @@ import { after } from '../../time.js';
 import { HOUR_MS, MINUTE_MS } from '../../units.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { isCallPending, sendCall } from '../calls.js';
-import { longTasksTag } from '../drain/long-tasks.js';
+import { isInLaunchLoop, longTasksTag } from '../drain/long-tasks.js';
 import type { Step } from '../step.js';
 import type { OwnTag } from './tag-state.js';
 
@@ -89,8 +89,11 @@ export function writeOwnTag(state: Writable<'calls'>, tag: OwnTag, value: string
   if (value === written) return;
   // Wait for the first write of the phase, which clears these tags, because two calls could arrive in the wrong order.
   // The exception is a node that has never been healthy. It writes no phase, but must still report its failing check.
-  // If it served under an earlier agent process, it must also report its repair.
-  const reportsProblem = tag === 'failedCheck' || (tag === 'repair' && state.repair.hasServedBefore);
+  // If it served under an earlier agent process, it must also report its repair, and in a launch loop its tasks.
+  const reportsProblem =
+    tag === 'failedCheck' ||
+    (tag === 'repair' && state.repair.hasServedBefore) ||
+    (tag === 'longTasks' && isInLaunchLoop(state));
   const isExempt = reportsProblem && state.phaseTag.wanted === null;
   if (state.phaseTag.written === null && !isExempt) return;
   if ((value !== '' || lastWriteFailed) && step.scheduleIfFuture(dueMs)) return;

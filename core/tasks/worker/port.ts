@@ -212,7 +212,7 @@ export type WorkerEffect =
       readonly onDemandRequested: boolean;
       /** The number of tasks that would lose their work in a drain, because they have no checkpoint folder, or may lose it. */
       readonly immovableTasks: number;
-      /** The keys of those tasks. */
+      /** The keys of those tasks, and of those that have a checkpoint folder but fail to save it. */
       readonly immovableKeys: readonly string[];
     }
   /** Reports a change in whether this node can run tasks: see node-problem.ts. */

@@ -1,10 +1,15 @@
 /** Publishes the worker's part of this node's gossip record. Peers use it to steal tasks and to plan handoffs. */
 import { after } from '../../time.js';
-import { SECOND_MS } from '../../units.js';
+import { MINUTE_MS, SECOND_MS } from '../../units.js';
+import { committedWorkMs } from '../queue/leases.js';
 import { isMovable } from '../queue/task.js';
 import { acceptsTasks, freeResources } from './resources.js';
+import type { OwnedTask } from './running/task-state.js';
 import type { Capacity, WorkerState } from './state.js';
 import { emit, scheduleIfFuture } from './step.js';
+
+/** A task that has lost this much work without ever saving any would probably lose its work again. */
+const LOST_WORK_MS = 10 * MINUTE_MS;
 
 /** Publishes the record if it has changed, but at most once per `publishMs`. */
 export function reconcilePublish(state: WorkerState): void {
@@ -13,21 +18,26 @@ export function reconcilePublish(state: WorkerState): void {
   const free = freeResources(state);
   // Free memory is of no use to peers if this node would refuse their tasks anyway.
   const canTakeTask = acceptsTasks(state) && free.slots > 0;
-  const immovableKeys = [...state.tasks.values()].filter(({ spec }) => !isMovable(spec)).map(({ key }) => key);
+  const tasks = [...state.tasks.values()];
   const record = {
     freeMemoryMiB: canTakeTask ? Math.max(0, free.memoryMiB) : 0,
     freeGpuMemoryMiB: canTakeTask ? Math.max(0, usableGpuMemoryMiB(free)) : 0,
     cachedData: state.cachedData,
     work: state.newestTaskAt,
     onDemandRequested: state.onDemand.isRequested,
-    immovableTasks: immovableKeys.length,
-    immovableKeys,
+    immovableTasks: tasks.filter(({ spec }) => !isMovable(spec)).length,
+    immovableKeys: tasks.filter((task) => !isMovable(task.spec) || failsToSave(task)).map(({ key }) => key),
   };
   const json = JSON.stringify(record);
   if (lastPublished?.json === json) return;
   state.lastPublished = { json, atMs: state.nowMs };
   emit(state, { type: 'publish', ...record });
 }
+
+const failsToSave = ({ leaseState: { lease }, spec }: OwnedTask): boolean =>
+  lease !== null &&
+  committedWorkMs(lease, spec) === 0 &&
+  lease.attempts.reduce((sum, { redoneMs }) => sum + redoneMs, 0) >= LOST_WORK_MS;
 
 /**
  * Makes the peers poll the queue, by announcing a task in gossip as if it had just been submitted. The announced time

@@ -338,7 +338,14 @@ export class Programs {
         files.map(({ key }) => key),
       );
       put(ref.manifest, manifest, () => {
-        this.#host.deliver({ type: 'saved', task, fencingToken, checkpoint: ref });
+        // The agent knows that a folder which the program has never changed holds no work.
+        this.#host.deliver({
+          type: 'saved',
+          task,
+          fencingToken,
+          checkpoint: ref,
+          ...(steps === 0 && { stateDoneMs: 0 }),
+        });
         done();
       });
     };
