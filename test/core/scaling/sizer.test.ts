@@ -132,6 +132,8 @@ describe('new nodes', () => {
     expect(planFor(times(4, need(0, 5)), new Cluster(['m5.large']))).toHaveLength(4);
     expect(planFor(times(4, need(0, 5)), new Cluster(['r5.large'], {}, { memoryMiB: 6_144 }))).toHaveLength(4);
     expect(planFor(times(3, need(0, 1, 1)), new Cluster(['g5.xlarge'], {}, { gpuMemoryMiB: 20_000 }))).toHaveLength(3);
+    const models = new Cluster(['g4dn.xlarge', 'g5.xlarge', 'g6.xlarge'], {}, { gpuMemoryMiB: 15_360 });
+    expect(planFor(times(4, need(0, 1, 1)), models)).toHaveLength(4);
   });
 
   it('keep all types of the same vCPUs, unless a task needs more memory', () => {

@@ -95,7 +95,8 @@ function missingFiles({ files }: App, folder: string, kind: AppKind): AppFile[] 
 /** The app names no Region, so that the CDK and the commands of Synkti always choose the same one. */
 async function regionText({ cluster }: App): Promise<string> {
   try {
-    const { region, close } = await openSession({});
+    // With the endpoint of a rehearsal, a session would fall back to the emulator's Region.
+    const { region, close } = await openSession({}, { ...process.env, AWS_ENDPOINT_URL: '' });
     close();
     return `The cluster "${cluster}" will run in ${region}, the Region of your AWS settings.`;
   } catch (error) {

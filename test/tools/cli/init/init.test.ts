@@ -193,6 +193,7 @@ it.each([
 });
 
 it("names the Region of the user's profile, or says how to set one", async () => {
+  vi.stubEnv('AWS_ENDPOINT_URL', 'http://127.0.0.1:4566');
   expect(await init()).toContain('aws configure');
   writeFileSync(join(parent, 'AWS_CONFIG_FILE'), '[default]\nregion = eu-north-1\n');
   expect(await init()).toContain('will run in eu-north-1');
