@@ -6,7 +6,7 @@
  * The scripts run with the real command line of the CDK. The emulator has no change sets, so `cdk deploy` gets
  * `--method=direct`, and two calls replace `cdk bootstrap`.
  */
-import { readFileSync } from 'node:fs';
+import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CreateBucketCommand, S3Client } from '@aws-sdk/client-s3';
 import { DeleteParameterCommand, PutParameterCommand, SSMClient } from '@aws-sdk/client-ssm';
@@ -31,13 +31,18 @@ const submitOf = ({ printed }: Project): string => /npx synkti submit[\s\S]*trai
 
 function startEmpty(user: User, packed: string): Project {
   const cwd = join(user.folder, 'training');
-  user.shell(`mkdir training && cd training && npm install --prefix . ${packed}`);
+  // Without --prefix, npm would install into this project of the parent folder.
+  user.write('package.json', '{}');
+  mkdirSync(cwd);
+  user.shell(`npm install --prefix . ${packed}`, { cwd });
   return { cwd, run: 'npm run ', printed: user.shell('npx synkti init tasks', { cwd }) };
 }
 
 /** Later projects get links to the packages of the first one, so that their `npm install` has little to do. */
 function shareInstallation(user: User, folder: string): void {
   user.shell(`cp -al training/node_modules ${folder}/ && cp training/package-lock.json ${folder}/`);
+  // npm rewrites this file in place, so a link would change it for all projects.
+  user.shell(`cp --remove-destination training/node_modules/.package-lock.json ${folder}/node_modules/`);
 }
 
 function startAsModule(user: User, packed: string): Project {
