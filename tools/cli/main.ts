@@ -111,6 +111,9 @@ const SUBMIT = `To run a batch task, enter its command after --:
   synkti submit --workdir . -- python train.py
 To run a command on the nodes, see: synkti help exec`;
 
+const SWEEP = `The command "sweep" simulates costs. To run your program with each value:
+  synkti submit --workdir . --each LR=0.1,0.01 -- python train.py`;
+
 /** Commands that users expect for batch tasks, with the command that has this job. */
 const OF_TASKS: ReadonlyMap<string, string> = new Map([
   ...['run', 'sbatch'].map((name) => [name, SUBMIT] as const),
@@ -136,7 +139,11 @@ function withSubcommandHelp(argv: readonly string[], program: Command): readonly
 function checkCommand(argv: readonly string[]): void {
   const name = wantedCommand(argv) ?? '';
   const way = OF_THE_CDK.get(name) ?? OF_TASKS.get(name);
-  if (way !== undefined) throw new UserError(`There is no command "${name}".\n${way}`);
+  if (way !== undefined) {
+    const id = argv[0] === name && /^[a-z0-9][a-z0-9.-]{0,69}$/.test(argv[1] ?? '') ? argv[1] : 'ID';
+    throw new UserError(`There is no command "${name}".\n${way.replace(/ ID$/, ` ${id}`)}`);
+  }
+  if (name === 'sweep' && argv.includes('--each')) throw new UserError(SWEEP);
   const [first, wanted] = argv.filter((word) => !word.startsWith('-'));
   const names = [...commandNames(), 'help'];
   if (first !== 'help' || wanted === undefined || names.includes(wanted)) return;

@@ -107,7 +107,6 @@ export class WorkFolder {
       visibleFolder: visible.outputFolder,
       mounts: [mountOf('checkpointFolder'), mountOf('workFolder')],
       providedFiles: this.#providedOutput,
-      hasWorkdir: this.#options.spec.workdir !== undefined,
       ...(folders.outputFolder === folders.workFolder && { skips: await this.#skips().catch(() => isBytecodeCache) }),
       prefix,
       uploader: this.#options.uploader,

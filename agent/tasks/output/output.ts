@@ -6,7 +6,7 @@ import { join, relative } from 'node:path';
 import { classify } from '../../../aws/errors.js';
 import { isTemporary } from '../../../aws/retry.js';
 import { failure, type Result, success } from '../../../core/result.js';
-import { fromRaw, hasDataEnding, toRaw } from '../../../core/tasks/queue/file-names.js';
+import { fromRaw, toRaw } from '../../../core/tasks/queue/file-names.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import { countText } from '../../../core/text/format.js';
 import { mapConcurrently } from '../bucket/requests.js';
@@ -25,8 +25,6 @@ interface OutputOptions {
   /** The other folders to which links may lead. */
   readonly mounts?: readonly Mount[];
   readonly providedFiles?: ProvidedFiles;
-  /** Every file of a workdir has the mode 755 on the node, and passes that mode on to its copies. */
-  readonly hasWorkdir?: boolean;
   /** The entries that are no part of the output. */
   readonly skips?: Skips;
   /** The key prefix for the uploaded objects. */
@@ -101,8 +99,7 @@ export async function saveOutput(options: OutputOptions): Promise<Result<SavedOu
   try {
     await mapConcurrently([...files.entries()], async ([index, file]) => {
       const source = await withTextPath(file, index, options.workFolder);
-      const mode = options.hasWorkdir === true && hasDataEnding(file.path) ? source.mode & ~0o111 : source.mode;
-      await options.uploader.uploadTo(`${options.prefix}${file.path}`, { ...source, mode }, options);
+      await options.uploader.uploadTo(`${options.prefix}${file.path}`, source, options);
     });
   } catch (error) {
     return failure({ reason: messageOf(error), isNodeProblem: !isPermanent(error) });

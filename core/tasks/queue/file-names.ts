@@ -62,9 +62,3 @@ export function storedNames(rawNames: readonly string[]): ReadonlyMap<string, st
 
 /** Returns true if a relative path is `top` itself, or lies in that folder. */
 export const isAtOrBelow = (path: string, top: string): boolean => path === top || path.startsWith(`${top}/`);
-
-const DATA_ENDING =
-  /\.(pt|pth|ckpt|safetensors|onnx|gguf|h5|hdf5|keras|pkl|pickle|joblib|npy|npz|csv|tsv|json|jsonl|ya?ml|toml|xml|txt|md|log|parquet|db|sqlite3?|png|jpe?g|svg|pdf|html|ipynb|rds|bam|vcf|mp4|tar|gz|bz2|xz|zst|zip)$/i;
-
-/** True for the usual endings of files that are not programs. */
-export const hasDataEnding = (path: string): boolean => DATA_ENDING.test(path);

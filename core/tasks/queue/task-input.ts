@@ -7,7 +7,6 @@ import { nearest } from '../../text/nearest.js';
 import type { WallMs } from '../../time.js';
 import { MINUTE_MS, SECOND_MS } from '../../units.js';
 import { BOUNDS, DATA_URL, HOOK_URL, pathProblem, taskId } from './fields.js';
-import { hasDataEnding } from './file-names.js';
 import { type CheckpointSpec, DEFAULT_STOP_TIMEOUT_MS, type TaskDeadline } from './task.js';
 import { readDuration, readMiB, readPointInTime, sizeNote } from './units.js';
 
@@ -126,10 +125,13 @@ function readFolder(field: Field): string {
   return field.json === '.' || field.json === './' ? '.' : readSubfolder(field);
 }
 
+/** Folders can have any name, so only the usual endings of results count. */
+const FILE_ENDING =
+  /\.(pt|pth|ckpt|safetensors|onnx|gguf|h5|hdf5|keras|pkl|pickle|joblib|npy|npz|bin|csv|tsv|json|jsonl|txt|log|parquet|db|sqlite|png|jpg|svg|pdf|html|ipynb|rds|bam|vcf|mp4|tar|gz|zip)$/i;
+
 export function readOutput(field: Field, ctx: InputContext): string {
   const folder = readFolder(field);
-  // Folders can have any name, so only the usual endings of results count.
-  if ((hasDataEnding(folder) || folder.endsWith('.bin')) && !String(field.json).endsWith('/')) {
+  if (FILE_ENDING.test(folder) && !String(field.json).endsWith('/')) {
     ctx.note?.(
       `the output ${show(folder)} is a folder, which exists when the task starts. To keep a file with this name, use the output "." instead.`,
     );

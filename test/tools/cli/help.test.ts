@@ -33,7 +33,9 @@ it.each(['help tasks retry', 'tasks help retry'])('prints the help of the subcom
 });
 
 it.each([
-  ['cancel train', 2, 'synkti tasks cancel ID'],
+  ['cancel', 2, 'synkti tasks cancel ID'],
+  ['cancel train', 2, 'synkti tasks cancel train'],
+  ['sweep --each A=1,2 -- true', 2, 'synkti submit --workdir . --each'],
   ['run train.py', 2, 'synkti submit --workdir . --'],
   ['help sweep', 0, '--each'],
 ])('points from synkti %s to the command for tasks', async (words, code, command) => {

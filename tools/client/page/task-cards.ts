@@ -71,6 +71,8 @@ export interface ExecutionCard {
   readonly hint: string;
   readonly startMs: number;
   readonly endMs: number;
+  /** The time before the program's start. It is known only for an execution that has kept nothing, and otherwise 0. */
+  readonly preparingMs: number;
   /** The work before the end that no checkpoint has saved. */
   readonly lostMs: number;
   readonly checkpointsMs: readonly number[];

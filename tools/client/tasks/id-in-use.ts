@@ -1,4 +1,5 @@
 /** Explains to a user who has edited a task and submitted it under its old ID what differs, and how to run the new work. */
+import { inParallel } from '../../../aws/parallel.js';
 import type { TaskQueue } from '../../../aws/tasks/client.js';
 import { byName } from '../../../aws/tasks/ids.js';
 import { isFinal, stateText } from '../../../aws/tasks/view.js';
@@ -37,11 +38,11 @@ export async function otherWorkText(
   const files = oldWorkdir === undefined || body === undefined ? [] : await fileChanges(place, oldWorkdir, body);
   const rest = differences.filter((name) => name !== FILES || files.length === 0);
   const changes = [...files, ...(rest.length === 0 ? [] : [`Different: ${rest.join('; ')}`])];
-  const id = await freeId(place, task.id);
+  const { free: id } = await findVersions(place, task.id);
   const what = differences.includes(FILES) ? 'files' : 'task';
   const lines = [...wrap(head, WIDTH), ...changes.flatMap((line) => wrap(line, WIDTH, '  '))];
   if (commandWith === undefined) {
-    const advice = `A retry would run the old ${what}. Submit the new ${what} with another "id", such as "${id}". Tasks that wait for "${task.id}" need new IDs too.`;
+    const advice = `A retry would run the old ${what}. Submit the new ${what} with another "id", such as "${id}". Tasks that wait for "${task.id}" need new IDs too, and must name "${id}" in "after" and "data".`;
     lines.push(...wrap(advice, WIDTH));
   } else {
     lines.push(
@@ -51,10 +52,26 @@ export async function otherWorkText(
     const array = failedIndexes(other);
     const which = other.added.length === 0 ? 'have failed' : 'have failed or are new';
     if (array !== null) lines.push(`To run only the tasks that ${which}:`, `  ${commandWith({ id, array })}`);
+    lines.push(...wrap(`A later step must name ${id} in --after and --data.`, WIDTH));
   }
+  lines.push(...(await oldInputLines(place, task.after ?? [])));
   if (existing.some(({ state }) => !isFinal(state)))
     lines.push('To stop the old work:', `  synkti tasks cancel ${task.id}`);
   return lines.join('\n');
+}
+
+const MAX_LOOKED_UP = 10;
+
+/** A new ID changes nothing about the steps that the task waits for, although the user's edit may belong to one of them. */
+async function oldInputLines(place: Place, after: readonly string[]): Promise<string[]> {
+  if (after.length === 0) return [];
+  const found = await inParallel(after.slice(0, MAX_LOOKED_UP), (name) => findVersions(place, name));
+  const newer = found.flatMap(({ newest }) => newest ?? []);
+  const fix =
+    newer.length === 0
+      ? 'If your edit belongs to an earlier step, submit that step with a new ID first, and name that ID.'
+      : `For the newer results, name ${several(newer, MAX_LOOKED_UP)} instead.`;
+  return wrap(`With the new ID alone, the task still uses the old results of ${several(after, 3)}. ${fix}`, WIDTH);
 }
 
 /** Returns a value for `--array`, or null unless it would select a proper part of the same tasks. */
@@ -87,14 +104,20 @@ async function fileChanges({ transfer }: Place, { sha256, bytes }: Workdir, body
 
 const CANDIDATES = 10;
 
-/** Returns `train-v2`, or a later version. `train-2` would be the ID of a member of the array `train`. */
-async function freeId({ reader }: Place, id: string): Promise<string> {
+/**
+ * Returns the first unused ID of `train-v2`, `train-v3`, and so on, and the used one before it, if that is newer than
+ * `id`. `train-2` would be the ID of a member of the array `train`.
+ */
+async function findVersions({ reader }: Place, id: string): Promise<{ free: string; newest: string | null }> {
+  let newest: string | null = null;
   const [, base = id, version = '1'] = /^(.+)-v([1-9]\d{0,3})$/.exec(id) ?? [];
   for (let from = Number(version) + 1; ; from += CANDIDATES) {
     const suffixes = Array.from({ length: CANDIDATES }, (_, n) => `-v${from + n}`);
     const candidates = suffixes.map((suffix) => `${base.slice(0, MAX_ARRAY_ID_LENGTH - suffix.length)}${suffix}`);
     const find = byName((await reader.read(candidates)).tasks);
-    const free = candidates.find((name) => find(name).length === 0);
-    if (free !== undefined) return free;
+    for (const name of candidates) {
+      if (find(name).length === 0) return { free: name, newest };
+      newest = name;
+    }
   }
 }

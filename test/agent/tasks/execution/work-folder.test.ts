@@ -243,15 +243,15 @@ describe('the files that a task writes beside itself', () => {
 
   it('reach the next task with their executable bit, and no other part of their mode', async () => {
     const make =
-      'cd out; echo a > tool; touch empty plain; head -c 17000000 /dev/zero > large; chmod 4700 tool empty large; chmod 666 plain; cp tool copy.csv';
+      'cd out; echo a > tool; touch empty plain; head -c 17000000 /dev/zero > large; chmod 4700 tool empty large; chmod 666 plain';
     const spec = await submit({ output: 'out' }, [make], FILES);
     const producer = start(spec);
     await producer.log();
     await producer.output();
     const data = `s3://${BUCKET}/tasks/outputs/${taskKey(spec)}/1/`;
-    const list = 'cd "$SYNKTI_DATA_DIR/0"; ls -l copy.csv empty large plain tool | cut -c 1-10';
+    const list = 'cd "$SYNKTI_DATA_DIR/0"; ls -l empty large plain tool | cut -c 1-10';
     const log = await start(await submit({ data }, [list], FILES)).log();
-    expect(log).toMatch(/^-rw-r.-r--\n-rwxr-xr-x\n-rwxr-xr-x\n-rw-r.-r--\n-rwxr-xr-x\n$/);
+    expect(log).toMatch(/^-rwxr-xr-x\n-rwxr-xr-x\n-rw-r.-r--\n-rwxr-xr-x\n$/);
   });
 
   it('are named in the log if no output keeps them', async () => {

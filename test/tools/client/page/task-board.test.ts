@@ -191,6 +191,16 @@ describe('the view of a task', () => {
     expect((await timelineOf('held', [lost, restarted]))?.executions[0]?.lostMs).toBe(100_000);
   });
 
+  it('does not count the preparation of an execution without checkpoints as work', async () => {
+    const cut = attemptOf(1, { end: 'interrupted', startedMs: ago(5), endedMs: ago(2), redoneMs: 60_000 });
+    expect(await timelineOf('free', [cut])).toMatchObject({
+      summary: 'Waiting after 1 interruption. It lost 1m of its 1m of work.',
+      executions: [{ preparingMs: 120_000, lostMs: 60_000 }],
+    });
+    const checkpoint = checkpointOf(specOf('a'));
+    expect((await timelineOf('free', [cut], { checkpoint }))?.executions[0]?.preparingMs).toBe(0);
+  });
+
   it('invents no checkpoint time for an older node, and no end for a silent one', async () => {
     const checkpoint = checkpointOf(specOf('a'));
     expect(await timelineOf('done', [attemptOf(1, { end: 'done', endedMs: ago(0) })], { checkpoint })).toMatchObject({

@@ -45,7 +45,8 @@ it('names the files that differ, and the same command with an unused ID', async 
   New: added
   Removed: gone
 A retry would run the old files. To run the new files, use another ID:
-  synkti submit --wait --id edit-v3 --workdir ${workdir} -- true`);
+  synkti submit --wait --id edit-v3 --workdir ${workdir} -- true
+A later step must name edit-v3 in --after and --data.`);
   archive = undefined;
   expect(await submit()).toContain('Different: files in the working folder');
 });
@@ -89,7 +90,17 @@ it('offers to repair only the failed tasks of a sweep, unless its values have ch
   edit();
   expect(await submit('A=1,2,3,4')).toContain('--array 0,2-3%4 --each A=1,2,3,4 -- true');
   expect(await submit('A=1,2,3,4,5')).toMatch(/failed or are new:\n.*--array 0,2-4%4 /);
-  expect(await submit('A=2,1,3,4')).toMatch(/Different: values of the sweep\n.*\n.*--array %4 .*$/);
+  expect(await submit('A=2,1,3,4')).toMatch(/Different: values of the sweep\n.*\n.*--array %4 .*\nA later step.*$/);
+});
+
+it('says that the new ID still reads the old step before it, and names its newer version', async () => {
+  await cluster.submit({ id: 'a', output: 'out' }, { id: 'b', data: 'task:a', workdir });
+  edit();
+  const submit = async () =>
+    (await refusal(readSubmission([], ['true'], { id: 'b', data: ['task:a'], workdir })))?.replaceAll('\n', ' ');
+  expect(await submit()).toContain('still uses the old results of a. If your edit belongs to an earlier step');
+  await cluster.submit({ id: 'a-v2' }, { id: 'a-v3' });
+  expect(await submit()).toContain('still uses the old results of a. For the newer results, name a-v3 instead.');
 });
 
 it('finds the edited task of a file behind an unchanged one', async () => {

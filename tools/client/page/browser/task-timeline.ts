@@ -39,7 +39,7 @@ const lanes = new KeyedList<Lane>(element('execution-list'), ({ id }) => {
 });
 
 function drawTrack(track: HTMLElement, { execution, previousEndMs, lengthMs }: Lane): void {
-  const { startMs, endMs, lostMs, checkpointsMs } = execution;
+  const { startMs, endMs, preparingMs, lostMs, checkpointsMs } = execution;
   const percent = (ms: number): string => `${(100 * ms) / lengthMs}%`;
   const place = (className: string, fromMs: number, toMs?: number): void => {
     const { style } = append(track, 's', '', className);
@@ -48,7 +48,8 @@ function drawTrack(track: HTMLElement, { execution, previousEndMs, lengthMs }: L
   };
   track.replaceChildren();
   if (previousEndMs !== null) place('wait', Math.min(previousEndMs, startMs), startMs);
-  place('kept', startMs, endMs - lostMs);
+  if (preparingMs > 0) place('preparing', startMs, startMs + preparingMs);
+  place('kept', startMs + preparingMs, endMs - lostMs);
   if (lostMs > 0) place('redone', endMs - lostMs, endMs);
   place('end', endMs);
   for (const atMs of checkpointsMs) place('saved', atMs);

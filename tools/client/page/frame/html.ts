@@ -37,7 +37,7 @@ export const pageHtml = (script: string): string => `<!doctype html>
 <figure id="story-of-task" aria-labelledby="task-summary">
 <h3 id="task-summary"></h3>
 <div id="executions"><div id="task-grid" aria-hidden="true"></div><ol id="execution-list" aria-label="Executions. Select one to see its log."></ol></div>
-<figcaption class="legend soft"><span><s class="kept"></s>work</span><span><s class="redone"></s>lost work</span><span><s class="saved"></s>checkpoint</span><span><s class="wait"></s>waiting</span></figcaption>
+<figcaption class="legend soft"><span><s class="kept"></s>work</span><span><s class="redone"></s>lost work</span><span><s class="preparing"></s>preparation</span><span><s class="saved"></s>checkpoint</span><span><s class="wait"></s>waiting</span></figcaption>
 <ul id="task-notes" class="soft"></ul>
 </figure>
 <div id="task-parts">
@@ -79,7 +79,7 @@ export const pageHtml = (script: string): string => `<!doctype html>
 <div id="acts" class="acts" role="group" aria-label="Actions for this node" hidden></div>
 <ul id="commands" aria-label="Commands for this node" hidden></ul>
 </section>
-<section id="issues-box" aria-labelledby="issues-title" hidden><h2 id="issues-title">Issues</h2><p id="well" class="soft">No issues found.</p><ul id="issues"></ul></section>
+<section id="issues-box" aria-labelledby="issues-title" hidden><h2 id="issues-title">Issues</h2><p id="well" class="soft">No issues with the nodes.</p><ul id="issues"></ul></section>
 <section class="events" aria-labelledby="log-title"><h2 id="log-title">Events</h2><ol id="log"></ol></section>
 </div>
 </main>

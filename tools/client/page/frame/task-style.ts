@@ -28,7 +28,7 @@ td.progress { white-space: nowrap; } .bar { display: inline-flex; width: 4.8rem;
 #executions button:hover, #executions [aria-pressed=true] { background: var(--bg); } #executions [aria-pressed=true] .label b { color: var(--accent); } #executions b, #executions small { display: block; } #executions b { font-size: 0.92rem; font-weight: 600; } #executions small { font-size: 0.8rem; color: var(--soft); }
 .outcome { padding-left: 1.8rem; } .outcome b { color: var(--ink); } .label { padding-right: 0.6rem; }
 .span { position: relative; height: var(--lane); } #story-of-task s { text-decoration: none; } .span s { position: absolute; top: 50%; translate: 0 -50%; }
-s.kept, s.redone { height: 1.25rem; } s.kept { background: var(--good); } .span .redone { min-width: 3px; } s.redone { background: repeating-linear-gradient(135deg, var(--bad) 0 2px, var(--bad-bg) 2px 5px); box-shadow: inset 0 0 0 1px var(--bad); }
+s.kept, s.redone, s.preparing { height: 1.25rem; } s.preparing { background: var(--soft); opacity: 0.4; } s.kept { background: var(--good); } .span .redone { min-width: 3px; } s.redone { background: repeating-linear-gradient(135deg, var(--bad) 0 2px, var(--bad-bg) 2px 5px); box-shadow: inset 0 0 0 1px var(--bad); }
 s.saved { width: 0.62rem; height: 0.62rem; rotate: 45deg; background: var(--card); border: 2px solid var(--fg); } .span .saved { translate: -50% -50%; }
 s.wait { border-bottom: 2px dotted var(--soft); } .span .wait { height: calc(var(--lane) - 0.6rem); translate: -1px -100%; min-width: 2px; border-left: 2px dotted var(--soft); }
 .span .end { padding-left: 0.45rem; color: var(--ink); font-weight: 700; line-height: 1; } .span .end::before { content: var(--mark) / ''; }

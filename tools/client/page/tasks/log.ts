@@ -48,7 +48,7 @@ export async function readLogEnd(
   // The first line of a part is incomplete.
   const firstByte = isCut ? bytes.subarray(0, -1).indexOf('\n') + 1 : 0;
   const text = readableLog(bytes.toString('utf8', firstByte)).trimEnd();
-  const empty = end === null ? 'The node has sent no output yet.' : 'The bucket has no output of this execution.';
+  const empty = end === null ? 'The node has sent no output yet.' : 'The bucket has no log of this execution.';
   const note = isCut ? `These are the last ${showBytes(LIVE_LOG_BYTES)}.` : text === '' ? empty : '';
   return { card: { execution, text, note }, version };
 }

@@ -61,6 +61,7 @@ function executionCard(attempt: Attempt, task: TaskView, zeroMs: number, nowMs: 
     hint: `${instanceId}, since ${timeText(startedMs)} UTC`,
     startMs: startedMs - zeroMs,
     endMs: startedMs + lengthMs - zeroMs,
+    preparingMs: hasKeptNothing(attempt, task) ? lengthMs - lostMs : 0,
     lostMs,
     checkpointsMs: times.map((atMs) => Math.min(atMs, startedMs + lengthMs) - zeroMs),
     end,
@@ -77,6 +78,13 @@ function lostWorkMs({ end, startedMs, redoneMs, checkpoints }: Attempt, lease: L
   const hasRestarted = lease?.attempts.some(({ restartReason }) => restartReason !== undefined) === true;
   const savedMs = end === 'lost' && !hasRestarted ? (checkpoints?.atMs.at(-1) ?? startedMs) - startedMs : 0;
   return Math.max(0, Math.min(redoneMs, lengthMs - Math.max(0, savedMs)));
+}
+
+/** True if the execution has certainly saved no work. A lease that is done may have forgotten its checkpoint. */
+function hasKeptNothing({ end, checkpoints }: Attempt, { spec, state, lease }: TaskView): boolean {
+  const isCut = end === 'failed' || end === 'interrupted' || end === 'lost';
+  const hasNoCheckpoint = spec?.checkpoint === null || (state !== 'done' && lease?.checkpoint === null);
+  return isCut && checkpoints === undefined && hasNoCheckpoint;
 }
 
 function endOf({ end }: Attempt, { overdue }: TaskView): readonly [ExecutionCard['end'], string] {
@@ -99,7 +107,7 @@ function summaryOf({ state, lease, overdue }: TaskView, executions: readonly Exe
   if (interruptions === 0) return `${name}, with no interruption${isFinal(state) ? '' : ' so far'}.`;
   const sum = (of: (execution: ExecutionCard) => number): number => executions.reduce((ms, one) => ms + of(one), 0);
   const lostMs = sum((one) => one.lostMs);
-  const totalMs = sum(({ startMs, endMs }) => endMs - startMs);
+  const totalMs = sum(({ startMs, endMs, preparingMs }) => endMs - startMs - preparingMs);
   const loss = lostMs === 0 ? 'No work was lost.' : `It lost ${spanText(lostMs)} of its ${spanText(totalMs)} of work.`;
   // An interruption is not the cause of a failure or a cancellation.
   const link = state === 'failed' || state === 'canceled' ? ', with' : ' after';
