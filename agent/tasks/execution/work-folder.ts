@@ -9,7 +9,7 @@ import type { Overlay } from '../../../core/tasks/queue/checkpoint-details.js';
 import { discardedText } from '../../../core/tasks/queue/discarded-files.js';
 import { toRaw } from '../../../core/tasks/queue/file-names.js';
 import { taskKey, type Workdir } from '../../../core/tasks/queue/task.js';
-import { checkpointPathOf, outputPathOf, savesPartOfOutput } from '../../../core/tasks/queue/task-folders.js';
+import { checkpointPathOf, outputPathOf } from '../../../core/tasks/queue/task-folders.js';
 import { SECOND_MS } from '../../../core/units.js';
 import type { CheckpointsOptions } from '../checkpoint/checkpoint.js';
 import { type CheckpointOrigin, readOrigin } from '../checkpoint/origin.js';
@@ -18,7 +18,7 @@ import { describeRestored, restoreFiles } from '../checkpoint/restore.js';
 import { CLOCK_TICK_MS } from '../checkpoint/staging.js';
 import { Baseline, isBytecodeCache } from '../files/baseline.js';
 import { totalBytes } from '../files/file-info.js';
-import { quote, type Skips, scanFolder } from '../files/scan.js';
+import { type Skips, scanFolder } from '../files/scan.js';
 import { type ProvidedFiles, readProvidedFiles, saveOutput } from '../output/output.js';
 import { changeOwner } from '../program/task-users.js';
 import { type ExecutionFolders, rejectLinks, type TaskFolders } from './execution-folders.js';
@@ -116,10 +116,6 @@ export class WorkFolder {
 
   /** Returns a sentence for the log about the files that a task which is done loses, or null. It never rejects. */
   async describeLosses(): Promise<string | null> {
-    const { spec } = this.#options;
-    if (this.#origin !== null && savesPartOfOutput(spec)) {
-      return `The checkpoint has only ${quote(checkpointPathOf(spec) ?? '')}, so the output lacks the other files of earlier executions. To keep them, use "--checkpoint .".`;
-    }
     const paths = await this.#listDiscarded();
     return paths.length === 0 ? null : discardedText(paths);
   }

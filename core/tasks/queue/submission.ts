@@ -181,7 +181,7 @@ function toTaskSpec(input: TaskInput, ctx: SubmissionContext): TaskSpec {
     work: toTaskWork(input),
     workdir,
     ...storedOptions(input),
-    ...storedFolders(input, ctx),
+    ...storedFolders(input),
     ...imageCheckpoint(input),
   };
   return newTaskSpec(
@@ -189,18 +189,15 @@ function toTaskSpec(input: TaskInput, ctx: SubmissionContext): TaskSpec {
   );
 }
 
-function storedFolders(
-  { checkpoint, output, image, workdir }: TaskInput,
-  ctx: InputContext,
-): Pick<TaskSpec, 'checkpoint' | 'output'> {
+function storedFolders({ checkpoint, output, image, workdir }: TaskInput): Pick<TaskSpec, 'checkpoint' | 'output'> {
   if ((checkpoint?.folder === '.' || output === '.') && image !== undefined && workdir === undefined) {
     throw new Problem(
       'has the folder ".", but a container without a "workdir" works in a folder of its image. Add a "workdir", or name a subfolder.',
     );
   }
   if (output === '.' && checkpoint !== null && checkpoint.folder !== '.') {
-    ctx.note?.(
-      `an interruption keeps only ${show(checkpoint.folder)}, so the output "." then lacks the other files that the task has written until then. To keep them, use the checkpoint "." too.`,
+    throw new Problem(
+      `has the output ".", but an interruption would keep only ${show(checkpoint.folder)}, and lose the other files. Use the checkpoint "." too, or a subfolder as the output.`,
     );
   }
   return {

@@ -21,7 +21,3 @@ export const checkpointPathOf = (spec: Pick<TaskSpec, 'checkpoint' | 'requires'>
 /** Returns the path in the working folder, or undefined if the task keeps no output. */
 export const outputPathOf = (spec: Pick<TaskSpec, 'output' | 'requires'>): string | undefined =>
   pathOf(spec.output, spec);
-
-/** True if the output is the working folder, of which an interruption keeps only a subfolder. */
-export const savesPartOfOutput = (spec: Pick<TaskSpec, 'checkpoint' | 'output' | 'requires' | 'suspend'>): boolean =>
-  outputPathOf(spec) === '.' && spec.suspend !== true && (checkpointPathOf(spec) ?? '.') !== '.';

@@ -261,14 +261,6 @@ describe('the files that a task writes beside itself', () => {
     );
   });
 
-  it('are reported as missing from the output if a checkpoint of a subfolder has left them behind', async () => {
-    const spec = await submit({ output: '.', checkpoint: 'ck' }, ['touch epoch1 ck/i', 'touch epoch2'], FILES);
-    const first = start(spec);
-    expect(await first.log()).toBe('');
-    const second = start(spec, 2, (await first.save()).ref);
-    expect(await second.log()).toContain('The checkpoint has only "ck", so the output lacks the other files');
-  });
-
   it('are not named after a failure', async () => {
     const ended = await start(await submit({}, [`${work}; exit 3`], FILES)).next('task-ended');
     expect(ended.tail).toBe('done');

@@ -31,8 +31,9 @@ it('notes an output that looks like a file', () => {
   expect(['model', 'lr-0.1', 'run.v2', 'model.pt/', '.'].flatMap(notesFor)).toEqual([]);
 });
 
-it('notes that an interruption keeps only the checkpoint folder of the output "."', () => {
-  const notesFor = (checkpoint: string): string[] => submit({ command: ['true'], output: '.', checkpoint }).notes;
-  expect(notesFor('ck')).toEqual([expect.stringContaining('an interruption keeps only "ck"')]);
-  expect(notesFor('.')).toEqual([]);
+it('refuses the output "." with a checkpoint that would keep only a part of it', () => {
+  const line = { command: ['true'], output: '.' };
+  expect(() => submit({ ...line, checkpoint: 'ck' })).toThrow('would keep only "ck"');
+  for (const more of [{}, { checkpoint: '.' }, { suspend: true }])
+    expect(submit({ ...line, ...more }).notes).toEqual([]);
 });
