@@ -219,9 +219,11 @@ describe('checkpoint', () => {
     const at = place({ fencingToken: fencingToken(), transfer });
     at.write('large', Buffer.alloc(18 * 1_048_576, 1));
     const uploads = (action: string) => bucket.requests(`${action}MultipartUpload`);
-    const [created, aborted] = [uploads('Create'), uploads('Abort')];
-    // A busy machine needs longer to reach the upload.
+    let [created, aborted] = [0, 0];
+    // A busy machine needs longer to reach the upload. If the deadline comes before S3 has named the upload, the agent
+    // cannot abort it, so only the last attempt counts.
     for (let ms = 500; !reached; ms *= 2) {
+      [created, aborted] = [uploads('Create'), uploads('Abort')];
       expect(await at.checkpoints.save(1, performance.now() + ms)).toMatchObject({
         ok: false,
         error: 'not enough time',
