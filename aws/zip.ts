@@ -11,6 +11,8 @@ export interface ZipEntry {
   readonly bytes: Buffer;
   /** This is absent for an executable file, and if the archive does not say. */
   readonly isData?: true;
+  /** The file's place in the order of modification times, from 1 to 65,535. It is absent in other archives. */
+  readonly rank?: number;
 }
 
 const LOCAL = 0x04034b50;
@@ -20,7 +22,7 @@ const END_LENGTH = 22;
 const MAX_COMMENT = 65_535;
 /** The flag for UTF-8 names. */
 const UTF8 = 0x0800;
-/** 1980-01-01. With a constant date, equal contents result in equal files. */
+/** 1980-01-01. With a constant date, equal contents result in equal files. The time of day holds the rank. */
 const DATE = 0x21;
 const MAX_BYTES = 512 * MIB;
 
@@ -28,13 +30,14 @@ export function zip(entries: readonly ZipEntry[]): Buffer {
   const parts: Buffer[] = [];
   const directory: Buffer[] = [];
   let offset = 0;
-  for (const { path, bytes, isData } of entries) {
+  for (const { path, bytes, isData, rank } of entries) {
     const name = Buffer.from(path, 'utf8');
     const packed = deflateRawSync(bytes);
     const common = Buffer.alloc(26);
     common.writeUInt16LE(20, 0);
     common.writeUInt16LE(UTF8, 2);
     common.writeUInt16LE(8, 4);
+    common.writeUInt16LE(rank ?? 0, 6);
     common.writeUInt16LE(DATE, 8);
     common.writeUInt32LE(crc32(bytes), 10);
     common.writeUInt32LE(packed.length, 14);
@@ -73,6 +76,7 @@ function* directoryOf(file: Buffer, offset = 0) {
       crc: file.readUInt32LE(at + 16),
       packedSize: file.readUInt32LE(at + 20),
       size: file.readUInt32LE(at + 24),
+      rank: file.readUInt16LE(at + 14) === DATE ? file.readUInt16LE(at + 12) : 0,
       mode: file.readUInt16LE(at + 40),
       start: file.readUInt32LE(at + 42),
       path: file.toString('utf8', at + 46, at + 46 + nameLength),
@@ -92,7 +96,7 @@ export const zipChecksums = (tail: Buffer, offset = 0): ReadonlyMap<string, stri
 export function unzip(file: Buffer): ZipEntry[] {
   const entries: ZipEntry[] = [];
   let total = 0;
-  for (const { method, packedSize, size, mode, start, path } of directoryOf(file)) {
+  for (const { method, packedSize, size, mode, rank, start, path } of directoryOf(file)) {
     if (path.endsWith('/')) continue;
     if (path.startsWith('/') || path.includes('\\') || path.split('/').includes('..')) {
       throw new RangeError(`the path ${path.slice(0, 100)} leaves the target folder`);
@@ -105,7 +109,8 @@ export function unzip(file: Buffer): ZipEntry[] {
     // Otherwise, many entries could each copy the whole file without counting toward the limit.
     if (method === 0 && packedSize !== size) throw new RangeError(`${path} has two different sizes`);
     const bytes = method === 0 ? Buffer.from(packed) : inflateRawSync(packed, { maxOutputLength: Math.max(size, 1) });
-    entries.push({ path, bytes, ...(mode !== 0 && (mode & 0o100) === 0 && { isData: true }) });
+    const isData = mode !== 0 && (mode & 0o100) === 0;
+    entries.push({ path, bytes, ...(isData && { isData }), ...(rank > 0 && { rank }) });
   }
   return entries;
 }

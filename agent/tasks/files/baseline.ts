@@ -16,6 +16,10 @@ import { childPath, type FolderScan, parentOf, type Skips } from './scan.js';
 /** The provided entries that are known to be touched. A set never changes, so a snapshot can rely on it. */
 export type Touched = ReadonlySet<string>;
 
+/** The ranked files of a workdir have times in the year 2000, one second apart, which are the same on each node. */
+export const rankedTimeUs = (rank: number): number => (Date.UTC(2000, 0) + rank * 1_000) * 1_000;
+const RANKED_UNTIL_MS = BigInt(Date.UTC(2001, 0));
+
 const BATCH_SIZE = 64;
 
 /** Python rebuilds these folders, and writes them beside each module that it imports, also beside those of a setup. */
@@ -34,14 +38,16 @@ export class Baseline {
 
   /**
    * Takes all entries of the folder as provided. None of the task's processes may be running.
-   * @param modifiedUs the modification time to give to each entry first
+   * @param modifiedUs the modification time to give to each entry first, unless its time is that of a rank or earlier
    */
   static async read(folder: string, modifiedUs?: number): Promise<Baseline> {
     const baseline = new Baseline(folder);
     await baseline.#addChildren('');
     if (modifiedUs === undefined) return baseline;
     // A new time changes the metadata of all hard links to a file, so the times come before all stamps.
-    await baseline.#forEach((rawPath) => setTime(joinRaw(folder, rawPath), modifiedUs));
+    await baseline.#forEach((rawPath) => {
+      if ((baseline.#stat(rawPath)?.mtimeMs ?? 0n) >= RANKED_UNTIL_MS) setTime(joinRaw(folder, rawPath), modifiedUs);
+    });
     await baseline.#stampAll();
     return baseline;
   }

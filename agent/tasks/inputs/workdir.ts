@@ -24,7 +24,9 @@ import { workdirName } from '../../../core/tasks/worker/queue/cached-data.js';
 import { MIB, SECOND_MS } from '../../../core/units.js';
 import { workloadPidFile } from '../../drivers/process-group.js';
 import { Damaged, type Downloader } from '../bucket/download.js';
+import { rankedTimeUs } from '../files/baseline.js';
 import { RUNNABLE_DATA_MODE } from '../files/modes.js';
+import { setTime } from '../files/open-folder.js';
 import { type Program, startProcess } from '../program/program.js';
 import { changeOwner, cleanUpUser, runCommand, type TaskUsers } from '../program/task-users.js';
 import type { Fill, FillTarget } from './folder-cache.js';
@@ -99,7 +101,7 @@ export const fillWithWorkdir =
     const { setup, setupFiles } = workdir;
     if (setupFiles !== undefined) {
       const needed = files.filter(({ path }) => setupFiles.some((top) => isAtOrBelow(path, top)));
-      await writeFile(join(folder, SETUP_ARCHIVE), zip(needed), { mode: 0o600 });
+      await writeFile(join(folder, SETUP_ARCHIVE), zip(needed.map(({ rank: _, ...file }) => file)), { mode: 0o600 });
     } else if (setup !== undefined) await runSetup(setup, options, target);
   };
 
@@ -115,11 +117,12 @@ async function unpack(archive: string): Promise<Files> {
 async function writeFiles(files: Files, folder: string): Promise<void> {
   await mkdir(folder, { mode: 0o700 });
   const createdFolders = new Set<string>();
-  for (const { path, bytes, isData } of files) {
+  for (const { path, bytes, isData, rank } of files) {
     const parent = join(folder, dirname(path));
     if (!createdFolders.has(parent)) await mkdir(parent, { recursive: true });
     createdFolders.add(parent);
     await writeFile(join(folder, path), bytes, { mode: isData ? RUNNABLE_DATA_MODE : 0o755 });
+    if (rank !== undefined) setTime(join(folder, path), rankedTimeUs(rank));
   }
 }
 

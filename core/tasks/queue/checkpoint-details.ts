@@ -70,7 +70,7 @@ function deletedPath(field: Field): string {
 const OVERLAY = {
   /** The digest of the workdir, or null if the task has none. */
   source: orNull(sha256),
-  /** The modification time of all files that the workdir and the setup provide. */
+  /** The modification time of the provided folders, and of the files that the setup has written. */
   providedUs: microseconds,
   /** The raw paths of the provided entries that the task has deleted. */
   deleted: (field) => field.list(0, Number.MAX_SAFE_INTEGER).map(deletedPath),

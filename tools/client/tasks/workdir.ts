@@ -10,7 +10,7 @@ import { inParallel } from '../../../aws/parallel.js';
 import { renewObject } from '../../../aws/renew-object.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import type { Transfer, UploadedPart } from '../../../aws/transfer.js';
-import { unzip, zip } from '../../../aws/zip.js';
+import { unzip, type ZipEntry, zip } from '../../../aws/zip.js';
 import { failure, type Result } from '../../../core/result.js';
 import { BOUNDS } from '../../../core/tasks/queue/fields.js';
 import { isAtOrBelow } from '../../../core/tasks/queue/file-names.js';
@@ -67,10 +67,12 @@ export function createPacker() {
       plain.set(folder, selection);
       if (!selection.ok) return selection;
       const used = selection.value.allEnvironments.filter((path) => usesEnvironment(texts, path));
-      const key = JSON.stringify([folder, used]);
+      const key = JSON.stringify([folder, used, whole !== undefined]);
       const result =
         packed.get(key) ??
-        reading(folder, (root) => pack(folder, used.length === 0 ? selection.value : selectFiles(root, used), used));
+        reading(folder, (root) =>
+          pack(folder, used.length === 0 ? selection.value : selectFiles(root, used), used, whole !== undefined),
+        );
       packed.set(key, result);
       if (!result.ok) return result;
       const { sha256, bytes, paths } = result.value;
@@ -109,7 +111,7 @@ const SACRIFICES: readonly (readonly Exception[])[] = [[], ['tracked'], ['enviro
 const bytesOf = (files: readonly Found[]): number => files.reduce((sum, { bytes }) => sum + bytes, 0);
 const pathsOf = (files: readonly Found[]): string[] => files.map(({ path }) => path);
 
-function pack(folder: string, selection: Selection, used: readonly string[]): Result<PackedFolder> {
+function pack(folder: string, selection: Selection, used: readonly string[], isRanked: boolean): Result<PackedFolder> {
   const { files, skipped, environments, otherCase } = selection;
   if (files.length === 0) return failure(`${folder} contains no files to send`);
   const choices = SACRIFICES.map((gone) => files.filter(({ exception }) => !gone.some((one) => one === exception)));
@@ -118,13 +120,7 @@ function pack(folder: string, selection: Selection, used: readonly string[]): Re
     const least = choices.findLast((one) => one.length > 0) ?? files;
     return failure(tooLarge(folder, least, bytesOf(least)));
   }
-  const body = zip(
-    found.map(({ path, source }) => ({
-      path,
-      bytes: readFileSync(source),
-      ...((statSync(source).mode & 0o100) === 0 && { isData: true as const }),
-    })),
-  );
+  const body = zip(readEntries(found, isRanked));
   const sha256 = createHash('sha256').update(body).digest('hex');
   const sent = new Set(found);
   const omitted = pathsOf(files.filter((file) => !sent.has(file)));
@@ -141,6 +137,19 @@ function pack(folder: string, selection: Selection, used: readonly string[]): Re
     ok: true,
     value: { folder, files: found.length, paths: pathsOf(found), sha256, bytes: body.length, body, ...notes },
   };
+}
+
+/** @param isRanked keeps the order of the times, from which a workflow tells which of its results are outdated */
+function readEntries(found: readonly Found[], isRanked: boolean): ZipEntry[] {
+  const files = found.map((file) => ({ ...file, stats: statSync(file.source) }));
+  const times = [...new Set(files.map(({ stats }) => stats.mtimeMs))].sort((a, b) => a - b);
+  const ranks = new Map(times.map((time, index) => [time, index + 1]));
+  return files.map(({ path, source, stats }) => ({
+    path,
+    bytes: readFileSync(source),
+    ...((stats.mode & 0o100) === 0 && { isData: true }),
+    ...(isRanked && { rank: ranks.get(stats.mtimeMs) ?? 0 }),
+  }));
 }
 
 /** Returns the same files as a release before 0.5 packed them, which marked all of them as executable. */

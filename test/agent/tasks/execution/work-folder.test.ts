@@ -1,5 +1,5 @@
 /** Runs executions whose checkpoint or output is the whole working folder, each on a node of its own. */
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import type { DockerEngine } from '../../../../agent/drivers/docker-engine.js';
@@ -207,6 +207,20 @@ describe('the working folder as the checkpoint', () => {
     const second = start(spec, 2, (await first.save()).ref);
     expect(await second.log()).toBe('');
     expect(await second.output()).toEqual(['one', 'two']);
+  });
+
+  it('keeps the order of the times that the files have on the machine of the user', async () => {
+    const workdir = folderWith({ a: '', b: '', c: '' });
+    for (const [name, seconds] of Object.entries({ a: 2e9, b: 1e9, c: 1.5e9 }))
+      utimesSync(join(workdir, name), seconds, seconds);
+    const spec = await submit(
+      { workdir, checkpoint: '.', output: '.', setup: 'touch built' },
+      ['touch own; ls -tr', 'ls -tr'],
+      {},
+    );
+    const first = start(spec);
+    expect(await first.log()).toBe('b\nc\na\nbuilt\nown\n');
+    expect(await start(spec, 2, (await first.save()).ref).log()).toBe('b\nc\na\nbuilt\nown\n');
   });
 
   it('is one mount of a container, with the output folder inside', async () => {
