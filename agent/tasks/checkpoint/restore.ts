@@ -126,6 +126,14 @@ export async function restoreFiles(
   await rename(temporary, folder);
 }
 
+/** Gives the restored subfolders their modes. That comes last, because a mode can keep the agent from changing them. */
+export function restoreFolderModes({ details }: DetailedManifest, folder: string): void {
+  const rawPathOf = rawPaths(details);
+  const innermostFirst = [...details.folders].sort((a, b) => b.path.length - a.path.length);
+  for (const { path, mode } of innermostFirst)
+    if (mode !== undefined) chmodSync(joinRaw(folder, rawPathOf(path)), mode);
+}
+
 /** Reads the metadata of the restored files. A change of their owner alters it, so this must come after that. */
 export async function describeRestored(
   manifest: Manifest,

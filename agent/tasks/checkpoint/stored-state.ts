@@ -54,8 +54,8 @@ export function detailsOf({ scan, files, deleted }: Snapshot, overlay?: Omit<Ove
       if (sameAs === undefined) firstPaths.set(inode, path);
       return { path, modifiedUs: toMicroseconds(modifiedNs), ...(sameAs === undefined ? {} : { sameAs }) };
     }),
-    folders: [...scan.folders].flatMap(([path, { modifiedNs }]) =>
-      path === '' ? [] : [{ path, modifiedUs: toMicroseconds(modifiedNs) }],
+    folders: [...scan.folders].flatMap(([path, { modifiedNs, mode }]) =>
+      path === '' ? [] : [{ path, mode, modifiedUs: toMicroseconds(modifiedNs) }],
     ),
     symlinks: [...scan.symlinks].map(([path, { rawTarget, rawText, modifiedNs }]) => ({
       path,

@@ -14,7 +14,7 @@ import { SECOND_MS } from '../../../core/units.js';
 import type { CheckpointsOptions } from '../checkpoint/checkpoint.js';
 import { type CheckpointOrigin, readOrigin } from '../checkpoint/origin.js';
 import { restoreOverlay } from '../checkpoint/overlay.js';
-import { describeRestored, restoreFiles } from '../checkpoint/restore.js';
+import { describeRestored, restoreFiles, restoreFolderModes } from '../checkpoint/restore.js';
 import { CLOCK_TICK_MS } from '../checkpoint/staging.js';
 import { Baseline, isBytecodeCache } from '../files/baseline.js';
 import { totalBytes } from '../files/file-info.js';
@@ -65,7 +65,7 @@ export class WorkFolder {
 
   /** Creates the checkpoint folder, and restores the task's checkpoint into it if there is one. */
   async restore(visible: TaskFolders): Promise<void> {
-    const { spec, restore, cache, downloader } = this.#options;
+    const { spec, restore, cache, downloader, workload } = this.#options;
     const { root, workFolder, checkpointFolder } = this.#folders;
     const signal = this.#signal;
     const path = checkpointPathOf(spec);
@@ -79,6 +79,9 @@ export class WorkFolder {
       const target = overlay && { workFolder, download: join(root, 'download'), places: overlay.places };
       if (target === null) await restoreFiles(downloader, origin.manifest, checkpointFolder, signal);
       else await restoreOverlay(downloader, origin.manifest, target, signal);
+      // The user of an image does not own the restored folders, so a private mode would lock that user out.
+      const isOwner = spec.work.kind === 'process' || workload.useImageUser !== true;
+      if (isOwner) restoreFolderModes(origin.manifest, checkpointFolder);
     }
     await mkdir(checkpointFolder, { recursive: true });
   }

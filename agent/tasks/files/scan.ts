@@ -26,6 +26,7 @@ export interface FolderInfo {
   /** The sorted raw names of all its entries. */
   readonly rawNames: readonly string[];
   readonly inode: bigint;
+  readonly mode: number;
   readonly modifiedNs: bigint;
   /** The change time, which every new, renamed, or deleted entry updates. */
   readonly changedNs: bigint;
@@ -223,11 +224,12 @@ class Scanner {
       if (await this.#visitEntry(folder, location.path, entry)) subfolders.push(entry);
     }
     // The folder's times are read last, so that they show whether the list of its entries changed during the scan.
-    const { ino, mtimeNs, ctimeNs } = folder.stat();
+    const { ino, mode, mtimeNs, ctimeNs } = folder.stat();
     this.#folders.set(location.path, {
       rawPath: location.rawPath,
       rawNames,
       inode: ino,
+      mode: Number(mode) & 0o777,
       modifiedNs: mtimeNs,
       changedNs: ctimeNs,
     });

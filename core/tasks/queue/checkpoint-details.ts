@@ -33,6 +33,8 @@ const FILE = {
   sameAs: optional(innerPath),
 } satisfies Readers;
 
+const FOLDER = { ...TIMED, mode: optional((field) => field.integer(0, 0o777)) } satisfies Readers;
+
 const SYMLINK = {
   path: innerPath,
   /** The target's raw path relative to the checkpoint folder. It is empty for the folder itself. */
@@ -83,7 +85,7 @@ export interface Overlay extends ReadBy<typeof OVERLAY> {}
 
 const DETAILS = {
   files: listOf(FILE),
-  folders: listOf(TIMED),
+  folders: listOf(FOLDER),
   symlinks: listOf(SYMLINK),
   names: listOf(NAME),
   overlay: optional((field): Overlay => field.fields(OVERLAY)),

@@ -223,6 +223,15 @@ describe('the working folder as the checkpoint', () => {
     expect(await start(spec, 2, (await first.save()).ref).log()).toBe('b\nc\na\nbuilt\nown\n');
   });
 
+  it.each(['.', 'ck'])('gives folders their modes back, with the checkpoint %s', async (checkpoint) => {
+    const work = 'mkdir -p ck/locked/inner; touch ck/locked/file; chmod 700 ck/in ck/locked/inner; chmod 555 ck/locked';
+    const list = 'ls -ld ck/in ck/locked ck/locked/inner | cut -c 1-10';
+    const spec = await submit({ checkpoint, output: 'ck' }, [work, list], { 'ck/in/a': 'a' });
+    const first = start(spec);
+    await first.log();
+    expect(await start(spec, 2, (await first.save()).ref).log()).toBe('drwx------\ndr-xr-xr-x\ndrwx------\n');
+  });
+
   it('is one mount of a container, with the output folder inside', async () => {
     const line = { command: undefined, image: 'trainer:3', checkpoint: '.', output: 'results' };
     const execution = start(await submit(line, [], FILES));
