@@ -22,21 +22,24 @@ from pathlib import Path
 
 try:
     import psutil
-    from snakemake.cli import main
+
+    # The other modules of Snakemake can be imported only after this one.
+    import snakemake.cli
+    import snakemake.io
+    import snakemake.workflow
     from snakemake.executors.local import Executor
     from snakemake.io import is_flagged
 except ImportError as error:
     sys.exit(f"{error}. This script needs Snakemake 9 and Python 3.11. Add: --setup 'pip install snakemake'")
 
 TOP = Path.cwd()
+TASK = os.environ.get("SYNKTI_TASK_ID")
+STATE = TOP / ".snakemake/resume"
+GLOBS = STATE / f"globs-{TASK}.json"
+# This file exists from the start of the first job until the `onsuccess` handler has ended.
+HANDLER_DUE = STATE / "handler-due"
 # Each unfinished job has a folder here, with the list of its files, and a copy of each file that it changes in place.
-UNFINISHED = TOP / ".snakemake/unfinished"
-
-
-def inside(path):
-    """Returns the path relative to the working directory, or None if the path is elsewhere."""
-    path = Path(os.path.abspath(path))
-    return str(path.relative_to(TOP)) if TOP in path.parents else None
+UNFINISHED = STATE / "unfinished"
 
 
 def remove(path):
@@ -56,6 +59,11 @@ def copy(source, target):
         shutil.copy2(source, target)
 
 
+def write_whole(path, value):
+    path.with_suffix(".draft").write_text(json.dumps(value))
+    path.with_suffix(".draft").replace(path)
+
+
 def folder_of(job):
     return UNFINISHED / str(job.jobid)
 
@@ -64,7 +72,7 @@ def record_start(job):
     members = [member for member in (job if job.is_group() else [job]) if not member.is_norun]
     # Snakemake never empties a folder that is not declared as directory().
     files = [file for member in members for file in member.products() if file.is_directory or not os.path.isdir(file)]
-    files = [file for file in files if inside(file)]
+    files = [file for file in files if not os.path.abspath(file).startswith(("/dev/", "/proc/"))]
     folder = folder_of(job)
     if (folder / "files").exists():
         # Snakemake repeats a failed job, and the copies are still those from before the first attempt.
@@ -73,8 +81,7 @@ def record_start(job):
     for index, file in enumerate(files):
         if is_flagged(file, "update") and os.path.exists(file):
             copy(Path(file), folder / str(index))
-    (folder / "draft").write_text(json.dumps([inside(file) for file in files]))
-    (folder / "draft").replace(folder / "files")
+    write_whole(folder / "files", [os.path.relpath(file, TOP) for file in files])
 
 
 def forget(folder):
@@ -102,8 +109,9 @@ def undo_marked_outputs():
         with contextlib.suppress(ValueError):
             # Snakemake splits a long name into folders that start with @.
             encoded = "".join(marker.relative_to(markers).parts).replace("@", "")
-            name = inside(base64.urlsafe_b64decode(encoded).decode())
-            if name is not None:
+            name = base64.urlsafe_b64decode(encoded).decode()
+            # An absolute path belongs to the machine of that run.
+            if name and not os.path.isabs(name):
                 remove(TOP / name)
                 if (backup := TOP / ".snakemake/backups" / name).exists():
                     # The marker stays, so that Snakemake repeats the job of this update() output.
@@ -129,6 +137,7 @@ def track_jobs():
     def start(executor, job):
         # Snakemake has installed its own handler by now.
         handle_signals()
+        HANDLER_DUE.touch()
         record_start(job)
         run_job(executor, job)
 
@@ -139,14 +148,65 @@ def track_jobs():
     Executor.run_job, Executor.handle_job_success = start, finish
 
 
+def track_workflow():
+    """Snakemake evaluates the Snakefile again among its own outputs, and skips `onsuccess` if no job is left."""
+    glob, execute = snakemake.io.glob_wildcards, snakemake.workflow.Workflow.execute
+    globs = json.loads(GLOBS.read_text()) if GLOBS.exists() else {}
+    is_reading_snakefile = True
+
+    def glob_as_at_first(pattern, files=None, followlinks=False):
+        # An input function must see the files that jobs have written.
+        if not is_reading_snakefile or files is not None or is_flagged(pattern, "storage_object"):
+            return glob(pattern, files, followlinks)
+        key = f"{followlinks} {os.path.abspath(pattern)}"
+        if key not in globs:
+            globs[key] = list(glob(pattern, None, followlinks))
+        return glob(pattern, [])._make(map(list, globs[key]))
+
+    def execute_to_the_end(workflow, *args, **kwargs):
+        nonlocal is_reading_snakefile
+        is_reading_snakefile = False
+        write_whole(GLOBS, globs)
+        handler = workflow._onsuccess
+
+        def handle_success(log):
+            handler(log)
+            HANDLER_DUE.unlink(missing_ok=True)
+
+        workflow._onsuccess = handle_success
+        result = execute(workflow, *args, **kwargs)
+        if HANDLER_DUE.exists() and not workflow.dryrun and not workflow.execution_settings.no_hooks:
+            handle_success(workflow.logger_manager.get_logfile())
+        # The node of a task can still fail before the task is done, and the next execution then needs the state.
+        if TASK is None and not workflow.dryrun:
+            remove(STATE)
+        return result
+
+    snakemake.io.glob_wildcards = snakemake.workflow.glob_wildcards = glob_as_at_first
+    snakemake.workflow.Workflow.execute = execute_to_the_end
+
+
+def prepare_scheduler():
+    """Only now is it known which folder `workdir:` or --directory has chosen."""
+    create = snakemake.workflow.JobScheduler.__init__
+
+    def create_prepared(scheduler, workflow, *args, **kwargs):
+        folder = Path(workflow.persistence.path)
+        for leftover in [folder / "backups", *folder.glob("locks/*"), *folder.glob("shadow/*")]:
+            remove(leftover)
+        create(scheduler, workflow, *args, **kwargs)
+
+    snakemake.workflow.JobScheduler.__init__ = create_prepared
+
+
 @contextlib.contextmanager
 def software_outside_checkpoint():
     """Moves conda's environments and all caches out of the working directory, which is also the HOME of a task."""
-    if "SYNKTI_TASK_ID" not in os.environ:
+    if TASK is None:
         yield
         return
     # The path is the same on each node, because Snakemake repeats the jobs of an environment that has moved.
-    digest = hashlib.sha256(f"{os.environ['SYNKTI_TASK_ID']} {TOP}".encode()).hexdigest()[:16]
+    digest = hashlib.sha256(f"{TASK} {TOP}".encode()).hexdigest()[:16]
     folder = Path(tempfile.gettempdir(), f"snakemake-{digest}")
     folder.mkdir(mode=0o700, exist_ok=True)
     if folder.lstat().st_uid != os.getuid():
@@ -165,16 +225,14 @@ if __name__ == "__main__":
     if not UNFINISHED.exists():
         undo_marked_outputs()
     undo_unfinished_jobs()
-    for leftover in ("backups", "locks", "shadow"):
-        remove(TOP / ".snakemake" / leftover)
     UNFINISHED.mkdir(parents=True, exist_ok=True)
     track_jobs()
+    track_workflow()
+    prepare_scheduler()
     try:
         with software_outside_checkpoint():
-            # With `workdir:` or --directory, the locks of the killed run are in another folder.
-            main(["--rerun-incomplete", "--nolock", *sys.argv[1:]])
-    except SystemExit as end:
-        if not end.code and not any(UNFINISHED.iterdir()) and not any(TOP.glob(".snakemake/incomplete/*")):
-            # A later run can be one without this script.
-            UNFINISHED.rmdir()
-        raise
+            snakemake.cli.main(["--rerun-incomplete", "--nolock", *sys.argv[1:]])
+    finally:
+        if TASK is None:
+            # Outside a task, the user may add samples before the next run.
+            GLOBS.unlink(missing_ok=True)

@@ -23,7 +23,16 @@ from .client import Client, Failure
 from .earlier_runs import RunRecord
 from .node import storage
 from .node.inputs import summary
-from .refusals import ListingGuard, check_generated_inputs, check_incomplete_outputs, check_settings, refuse
+from .refusals import (
+    ListingGuard,
+    check_empty_globs,
+    check_generated_inputs,
+    check_incomplete_outputs,
+    check_params,
+    check_settings,
+    explain_storage_errors,
+    refuse,
+)
 from .sources import Sources
 from .tasks import TaskWriter, environment_files, files_named_in, parse_options
 
@@ -57,6 +66,10 @@ class ExecutorSettings(ExecutorSettingsBase):
     )
     task: Optional[str] = field(default=None, metadata={"help": "Further options for all tasks, as a JSON object."})
     program: Optional[str] = field(default="synkti", metadata={"help": "Path of the synkti command."})
+
+    def __post_init__(self):
+        # Snakemake creates the settings of only the chosen executor, before it reads the Snakefile.
+        explain_storage_errors()
 
 
 common_settings = CommonSettings(
@@ -124,13 +137,18 @@ class Executor(RemoteExecutor):
         arguments = self.format_job_exec(jobs[0], "trial", sys.executable)
         # The user's --precommand is meant for nodes.
         trial = arguments[arguments.index(self.sources.program("trial", sys.executable)) :]
-        if error := self.sources.try_out(trial, jobs, files_named_in(setup)):
+        variables = [*self.envvars(), *options.get("env", {}), *options.get("secrets", {})]
+        if error := self.sources.try_out(trial, jobs, files_named_in(setup), variables):
             cause = f"The Snakefile needs more than the files that a node gets:\n{error}"
             fix = "Add the missing files to Git, and start Snakemake in a folder that contains all of them."
+            if hidden := self.sources.seen.get("variables"):
+                fix += f" List {', '.join(hidden)} in `envvars:`."
             may_add_files = setup or options.get("workdir") or self.workflow.remote_execution_settings.precommand
             if not may_add_files or any(path in error for path in self.sources.above()):
                 refuse(cause, fix)
             self.logger.warning(f"{cause}\nThe jobs will fail, unless your setup creates these files. {fix}")
+        check_empty_globs(self.workflow, self.sources.seen.get("globs", {}))
+        check_params(jobs, self.sources.seen)
         self.sources.upload()
 
     @property

@@ -2,26 +2,47 @@
 
 import asyncio
 import filecmp
+import functools
 import os
+import re
 import sys
 import threading
 import time
 from pathlib import Path
 
-from snakemake.io import is_flagged
+from snakemake.io import is_flagged, regex_from_filepattern
+from snakemake.logging import logger
 from snakemake.rules import Rule
 from snakemake.settings.types import DeploymentMethod
 from snakemake_interface_common.exceptions import WorkflowError
 
+from .node.inputs import constant_params
 from .node.storage import FIRST_WAY
 
 # Snakemake imports its plugins before it evaluates the Snakefile.
 STARTED = time.time()
+OR_FIRST_WAY = f"Or r{FIRST_WAY[1:]}"
 
 
 def refuse(cause, other_fix=None):
-    fix = FIRST_WAY if other_fix is None else f"{other_fix}\nOr r{FIRST_WAY[1:]}"
+    fix = FIRST_WAY if other_fix is None else f"{other_fix}\n{OR_FIRST_WAY}"
     raise WorkflowError(f"{cause}\n{fix}")
+
+
+@functools.cache
+def explain_storage_errors():
+    """Snakemake rejects some workflows because their files are in S3, and does that before it creates the executor."""
+    # Snakemake imports its plugins in the middle of this module.
+    from snakemake.api import SnakemakeApi
+
+    print_exception = SnakemakeApi.print_exception
+
+    def print_with_fix(api, error):
+        print_exception(api, error)
+        if re.search(r"'storage_object'|\(in storage\)", str(error)) and FIRST_WAY[1:] not in str(error):
+            logger.error(f"Each path is in S3, below --default-storage-prefix. Upload missing inputs.\n{OR_FIRST_WAY}")
+
+    SnakemakeApi.print_exception = print_with_fix
 
 
 def check_settings(workflow, jobs, setup):
@@ -52,6 +73,35 @@ def check_settings(workflow, jobs, setup):
 def literal_name(workflow, file):
     """Returns the path that the Snakefile has for a file in S3."""
     return file.storage_object.query.removeprefix(workflow.storage_settings.default_storage_prefix).lstrip("/")
+
+
+def check_empty_globs(workflow, globs):
+    """`glob_wildcards` lists this machine, so it finds no samples if they are only in S3."""
+    prefix = workflow.storage_settings.default_storage_prefix.rstrip("/")
+    for key, values in globs.items():
+        pattern = os.path.normpath(key.split(" ", 1)[1])
+        if any(values) or pattern.startswith(("/", "..")) or not prefix.startswith("s3://"):
+            continue
+        top = workflow.storage_registry.default_storage_provider.object(f"{prefix}/_")
+        start = top.key.removesuffix("_")
+        for item in top.s3bucket().objects.filter(Prefix=start + pattern.split("{")[0]):
+            if re.match(regex_from_filepattern(pattern), name := item.key.removeprefix(start)):
+                refuse(
+                    f'glob_wildcards("{pattern}") lists this machine and finds nothing, but S3 has {name}.',
+                    "Download these files, or create empty files with their names.",
+                )
+
+
+def check_params(jobs, seen):
+    if hidden := seen.get("variables"):
+        logger.warning(f"Warning: the Snakefile reads {', '.join(hidden)}, which jobs get only through `envvars:`.")
+    params = seen.get("params", {})
+    rules = {job.rule for job in jobs if job.rule.name in params}
+    if names := sorted(rule.name for rule in rules if params[rule.name] != constant_params(rule)):
+        refuse(
+            f"Nodes would compute other `params` than this machine for: {', '.join(names)}.",
+            "Pass variables, times, random numbers, and the values of local files with --config.",
+        )
 
 
 def check_generated_inputs(workflow):

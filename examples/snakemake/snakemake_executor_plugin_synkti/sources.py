@@ -15,6 +15,8 @@ from .node.inputs import input_names
 NODE_PROGRAMS = Path(__file__).parent / "node"
 # Snakemake leaves out larger files.
 MAX_SOURCE_BYTES = 10_000_000
+# Each task has its own values of these variables.
+NODE_VARIABLES = ("HOME", "PATH", "PWD", "SHELL", "TMPDIR", "USER")
 
 
 class Sources:
@@ -24,6 +26,8 @@ class Sources:
         self.folder = Path(os.path.relpath(tempfile.mkdtemp(prefix="synkti.", dir=".snakemake")))
         for name in ("job.py", "inputs.py", "storage.py"):
             shutil.copyfile(NODE_PROGRAMS / name, self.folder / name)
+        # What the trial has seen: the results of `glob_wildcards`, each rule's `params`, and the hidden variables.
+        self.seen = {}
         self.files = {*workflow.dag.get_sources(), *map(str, self.folder.iterdir())}
 
     def program(self, inputs, python="python"):
@@ -37,7 +41,7 @@ class Sources:
         """Returns the sources that Snakemake does not send, because they are outside the working directory."""
         return sorted(path for path in self.files if path.startswith(".."))
 
-    def try_out(self, command, jobs, more_files):
+    def try_out(self, command, jobs, more_files, sent_variables):
         """Evaluates the Snakefile with only the files that a node gets. Returns Snakemake's error, or None."""
         known = [
             [job.rule.name, job.wildcards_dict, input_names(job.input)]
@@ -57,9 +61,10 @@ class Sources:
                     shutil.copyfile(path, copy / path)
             Path(temporary, "command").write_text(command)
             variables = {name: value for name, value in os.environ.items() if name != "SNAKEMAKE_PROFILE"}
+            variable_names = [*sent_variables, *NODE_VARIABLES]
             ended = subprocess.run(
                 ["sh", Path(temporary, "command")],
-                input=json.dumps({"folder": os.getcwd(), "jobs": known}),
+                input=json.dumps({"folder": os.getcwd(), "jobs": known, "variables": variable_names}),
                 cwd=copy,
                 env=variables,
                 stdout=subprocess.DEVNULL,
@@ -68,6 +73,9 @@ class Sources:
             )
             if (globs := copy / self.folder / "globs.json").exists():
                 self.add([shutil.copy(globs, self.folder)])
+                self.seen["globs"] = json.loads(globs.read_text())
+            if (seen := copy / self.folder / "seen.json").exists():
+                self.seen.update(json.loads(seen.read_text()))
             return None if ended.returncode == 0 else ended.stderr.replace(f"{copy}/", "").strip()
 
     def upload(self):

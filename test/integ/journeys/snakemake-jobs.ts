@@ -45,6 +45,12 @@ rule place:
     shell: "command -v datamash > {output}"
 `;
 
+const DIFFERING = `rule one:
+    output: "out"
+    params: os.environ.get("GATE")
+    shell: "touch {output}"
+`;
+
 const GATED = `envvars: "GATE"
 rule value:
     output: "value"
@@ -89,6 +95,9 @@ const REFUSED = [
   ['moved', `workdir: "below"\nNAMES = []\n${ONE_RULE}`, '', /the Snakefile is outside/, false],
   ['at-once', `NAMES = []\n${ONE_RULE}`, '--immediate-submit --notemp', /before their inputs exist/, false],
   ['written', `shell("echo new > reads/a.txt")\nNAMES = "reads/a.txt"\n${ONE_RULE}`, '', /has changed reads/, false],
+  ['absolute', `NAMES = os.path.abspath("reads/a.txt")\n${ONE_RULE}`, '', /Each path is in S3/, false],
+  ['remote', `NAMES = glob_wildcards("only/{n}").n\n${ONE_RULE}`, '', /finds nothing, but S3 has only\/a/, false],
+  ['differing', DIFFERING, '', /reads GATE,.*other `params`.*: one/s, false],
   ['literal', LITERAL, '', /lists pieces, but the files of the checkpoint cut/, true],
 ] as const;
 
@@ -103,7 +112,10 @@ const taskIds = (output: string): string[] => [...output.matchAll(/is the task (
 function prepare(user: User, name: string, snakefile: string): string {
   user.write(`${name}/Snakefile`, snakefile);
   for (const sample of ['a', 'b']) user.write(`${name}/reads/${sample}.txt`, sample);
-  python(user, `[s3.put_object(Bucket='lab-files', Key=f'${name}/reads/{n}.txt', Body=n) for n in 'ab']`);
+  python(
+    user,
+    `[s3.put_object(Bucket='lab-files', Key=f'${name}/{d}/{n}.txt', Body=n) for n in 'ab' for d in ('reads', 'only')]`,
+  );
   return join(user.folder, name);
 }
 

@@ -13,12 +13,17 @@ import { check, journey, ROOT, say, type User } from './shell.js';
 /** Each job notes its start outside the workflow, and has half of its output for a while. */
 const SNAKEFILE = `START = "echo {rule} {wildcards} >> ../starts; "
 
+(SEEDS,) = glob_wildcards("{name,seed.*}")
+
+onsuccess:
+    shell("echo half > results/end; echo handler >> ../starts; sleep 1; echo {SEEDS} > results/end")
+
 def parts(wildcards):
     folder = checkpoints.split.get().output[0]
     return expand("sums/{n}", n=sorted(glob_wildcards(f"{folder}/{{n,[0-9]}}").n))
 
 rule report:
-    input: parts, "results/count"
+    input: parts, "../count", "seed.copy"
     output: update("results/history"), "results/total"
     shell: START + "echo again >> {output[0]}; echo half > {output[1]}; sleep 0.4; cat {input} > {output[1]}"
 
@@ -37,13 +42,17 @@ rule sum:
     output: protected("sums/{n}")
     shell: START + "echo half > {output}; sleep 0.4; cksum < {input} > {output}"
 
+rule copy:
+    output: "seed.copy"
+    shell: START + "cp seed {output}"
+
 rule numbers:
     output: pipe("numbers")
     shell: START + "(seq 50; sleep 0.4; seq 50) > {output}"
 
 rule count:
     input: "numbers"
-    output: "results/count"
+    output: "../count"
     shell: START + "wc -l < {input} > {output}"
 `;
 
@@ -62,16 +71,20 @@ function prepare(user: User, name: string): string {
 const startsIn = (flow: string): string[] => readFileSync(join(flow, '../starts'), 'utf8').split('\n').slice(0, -1);
 const resultsIn = (user: User, cwd: string): string => user.shell('tail results/* sums/* parts/*', { cwd });
 
+const isInFirstHandler = (flow: string): boolean => startsIn(flow).filter((start) => start === 'handler').length === 1;
+
 /** Stops the script a random time after one of its jobs has started. Returns its output, and whether it has finished. */
 async function runAndKill(flow: string): Promise<{ output: string; isDone: boolean }> {
   const starts = startsIn(flow).length + 1 + Math.floor(random() * 3);
+  const hadHandler = isInFirstHandler(flow);
   const [delayMs, kind] = [random() * 800, random()];
   const script = join(ROOT, 'examples/snakemake/resume.py');
   const child = spawn('python3', [script, '--cores', '2', '--scheduler', 'greedy'], { cwd: flow, detached: true });
   let output = '';
   child.stderr.on('data', (chunk) => (output += chunk));
   const closed = once(child, 'close');
-  while (child.exitCode === null && startsIn(flow).length < starts) await wait(10);
+  while (child.exitCode === null && startsIn(flow).length < starts && (hadHandler || !isInFirstHandler(flow)))
+    await wait(10);
   await wait(delayMs);
   if (child.exitCode === null && child.pid !== undefined) {
     // A crash ends all processes, and a notice reaches only the script.

@@ -34,7 +34,7 @@ async function start(user: User, id: string, flags: string, command: string): Pr
   user.write(`${id}/tools.yaml`, 'channels: [conda-forge]\ndependencies: [datamash=1.9]\n');
   user.shell('cp "$(synkti snakemake-profile)"/{resume.py,../conda/install.py} .', { cwd });
   const task = `--id ${id} --workdir . --checkpoint . --output results --data s3://lab-files/genome --env NOTES=${cwd}.notes`;
-  const script = `echo $$ $PPID > $NOTES.pids; ln -sfn "$SYNKTI_DATA_DIR/0" genome && exec ${command}`;
+  const script = `echo $$ $PPID > $NOTES.pids; [ -L genome ] || ln -s "$SYNKTI_DATA_DIR/0" genome; exec ${command}`;
   user.shell(`synkti submit ${task} ${flags} -- sh -c '${script}'`, { cwd });
   await user.repeat(`cat ${id}.notes`, /^copy$/m);
   return JSON.parse(user.shell(`synkti tasks show ${id} --json`)).lease.attempts[0].instanceId;

@@ -20,6 +20,19 @@ def input_names(files):
     return sorted(map(name, files))
 
 
+def constant_params(rule):
+    """Returns the `params` that are the same for all jobs of a local run, without paths, which differ by machine."""
+
+    def plain(value):
+        if isinstance(value, dict):
+            return plain(list(value.items()))
+        if isinstance(value, (list, tuple, set, frozenset)):
+            return str(sorted(map(plain, value)))
+        return str(value) if isinstance(value, (str, int, float)) and "/" not in str(value) else ""
+
+    return [plain(value) for value in rule.params]
+
+
 def summary(jobs):
     """Returns the number of inputs and their digest. The list itself could exceed the length of a command."""
     names = sorted([job.rule.name, name] for job in jobs for name in input_names(job.input))

@@ -18,7 +18,7 @@ import snakemake.cli
 import snakemake.io
 import snakemake.workflow
 import storage
-from inputs import input_names, summary
+from inputs import constant_params, input_names, summary
 from snakemake.dag import DAG
 from snakemake.executors.local import Executor
 from snakemake.rules import Rule
@@ -50,8 +50,33 @@ def share_globs(submitter_folder=None):
     snakemake.io.glob_wildcards = snakemake.workflow.glob_wildcards = shared_glob
 
 
-def compare_instead_of_running(jobs):
+def hide_variables(sent):
+    """Hides the optional variables that jobs do not get. Returns a set that fills with those that were read."""
+    names = set()
+    get = type(os.environ).__getitem__
+
+    def get_and_note(variables, name):
+        value = get(variables, name)
+        frame = sys._getframe(1)
+        while frame.f_globals.get("__name__") in ("os", "collections.abc"):
+            frame = frame.f_back
+        is_snakefile = "workflow" in frame.f_globals and frame.f_code.co_filename != snakemake.workflow.__file__
+        # A direct `os.environ[name]` fails loudly on the node, unless the cluster sets the variable.
+        if is_snakefile and name not in sent and frame is not sys._getframe(1):
+            names.add(name)
+            raise KeyError(name)
+        return value
+
+    type(os.environ).__getitem__ = get_and_note
+    return names
+
+
+def compare_instead_of_running(jobs, sent_variables):
+    variables = hide_variables(sent_variables)
+
     def compare(workflow, *_args, **_kwargs):
+        params = {rule.name: constant_params(rule) for rule in workflow.rules}
+        (HERE / "seen.json").write_text(json.dumps({"params": params, "variables": sorted(variables)}))
         for rule, wildcards, expected in jobs:
             found = input_names(workflow.get_rule(rule).expand_input(wildcards)[0])
             if found != expected:
@@ -108,7 +133,7 @@ def run(inputs, arguments):
     if inputs == "trial":
         trial = json.load(sys.stdin)
         share_globs(trial["folder"])
-        compare_instead_of_running(trial["jobs"])
+        compare_instead_of_running(trial["jobs"], trial["variables"])
     else:
         share_globs()
     if inputs not in ("trial", "-"):
