@@ -65,6 +65,11 @@ export const sdkSchemas: Plugin = {
       contents: withPlainKeys(await readFile(path, 'utf8')),
       loader: 'js',
     }));
+    // Each client imports its whole package.json, and reads only the version.
+    build.onLoad({ filter: /@aws-sdk[\\/]client-[^\\/]+[\\/]package\.json$/ }, async ({ path }) => ({
+      contents: JSON.stringify(JSON.parse(await readFile(path, 'utf8')), ['version']),
+      loader: 'json',
+    }));
   },
 };
 
