@@ -58,7 +58,7 @@ describe('a launch in slot 0', () => {
     expect(fill({ refuse: (one) => (one === '0 spot a' ? failure('quota') : null) }).sent[1]).toBe('2 spot ab');
     const full = ok({
       instanceIds: [],
-      errors: [{ kind: 'configuration', code: 'InsufficientFreeAddressesInSubnet' }],
+      errors: [{ kind: 'configuration', code: 'InsufficientFreeAddressesInSubnet', message: '' }],
     });
     expect(fill({ refuse: (one) => (one === '0 spot a' ? full : null) }).sent[1]).toBe('2 spot b');
   });
