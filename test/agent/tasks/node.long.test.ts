@@ -24,9 +24,10 @@ const fs = require('fs'), { SYNKTI_CHECKPOINT_DIR: dir, SYNKTI_CHECKPOINT_MARKER
 const put = (path, text) => { fs.writeFileSync(path + '.new', text); fs.renameSync(path + '.new', path); };
 let seen = []; try { seen = JSON.parse(fs.readFileSync(dir + '/seen', 'utf8')); console.log('from ' + seen.length); } catch {}
 process.on('SIGUSR1', () => {}); process.on('SIGTERM', () => process.exit(143));
+// The first execution waits for its interruption, however long a busy machine needs for that.
+const last = seen.length > 0 ? 40 : 30;
 const timer = setInterval(() => {
-  // It may have been stopped between its last step and its end.
-  if (seen.length < 40) seen.push(seen.length);
+  if (seen.length < last) seen.push(seen.length);
   put(dir + '/seen', JSON.stringify(seen)); put(marker, JSON.stringify({ progress: seen.length / 40 }));
   if (seen.length < 40) return;
   clearInterval(timer); console.log('sum ' + seen.reduce((a, b) => a + b, 0));
