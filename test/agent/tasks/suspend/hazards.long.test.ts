@@ -37,11 +37,14 @@ function folderOfMachine(): string {
 
 function editImage(node: TestNode, files: RegExp, edit: (content: string) => string): void {
   const folder = join(node.home, 'image/state/memory');
-  for (const name of readdirSync(folder).filter((one) => files.test(one))) {
+  // The image of a child that has just exited has no credentials to edit.
+  const edited = readdirSync(folder).filter((name) => {
+    if (!files.test(name)) return false;
     const before = readFileSync(join(folder, name), 'latin1');
-    expect(edit(before)).not.toBe(before);
     writeFileSync(join(folder, name), edit(before), 'latin1');
-  }
+    return edit(before) !== before;
+  });
+  expect(edited).not.toEqual([]);
 }
 
 describe('a task with suspend starts over, and says why,', NEEDS_CRIU, () => {
