@@ -5,7 +5,7 @@
  * A comparison of contents assumes that a byte which is the same before and after a moment was the same in between. A
  * file that has not grown must also have kept its times, which limits that assumption to one tick of the clock.
  */
-import { appendFileSync, chmodSync, closeSync, fdatasync, fstatSync, lstatSync, rmSync } from 'node:fs';
+import { appendFileSync, chmodSync, closeSync, fdatasync, fstatSync, lchownSync, lstatSync, rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { MIB } from '../../../core/units.js';
@@ -169,9 +169,11 @@ export class LiveFile {
   }
 
   #onCopied(): void {
-    this.#copiedBytes = lstatSync(this.#target).size;
-    this.#bytes = this.#copiedBytes;
-    // A reflink has the mode of the original, which can prohibit the write of the rest.
+    const { size, uid } = lstatSync(this.#target);
+    [this.#copiedBytes, this.#bytes] = [size, size];
+    // A reflink has the mode of the original, and with Node.js 24 its owner too. Both can prohibit the write of the rest.
+    const agentUid = process.getuid?.() ?? uid;
+    if (uid !== agentUid) lchownSync(this.#target, agentUid, -1);
     chmodSync(this.#target, 0o600);
   }
 

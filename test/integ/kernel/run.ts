@@ -116,7 +116,7 @@ async function checkReflinks(synkti: Synkti, user: User): Promise<void> {
   let log = '';
   while ((await synkti('tasks get overwrite saved --checkpoint')).code !== 0) {
     log = (await synkti('tasks show overwrite')).output;
-    if (/missed|failed|canceled/i.test(log)) check(false, 'no save is missed', log);
+    if (/missed|cannot|failed|canceled/i.test(log)) check(false, 'no save is missed', log);
     await new Promise((resolve) => setTimeout(resolve, 10_000));
   }
   await synkti('tasks cancel overwrite');
