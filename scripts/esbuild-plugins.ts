@@ -56,13 +56,14 @@ export function usedExports(source: string, path: string): string[] {
 /**
  * Makes SDK bundles smaller. The SDK describes all operations of a service in one file, with computed keys such as
  * `{ [_xN]: _It }`, where `_xN` is a constant text. esbuild keeps all objects with computed keys, because their evaluation could
- * have side effects. For EC2, these are 500 kB. With plain keys, esbuild can remove the unused ones.
+ * have side effects. For EC2, these are 500 kB. With the texts in place of the constants, esbuild can remove the unused
+ * ones. The rest also compresses better, without thousands of short names.
  */
 export const sdkSchemas: Plugin = {
   name: 'sdk-schemas',
   setup(build) {
     build.onLoad({ filter: /@aws-sdk[\\/].+[\\/]schemas[\\/]schemas_\d+\.js$/ }, async ({ path }) => ({
-      contents: withPlainKeys(await readFile(path, 'utf8')),
+      contents: withInlineTexts(await readFile(path, 'utf8')),
       loader: 'js',
     }));
     // Each client imports its whole package.json, and reads only the version.
@@ -73,14 +74,15 @@ export const sdkSchemas: Plugin = {
   },
 };
 
-/** Keeps computed keys that are not constants of the same file. */
-export function withPlainKeys(source: string): string {
-  const constants = new Map<string, string>();
-  for (const [, name, text] of source.matchAll(/^const (\w+) = ("(?:[^"\\\n])*");$/gm)) {
-    if (name !== undefined && text !== undefined && text !== '"__proto__"') constants.set(name, text);
-  }
-  return source.replace(/([{,]\s*)\[(\w+)\]:/g, (whole, before: string, name: string) => {
-    const text = constants.get(name);
-    return text === undefined ? whole : `${before}${text}:`;
+/** Replaces each use of a constant text, whose name starts with an underscore, by the text. */
+export function withInlineTexts(source: string): string {
+  const texts = new Map<string, string>();
+  const uses = source.replace(/^const (_\w+) = ("[\w.-]*");$/gm, (declaration, name: string, text: string) => {
+    if (text === '"__proto__"') return declaration;
+    texts.set(name, text);
+    return '';
   });
+  // Literals and the names of properties are matched only to skip them.
+  const tokens = /"(?:[^"\\]|\\.)*"|`[^`]*`|\.\w+|(?<=[{,]\s*)\[(_\w+)\](?=:)|\b_\w+/g;
+  return uses.replace(tokens, (token, key?: string) => texts.get(key ?? token) ?? token);
 }

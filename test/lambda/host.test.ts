@@ -9,7 +9,7 @@ import { ForeignInstances } from '../../lambda/foreign-instances.js';
 import { callDeadline } from '../../lambda/host.js';
 import { environmentCredentials, readSettings } from '../../lambda/settings.js';
 import { putResponse } from '../../lambda/stack-response.js';
-import { usedExports, withPlainKeys } from '../../scripts/esbuild-plugins.js';
+import { usedExports, withInlineTexts } from '../../scripts/esbuild-plugins.js';
 import { at } from '../core/fixtures.js';
 
 const ok = (value: unknown): AnyOutcome => ({ ok: true, value });
@@ -135,15 +135,12 @@ describe('the response to CloudFormation', () => {
 });
 
 describe('bundles of the SDK', () => {
-  it('have inlined keys and no other changes', () => {
-    const source = [
-      'const _xN = "xmlName";',
-      'const _It = "Item";',
-      'const _p = "__proto__";',
-      'export var A = [1, n0, _It, 0, [0, { [_xN]: _It, [_p]: 1, [other]: 2 }]];',
-      'const f = cond ? [_xN] : 0;',
-    ].join('\n');
-    expect(withPlainKeys(source)).toBe(source.replace('{ [_xN]: _It', '{ "xmlName": _It'));
+  it('have inlined texts and no other changes', () => {
+    const constants = 'const _xN = "xmlName";\nconst _It = "Item";\n';
+    const kept = 'const _p = "__proto__";\nf(`_It`, "_It", a._It, n_It, _Item, { [_p]: 1, [other]: 2 });';
+    expect(withInlineTexts(`${constants}${kept}\nA = [_It, { [_xN]: _It }, c ? [_xN]: 0];`).trim()).toBe(
+      `${kept}\nA = ["Item", { "xmlName": "Item" }, c ? ["xmlName"]: 0];`,
+    );
   });
 
   it('have only the exports that dynamic imports use', () => {
