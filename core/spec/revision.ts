@@ -1,3 +1,4 @@
+import { cached } from '../cached.js';
 import { hash32 } from '../rng.js';
 import type { LaunchSpec, Spec } from './spec.js';
 
@@ -108,12 +109,18 @@ const present = (fields: Stored): Stored =>
 /** The part of a revision that identifies the workloads. */
 export const digestOf = (revision: string): string => revision.slice(revision.lastIndexOf('.') + 1);
 
-export const wantedRevision = (spec: Spec): string => revisionOf(spec.launch, spec);
+/** The revision of a spec, and how every up-to-date revision ends if the template's version does not count. */
+const wantedBy = cached((spec: Spec) => {
+  const revision = revisionOf(spec.launch, spec);
+  return { revision, ending: isExact(spec.launch) ? null : unversioned(revision) };
+});
+
+export const wantedRevision = (spec: Spec): string => wantedBy(spec).revision;
 
 /** True if a node with this revision is up to date. */
 export function isCurrent(revision: string, spec: Spec): boolean {
-  const wanted = wantedRevision(spec);
-  return revision === wanted || (!isExact(spec.launch) && unversioned(revision) === unversioned(wanted));
+  const wanted = wantedBy(spec);
+  return revision === wanted.revision || unversioned(revision) === wanted.ending;
 }
 
 const unversioned = (revision: string): string => revision.slice(revision.indexOf('.'));

@@ -1,3 +1,4 @@
+import { cached } from '../cached.js';
 import type { FORMAT } from '../formats.js';
 import type { InstanceSize } from '../scaling/instance-sizes.js';
 import { isTimeZone } from '../scaling/local-time.js';
@@ -213,19 +214,13 @@ export interface Spec extends ReadBy<typeof SPEC> {
 export const runsOnlyTasks = ({ workloads }: { readonly workloads: readonly { readonly kind: string }[] }): boolean =>
   workloads.every(({ kind }) => kind === 'tasks');
 
-/** Callers ask for each member or node, and the slots change only with the spec. */
-const slotsBySpec = new WeakMap<object, ReadonlySet<number>>();
-
 /** The slots of the cluster, in order: the lowest numbers that a scale-in has not removed. */
-export function slotsOf(spec: Pick<Spec, 'desired' | 'removedSlots'>): ReadonlySet<number> {
-  const before = slotsBySpec.get(spec);
-  if (before !== undefined) return before;
+export const slotsOf = cached((spec: Pick<Spec, 'desired' | 'removedSlots'>): ReadonlySet<number> => {
   const removed = new Set(spec.removedSlots);
   const slots = new Set<number>();
   for (let slot = 0; slots.size < spec.desired; slot++) if (!removed.has(slot)) slots.add(slot);
-  slotsBySpec.set(spec, slots);
   return slots;
-}
+});
 
 /** The reason for a size: a metric of a target, a limit of the spec, its schedule, or a user. */
 export type SizeCause = ScalingMetric | 'limits' | 'schedule' | 'pin';

@@ -58,7 +58,8 @@ export function reconcileVacancies(state: Writable<'vacancies' | 'membersChanged
     state.membersChanged = false;
     updateVacancies(state, step);
   }
-  const dueSlots = [...state.vacancies].flatMap(([slot, { dueMs }]) => (step.scheduleIfFuture(dueMs) ? [] : slot));
+  const dueSlots: number[] = [];
+  for (const [slot, { dueMs }] of state.vacancies) if (!step.scheduleIfFuture(dueMs)) dueSlots.push(slot);
   // The newer spec may have removed the slots that look empty.
   if (awaitsNewerSpec(state, step)) {
     for (const slot of dueSlots) postpone(state, slot, SPEC_WAIT_MS, step);

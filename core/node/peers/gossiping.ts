@@ -8,7 +8,7 @@ import { isName } from '../../gossip/bytes.js';
 import { type GossipEvent, member, stepGossip } from '../../gossip/gossip.js';
 import { type Address, CACHED_DATA_LENGTH, MAX_CACHED_DATA, MAX_PROVISIONING, type Meta } from '../../gossip/member.js';
 import { RULES_ENTRY } from '../../gossip/rules.js';
-import { slotLabel } from '../../slots/slot-generation.js';
+import { type SlotLaunch, slotLabel } from '../../slots/slot-generation.js';
 import { after } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { trackImmovableTasks } from '../drain/long-tasks.js';
@@ -128,26 +128,34 @@ export function publishMeta(state: Writable<PublishFields>, step: Step): void {
 
 /** Builds this node's gossip record. It must not read `meta` or `gossip`, because `createNode` sets them afterwards. */
 export function buildMeta(state: ReadonlyState): Meta {
-  const { identity } = state;
+  // This runs in every step, and spreading objects would take several times as long.
+  const { identity, provisionings } = state;
+  const { published } = state.resources;
+  const replicas = ownReplicaReport(state);
+  const provisioning: SlotLaunch[] = [];
+  for (const { stage, slotLaunch } of provisionings.values()) {
+    if (stage !== 'over' && provisioning.length < MAX_PROVISIONING) provisioning.push(slotLaunch);
+  }
   return {
     slotLaunch: identity.slotLaunch,
     zone: identity.zone,
     instanceType: identity.instanceType,
     lifecycle: identity.lifecycle,
-    ...state.resources.published,
-    cachedData: [...state.resources.published.cachedData, RULES_ENTRY],
+    freeMemoryMiB: published.freeMemoryMiB,
+    freeGpuMemoryMiB: published.freeGpuMemoryMiB,
+    cachedData: [...published.cachedData, RULES_ENTRY],
     newestTaskAt: state.newestTaskAt,
     onDemandRequested: state.onDemandRequested,
     workload: reportedHealth(state),
-    ...ownReplicaReport(state),
+    runningReplicas: replicas.runningReplicas,
+    healthyReplicas: replicas.healthyReplicas,
+    replicaMemoryMiB: replicas.replicaMemoryMiB,
+    replicaGpuMemoryMiB: replicas.replicaGpuMemoryMiB,
     specVersion: publishedSpecVersion(state),
     sizeRevision: state.scaling.record?.revision ?? 0,
     revision: state.revision,
     standby: state.standby,
-    provisioning: [...state.provisionings.values()]
-      .filter(({ stage }) => stage !== 'over')
-      .map(({ slotLaunch }) => slotLaunch)
-      .slice(0, MAX_PROVISIONING),
+    provisioning,
     leaving: state.leaving,
   };
 }

@@ -2,6 +2,7 @@
  * Computes which nodes should run which replicas (core/placement), and answers the questions that drains and releases
  * ask about that layout. replicas.ts acts on it.
  */
+import { cached } from '../../cached.js';
 import { liveMembers } from '../../gossip/gossip.js';
 import type { Member } from '../../gossip/member.js';
 import { hasEarlierRules } from '../../gossip/rules.js';
@@ -22,13 +23,13 @@ import {
 import { isFallbackNode, isWithdrawn, shouldMoveToNewestVersion } from './singletons.js';
 
 /** The spec's workloads that have a number of replicas, with the memory that each replica needs. */
-export function requestedReplicas(spec: Spec): readonly ReplicaRequest[] {
-  return spec.workloads.flatMap((workload) => {
+export const requestedReplicas = cached((spec: Spec): readonly ReplicaRequest[] =>
+  spec.workloads.flatMap((workload) => {
     if (workload.kind === 'tasks' || workload.replicas === undefined) return [];
     const { name, replicas, memoryMiB = 0, gpuMemoryMiB = 0 } = workload;
     return [{ name, replicas, memoryMiB, gpuMemoryMiB }];
-  });
-}
+  }),
+);
 
 /** True if this node is outdated, and the release record lacks its version. */
 export const isUnrecorded = (state: ReadonlyState): boolean =>
