@@ -7,7 +7,7 @@
  *     most nodes are unhealthy, so the cause is shared         -> restart it, but keep the node
  *
  * A program that is starting or loading a model gets the whole boot timeout, even after an exit. A workload that was
- * never healthy on this node is left to the reconciler, unless it is a replica in a crash loop. The tag `synkti:repair`
+ * never healthy on this node is left to the reconciler, unless it is a replica. The tag `synkti:repair`
  * reports each repair. A task worker is part of the agent, so its node drains if it does not start again.
  *
  * A node on trial that has lost the older node of its slot is replaced in the same way, so that the slot serves again.
@@ -119,9 +119,13 @@ function updateHistory(
     histories.set(name, { ...newHistory(0, exits), loadingSinceMs: state.startedMs });
   }
   // A replica starts after its node has reported that it serves, so the reconciler does not notice that it fails.
-  const isFailingReplica = exits >= CRASH_LOOP_EXITS && !runsEverywhere(state.spec, name);
-  if (!histories.has(name) && isFailingReplica && hasWorked(state.revision, state.spec, state.release.record)) {
-    histories.set(name, { ...newHistory(0, exits), loadingSinceMs: step.nowMs });
+  const { spec, revision, release } = state;
+  if (!histories.has(name) && !runsEverywhere(spec, name) && hasWorked(revision, spec, release.record)) {
+    if (exits >= CRASH_LOOP_EXITS) histories.set(name, { ...newHistory(0, exits), loadingSinceMs: step.nowMs });
+    else if (!step.scheduleIfFuture(after(workload.startedMs, spec.policy.bootTimeoutMs))) {
+      // A start that seems to hang may only be slow, so the next one gets twice its time.
+      histories.set(name, newHistory(step.nowMs - workload.startedMs, exits));
+    }
   }
   const history = histories.get(name);
   if (history === undefined) return null;

@@ -4,6 +4,7 @@ import { setCapacity } from '../../../tools/emulator/ec2/model/pools.js';
 import { NEW_ACCOUNT, setQuota } from '../../../tools/emulator/ec2/model/quotas.js';
 import type { Machine } from '../world/machine.js';
 import { CLEAR_WEATHER } from '../world/network.js';
+import type { Defect } from '../world/services.js';
 import type { World } from '../world/world.js';
 import { type Call, type Commands, endLater, targets, zoneIn } from './command.js';
 
@@ -15,6 +16,11 @@ function lastsFor({ world, words }: Call): number {
   if (forMs === undefined) throw new Error('This fault needs a time, such as for=30s.');
   world.calmFromMs = Math.max(world.calmFromMs, world.queue.nowMs + forMs);
   return forMs;
+}
+
+function spoil(call: Call, defect: Defect): void {
+  const workload = call.words.text('of') ?? '';
+  for (const machine of machinesOf(call)) machine.spoiled.set(workload, defect);
 }
 
 /** Shortages can overlap, so the end of one applies the others again. */
@@ -140,10 +146,9 @@ export const DEFECTS: Commands = {
     });
   },
   /** The workload `of=` keeps exiting on the chosen nodes. */
-  'crash-loop'(call) {
-    const workload = call.words.text('of');
-    for (const machine of machinesOf(call)) machine.crashing = workload;
-  },
+  'crash-loop': (call) => spoil(call, 'exits'),
+  /** It hangs in its next start there. */
+  stall: (call) => spoil(call, 'stalls'),
   'database-down'(call) {
     call.world.isDatabaseDown = true;
     endLater(call, () => {

@@ -51,8 +51,8 @@ export class Machine {
   stopRequestedMs: number | null = null;
   /** Makes `web` fail its checks. A restart cures `hung`, but not `lasting`. */
   illness: 'hung' | 'lasting' | null = null;
-  /** A workload that exits at each start on this machine, whatever its version. */
-  crashing: string | undefined;
+  /** The defects that workloads have on this machine, whatever their versions. */
+  readonly spoiled = new Map<string, Defect>();
   /** How far the machine's clock is ahead. */
   skewMs: number;
   /** The workloads of the version that this machine runs. */
@@ -117,7 +117,7 @@ export class Machine {
   }
 
   defectOf(workload: string): Defect | undefined {
-    if (workload === this.crashing) return 'exits';
+    if (this.spoiled.has(workload)) return this.spoiled.get(workload);
     const index = this.workloads.findIndex(({ name }) => name === workload);
     return (index === 0 ? this.#ownDefect : undefined) ?? defectIn(this.workloads[index]);
   }

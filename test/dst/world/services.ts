@@ -72,6 +72,9 @@ export class Services {
       });
     } else if (effect.type === 'restart-workload') {
       this.restarts++;
+      // The agent reports only the first run of a program as starting.
+      const program = this.#programs.get(name);
+      if (program?.health === 'starting' && machine.defectOf(name) === 'stalls') program.health = 'unhealthy';
       if (machine.illness === 'hung') machine.illness = null;
     } else if (effect.type === 'read-output') {
       machine.after(10, () => machine.deliver({ type: 'output', name, text: `defect: ${machine.defectOf(name)}\n` }));
