@@ -6,6 +6,8 @@
  *   it also holds while a deployment has changed the permissions, but not yet the spec.
  * - This file refuses them by name, because an app can grant more, for example all secrets with a prefix. It asks for
  *   the current spec instead of the controller's, which can be a minute old.
+ *
+ * In a rehearsal without Docker, a stub has no sidecars and no registry login, so only IAM covers their secrets.
  */
 import type { Cloud } from '../../aws/cloud.js';
 import { pause } from '../../aws/pause.js';
