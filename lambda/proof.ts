@@ -6,7 +6,6 @@
 import { runScript } from '../aws/fallback/run.js';
 import { awaitProof, isDeploying, ROLLED_BACK, UNTRIED } from '../core/fallback/proof-wait.js';
 import { withRetries } from '../core/fallback/retry.js';
-import { call } from '../core/fallback/script.js';
 import {
   failedProofResponse,
   NO_SHORTAGE,
@@ -17,6 +16,7 @@ import {
   type StackResponse,
   succeeded,
 } from '../core/fallback/stack.js';
+import { call } from '../core/script.js';
 import { after, type MonoMs } from '../core/time.js';
 import { SECOND_MS } from '../core/units.js';
 import { type HandlerParts, ownCluster } from './host.js';

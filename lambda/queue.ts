@@ -12,7 +12,7 @@ import { type InstanceEvent, readEvent } from '../core/fallback/event.js';
 import type { FallbackResult } from '../core/fallback/functions.js';
 import { assess } from '../core/fallback/outcome.js';
 import { publishEvents } from '../core/fallback/publish.js';
-import { call, type Script } from '../core/fallback/script.js';
+import { call, type Script } from '../core/script.js';
 import { after } from '../core/time.js';
 import { SECOND_MS } from '../core/units.js';
 import { ForeignInstances } from './foreign-instances.js';

@@ -1,5 +1,6 @@
 import type { AnyCall, AnyOutcome } from '../../core/fallback/port.js';
-import type { Script } from '../../core/fallback/script.js';
+import { success } from '../../core/result.js';
+import type { ClockCall, Script } from '../../core/script.js';
 import type { Context, MonoMs } from '../../core/time.js';
 
 /** The timeouts of the agents. */
@@ -44,14 +45,12 @@ const OUT_OF_TIME: Promise<AnyOutcome> = Promise.resolve({
 
 /** Runs a script with real calls and real time. Scripts limit their own duration. */
 export async function runScript<T>(script: Script<T>, { callAws, clock, pause }: ScriptParts): Promise<T> {
+  const carryOut = async (call: AnyCall | ClockCall): Promise<AnyOutcome> => {
+    if (call.op === 'wait') await pause(Math.max(0, call.untilMs - clock().nowMs));
+    return call.op === 'wait' || call.op === 'now' ? success(clock()) : callAws(call, timeoutOf(call));
+  };
   let step = script.next();
-  while (!step.done) {
-    const ask = step.value;
-    let outcomes: readonly AnyOutcome[] = [];
-    if (ask.type === 'calls') outcomes = await Promise.all(ask.calls.map((call) => callAws(call, timeoutOf(call))));
-    else if (ask.type === 'wait') await pause(Math.max(0, ask.untilMs - clock().nowMs));
-    step = script.next({ outcomes, ctx: clock() });
-  }
+  while (!step.done) step = script.next(await Promise.all(step.value.map(carryOut)));
   return step.value;
 }
 

@@ -10,6 +10,7 @@
  */
 
 import type { CallOf, CloudCalls, CloudError, NodeView } from '../cloud.js';
+import { call, callAll, now, pause, type Script } from '../script.js';
 import { findNodes, isLeaving, isLiveNode, isServing, newerHolder } from '../slots/nodes.js';
 import type { Spec } from '../spec/spec.js';
 import type { MonoMs } from '../time.js';
@@ -18,7 +19,6 @@ import type { ActionOfType, FallbackAction } from './action.js';
 import { targetGroups } from './cluster-snapshot.js';
 import { type FillOptions, type FillResult, fillSlots } from './fill.js';
 import type { AnyCall, AnyOutcome, FallbackCalls } from './port.js';
-import { call, callAll, now, pause, type Script } from './script.js';
 
 export interface ActionOptions extends FillOptions {
   /** The SSM document that starts a drain, or null if this function cannot request drains. */

@@ -5,6 +5,7 @@
 import type { CloudError, CloudResult, NodeView } from '../cloud.js';
 import { type Failure, failure, success } from '../result.js';
 import { parseSize, type SizeRecord, sizedSpec } from '../scaling/size.js';
+import { call, callAll, type Script } from '../script.js';
 import { findNodes, isHolder } from '../slots/nodes.js';
 import { parseSpec } from '../spec/parse.js';
 import { countedSpec, type Spec, slotsOf } from '../spec/spec.js';
@@ -12,7 +13,6 @@ import { type WallMs, wallMs } from '../time.js';
 import type { ClusterSnapshot } from './action.js';
 import type { RegisteredTarget } from './port.js';
 import { type RetryOptions, withRetries } from './retry.js';
-import { call, callAll, type Script } from './script.js';
 
 /** Tells a function where to find its cluster. */
 export interface ClusterLocation {

@@ -5,6 +5,7 @@
  */
 import type { CloudError, NodeView } from '../cloud.js';
 import { NODE_TIMINGS } from '../node/timings.js';
+import { call, callAll, now, pause, type Script } from '../script.js';
 import { bySlot, findNodes, isHolder, isLiveNode, nextSlotLaunch } from '../slots/nodes.js';
 import { type Spec, slotsOf, ssmJson } from '../spec/spec.js';
 import { isObject, jsonIn } from '../text/json.js';
@@ -13,7 +14,6 @@ import { SECOND_MS } from '../units.js';
 import type { ClusterSnapshot } from './action.js';
 import type { ClusterLocation } from './cluster-snapshot.js';
 import { type FillAction, type FillOptions, type FillResult, fillSlots } from './fill.js';
-import { call, callAll, now, pause, type Script } from './script.js';
 
 /** Launches a node for every empty slot. Stack updates do this too, because the cluster may have no running agent. */
 export function* fillEmptySlots(
@@ -37,9 +37,9 @@ export function* fillEmptySlots(
 export function* untilDeleted<T>(script: Script<T>, parameter: string): Script<T | null> {
   let step = script.next();
   while (step.done !== true) {
-    const response = yield step.value;
-    if (step.value.type === 'wait' && (yield* isBeingDeleted(parameter))) return null;
-    step = script.next(response);
+    const outcomes = yield step.value;
+    if (step.value.some(({ op }) => op === 'wait') && (yield* isBeingDeleted(parameter))) return null;
+    step = script.next(outcomes);
   }
   return step.value;
 }

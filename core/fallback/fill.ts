@@ -7,6 +7,7 @@
  */
 import { type CloudCall, type CloudError, type NodeView, tagOutcome } from '../cloud.js';
 import { invariant, mustExist } from '../invariant.js';
+import { callAll, now, type Script, waitUntil } from '../script.js';
 import { attemptCapacityType, type LaunchedBy, launchRecordCall } from '../slots/launch.js';
 import { planAttempt } from '../slots/plan.js';
 import { findFailedZones, placedNodes } from '../slots/pool-facts.js';
@@ -19,7 +20,6 @@ import type { Spec } from '../spec/spec.js';
 import { type Context, type MonoMs, NEVER } from '../time.js';
 import type { ActionOfType } from './action.js';
 import type { RetryOptions } from './retry.js';
-import { callAll, now, type Script, waitUntil } from './script.js';
 import { type LaunchSpecs, readLaunchSpecs } from './versions.js';
 
 export type FillAction = ActionOfType<'fill'>;

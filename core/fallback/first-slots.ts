@@ -9,6 +9,7 @@ import { DISTRUST_MS, findRefusal } from '../scaling/refused-sizes.js';
 import { createSizer, stepSizer } from '../scaling/sizer.js';
 import { sizerTerms } from '../scaling/sizer-terms.js';
 import type { SlotPlan } from '../scaling/slot-plan.js';
+import { call, callAll, now, type Script } from '../script.js';
 import { failedBoots, inSlot, isBootOverdue, isHolder, isServing } from '../slots/nodes.js';
 import { CLAIM_TIMEOUT_MS } from '../slots/provisioning-state.js';
 import { type Spec, slotsOf } from '../spec/spec.js';
@@ -22,7 +23,6 @@ import { EXECUTION_VARIABLE, type TaskSpec } from '../tasks/queue/task.js';
 import { lacksCriu } from '../tasks/suspend/failure.js';
 import type { WallMs } from '../time.js';
 import { MINUTE_MS } from '../units.js';
-import { call, callAll, now, type Script } from './script.js';
 import { readReleaseRecord } from './versions.js';
 
 /** The first agent reads the rest of the queue, so this only has to be quick. */

@@ -7,6 +7,7 @@
 import type { NodeView } from '../cloud.js';
 import type { DrainCause } from '../interruption/causes.js';
 import type { Signal } from '../interruption/signals.js';
+import { call, now, type Script } from '../script.js';
 import { launchRecordKey } from '../slots/launch.js';
 import { generationOf, inSlot, isHolder, isLiveNode, newerHolder, nextSlotLaunch } from '../slots/nodes.js';
 import { type ReplacementReason, replacementReasonIn } from '../slots/replacement-reasons.js';
@@ -24,7 +25,6 @@ import { hasBucketRecovered } from './paused-slots.js';
 import type { ClusterEvent } from './port.js';
 import { orphanActions, planReconciliation, type ReconciliationPlan } from './reconcile.js';
 import { refillRefused } from './refill.js';
-import { call, now, type Script } from './script.js';
 import { isUnattended } from './start.js';
 import { parseTerminationMetrics, spotCost, type TerminationMetrics } from './termination-metrics.js';
 import { readReleaseRecord } from './versions.js';

@@ -1,7 +1,8 @@
 /** Notices that a registry has lost an image while nodes still run it, so that an operator can act before one is lost. */
+
+import { callAll, type Script } from '../script.js';
 import { imagesOf } from '../spec/images.js';
 import type { Spec } from '../spec/spec.js';
-import { callAll, type Script } from './script.js';
 
 /** Returns the names of the workloads whose image is missing. A registry without a clear answer does not count. */
 export function* findMissingImages(spec: Spec): Script<readonly string[]> {

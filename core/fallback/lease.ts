@@ -10,8 +10,8 @@
  *     S3 returns an error    Keep the cluster.
  */
 import type { CloudError } from '../cloud.js';
+import { call, now, type Script } from '../script.js';
 import type { WallMs } from '../time.js';
-import { call, now, type Script } from './script.js';
 
 /** The owner renews the lease by overwriting this object. */
 export const LEASE_KEY = 'owner/lease.json';

@@ -7,11 +7,11 @@
  * - for one slot as a probe, if the cluster has launched no node for a while.
  */
 import type { NodeView } from '../cloud.js';
+import { call, type Script } from '../script.js';
 import { bootPauseMs, bySlot, generationOf, isHolder, isServing } from '../slots/nodes.js';
 import { slotsOf } from '../spec/spec.js';
 import { MINUTE_MS } from '../units.js';
 import type { ClusterState } from './action.js';
-import { call, type Script } from './script.js';
 
 /** A little less than the longest interval of the reconciler, so that each of those runs has a probe. */
 const PROBE_INTERVAL_MS = 4 * MINUTE_MS;

@@ -70,9 +70,6 @@ export interface FallbackCalls extends CloudCalls {
 
 export type AnyCall = CallOf<FallbackCalls>;
 
-/** The value that a call returns when it succeeds. */
-export type ValueOf<C extends AnyCall> = ReturnType<FallbackCalls[C['op']]>;
-
 export type AnyOutcome = CloudResult<unknown>;
 
 /** An event that Synkti publishes for users. cluster-events.ts builds them. */

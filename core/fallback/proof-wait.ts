@@ -11,6 +11,7 @@ import { invariant } from '../invariant.js';
 import { NODE_TIMINGS } from '../node/timings.js';
 import { isMachineCurrent } from '../release/drift.js';
 import { type ReleaseRecord, releaseIn, releaseState, type Trial } from '../release/record.js';
+import { call, now, pause, type Script } from '../script.js';
 import { failedBoots, isBootOverdue, isLiveNode, isServing } from '../slots/nodes.js';
 import { workloadsDigest } from '../spec/revision.js';
 import { isPaused, type Spec } from '../spec/spec.js';
@@ -21,7 +22,6 @@ import { SECOND_MS } from '../units.js';
 import type { ClusterSnapshot } from './action.js';
 import { type ClusterLocation, readCluster } from './cluster-snapshot.js';
 import { ADVICE_BY_END_REASON, CLOCK_SKEW_MS } from './deployment.js';
-import { call, now, pause, type Script } from './script.js';
 
 /** Explains to the user why a version has not proved itself. */
 interface Problem {

@@ -12,6 +12,7 @@
  */
 import type { CloudError, CloudResult } from '../cloud.js';
 import { success } from '../result.js';
+import { call, callAll, now, pause, type Script } from '../script.js';
 import type { Spec } from '../spec/spec.js';
 import { ENDED, timeDigits, UNSAVED } from '../tasks/queue/keys.js';
 import { parseRecordLine } from '../tasks/queue/parse.js';
@@ -20,7 +21,6 @@ import { type MonoMs, type WallMs, wallMs } from '../time.js';
 import { HOUR_MS, MINUTE_MS, SECOND_MS } from '../units.js';
 import { checkpointMissed, taskEnded } from './cluster-events.js';
 import type { ClusterEvent, Journal } from './port.js';
-import { call, callAll, now, pause, type Script } from './script.js';
 
 type EventOrigin = Pick<Spec, 'bucket' | 'cluster' | 'clusterUid'>;
 

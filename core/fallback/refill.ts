@@ -4,11 +4,11 @@
  */
 import { backoffMs } from '../backoff.js';
 import { isSameSize } from '../scaling/node-sizes.js';
+import { call, now, type Script, waitUntil } from '../script.js';
 import { bootPauseMs, findNodes, inSlot, isHolder, nextSlotLaunch } from '../slots/nodes.js';
 import { type Spec, slotsOf } from '../spec/spec.js';
 import { after } from '../time.js';
 import { type FillAction, type FillOptions, type FillResult, fillSlots } from './fill.js';
-import { call, now, type Script, waitUntil } from './script.js';
 import { isUnattended, startFromZero } from './start.js';
 
 /** The first pause before slots that have stayed the same are asked for again. */

@@ -1,8 +1,8 @@
 /** Retries a script that failed, for as long as the function has time. */
 import type { CloudResult } from '../cloud.js';
+import { now, pause, type Script } from '../script.js';
 import type { MonoMs } from '../time.js';
 import { SECOND_MS } from '../units.js';
-import { now, pause, type Script } from './script.js';
 
 export interface RetryOptions {
   /** The time after which the script stops trying. */

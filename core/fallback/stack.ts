@@ -4,6 +4,7 @@
  */
 
 import { type CloudError, isNotOffered, isPendingVerification } from '../cloud.js';
+import { call, type Script } from '../script.js';
 import { ACCOUNT_LOCKS, findLock, readableMessage } from '../slots/account-locks.js';
 import { CLUSTER_NAME } from '../spec/spec.js';
 import { countText } from '../text/format.js';
@@ -12,7 +13,6 @@ import { chooseTypes, type TypeRequirements } from './allowed-types.js';
 import type { EmptyBucketResult, RemovalResult } from './deployment.js';
 import type { FillResult } from './fill.js';
 import { type RetryOptions, withRetries } from './retry.js';
-import { call, type Script } from './script.js';
 
 /**
  * A request for one of several kinds of custom resource. The fields `proof`, `programs`, `contents`, and `requirements`

@@ -15,12 +15,12 @@ import { catalogOf } from '../scaling/node-sizes.js';
 import { limitsAt, type Resize, sizeFromZero, slotRange } from '../scaling/scaler.js';
 import { resized, sizedSpec, sizeText } from '../scaling/size.js';
 import { isSamePlan, type SlotPlan, withoutPlan } from '../scaling/slot-plan.js';
+import { call, now, type Script } from '../script.js';
 import { inSlot, isServing, reportsFailure } from '../slots/nodes.js';
 import { isPaused, type SizeReason, type Spec, slotsOf } from '../spec/spec.js';
 import type { WallMs } from '../time.js';
 import { readSize } from './cluster-snapshot.js';
 import { EMPTY_QUEUE, hopelessIn, planSlots, readQueueHead, UNREAD_QUEUE, usableNodes } from './first-slots.js';
-import { call, now, type Script } from './script.js';
 
 /** Concurrent writers are rare, so if the write keeps conflicting, something else is wrong. */
 const MAX_WRITE_ATTEMPTS = 5;

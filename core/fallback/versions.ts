@@ -4,9 +4,9 @@
  */
 import { formerVersion, type ReleaseRecord, releaseIn } from '../release/record.js';
 import { newestSpec, prefersNewest, provenSpec } from '../release/versions.js';
+import { call, type Script } from '../script.js';
 import { findNodes, inSlot } from '../slots/nodes.js';
 import type { Spec } from '../spec/spec.js';
-import { call, type Script } from './script.js';
 
 /**
  * How many times to try reading the release record. If all attempts fail, the function launches the newest version,

@@ -8,6 +8,7 @@
  * Scanning a long queue takes several runs of the reconciler. A cursor in S3 remembers the position between them.
  */
 import type { CloudError } from '../cloud.js';
+import { call, callAll, now, type Script } from '../script.js';
 import { optional, type ReadBy, type Readers, read } from '../spec/field.js';
 import { MAX_GATE_BYTES, parseGate } from '../tasks/gates/gate.js';
 import { parseArrayPart } from '../tasks/queue/arrays.js';
@@ -26,7 +27,6 @@ import type { TaskSpec } from '../tasks/queue/task.js';
 import type { MonoMs, WallMs } from '../time.js';
 import { HOUR_MS } from '../units.js';
 import type { ListedObject } from './port.js';
-import { call, callAll, now, type Script } from './script.js';
 
 const CURSOR_KEY = 'events/workdirs';
 /** The time from the start of one scan to the start of the next. */

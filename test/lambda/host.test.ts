@@ -3,7 +3,7 @@ import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { type CallAws, limited, runScript } from '../../aws/fallback/run.js';
 import type { AnyOutcome } from '../../core/fallback/port.js';
-import { call, callAll, waitUntil } from '../../core/fallback/script.js';
+import { call, callAll, waitUntil } from '../../core/script.js';
 import { monoMs } from '../../core/time.js';
 import { ForeignInstances } from '../../lambda/foreign-instances.js';
 import { callDeadline } from '../../lambda/host.js';

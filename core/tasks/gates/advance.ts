@@ -2,17 +2,10 @@
  * The requests that apply the decisions about gates. Three hosts run them: a node after its tasks have ended
  * (worker/queue/gates.ts), and the client and the reconciler (aws/tasks/gates.ts). Any number of them can run at once.
  */
+import { CONCURRENT_CALLS, call, together } from '../../script.js';
 import { BLOCKED, openKey } from '../queue/keys.js';
 import { withoutIndex } from '../queue/member-id.js';
-import {
-  type Change,
-  CONCURRENT_CALLS,
-  listAll,
-  type StoreScript,
-  send,
-  together,
-  update,
-} from '../queue/store-script.js';
+import { type Change, listAll, type StoreScript, update } from '../queue/store-script.js';
 import type { StoreCall, StoredObject } from '../worker/port.js';
 import { decideGate, type Endings, type GateDecision } from './decide.js';
 import {
@@ -53,7 +46,7 @@ export interface StoredGate {
 }
 
 function* readGate(key: string): StoreScript<StoredGate | 'none' | 'failed'> {
-  const stored = yield* send<'get'>({ op: 'get', key });
+  const stored = yield* call({ op: 'get', key });
   if (!stored.ok) return 'failed';
   const gate = gateIn(stored.value);
   return stored.value === null || gate === null ? 'none' : { key, gate, etag: stored.value.etag };
@@ -103,7 +96,7 @@ export function* updateGate<T>(
   };
   // The write of the empty gate comes first, because it fails if somebody has added tasks.
   const changed = yield* update(key, change, tries);
-  return changed !== null && isClosed && !(yield* send<'delete'>({ op: 'delete', keys: [key] })).ok ? null : changed;
+  return changed !== null && isClosed && !(yield* call({ op: 'delete', keys: [key] })).ok ? null : changed;
 }
 
 export interface Advance {

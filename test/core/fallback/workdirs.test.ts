@@ -51,12 +51,8 @@ class World {
   }
 
   run(untilMs = NEVER) {
-    const script = renewWorkdirs('b', untilMs);
-    // `play` starts each script at the same time.
-    const next = script.next.bind(script);
-    script.next = (...[reply]) =>
-      reply === undefined ? next() : next({ ...reply, ctx: { ...reply.ctx, wallMs: wallMs(this.nowMs) } });
-    return play(script, (call) => this.#answer(call));
+    const clock = (ms: number) => ({ ...at(ms), wallMs: wallMs(this.nowMs) });
+    return play(renewWorkdirs('b', untilMs), (call) => this.#answer(call), clock);
   }
 
   #answer(call: AnyCall): AnyOutcome {

@@ -14,8 +14,8 @@ import {
   handleTermination,
 } from '../../../core/fallback/functions.js';
 import { publishEvents } from '../../../core/fallback/publish.js';
-import type { Script } from '../../../core/fallback/script.js';
 import { chance, randomBetween } from '../../../core/rng.js';
+import type { Script } from '../../../core/script.js';
 import { specParameterName } from '../../../core/spec/spec.js';
 import { after } from '../../../core/time.js';
 import { MINUTE_MS } from '../../../core/units.js';
