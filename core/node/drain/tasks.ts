@@ -5,7 +5,6 @@ import { MAX_STOP_MS } from '../../tasks/worker/drain/stop-times.js';
 import { countText } from '../../text/format.js';
 import { after, NEVER, type WallMs } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
-import { isSizeOutdated } from '../scaling/size-record.js';
 import type { Step } from '../step.js';
 import { blockDisruption } from './safety.js';
 
@@ -57,9 +56,10 @@ export function areTasksMovable(
  * drains, or because the sizer has given up its slot.
  */
 export function isCordoned(state: ReadonlyState): boolean {
-  const { spec, identity } = state;
+  const { spec, identity, scaling } = state;
   const { slot } = identity.slotLaunch;
-  const isRemoved = catalogOf(spec)?.isMixed === true && !isSizeOutdated(state) && !slotsOf(spec).has(slot);
+  // The sizer may have given a slot's vCPUs to others while its node was booting, so only the size record opens a node.
+  const isRemoved = catalogOf(spec)?.isMixed === true && (scaling.syncedMs === null || !slotsOf(spec).has(slot));
   const isLeavingSoon = isWaitingForTasks(state) || state.postponement !== null;
   return isLeavingSoon || isRemoved || spec.closedSlots?.includes(slot) === true;
 }
