@@ -8,7 +8,8 @@
  *
  * A program that is starting or loading a model gets the whole boot timeout, even after an exit. A workload that was
  * never healthy on this node is left to the reconciler, unless it is a replica. The tag `synkti:repair`
- * reports each repair. A task worker is part of the agent, so its node drains if it does not start again.
+ * reports each repair. A task worker is part of the agent, and retries by itself. It counts as a crash loop once it has
+ * been unhealthy for the boot timeout, and its node drains if it does not start again.
  *
  * A node on trial that has lost the older node of its slot is replaced in the same way, so that the slot serves again.
  * After a start from zero, that waits until the version has failed.
@@ -108,13 +109,16 @@ function updateHistory(
   step: Step,
 ): WorkloadHistory | null {
   const { histories } = state.repair;
-  if (!workload.isRestartable || workload.stopRequested || !shouldRunHere(state, name) || state.release.isOnTrial) {
+  const isRepairable = workload.isRestartable || isWorkerStuck(state, workload, step);
+  if (!isRepairable || workload.stopRequested || !shouldRunHere(state, name) || state.release.isOnTrial) {
     histories.delete(name);
     return null;
   }
   const { health, exits = 0 } = workload.status;
   const isHealthy = health === 'healthy' && !failsAtLoadBalancer(state, name);
-  if (isHealthy && !histories.has(name)) histories.set(name, newHistory(step.nowMs - workload.startedMs, exits));
+  if ((isHealthy || !workload.isRestartable) && !histories.has(name)) {
+    histories.set(name, newHistory(step.nowMs - workload.startedMs, exits));
+  }
   if (!histories.has(name) && state.repair.hasServedBefore && runsEverywhere(state.spec, name)) {
     histories.set(name, { ...newHistory(0, exits), loadingSinceMs: state.startedMs });
   }
@@ -132,7 +136,8 @@ function updateHistory(
   // The host starts a program again after each exit.
   if (exits > history.exits) history.loadingSinceMs = step.nowMs;
   history.exits = exits;
-  history.crashLoopSinceMs = exits < CRASH_LOOP_EXITS ? null : (history.crashLoopSinceMs ?? step.nowMs);
+  const isCrashLooping = exits >= CRASH_LOOP_EXITS || !workload.isRestartable;
+  history.crashLoopSinceMs = isCrashLooping ? (history.crashLoopSinceMs ?? step.nowMs) : null;
   // Without a health check, a program counts as healthy from its start, so wait for the load balancer's next verdicts.
   const { loadingSinceMs } = history;
   const awaitsLoadBalancer =
@@ -142,6 +147,13 @@ function updateHistory(
   if (isHealthy && !awaitsLoadBalancer) history.loadingSinceMs = null;
   history.unhealthySince = isHealthy ? null : (history.unhealthySince ?? { nowMs: step.nowMs, wallMs: step.wallMs });
   return history;
+}
+
+/** True if the task worker of a node that has served runs nothing, because it cannot read the queue or start tasks. */
+function isWorkerStuck({ spec, phaseTag, repair }: ReadonlyState, worker: WorkloadState, step: Step): boolean {
+  const { status, unhealthySinceMs } = worker;
+  if (status.health !== 'unhealthy' || status.inFlight || !(phaseTag.hasServed || repair.hasServedBefore)) return false;
+  return !step.scheduleIfFuture(after(unhealthySinceMs ?? step.nowMs, spec.policy.bootTimeoutMs));
 }
 
 const newHistory = (firstStartDurationMs: number, exits: number): WorkloadHistory => ({
@@ -175,7 +187,7 @@ function repairWorkload(
   if (!state.spec.policy.repair) return isShared && isLasting ? 'shared' : null;
 
   // The host is already restarting a workload that is in a crash loop.
-  const isCrashLooping = history.exits >= CRASH_LOOP_EXITS;
+  const isCrashLooping = history.crashLoopSinceMs !== null;
   if (!isCrashLooping && !step.scheduleIfFuture(restartDueMs(state, history, unhealthySinceMs, isShared))) {
     // If the cause is shared, a restart that fails says nothing about this node.
     history.consecutiveRestarts = isShared ? 0 : countConsecutiveRestarts(state, history, step);

@@ -163,12 +163,11 @@ export const DEFECTS: Commands = {
   },
   /** The task workers of the chosen nodes cannot reach S3. */
   'cut-off'(call) {
-    const { cutOff, queue } = call.world;
-    const forMs = lastsFor(call);
-    for (const { id } of targets(call)) {
-      cutOff.add(id);
-      queue.after(forMs, () => cutOff.delete(id));
-    }
+    const [{ cutOff }, nodes] = [call.world, targets(call)];
+    for (const { id } of nodes) cutOff.add(id);
+    endLater(call, () => {
+      for (const { id } of nodes) cutOff.delete(id);
+    });
   },
   /** Sets the clock of the chosen nodes ahead. */
   skew(call) {

@@ -189,9 +189,11 @@ function nodeIssues(row: NodeRow, spec: Spec): Issue[] {
   }
   const repair = node.repair ?? null;
   if (repair !== null) {
-    const command = output(repair.workload);
-    const text = `${place(row).replace(/,$/, '')}: ${repairText(repair)} For its output: ${command}`;
-    add(repair.action === 'shared' ? 'shared-failure' : 'repair', text, repairText(repair), command);
+    const isWorker = spec.workloads.some(({ kind, name }) => kind === 'tasks' && name === repair.workload);
+    const command = isWorker ? logs : output(repair.workload);
+    const cause = `${isWorker ? 'The task worker cannot read the queue, or cannot start tasks. ' : ''}${repairText(repair)}`;
+    const text = `${place(row).replace(/,$/, '')}: ${cause} For its output: ${command}`;
+    add(repair.action === 'shared' ? 'shared-failure' : 'repair', text, cause, command);
   }
   if (condition === 'booting' && isBootOverdue(node, spec.policy, wallMs(node.launchTimeMs + ageMs))) {
     const limit = elapsedText(spec.policy.bootTimeoutMs);
