@@ -91,10 +91,7 @@ export function runJoin(turn: Turn): void {
     const member = state.roster.byId.get(id);
     if (member !== undefined) join.pending.delete(addressName(member.address));
   }
-  let asked = 0;
-  for (const [name, seed] of join.pending) {
-    if (asked >= SEEDS_AT_ONCE) break;
-    asked++;
+  for (const [name, seed] of [...join.pending].slice(0, SEEDS_AT_ONCE)) {
     // Move the seed to the end, or remove it after too many attempts.
     join.pending.delete(name);
     seed.tries++;

@@ -93,9 +93,8 @@ export function reconcileServing(
   if (state.failedStartsBefore > 0 && workloadHealth(state) === 'healthy') state.failedStartsBefore = 0;
   // A node without peers checks EC2 again, because all nodes may have started at the same moment. In a cluster with one
   // slot, the only peer can be a standby node or a replacement, which EC2 may list only a minute after its launch.
-  if (state.ec2CheckDueMs <= step.nowMs && (liveMembers(state.gossip).length === 1 || mustCheckPast(state, step))) {
-    checkEc2(state, step);
-  }
+  const needsCheck = liveMembers(state.gossip).length === 1 || mustCheckPast(state, step);
+  if (needsCheck && !step.scheduleIfFuture(state.ec2CheckDueMs)) checkEc2(state, step);
   for (const [name, workload] of state.workloads) {
     if (workload.started || !runsEverywhere(state.spec, name)) continue;
     state.workloads.set(name, { ...workload, started: true });

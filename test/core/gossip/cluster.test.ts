@@ -54,6 +54,8 @@ describe('gossip in a cluster', () => {
     world.add('gone', []);
     world.kill('gone');
     world.add('a', ['gone']);
+    world.run(60_000);
+    expect(gossipHealth(world.node('a').gossip).counters.exchanges).toBeLessThan(12);
     world.run(3_600_000);
     expect(gossipHealth(world.node('a').gossip).counters).toMatchObject({ exchanges: 12, exchangeFailures: 12 });
   });
