@@ -132,6 +132,8 @@ export class NodeChecks {
     if (deadlineMs === null && timeoutMs !== WORKER_STOP_MS)
       throw unsafe(`the worker has only ${timeoutMs} ms to stop`);
     if (!slotsOf(spec).has(node.slot) || leaving.cause === 'surplus' || leaving.cause === 'superseded') return;
+    // In a launch loop, the next node comes only after this one has ended, so there is none to wait for.
+    if (leaving.cause === 'stop' && node.lastServedMs === null && machine.controller.failedStartsBefore > 0) return;
     const reserveMs = 120_000 - planDrain(120_000, spec.policy, 0).stoppedBy;
     const { wallMs, nowMs } = machine.context();
     // A notice during a drain does not extend the time that the drain had.
