@@ -24,13 +24,17 @@ if (unknown.length > 0) {
   process.exit(2);
 }
 
+/** The simulation is faster with the flags of `npm run dst`. */
+const FLAGS: Readonly<Record<string, readonly string[]>> = {
+  'task-sizes': ['--max-semi-space-size=64', '--import', new URL('../typescript.mjs', import.meta.url).href],
+};
+
 process.stdout.write(`Node ${process.version}, ${cpus().length} x ${cpus()[0]?.model ?? 'unknown'}\n`);
-let failed = 0;
+let exitCode = 0;
 for (const name of all.filter((bench) => asked.length === 0 || asked.some((a) => bench.startsWith(a)))) {
   process.stdout.write(`\n## ${name}\n`);
-  const { status } = spawnSync(process.execPath, ['--import', 'tsx', join(folder, `${name}.ts`), ...options], {
-    stdio: 'inherit',
-  });
-  if (status !== 0) failed++;
+  const args = [...(FLAGS[name] ?? ['--import', 'tsx']), join(folder, `${name}.ts`), ...options];
+  const { status } = spawnSync(process.execPath, args, { stdio: 'inherit' });
+  exitCode = Math.max(exitCode, status ?? 1);
 }
-process.exit(failed === 0 ? 0 : 1);
+process.exit(exitCode);

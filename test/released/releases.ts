@@ -14,7 +14,7 @@ export type Version = (typeof RELEASES)[number]['version'];
 /** Without this variable, tests that need the code of a release are skipped if it is missing. With it, they fail. */
 const IS_REQUIRED = process.env.SYNKTI_TEST_HISTORY === 'required';
 
-const hasCommit = (commit: string): boolean =>
+export const hasCommit = (commit: string): boolean =>
   spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: import.meta.dirname }).status === 0;
 
 /** Options for tests that run the code of a release. A shallow clone and a source archive do not contain it. */

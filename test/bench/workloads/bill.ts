@@ -1,6 +1,6 @@
 /** The arithmetic of the benchmark: the lower bound, and the parts of a bill. All amounts are in dollars. */
 import { HOUR_MS } from '../../../core/units.js';
-import { ADDRESS_AND_VOLUME, GET, lowestPrice, PUT_OR_LIST } from './prices.js';
+import { ADDRESS_AND_VOLUME, GET, PUT_OR_LIST } from './prices.js';
 import type { TraceTask } from './trace.js';
 
 export const PARTS = {
@@ -43,7 +43,7 @@ export const totalOf = (bill: Bill): number => sum(Object.values(bill));
 
 /** Each task pays only its share of its cheapest type, while it runs. */
 export const boundOf = (tasks: readonly TraceTask[]): number =>
-  sum(tasks.map(({ need, workMs }) => (lowestPrice(need) * workMs) / HOUR_MS));
+  sum(tasks.map(({ price, workMs }) => (price * workMs) / HOUR_MS));
 
 /** The time in which at least one task ran. */
 function busyMsOf(executions: readonly Execution[]): number {
@@ -69,7 +69,7 @@ export function billOf(nodes: readonly NodeLife[], { putsAndLists, gets }: Reque
     bill.unused += (hourlyPrice * busyMs) / HOUR_MS;
     bill.attached += (ADDRESS_AND_VOLUME * (endedMs - launchedMs)) / HOUR_MS;
     for (const { task, fromMs, toMs, isLost } of executions) {
-      const dollars = (lowestPrice(task.need) * (toMs - fromMs)) / HOUR_MS;
+      const dollars = (task.price * (toMs - fromMs)) / HOUR_MS;
       bill[isLost ? 'repeated' : 'work'] += dollars;
       bill.unused -= dollars;
     }

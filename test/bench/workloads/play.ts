@@ -1,23 +1,23 @@
 /** Plays a workload on the tutorial's cluster in the simulation, and measures the bill and the waits. */
 import { seededRng } from '../../../core/rng.js';
+import { messageOf } from '../../../core/text/error-message.js';
 import { HOUR_MS, MINUTE_MS } from '../../../core/units.js';
 import { interrupt } from '../../../tools/emulator/ec2/model/life.js';
 import { timeText, Words } from '../../dst/story/words.js';
 import type { Node } from '../../dst/world/node.js';
-import { computing } from '../../dst/world/program.js';
 import { readSetup } from '../../dst/world/setup.js';
-import { hasEnded, type Task } from '../../dst/world/tasks.js';
+import type { Task } from '../../dst/world/tasks.js';
 import { World } from '../../dst/world/world.js';
-import { type Bill, billOf, type Execution, type NodeLife, type Requests } from './bill.js';
+import { type Bill, billOf, boundOf, type Execution, type NodeLife, type Requests, totalOf } from './bill.js';
 import { hourlyPrice, TYPES } from './prices.js';
-import type { TraceTask } from './trace.js';
+import { BadInput, idOf, lineOf, type TraceTask } from './trace.js';
 
 /** The limits of examples/init/tasks.ts. Its stack names no Region, so its VPC has two zones. */
 const CLUSTER = 'scale=tasks max=20 vcpus=128 zones=a,b boot=90s';
 const MEAN_SPOT_LIFE_MS = 20 * HOUR_MS;
 const NOTICE = { action: 'terminate', noticeMs: 2 * MINUTE_MS, announce: 'both' } as const;
-/** A cluster is stuck if it has tasks or nodes, but no task runs for this long. */
-const STUCK_MS = 2 * HOUR_MS;
+/** A cluster is stuck if it has tasks or nodes, but no task ends in this time plus so many runs of the longest task. */
+const STUCK = { ms: 2 * HOUR_MS, runs: 10 };
 
 export interface Variant {
   readonly seed: number;
@@ -25,6 +25,8 @@ export interface Variant {
   readonly types?: readonly string[];
   /** More words for the `cluster` line of the simulation, such as `timers=exact`. */
   readonly words?: string;
+  /** The play stops as soon as its bill is certain to exceed this. */
+  readonly limit?: number;
   /** Receives the timeline. */
   readonly show?: (line: string) => void;
 }
@@ -38,47 +40,61 @@ export interface Result {
   readonly launches: number;
 }
 
-const idOf = (row: number): string => `row${row}`;
+export type Player = typeof playWorkload;
 
-/** @throws Error if a task does not finish, or a safety check of the simulation fails */
-export async function playWorkload(tasks: readonly TraceTask[], variant: Variant): Promise<Result> {
-  const { seed, types = TYPES, words = '', show } = variant;
-  const setup = readSetup(new Words(`${CLUSTER} types=${types.join()} seed=${seed} ${words}`.trim().split(/\s+/)));
-  const world = new World(setup, types);
+/** Returns null if the limit stops it. @throws Error if a task does not finish, or a safety check of the simulation fails */
+export async function playWorkload(tasks: readonly TraceTask[], variant: Variant): Promise<Result | null> {
+  const { limit = Number.POSITIVE_INFINITY, show } = variant;
+  const world = createWorld(variant);
   const { queue } = world;
-  for (const pool of world.cloud.ec2.pools.values()) {
-    pool.spotPrice = hourlyPrice(pool.options.instanceType, 'spot');
-    Object.assign(pool.options, { onDemandPrice: hourlyPrice(pool.options.instanceType, 'on-demand') });
-  }
   scheduleSubmissions(world, tasks);
   scheduleInterruptions(world);
   if (show) queue.every(10_000, () => world.summarize());
 
   const lastSubmitMs = tasks.reduce((last, { submitMs }) => Math.max(last, submitMs), 0);
+  const stuckMs = STUCK.ms + STUCK.runs * tasks.reduce((longest, { workMs }) => Math.max(longest, workMs), 0);
   const hasWork = (): boolean => world.tasks.pendingCommands + world.tasks.open.size + world.live.length > 0;
-  let [progressMs, starts] = [0, 0];
+  let [progressMs, ended] = [0, 0];
   do {
     await queue.runUntil(queue.nowMs + MINUTE_MS);
     for (const line of world.timeline.splice(0)) show?.(line);
-    const isRunning = world.machines.some(({ bridge }) => bridge?.worker.state.tasks.size);
-    if (!hasWork() || isRunning || world.checks.leases.starts > starts) progressMs = queue.nowMs;
-    starts = world.checks.leases.starts;
-    if (queue.nowMs - progressMs > STUCK_MS) {
-      const left = `${world.tasks.open.size} tasks and ${world.live.length} nodes are left`;
-      throw new Error(`No task has run since ${timeText(progressMs)}, but ${left}.`);
+    if (Number.isFinite(limit) && leastBillOf(world, tasks) > limit) return null;
+    const { all, open } = world.tasks;
+    if (!hasWork() || all.size - open.size > ended) [progressMs, ended] = [queue.nowMs, all.size - open.size];
+    if (queue.nowMs - progressMs > stuckMs) {
+      const left = `${open.size} tasks and ${world.live.length} nodes are left`;
+      throw new Error(`No task has ended since ${timeText(progressMs)}, but ${left}.`);
     }
   } while (queue.nowMs <= lastSubmitMs || hasWork());
   return resultOf(world, tasks);
 }
 
-/** The tasks of one moment are one task file. They have neither checkpoints nor an expected time. */
+/** @throws BadInput */
+export function checkWords(words: string): void {
+  try {
+    createWorld({ seed: 1, words });
+  } catch (error) {
+    throw new BadInput(`--cluster: ${messageOf(error)}`);
+  }
+}
+
+function createWorld({ seed, types = TYPES, words = '' }: Variant): World {
+  const setup = readSetup(new Words(`${CLUSTER} ${words} types=${types.join()} seed=${seed}`.split(/\s+/)));
+  const world = new World(setup, setup.types);
+  for (const pool of world.cloud.ec2.pools.values()) {
+    pool.spotPrice = hourlyPrice(pool.options.instanceType, 'spot');
+    Object.assign(pool.options, { onDemandPrice: hourlyPrice(pool.options.instanceType, 'on-demand') });
+  }
+  return world;
+}
+
+/** The tasks of one moment are one task file. */
 function scheduleSubmissions(world: World, tasks: readonly TraceTask[]): void {
   const files = new Map<number, object[]>();
-  for (const [row, { submitMs, workMs, need, after }] of tasks.entries()) {
-    const file = files.get(submitMs) ?? [];
-    const size = { cpus: need.cpus, memory: `${need.memoryMiB}MiB` };
-    file.push({ id: idOf(row), command: computing(workMs), ...size, after: after.map(idOf) });
-    files.set(submitMs, file);
+  for (const [row, task] of tasks.entries()) {
+    const file = files.get(task.submitMs) ?? [];
+    file.push(lineOf(task, row));
+    files.set(task.submitMs, file);
   }
   for (const [submitMs, file] of files) world.queue.at(submitMs, () => world.tasks.submit(file));
 }
@@ -110,12 +126,26 @@ function requestsOf({ s3, cloud }: World): Requests {
   };
 }
 
+function lifeOf(node: Node, executions: readonly Execution[], nowMs: number): NodeLife {
+  const { record, launchedMs, firstServedMs } = node;
+  const endedMs = node.endedMs ?? nowMs;
+  // The world notices only at the next full second that a node serves.
+  const readyMs = executions.reduce((first, { fromMs }) => Math.min(first, fromMs), firstServedMs ?? endedMs);
+  return { hourlyPrice: hourlyPrice(record.instanceType, record.lifecycle), launchedMs, readyMs, endedMs, executions };
+}
+
+/** The bill so far, and the bound of the tasks that have not started. */
+function leastBillOf(world: World, tasks: readonly TraceTask[]): number {
+  const nodes = [...world.nodes.values()].map((node) => lifeOf(node, [], world.queue.nowMs));
+  const waiting = tasks.filter((_, row) => !world.tasks.all.get(idOf(row))?.starts.length);
+  return totalOf(billOf(nodes, requestsOf(world))) + boundOf(waiting);
+}
+
 function resultOf(world: World, tasks: readonly TraceTask[]): Result {
   const played = tasks.map((_, row) => world.tasks.all.get(idOf(row)));
   const unfinished = played.findIndex((task) => task?.doneMs == null);
   if (unfinished >= 0) {
-    const task = played[unfinished];
-    const why = task === undefined ? 'its submission was refused' : hasEnded(task) ? task.lease?.state : 'open';
+    const why = played[unfinished]?.lease?.state ?? 'its submission was refused';
     throw new Error(`The task of row ${unfinished} did not finish: ${why}.`);
   }
   const doneMsOf = (row: number): number => played[row]?.doneMs ?? 0;
@@ -129,19 +159,7 @@ function resultOf(world: World, tasks: readonly TraceTask[]): Result {
     }
     return (starts[0]?.atMs ?? 0) - Math.max(task.submitMs, ...task.after.map(doneMsOf));
   });
-  const nodes = [...executions].map(([node, executions]): NodeLife => {
-    const { record, launchedMs, firstServedMs } = node;
-    const endedMs = node.endedMs ?? world.queue.nowMs;
-    // The world notices only at the next full second that a node serves.
-    const readyMs = executions.reduce((first, { fromMs }) => Math.min(first, fromMs), firstServedMs ?? endedMs);
-    return {
-      hourlyPrice: hourlyPrice(record.instanceType, record.lifecycle),
-      launchedMs,
-      readyMs,
-      endedMs,
-      executions,
-    };
-  });
+  const nodes = [...executions].map(([node, own]) => lifeOf(node, own, world.queue.nowMs));
   const endMs = tasks.reduce((last, _, row) => Math.max(last, doneMsOf(row)), 0);
   return { bill: billOf(nodes, requestsOf(world)), waitsMs, endMs, launches: nodes.length };
 }

@@ -127,9 +127,10 @@ export class LeaseChecks {
   #isOpen(task: string, countsRevived = true): boolean {
     const { s3 } = this.#world;
     return s3.under('tasks/open/').some((key) => {
-      if (!countsRevived && this.#isRevived(task, key)) return false;
       const part = parseArrayKey(key);
-      return part === null ? key.endsWith(`-${task}`) : membersIn(part, s3.objects.get(key)?.body ?? '').includes(task);
+      const hasTask =
+        part === null ? key.endsWith(`-${task}`) : membersIn(part, s3.objects.get(key)?.body ?? '').includes(task);
+      return hasTask && (countsRevived || !this.#isRevived(task, key));
     });
   }
 
