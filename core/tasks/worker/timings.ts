@@ -10,12 +10,9 @@ const TIMINGS = {
   startupDelayMs: [2_000, 500],
   /** How long a poll's result is used. A worker with candidates then polls again, in case a more urgent task came. */
   maxQueueAgeMs: [60_000, 6_000],
-  /**
-   * If the assigned node does not claim a task, the next node in the ranking may steal it after this time. Each further
-   * node waits this much longer.
-   */
+  /** If the assigned node does not claim a task, the next nodes in the ranking may steal it after this time. */
   stealDelayMs: [3_000, 400],
-  /** A node that has not claimed its first task within this time is assumed to be full, so others may steal from it. */
+  /** A task that no node has claimed within this time is assumed to have found no room. */
   stalledNodeMs: [15_000, 1_500],
   /** How long a task must have been first in line before a node holds back resources for it: see starvation.ts. */
   starvationMs: [300_000, 10_000],

@@ -131,6 +131,7 @@ const emptyQueueView = (nowMs: MonoMs): QueueView => ({
   lastArrivalMs: nowMs,
   pageLimit: 1,
   claimsAtPollStart: 0,
+  claimsLostAtPollEnd: 0,
   emptyPolls: 0,
   nextOrphanScanMs: nowMs,
 });

@@ -18,19 +18,17 @@ import { isStarvingAtRank } from './starvation.js';
 
 /** The maximum number of tasks from other nodes' lines that become candidates in one poll. */
 const MAX_STOLEN_TASKS = 32;
+/** With each `stealDelayMs`, this many times more nodes may steal a task. */
+const GROWTH_OF_THIEVES = 4;
 
-/** A claimable task and its place in the line of its assigned node. */
+/** A claimable task in the line of its assigned node. */
 interface AssignedTask {
   readonly entry: OpenEntry;
   readonly nodeId: string;
-  /** How many tasks are ahead of it in the line. */
-  readonly position: number;
   /** How long it has been claimable. */
   readonly waitedMs: number;
   /** How long ago it first headed a line, or 0 if it never has. */
   readonly firstInLineMs: number;
-  /** The same for the task that heads its line now. A high value means that the line is not moving. */
-  readonly lineStalledMs: number;
 }
 
 /**
@@ -79,7 +77,7 @@ function formLines(state: WorkerState, pollMs: MonoMs): AssignedTask[] {
   const nodes = [self, ...peers];
   const previouslyWaiting = queue.waiting;
   queue.waiting = new Map();
-  const lastInLine = new Map<string, AssignedTask>();
+  const nodesWithLine = new Set<string>();
   const assigned: AssignedTask[] = [];
   for (const entry of queue.entries) {
     const key = taskKey(entry);
@@ -88,23 +86,14 @@ function formLines(state: WorkerState, pollMs: MonoMs): AssignedTask[] {
     if (status.type === 'unavailable' || status.type === 'invalid') continue;
 
     const nodeId = assignedNode(key, nodes) ?? self.id;
-    const ahead = lastInLine.get(nodeId);
     const previous = previouslyWaiting.get(key);
     const claimableSinceMs = previous?.claimableSinceMs ?? pollMs;
-    const firstInLineSinceMs = previous?.firstInLineSinceMs ?? (ahead === undefined ? pollMs : null);
+    const firstInLineSinceMs = previous?.firstInLineSinceMs ?? (nodesWithLine.has(nodeId) ? null : pollMs);
+    nodesWithLine.add(nodeId);
     queue.waiting.set(key, { claimableSinceMs, firstInLineSinceMs });
 
     const firstInLineMs = pollMs - (firstInLineSinceMs ?? pollMs);
-    const task: AssignedTask = {
-      entry,
-      nodeId,
-      position: ahead === undefined ? 0 : ahead.position + 1,
-      waitedMs: pollMs - claimableSinceMs,
-      firstInLineMs,
-      lineStalledMs: ahead?.lineStalledMs ?? firstInLineMs,
-    };
-    lastInLine.set(nodeId, task);
-    assigned.push(task);
+    assigned.push({ entry, nodeId, waitedMs: pollMs - claimableSinceMs, firstInLineMs });
   }
   return assigned;
 }
@@ -119,13 +108,13 @@ function selectTasksToSteal(
   ownPriority: number | null,
   pollMs: MonoMs,
 ): ClaimCandidate[] {
-  const { queue, timings, options } = state;
+  const { queue, timings } = state;
   const { self, peers } = rankingNodes(state);
   const idsWithMemory = new Set(state.peers.filter((peer) => peer.freeMemoryMiB > 0).map((peer) => peer.id));
   const peersWithMemory = peers.filter(({ id }) => idsWithMemory.has(id));
   const idleMs = pollMs - (queue.idleSinceMs ?? pollMs);
   const stolen: ClaimCandidate[] = [];
-  for (const { entry, position, waitedMs, firstInLineMs, lineStalledMs } of foreign) {
+  for (const { entry, waitedMs, firstInLineMs } of foreign) {
     if (stolen.length >= MAX_STOLEN_TASKS) break;
     if (isForOtherNodes(state, entry)) continue;
     // A starving task is exempt from the rules below. The first comparison only saves the cost of the ranking.
@@ -139,11 +128,10 @@ function selectTasksToSteal(
     // A node with a line of its own steals only more urgent tasks, and waits much longer than an idle node.
     if (ownPriority !== null && entry.priority <= ownPriority) continue;
     if (waitedMs < (ownPriority === null ? timings.stealDelayMs : timings.maxQueueAgeMs)) continue;
-    // The assigned node is about to claim the first tasks in its line, unless that line has stalled.
-    if (position < options.workload.maxTasks && lineStalledMs < timings.stalledNodeMs) continue;
-    // The nodes with free memory take turns: the lower a node ranks for the task, the longer it must have been idle.
-    const rank = rankOf(taskKey(entry), self, peersWithMemory);
-    if (rank > 0 && idleMs < rank * timings.stealDelayMs) continue;
+    // The nodes take turns by their rank. Gossip does not tell which of them are too full for the task, so each turn
+    // admits several times more nodes than the last one. The wait then hardly grows with the cluster.
+    const turns = Math.min(waitedMs / timings.stealDelayMs - 1, idleMs / timings.stealDelayMs);
+    if (rankOf(taskKey(entry), self, peersWithMemory) >= 2 * GROWTH_OF_THIEVES ** turns) continue;
     stolen.push({ entry, expiresMs: after(state.nowMs, timings.stealWindowMs), isStarving: false });
   }
   return stolen;

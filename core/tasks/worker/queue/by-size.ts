@@ -2,8 +2,10 @@
  * Orders a node's candidates in a cluster whose nodes have different sizes. The ranking of assign.ts ignores sizes, so a
  * large node would fill with small tasks while the task that it was launched for waits in the line of a small one. Here,
  * each node considers the first tasks of the queue, and takes the largest ones first, as the sizer expects. Among tasks
- * of a similar size, it prefers those of its own line, so that nodes rarely compete.
+ * of a similar size, it prefers those of its own line, and takes the others in an order of its own, so that nodes
+ * rarely compete.
  */
+import { hash32, mix32 } from '../../../rng.js';
 import { taskNeed } from '../../../scaling/demand.js';
 import { NEVER } from '../../../time.js';
 import { shareOf } from '../../fit.js';
@@ -35,7 +37,8 @@ export function orderBySize(state: WorkerState): { ordered: ClaimCandidate[]; un
   const { queue, nowMs, timings } = state;
   const total = totalResources(state);
   const unread: ClaimCandidate[] = [];
-  const ranked: { readonly candidate: ClaimCandidate; readonly sizeClass: number }[] = [];
+  const ranked: { readonly candidate: ClaimCandidate; readonly sizeClass: number; readonly lot: number }[] = [];
+  const ownHash = hash32(state.options.identity.id);
   let hasHead = false;
   for (const candidate of firstCandidates(state)) {
     const key = taskKey(candidate.entry);
@@ -49,14 +52,15 @@ export function orderBySize(state: WorkerState): { ordered: ClaimCandidate[]; un
     // Without this, a stream of tasks of another size could overtake the oldest one forever.
     const isStarving = isHead && queue.head?.key === key && nowMs - queue.head.sinceMs >= timings.starvationMs;
     const sizeClass = Math.round(2 * Math.log2(shareOf(taskNeed(spec), total)));
-    ranked.push({ candidate: { ...candidate, isStarving }, sizeClass });
+    const lot = candidate.expiresMs === NEVER ? -1 : mix32(hash32(key) ^ ownHash) >>> 0;
+    ranked.push({ candidate: { ...candidate, isStarving }, sizeClass, lot });
   }
   ranked.sort(
-    ({ candidate: a, sizeClass: classOfA }, { candidate: b, sizeClass: classOfB }) =>
-      b.entry.priority - a.entry.priority ||
-      Number(b.isStarving) - Number(a.isStarving) ||
-      classOfB - classOfA ||
-      Number(b.expiresMs === NEVER) - Number(a.expiresMs === NEVER),
+    (a, b) =>
+      b.candidate.entry.priority - a.candidate.entry.priority ||
+      Number(b.candidate.isStarving) - Number(a.candidate.isStarving) ||
+      b.sizeClass - a.sizeClass ||
+      a.lot - b.lot,
   );
   return { ordered: ranked.map(({ candidate }) => candidate), unread };
 }

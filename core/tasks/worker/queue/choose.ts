@@ -23,12 +23,14 @@ import { orderBySize } from './by-size.js';
 import { cacheableFolders, cachedDataShare } from './cached-data.js';
 import { claimTask, failUnrecoverableTask } from './claim.js';
 import { claimStatus, findSpec, forgetQueuedTask, recordObservedLease } from './observed.js';
-import type { QueueView } from './queue-state.js';
+import { KEYS_PER_PAGE, type QueueView } from './queue-state.js';
 import { fitsBeside, fitsOnEmptyNode } from './starvation.js';
 
 /** If tasks need data, the worker considers this many more of them than it has slots, to find some with cached data. */
 const LOOKAHEAD = 4;
 const MAX_CONCURRENT_READS = 16;
+/** A lost claim costs as much as one page of a listing. After this many, plus one per page of leases, a poll is cheaper. */
+const MAX_LOST_CLAIMS = 3;
 
 interface Shortlist {
   readonly tasks: ShortlistedTask[];
@@ -51,22 +53,33 @@ export function reconcileSelection(state: WorkerState): void {
   const free = freeResources(state);
   if (!hasSpareCapacity(free)) return;
 
-  const isViewOutdated = after(queue.lastPollEndMs, timings.maxQueueAgeMs) <= state.nowMs;
-  if (isViewOutdated) {
+  if (isViewOutdated(state)) {
     queue.nextPollMs = earliest(queue.nextPollMs, state.nowMs);
     return;
   }
+  const soonMs = after(queue.lastPollStartMs, timings.minPollMs);
   addReleasedTasks(state);
+  queue.candidates = queue.candidates.filter(({ expiresMs }) => expiresMs > state.nowMs);
   if (queue.candidates.length === 0) {
     // A node that has used up its candidates polls again soon. After an empty poll, the backoff applies instead.
-    if (queue.emptyPolls === 0) {
-      queue.nextPollMs = earliest(queue.nextPollMs, after(queue.lastPollStartMs, timings.minPollMs));
-    }
+    if (queue.emptyPolls === 0) queue.nextPollMs = earliest(queue.nextPollMs, soonMs);
     return;
   }
   const shortlist = buildShortlist(state, free);
   // A task that is still being read may be more urgent than those on the list.
   if (!shortlist.isWaitingForReads) claimShortlisted(state, shortlist.tasks, free);
+  // The room that the node's own line leaves may be needed for the lines of other nodes.
+  if (queue.candidates.length === 0 && [...queue.waiting.keys()].some((key) => !state.tasks.has(key))) {
+    queue.nextPollMs = earliest(queue.nextPollMs, soonMs);
+  }
+}
+
+function isViewOutdated({ queue, counters, timings, nowMs }: WorkerState): boolean {
+  const lostClaims = counters.claimsLost - queue.claimsLostAtPollEnd;
+  return (
+    after(queue.lastPollEndMs, timings.maxQueueAgeMs) <= nowMs ||
+    lostClaims >= MAX_LOST_CLAIMS + queue.leases.size / KEYS_PER_PAGE
+  );
 }
 
 /**
@@ -100,7 +113,6 @@ function buildShortlist(state: WorkerState, free: FreeResources): Shortlist {
   const tasks: ShortlistedTask[] = [];
   let unread = 0;
   let starving: TaskSpec | null = null;
-  queue.candidates = queue.candidates.filter(({ expiresMs }) => expiresMs > state.nowMs);
   const bySize = state.role.hasMixedSizes ? orderBySize(state) : { ordered: [...queue.candidates], unread: [] };
   for (const { entry } of bySize.unread.slice(0, MAX_CONCURRENT_READS)) readSpec(state, entry);
   if (bySize.unread.length > 0) return { tasks, isWaitingForReads: true };

@@ -24,10 +24,9 @@ import { log, scheduleIfFuture } from '../step.js';
 import { orphanGraceMs, retryDelayMs, S3_CLOCK_RESOLUTION_MS } from '../timings.js';
 import { assignTasks } from './assign.js';
 import { claimStatus, leaseAgeMs, withoutDuplicates } from './observed.js';
-import type { ListedPart, ObservedLease, QueuePoll, QueueView } from './queue-state.js';
+import { KEYS_PER_PAGE, type ListedPart, type ObservedLease, type QueuePoll, type QueueView } from './queue-state.js';
 import { isWatcher } from './ranking.js';
 
-const KEYS_PER_PAGE = 1_000;
 /** The maximum number of pages in one listing of the open tasks or of the leases. */
 const MAX_PAGES = 100;
 const MAX_CONCURRENT_PART_READS = 8;
@@ -268,6 +267,7 @@ function finishPoll(state: WorkerState, poll: QueuePoll): void {
   queue.isComplete = poll.isComplete;
   queue.unreadTasks = poll.unreadTasks;
   queue.needsSelection = true;
+  queue.claimsLostAtPollEnd = state.counters.claimsLost;
   replaceLeases(queue, poll);
   const openKeys = new Set(queue.entries.map(taskKey));
   for (const key of queue.specs.keys()) if (!openKeys.has(key)) queue.specs.delete(key);
@@ -319,6 +319,8 @@ function scheduleNextPoll(state: WorkerState, poll: QueuePoll): void {
     queue.nextPollMs = after(state.nowMs, timings.maxQueueAgeMs);
     return;
   }
+  // New tasks in the lines of other nodes may have to be stolen soon.
+  if (queue.waiting.size > 0 && queue.lastArrivalMs === state.nowMs) queue.emptyPolls = 0;
   const backoffMs = timings.minPollMs * 2 ** Math.min(queue.emptyPolls, 20);
   queue.emptyPolls++;
   // The longest interval grows with the number of list requests, which keeps the cost of an idle node constant.

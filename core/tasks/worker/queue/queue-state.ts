@@ -6,6 +6,8 @@ import type { ArrayPart } from '../../queue/arrays.js';
 import type { ArrayEntry, OpenEntry } from '../../queue/keys.js';
 import type { Lease, TaskSpec } from '../../queue/task.js';
 
+export const KEYS_PER_PAGE = 1_000;
+
 export interface QueueView {
   /** The open tasks that the last poll found, in queue order. Running tasks are still open. */
   entries: readonly OpenEntry[];
@@ -52,6 +54,8 @@ export interface QueueView {
   pageLimit: number;
   /** The value of the `claims` counter when that poll started. It shows whether the poll led to a claim. */
   claimsAtPollStart: number;
+  /** The value of the `claimsLost` counter when the last poll ended. Later losses show that the view is outdated. */
+  claimsLostAtPollEnd: number;
   /** How many polls in a row found no candidates. The poll interval grows with this number. */
   emptyPolls: number;
   /** When the next scan for orphaned leases is due. */
