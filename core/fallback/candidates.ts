@@ -99,6 +99,6 @@ export function nodesInFullestZone({ spec, nodes, live, release, wallMs }: Candi
   return preferred.length > 0 ? preferred : settled;
 }
 
-export const isOutdated = (node: NodeView, spec: Spec, release: ReleaseRecord | null): boolean =>
+export const isOutdated = (node: NodeView, spec: Spec, release: ZoneFacts['release']): boolean =>
   (node.templateVersion != null && !isMachineCurrent(node, spec, release)) ||
   (node.workloads != null && node.workloads !== workloadsDigest(spec));

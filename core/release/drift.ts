@@ -18,12 +18,25 @@ import {
   workloadsDigest,
 } from '../spec/revision.js';
 import type { Spec } from '../spec/spec.js';
-import { formerVersion, type ProvenVersion, type ReleaseRecord } from './record.js';
+import type { ProvenVersion, ReleaseRecord } from './record.js';
 
 interface LaunchedNode extends Place {
   readonly templateVersion?: number | null | undefined;
   readonly templateDigest?: string | null | undefined;
 }
+
+/** The digest of the template that a node stands for. That is its own, unless a newer image has proved itself. */
+function standingDigest(node: LaunchedNode, spec: Spec, versions: readonly ProvenVersion[]): string | null {
+  const { templateVersion = null, templateDigest = null } = node;
+  const hasOnlyNewerImage = (version: ProvenVersion): boolean =>
+    version.templateVersion > (templateVersion ?? 0) &&
+    withoutImage(version.templateDigest) === withoutImage(templateDigest);
+  const standsFor = templateDigest === spec.launch.templateDigest ? null : versions.find(hasOnlyNewerImage);
+  return standsFor?.templateDigest ?? templateDigest;
+}
+
+const provenVersions = (record: ReleaseRecord | null): ProvenVersion[] =>
+  [record?.proven, record?.previous].flatMap((version) => version ?? []);
 
 /** @param own the workloads that the node runs */
 export function standingRevision(
@@ -32,24 +45,19 @@ export function standingRevision(
   spec: Spec,
   record: ReleaseRecord | null,
 ): string {
-  const { templateVersion = null, templateDigest = null } = node;
-  const hasOnlyNewerImage = (version: ProvenVersion | null | undefined): boolean =>
-    version != null &&
-    version.templateVersion > (templateVersion ?? 0) &&
-    withoutImage(version.templateDigest) === withoutImage(templateDigest) &&
-    digestOf(version.revision) === workloadsDigest(own);
-  const standsFor =
-    templateDigest === spec.launch.templateDigest ? null : [record?.proven, record?.previous].find(hasOnlyNewerImage);
-  const revision = revisionOf({ templateVersion, templateDigest: standsFor?.templateDigest ?? templateDigest }, own);
+  const versions = provenVersions(record).filter(({ revision }) => digestOf(revision) === workloadsDigest(own));
+  const templateDigest = standingDigest(node, spec, versions);
+  const revision = revisionOf({ templateVersion: node.templateVersion ?? null, templateDigest }, own);
   return hasPool(spec.launch, node) ? revision : displaced(revision, node);
 }
 
-/** The same verdict for those who see only what EC2 lists. It leaves out the workloads. */
-export function isMachineCurrent(node: LaunchedNode, spec: Spec, record: ReleaseRecord | null): boolean {
+/**
+ * The same verdict for those who see only what EC2 lists. It leaves out the workloads.
+ * @param record undefined if it could not be read. Any machine image then counts as current.
+ */
+export function isMachineCurrent(node: LaunchedNode, spec: Spec, record: ReleaseRecord | null | undefined): boolean {
   const { templateVersion = null, templateDigest } = node;
   if (!isTemplateCurrent({ templateVersion, templateDigest }, spec.launch) || !hasPool(spec.launch, node)) return false;
-  const hasNewestImage =
-    templateVersion === spec.launch.templateVersion || templateDigest === spec.launch.templateDigest;
-  const former = formerVersion(spec, record);
-  return hasNewestImage || former === null || former.templateDigest === spec.launch.templateDigest;
+  if (record === undefined || templateVersion === spec.launch.templateVersion) return true;
+  return standingDigest(node, spec, provenVersions(record)) === spec.launch.templateDigest;
 }

@@ -103,13 +103,8 @@ describe('a new machine image', () => {
 
   it('is not accepted on the node that tried it, after a rollback', () => {
     const restored = deployed({ templateVersion: 5 });
-    const revision = standingRevision(
-      { ...NODE, templateVersion: 4, templateDigest: 'd-ami-2' },
-      FIRST,
-      restored,
-      RECORD,
-    );
-    expect([stays(restored), isCurrent(revision, restored)]).toEqual([true, false]);
+    const tried = { ...NODE, templateVersion: 4, templateDigest: 'd-ami-2' };
+    expect([stays(restored), stays(restored, RECORD, tried)]).toEqual([true, false]);
   });
 });
 

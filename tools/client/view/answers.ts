@@ -102,8 +102,8 @@ export interface Answers {
   readonly slotRecords: ReadonlyMap<number, SlotLaunch>;
   /** Why EC2 last refused a launch, for slots that are empty or have fallen back to on-demand. Absent: not read. */
   readonly refusals?: ReadonlyMap<number, SlotRefusal>;
-  /** Absent or null: there is none, or it was not read. */
-  readonly release?: ReleaseRecord | null;
+  /** Null: there is none. Absent: it was not read. */
+  readonly release?: ReleaseRecord | null | undefined;
   /** Slots whose last nodes could not boot. Absent: not read. */
   readonly bootFailures?: readonly BootFailure[];
   readonly unseen: readonly Unseen[];

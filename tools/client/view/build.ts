@@ -104,7 +104,7 @@ function isOld(node: OpsNode, spec: Spec, { release }: Answers): boolean | null 
   // A node that does not serve yet has not reported its workloads, and agents of 0.2.0 never do.
   const digest = node.workloads ?? node.trial ?? null;
   if (digest !== null && digest !== workloadsDigest(spec)) return true;
-  return node.templateVersion === null ? null : !isMachineCurrent(node, spec, release ?? null);
+  return node.templateVersion === null ? null : !isMachineCurrent(node, spec, release);
 }
 
 function conditionOf(node: OpsNode, health: NodeRow['health']): NodeCondition {

@@ -71,7 +71,7 @@ export async function readAnswers(session: Session, spec: Spec, known: Known = {
     known.prices ??
       reading.then((all) => orElse('spot prices', readSpotPrices(session, [...spec.launch.pools, ...all]), [])),
     known.reports ?? orElse(REPORTS, readReports(session, spec.bucket, unseen), []),
-    orElse('the release record', readRelease(session, spec), null),
+    orElse('the release record', readRelease(session, spec), undefined),
   ]);
   const due = dueNodes(spec, nodes, release);
   const records = await orElse('slot records', readSlotRecords(session, spec, nodes, due), { slotRecords: new Map() });
@@ -81,7 +81,7 @@ export async function readAnswers(session: Session, spec: Spec, known: Known = {
 }
 
 /** Returns the first nodes that an update, an avoided zone, or their age replaces. */
-function dueNodes(spec: Spec, nodes: readonly OpsNode[], release: ReleaseRecord | null): NodeView[] {
+function dueNodes(spec: Spec, nodes: readonly OpsNode[], release: Answers['release']): NodeView[] {
   const live = nodes.filter(isHolder);
   const facts = { spec, nodes, live, release, wallMs: wallMs(Date.now()), specChangedMs: wallMs(0) };
   const outdated = live.filter((node) => isOutdated(node, spec, release));
