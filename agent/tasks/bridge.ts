@@ -70,7 +70,7 @@ export function createTaskBridge(loadHost: () => Promise<TasksHost>, onHealth: (
 
   function reportRole(state: NodeState): void {
     const role = workerRole(state);
-    if (role.surveysDemand === reportedRole.surveysDemand && role.hasMixedSizes === reportedRole.hasMixedSizes) return;
+    if ((Object.keys(role) as (keyof WorkerRole)[]).every((key) => role[key] === reportedRole[key])) return;
     reportedRole = role;
     push({ type: 'role', role });
   }

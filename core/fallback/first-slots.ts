@@ -1,7 +1,7 @@
 /** Runs the sizer for a cluster in which no node decides, from the tasks at the head of its queue. */
 import type { NodeView, SlotRecord } from '../cloud.js';
 import type { Resources } from '../resources.js';
-import { MAX_PLANNED_TASKS, taskNeed } from '../scaling/demand.js';
+import { MAX_PLANNED_TASKS, plannedNeed, taskNeed } from '../scaling/demand.js';
 import { type EmptySlots, hasRecentLaunch } from '../scaling/empty-slots.js';
 import { catalogOf, scaledTasks, typesOfSlot } from '../scaling/node-sizes.js';
 import { fitsNoSize } from '../scaling/packing.js';
@@ -91,7 +91,7 @@ export function* planSlots(
   const release = (yield* readReleaseRecord(spec)) ?? null;
   const { nowMs, wallMs } = yield* now();
   // Tasks of a refused size must not use up the places of those that can start.
-  const needs = new Map([...new Set(head.tasks)].map((task) => [task, taskNeed(task)]));
+  const needs = new Map([...new Set(head.tasks)].map((task) => [task, plannedNeed(task)]));
   const stuck = new Set([...needs.values()].filter((need) => isRefused(spec, need, wallMs)));
   const all = head.tasks.flatMap((task) => needs.get(task) ?? []);
   const first = (isStuck: boolean): Resources[] =>

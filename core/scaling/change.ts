@@ -128,8 +128,10 @@ export class Change {
   grow(inQueueOrder: readonly Item[], order: readonly SlotBin[]): SizeLimit | null {
     const { available, trusted } = this.#packers;
     if (this.unplaced.length === 0) return null;
+    const isAtLimit = this.isMakingWay || available.pack(this.unplaced, this.#allowance).rest.length > 0;
+    if (isAtLimit) this.#useOversized();
     if (this.isMakingWay) return this.#bindingLimit();
-    if (available.pack(this.unplaced, this.#allowance).rest.length > 0) {
+    if (isAtLimit) {
       const unplaced = new Set(this.unplaced);
       const index = inQueueOrder.findIndex((item) => unplaced.has(item) && trusted.ownSizes(item).length > 0);
       const first = inQueueOrder[index];
@@ -151,6 +153,14 @@ export class Change {
     this.added.push(...bins);
     this.unplaced = rest;
     return rest.some((item) => available.ownSizes(item).length > 0) ? this.#bindingLimit() : null;
+  }
+
+  /** A task that cannot get a smaller node takes an oversized one. */
+  #useOversized(): void {
+    for (const { bin } of this.#open.filter((slot) => slot.bin.isOversized)) {
+      bin.isOversized = false;
+      this.unplaced = bin.fill(this.unplaced);
+    }
   }
 
   /** Adds a node for a task that no slot could hold, and first gives up as many of these slots as the limits require. */

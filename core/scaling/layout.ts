@@ -71,4 +71,10 @@ export function layOut(spec: Spec, nodes: readonly LiveNode[], demand: TaskDeman
 export const vCpusOfSlot = ({ bin, nextSize }: SlotBin): number =>
   Math.max(bin.size.instance.vCpus, nextSize.instance.vCpus);
 
+/**
+ * EC2 launches a larger type if the requested size has no capacity. Such a node counts with the requested price, because
+ * asking for that size again would only exchange it for another large one.
+ */
+export const priceToKeep = ({ bin, nextSize }: SlotBin): number => Math.min(bin.size.price, nextSize.price);
+
 export const hasImmovableTasks = ({ bin }: SlotBin): boolean => bin.items.some(({ isMovable }) => !isMovable);

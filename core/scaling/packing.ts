@@ -4,11 +4,12 @@
  */
 import type { Resources } from '../resources.js';
 import { holds, type Offer, shareOf, without } from '../tasks/fit.js';
+import type { Need } from './demand.js';
 import { isKnown } from './instance-sizes.js';
 import type { Catalog, NodeSize } from './node-sizes.js';
 
 export interface Item {
-  readonly need: Resources;
+  readonly need: Need;
   /** What the task costs at least: its share of the size on which that share is cheapest. */
   readonly value: number;
   readonly isMovable: boolean;
@@ -22,6 +23,8 @@ export class Bin {
   freeSlots: number;
   /** The sum of the values of its tasks. */
   value = 0;
+  /** True if the node takes no further task that could pin it: see thrift.ts. */
+  isOversized = false;
 
   constructor(size: NodeSize, maxTasks: number) {
     this.size = size;
@@ -30,7 +33,7 @@ export class Bin {
   }
 
   hasRoomFor({ need }: Item): boolean {
-    return this.freeSlots > 0 && holds(this.free, need);
+    return this.freeSlots > 0 && !(this.isOversized && need.mayPin) && holds(this.free, need);
   }
 
   add(item: Item): void {
@@ -82,13 +85,26 @@ export const UNLIMITED: Allowance = { nodes: Number.POSITIVE_INFINITY, vCpus: Nu
  * A larger node is preferred only if it is used better by more than this factor. Its tasks end at different times, and
  * it costs its full price until the last one does.
  */
-const LARGER_GAIN = 1.1;
+const LARGER_GAIN = 1.05;
+/**
+ * Among tasks of unknown length, one is assumed to take this many times as long as the others. The larger a node's share
+ * of such tasks, the more likely it has to stay for that one. So nodes grow with the square root of their number.
+ */
+const STRAGGLER = 4;
+/** Each node pays this much for its public address and its volume. They get no Spot discount, so the value is scaled up. */
+const ADDRESS_AND_VOLUME = 0.035;
+
+/** The hourly cost of a node, on the scale of the estimated prices. */
+export const billOf = ({ price }: Pick<NodeSize, 'price'>): number => price + ADDRESS_AND_VOLUME;
+
+const countPinning = (items: readonly Item[]): number => items.filter(({ need }) => need.mayPin).length;
+
 /** If the number of nodes is the limit, a node may be used only this well if it takes more of the waiting work. */
 const SCARCE_GAIN = 0.75;
 
 export const largestFirst = (items: readonly Item[]): Item[] => items.toSorted((a, b) => b.value - a.value);
 
-const keyOf = ({ cpus, memoryMiB, gpus, gpuMemoryMiB }: Resources): string =>
+export const needKey = ({ cpus, memoryMiB, gpus, gpuMemoryMiB }: Resources): string =>
   `${cpus} ${memoryMiB} ${gpus} ${gpuMemoryMiB}`;
 
 export class Packer {
@@ -116,7 +132,7 @@ export class Packer {
 
   /** Returns the sizes that may be planned for this task alone, the cheapest first. */
   ownSizes(item: Item): readonly NodeSize[] {
-    const key = keyOf(item.need);
+    const key = needKey(item.need);
     const sizes =
       this.#ownSizes.get(key) ??
       this.#sizesHolding(item.need).filter((size) => {
@@ -136,7 +152,7 @@ export class Packer {
   }
 
   /** Returns null if no size holds the task. */
-  item(need: Resources, isMovable = true): Item | null {
+  item(need: Need, isMovable = true): Item | null {
     const value = this.#valueOf(need);
     if (value !== null) return { need, value, isMovable };
     // Real nodes have a little more memory than their size promises, so such a task gets a node of its own.
@@ -147,7 +163,7 @@ export class Packer {
   }
 
   #valueOf(need: Resources): number | null {
-    const key = keyOf(need);
+    const key = needKey(need);
     const known = this.#values.get(key);
     if (known !== undefined) return known;
     const costs = this.#sizesHolding(need).map(
@@ -179,15 +195,18 @@ export class Packer {
     const bins: Bin[] = [];
     const skipped: Item[] = [];
     const homeless = new Set<string>();
+    const pinning = Math.max(1, countPinning(items));
+    const costOf = (bin: Bin): number =>
+      billOf(bin.size) + (STRAGGLER * bin.size.price * countPinning(bin.items)) / pinning;
     let usedVCpus = 0;
     let rest = items;
     for (let first = rest[0]; first !== undefined && bins.length < allowance.nodes; first = rest[0]) {
       const { need } = first;
-      const options = (homeless.has(keyOf(need)) ? [] : this.#sizesHolding(need))
+      const options = (homeless.has(needKey(need)) ? [] : this.#sizesHolding(need))
         .filter(({ instance }) => usedVCpus + instance.vCpus <= vCpusFor(bins.length + 1, allowance))
         .map((size) => {
           const bin = new Bin(size, this.maxTasks);
-          return { bin, rest: bin.fill(rest), use: bin.value / size.price };
+          return { bin, rest: bin.fill(rest), use: bin.value / (areNodesScarce ? size.price : costOf(bin)) };
         })
         .filter(({ bin }) => this.#allows(bin));
       const bestUse = Math.max(...options.map(({ use }) => use));
@@ -195,7 +214,7 @@ export class Packer {
         ? options.filter(({ use }) => use >= SCARCE_GAIN * bestUse).sort((a, b) => b.bin.value - a.bin.value)
         : options.filter(({ use }) => use * LARGER_GAIN >= bestUse);
       if (chosen === undefined) {
-        homeless.add(keyOf(need));
+        homeless.add(needKey(need));
         skipped.push(first);
         rest = rest.slice(1);
         continue;
@@ -214,4 +233,4 @@ export function fitsNoSize(catalog: Catalog | null): (need: Resources) => boolea
   return (need) => packer?.item(need) === null;
 }
 
-export const priceOf = (bins: readonly Bin[]): number => bins.reduce((sum, { size }) => sum + size.price, 0);
+export const billOfAll = (bins: readonly Bin[]): number => bins.reduce((sum, { size }) => sum + billOf(size), 0);

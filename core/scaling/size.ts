@@ -16,6 +16,7 @@ import {
   slotsOf,
 } from '../spec/spec.js';
 import { type WallMs, wallMs } from '../time.js';
+import type { KeptNode } from './demand.js';
 import type { InstanceSize } from './instance-sizes.js';
 import type { CriuFailure, RefusalCause, RefusedSize } from './obstacles.js';
 
@@ -36,6 +37,12 @@ export interface SizeRecord {
   readonly closedSlots?: readonly number[];
   /** The slots whose replacement would be idle until their tasks without checkpoints end. */
   readonly postponedSlots?: readonly number[];
+  /** The slots whose nodes take all tasks, even if they are oversized for them: see thrift.ts. */
+  readonly waivedSlots?: readonly number[];
+  /** The tasks that closed slots wait for, so that `synkti status` can name them. */
+  readonly keptNodes?: readonly KeptNode[];
+  /** Since when slots have been unneeded, for the next deciding node. */
+  readonly unneeded?: readonly { readonly sinceMs: WallMs; readonly slots: readonly number[] }[];
   /** The limit that keeps the cluster from adding a node for a waiting task or for its minimum, if there is one. */
   readonly limitedBy?: SizeLimit;
   /** True if the slots may be fewer than the minimum while `totalVCpuMax` is that limit. */
@@ -80,6 +87,9 @@ function sizeOf(field: Field): SizeRecord {
   const sizes = field.at('sizes');
   const closedSlots = field.at('closedSlots');
   const postponedSlots = field.at('postponedSlots');
+  const waivedSlots = field.at('waivedSlots');
+  const keptNodes = field.at('keptNodes');
+  const unneeded = field.at('unneeded');
   const limitedBy = field.at('limitedBy');
   const refused = field.at('refused');
   const criuFailure = field.at('criuFailure');
@@ -91,6 +101,9 @@ function sizeOf(field: Field): SizeRecord {
     ...(!sizes.absent && { sizes: slotSizes(sizes) }),
     ...(!closedSlots.absent && { closedSlots: slotNumbers(closedSlots) }),
     ...(!postponedSlots.absent && { postponedSlots: slotNumbers(postponedSlots) }),
+    ...(!waivedSlots.absent && { waivedSlots: slotNumbers(waivedSlots) }),
+    ...(!keptNodes.absent && { keptNodes: keptNodes.list(0, MAX_SLOTS).map((one) => one.fields(KEPT_NODE)) }),
+    ...(!unneeded.absent && { unneeded: unneeded.list(0, MAX_SLOTS).map((one) => one.fields(UNNEEDED)) }),
     ...(!limitedBy.absent && { limitedBy: limitedBy.text(/^\w{1,64}$/, 'the name of a limit') as SizeLimit }),
     ...(field.at('waivesMinimum').boolean(false) && { waivesMinimum: true }),
     ...(!refused.absent && { refused: refused.list(0, MAX_SLOTS).map((one) => one.fields(REFUSED_SIZE)) }),
@@ -125,6 +138,8 @@ const REFUSED_SIZE = {
   sinceMs: time,
   atMs: time,
 };
+const KEPT_NODE = { node: word, task: word };
+const UNNEEDED = { sinceMs: time, slots: slotNumbers };
 const CRIU_FAILURE = { revision: word, atMs: time };
 
 function slotSizes(field: Field): SlotSizes {
@@ -146,7 +161,17 @@ export function sizedSpec(
   const min = isLimited && record.waivesMinimum === true ? 0 : scaling.min;
   const desired = Math.min(scaling.max, Math.max(min, record?.desired ?? spec.desired));
   const removedSlots = record?.removedSlots ?? spec.removedSlots ?? [];
-  const { slotSizes, sizeLimit, closedSlots, postponedSlots, refusedSizes, criuFailure, ...deployed } = spec;
+  const {
+    slotSizes,
+    sizeLimit,
+    closedSlots,
+    postponedSlots,
+    waivedSlots,
+    keptNodes,
+    refusedSizes,
+    criuFailure,
+    ...deployed
+  } = spec;
   return {
     ...deployed,
     desired,
@@ -155,6 +180,8 @@ export function sizedSpec(
     ...(record?.sizes !== undefined && { slotSizes: record.sizes }),
     ...(record?.closedSlots !== undefined && { closedSlots: record.closedSlots }),
     ...(record?.postponedSlots !== undefined && { postponedSlots: record.postponedSlots }),
+    ...(record?.waivedSlots !== undefined && { waivedSlots: record.waivedSlots }),
+    ...(record?.keptNodes !== undefined && { keptNodes: record.keptNodes }),
     ...(record?.limitedBy !== undefined && { sizeLimit: record.limitedBy }),
     ...(record?.refused !== undefined && { refusedSizes: record.refused }),
     ...(record?.criuFailure !== undefined && { criuFailure: record.criuFailure }),

@@ -2,8 +2,8 @@
  * Decides which slots a cluster has, and their sizes, from what its tasks need. Each step plans anew:
  *
  *     1. The slots that EC2 refuses to fill are dropped, and their sizes are avoided for a while (refused-sizes.ts).
- *     2. The waiting tasks fill the nodes that run or are being launched.
- *     3. A slot is given up if, for the whole scale-in cooldown, its tasks would have fitted into the other slots and
+ *     2. The waiting tasks fill the nodes that run or are being launched, but do not pin oversized ones (thrift.ts).
+ *     3. A slot is given up if, for its whole idle time, its tasks would have fitted into the other slots and
  *        into new nodes that cost much less.
  *     4. If the limits leave no room for a task that no present node can hold, or for the minimum, other slots make way.
  *     5. The tasks without a place get new slots (packing.ts).
@@ -19,11 +19,12 @@ import { type MonoMs, wallMs } from '../time.js';
 import { Change, isHomeless, type Packers } from './change.js';
 import type { TaskDemand } from './demand.js';
 import { type EmptySlots, hasRecentLaunch, withoutRefusedSlots } from './empty-slots.js';
-import { hasImmovableTasks, type LiveNode, layOut, type SlotBin } from './layout.js';
+import { hasImmovableTasks, type LiveNode, layOut, priceToKeep, type SlotBin } from './layout.js';
 import { type Catalog, mostVCpusOfNode, scaledTasks, typesOfSlot } from './node-sizes.js';
-import { type Bin, type Item, largestFirst, Packer, priceOf } from './packing.js';
+import { type Bin, billOf, billOfAll, type Item, largestFirst, Packer } from './packing.js';
 import { AVOID_MS, avoidingRefused, DISTRUST_MS } from './refused-sizes.js';
 import { numberSlots, type SlotPlan } from './slot-plan.js';
+import { defaultIdleMs, fitInOne, smallerSizes, withoutFollowers } from './thrift.js';
 
 export interface SizerView {
   /** The spec with the current slots. */
@@ -44,7 +45,7 @@ export interface SizerView {
   readonly emptySlots?: EmptySlots;
 }
 
-/** The memory of the deciding node. A new one gives up slots only after the cooldown. */
+/** The memory of the deciding node. A new one takes `unneededSince` from the size record. */
 export interface Sizer {
   /** Since when each slot has been unneeded. */
   unneededSince: ReadonlyMap<number, MonoMs>;
@@ -105,12 +106,14 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
   const closed = new Set(slots.filter(({ slot }) => !isPaused && spec.closedSlots?.includes(slot)));
   sizer.closedSince = since(sizer.closedSince, [...closed], nowMs);
   const postponed = findPostponed(sizer, view, slots, affordable, nowMs);
-  let rest = fillSlots(
-    slots.filter((slot) => !closed.has(slot)),
-    largestFirst(wanted),
-    isStuck,
-    packer,
-  );
+  const open = slots.filter((slot) => !closed.has(slot));
+  let rest = fillSlots(open, largestFirst(wanted), isStuck, view, packers);
+  if (catalog.isMixed)
+    rest = withoutFollowers(
+      rest,
+      open.flatMap(({ bin }) => bin.items),
+      demand.waiting.length,
+    );
   rest = reopen(closed, rest, packer);
 
   const isUnused = ({ slot, hasNode, bin }: SlotBin): boolean =>
@@ -120,8 +123,10 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
     : findUnneeded(inOrderOfRemoval(slots, sizer, view), closed, packers.trusted);
   sizer.unneededSince = since(sizer.unneededSince, unneeded, nowMs);
   sizer.shortSinceMs = rest.length === 0 ? null : (sizer.shortSinceMs ?? nowMs);
+  const unneededMs = ({ slot }: SlotBin): number => nowMs - (sizer.unneededSince.get(slot) ?? nowMs);
+  const idleTimes = findIdleTimes(unneeded, view);
   const isDue = (slot: SlotBin): boolean =>
-    closed.has(slot) || isUnused(slot) || nowMs - (sizer.unneededSince.get(slot.slot) ?? nowMs) >= scaleInCooldownMs;
+    closed.has(slot) || isUnused(slot) || unneededMs(slot) >= (idleTimes.get(slot) ?? scaleInCooldownMs);
 
   // A node can claim a task at any time, so only a survey from after it was closed shows all of them.
   const isSurveyed = ({ slot, hasNode }: SlotBin): boolean =>
@@ -138,7 +143,7 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
   const leastPrice = packers.trusted.emptySize?.price ?? Number.POSITIVE_INFINITY;
   for (const slot of unneeded.filter(isDue)) {
     // A slot that the minimum requires is only exchanged for a much cheaper one.
-    const idleMs = slot.bin.items.length === 0 ? nowMs - (sizer.unneededSince.get(slot.slot) ?? nowMs) : 0;
+    const idleMs = slot.bin.items.length === 0 ? unneededMs(slot) : 0;
     const size = idleMs > patienceMs(slot, view, leastPrice) ? slot.bin.size : slot.nextSize;
     // The node of an earlier exchange must drain first, so that a minimum that does not serve collects no nodes.
     const isOversized = catalog.isMixed && lingering.length === 0 && leastPrice <= WORTH_MOVING * size.price;
@@ -170,7 +175,55 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
   change.pad(minSlots);
   const isBelowMinimum = change.kept.size + change.added.length < limits.min;
   const plan = numberSlots(change, isBelowMinimum ? 'totalVCpuMax' : limitedBy, view, refusals);
-  return postponed.length === 0 ? plan : { ...plan, postponedSlots: postponed };
+  const waived = [...change.kept].filter((slot) => needsWaiver(slot, catalog)).map(({ slot }) => slot);
+  return {
+    ...plan,
+    ...(postponed.length > 0 && { postponedSlots: postponed }),
+    ...(waived.length > 0 && { waivedSlots: waived.sort((a, b) => a - b) }),
+  };
+}
+
+/** Returns the idle times that differ from the cooldown. */
+function findIdleTimes(unneeded: readonly SlotBin[], { spec, catalog, demand }: SizerView): Map<SlotBin, number> {
+  const times = new Map<SlotBin, number>();
+  if (spec.scaling?.hasDefaultCooldown !== true || !catalog.isMixed || !runsOnlyTasks(spec)) return times;
+  const { scaleInCooldownMs } = spec.scaling;
+  // Idle nodes may hold the quota that a refused size needs.
+  const isStream = demand.isStream === true && spec.refusedSizes === undefined;
+  let idleBill = 0;
+  for (const slot of unneeded.toReversed().sort((a, b) => a.bin.size.price - b.bin.size.price)) {
+    const { size, items } = slot.bin;
+    // A move costs a save and a restore, so it waits for the whole cooldown.
+    if (items.some(({ isMovable }) => isMovable)) continue;
+    times.set(slot, defaultIdleMs(size, idleBill, scaleInCooldownMs, isStream));
+    if (items.length === 0) idleBill += billOf(size);
+  }
+  return times;
+}
+
+/** True if the slot's worker would refuse some of the tasks that are planned for it. */
+function needsWaiver(slot: SlotBin, catalog: Catalog): boolean {
+  const needs = slot.bin.items.map(({ need }) => need);
+  return (
+    needs.slice(slot.running).some(({ mayPin }) => mayPin) && fitInOne(smallerSizes(catalog, priceToKeep(slot)), needs)
+  );
+}
+
+/** True if the tasks that could pin the slot's node should get a smaller one. */
+function isOversizedFor(slot: SlotBin, items: readonly Item[], view: SizerView, trusted: Packer): boolean {
+  const { spec, catalog, isPaused } = view;
+  // A node that stays in any case may as well work. A waiver lasts until its tasks have started.
+  const stays = isPaused === true || slot.slot < (spec.launch.onDemandBase ?? 0);
+  if (!slot.hasNode || stays || spec.waivedSlots?.includes(slot.slot) || !items.some(({ need }) => need.mayPin))
+    return false;
+  const bin = slot.bin.copy();
+  bin.fill(items);
+  return needsWaiver({ ...slot, bin }, catalog) && isCheaperElsewhere(largestFirst(bin.items), slot, trusted);
+}
+
+function isCheaperElsewhere(items: readonly Item[], slot: SlotBin, packer: Packer): boolean {
+  const { bins, rest } = packer.pack(items);
+  return rest.length === 0 && billOfAll(bins) <= WORTH_MOVING * billOf({ price: priceToKeep(slot) });
 }
 
 /**
@@ -199,12 +252,6 @@ function findPostponed(
     wasPostponed(slot) || nowMs - sinceMs >= cooldownMs ? slot : [],
   );
 }
-
-/**
- * EC2 launches a larger type if the requested size has no capacity. Such a node counts with the requested price, because
- * asking for that size again would only exchange it for another large one.
- */
-const priceToKeep = ({ bin, nextSize }: SlotBin): number => Math.min(bin.size.price, nextSize.price);
 
 /** Returns how long an idle node may be larger than its slot's size. A new launch could get the same type again. */
 function patienceMs({ slot, bin, nextSize }: SlotBin, { spec, catalog }: SizerView, leastPrice: number): number {
@@ -238,11 +285,13 @@ function fillSlots(
   slots: readonly SlotBin[],
   items: readonly Item[],
   isStuck: (slot: SlotBin) => boolean,
-  packer: Packer,
+  view: SizerView,
+  { all: packer, trusted }: Packers,
 ): readonly Item[] {
   let rest = items;
   for (const slot of slots.toSorted((a, b) => Number(b.hasNode) - Number(a.hasNode))) {
     const { bin } = slot;
+    bin.isOversized = isOversizedFor(slot, rest, view, trusted);
     // EC2 may have no capacity for this size, so tasks that can use a cheaper one do not wait for it.
     const canAvoid = (item: Item): boolean => (packer.sizeFor([item])?.price ?? 0) < bin.size.price;
     const avoiding = isStuck(slot) ? rest.filter(canAvoid) : [];
@@ -259,7 +308,8 @@ function reopen(closed: Set<SlotBin>, items: readonly Item[], packer: Packer): r
   for (const slot of [...closed]) {
     const trial = slot.bin.copy();
     const isUsed = trial.fill(rest).length < rest.length;
-    if (!isUsed || priceOf(packer.pack(largestFirst(trial.items)).bins) < WORTH_OPENING * priceToKeep(slot)) continue;
+    const leastBill = WORTH_OPENING * billOf({ price: priceToKeep(slot) });
+    if (!isUsed || billOfAll(packer.pack(largestFirst(trial.items)).bins) < leastBill) continue;
     closed.delete(slot);
     rest = slot.bin.fill(rest);
   }
@@ -304,8 +354,7 @@ function findUnneeded(order: readonly SlotBin[], closed: ReadonlySet<SlotBin>, p
       receivers.set(other, fuller);
     }
     if (rest.length > 0 && !packer.catalog.isMixed) continue;
-    const elsewhere = packer.pack(rest);
-    if (elsewhere.rest.length > 0 || priceOf(elsewhere.bins) > WORTH_MOVING * priceToKeep(slot)) continue;
+    if (!isCheaperElsewhere(rest, slot, packer)) continue;
     unneeded.push(slot);
     staying.delete(slot);
     for (const [other, bin] of receivers) staying.set(other, bin);

@@ -1,5 +1,6 @@
 import { cached } from '../cached.js';
 import type { FORMAT } from '../formats.js';
+import type { KeptNode } from '../scaling/demand.js';
 import type { InstanceSize } from '../scaling/instance-sizes.js';
 import { isTimeZone } from '../scaling/local-time.js';
 import type { CriuFailure, RefusedSize } from '../scaling/obstacles.js';
@@ -142,12 +143,19 @@ const SCALING = {
   pin: optional((field) => field.fields(PIN)),
 } satisfies Readers;
 
-export interface ScalingSpec extends ReadBy<typeof SCALING> {}
+export interface ScalingSpec extends ReadBy<typeof SCALING> {
+  /** True if the user has not set `scaleInCooldownMs`. The idle time of a node for tasks then depends on its price. */
+  readonly hasDefaultCooldown?: true;
+}
 
 function scaling(field: Field): ScalingSpec {
   const found = field.fields(SCALING);
   field.at('min').integer(0, found.max);
-  return { ...found, targets: withSqsTarget(found.targets, field.at('targets'), found.sqs) };
+  const targets = withSqsTarget(found.targets, field.at('targets'), found.sqs);
+  // `synkti scale` writes the parsed fields back.
+  const isDefault = field.at('hasDefaultCooldown').boolean(field.at('scaleInCooldownMs').absent);
+  const followsOnlyTasks = targets.every(({ metric }) => metric === 'tasks');
+  return { ...found, targets, ...(isDefault && followsOnlyTasks && { hasDefaultCooldown: true }) };
 }
 
 /** At most 24 characters, so that a launch token fits into EC2's limit of 64. */
@@ -203,6 +211,10 @@ export interface Spec extends ReadBy<typeof SPEC> {
   readonly closedSlots?: readonly number[];
   /** The slots whose replacement would be idle. Only core/scaling/size.ts sets them. */
   readonly postponedSlots?: readonly number[];
+  /** The slots whose nodes take all tasks, even if they are oversized. Only core/scaling/size.ts sets them. */
+  readonly waivedSlots?: readonly number[];
+  /** The tasks that closed slots wait for. Only core/scaling/size.ts sets them. */
+  readonly keptNodes?: readonly KeptNode[];
   /** The limit that keeps the cluster from adding a node for a waiting task. Only core/scaling/size.ts sets it. */
   readonly sizeLimit?: 'max' | 'totalVCpuMax';
   /** The sizes that EC2 has refused lately. Only core/scaling sets them. */

@@ -3,6 +3,7 @@ import { createScaler, type NodeLoad } from '../../scaling/scaler.js';
 import type { SizeRecord } from '../../scaling/size.js';
 import { createSizer } from '../../scaling/sizer.js';
 import type { MeasuredLoad } from '../../spec/spec.js';
+import type { Offer } from '../../tasks/fit.js';
 import type { MonoMs } from '../../time.js';
 import type { MeasuredUsage } from '../port.js';
 import { LONG_AGO } from '../step.js';
@@ -33,6 +34,8 @@ export class ScalingState {
   reportDueMs = LONG_AGO;
   /** When the cluster last lost a spot node, or null if it has lost none since this node started. */
   lastSpotLossMs: MonoMs | null = null;
+  /** What this node's worker is told in `WorkerRole.smallerSizes`. It is absent while the worker takes all tasks. */
+  smallerSizes: readonly Offer[] | undefined;
 
   // Only the deciding node uses the remaining fields.
 

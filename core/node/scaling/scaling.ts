@@ -28,7 +28,7 @@ import type { WorkloadStatus } from '../port.js';
 import { shouldRunHere } from '../replicas/replicas.js';
 import type { Step } from '../step.js';
 import { hasPeerWithNewerSize, nextSizeRevision, readSizeIfDue, writeSize } from './size-record.js';
-import { planForTasks } from './sizing.js';
+import { planForTasks, updateSmallerSizes } from './sizing.js';
 
 /** The time between two load reports. A higher value delays the decision. */
 const REPORT_INTERVAL_MS = 1_000;
@@ -69,6 +69,7 @@ export function reconcileScaling(state: Writable<'scaling' | 'calls'>, step: Ste
   const values = spec.scaling.targets.map(({ metric }) => measureLoad(state, metric, step));
   const load = { running: countRunningTasks(state), values };
   scaling.isDecider = decider === null ? decidesWhileStarting(state, live, step) : decider.id === identity.id;
+  updateSmallerSizes(state, live);
   if (scaling.isDecider) {
     scaling.reports.set(identity.id, { ...load, atMs: step.nowMs });
     for (const [id, { atMs }] of scaling.reports) {

@@ -1,12 +1,18 @@
 /** Runs the sizer (scaling/sizer.ts) on the deciding node of a cluster that scales with its tasks. */
 import type { Member } from '../../gossip/member.js';
 import { hasEarlierRules } from '../../gossip/rules.js';
-import { catalogOf, scaledTasks, uniformCatalog } from '../../scaling/node-sizes.js';
-import { stepSizer } from '../../scaling/sizer.js';
+import type { KeptNode, TaskDemand } from '../../scaling/demand.js';
+import type { LiveNode } from '../../scaling/layout.js';
+import { catalogOf, scaledTasks, sizeOfNode, sizeOfSlot, uniformCatalog } from '../../scaling/node-sizes.js';
+import type { SizeRecord } from '../../scaling/size.js';
+import { type Sizer, stepSizer } from '../../scaling/sizer.js';
 import { sizerTerms } from '../../scaling/sizer-terms.js';
 import type { SlotPlan } from '../../scaling/slot-plan.js';
+import { smallerSizes } from '../../scaling/thrift.js';
+import { slotsOf } from '../../spec/spec.js';
 import { criuFailureOf } from '../../tasks/suspend/failure.js';
 import type { WorkerRole } from '../../tasks/worker/port.js';
+import { after, type MonoMs, type WallMs } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { awsTimeMs } from '../aws-time.js';
 import { LONG_AGO, type Step } from '../step.js';
@@ -16,7 +22,26 @@ import { watchEmptySlots } from './empty-slots.js';
 export const workerRole = ({ spec, scaling }: ReadonlyState): WorkerRole => ({
   surveysDemand: scaling.isDecider && scaledTasks(spec) !== null,
   hasMixedSizes: catalogOf(spec)?.isMixed ?? false,
+  closedSlots: scaling.isDecider ? (spec.closedSlots?.length ?? 0) : 0,
+  smallerSizes: spec.scaling === undefined ? undefined : scaling.smallerSizes,
 });
+
+/** Finds the sizes for which this node is oversized. A deciding node of an earlier release would launch none of them. */
+export function updateSmallerSizes({ spec, scaling, identity }: Writable<'scaling'>, live: readonly Member[]): void {
+  const catalog = catalogOf(spec);
+  const { slot } = identity.slotLaunch;
+  if (catalog?.isMixed !== true || spec.waivedSlots?.includes(slot) || hasEarlierRules(live)) {
+    scaling.smallerSizes = undefined;
+    return;
+  }
+  const { price } = sizeOfSlot(catalog, spec, slot);
+  const sizes = smallerSizes(
+    catalog,
+    Math.min(price, sizeOfNode(catalog, spec, identity.instanceType)?.price ?? price),
+  );
+  // The worker is told only about a new list.
+  if (JSON.stringify(sizes) !== JSON.stringify(scaling.smallerSizes)) scaling.smallerSizes = sizes;
+}
 
 /**
  * Returns the slots that the tasks need, or null if this node does not know their needs.
@@ -32,7 +57,8 @@ export function planForTasks(
   const { demand, seenMs = LONG_AGO } = scaling.usage.openTasks ?? {};
   if (spec.scaling === undefined || demand === undefined || step.nowMs - seenMs > timings.queueKnownMs) return null;
   const uniform = demand.nodeCapacity === undefined ? null : uniformCatalog(demand.nodeCapacity);
-  const terms = sizerTerms(spec, state.release.record, demand.waiting, awsTimeMs(state, step), uniform);
+  const wallMs = awsTimeMs(state, step);
+  const terms = sizerTerms(spec, state.release.record, demand.waiting, wallMs, uniform);
   if (terms === null) return null;
   const oldest = new Map<number, number>();
   for (const { meta } of live) {
@@ -48,9 +74,58 @@ export function planForTasks(
   }));
   const emptySlots = terms.catalog.byType.size === 0 ? {} : { emptySlots: watchEmptySlots(state, live, step) };
   const view = { ...terms, ...emptySlots, spec, nodes, demand, demandSeenMs: seenMs, scalerSlots, removable };
-  const { waivesMinimum, ...slots } = stepSizer(scaling.sizer, view, step.nowMs);
+  // An earlier release copies the recorded times without updating them.
+  const sharesTimes = terms.catalog.isMixed && !hasEarlierRules(live);
+  const recorded = timesBySlot(sharesTimes ? scaling.record : null);
+  const adopted = [...recorded].map(
+    ([slot, sinceMs]) => [slot, after(step.nowMs, Math.min(0, sinceMs - wallMs))] as const,
+  );
+  scaling.sizer.unneededSince = new Map([...adopted, ...scaling.sizer.unneededSince]);
+  const { waivesMinimum, ...sized } = stepSizer(scaling.sizer, view, step.nowMs);
+  const unneeded = sharesTimes ? groupByTime(scaling.sizer, slotsOf(sized), recorded, wallMs, step.nowMs) : [];
+  const keptNodes = findKeptNodes(nodes, sized, demand);
+  const slots = { ...sized, ...(keptNodes.length > 0 && { keptNodes }), ...(unneeded.length > 0 && { unneeded }) };
   // Nodes of earlier releases always fill the minimum. They would launch again each node that drains for the limit.
   const plan = waivesMinimum === undefined || hasEarlierRules(live) ? slots : { ...slots, waivesMinimum };
   if (demand.withoutCriu === undefined) return plan;
   return { ...plan, criuFailure: criuFailureOf(spec, state.revision, step.wallMs) };
+}
+
+/** Every node reads the size record, so it names only this many. */
+const MAX_KEPT_NODES = 10;
+
+function findKeptNodes(
+  nodes: readonly LiveNode[],
+  { closedSlots = [] }: SlotPlan,
+  { running }: TaskDemand,
+): KeptNode[] {
+  const closed = new Set(
+    nodes.flatMap(({ id, slot, isLeaving }) => (closedSlots.includes(slot) && !isLeaving ? id : [])),
+  );
+  return running
+    .flatMap(({ id, node, isMovable }) =>
+      id !== undefined && !isMovable && closed.delete(node) ? { node, task: id } : [],
+    )
+    .slice(0, MAX_KEPT_NODES);
+}
+
+const timesBySlot = (record: SizeRecord | null): Map<number, WallMs> =>
+  new Map(record?.unneeded?.flatMap(({ sinceMs, slots }) => slots.map((slot) => [slot, sinceMs] as const)));
+
+/** A time that is recorded stays as it is, so that the record changes only with the set of unneeded slots. */
+function groupByTime(
+  { unneededSince }: Sizer,
+  slots: ReadonlySet<number>,
+  recorded: ReadonlyMap<number, WallMs>,
+  wallMs: WallMs,
+  nowMs: MonoMs,
+): NonNullable<SizeRecord['unneeded']> {
+  const groups = new Map<WallMs, number[]>();
+  for (const slot of slots) {
+    const since = unneededSince.get(slot);
+    if (since === undefined) continue;
+    const sinceMs = recorded.get(slot) ?? (Math.round(wallMs + since - nowMs) as WallMs);
+    groups.set(sinceMs, [...(groups.get(sinceMs) ?? []), slot]);
+  }
+  return [...groups].map(([sinceMs, group]) => ({ sinceMs, slots: group }));
 }

@@ -5,10 +5,12 @@
  * The worker is the second controller on a node. The first one, core/node, treats it as a workload of kind `tasks`
  * whose in-flight requests are the unfinished tasks.
  */
+
 import type { CallOf, CloudResult } from '../../cloud.js';
 import type { Address } from '../../gossip/member.js';
 import type { LogFields, LogLevel } from '../../node/port.js';
 import type { MonoMs, WallMs } from '../../time.js';
+import type { Offer } from '../fit.js';
 import type { CheckpointRef, Lease, TaskSpec, Usage } from '../queue/task.js';
 
 export type WorkerEvent =
@@ -132,6 +134,10 @@ export interface WorkerRole {
   readonly surveysDemand: boolean;
   /** True if the nodes differ in size: see by-size.ts. */
   readonly hasMixedSizes: boolean;
+  /** On the deciding node, the number of closed slots. Each can be removed only after a new survey. */
+  readonly closedSlots?: number;
+  /** If one of these capacities would hold all of its tasks, this node is oversized: see oversized.ts. */
+  readonly smallerSizes?: readonly Offer[] | undefined;
 }
 
 /** What gossip says about another node. */

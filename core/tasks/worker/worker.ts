@@ -78,7 +78,7 @@ export function createWorker(options: WorkerOptions, { nowMs, wallMs, rng }: Con
     reservations: new Map(),
     transferredLeases: new Map(),
     queue: emptyQueueView(nowMs),
-    survey: { result: null, holders: new Map(), dueMs: nowMs },
+    survey: { result: null, holders: new Map(), dueMs: nowMs, arrayRunMs: new Map(), submissions: null },
     archive: { items: [], nextJournal: 1 },
     release: emptyReleaseState(nowMs),
     duplicates: emptyDuplicateCheck(nowMs),
@@ -203,8 +203,10 @@ function handleEvent(state: WorkerState, event: WorkerEvent): void {
       else pollSoon(state, 0);
       return;
     case 'role':
+      // A waiver is for tasks that this node may not have seen yet.
+      if (event.role.surveysDemand || (state.role.smallerSizes && !event.role.smallerSizes)) pollSoon(state, 0);
       state.role = event.role;
-      if (event.role.surveysDemand) pollSoon(state, 0);
+      state.queue.needsSelection = true;
       return;
     case 'peers':
       updatePeers(state, event.peers);

@@ -19,7 +19,16 @@ export interface Concern {
 /** These issues say that something is missing or in progress, or give general advice. They do not say why it lasts. */
 const SYMPTOMS: readonly Issue['kind'][] = [
   ...(['nothing-serves', 'empty-slot', 'leaving', 'draining', 'starting', 'standby', 'duplicates'] as const),
-  ...(['few-replicas', 'update', 'version-on-trial', 'scale-in', 'unbalanced', 'avoided-zone', 'paused'] as const),
+  ...([
+    'few-replicas',
+    'update',
+    'version-on-trial',
+    'scale-in',
+    'kept-node',
+    'unbalanced',
+    'avoided-zone',
+    'paused',
+  ] as const),
   ...(['few-pools', 'largest-pool', 'replicas-pool', 'on-demand', 'spot-quota'] as const),
 ];
 

@@ -9,7 +9,7 @@ export function taskLines(dice: Dice, { types, hasCriu, stormMs }: Shape): [atMs
   };
   const [large, arrays, gates, checkpoints] = [on(0.8), on(0.4), on(0.35), on(0.6)];
   const longIndex = dice.chance(0.2) ? dice.integer(0, 1) : null;
-  const [failures, reactions, priorities] = [on(0.3), on(0.3), on(0.3)];
+  const [failures, reactions, priorities, estimates] = [on(0.3), on(0.3), on(0.3), on(0.4)];
   const lines: [number, string][] = [];
   const earlier: string[] = [];
   let atMs = 1_000;
@@ -43,6 +43,8 @@ export function taskLines(dice: Dice, { types, hasCriu, stormMs }: Shape): [atMs
         : !isSuspended && dice.chance(0.4) && 'abrupt',
       dice.chance(0.2) && 'output',
       failures(0.4) && `fails=${dice.integer(1, 2)} retries=${dice.integer(0, 2)}`,
+      // An estimate is often wrong.
+      estimates(0.7) && `expected=${dice.pick('1s', '10s', '1m', '1h')}`,
       priorities(0.7) && `priority=${dice.integer(0, 9)}`,
       after.length > 0 && `after=${after}`,
       gates(0.2) && 'dies',

@@ -107,7 +107,7 @@ function clusterLine(dice: Dice, shape: Shape): string {
     'cluster',
     scale === 'never' ? `nodes=${nodes}` : `scale=${scale} min=${min} max=${dice.pick(2, 3, 5, 10)}`,
     scale === 'load' && `nodes=${dice.integer(1, 2)}`,
-    scale !== 'never' && `idle=${dice.pick('20s', '1m', '1m', '5m')}`,
+    scale !== 'never' && dice.pick('idle=20s', 'idle=1m', '', ''),
     hasSchedule && `schedule=0m-${dice.integer(4, 8)}m:${scheduled},${dice.integer(16, 24)}m-23h:${scheduled}`,
     types !== 'two' && `types=${types}`,
     types === 'mixed' && dice.chance(0.6) && `vcpus=${dice.pick(32, 32, 34, 48, 96)}`,

@@ -180,6 +180,7 @@ function taskLine(words: Words): object {
     output: words.has('output') ? 'out' : undefined,
     after: words.list('after'),
     each: words.has('each') ? { VALUE: words.list('each') } : undefined,
+    expected: seconds(words.time('expected')),
     priority: words.number('priority'),
     retries: words.number('retries'),
     stopTimeout: seconds(words.time('stop-timeout')),

@@ -59,6 +59,7 @@ export type Setup = ReturnType<typeof readSetup>;
 export function readSetup(words: Words) {
   const scale = words.choice('scale', 'never', 'load', 'tasks');
   const min = words.number('min') ?? 0;
+  const idleMs = words.time('idle');
   const maxTasks = words.number('tasks') ?? (scale === 'tasks' ? 32 : 0);
   const hasShortTimeouts = words.choice('timeouts', 'default', 'short') === 'short';
   const policy = { ...DEFAULT_POLICY, ...(hasShortTimeouts && SHORT_TIMEOUTS) };
@@ -73,7 +74,8 @@ export function readSetup(words: Words) {
     min,
     max: words.number('max') ?? 10,
     totalVCpuMax: words.number('vcpus'),
-    cooldownMs: words.time('idle') ?? 5 * MINUTE_MS,
+    cooldownMs: idleMs ?? 5 * MINUTE_MS,
+    hasDefaultCooldown: idleMs === undefined,
     /** `schedule=0m-10m:2,25m-10h:2` asks for two nodes in these times after midnight. */
     schedule: (words.list('schedule') ?? []).map((entry) => {
       const [from = '', to = '', nodes] = entry.split(/[-:]/);
@@ -161,7 +163,14 @@ export function firstSpec(setup: Setup, templateId: string): object {
     scale === 'tasks'
       ? { metric: 'tasks', perNode: setup.maxTasks }
       : { metric: 'concurrency', perNode: IN_FLIGHT_PER_NODE };
-  const scaling = { min, max, totalVCpuMax, schedule, targets: [target], scaleInCooldownMs: setup.cooldownMs };
+  const scaling = {
+    min,
+    max,
+    totalVCpuMax,
+    schedule,
+    targets: [target],
+    ...(!setup.hasDefaultCooldown && { scaleInCooldownMs: setup.cooldownMs }),
+  };
   const pools = poolsOf(setup.types, setup.zones);
   return {
     format: 1,

@@ -1,12 +1,13 @@
-/** Finds the drains that do not end. */
+/** Finds the drains that do not end, and those that cannot begin because of a task. */
 import { handoverTimeoutMs, leaveTimeoutMs } from '../../../core/fallback/terminations.js';
 import { MAX_STOP_MS } from '../../../core/tasks/worker/drain/stop-times.js';
 import { elapsedText } from '../../../core/text/format.js';
+import { printable } from '../../../core/text/printable.js';
 import { type Issue, isReplacement, issueOf, type NodeRow, type Observed, surplusNodes } from './view.js';
 
 /** @param named the issues so far. A drain that is on time needs no issue of its own if one of them has its node. */
 export function findDrainIssues(view: Observed, named: readonly Issue[], specChangedMs: number | null): Issue[] {
-  return view.nodes
+  const drains = view.nodes
     .filter(({ condition }) => condition === 'draining' || condition === 'drained')
     .flatMap((row) => {
       const { instanceId } = row.node;
@@ -18,6 +19,18 @@ export function findDrainIssues(view: Observed, named: readonly Issue[], specCha
       const text = `The drain of ${instanceId} is stuck: the node should have ended ${elapsedText(lateMs)} ago. To end it, run: aws ec2 terminate-instances --instance-ids ${instanceId}`;
       return { ...issueOf('stuck-drain', text, [row]), command: `synkti logs ${instanceId}` };
     });
+  return [...drains, ...findKeptNodes(view)];
+}
+
+function findKeptNodes({ spec, slots }: Observed): Issue[] {
+  // A deciding node of an earlier release opens slots without updating the list of tasks.
+  const closed = slots.flatMap(({ slot, nodes }) => (spec.closedSlots?.includes(slot) ? nodes : []));
+  return (spec.keptNodes ?? []).flatMap(({ node, task }) => {
+    const row = closed.find((one) => one.node.instanceId === node);
+    if (row === undefined) return [];
+    const text = `${node} (${row.node.instanceType}) takes no new tasks, but stays until task ${printable(task)} ends. With checkpoints, the task would move to another node.`;
+    return { ...issueOf('kept-node', text, [row]), command: `synkti tasks show ${printable(task)}` };
+  });
 }
 
 /** Agents up to 0.4.0 report no deadline. Their drain is late when the reconciler would step in. */

@@ -169,6 +169,7 @@ const ISSUE_LEVELS = {
   'version-failed': 'risk',
   'version-on-trial': 'waiting',
   'scale-in': 'waiting',
+  'kept-node': 'waiting',
   'on-demand': 'waiting',
   unsafe: 'waiting',
   paused: 'waiting',

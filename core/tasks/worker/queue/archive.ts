@@ -39,6 +39,7 @@ import type { ArchiveItem, ArchiveStage, WorkerState } from '../state.js';
 import { log, scheduleIfFuture } from '../step.js';
 import { orphanGraceMs, retryDelayMs } from '../timings.js';
 import { isInGate, noteEnding } from './gates.js';
+import { noteRunTime } from './oversized.js';
 import { isWatcher } from './ranking.js';
 
 const STAGES: readonly ArchiveStage[] = ['failed', 'journal', 'open', 'checkpoints', 'lease'];
@@ -66,6 +67,7 @@ export function archiveTask(state: WorkerState, record: TaskRecord, isOnlyInGate
   const key = taskKey(record.spec);
   if (state.archive.items.length >= MAX_WAITING_TASKS || isQueued(state, key)) return;
   if (!isOnlyInGate) noteEnding(state, record);
+  noteRunTime(state, record);
   const stage = record.lease.state === 'failed' ? 'failed' : 'journal';
   state.archive.items.push({
     taskKey: key,

@@ -133,6 +133,10 @@ export interface Survey {
   result: { readonly demand: TaskDemand; readonly seenMs: MonoMs } | null;
   /** The node that held each task's lease when it was last read, by task key. */
   holders: Map<string, { readonly node: string; readonly readMs: MonoMs }>;
+  /** The longest time of a finished member of each array, as far as this node has seen: see oversized.ts. */
+  readonly arrayRunMs: Map<string, number>;
+  /** When the oldest and the newest task that this node has seen were submitted, and the last poll that this includes. */
+  submissions: { readonly firstMs: number; readonly lastMs: number; readonly pollMs: MonoMs | null } | null;
   /** When an incomplete survey continues. */
   dueMs: MonoMs;
 }

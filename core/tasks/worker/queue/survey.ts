@@ -4,8 +4,9 @@
  */
 
 import type { Resources } from '../../../resources.js';
-import { MAX_PLANNED_TASKS, type PlacedTask, type TaskDemand, taskNeed } from '../../../scaling/demand.js';
+import { MAX_PLANNED_TASKS, type Need, type PlacedTask, type TaskDemand, taskNeed } from '../../../scaling/demand.js';
 import { after, earliest } from '../../../time.js';
+import { MINUTE_MS } from '../../../units.js';
 import type { OpenEntry } from '../../queue/keys.js';
 import { isMovable, taskKey } from '../../queue/task.js';
 import { acceptsTasks, couldRun, totalResources } from '../resources.js';
@@ -14,6 +15,7 @@ import type { WorkerState } from '../state.js';
 import { scheduleIfFuture } from '../step.js';
 import { readLease, readSpec } from './choose.js';
 import { claimStatus, findSpec } from './observed.js';
+import { needOf } from './oversized.js';
 
 /** A lease is read again after this many times `pollMs`, in case its task has moved between two polls. */
 const POLLS_PER_READ = 10;
@@ -24,25 +26,41 @@ const MAX_READS_PER_STEP = 8;
  * this node. It uses the specs that the node has read in its own search for work.
  */
 const MIN_SMALL_TASKS = 200;
+/** Submissions that are further apart than this are not one batch. */
+const STREAM_MS = MINUTE_MS;
 
 export function reconcileSurvey(state: WorkerState): void {
   const { survey, queue, timings } = state;
+  noteSubmissions(state);
   if (!state.role.surveysDemand || !acceptsTasks(state) || queue.lastPollStartMs === null) return;
   if (queue.poll === null) queue.nextPollMs = earliest(queue.nextPollMs, after(queue.lastPollEndMs, timings.pollMs));
   if (survey.result?.seenMs === queue.lastPollStartMs || scheduleIfFuture(state, survey.dueMs)) return;
   const demand = collectDemand(state);
   if (demand !== null) {
-    survey.result = { demand, seenMs: queue.lastPollStartMs };
+    const { firstMs = 0, lastMs = 0 } = survey.submissions ?? {};
+    survey.result = {
+      demand: lastMs - firstMs > STREAM_MS ? { ...demand, isStream: true } : demand,
+      seenMs: queue.lastPollStartMs,
+    };
     return;
   }
   survey.dueMs = after(state.nowMs, timings.retryMs / 10);
   scheduleIfFuture(state, survey.dueMs);
 }
 
+/** Every node does this, because it may become the deciding node. */
+function noteSubmissions({ survey, queue: { entries, lastPollStartMs: pollMs } }: WorkerState): void {
+  if (entries.length === 0 || survey.submissions?.pollMs === pollMs) return;
+  let { firstMs = Number.POSITIVE_INFINITY, lastMs = 0 } = survey.submissions ?? {};
+  for (const { submittedMs } of entries)
+    [firstMs, lastMs] = [Math.min(firstMs, submittedMs), Math.max(lastMs, submittedMs)];
+  survey.submissions = { firstMs, lastMs, pollMs };
+}
+
 /** Returns null while reads are missing, and starts some of them. */
 function collectDemand(state: WorkerState): TaskDemand | null {
   const { queue, survey } = state;
-  const waiting: Resources[] = [];
+  const waiting: Need[] = [];
   const running: PlacedTask[] = [];
   const needingCriu: Resources[] = [];
   const staying = new Set(state.peers.flatMap(({ id, leaving }) => (leaving ? [] : id)));
@@ -64,14 +82,14 @@ function collectDemand(state: WorkerState): TaskDemand | null {
     const { spec } = observed;
     if (spec === null) continue;
     if (place !== 'waiting') {
-      running.push({ need: taskNeed(spec), node: place.node, isMovable: isMovable(spec) });
+      running.push({ id: spec.id, need: needOf(state, spec), node: place.node, isMovable: isMovable(spec) });
       hasCriuElsewhere ||= spec.suspend === true;
     } else if (!canSuspend(state, spec)) {
       needingCriu.push(taskNeed(spec));
     } else {
       const isSmall = couldRun(state, spec);
       if (isSmall) small++;
-      if (isSmall || !isBeyond) waiting.push(taskNeed(spec));
+      if (isSmall || !isBeyond) waiting.push(needOf(state, spec));
     }
   }
   if (reads > 0) return null;

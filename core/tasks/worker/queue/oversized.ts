@@ -1,0 +1,47 @@
+/**
+ * Keeps small tasks from pinning a large node: see scaling/thrift.ts. The sizer launches a smaller node for a task that
+ * is held back here, or waives the rule. If it does neither, the rule ends when the task has waited for `starvationMs`.
+ */
+import { type Need, plannedNeed, taskNeed } from '../../../scaling/demand.js';
+import { fitInOne } from '../../../scaling/thrift.js';
+import { withoutIndex } from '../../queue/member-id.js';
+import { type TaskRecord, type TaskSpec, taskKey } from '../../queue/task.js';
+import { type FreeResources, fits, subtractTask } from '../resources.js';
+import type { WorkerState } from '../state.js';
+
+/** The number of arrays whose times a node remembers. */
+const MAX_ARRAYS = 100;
+
+/** Remembers the longest time that a member of an array has taken. */
+export function noteRunTime({ survey: { arrayRunMs } }: WorkerState, { spec, lease }: TaskRecord): void {
+  const last = lease.attempts.at(-1);
+  if (spec.array === undefined || lease.state !== 'done' || last?.endedMs == null) return;
+  const array = withoutIndex(spec.id);
+  arrayRunMs.set(array, Math.max(arrayRunMs.get(array) ?? 0, last.endedMs - last.startedMs));
+  for (const oldest of arrayRunMs.keys()) if (arrayRunMs.size > MAX_ARRAYS) arrayRunMs.delete(oldest);
+}
+
+/** Returns what a task needs. Once it has waited for long, neither its time nor its size holds it back any more. */
+export function needOf({ queue, survey, timings, nowMs }: WorkerState, spec: TaskSpec): Need {
+  const waitedMs = nowMs - (queue.waiting.get(taskKey(spec))?.claimableSinceMs ?? nowMs);
+  if (waitedMs >= timings.starvationMs) return taskNeed(spec);
+  return plannedNeed(spec, spec.array === undefined ? undefined : survey.arrayRunMs.get(withoutIndex(spec.id)));
+}
+
+/** Leaves out the tasks that could pin this node, if a smaller node would hold all that it runs and could claim. */
+export function withoutPinningTasks<T extends { readonly spec: TaskSpec }>(
+  state: WorkerState,
+  shortlist: T[],
+  initiallyFree: FreeResources,
+): T[] {
+  const { smallerSizes = [] } = state.role;
+  if (smallerSizes.length === 0 || shortlist.length === 0) return shortlist;
+  const needs = [...state.tasks.values()].map(({ spec }) => taskNeed(spec));
+  let free = initiallyFree;
+  for (const { spec } of shortlist) {
+    if (!fits(spec, free)) continue;
+    needs.push(taskNeed(spec));
+    free = subtractTask(free, spec);
+  }
+  return fitInOne(smallerSizes, needs) ? shortlist.filter(({ spec }) => !needOf(state, spec).mayPin) : shortlist;
+}
