@@ -160,7 +160,7 @@ export interface CapacityOptions {
   /**
    * Keep the same number of nodes in each Availability Zone, so that the loss of a zone takes few of them. Turn it off if
    * the nodes exchange much data, as with Dask or torchrun, because AWS charges for traffic between zones. EC2 then
-   * selects the zone of each node. A cluster that only runs tasks is never balanced.
+   * selects the zone of each node. A cluster that only runs tasks spreads its new nodes, but moves none.
    *
    * @default true
    */

@@ -7,6 +7,7 @@
  */
 import { type CloudCall, type CloudError, type NodeView, tagOutcome } from '../cloud.js';
 import { invariant, mustExist } from '../invariant.js';
+import { sizedSpec } from '../scaling/size.js';
 import { callAll, now, type Script, waitUntil } from '../script.js';
 import { attemptCapacityType, type LaunchedBy, launchRecordCall } from '../slots/launch.js';
 import { planAttempt } from '../slots/plan.js';
@@ -16,9 +17,10 @@ import { dueCall, handleResponse, markSent } from '../slots/provisioning.js';
 import { type Provisioning, startProvisioning } from '../slots/provisioning-state.js';
 import { finalRefusal } from '../slots/refusal.js';
 import type { SlotLaunch } from '../slots/slot-generation.js';
-import type { Spec } from '../spec/spec.js';
+import { type Spec, slotsOf } from '../spec/spec.js';
 import { type Context, type MonoMs, NEVER } from '../time.js';
 import type { ActionOfType } from './action.js';
+import { readSize } from './cluster-snapshot.js';
 import type { RetryOptions } from './retry.js';
 import { type LaunchSpecs, readLaunchSpecs } from './versions.js';
 
@@ -47,6 +49,8 @@ export interface FillResult {
   readonly optional: boolean;
   /** This is present if the fill has stopped, because EC2 refuses the slot's size. */
   readonly isSizeRefused?: true;
+  /** This is present if only spot capacity was refused. The launch continues unless the sizer prefers smaller nodes. */
+  readonly awaitsSizer?: true;
 }
 
 /** The progress of one `fill` action. */
@@ -61,6 +65,8 @@ interface SlotFill {
   /** The launch failed and will not be retried. The fill is done once it has written that to the slot record. */
   isGivingUp: boolean;
   isSizeRefused?: true;
+  /** True while the launch pauses, so that the sizer can choose smaller sizes. */
+  awaitsSizer?: boolean;
   /** The node that this caller launched. It is null if there is none yet, or if another caller launched the node. */
   ownLaunch: { readonly slotLaunch: SlotLaunch; readonly instanceId: string } | null;
 }
@@ -78,6 +84,7 @@ export function* fillSlots(
   const start = yield* now();
   const fills = actions.map((action) => startFill(action, launchSpecs, options, start));
   for (let ctx = start; ctx.nowMs < options.untilMs; ctx = yield* now()) {
+    yield* endDroppedFills(fills, spec, ctx);
     const due = takeDueCalls(fills, options, ctx);
     if (due.length === 0) {
       // When all fills are done, the next due time is NEVER, which also ends the loop.
@@ -93,7 +100,9 @@ export function* fillSlots(
       const response = responses[index];
       if (!mustExist(response, 'Every provisioning call of a function gets a response.')) continue;
       const next = handleResponse(fill.provisioning, tagOutcome(response.call, response.outcome), spec, responded);
+      fill.awaitsSizer = next.hasAwaitedSizer && !fill.provisioning.hasAwaitedSizer;
       advance(fill, next, retriesConfigErrors, responded.nowMs);
+      if (options.stopsAtRefusedSize && fill.awaitsSizer) Object.assign(fill, { isDone: true, isSizeRefused: true });
       const hasFailed = next.event === 'nothing-launched' || fill.isGivingUp;
       if (options.stopsAtRefusedSize && hasFailed && finalRefusal(fill.spec, next, responded.wallMs) !== null) {
         Object.assign(fill, { isGivingUp: true, isSizeRefused: true });
@@ -103,6 +112,15 @@ export function* fillSlots(
   // Nothing depends on the launch records, so they come last.
   yield* writeLaunchRecords(fills, spec, options);
   return fills.map(toResult);
+}
+
+/** Ends the fills whose slots the deciding node has removed during their pause. */
+function* endDroppedFills(fills: readonly SlotFill[], spec: Spec, { nowMs }: Context): Script<void> {
+  const resuming = fills.filter((fill) => fill.awaitsSizer && !fill.isDone && fill.provisioning.dueMs <= nowMs);
+  const stored = resuming.length === 0 ? null : yield* readSize(spec);
+  if (!stored?.ok) return;
+  const slots = slotsOf(sizedSpec(spec, stored.value.record));
+  for (const fill of resuming) fill.isDone = !slots.has(fill.provisioning.slot);
 }
 
 function startFill(
@@ -241,12 +259,13 @@ function* writeLaunchRecords(
   yield* callAll(calls);
 }
 
-function toResult({ action, provisioning, isSizeRefused }: SlotFill): FillResult {
+function toResult({ action, provisioning, isSizeRefused, awaitsSizer }: SlotFill): FillResult {
   return {
     slotLaunch: provisioning.slotLaunch,
-    optional: action.kind !== 'required',
+    optional: action.kind !== 'required' || awaitsSizer === true,
     instanceId: provisioning.launched?.instanceId ?? null,
     error: provisioning.launched === null ? provisioning.lastError : null,
     ...(isSizeRefused && provisioning.launched === null && { isSizeRefused }),
+    ...(awaitsSizer && { awaitsSizer }),
   };
 }

@@ -36,7 +36,7 @@ export function* refillRefused(
     const open = [...slots].filter(
       (slot) => !inSlot(slot, nodes).some(isHolder) && bootPauseMs(inSlot(slot, nodes), spec.policy, ctx.wallMs) === 0,
     );
-    let due = open.filter((slot) => !resultOf.has(slot));
+    let due = open.filter((slot) => !resultOf.has(slot) || resultOf.get(slot)?.awaitsSizer);
     let dueMs = ctx.nowMs;
     if (due.length === 0) {
       // A configuration error stays until a person acts.
@@ -48,9 +48,14 @@ export function* refillRefused(
     if (due.length === 0 || dueMs >= options.untilMs) break;
     yield* waitUntil(dueMs);
     spec = planned;
-    const actions = due
-      .slice(0, MAX_FILLS)
-      .map((slot): FillAction => ({ type: 'fill', slotLaunch: nextSlotLaunch(slot, nodes), kind: 'required' }));
+    const actions = due.slice(0, MAX_FILLS).map((slot): FillAction => {
+      const last = resultOf.get(slot);
+      return {
+        type: 'fill',
+        slotLaunch: last?.awaitsSizer ? last.slotLaunch : nextSlotLaunch(slot, nodes),
+        kind: 'required',
+      };
+    });
     const filled = yield* fillSlots(actions, spec, { ...options, nodes });
     for (const result of filled) resultOf.set(result.slotLaunch.slot, result);
     results = [...resultOf.values()];

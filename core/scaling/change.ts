@@ -75,6 +75,11 @@ export class Change {
     return this.#allowanceBeside([...this.kept], this.#lingering);
   }
 
+  /** What the limits would allow in place of this slot. */
+  allowanceWithout(slot: SlotBin): Allowance {
+    return this.#allowanceBeside(this.#keptWithout([slot]), this.#lingering);
+  }
+
   /** True if the slots exceed a limit. */
   get isOver(): boolean {
     const { nodes, vCpus } = this.#allowanceBeside([...this.kept]);

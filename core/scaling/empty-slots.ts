@@ -11,8 +11,10 @@ import { withSlots } from './size.js';
 
 export interface EmptySlots {
   readonly wallMs: WallMs;
-  /** The records of slots without a node, as far as they have been read. */
+  /** The records of slots that have no node, or whose node launches its replacement, as far as they have been read. */
   readonly records: ReadonlyMap<number, SlotRecord>;
+  /** The slots with a node that is unhealthy. */
+  readonly sick?: ReadonlySet<number>;
   /** The slots that are known to have no node on its way. Giving them up ends nothing. */
   readonly vacant: ReadonlySet<number>;
   /** The slots whose nodes keep failing to boot. Their sizes count as refused. */
@@ -64,11 +66,15 @@ export function withoutRefusedSlots(
     const failsToBoot = unbootable?.has(slot) === true && size !== cheapestSize(catalog);
     const bootFailure = failsToBoot ? { ...BOOT_FAILURE, size: size.instance, sinceMs: wallMs, atMs: wallMs } : null;
     const refusal = bootFailure ?? (record.launched === undefined ? finalRefusal(spec, record, wallMs) : null);
-    if (refusal === null || held.has(slot) || !remaining.has(slot) || !isSameSize(refusal.size, size.instance))
+    if (refusal === null || !remaining.has(slot) || !isSameSize(refusal.size, size.instance)) continue;
+    const isBase = slot < (spec.launch.onDemandBase ?? 0);
+    if (held.has(slot)) {
+      // Other errors say little about the size: the node itself uses the quota, and a new version may be misconfigured.
+      if (refusal.kind === 'capacity' && !isBase) latest.push(refusal);
       continue;
+    }
     slots.add(slot);
     delete slotSizes[slot];
-    const isBase = slot < (spec.launch.onDemandBase ?? 0);
     if (!isBase) remaining.delete(slot);
     // Such a slot has not asked for spot capacity, so it must not rule out the size that all others fall back to.
     if (!isBase || size !== cheapestSize(catalog)) latest.push(refusal);

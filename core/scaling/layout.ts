@@ -18,7 +18,7 @@ export interface SlotBin {
   /** It has the size of the slot's node, or of its next node if it has none that stays. */
   readonly bin: Bin;
   /** The size of the slot's next node. */
-  readonly nextSize: NodeSize;
+  nextSize: NodeSize;
   readonly hasNode: boolean;
   /** The number of tasks that run in the slot. The other items of its bin are only planned. */
   readonly running: number;

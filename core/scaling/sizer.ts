@@ -2,8 +2,14 @@
  * Decides which slots a cluster has, and their sizes, from what its tasks need. Each step plans anew:
  *
  *     1. The slots that EC2 refuses to fill are dropped, and their sizes are avoided for a while (refused-sizes.ts).
+<<<<<<< Updated upstream
  *     2. The waiting tasks fill the nodes that run or are being launched, but do not pin oversized ones (thrift.ts).
  *     3. A slot is given up if, for its whole idle time, its tasks would have fitted into the other slots and
+=======
+ *        A refused replacement gets another size, and a slot without spot capacity gets smaller ones (substitutes.ts).
+ *     2. The waiting tasks fill the nodes that run or are being launched.
+ *     3. A slot is given up if, for the whole scale-in cooldown, its tasks would have fitted into the other slots and
+>>>>>>> Stashed changes
  *        into new nodes that cost much less.
  *     4. If the limits leave no room for a task that no present node can hold, or for the minimum, other slots make way.
  *     5. The tasks without a place get new slots (packing.ts).
@@ -24,7 +30,16 @@ import { type Catalog, mostVCpusOfNode, scaledTasks, typesOfSlot } from './node-
 import { type Bin, billOf, billOfAll, type Item, largestFirst, Packer } from './packing.js';
 import { AVOID_MS, avoidingRefused, DISTRUST_MS } from './refused-sizes.js';
 import { numberSlots, type SlotPlan } from './slot-plan.js';
+
+<<<<<<< Updated upstream
+
 import { defaultIdleMs, fitInOne, smallerSizes, withoutFollowers } from './thrift.js';
+
+=======
+
+import { substituteSizes } from './substitutes.js';
+
+>>>>>>> Stashed changes
 
 export interface SizerView {
   /** The spec with the current slots. */
@@ -157,6 +172,7 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
     change.remove(slot);
   }
   change.makeWayForMinimum(order.filter((slot) => change.kept.has(slot)));
+  substituteSizes(change, spec, packers, emptySlots);
 
   const isShort = minSlots > slots.length || refusals.slots.size > 0 || spec.sizeLimit !== undefined;
   const isChanging = isShort || change.kept.size < slots.length;

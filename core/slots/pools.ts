@@ -9,6 +9,8 @@
  *     3. Also the pools that were just reclaimed.
  *     4. Also the zones in which a node has just failed. The one that the slot has not used for longest comes first.
  *
+ * A cluster that only runs tasks asks for just one zone in step 1, with all of its types, because other types cost more.
+ *
  * Agents, fallback functions, and the simulator all call {@link choosePools}. plan.ts makes the callers agree.
  */
 import type { LaunchRequest, PoolChoice } from '../cloud.js';
@@ -68,7 +70,7 @@ const MAX_LEFT_OUT = 48;
 
 export const zonesOf = (pools: readonly PoolSpec[]): string[] => [...new Set(pools.map(({ zone }) => zone))].sort();
 
-/** Tasks continue elsewhere after a loss, and a single node has nothing to balance. Both get the best pool. */
+/** Tasks continue elsewhere after a loss, so their nodes never move for the balance. A single node has none. */
 export const balancesZones = ({ launch, workloads, desired }: PoolsSpec): boolean =>
   launch.balanceZones !== false && desired > 1 && workloads.some(({ kind }) => kind !== 'tasks');
 
@@ -85,7 +87,7 @@ export function choosePools(spec: PoolsSpec, wanted: WantedNode, facts: PoolFact
   const reclaimed = wanted.capacityType === 'spot' ? facts.nodes.filter(({ status }) => status === 'reclaimed') : [];
   const reclaimedPools = new Set(reclaimed.map(poolName));
   const calm = pools.filter((pool) => zones.includes(pool.zone) && !reclaimedPools.has(poolName(pool)));
-  const requests = balancesZones(spec) ? spread(spec, wanted, facts, calm) : [];
+  const requests = balancesZones(spec) ? spread(spec, wanted, facts, calm) : spreadTasks(spec, wanted, facts, calm);
   if (facts.purpose !== 'move') {
     const nextZones = zonesInTurn(zones, wanted.slot, facts);
     if (nextZones.length < zones.length) requests.unshift(calm.filter(({ zone }) => nextZones.includes(zone)));
@@ -166,6 +168,16 @@ function spread(spec: PoolsSpec, wanted: WantedNode, facts: PoolFacts, pools: re
     zones = zones.filter((other) => other !== zone);
   }
   return requests;
+}
+
+/** The narrow request for a node of tasks: the emptiest of the zones in which EC2 has just reclaimed none of these pools. */
+function spreadTasks(spec: PoolsSpec, wanted: WantedNode, facts: PoolFacts, calm: readonly PoolSpec[]): PoolSpec[][] {
+  const { launch, desired, workloads } = spec;
+  if (launch.balanceZones === false || desired < 2 || workloads.length === 0 || wanted.capacityType !== 'spot')
+    return [];
+  const zones = zonesOf(calm).filter((zone) => launch.pools.every((pool) => pool.zone !== zone || calm.includes(pool)));
+  const assigned = assignZones(layoutOf(spec, wanted.slot, facts.nodes), zones).get(wanted.slot);
+  return [calm.filter(({ zone }) => zone === assigned)];
 }
 
 /** On-demand nodes need a balance of their own. Returns `zone`, unless one that is no fuller has fewer of them. */

@@ -90,6 +90,8 @@ interface AttemptState {
   readonly mayHaveLaunched: boolean;
   /** When reading or claiming the slot record began to fail, or null if S3 works. */
   readonly recordUnavailableSinceMs: MonoMs | null;
+  /** True if this caller has already left the sizer time to choose smaller sizes. */
+  readonly hasAwaitedSizer: boolean;
 }
 
 export type ProvisioningEvent =
@@ -117,6 +119,7 @@ const NEW_ATTEMPT: AttemptState = {
   otherClaim: null,
   mayHaveLaunched: false,
   recordUnavailableSinceMs: null,
+  hasAwaitedSizer: false,
 };
 
 export function startProvisioning(
@@ -142,6 +145,8 @@ export function startProvisioning(
     round: null,
     listed,
     ...NEW_ATTEMPT,
+    // Only a caller that has stopped to run the sizer itself starts at a later attempt.
+    hasAwaitedSizer: slotLaunch.attempt > 0,
   };
 }
 

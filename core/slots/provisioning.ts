@@ -24,7 +24,8 @@
  *
  *     Stage        Call                                     Next stage
  *     slot-record  read the slot record                     claim; watch if the record names a node; if another
- *                                                           caller has the claim, poll until it times out, then search
+ *                                                           caller has the claim, poll until it times out, then search;
+ *                                                           pause once if smaller sizes may have spot capacity
  *     claim        write this caller's claim to the record  launch; slot-record if another caller wrote first
  *     launch       ask EC2 for a node                       record; after an error, see provisioning-launch.ts
  *     record       write the new node's ID to the record    watch
@@ -77,7 +78,7 @@ import {
   withSlotNodes,
 } from './provisioning-state.js';
 import { handleSearchResult, handleWatchResult } from './provisioning-watch.js';
-import { refusalFor } from './refusal.js';
+import { awaitsSmallerSizes, refusalFor } from './refusal.js';
 import type { SlotLaunch } from './slot-generation.js';
 
 /** How long S3 may fail before a caller launches without a claim. A higher value delays launches during an outage. */
@@ -89,6 +90,8 @@ export const RECORD_TIMEOUT_MS = 10_000;
 export const DENIED_RECORD_TIMEOUT_MS = SEARCH_TIMEOUT_MS;
 /** How often a caller tries to write its final result to the slot record before it continues without that. */
 const MAX_RECORD_WRITES = 3;
+/** The deciding node reads a slot record twice within this time. A higher value delays the fallback to on-demand. */
+const SIZER_WAIT_MS = 10_000;
 
 type WriteOutcome = Outcome<'writeSlotRecord'>;
 
@@ -163,7 +166,7 @@ export function handleResponse(state: Provisioning, response: TaggedOutcome, spe
 
 function finishStage(state: Provisioning, { op, outcome }: TaggedOutcome, spec: Spec, ctx: Context): Provisioning {
   const { stage } = state;
-  if (stage === 'slot-record' && op === 'readSlotRecord') return handleSlotRecord(state, outcome, ctx);
+  if (stage === 'slot-record' && op === 'readSlotRecord') return handleSlotRecord(state, outcome, spec, ctx);
   if (stage === 'claim' && op === 'writeSlotRecord') return handleClaimResult(state, outcome, ctx);
   if (stage === 'launch' && op === 'launch') return handleLaunchResult(state, outcome, spec, ctx);
   if (stage === 'record' && op === 'writeSlotRecord') return handleRecordResult(state, outcome, ctx);
@@ -176,7 +179,12 @@ function finishStage(state: Provisioning, { op, outcome }: TaggedOutcome, spec: 
 }
 
 /** Decides from the slot record whether this caller claims the attempt, waits for another caller, or watches a node. */
-function handleSlotRecord(before: Provisioning, outcome: Outcome<'readSlotRecord'>, ctx: Context): Provisioning {
+function handleSlotRecord(
+  before: Provisioning,
+  outcome: Outcome<'readSlotRecord'>,
+  spec: Spec,
+  ctx: Context,
+): Provisioning {
   if (!outcome.ok) return handleRecordUnavailable(before, ctx);
   const record = outcome.value;
   const afterRead: Provisioning = { ...before, etag: record?.etag ?? null, dueMs: ctx.nowMs };
@@ -187,6 +195,9 @@ function handleSlotRecord(before: Provisioning, outcome: Outcome<'readSlotRecord
   const informed = record.refusal === undefined ? afterRead : { ...afterRead, refusal: record.refusal };
   const state = isEarlier(before.slotLaunch, record.slotLaunch) ? catchUp(informed, record) : informed;
   if (record.launched !== undefined) return watchRecordedNode(state, record.launched, ctx);
+  if (!state.hasAwaitedSizer && awaitsSmallerSizes(spec, record, ctx.wallMs)) {
+    return { ...state, hasAwaitedSizer: true, recordUnavailableSinceMs: null, dueMs: after(ctx.nowMs, SIZER_WAIT_MS) };
+  }
   if (record.claim === undefined || record.claim.by === state.claimant) return { ...state, stage: 'claim' };
   // If this caller takes over, it must repeat the other caller's request.
   return handleOtherClaim({ ...state, plan: planFor(record.plan, state.slotLaunch) }, record.claim, record.etag, ctx);

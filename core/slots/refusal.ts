@@ -4,7 +4,7 @@
  */
 import type { CloudError, LaunchRefusal, SizeRefusal, SlotRecord } from '../cloud.js';
 import type { InstanceSize } from '../scaling/instance-sizes.js';
-import { isSameSize } from '../scaling/node-sizes.js';
+import { catalogOf, fewestVCpus, isSameSize, sizeOfSlot } from '../scaling/node-sizes.js';
 import type { RefusalCause, RefusedSize } from '../scaling/obstacles.js';
 import { DISTRUST_MS } from '../scaling/refused-sizes.js';
 import type { Spec } from '../spec/spec.js';
@@ -61,6 +61,25 @@ export function finalRefusal(
   // The record has room for only the last message.
   const message = refusal?.kind === cause.kind ? refusal.message : undefined;
   return { size, kind: cause.kind, code: cause.code, ...(message !== undefined && { message }), sinceMs: atMs, atMs };
+}
+
+/**
+ * True if the first spot attempt for a slot's size has found no capacity, and the cluster has smaller sizes. The launch then
+ * pauses, so that the sizer can give the slot's tasks to smaller spot nodes: see scaling/substitutes.ts.
+ */
+export function awaitsSmallerSizes(spec: Spec, record: SlotRecord, wallMs: WallMs): boolean {
+  const { slotLaunch, refusal, claim, launched } = record;
+  const { onDemandAfter } = spec.launch;
+  const catalog = catalogOf(spec);
+  if (catalog === null || onDemandAfter === null || claim !== undefined || launched !== undefined) return false;
+  const { instance } = sizeOfSlot(catalog, spec, slotLaunch.slot);
+  const answers = currentAnswers(refusalFor(refusal, slotLaunch)?.sized, instance, wallMs);
+  return (
+    slotLaunch.attempt % (onDemandAfter + 1) === 1 &&
+    answers?.spot?.kind === 'capacity' &&
+    answers.onDemand === undefined &&
+    instance.vCpus > fewestVCpus(catalog)
+  );
 }
 
 /** EC2 has launched the nodes, but they have ended before they served. */

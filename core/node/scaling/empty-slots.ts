@@ -1,6 +1,7 @@
 /**
  * Reads the slot records of the empty slots, on the deciding node of a cluster that scales with its tasks. Other nodes
- * and the fallback functions launch most nodes, so only these records tell the sizer that EC2 refuses a size.
+ * and the fallback functions launch most nodes, so only these records tell the sizer that EC2 refuses a size. A slot whose
+ * node launches its own replacement counts as empty here.
  */
 import { isDenied, type SlotRecord } from '../../cloud.js';
 import type { Member } from '../../gossip/member.js';
@@ -25,7 +26,13 @@ const FALLBACK_MS = 30 * SECOND_MS;
 export function watchEmptySlots(state: Writable<'scaling' | 'calls'>, live: readonly Member[], step: Step): EmptySlots {
   const { spec, scaling } = state;
   const empty = new Set(slotsOf(spec));
-  for (const { meta } of live) if (meta.leaving === null) empty.delete(meta.slotLaunch.slot);
+  const sick = new Set<number>();
+  for (const { meta } of live) {
+    const { slot } = meta.slotLaunch;
+    if (meta.leaving !== null) continue;
+    if (!meta.provisioning.some((launch) => launch.slot === slot)) empty.delete(slot);
+    if (meta.workload === 'unhealthy') sick.add(slot);
+  }
   const watched = scaling.emptySlots;
   for (const slot of watched.keys()) if (!empty.has(slot)) watched.delete(slot);
   for (const slot of empty) {
@@ -52,7 +59,7 @@ export function watchEmptySlots(state: Writable<'scaling' | 'calls'>, live: read
   const isVacant = ({ launched, claim, refusal, slotLaunch }: SlotRecord): boolean =>
     launched === undefined && claim === undefined && refusalFor(refusal, slotLaunch) !== null;
   const vacant = new Set([...records].flatMap(([slot, record]) => (isVacant(record) ? slot : [])));
-  return { wallMs: step.wallMs, records, vacant };
+  return { wallMs: step.wallMs, records, vacant, sick };
 }
 
 /** A response counts only if the slot has stayed empty, and no later read has been sent. */

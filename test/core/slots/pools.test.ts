@@ -89,9 +89,20 @@ describe('the pools of a launch', () => {
     expect([first(0), first(3)]).toEqual(['b1 b2', 'c1 c2']);
   });
 
-  it('avoid only the reclaimed pool for tasks, for a single node, and without a balance', () => {
-    const tasks = { ...specWith(6), workloads: [{ kind: 'tasks' }] } as unknown as Spec;
-    for (const spec of [tasks, specWith(1), specWith(6, 2, { balanceZones: false })]) {
+  const forTasks = (spec: Spec): Spec => ({ ...spec, workloads: [{ kind: 'tasks' }] }) as unknown as Spec;
+
+  it('ask for all types of one zone for tasks, and leave the zone of a reclaimed pool', () => {
+    const spec = forTasks(specWith(6));
+    expect([0, 1].map((slot) => requests(spec, slot))).toEqual([
+      ['a1 a2', ALL],
+      ['b1 b2', ALL],
+    ]);
+    expect(requests(spec, 0, { nodes: lost('reclaimed', 0) })).toEqual(['b1 b2', 'a2 b1 b2 c1 c2', ALL]);
+  });
+
+  it('avoid only the reclaimed pool for a single node, and without a balance', () => {
+    const specs = [specWith(1), specWith(6, 2, { balanceZones: false })];
+    for (const spec of [...specs, ...specs.map(forTasks)]) {
       expect(requests(spec, 0, { nodes: lost('reclaimed', 0) })).toEqual(['a2 b1 b2 c1 c2', ALL]);
       expect(requests(spec, 0)).toEqual([ALL]);
     }

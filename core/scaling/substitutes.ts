@@ -1,0 +1,71 @@
+/**
+ * Gives a slot other sizes while its launch is in progress, in the two cases in which empty-slots.ts does not drop it:
+ *
+ * - The slot has a node that is being replaced, and EC2 has no capacity for its size. Its next node gets another size.
+ * - The slot is empty, and only spot capacity has been refused so far. Smaller nodes take its tasks if they can. They may
+ *   lack spot capacity too, so this repeats until no smaller size remains. That launch then falls back to on-demand.
+ */
+import { awaitsSmallerSizes } from '../slots/refusal.js';
+import type { Spec } from '../spec/spec.js';
+import type { Change, Packers } from './change.js';
+import type { EmptySlots } from './empty-slots.js';
+import type { SlotBin } from './layout.js';
+import type { NodeSize } from './node-sizes.js';
+import { type Allowance, largestFirst, type Packer, priceOf, vCpusFor } from './packing.js';
+import { AVOID_MS, DISTRUST_MS, findRefusal } from './refused-sizes.js';
+
+/** The smaller nodes may cost this multiple of the large one. That is still less than its on-demand price. */
+const MAX_SPLIT_PRICE = 1.5;
+/** Within the limits, they must hold this share of its work. Otherwise the tasks would wait much longer. */
+const MIN_SPLIT_SHARE = 0.75;
+
+export function substituteSizes(change: Change, spec: Spec, packers: Packers, emptySlots: EmptySlots): void {
+  const { records, sick, wallMs } = emptySlots;
+  const lackingSpot: SlotBin[] = [];
+  for (const slot of change.kept) {
+    const record = records.get(slot.slot);
+    if (record === undefined || record.launched !== undefined || change.closed.has(slot)) continue;
+    const { bin, nextSize } = slot;
+    if (!slot.hasNode) {
+      if (awaitsSmallerSizes(spec, record, wallMs)) lackingSpot.push(slot);
+    } else if (
+      slot.slot >= (spec.launch.onDemandBase ?? 0) &&
+      findRefusal(spec, nextSize.instance, AVOID_MS, wallMs)?.kind === 'capacity'
+    ) {
+      const other = otherSize(slot, sick?.has(slot.slot) === true, packers.available, change.allowanceWithout(slot));
+      // If all sizes are refused, a larger one that was tried last must not be the one that EC2 finally launches.
+      slot.nextSize = other ?? (bin.size.price < nextSize.price ? bin.size : nextSize);
+    }
+  }
+  const promising = packers.all.catalog.sizes.filter(
+    (size) =>
+      !lackingSpot.some(({ bin }) => bin.size === size) &&
+      findRefusal(spec, size.instance, DISTRUST_MS, wallMs) === undefined,
+  );
+  for (const slot of lackingSpot) split(change, slot, nextSmaller(slot.bin.size, promising, packers.all));
+}
+
+/** Plans only the next smaller sizes. Otherwise the first slot could use up the nodes that the limit leaves to the others. */
+function nextSmaller({ instance: large }: NodeSize, sizes: readonly NodeSize[], packer: Packer): Packer {
+  const smaller = sizes.filter(({ instance }) => instance.vCpus < large.vCpus && instance.gpus <= large.gpus);
+  const vCpus = Math.max(...smaller.map(({ instance }) => instance.vCpus));
+  return packer.restrictedTo(({ size }) => size.instance.vCpus === vCpus && smaller.includes(size));
+}
+
+function split(change: Change, slot: SlotBin, smaller: Packer): void {
+  const { items, size, value } = slot.bin;
+  if (items.some((item) => smaller.ownSizes(item).length === 0)) return;
+  const { bins, rest } = smaller.pack(largestFirst(items), change.allowanceWithout(slot));
+  const placed = bins.reduce((sum, bin) => sum + bin.value, 0);
+  if (bins.length === 0 || placed < MIN_SPLIT_SHARE * value || priceOf(bins) > MAX_SPLIT_PRICE * size.price) return;
+  change.kept.delete(slot);
+  change.added.push(...bins);
+  change.unplaced = largestFirst([...change.unplaced, ...rest]);
+}
+
+/** The tasks that the new node cannot hold get further nodes. A healthy node stays if one of them would get none. */
+function otherSize({ bin }: SlotBin, isSick: boolean, packer: Packer, allowance: Allowance): NodeSize | undefined {
+  if (!isSick && bin.items.some((item) => packer.ownSizes(item).length === 0)) return undefined;
+  const size = packer.pack(largestFirst(bin.items), { ...allowance, nodes: 1 }).bins[0]?.size ?? packer.emptySize;
+  return size !== undefined && size.instance.vCpus <= vCpusFor(1, allowance) ? size : undefined;
+}
