@@ -9,6 +9,7 @@
  */
 import { failure, type Result, success } from '../../core/result.js';
 import type { WorkloadSpec } from '../../core/spec/spec.js';
+import { serialQueue } from '../base/serial-queue.js';
 import { withoutStatus } from './docker-call.js';
 import { OWNER_LABEL } from './docker-containers.js';
 import type { DockerEngine } from './docker-engine.js';
@@ -60,15 +61,13 @@ export const listeningHost = (port: number | null, context: AddressContext): str
   (port === null ? secondAddress(context) : null) ?? context.bindAddress;
 
 /** Serializes the changes. A node's workloads start at the same time, and must not create the network twice. */
-let previousChange: Promise<unknown> = Promise.resolve();
+const enqueue = serialQueue();
 
 /** Adds this node's second address to the machine, if it has one. The rehearsal removes the address with the node. */
 export async function addSecondAddress(context: AddressContext, engine: DockerEngine): Promise<Result<null>> {
   const address = secondAddress(context);
   if (address === null) return success(null);
-  const change = previousChange.then(() => ensureNetwork(engine, address));
-  previousChange = change;
-  return change;
+  return enqueue(() => ensureNetwork(engine, address));
 }
 
 /** Creates the Docker network that has this gateway, unless this node has already done so. */

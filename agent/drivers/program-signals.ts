@@ -9,6 +9,7 @@ import {
   StopState,
 } from '../../core/stop/state.js';
 import { isStopOver, recordRootExit, stepStop, wasInterrupted } from '../../core/stop/stop.js';
+import { serialQueue } from '../base/serial-queue.js';
 import { readExitStatus } from './exit-status.js';
 import { isSignalDiscarded, processStat, sendSignal, signalName } from './process-group.js';
 import { type ProcessTree, trackProcessTree } from './process-tree.js';
@@ -44,8 +45,7 @@ export function processGroupTarget(leader: number): SignalTarget {
 export class ProgramSignals {
   readonly #target: SignalTarget;
   readonly #state: StopState;
-  /** Resolves when the host has carried out all effects so far. */
-  #queueTail: Promise<unknown> = Promise.resolve();
+  readonly #enqueue = serialQueue();
   #timer: NodeJS.Timeout | undefined;
   /** The callers of `afterRootEnded` that are still waiting. */
   readonly #waiters: (() => void)[] = [];
@@ -139,9 +139,7 @@ export class ProgramSignals {
       this.#target.kill();
       return null;
     }
-    const responding = this.#queueTail.then(() => respondTo(effect, this.#target));
-    this.#queueTail = responding;
-    const response = await responding;
+    const response = await this.#enqueue(() => respondTo(effect, this.#target));
     void this.#step(response);
     return response;
   }

@@ -10,6 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { failure, type Result, success } from '../../core/result.js';
 import type { ContainerWorkload } from '../../core/spec/spec.js';
 import { SECOND_MS } from '../../core/units.js';
+import { serialQueue } from '../base/serial-queue.js';
 import type { Access } from '../roles/access.js';
 import type { ContainerNetwork } from './container.js';
 import { LABEL, type NetworkConfig, networkConfig, withLabels } from './container-config.js';
@@ -33,7 +34,7 @@ export function createSharedNetwork(workload: ContainerWorkload, context: Driver
   let currentId: string | null = null;
   let publishedPorts: Container['ports'] = {};
   /** Serializes the joins. The containers join at the same time, and must all end up in the same network. */
-  let previousJoin: Promise<unknown> = Promise.resolve();
+  const enqueue = serialQueue();
 
   /** Returns the ID of a running pause container, and starts one if necessary. */
   async function ensurePauseContainer(access: Access): Promise<Result<string>> {
@@ -77,11 +78,7 @@ export function createSharedNetwork(workload: ContainerWorkload, context: Driver
 
   return {
     /** Returns the settings with which a container joins the network. The first call creates the network. */
-    join(access: Access): Promise<Result<ContainerNetwork>> {
-      const joined = previousJoin.then(() => joinNow(access));
-      previousJoin = joined;
-      return joined;
-    },
+    join: (access: Access): Promise<Result<ContainerNetwork>> => enqueue(() => joinNow(access)),
     /** Returns the port on the node at which a TCP port in the network is published. */
     nodePort: (port: number): number | undefined => publishedPorts[`${port}/tcp`],
     /** Removes the pause container. Call it after all other containers have stopped. */

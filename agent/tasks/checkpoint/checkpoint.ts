@@ -28,6 +28,7 @@ import {
 } from '../../../core/tasks/worker/running/contents.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import { SECOND_MS } from '../../../core/units.js';
+import { serialQueue } from '../../base/serial-queue.js';
 import { withDeadline } from '../bucket/requests.js';
 import { FileChanged, type Uploader } from '../bucket/upload.js';
 import { hasSameMetadata, isUnchanged, NS_PER_MS, totalBytes } from '../files/file-info.js';
@@ -103,8 +104,7 @@ export class Checkpoints {
   #isQuietCheckPending = false;
   #hasNotedLateChange = false;
   readonly #closeController = new AbortController();
-  /** Resolves when the last queued operation has finished. It never rejects. */
-  #queueTail: Promise<unknown> = Promise.resolve();
+  readonly #enqueue = serialQueue();
 
   constructor(options: CheckpointsOptions) {
     const { task, fencingToken, restored, origin = null, preparedMs = this.#startedMs } = options;
@@ -192,7 +192,7 @@ export class Checkpoints {
   /** Aborts all saves and deletions, and waits until they have stopped. */
   async close(): Promise<void> {
     this.#closeController.abort();
-    await this.#queueTail;
+    await this.#enqueue(() => {});
     await this.#keeper.close();
     await this.#snapshots.close();
   }
@@ -206,13 +206,6 @@ export class Checkpoints {
       .then(() => {
         this.#isQuietCheckPending = false;
       });
-  }
-
-  /** Runs an operation after all earlier ones have finished. */
-  #enqueue<T>(operation: () => Promise<T>): Promise<T> {
-    const result = this.#queueTail.then(operation);
-    this.#queueTail = result.catch(() => {});
-    return result;
   }
 
   async #saveWithRetries(seq: number, deadlineMs: number, signal: AbortSignal): Promise<SaveResult> {

@@ -16,6 +16,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { failure, type Result, success } from '../../../core/result.js';
 import { isDraft, type LateChange, type MarkerHistory } from '../../../core/tasks/marked-state.js';
 import { SECOND_MS } from '../../../core/units.js';
+import { serialQueue } from '../../base/serial-queue.js';
 import { type Baseline, deletedIn, type Touched } from '../files/baseline.js';
 import { type FileInfo, isUnchanged, NS_PER_MS, totalBytes } from '../files/file-info.js';
 import { isGone } from '../files/open-folder.js';
@@ -109,7 +110,7 @@ export class Snapshots {
   /** The files of the last snapshot, by path. Their staged contents may have been deleted. */
   #previous: ReadonlyMap<string, StagedFile> = new Map();
   #count = 0;
-  #queueTail: Promise<unknown> = Promise.resolve();
+  readonly #enqueue = serialQueue();
   /** How long all pauses together have lasted. */
   pausedMs = 0;
 
@@ -128,9 +129,7 @@ export class Snapshots {
 
   /** Takes a snapshot after those that were requested earlier. It never rejects. */
   take(request: SnapshotRequest): Promise<SnapshotResult> {
-    const result = this.#queueTail.then(() => this.#takeWithRetries(request));
-    this.#queueTail = result;
-    return result;
+    return this.#enqueue(() => this.#takeWithRetries(request));
   }
 
   /** Stages the resting files that the bucket lacks, for the duration of `use`. They do not belong to one moment. */
@@ -187,7 +186,7 @@ export class Snapshots {
   }
 
   async close(): Promise<void> {
-    await this.#queueTail;
+    await this.#enqueue(() => {});
     this.#selector.close();
   }
 

@@ -6,6 +6,7 @@
 import { type FSWatcher, watch } from 'node:fs';
 import type { Usage } from '../../../core/tasks/queue/task.js';
 import { SECOND_MS } from '../../../core/units.js';
+import { serialQueue } from '../../base/serial-queue.js';
 import { readMarker } from '../checkpoint/marker.js';
 import type { Saver } from '../checkpoint/saver.js';
 import { LiveLog } from '../output/live-log.js';
@@ -36,10 +37,9 @@ export class Monitor {
   #pollTimer: NodeJS.Timeout | undefined;
   #pollIntervalMs = POLL_MS;
   #lastMarkerId: string | null = null;
-  /** Resolves when the most recently requested marker check has finished. */
-  #markerCheck: Promise<void> = Promise.resolve();
-  /** True while a marker check is waiting to start. Further requests share that check. */
-  #isMarkerCheckQueued = false;
+  readonly #enqueue = serialQueue();
+  /** The marker check that is waiting to start, or null. Further requests share it. */
+  #queuedCheck: Promise<void> | null = null;
   readonly #startedMs = performance.now();
   #sampleTimer: NodeJS.Timeout | undefined;
   #usage: Usage | null = null;
@@ -91,13 +91,11 @@ export class Monitor {
    * Runs the checks one at a time, so that the worker learns of a new marker before it learns of the program's exit.
    */
   #checkMarker(): Promise<void> {
-    if (this.#isMarkerCheckQueued) return this.#markerCheck;
-    this.#isMarkerCheckQueued = true;
-    this.#markerCheck = this.#markerCheck.then(() => {
-      this.#isMarkerCheckQueued = false;
+    this.#queuedCheck ??= this.#enqueue(() => {
+      this.#queuedCheck = null;
       return this.#reportNewMarker();
     });
-    return this.#markerCheck;
+    return this.#queuedCheck;
   }
 
   async #reportNewMarker(): Promise<void> {

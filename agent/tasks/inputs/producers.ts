@@ -7,6 +7,7 @@ import { outputPrefix } from '../../../core/tasks/queue/keys.js';
 import { memberId, splitMemberId } from '../../../core/tasks/queue/member-id.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import type { UnchangedFiles } from '../../../core/tasks/queue/unchanged-files.js';
+import { serialQueue } from '../../base/serial-queue.js';
 import { Damaged } from '../bucket/download.js';
 
 export interface OutputFolder {
@@ -40,10 +41,6 @@ export function outputFinder(reader: Pick<QueueReader, 'read'>, bucket: string):
     });
   };
   // A reader keeps the objects of one call for the next, so calls must not overlap.
-  let last: Promise<unknown> = Promise.resolve();
-  return (name, consumer) => {
-    const found = last.then(() => find(name, consumer));
-    last = found.catch(() => {});
-    return found;
-  };
+  const enqueue = serialQueue();
+  return (name, consumer) => enqueue(() => find(name, consumer));
 }

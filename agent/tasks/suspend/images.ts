@@ -11,6 +11,7 @@ import {
 } from '../../../core/tasks/suspend/facts.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import { showBytes } from '../../../core/text/format.js';
+import { serialQueue } from '../../base/serial-queue.js';
 import { blocked, type Checkpoints, type SaveResult } from '../checkpoint/checkpoint.js';
 import type { Saver } from '../checkpoint/saver.js';
 import { readDiskSpace } from '../files/disk-space.js';
@@ -58,8 +59,8 @@ export class Images implements Saver {
   /** No state of the folders needs to be caught in time, so the monitor can measure rarely. */
   readonly usesMarkers = true;
   readonly #options: ImagesOptions;
-  /** Resolves when the last dump or upload has finished. They all use one folder. It never rejects. */
-  #queueTail: Promise<unknown> = Promise.resolve();
+  /** Dumps and uploads must not overlap, because they all use one folder. */
+  readonly #enqueue = serialQueue();
   /** Cancels the upload of a regular image, whose folder and bandwidth the last image needs. */
   readonly #regularUploads = new AbortController();
   /** Resolves to null if the last image is complete, and otherwise to the reason. It is null until the stop. */
@@ -107,7 +108,7 @@ export class Images implements Saver {
   async close(): Promise<void> {
     this.#regularUploads.abort();
     await this.#options.checkpoints.close();
-    await this.#queueTail;
+    await this.#enqueue(() => {});
   }
 
   /** Resolves to null if the image folder is complete, and otherwise to the reason. */
@@ -131,11 +132,5 @@ export class Images implements Saver {
       await files.removeImage().catch(() => {});
       return messageOf(error);
     }
-  }
-
-  #enqueue<T>(operation: () => Promise<T>): Promise<T> {
-    const result = this.#queueTail.then(operation);
-    this.#queueTail = result.catch(() => {});
-    return result;
   }
 }
