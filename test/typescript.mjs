@@ -2,12 +2,17 @@
  * Lets Node.js import TypeScript in tests, so that Vitest does not transform each module. Imports and hot code take less CPU time. This
  * removes the types and keeps all positions, so stack traces need no source maps.
  */
-import { existsSync, readFileSync } from 'node:fs';
+import { createHash, randomUUID } from 'node:crypto';
+import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import module, { register } from 'node:module';
 import { isMainThread } from 'node:worker_threads';
 
 const isTypeScript = (url) => /\.ts(\?|$)/.test(url);
 const ENTRY = new URL('../index.ts', import.meta.url).href;
+/** Workers, child processes, and later runs share the transformed files. `npm ci` empties this folder. */
+const CACHE = new URL('../node_modules/.cache/synkti/', import.meta.url);
+/** A change of this file or of the pinned packages can change the result of a transformation. */
+const VERSION = [import.meta.url, '../package.json'].map((path) => readFileSync(new URL(path, import.meta.url))).join();
 
 // Node.js loads this file again in the thread that calls the functions below.
 if (isMainThread) register(import.meta.url);
@@ -25,13 +30,30 @@ export function resolve(specifier, context, next) {
   return next(specifier, context);
 }
 
-let strip;
 export async function load(url, context, next) {
   if (!isTypeScript(url)) return next(url, context);
-  strip ??= (await import('amaro')).transformSync;
-  const { code } = strip(readFileSync(new URL(url), 'utf8'), { mode: 'strip-only' });
-  return { format: 'module', source: /^ *await using /m.test(code) ? await lower(code) : code, shortCircuit: true };
+  const source = readFileSync(new URL(url), 'utf8');
+  const cached = new URL(createHash('sha256').update(VERSION).update(source).digest('hex'), CACHE);
+  const code = existsSync(cached) ? readFileSync(cached, 'utf8') : store(cached, await transform(source));
+  return { format: 'module', source: code, shortCircuit: true };
 }
 
-/** Node.js 20 does not know `await using`. */
-const lower = async (code) => (await (await import('esbuild')).transform(code, { target: 'node20' })).code;
+async function transform(source) {
+  const { code } = (await import('amaro')).transformSync(source, { mode: 'strip-only' });
+  // Node.js 20 does not know `await using`.
+  if (!/^ *await using /m.test(code)) return code;
+  return (await (await import('esbuild')).transform(code, { target: 'node20' })).code;
+}
+
+function store(file, code) {
+  try {
+    mkdirSync(CACHE, { recursive: true });
+    // Another process must never read half of a file.
+    const draft = new URL(randomUUID(), CACHE);
+    writeFileSync(draft, code);
+    renameSync(draft, file);
+  } catch {
+    // The tests also run in a folder that they cannot write.
+  }
+  return code;
+}
