@@ -5,6 +5,7 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { LONG } from './test/campaign.js';
 import { nearestTests } from './test/nearest.js';
 import { PROGRAM_TAGS } from './test/programs.js';
+import { finishedFiles, PassedReporter } from './test/second-run.js';
 import { SkippedReporter } from './test/skipped.js';
 import { sources } from './test/sources.js';
 
@@ -34,8 +35,8 @@ class SlowestFirst extends BaseSequencer {
 export default defineConfig({
   test: {
     include: ['test/**/*.test.ts'],
-    // Only `npm run test:long` runs these files.
-    exclude: [...configDefaults.exclude, ...(LONG ? [] : ['test/**/*.long.test.ts'])],
+    // In CI, `npm run test:long` does not repeat the files that `npm test` has finished.
+    exclude: [...configDefaults.exclude, ...(LONG ? finishedFiles() : ['test/**/*.long.test.ts'])],
     globalSetup: 'test/temporary.mjs',
     setupFiles: 'test/strict.ts',
     // In watch mode. Without this, a change of a shared file runs half of the tests.
@@ -52,7 +53,7 @@ export default defineConfig({
     testTimeout: LIMIT_MS,
     hookTimeout: LIMIT_MS,
     expect: { poll: { timeout: 120_000 } },
-    reporters: ['default', new SkippedReporter()],
+    reporters: ['default', new SkippedReporter(), ...(LONG ? [] : [new PassedReporter()])],
     tags: PROGRAM_TAGS,
     // Node.js imports the sources itself, without Vite's transformation, which makes hot code and imports slower.
     execArgv: [

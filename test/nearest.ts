@@ -2,17 +2,20 @@
 import { importsOf } from './imports.js';
 import type { Source } from './sources.js';
 
-/**
- * Returns the tests with the shortest chain of imports to the changed file. Ignores imports of types, because they do not
- * exist at run time.
- */
-export function nearestTests(changed: string, files: readonly Source[]): string[] {
+/** Returns the files that import each file. Ignores imports of types, because they do not exist at run time. */
+export function importersOf(files: readonly Source[]): ReadonlyMap<string, readonly string[]> {
   const importers = new Map<string, string[]>();
   for (const file of files) {
     for (const { target, typeOnly } of importsOf(file)) {
       if (target !== null && !typeOnly) importers.set(target, [...(importers.get(target) ?? []), file.path]);
     }
   }
+  return importers;
+}
+
+/** Returns the tests with the shortest chain of imports to the changed file. */
+export function nearestTests(changed: string, files: readonly Source[]): string[] {
+  const importers = importersOf(files);
   const seen = new Set([changed]);
   let level = [changed];
   while (level.length > 0) {
