@@ -2,14 +2,9 @@
  * Decides which slots a cluster has, and their sizes, from what its tasks need. Each step plans anew:
  *
  *     1. The slots that EC2 refuses to fill are dropped, and their sizes are avoided for a while (refused-sizes.ts).
-<<<<<<< Updated upstream
+ *        A refused replacement gets another size, and a slot without spot capacity gets smaller ones (substitutes.ts).
  *     2. The waiting tasks fill the nodes that run or are being launched, but do not pin oversized ones (thrift.ts).
  *     3. A slot is given up if, for its whole idle time, its tasks would have fitted into the other slots and
-=======
- *        A refused replacement gets another size, and a slot without spot capacity gets smaller ones (substitutes.ts).
- *     2. The waiting tasks fill the nodes that run or are being launched.
- *     3. A slot is given up if, for the whole scale-in cooldown, its tasks would have fitted into the other slots and
->>>>>>> Stashed changes
  *        into new nodes that cost much less.
  *     4. If the limits leave no room for a task that no present node can hold, or for the minimum, other slots make way.
  *     5. The tasks without a place get new slots (packing.ts).
@@ -30,16 +25,8 @@ import { type Catalog, mostVCpusOfNode, scaledTasks, typesOfSlot } from './node-
 import { type Bin, billOf, billOfAll, type Item, largestFirst, Packer } from './packing.js';
 import { AVOID_MS, avoidingRefused, DISTRUST_MS } from './refused-sizes.js';
 import { numberSlots, type SlotPlan } from './slot-plan.js';
-
-<<<<<<< Updated upstream
-
-import { defaultIdleMs, fitInOne, smallerSizes, withoutFollowers } from './thrift.js';
-
-=======
-
 import { substituteSizes } from './substitutes.js';
-
->>>>>>> Stashed changes
+import { defaultIdleMs, fitInOne, smallerSizes, withoutFollowers } from './thrift.js';
 
 export interface SizerView {
   /** The spec with the current slots. */
@@ -123,12 +110,8 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
   const postponed = findPostponed(sizer, view, slots, affordable, nowMs);
   const open = slots.filter((slot) => !closed.has(slot));
   let rest = fillSlots(open, largestFirst(wanted), isStuck, view, packers);
-  if (catalog.isMixed)
-    rest = withoutFollowers(
-      rest,
-      open.flatMap(({ bin }) => bin.items),
-      demand.waiting.length,
-    );
+  const planned = open.flatMap(({ bin }) => bin.items);
+  if (catalog.isMixed) rest = withoutFollowers(rest, planned, demand.waiting.length);
   rest = reopen(closed, rest, packer);
 
   const isUnused = ({ slot, hasNode, bin }: SlotBin): boolean =>

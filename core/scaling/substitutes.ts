@@ -11,7 +11,7 @@ import type { Change, Packers } from './change.js';
 import type { EmptySlots } from './empty-slots.js';
 import type { SlotBin } from './layout.js';
 import type { NodeSize } from './node-sizes.js';
-import { type Allowance, largestFirst, type Packer, priceOf, vCpusFor } from './packing.js';
+import { type Allowance, billOf, billOfAll, largestFirst, type Packer, vCpusFor } from './packing.js';
 import { AVOID_MS, DISTRUST_MS, findRefusal } from './refused-sizes.js';
 
 /** The smaller nodes may cost this multiple of the large one. That is still less than its on-demand price. */
@@ -57,7 +57,7 @@ function split(change: Change, slot: SlotBin, smaller: Packer): void {
   if (items.some((item) => smaller.ownSizes(item).length === 0)) return;
   const { bins, rest } = smaller.pack(largestFirst(items), change.allowanceWithout(slot));
   const placed = bins.reduce((sum, bin) => sum + bin.value, 0);
-  if (bins.length === 0 || placed < MIN_SPLIT_SHARE * value || priceOf(bins) > MAX_SPLIT_PRICE * size.price) return;
+  if (bins.length === 0 || placed < MIN_SPLIT_SHARE * value || billOfAll(bins) > MAX_SPLIT_PRICE * billOf(size)) return;
   change.kept.delete(slot);
   change.added.push(...bins);
   change.unplaced = largestFirst([...change.unplaced, ...rest]);
