@@ -9,7 +9,7 @@ import { hash32, mix32 } from '../../../rng.js';
 import { taskNeed } from '../../../scaling/demand.js';
 import { NEVER } from '../../../time.js';
 import { shareOf } from '../../fit.js';
-import { taskKey } from '../../queue/task.js';
+import { type TaskSpec, taskKey } from '../../queue/task.js';
 import { totalResources } from '../resources.js';
 import type { WorkerState } from '../state.js';
 import { claimStatus, findSpec, isForOtherNodes } from './observed.js';
@@ -32,13 +32,11 @@ function firstCandidates(state: WorkerState): ClaimCandidate[] {
   return first;
 }
 
-/** Returns the candidates in the order in which to claim them, and those whose specs must be read first. */
+/** Returns the candidates in the order in which to claim them, or else those whose specs must be read first. */
 export function orderBySize(state: WorkerState): { ordered: ClaimCandidate[]; unread: ClaimCandidate[] } {
   const { queue, nowMs, timings } = state;
-  const total = totalResources(state);
   const unread: ClaimCandidate[] = [];
-  const ranked: { readonly candidate: ClaimCandidate; readonly sizeClass: number; readonly lot: number }[] = [];
-  const ownHash = hash32(state.options.identity.id);
+  const known: { readonly candidate: ClaimCandidate; readonly spec: TaskSpec; readonly isStarving: boolean }[] = [];
   let hasHead = false;
   for (const candidate of firstCandidates(state)) {
     const key = taskKey(candidate.entry);
@@ -51,10 +49,17 @@ export function orderBySize(state: WorkerState): { ordered: ClaimCandidate[]; un
     hasHead ||= isHead;
     // Without this, a stream of tasks of another size could overtake the oldest one forever.
     const isStarving = isHead && queue.head?.key === key && nowMs - queue.head.sinceMs >= timings.starvationMs;
-    const sizeClass = Math.round(2 * Math.log2(shareOf(taskNeed(spec), total)));
-    const lot = candidate.expiresMs === NEVER ? -1 : mix32(hash32(key) ^ ownHash) >>> 0;
-    ranked.push({ candidate: { ...candidate, isStarving }, sizeClass, lot });
+    known.push({ candidate, spec, isStarving });
   }
+  // Each read causes another selection, so only the one after the last read does the work of ranking.
+  if (unread.length > 0) return { ordered: [], unread };
+  const total = totalResources(state);
+  const ownHash = hash32(state.options.identity.id);
+  const ranked = known.map(({ candidate, spec, isStarving }) => ({
+    candidate: { ...candidate, isStarving },
+    sizeClass: Math.round(2 * Math.log2(shareOf(taskNeed(spec), total))),
+    lot: candidate.expiresMs === NEVER ? -1 : mix32(hash32(taskKey(candidate.entry)) ^ ownHash) >>> 0,
+  }));
   ranked.sort(
     (a, b) =>
       b.candidate.entry.priority - a.candidate.entry.priority ||
