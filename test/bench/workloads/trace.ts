@@ -82,7 +82,7 @@ function parseRow(line: string, earlier: readonly TraceTask[]): TraceTask | stri
   };
   const context = { wallMs: wallMs(0), arrays: new Map(), newId: unused, variable: unused, pack: unused };
   const submitted = tasksFrom([lineOf(task, earlier.length)], context);
-  return submitted.ok ? task : submitted.error;
+  return submitted.ok ? task : submitted.error.replace('Task 1: ', '');
 }
 
 /** Returns a trace with 40 tasks of mixed sizes that arrive within two hours, and a last one that waits for all of them. */
