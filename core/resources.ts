@@ -9,7 +9,7 @@ export interface Resources {
   readonly gpuMemoryMiB: number;
 }
 
-export const RESOURCE_NAMES = ['cpus', 'memoryMiB', 'gpus', 'gpuMemoryMiB'] as const;
+const RESOURCE_NAMES = ['cpus', 'memoryMiB', 'gpus', 'gpuMemoryMiB'] as const;
 export type ResourceName = (typeof RESOURCE_NAMES)[number];
 
 export const NO_RESOURCES: Resources = { cpus: 0, memoryMiB: 0, gpus: 0, gpuMemoryMiB: 0 };

@@ -48,7 +48,7 @@ export type Verdict =
 /** A database is written all the time, so its last write is as late as the agent's look at it. */
 export const MAX_WRITE_DELAY_MS = 1_000;
 export const MAX_ENTRY_DELAY_MS = 100;
-export const QUICK_MARKER_MS = 250;
+const QUICK_MARKER_MS = 250;
 const MISSES_OF_QUICK_MARKERS = 20;
 /** After the first miss of a replaced file, the agent holds its versions, so that the next markers can be exact. */
 const REQUIRED_MISSES = { appended: 0, written: 0, created: 0, deleted: 1, replaced: 3 } as const;

@@ -1,5 +1,6 @@
 /** Helpers that bound requests to the bucket: how many run at the same time, and how long each may take. */
 import { setMaxListeners } from 'node:events';
+import { inParallel } from '../../../aws/parallel.js';
 import { invariant } from '../../../core/invariant.js';
 
 /** The number of items, such as files or parts of a file, that {@link mapConcurrently} works on at the same time. */
@@ -68,29 +69,8 @@ export class RequestLimiter {
   }
 }
 
-/**
- * Maps items with bounded concurrency, and returns the results in the items' order. After a failure, it starts no
- * further item, waits for those in progress, and then rejects.
- */
-export async function mapConcurrently<T, R>(items: readonly T[], mapItem: (item: T) => Promise<R>): Promise<R[]> {
-  const results: R[] = [];
-  // All loops draw from this one iterator, so each item is taken exactly once.
-  const remaining = items.entries();
-  let hasFailed = false;
-  const runLoop = async (): Promise<void> => {
-    for (const [index, item] of remaining) {
-      if (hasFailed) return;
-      results[index] = await mapItem(item).catch((error) => {
-        hasFailed = true;
-        throw error;
-      });
-    }
-  };
-  const loops = Array.from({ length: Math.min(MAX_CONCURRENT_ITEMS, items.length) }, runLoop);
-  const rejection = (await Promise.allSettled(loops)).find((outcome) => outcome.status === 'rejected');
-  if (rejection !== undefined) throw rejection.reason;
-  return results;
-}
+export const mapConcurrently = <T, R>(items: readonly T[], mapItem: (item: T) => Promise<R>): Promise<R[]> =>
+  inParallel(items, mapItem, { atOnce: MAX_CONCURRENT_ITEMS });
 
 /**
  * Runs an operation with a signal that aborts after `timeoutMs`, or when `parent` aborts. It avoids `AbortSignal.any`,

@@ -84,7 +84,7 @@ export interface ScanOptions {
 
 const MAX_DEPTH = 64;
 /** The maximum length of a chain of symbolic links. */
-export const MAX_LINK_HOPS = 8;
+const MAX_LINK_HOPS = 8;
 /**
  * The number of entries to examine before yielding. Asynchronous calls would take ten times as long, and far longer on
  * a busy machine, while a snapshot must fit between two changes of the task.

@@ -65,10 +65,6 @@ export function* readGatesOf(id: string): StoreScript<StoredGate[] | null> {
 }
 
 /** Returns the IDs of the tasks and arrays whose endings can change these gates. */
-export function* namesInGates(keys: readonly string[]): StoreScript<string[]> {
-  return namesIn((yield* together(keys.map(readGate))).flatMap((read) => (typeof read === 'string' ? [] : read)));
-}
-
 export function namesIn(gates: readonly StoredGate[]): string[] {
   const batches = gates.flatMap(({ gate }) => gate.batches);
   return [...new Set(batches.flatMap(({ task, awaited }) => [task.id, ...awaited.map(({ id }) => id)]))];

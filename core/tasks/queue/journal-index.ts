@@ -18,7 +18,7 @@ import { ENDED, INDEX, timeDigits } from './keys.js';
 import { memberId, splitMemberId, withoutIndex } from './member-id.js';
 
 /** This is part of the format. With a million ended tasks, a shard has about a megabyte. */
-export const SHARDS = 64;
+const SHARDS = 64;
 export const HEAD_KEY = `${INDEX}head.json`;
 export const shardKey = (shard: number): string => `${INDEX}${shard}.json`;
 

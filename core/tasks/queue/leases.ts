@@ -103,7 +103,7 @@ export function resumePoint(lease: Progress | null, { resume }: Pick<TaskSpec, '
 export const committedWorkMs = (lease: Progress | null, spec: TaskSpec): number =>
   resumePoint(lease, spec)?.doneMs ?? 0;
 
-export const hasWrittenFiles = ({ files, unchanged }: OutputRef): boolean => files > (unchanged?.files ?? 0);
+const hasWrittenFiles = ({ files, unchanged }: OutputRef): boolean => files > (unchanged?.files ?? 0);
 
 /** Returns true if an output has nothing new, or is incomplete. The checkpoints may then hold the only copy of the results. */
 export const keepsCheckpoints = (output: OutputRef | undefined): boolean =>
