@@ -9,7 +9,6 @@
 
 import { FORMAT } from '../../formats.js';
 import type { GpuRequest } from '../../gpus.js';
-import type { Resources } from '../../resources.js';
 import { type Field, optional, orNull, Problem, type ReadBy, type Readers } from '../../spec/field.js';
 import { secretReferences } from '../../spec/secrets.js';
 import { after, type MonoMs } from '../../time.js';
@@ -344,14 +343,6 @@ export const leaseEndMs = (renewalSentMs: MonoMs, leaseMs: number): MonoMs => af
 
 export const taskGpuRequest = ({ work, gpuMemoryMiB }: TaskSpec): GpuRequest => ({
   gpus: work.gpus ?? 0,
-  gpuMemoryMiB,
-});
-
-/** A task that names its GPU memory can share GPUs, so it needs no whole ones. */
-export const taskResources = ({ cpus = 0, memoryMiB, gpuMemoryMiB, work }: TaskSpec): Resources => ({
-  cpus,
-  memoryMiB,
-  gpus: gpuMemoryMiB > 0 ? 0 : (work.gpus ?? 0),
   gpuMemoryMiB,
 });
 

@@ -17,7 +17,7 @@ import { uniformProgress } from '../../../deadline/rules.js';
 import { fits as fitsResources } from '../../../resources.js';
 import { after } from '../../../time.js';
 import { committedWorkMs } from '../../queue/leases.js';
-import { type TaskDeadline, type TaskSpec, taskKey, taskResources } from '../../queue/task.js';
+import { type TaskDeadline, type TaskSpec, taskKey } from '../../queue/task.js';
 import { fits, freeResources } from '../resources.js';
 import { workDoneMs } from '../running/program.js';
 import type { WorkerState } from '../state.js';
@@ -133,7 +133,10 @@ function needsOnDemand(state: WorkerState, { spec, doneMs, placement }: Deadline
 function fitsOnPeer(state: WorkerState, spec: TaskSpec): boolean {
   if (isPassedOver(state, taskKey(spec))) return false;
   // A task that takes whole GPUs declares no GPU memory, but it still needs a peer that has some.
-  const need = { ...taskResources(spec), gpuMemoryMiB: Math.max(spec.gpuMemoryMiB, Math.min(1, spec.work.gpus ?? 0)) };
+  const need = {
+    memoryMiB: spec.memoryMiB,
+    gpuMemoryMiB: Math.max(spec.gpuMemoryMiB, Math.min(1, spec.work.gpus ?? 0)),
+  };
   return state.peers.some(
     (peer) =>
       !peer.leaving && fitsResources(need, { memoryMiB: peer.freeMemoryMiB, gpuMemoryMiB: peer.freeGpuMemoryMiB }),

@@ -9,7 +9,9 @@
  * Tasks that are older or more urgent, and tasks that arrive by handoff, are never delayed.
  */
 import { fits as fitsResources, subtract } from '../../../resources.js';
-import { type TaskSpec, taskResources } from '../../queue/task.js';
+import { taskNeed } from '../../../scaling/demand.js';
+import { exclusivePart } from '../../fit.js';
+import type { TaskSpec } from '../../queue/task.js';
 import { couldRun, type FreeResources, fits, selectDevices, subtractTask } from '../resources.js';
 import type { WorkerState } from '../state.js';
 
@@ -25,5 +27,5 @@ export const fitsOnEmptyNode = (state: WorkerState, spec: TaskSpec): boolean =>
 export const fitsBeside = (spec: TaskSpec, free: FreeResources, starving: TaskSpec): boolean =>
   fits(spec, free) &&
   free.slots > 1 &&
-  fitsResources(taskResources(spec), subtract(free, taskResources(starving))) &&
+  fitsResources(exclusivePart(taskNeed(spec)), subtract(free, exclusivePart(taskNeed(starving)))) &&
   (selectDevices(spec, free)?.length === 0 || selectDevices(starving, subtractTask(free, spec)) !== null);

@@ -2,9 +2,11 @@
  * Builds the next version of a lease for each change that this node makes. Besides naming its holder, a lease keeps the
  * history of the task's executions, which it calls attempts. lease-writes.ts writes the result to S3.
  */
-import { dominantShare, NO_RESOURCES } from '../../../resources.js';
+import { NO_RESOURCES } from '../../../resources.js';
+import { taskNeed } from '../../../scaling/demand.js';
 import { instanceSize } from '../../../scaling/instance-sizes.js';
 import type { WallMs } from '../../../time.js';
+import { shareOf } from '../../fit.js';
 import { type AttemptEnd, closeAttempt, MAX_LOST, unclaimedLease, withLine } from '../../queue/leases.js';
 import {
   type Attempt,
@@ -13,7 +15,6 @@ import {
   MAX_RESTART_REASON,
   type TaskSpec,
   taskKey,
-  taskResources,
 } from '../../queue/task.js';
 import type { WorkerOptions, WorkerState } from '../state.js';
 import { withAbandonedWork } from './suspend.js';
@@ -120,7 +121,7 @@ function newAttempt({ options, wallMs }: WorkerState, spec: TaskSpec, fencingTok
 /** A task pays for the resource that it makes scarcest, because other tasks cannot use the rest without that one. */
 function shareOfNode(spec: TaskSpec, { capacity, identity }: WorkerOptions): number {
   const gpus = capacity.devices?.length || (instanceSize(identity.instanceType)?.gpus ?? 0);
-  return Math.min(1, dominantShare(taskResources(spec), { ...NO_RESOURCES, ...capacity, gpus }));
+  return Math.min(1, shareOf(taskNeed(spec), { ...NO_RESOURCES, ...capacity, gpus }));
 }
 
 /** Returns the lease's attempts, after closing that of a holder that disappeared without releasing the lease. */
