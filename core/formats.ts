@@ -40,6 +40,8 @@ export const FORMAT = {
   taskWithFeatures: 2,
   /** S3 `blocked/`: tasks/gates/gate.ts. */
   gate: 1,
+  /** S3 `logs/progress/`: tasks/gates/progress.ts. */
+  arrayProgress: 1,
   /** S3 `checkpoints/`: tasks/queue/checkpoint-details.ts. */
   checkpointDetails: 1,
   /** S3 `checkpoints/`, as one of the files: tasks/suspend/facts.ts. */

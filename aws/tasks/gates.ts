@@ -1,9 +1,10 @@
 /** Changes gates (core/tasks/gates/gate.ts) for the client and the reconciler. It throws the errors of the SDK. */
 import { advanceGates, namesIn, readGates, readGatesOf, type StoredGate } from '../../core/tasks/gates/advance.js';
-import { type Ending, endingsIn, indexEndings } from '../../core/tasks/gates/decide.js';
+import { decideGate, type Ending, type Endings, endingsIn, indexEndings } from '../../core/tasks/gates/decide.js';
 import { namesOfLaterRuns, withoutExpiredRuns } from '../../core/tasks/gates/expired.js';
-import { MAX_GATE_BYTES, parseGateKey } from '../../core/tasks/gates/gate.js';
+import { countBlocked, type Gate, MAX_GATE_BYTES, parseGateKey } from '../../core/tasks/gates/gate.js';
 import { BLOCKED } from '../../core/tasks/queue/keys.js';
+import { HOUR_MS } from '../../core/units.js';
 import { AwsFailure } from '../explain.js';
 import { inParallel } from '../parallel.js';
 import type { QueueReader } from './reader.js';
@@ -15,6 +16,11 @@ const ROUNDS = 5;
 /** A sweep reads the outcomes once for this many gates, or for as many as have this size together. */
 const GATES_PER_STEP = 500;
 const BYTES_PER_STEP = 2 * MAX_GATE_BYTES;
+/**
+ * A sweep does not write the progress of an array to each gate that waits for it, until the gate is this old. It must do
+ * so before the records of the members expire, which takes at least a day.
+ */
+const PATIENCE_MS = 6 * HOUR_MS;
 
 /**
  * Tells gates about endings, and returns the number of open objects that it created. It always repairs, because the SDK
@@ -33,11 +39,26 @@ export async function tellGates(store: QueueStore, keys: readonly string[], all:
   throw new AwsFailure(`Cannot change s3://${store.bucket}/${left[0]}, because others keep changing it. Try again.`);
 }
 
-/** Brings gates up to date with all that has ended so far. */
+/** True if the gate is recent, and the endings at most shorten its lists of awaited members. */
+function keepsWaiting(gate: Gate, endings: Endings, sinceMs: number): boolean {
+  if (gate.batches.some(({ task, awaited }) => task.submittedMs < sinceMs || awaited.length === 0)) return false;
+  const after = decideGate(gate, endings).gate;
+  return (
+    countBlocked(gate) > 0 &&
+    countBlocked(after) === countBlocked(gate) &&
+    gate.batches.every(({ awaited }, i) => awaited.length === after.batches[i]?.awaited.length)
+  );
+}
+
+/**
+ * Brings gates up to date with all that has ended so far.
+ * @param patientSinceMs gates that were submitted since this time need not learn of the progress of an array yet
+ */
 export async function catchUp(
   store: QueueStore,
   reader: Pick<QueueReader, 'outcomes'>,
   keys: readonly string[],
+  patientSinceMs = Number.POSITIVE_INFINITY,
 ): Promise<number> {
   const gates = (await runStoreScript(store, readGates(keys))) ?? [];
   const names = namesIn(gates);
@@ -47,12 +68,16 @@ export async function catchUp(
   const existing = new Map(
     later.map((id, i) => [id, { gates: (holders[i] ?? []).map(({ gate }) => gate), runs: outcomes?.get(id) ?? [] }]),
   );
+  const all = endingsIn([...(outcomes?.values() ?? [])].flat());
+  const endings = indexEndings(all);
+  const due = new Set(keys);
   // The decision holds only for the version that was read. If the gate has changed since, the next sweep decides again.
   await inParallel(gates, async ({ key, gate, etag }: StoredGate) => {
     const body = JSON.stringify(withoutExpiredRuns(gate, existing));
     if (body !== JSON.stringify(gate)) await store.replace(key, body, etag);
+    else if (keepsWaiting(gate, endings, patientSinceMs)) due.delete(key);
   });
-  return tellGates(store, keys, endingsIn([...(outcomes?.values() ?? [])].flat()));
+  return tellGates(store, [...due], all);
 }
 
 interface SweepOptions {
@@ -67,7 +92,7 @@ export async function sweepGates(
   reader: Pick<QueueReader, 'outcomes'>,
   { hasTime, startAt }: SweepOptions,
 ): Promise<number> {
-  const { entries } = await store.list(BLOCKED);
+  const { entries, nowMs } = await store.list(BLOCKED);
   const listed = entries.filter(({ key, bytes }) => parseGateKey(key) !== null && bytes <= MAX_GATE_BYTES);
   const first = Math.floor(startAt * listed.length);
   const steps: { readonly keys: string[]; bytes: number }[] = [];
@@ -81,6 +106,6 @@ export async function sweepGates(
     step.bytes += bytes;
   }
   let opened = 0;
-  for (const { keys } of steps) if (hasTime()) opened += await catchUp(store, reader, keys);
+  for (const { keys } of steps) if (hasTime()) opened += await catchUp(store, reader, keys, nowMs - PATIENCE_MS);
   return opened;
 }

@@ -1,7 +1,9 @@
 /** Tasks that wait for each other, and throttled arrays. The reconciler does not run, unless a test says so. */
 import { describe, expect, it } from 'vitest';
+import { progressKey } from '../../core/tasks/gates/progress.js';
 import { BLOCKED, LEASES, OPEN } from '../../core/tasks/queue/keys.js';
 import type { StoreCall } from '../../core/tasks/worker/port.js';
+import { DAY_MS } from '../../core/units.js';
 import { runs } from '../campaign.js';
 import { type PlayOptions, play } from './story/play.js';
 import type { World } from './world/world.js';
@@ -57,6 +59,49 @@ describe('a successor', () => {
     const more =
       '5s submit id=h after=a count=6 max-running=2 work=2s\n20s weather lost-replies=0.2 lost-calls=0.1 for=15m';
     for (let seed = 1; seed <= runs(1, 5); seed++) await play(`${DIAMOND}${more}\nend expect done = 15`, { seed });
+  });
+});
+
+describe('many tasks that wait for one array', () => {
+  const fan = (count: number, more = ''): string =>
+    `${CLUSTER}5s submit id=a count=${count} work=5s ${more}\n5s submit id=b count=${count} singles after=a work=100ms\n`;
+
+  it('cost writes that grow with their number, and not with its square', async () => {
+    const writes = async (count: number): Promise<number> =>
+      (await play(`${fan(count)}end expect done = ${2 * count}`)).s3.requests.get('put') ?? 0;
+    expect(await writes(32)).toBeLessThan(4 * (await writes(8)));
+  });
+
+  it.each([
+    ['a retry', `${fan(4, 'fails=1 retries=0')}1m retry`, 8],
+    ['a limit', fan(4, 'max-running=2'), 8],
+    ['lost requests and responses', `${fan(8)}7s weather lost-replies=0.2 lost-calls=0.1 for=10m`, 16],
+    [
+      'the cancellation of most',
+      `${fan(4, 'max-running=1')}${[0, 1, 2].map((n) => `20s cancel id=b-${n}`).join('\n')}`,
+      5,
+    ],
+  ])('are released by nodes alone despite %s', async (_, story, done) => {
+    for (let seed = 1; seed <= runs(1, 5); seed++) await play(`${story}\nend expect done = ${done}`, { seed });
+  });
+
+  it('are released by the reconciler if the progress of the array is lost', async () => {
+    const forgetful = changing((call, { s3 }) => {
+      if (call.op === 'get') s3.remove('saboteur', progressKey('a'));
+      return call;
+    });
+    await play(
+      `${fan(4, 'max-running=1')}${RECONCILER}end expect last-start id=b > 5m\nend expect done = 8`,
+      forgetful,
+    );
+  });
+
+  it('do not count the progress of an earlier array with the same ID', async () => {
+    const prepare = (world: World): void => {
+      const progress = { format: 1, startedMs: world.context().wallMs - DAY_MS, done: [{ run: 1, indexes: [[0, 3]] }] };
+      world.s3.put('earlier', progressKey('a'), JSON.stringify(progress));
+    };
+    await play(`${fan(4, 'max-running=1')}end expect done = 8`, { prepare });
   });
 });
 

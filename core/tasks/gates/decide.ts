@@ -16,15 +16,19 @@ export const endingsIn = (runs: readonly (Run & { readonly state: string })[]): 
     return run === 1 ? [] : { id, run: run - 1, isDone: false };
   });
 
+export interface MemberEnding extends Ending {
+  readonly index: number;
+}
+
 /** Endings by the ID of the task, and those of possible members also by the ID of their array. */
 export interface Endings {
   readonly ofTask: ReadonlyMap<string, readonly Ending[]>;
-  readonly ofArray: ReadonlyMap<string, readonly (Ending & { readonly index: number })[]>;
+  readonly ofArray: ReadonlyMap<string, readonly MemberEnding[]>;
 }
 
 export function indexEndings(endings: Iterable<Ending>): Endings {
   const ofTask = new Map<string, Ending[]>();
-  const ofArray = new Map<string, (Ending & { index: number })[]>();
+  const ofArray = new Map<string, MemberEnding[]>();
   const add = <T>(map: Map<string, T[]>, key: string, value: T): unknown =>
     map.get(key)?.push(value) ?? map.set(key, [value]);
   for (const ending of endings) {
@@ -36,7 +40,9 @@ export function indexEndings(endings: Iterable<Ending>): Endings {
 }
 
 export function mayAffect({ ofTask, ofArray }: Endings, { id, awaited }: GateEntry): boolean {
-  return awaited === null || [id, ...awaited].some((name) => ofTask.has(name) || ofArray.has(name));
+  const hasSuccess = (name: string): boolean =>
+    ofTask.has(name) || (ofArray.get(name) ?? []).some(({ isDone }) => isDone);
+  return awaited === null || ofTask.has(id) || ofArray.has(id) || awaited.some(hasSuccess);
 }
 
 export interface GateDecision {
@@ -83,7 +89,7 @@ function withoutEnded(batch: Batch, endings: Endings): Batch {
   };
 }
 
-function stillAwaited(awaited: Awaited, endings: Endings): Awaited[] {
+export function stillAwaited(awaited: Awaited, endings: Endings): Awaited[] {
   const { id, indexes } = awaited;
   const done = matches(endings, id, indexes !== undefined, ({ run, isDone }) => isDone && run >= awaited.run);
   if (indexes === undefined) return done.length === 0 ? [awaited] : [];

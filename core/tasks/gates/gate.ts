@@ -86,7 +86,7 @@ export const parseGate = (text: string): Result<Gate> =>
     throw new Problem(`The gate holds more than ${MAX_TASKS} tasks, or waits for more than ${MAX_AWAITED_TASKS}.`);
   });
 
-export const countAwaited = ({ awaited }: Batch): number =>
+export const countAwaited = ({ awaited }: Pick<Batch, 'awaited'>): number =>
   awaited.reduce((sum, { indexes }) => sum + (indexes === undefined ? 1 : countIndexes(indexes)), 0);
 
 export const hasTooManyTasks = ({ batches }: Gate): boolean =>
@@ -96,6 +96,7 @@ export const hasTooManyTasks = ({ batches }: Gate): boolean =>
 /** What the key of a gate says. With it, a listing is enough to find the gates that the end of a task affects. */
 export interface GateEntry extends Run {
   readonly key: string;
+  readonly submittedMs: number;
   /** The IDs of the tasks and arrays that it waits for, or null if only the gate itself can tell. */
   readonly awaited: readonly string[] | null;
 }
@@ -113,7 +114,8 @@ export function gateKey({ task, awaited }: Batch): string {
 export function parseGateKey(key: string): GateEntry | null {
   const [, id, run, names = ''] = GATE_KEY.exec(key) ?? [];
   if (id === undefined) return null;
-  return { key, id, run: Number(run), awaited: names === '' ? null : names.slice(1).split('.') };
+  const submittedMs = Number.parseInt(key.split('.')[2] ?? '', 36);
+  return { key, id, run: Number(run), submittedMs, awaited: names === '' ? null : names.slice(1).split('.') };
 }
 
 export const idAt = ({ task, range }: Batch, index: number): string =>

@@ -14,6 +14,7 @@
  *     tasks/logs/<task>/<token>.log                            the full output, if it exceeds the lease's tail
  *     tasks/logs/<task>/<token>.live                           the end of the output so far (live-log.ts)
  *     tasks/logs/usage/<ID>/<instance>-<n>.json                what executions have used (usage-report.ts)
+ *     tasks/logs/progress/<ID>.json                            the members of an array that are done (gates/progress.ts)
  *     tasks/outputs/<task>/<token>/<path>                      the output folder's files, under their own names
  *     tasks/workdirs/<sha256>.zip                              a working folder, which tasks can share
  *     tasks/checkpoints/<task>/<token>/<seq>.json              a checkpoint's Manifest

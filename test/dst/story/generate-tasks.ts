@@ -1,5 +1,5 @@
 /** Writes the submissions of a seed. Like the faults, the options of its tasks are a random subset of all. */
-import { type Dice, words } from './dice.js';
+import { Dice, words } from './dice.js';
 import type { Shape } from './generate.js';
 
 export function taskLines(dice: Dice, { types, hasCriu, stormMs }: Shape): [atMs: number, line: string][] {
@@ -12,6 +12,7 @@ export function taskLines(dice: Dice, { types, hasCriu, stormMs }: Shape): [atMs
   const [failures, reactions, priorities, estimates] = [on(0.3), on(0.3), on(0.3), on(0.4)];
   const lines: [number, string][] = [];
   const earlier: string[] = [];
+  const fans = new Dice(dice.seed, 'fans');
   let atMs = 1_000;
   for (let i = 0, total = dice.integer(1, 7); i < total; i++) {
     if (i > 0 && dice.chance(0.6)) atMs += dice.ms(0, (2 * stormMs) / 1_000 / total);
@@ -50,6 +51,11 @@ export function taskLines(dice: Dice, { types, hasCriu, stormMs }: Shape): [atMs
       gates(0.2) && 'dies',
     );
     lines.push([atMs, line]);
+    // Several gates that wait for one array share its progress.
+    if (count !== null && fans.chance(0.4)) {
+      const consumers = `submit id=f${i} count=${fans.integer(3, 4)} singles cpus=1 work=100ms after=t${i}`;
+      lines.push([atMs + fans.pick(0, fans.ms(0, 120)), words(consumers, fans.chance(0.1) && 'dies')]);
+    }
     earlier.push(count !== null && dice.chance(0.3) ? `t${i}-${dice.integer(0, count - 1)}` : `t${i}`);
   }
   // A cluster that is stuck shows it only if it gets more work.

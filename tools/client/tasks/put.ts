@@ -10,6 +10,7 @@ import { queueReader } from '../../../aws/tasks/reader.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { countBlocked, type Gate } from '../../../core/tasks/gates/gate.js';
 import type { GatePlan } from '../../../core/tasks/gates/plan.js';
+import { MAX_GATES_TOLD_AT_ONCE } from '../../../core/tasks/gates/progress.js';
 import { arrayParts, coversTask } from '../../../core/tasks/queue/arrays.js';
 import {
   LEASES,
@@ -124,7 +125,11 @@ export async function putTasks(
     if (doubles.length > 0) return await undo('duplicate', null, doubles);
     // A task that ended since the plan was made has found no gate to tell. If this fails, the reconciler catches up.
     const keys = gates.map(({ key }) => key);
-    await catchUp(store, queueReader(store, 0), keys).catch(() => 0);
+    const reader = queueReader(store, 0);
+    await catchUp(store, reader, keys).catch(() => 0);
+    // If an array ended meanwhile, its last node may have seen a gate that had not caught up, and told none of them.
+    const afterArrays = gates.flatMap(({ key, batches }) => (batches[0].awaited.some((one) => one.indexes) ? key : []));
+    if (afterArrays.length > MAX_GATES_TOLD_AT_ONCE) await catchUp(store, reader, afterArrays, 0).catch(() => 0);
     await store.announce();
     return { type: 'put' };
   } catch (error) {

@@ -2,10 +2,12 @@
  * Tells the gates (gates/gate.ts) about the tasks that have ended on this node, which releases those that wait for
  * them. One pass runs at a time, and covers all endings so far. If the node fails first, the reconciler catches up.
  */
+import { RULES_ENTRY } from '../../../gossip/rules.js';
 import { randomBetween } from '../../../rng.js';
 import { after, type MonoMs } from '../../../time.js';
 import { type Advance, advanceGates, listGates } from '../../gates/advance.js';
 import { type Ending, indexEndings, mayAffect } from '../../gates/decide.js';
+import { endingsToTell, type ProgressOptions } from '../../gates/progress.js';
 import { SUBMITTED } from '../../queue/keys.js';
 import type { StoreScript } from '../../queue/store-script.js';
 import { type TaskRecord, taskKey } from '../../queue/task.js';
@@ -47,12 +49,13 @@ export function reconcileRelease(state: WorkerState): void {
   const endings = new Map(release.endings);
   release.isRunning = true;
   release.startedMs = state.nowMs;
+  const mayDefer = state.peers.every(({ cachedData }) => cachedData.includes(RULES_ENTRY));
   // A failed write may have released tasks all the same, so the pass after it looks for their open objects.
-  runScript(state, pass([...endings.values()], release.failures > 0), (result) => {
+  runScript(state, pass([...endings.values()], release.failures > 0, { wallMs: state.wallMs, mayDefer }), (result) => {
     release.isRunning = false;
     release.foundNoGates = result?.hasGates === false;
     if (result !== null && (result.opened > 0 || (release.failures > 0 && result.hasGates))) announceRelease(state);
-    if (result !== null && result.unfinished.length === 0) {
+    if (result?.isFinished === true) {
       for (const key of endings.keys()) release.endings.delete(key);
       release.failures = 0;
       release.nextMs = after(state.nowMs, timings.publishMs);
@@ -77,12 +80,18 @@ function canWait(state: WorkerState): boolean {
   return [...endings.values()].every(({ mayBeInGate }) => !mayBeInGate);
 }
 
-function* pass(all: readonly Ending[], repairs: boolean): StoreScript<(Advance & { hasGates: boolean }) | null> {
+interface Pass extends Advance {
+  readonly hasGates: boolean;
+  readonly isFinished: boolean;
+}
+
+function* pass(all: readonly Ending[], repairs: boolean, options: ProgressOptions): StoreScript<Pass | null> {
   const gates = yield* listGates();
   if (gates === null) return null;
-  const endings = indexEndings(all);
+  const { endings, isFinished } = yield* endingsToTell(gates, indexEndings(all), options);
   const keys = gates.filter((gate) => mayAffect(endings, gate)).map(({ key }) => key);
-  return { ...(yield* advanceGates(keys, endings, repairs)), hasGates: gates.length > 0 };
+  const advance = yield* advanceGates(keys, endings, repairs);
+  return { ...advance, hasGates: gates.length > 0, isFinished: isFinished && advance.unfinished.length === 0 };
 }
 
 function announceRelease(state: WorkerState): void {
