@@ -23,7 +23,7 @@ import { parseLease } from '../../core/tasks/queue/parse.js';
 import { type Run, taskKey } from '../../core/tasks/queue/task.js';
 import type { StoreEntry } from '../../core/tasks/worker/port.js';
 import { inParallel } from '../parallel.js';
-import { explainBatches, gatesBehind, gateViews } from './blocked.js';
+import { explainBatches, findLinks, gatesBehind, gateViews } from './blocked.js';
 import { type HistoryOptions, TaskHistory } from './history.js';
 import { byName } from './ids.js';
 import { etagOf, type QueueStore } from './store.js';
@@ -72,15 +72,15 @@ export interface QueueReader {
 }
 
 const MAX_PROBLEMS = 20;
-const NO_GATES = { gates: [], gatedIds: [], nowMs: 0 };
+const NO_GATES = { gates: [], links: [], gatedIds: [], nowMs: 0 };
 
 export function queueReader(store: QueueStore, leaseMs: number, options: HistoryOptions = {}): QueueReader {
   // A reader keeps only what its last call has read, so the tasks that blocked ones wait for get one of their own.
   let awaitedReader: QueueReader | undefined;
   const readGates = gateReader(store);
-  const readQueue = openReader(store, leaseMs, readGates, (names) => {
+  const readQueue = openReader(store, leaseMs, readGates, (names, options) => {
     awaitedReader ??= queueReader(store, leaseMs);
-    return awaitedReader.outcomes(names);
+    return awaitedReader.outcomes(names, options);
   });
   const journals = cacheOf(store, readJournal);
   const history = new TaskHistory(store, options);
@@ -137,23 +137,27 @@ export function queueReader(store: QueueStore, leaseMs: number, options: History
   };
 }
 
-/** Returns a function that reads the gates of some IDs, or all. `isDeep` adds the gates of what they wait for. */
+/**
+ * Returns a function that reads the gates of some IDs, or all. `isDeep` adds the gates of what they wait for. With
+ * `outcomesOf`, it does not read those that are only links in a chain.
+ */
 function gateReader(store: QueueStore) {
   const cache = cacheOf(store, valid(parseGate));
-  return async (ids: ReadonlySet<string> | null, isDeep: boolean, problems: string[]) => {
+  return async (
+    ids: ReadonlySet<string> | null,
+    isDeep: boolean,
+    problems: string[],
+    outcomesOf?: QueueReader['outcomes'],
+  ) => {
     const { entries, nowMs } = await store.list(BLOCKED);
     const all = entries.flatMap(({ key }) => parseGateKey(key) ?? []);
     const related = new Set([...(ids ?? [])].flatMap((id) => [id, withoutIndex(id)]));
     const own = all.filter(({ id }) => ids === null || related.has(id) || ids.has(withoutIndex(id)));
-    const keys = new Set(
-      (isDeep
-        ? gatesBehind(
-            all,
-            own.map(({ id }) => id),
-          )
-        : own
-      ).map(({ key }) => key),
-    );
+    const ownIds = own.map(({ id }) => id);
+    const behind = isDeep ? gatesBehind(all, ownIds) : own;
+    const links = outcomesOf === undefined ? [] : await findLinks(behind, new Set(own), outcomesOf);
+    const keys = new Set(behind.map(({ key }) => key));
+    for (const { key } of links) keys.delete(key);
     await cache.read(
       entries.filter(({ key }) => keys.has(key)),
       problems,
@@ -162,7 +166,7 @@ function gateReader(store: QueueStore) {
       const gate = cache.get(key);
       return gate == null ? [] : { key, gate };
     });
-    return { gates, gatedIds: all.map(({ id }) => id), nowMs };
+    return { gates, links, gatedIds: all.map(({ id }) => id), nowMs };
   };
 }
 
@@ -182,7 +186,8 @@ function openReader(
     // A task of an array that was retried alone has an open object of its own, and only its ID shows the array.
     const isWanted = ({ id }: Run): boolean => ids === null || ids.has(id) || ids.has(withoutIndex(id));
     const arrayIds = new Set([...(ids ?? [])].flatMap((id) => [id, withoutIndex(id)]));
-    const { gates, gatedIds, nowMs } = depth === 'none' ? NO_GATES : await readGates(ids, findsObstacles, problems);
+    const { gates, links, gatedIds, nowMs } =
+      depth === 'none' ? NO_GATES : await readGates(ids, findsObstacles, problems, outcomesOf);
     const open = await store.list(OPEN);
     const arrays = open.entries.filter(({ key }) => {
       const array = parseArrayKey(key);
@@ -208,7 +213,7 @@ function openReader(
       return { ...view, ...valuesField(parts.get(entry.key)?.task, entry.id) };
     });
     const batches = gates.flatMap(({ gate }) => gate.batches);
-    const blockages = await explainBatches(batches, findsObstacles ? outcomesOf : null, nowMs);
+    const blockages = await explainBatches(batches, findsObstacles ? outcomesOf : null, nowMs, links);
     for (const { key, gate } of gates) {
       for (const view of gateViews(key, gate, blockages, isWanted)) if (!waiting.has(leaseKey(view))) views.push(view);
     }

@@ -1,7 +1,8 @@
 /** Explains what blocked tasks wait for, and finds those that cannot start until somebody acts. */
 import { countText, several } from '../../text/format.js';
 import { memberId } from '../queue/arrays.js';
-import { type Batch, countAwaited } from './gate.js';
+import { BOUNDS } from '../queue/fields.js';
+import { type Batch, countAwaited, type GateEntry } from './gate.js';
 import { blockersAmong } from './plan.js';
 import { indexesIn } from './ranges.js';
 
@@ -28,14 +29,33 @@ export interface Blockage {
 /** Returns the state of a task's latest run if that is an obstacle, and otherwise null. */
 export type ObstacleState = (id: string) => Obstacle['state'] | null;
 
-/** Returns the blockage of each batch that has blocked tasks. */
-export function blockagesOf(all: readonly Batch[], stateOf: ObstacleState): ReadonlyMap<Batch, Blockage> {
+/** A key does not tell whether a name stands for a task or for an array. */
+const awaitedBy = ({ awaited }: GateEntry): Batch['awaited'] =>
+  (awaited ?? []).flatMap((id) => [
+    { id, run: 1 },
+    { id, run: 1, indexes: [[0, BOUNDS.arrayIndex] as const] },
+  ]);
+
+/**
+ * Returns the blockage of each batch that has blocked tasks.
+ * @param links gates that were not read. They have no obstacle of their own, but pass on those of others.
+ */
+export function blockagesOf(
+  all: readonly Batch[],
+  stateOf: ObstacleState,
+  links: readonly GateEntry[] = [],
+): ReadonlyMap<Batch, Blockage> {
   const batches = all.filter(({ blocked }) => blocked.length > 0);
   const blockersOf = blockersAmong(batches);
-  const followers = new Map(batches.map((batch) => [batch, [] as Batch[]]));
-  const obstacles = new Map<Batch, Obstacle>();
+  const linkOf = new Map(links.map((link) => [link.id, link]));
+  const followers = new Map([...batches, ...links].map((one) => [one, [] as (Batch | GateEntry)[]]));
+  for (const follower of followers.keys()) {
+    const awaited = 'task' in follower ? follower.awaited : awaitedBy(follower);
+    const blockers = [...blockersOf({ awaited }), ...awaited.flatMap(({ id }) => linkOf.get(id) ?? [])];
+    for (const blocker of blockers) followers.get(blocker)?.push(follower);
+  }
+  const obstacles = new Map<Batch | GateEntry, Obstacle>();
   for (const batch of batches) {
-    for (const blocker of blockersOf(batch)) followers.get(blocker)?.push(batch);
     const obstacle = firstObstacle(batch, stateOf);
     if (obstacle !== null) obstacles.set(batch, obstacle);
   }

@@ -207,7 +207,7 @@ function batchOf(task: TaskSpec, awaited: readonly Awaited[], indexes: readonly 
 }
 
 /** Returns a function that finds the batches with a blocked task that a batch waits for. */
-export function blockersAmong(batches: readonly Batch[]): (batch: Batch) => Batch[] {
+export function blockersAmong(batches: readonly Batch[]): (batch: Pick<Batch, 'awaited'>) => Batch[] {
   const singles = new Map<string, Batch[]>();
   const arrays = new Map<string, Batch[]>();
   for (const batch of batches) {

@@ -158,6 +158,54 @@ describe('a blocked task', () => {
     expect(await cluster.sweep()).toEqual(['b.1']);
   });
 
+  it('learns of the progress of an array before its records expire, and of its end at once', async () => {
+    const cluster = new Cluster();
+    await cluster.submit({ id: 'a', count: 4 }, { id: 'b', after: 'a' });
+    const gate = (): string | undefined => cluster.store.objects.get(cluster.store.keys(BLOCKED)[0] ?? '')?.body;
+    await cluster.end('a-0', 'done');
+    await cluster.sweep();
+    expect(gate()).toContain('"indexes":[[0,3]]');
+    expect((await cluster.view('b')).blocked?.count).toBe(3);
+    cluster.store.nowMs += 7 * HOUR_MS;
+    await cluster.sweep();
+    expect(gate()).toContain('"indexes":[[1,3]]');
+    cluster.store.nowMs -= 7 * HOUR_MS;
+    for (const id of ['a-1', 'a-2', 'a-3']) await cluster.end(id, 'done');
+    expect(await cluster.sweep()).toEqual(['b.1']);
+  });
+
+  describe('at the end of a chain', () => {
+    async function chain(length: number): Promise<Cluster> {
+      const cluster = new Cluster();
+      const links = Array.from({ length }, (_, n) => ({ id: `step-${n + 1}`, after: ['setup', `step-${n}`] }));
+      await cluster.submit({ id: 'setup' }, { id: 'step-0' }, ...links);
+      await cluster.end('setup', 'done');
+      return cluster;
+    }
+
+    it.each([null, { id: 'step-0', state: 'failed' }])(
+      'needs the same reads for any length to find %j',
+      async (obstacle) => {
+        const reads = async (length: number): Promise<number> => {
+          const cluster = await chain(length);
+          if (obstacle !== null) await cluster.end('step-0', 'failed');
+          cluster.store.calls.length = 0;
+          expect((await cluster.view(`step-${length}`)).blocked?.obstacle).toEqual(obstacle);
+          return cluster.store.calls.length;
+        };
+        expect(await reads(50)).toBe(await reads(5));
+      },
+    );
+
+    it('is not held up by a later run of a task that the chain has passed', async () => {
+      const cluster = await chain(3);
+      await cluster.sweep();
+      await cluster.retry('setup');
+      await cluster.end('setup', 'failed');
+      expect((await cluster.view('step-3')).blocked?.obstacle).toBeNull();
+    });
+  });
+
   it('remembers a task that is done after its record has expired', async () => {
     const cluster = new Cluster();
     await cluster.submit({ id: 'a' }, { id: 'b' }, { id: 'c', after: ['a', 'b'] });
