@@ -88,7 +88,7 @@ export function createTaskBridge(loadHost: () => Promise<TasksHost>, onHealth: (
     // A peer has seen a newer task in the queue, so the worker should not wait for its next regular poll.
     if (newestTaskAt > reportedNewestTaskAt) {
       reportedNewestTaskAt = newestTaskAt;
-      push({ type: 'work-announced' });
+      push({ type: 'work-announced', at: newestTaskAt });
     }
   }
 

@@ -31,8 +31,8 @@ export type WorkerEvent =
   | { readonly type: 'role'; readonly role: WorkerRole }
   /** Lists the other live nodes, including draining ones. The host sends this after each change. */
   | { readonly type: 'peers'; readonly peers: readonly PeerView[] }
-  /** A peer announced new tasks: `newestTaskAt` in its gossip record increased. */
-  | { readonly type: 'work-announced' }
+  /** A peer announced new tasks: `newestTaskAt` in its gossip record increased to `at`. */
+  | { readonly type: 'work-announced'; readonly at?: number }
   /** The bucket's response to the `store` effect with this ID. */
   | { readonly type: 'stored'; readonly id: number; readonly outcome: StoreOutcome }
   /** A request from a peer. The worker must soon respond with an `answer` effect on the same connection. */

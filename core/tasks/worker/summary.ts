@@ -11,7 +11,7 @@ export interface WorkerSummary {
   readonly counters: Readonly<Record<string, number>>;
   /** The number of open tasks in the queue. */
   readonly queued: number;
-  /** When the last finished poll of the queue started, or null before the first one. */
+  /** When the last full poll of the queue started, or null before the first one. */
   readonly queueSeenMs: MonoMs | null;
   /** What the open tasks need, if this node surveys that and has done so. */
   readonly survey?: NonNullable<Survey['result']>;
@@ -30,11 +30,12 @@ export interface TaskSummary {
 }
 
 export function summarizeWorker(state: WorkerState): WorkerSummary {
+  const { entries, unreadTasks, isPartial, lastFullPoll } = state.queue;
   return {
     phase: state.phase,
     counters: { ...state.counters },
-    queued: state.queue.entries.length + state.queue.unreadTasks,
-    queueSeenMs: state.queue.lastPollStartMs,
+    queued: isPartial ? lastFullPoll.tasks : entries.length + unreadTasks,
+    queueSeenMs: lastFullPoll.startedMs,
     ...(state.role.surveysDemand && state.survey.result !== null && { survey: state.survey.result }),
     tasks: [...state.tasks.values()].map(summarizeTask),
   };

@@ -38,6 +38,7 @@ import { reconcileSelection } from './queue/choose.js';
 import { emptyDuplicateCheck } from './queue/duplicates.js';
 import { emptyReleaseState, reconcileRelease } from './queue/gates.js';
 import { reconcileOnDemandRequest } from './queue/on-demand-request.js';
+import { noteAnnouncement, requireFullPoll } from './queue/partial-poll.js';
 import { pollSoon, reconcilePoll } from './queue/poll.js';
 import type { QueueView } from './queue/queue-state.js';
 import { reconcileSurvey } from './queue/survey.js';
@@ -112,6 +113,7 @@ const emptyQueueView = (nowMs: MonoMs): QueueView => ({
   entries: [],
   unreadTasks: 0,
   isComplete: true,
+  isPartial: false,
   leases: new Map(),
   specs: new Map(),
   parts: new Map(),
@@ -126,6 +128,10 @@ const emptyQueueView = (nowMs: MonoMs): QueueView => ({
   isOutdated: false,
   poll: null,
   nextPollMs: NEVER,
+  nextFullPollMs: nowMs,
+  lastFullPoll: { startedMs: null, pages: 0, tasks: 0 },
+  announced: [],
+  listedMs: 0,
   lastPollStartMs: null,
   lastPollEndMs: nowMs,
   lastArrivalMs: nowMs,
@@ -212,6 +218,7 @@ function handleEvent(state: WorkerState, event: WorkerEvent): void {
       updatePeers(state, event.peers);
       return;
     case 'work-announced':
+      noteAnnouncement(state, event.at);
       pollSoon(state, 0);
       return;
     case 'stored':
@@ -287,7 +294,9 @@ function updatePeers(state: WorkerState, peers: readonly PeerView[]): void {
   const hasLostPeer = state.peers.some(({ id }) => !peerIds.has(id));
   state.peers = peers;
   // A lost peer's tasks become claimable when their leases expire, at most one lease duration from now.
-  if (hasLostPeer && state.phase === 'running') pollSoon(state, state.options.workload.leaseMs);
+  if (!hasLostPeer || state.phase !== 'running') return;
+  requireFullPoll(state, state.options.workload.leaseMs);
+  pollSoon(state, state.options.workload.leaseMs);
 }
 
 function handlePeerMessage(state: WorkerState, connection: number, senderId: string, message: PeerMessage): void {

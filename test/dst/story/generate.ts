@@ -140,6 +140,7 @@ function awsLine(dice: Dice, { types, stormMs, hasTasks }: Shape): string {
     types === 'mixed' && dice.chance(0.3) && 'prices=by-name',
     hasTasks && dice.chance(0.5) && `s3-skew=7.3s upload=${dice.pick('50ms', '3s')}`,
     stormMs <= 3 * MINUTE_MS && !hasTasks && dice.chance(0.3) && 'timers=exact',
+    hasTasks && new Dice(dice.seed, 'pages').chance(0.2) && 'leases-per-page=3',
     checksPermissions && 'iam',
     ...behavior,
   );

@@ -91,7 +91,7 @@ export class Bridge {
   #reportPeers(peers: readonly Member[]): void {
     this.#push({ type: 'peers', peers: peers.map((peer) => toPeerView(peer, this.#machine.controller)) });
     const newestTaskAt = Math.max(this.#newestTaskAt, ...peers.map(({ meta }) => meta.newestTaskAt));
-    if (newestTaskAt > this.#newestTaskAt) this.#push({ type: 'work-announced' });
+    if (newestTaskAt > this.#newestTaskAt) this.#push({ type: 'work-announced', at: newestTaskAt });
     this.#newestTaskAt = newestTaskAt;
   }
 

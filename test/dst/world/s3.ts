@@ -33,11 +33,11 @@ export class ModelS3 {
     this.#nowMs = nowMs;
   }
 
-  carryOut(by: string, call: StoreCall): StoreOutcome {
+  carryOut(by: string, call: StoreCall, pageKeys = PAGE): StoreOutcome {
     this.requests.set(call.op, (this.requests.get(call.op) ?? 0) + 1);
     switch (call.op) {
       case 'list':
-        return { ok: true, value: this.list(call.prefix, call.after) };
+        return { ok: true, value: this.list(call.prefix, call.after, pageKeys) };
       case 'get': {
         const found = this.objects.get(call.key);
         if ((found?.body.length ?? 0) > MAX_BODY) return failure('configuration', 'TooLong');
@@ -88,13 +88,13 @@ export class ModelS3 {
     return low;
   }
 
-  list(prefix: string, after: string | null): (StoreOutcome<'list'> & { ok: true })['value'] {
+  list(prefix: string, after: string | null, pageKeys = PAGE): (StoreOutcome<'list'> & { ok: true })['value'] {
     const keys = this.under(prefix).filter((key) => after === null || key > after);
-    const entries = keys.slice(0, PAGE).map((key) => {
+    const entries = keys.slice(0, pageKeys).map((key) => {
       const { etag, body, atMs } = this.objects.get(key) as StoredObject;
       return { key, etag, bytes: body.length, modifiedMs: wallMs(Math.floor(atMs / 1_000) * 1_000) };
     });
-    return { entries, nowMs: wallMs(Math.floor(this.#nowMs())), more: keys.length > PAGE };
+    return { entries, nowMs: wallMs(Math.floor(this.#nowMs())), more: keys.length > pageKeys };
   }
 }
 

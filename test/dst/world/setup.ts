@@ -121,6 +121,8 @@ export function readSetup(words: Words) {
     hidesClaims: words.has('unclaimed'),
     /** How far S3's clock is ahead. */
     s3SkewMs: words.time('s3-skew') ?? 0,
+    /** S3 may return shorter pages. With short pages of leases, workers poll a few tasks like a large queue. */
+    leasesPerPage: words.number('leases-per-page'),
     /** The time that one file of a checkpoint takes. */
     uploadMs: words.time('upload') ?? 500,
     /** With `requests`, a function only launches nodes for agents that may not. */

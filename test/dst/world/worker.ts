@@ -3,7 +3,7 @@ import { idleDevices } from '../../../core/gpus.js';
 import { chance, randomInt } from '../../../core/rng.js';
 import { taskCapacity } from '../../../core/scaling/instance-sizes.js';
 import type { TasksWorkload } from '../../../core/spec/spec.js';
-import { CRIU_PROBLEMS } from '../../../core/tasks/queue/keys.js';
+import { CRIU_PROBLEMS, LEASES } from '../../../core/tasks/queue/keys.js';
 import { parseNote, writeNote } from '../../../core/tasks/worker/drain/note.js';
 import type { PeerMessage, StoreOutcome, WorkerEffect, WorkerEvent } from '../../../core/tasks/worker/port.js';
 import { createWorker, stepWorker, type WorkerState } from '../../../core/tasks/worker/worker.js';
@@ -142,10 +142,11 @@ export class Worker {
     }
     const wayMs = 5 + randomInt(rng, 60) + (chance(rng, weather.slow) ? randomInt(rng, weather.slowMs + 1) : 0);
     const isAnswered = wayMs < timeoutMs && !chance(rng, weather.lostReplies);
+    const pageKeys = call.op === 'list' && call.prefix.startsWith(LEASES) ? world.setup.leasesPerPage : undefined;
     const isRefused = chance(rng, weather.throttle);
     if (!isAnswered) respond(failure('unknown', 'Timeout'), timeoutMs);
     queue.after(wayMs, () => {
-      const outcome = isRefused ? failure('throttle', 'SlowDown') : s3.carryOut(machine.id, call);
+      const outcome = isRefused ? failure('throttle', 'SlowDown') : s3.carryOut(machine.id, call, pageKeys);
       if (isAnswered) respond(outcome, 5 + randomInt(rng, 40));
     });
   }

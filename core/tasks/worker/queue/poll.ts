@@ -6,7 +6,8 @@
  *     leases    List the leases. This is skipped if no task is open, except in the occasional scan for orphaned leases.
  *
  * When the poll is finished, assign.ts decides which tasks this node may claim. If there are none, the node polls again
- * at growing intervals, which also lets it steal tasks that other nodes have not claimed in time.
+ * at growing intervals, which also lets it steal tasks that other nodes have not claimed in time. In a large queue,
+ * most polls look only at the new tasks: see partial-poll.ts.
  */
 import type { CloudError } from '../../../cloud.js';
 import { invariant } from '../../../invariant.js';
@@ -24,6 +25,15 @@ import { log, scheduleIfFuture } from '../step.js';
 import { orphanGraceMs, retryDelayMs, S3_CLOCK_RESOLUTION_MS } from '../timings.js';
 import { assignTasks } from './assign.js';
 import { claimStatus, leaseAgeMs, withoutDuplicates } from './observed.js';
+import {
+  allowPartialPolls,
+  cursorAfter,
+  explainsAnnouncements,
+  isNews,
+  leasePrefixes,
+  newsToFind,
+  requireFullPoll,
+} from './partial-poll.js';
 import { KEYS_PER_PAGE, type ListedPart, type ObservedLease, type QueuePoll, type QueueView } from './queue-state.js';
 import { isWatcher } from './ranking.js';
 
@@ -72,11 +82,16 @@ function shouldPoll(state: WorkerState): boolean {
 function startPoll(state: WorkerState): void {
   const { queue } = state;
   const isOrphanScan = queue.nextOrphanScanMs <= state.nowMs && isWatcher(state);
+  const news = newsToFind(state);
+  if (news === null) queue.nextFullPollMs = NEVER;
   queue.isOutdated = false;
   queue.poll = {
     stage: 'open',
     startedMs: state.nowMs,
     isOrphanScan,
+    news,
+    listedMs: null,
+    prefixes: [OPEN],
     entries: [],
     parts: [],
     leases: new Map(),
@@ -84,7 +99,7 @@ function startPoll(state: WorkerState): void {
     unreadTasks: 0,
     cursor: null,
     pages: 0,
-    listRequests: 0,
+    totalPages: 0,
     failures: 0,
     retryMs: state.nowMs,
   };
@@ -113,8 +128,7 @@ function continuePoll(state: WorkerState, poll: QueuePoll): void {
 }
 
 function requestPage(state: WorkerState, poll: QueuePoll): void {
-  poll.listRequests++;
-  const prefix = poll.stage === 'open' ? OPEN : LEASES;
+  const [prefix = LEASES] = poll.prefixes;
   callStore(state, { kind: 'poll' }, { op: 'list', prefix, after: poll.cursor }, (page) => handlePage(state, page));
 }
 
@@ -130,20 +144,35 @@ function handlePage(state: WorkerState, outcome: StoreOutcome<'list'>): void {
   const page = outcome.value;
   poll.failures = 0;
   poll.pages++;
+  poll.totalPages++;
+  poll.listedMs ??= page.nowMs;
   if (poll.stage === 'open') addOpenTasks(poll, page);
   else addLeases(state, poll, page);
 
   const lastKey = page.entries.at(-1)?.key ?? null;
   const pageLimit = poll.stage === 'open' ? queue.pageLimit : MAX_PAGES;
   if (page.more && lastKey !== null && poll.pages < pageLimit) {
-    poll.cursor = lastKey;
+    poll.cursor = poll.stage === 'open' ? cursorAfter(poll, lastKey) : lastKey;
     requestPage(state, poll);
   } else if (poll.stage === 'open') {
     poll.stage = 'parts';
     readParts(state, poll);
   } else {
-    finishPoll(state, poll);
+    listLeases(state, poll, poll.prefixes.slice(1));
   }
+}
+
+/** Starts the listing of the first prefix, or finishes the poll if there is none. */
+function listLeases(state: WorkerState, poll: QueuePoll, prefixes: string[]): void {
+  if (prefixes.length === 0) {
+    finishPoll(state, poll);
+    return;
+  }
+  poll.stage = 'leases';
+  poll.prefixes = prefixes;
+  poll.cursor = null;
+  poll.pages = 0;
+  requestPage(state, poll);
 }
 
 function handlePollError(state: WorkerState, poll: QueuePoll, error: CloudError): void {
@@ -151,13 +180,16 @@ function handlePollError(state: WorkerState, poll: QueuePoll, error: CloudError)
   poll.retryMs = after(state.nowMs, retryDelayMs(state.timings, poll.failures++));
   if (poll.failures < MAX_FAILURES) return;
   state.queue.poll = null;
+  requireFullPoll(state, 0);
   state.queue.nextPollMs = poll.retryMs;
 }
 
 function addOpenTasks(poll: QueuePoll, page: StoreListing): void {
-  for (const { key, etag } of page.entries) {
+  for (const { key, etag, modifiedMs } of page.entries) {
     const entry = parseOpenKey(key);
     const part = parseArrayKey(key);
+    const listed = entry ?? part;
+    if (listed !== null && poll.news !== null && !isNews(poll.news, listed, modifiedMs)) continue;
     if (entry !== null) poll.entries.push(entry);
     else if (part !== null) poll.parts.push({ ...part, etag });
   }
@@ -185,14 +217,7 @@ function readParts(state: WorkerState, poll: QueuePoll): void {
   if (outdated.length > 0) return;
 
   addArrayMembers(queue, poll, wanted);
-  if (poll.entries.length === 0 && !poll.isOrphanScan) {
-    finishPoll(state, poll);
-    return;
-  }
-  poll.stage = 'leases';
-  poll.cursor = null;
-  poll.pages = 0;
-  requestPage(state, poll);
+  listLeases(state, poll, poll.entries.length === 0 && !poll.isOrphanScan ? [] : leasePrefixes(state, poll));
 }
 
 /** Returns enough parts to cover as many tasks as the poll's pages could list if each task had its own object. */
@@ -266,6 +291,15 @@ function finishPoll(state: WorkerState, poll: QueuePoll): void {
   queue.lastPollEndMs = state.nowMs;
   queue.isComplete = poll.isComplete;
   queue.unreadTasks = poll.unreadTasks;
+  queue.isPartial = poll.news !== null;
+  queue.listedMs = poll.listedMs ?? queue.listedMs;
+  if (!queue.isPartial) {
+    queue.lastFullPoll = {
+      startedMs: poll.startedMs,
+      pages: poll.totalPages,
+      tasks: queue.entries.length + poll.unreadTasks,
+    };
+  }
   queue.needsSelection = true;
   queue.claimsLostAtPollEnd = state.counters.claimsLost;
   replaceLeases(queue, poll);
@@ -273,7 +307,7 @@ function finishPoll(state: WorkerState, poll: QueuePoll): void {
   for (const key of queue.specs.keys()) if (!openKeys.has(key)) queue.specs.delete(key);
 
   // Only a complete listing of the queue proves that a lease has no open task.
-  if (poll.stage === 'leases' && poll.isComplete) updateOrphans(state, poll, openKeys);
+  if (poll.stage === 'leases' && poll.isComplete && !queue.isPartial) updateOrphans(state, poll, openKeys);
   if (poll.isOrphanScan) scheduleOrphanScan(state);
   state.newestTaskAt = Math.max(state.newestTaskAt, assignTasks(state, poll.startedMs));
   scheduleNextPoll(state, poll);
@@ -314,6 +348,17 @@ function scheduleOrphanScan({ queue, timings, nowMs }: WorkerState): void {
 
 function scheduleNextPoll(state: WorkerState, poll: QueuePoll): void {
   const { queue, timings } = state;
+  const jitter = randomBetween(state.rng, 1, 1.1);
+  // The longest interval grows with the number of pages, which keeps the cost of an idle node constant.
+  const maxIntervalMs = timings.pollMs * queue.lastFullPoll.pages;
+  const claimableMs = after(nextClaimableMs(state), timings.minPollMs);
+  if (poll.news === null) {
+    allowPartialPolls(state, earliest(after(state.nowMs, Math.round(maxIntervalMs * jitter)), claimableMs));
+  } else if (!explainsAnnouncements(poll.news, poll.entries)) {
+    requireFullPoll(state, 0);
+    queue.nextPollMs = state.nowMs;
+    return;
+  }
   if (queue.candidates.length > 0) {
     queue.emptyPolls = 0;
     queue.nextPollMs = after(state.nowMs, timings.maxQueueAgeMs);
@@ -323,13 +368,9 @@ function scheduleNextPoll(state: WorkerState, poll: QueuePoll): void {
   if (queue.waiting.size > 0 && queue.lastArrivalMs === state.nowMs) queue.emptyPolls = 0;
   const backoffMs = timings.minPollMs * 2 ** Math.min(queue.emptyPolls, 20);
   queue.emptyPolls++;
-  // The longest interval grows with the number of list requests, which keeps the cost of an idle node constant.
-  const maxIntervalMs = timings.pollMs * poll.listRequests;
-  const delayMs = Math.min(maxIntervalMs, backoffMs) * randomBetween(state.rng, 1, 1.1);
-  queue.nextPollMs = earliest(
-    after(state.nowMs, Math.round(delayMs)),
-    after(nextClaimableMs(state), timings.minPollMs),
-  );
+  const isQuiet = queue.isPartial && queue.waiting.size === 0 && queue.announced.length === 0;
+  const dueMs = isQuiet ? NEVER : after(state.nowMs, Math.round(Math.min(maxIntervalMs, backoffMs) * jitter));
+  queue.nextPollMs = earliest(earliest(dueMs, claimableMs), queue.isPartial ? queue.nextFullPollMs : NEVER);
 }
 
 /** Returns when the first overdue lease expires or the first backoff ends, or {@link NEVER} if there is neither. */

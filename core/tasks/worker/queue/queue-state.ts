@@ -15,6 +15,8 @@ export interface QueueView {
   unreadTasks: number;
   /** True if the last poll's listing reached the end of the queue. */
   isComplete: boolean;
+  /** True if the last poll looked only for new tasks, so that `entries` and `leases` have only those: see partial-poll.ts. */
+  isPartial: boolean;
   /** The leases that were listed or read, by task key. */
   readonly leases: Map<string, ObservedLease>;
   /** The specs that were read, by task key. The specs of array members are in `parts` instead. */
@@ -44,6 +46,14 @@ export interface QueueView {
   /** The poll in progress, or null if there is none. */
   poll: QueuePoll | null;
   nextPollMs: MonoMs;
+  /** A poll that starts before this time may be a partial one. */
+  nextFullPollMs: MonoMs;
+  /** When the last full poll started, how many pages it listed, and how many open tasks it found. */
+  lastFullPoll: { readonly startedMs: MonoMs | null; readonly pages: number; readonly tasks: number };
+  /** The times, in seconds, that peers have announced since the last poll started. */
+  readonly announced: number[];
+  /** The time of S3 at the first page of the last finished poll. */
+  listedMs: number;
   /** When the last finished poll started, or null before the first one. */
   lastPollStartMs: MonoMs | null;
   /** When that poll ended. The view's age counts from here, or a slow poll would be outdated as soon as it ended. */
@@ -77,12 +87,30 @@ export interface WaitingTask {
   readonly firstInLineSinceMs: MonoMs | null;
 }
 
+/** What a partial poll looks for. */
+export interface News {
+  /** Tasks that were submitted before this time are skipped. */
+  readonly submittedSinceMs: number;
+  /** The last poll has seen the objects that were written before this time of S3. */
+  readonly writtenSinceMs: number;
+  /** The open objects of the tasks that were claimable in the last poll. */
+  readonly waitingKeys: ReadonlySet<string>;
+  /** The times, in seconds, that peers have announced since then. */
+  readonly announced: ReadonlySet<number>;
+}
+
 /** A poll in progress, with the results that it has collected so far. */
 export interface QueuePoll {
   stage: 'open' | 'parts' | 'leases';
   readonly startedMs: MonoMs;
   /** True if the poll lists the whole queue and all leases, even if no task is open, in order to find orphans. */
   readonly isOrphanScan: boolean;
+  /** This is null in a full poll. */
+  readonly news: News | null;
+  /** The time of S3 at the first page, or null before that has arrived. */
+  listedMs: number | null;
+  /** The prefixes that remain to be listed in this stage, starting with the current one. */
+  prefixes: string[];
   readonly entries: OpenEntry[];
   /** The array parts in the listing. Only the first ones are read. */
   readonly parts: ListedPart[];
@@ -93,8 +121,8 @@ export interface QueuePoll {
   cursor: string | null;
   /** How many pages of the current listing have arrived. */
   pages: number;
-  /** How many list requests the poll has sent in total. */
-  listRequests: number;
+  /** How many pages of all listings have arrived. */
+  totalPages: number;
   /** How many requests have failed since the last page arrived. */
   failures: number;
   retryMs: MonoMs;

@@ -34,6 +34,8 @@ export function reconcileSurvey(state: WorkerState): void {
   noteSubmissions(state);
   if (!state.role.surveysDemand || !acceptsTasks(state) || queue.lastPollStartMs === null) return;
   if (queue.poll === null) queue.nextPollMs = earliest(queue.nextPollMs, after(queue.lastPollEndMs, timings.pollMs));
+  // The view can still be from before this node got its role.
+  if (queue.isPartial) return;
   if (survey.result?.seenMs === queue.lastPollStartMs || scheduleIfFuture(state, survey.dueMs)) return;
   const demand = collectDemand(state);
   if (demand !== null) {
