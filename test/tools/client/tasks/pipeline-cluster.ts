@@ -1,4 +1,4 @@
-import { expect } from 'vitest';
+import { deepStrictEqual } from 'node:assert';
 import { findTasks } from '../../../../aws/tasks/client.js';
 import { readSpec } from '../../../../aws/tasks/end.js';
 import { sweepGates } from '../../../../aws/tasks/gates.js';
@@ -41,7 +41,7 @@ export class Cluster {
       tasks.map((task) => nextRun(this.store, task, { fromStart: task.state === 'done', nowMs })),
     );
     const plan = await planTasks(this, runs, { arrays: new Map(), subjectOf: String });
-    expect(await putTasks(this.store, runs, { signal, checkIds: true, now: Date.now, plan })).toEqual({ type: 'put' });
+    deepStrictEqual(await putTasks(this.store, runs, { signal, checkIds: true, now: Date.now, plan }), { type: 'put' });
   }
 
   view = async (id: string): Promise<TaskView> => (await findTasks(this, [id])).tasks[0] as TaskView;

@@ -1,75 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { leaseKey, openKey } from '../../../../../core/tasks/queue/keys.js';
-import type { TaskSpec } from '../../../../../core/tasks/queue/task.js';
-import type { PeerView, WorkerEvent } from '../../../../../core/tasks/worker/port.js';
 import { isWatcher } from '../../../../../core/tasks/worker/queue/ranking.js';
 import { summarizeWorker } from '../../../../../core/tasks/worker/summary.js';
-import { wallMs } from '../../../../../core/time.js';
-import { HOUR_MS } from '../../../../../core/units.js';
-import { ModelS3 } from '../../../../dst/world/s3.js';
-import { Bench, EPOCH, OPTIONS, task } from '../bench.js';
-
-const OLD = { submittedMs: wallMs(EPOCH - HOUR_MS) };
-/** A node lists as many pages as its peers could have running tasks. */
-const PEERS = Array.from(
-  { length: 400 },
-  (_, n): PeerView => ({
-    id: `i-peer${n}`,
-    address: { host: 'peer', port: 1 },
-    leaving: false,
-    freeMemoryMiB: 0,
-    freeGpuMemoryMiB: 0,
-    cachedData: [],
-  }),
-);
-
-/** A node with room, among full peers that run many tasks. */
-class Idler {
-  readonly bench = new Bench({ workload: { ...OPTIONS.workload, maxTasks: 32 } });
-  readonly s3 = new ModelS3({ changed() {} }, () => EPOCH + this.bench.nowMs);
-  readonly #running: readonly TaskSpec[];
-  #seen = 0;
-
-  constructor(running: number) {
-    this.#running = Array.from({ length: running }, (_, n) => task(`t${n}`, { ...OLD, priority: n % 2 }));
-    for (const spec of this.#running) this.s3.put('cli', openKey(spec), 'never read');
-    this.send({ type: 'peers', peers: PEERS });
-    this.pass(20);
-  }
-
-  get started(): string[] {
-    return this.bench.take('run-task').map(({ spec }) => spec.id);
-  }
-
-  send(event: WorkerEvent): void {
-    const { bench, s3 } = this;
-    for (bench.send(event); this.#seen < bench.effects.length; this.#seen++) {
-      const effect = bench.effects[this.#seen];
-      if (effect?.type === 'store') {
-        bench.send({ type: 'stored', id: effect.id, outcome: s3.carryOut('i-1', effect.call) });
-      }
-    }
-  }
-
-  pass(seconds: number): void {
-    for (let n = 0; n < seconds; n++) {
-      if (n % 20 === 0) for (const spec of this.#running) this.s3.put('peer', leaseKey(spec), '1');
-      this.bench.nowMs += 1_000;
-      this.send({ type: 'tick' });
-    }
-  }
-
-  /** Adds a task, announces the present time, and returns the number of pages that the next minute costs. */
-  announce(change: Partial<TaskSpec>): number {
-    const nowMs = wallMs(EPOCH + this.bench.nowMs);
-    const spec = task('new', { submittedMs: nowMs, priority: 0, ...change });
-    this.s3.put('cli', openKey(spec), JSON.stringify(spec));
-    this.s3.requests.clear();
-    this.send({ type: 'work-announced', at: Math.floor(nowMs / 1_000) });
-    this.pass(60);
-    return this.s3.requests.get('list') ?? 0;
-  }
-}
+import { Idler, OLD } from './idler.js';
 
 describe('a node with room beside many running tasks', () => {
   it('starts a new task after as many pages, however many run', () => {
