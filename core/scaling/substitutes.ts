@@ -38,29 +38,30 @@ export function substituteSizes(change: Change, spec: Spec, packers: Packers, em
     }
   }
   const promising = packers.all.catalog.sizes.filter(
-    (size) =>
-      !lackingSpot.some(({ bin }) => bin.size === size) &&
-      findRefusal(spec, size.instance, DISTRUST_MS, wallMs) === undefined,
+    ({ instance }) =>
+      !lackingSpot.some(({ bin }) => bin.size.instance.vCpus === instance.vCpus) &&
+      findRefusal(spec, instance, DISTRUST_MS, wallMs) === undefined,
   );
-  for (const slot of lackingSpot) split(change, slot, nextSmaller(slot.bin.size, promising, packers.all));
+  for (const slot of lackingSpot) split(change, slot, promising, packers.all);
 }
 
-/** Plans only the next smaller sizes. Otherwise the first slot could use up the nodes that the limit leaves to the others. */
-function nextSmaller({ instance: large }: NodeSize, sizes: readonly NodeSize[], packer: Packer): Packer {
-  const smaller = sizes.filter(({ instance }) => instance.vCpus < large.vCpus && instance.gpus <= large.gpus);
-  const vCpus = Math.max(...smaller.map(({ instance }) => instance.vCpus));
-  return packer.restrictedTo(({ size }) => size.instance.vCpus === vCpus && smaller.includes(size));
-}
-
-function split(change: Change, slot: SlotBin, smaller: Packer): void {
-  const { items, size, value } = slot.bin;
-  if (items.some((item) => smaller.ownSizes(item).length === 0)) return;
-  const { bins, rest } = smaller.pack(largestFirst(items), change.allowanceWithout(slot));
-  const placed = bins.reduce((sum, bin) => sum + bin.value, 0);
-  if (bins.length === 0 || placed < MIN_SPLIT_SHARE * value || billOfAll(bins) > MAX_SPLIT_PRICE * billOf(size)) return;
-  change.kept.delete(slot);
-  change.added.push(...bins);
-  change.unplaced = largestFirst([...change.unplaced, ...rest]);
+/** Tries the largest sizes first. Otherwise the first slot could use up the nodes that the limit leaves to the others. */
+function split(change: Change, slot: SlotBin, sizes: readonly NodeSize[], all: Packer): void {
+  const { items, size: large, value } = slot.bin;
+  const smaller = sizes.filter(
+    ({ instance }) => instance.vCpus < large.instance.vCpus && instance.gpus <= large.instance.gpus,
+  );
+  for (const vCpus of new Set(smaller.map(({ instance }) => instance.vCpus).sort((a, b) => b - a))) {
+    const packer = all.restrictedTo(({ size }) => size.instance.vCpus === vCpus && smaller.includes(size));
+    if (items.length === 0 || items.some((item) => packer.ownSizes(item).length === 0)) continue;
+    const { bins, rest } = packer.pack(largestFirst(items), change.allowanceWithout(slot));
+    const placed = bins.reduce((sum, bin) => sum + bin.value, 0);
+    if (placed < MIN_SPLIT_SHARE * value || billOfAll(bins) > MAX_SPLIT_PRICE * billOf(large)) continue;
+    change.kept.delete(slot);
+    change.added.push(...bins);
+    change.unplaced = largestFirst([...change.unplaced, ...rest]);
+    return;
+  }
 }
 
 /** The tasks that the new node cannot hold get further nodes. A healthy node stays if one of them would get none. */
