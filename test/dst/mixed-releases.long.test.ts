@@ -38,6 +38,20 @@ describe('a cluster with nodes of 0.4.0', NEEDS_HISTORY, () => {
     expect(machines.filter(({ controller }) => controller.scaling.isDecider).map(({ node }) => node.slot)).toEqual([0]);
   });
 
+  it('tells all gates about each member of an array, because the earlier nodes do not read its progress', async () => {
+    await playMixed(
+      'upgrade',
+      `cluster nodes=3 tasks=2
+      2m deploy template=good
+      3m pause
+      4m submit id=a count=12 work=5s
+      4m submit id=b count=3 singles after=a work=1s
+      6m expect done = 15
+      6m expect objects under=tasks/logs/progress/ = 0
+      6m stop`,
+    );
+  });
+
   it('starts a missing replica while the only new node is sick', async () => {
     const { machines } = await playMixed(
       'upgrade',
