@@ -34,7 +34,7 @@ export interface QueueScalingOptions {
   /**
    * Time that a node must be unnecessary before it terminates.
    *
-   * @default Duration.minutes(5)
+   * @default - 5 minutes; with several sizes and only tasks, 30 seconds to 20 minutes, depending on the node's price
    */
   readonly idleTimeout?: Duration;
 }

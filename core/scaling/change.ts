@@ -30,6 +30,11 @@ function hasRoom(allowance: Allowance, size: NodeSize | null): boolean {
   return allowance.nodes >= nodes && vCpusFor(nodes, allowance) >= (size?.instance.vCpus ?? 0);
 }
 
+/** A node that waits for a long task leaves room unused, so it makes way only with at most this share of the vCPUs. */
+const SMALL_SHARE = 1 / 16;
+/** The waiting tasks must fill a node of more than this many times its size. */
+const WORTH_ENLARGING = 2;
+
 export class Change {
   readonly kept: Set<SlotBin>;
   /** The kept slots whose nodes take no new tasks. */
@@ -157,7 +162,26 @@ export class Change {
     const { bins, rest } = available.pack(this.unplaced, this.#allowance);
     this.added.push(...bins);
     this.unplaced = rest;
-    return rest.some((item) => available.ownSizes(item).length > 0) ? this.#bindingLimit() : null;
+    if (!rest.some((item) => available.ownSizes(item).length > 0)) return null;
+    if (bins.length === 0) this.#enlargeSmallest(order);
+    return this.#bindingLimit();
+  }
+
+  /** If small nodes use up `max` while many tasks wait, one of them at a time finishes its tasks and makes way. */
+  #enlargeSmallest(order: readonly SlotBin[]): void {
+    if (this.#allowance.nodes !== 0 || this.#lingering.size > 0) return;
+    const [slot] = order
+      .filter((one) => one.hasNode && this.kept.has(one))
+      .sort((a, b) => vCpusOfSlot(a) - vCpusOfSlot(b));
+    const vCpus = [...this.kept].reduce((sum, one) => sum + vCpusOfSlot(one), 0);
+    if (slot === undefined || vCpusOfSlot(slot) > SMALL_SHARE * vCpus) return;
+    const [bin] = this.#packers.trusted.pack(this.unplaced, this.allowanceWithout(slot)).bins;
+    if (bin === undefined || bin.size.instance.vCpus <= WORTH_ENLARGING * vCpusOfSlot(slot)) return;
+    this.closed.add(slot);
+    if (slot.running > 0 || !this.#isRemovable(slot)) return;
+    this.remove(slot);
+    this.added.push(bin);
+    this.unplaced = this.unplaced.filter((item) => !bin.items.includes(item));
   }
 
   /** A task that cannot get a smaller node takes an oversized one. */

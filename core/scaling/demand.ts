@@ -24,12 +24,6 @@ export interface TaskDemand {
   readonly isStream?: true;
 }
 
-/** A node that has been given up, and the ID of the first task without checkpoints that it waits for. */
-export interface KeptNode {
-  readonly node: string;
-  readonly task: string;
-}
-
 export interface PlacedTask {
   readonly id?: string;
   readonly need: Need;
@@ -41,6 +35,9 @@ export interface PlacedTask {
 
 /** The most waiting tasks for which nodes are planned at once. The others count only by their number. */
 export const MAX_PLANNED_TASKS = 1_000;
+
+/** A node learns within this time that its slot is closed. Only a later survey shows all of its tasks. */
+export const CLOSING_MS = 3_000;
 
 /** What a task asks for. tasks/fit.ts compares it with what a node offers. */
 export const taskNeed = ({ cpus = 0, memoryMiB, gpuMemoryMiB, work }: TaskSpec): Resources => ({

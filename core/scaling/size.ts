@@ -8,6 +8,7 @@ import { FORMAT } from '../formats.js';
 import type { Result } from '../result.js';
 import { type Field, optional, read } from '../spec/field.js';
 import {
+  type KeptNode,
   SCALING_METRICS,
   type ScalingMetric,
   type SizeCause,
@@ -16,7 +17,6 @@ import {
   slotsOf,
 } from '../spec/spec.js';
 import { type WallMs, wallMs } from '../time.js';
-import type { KeptNode } from './demand.js';
 import type { InstanceSize } from './instance-sizes.js';
 import type { CriuFailure, RefusalCause, RefusedSize } from './obstacles.js';
 

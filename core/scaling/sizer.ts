@@ -18,10 +18,10 @@ import { fits } from '../resources.js';
 import { runsOnlyTasks, type Spec } from '../spec/spec.js';
 import { type MonoMs, wallMs } from '../time.js';
 import { Change, isHomeless, type Packers } from './change.js';
-import type { TaskDemand } from './demand.js';
+import { CLOSING_MS, type TaskDemand } from './demand.js';
 import { type EmptySlots, hasRecentLaunch, withoutRefusedSlots } from './empty-slots.js';
 import { hasImmovableTasks, type LiveNode, layOut, priceToKeep, type SlotBin } from './layout.js';
-import { type Catalog, mostVCpusOfNode, scaledTasks, typesOfSlot } from './node-sizes.js';
+import { type Catalog, fewestVCpus, mostVCpusOfNode, scaledTasks, typesOfSlot } from './node-sizes.js';
 import { type Bin, billOf, billOfAll, type Item, largestFirst, Packer } from './packing.js';
 import { AVOID_MS, avoidingRefused, DISTRUST_MS } from './refused-sizes.js';
 import { numberSlots, type SlotPlan } from './slot-plan.js';
@@ -73,8 +73,6 @@ export const createSizer = (): Sizer => ({
 const WORTH_MOVING = 0.75;
 /** A closed slot opens again if waiting tasks would use it at least this well. It exceeds the share above. */
 const WORTH_OPENING = 0.85;
-/** A node learns within this time that its slot is closed. */
-const CLOSING_MS = 3_000;
 
 const NO_EMPTY_SLOTS: EmptySlots = { wallMs: wallMs(0), records: new Map(), vacant: new Set() };
 
@@ -109,7 +107,10 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
   sizer.closedSince = since(sizer.closedSince, [...closed], nowMs);
   const postponed = findPostponed(sizer, view, slots, affordable, nowMs);
   const open = slots.filter((slot) => !closed.has(slot));
-  let rest = fillSlots(open, largestFirst(wanted), isStuck, view, packers);
+  // A node that boots keeps the tasks that it was launched for, even if some of them have started elsewhere.
+  const isOversized = (slot: SlotBin, items: readonly Item[]): boolean =>
+    (slot.hasNode || sizer.unneededSince.has(slot.slot)) && isOversizedFor(slot, items, view, packers.trusted);
+  let rest = fillSlots(open, largestFirst(wanted), isStuck, isOversized, packer);
   const planned = open.flatMap(({ bin }) => bin.items);
   if (catalog.isMixed) rest = withoutFollowers(rest, planned, demand.waiting.length);
   rest = reopen(closed, rest, packer);
@@ -144,9 +145,9 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
     const idleMs = slot.bin.items.length === 0 ? unneededMs(slot) : 0;
     const size = idleMs > patienceMs(slot, view, leastPrice) ? slot.bin.size : slot.nextSize;
     // The node of an earlier exchange must drain first, so that a minimum that does not serve collects no nodes.
-    const isOversized = catalog.isMixed && lingering.length === 0 && leastPrice <= WORTH_MOVING * size.price;
+    const isTooLarge = catalog.isMixed && lingering.length === 0 && leastPrice <= WORTH_MOVING * size.price;
     const isBase = slot.slot < (spec.launch.onDemandBase ?? 0);
-    if (change.kept.size - change.closed.size > minSlots || (isOversized && !isBase)) change.giveUp(slot);
+    if (change.kept.size - change.closed.size > minSlots || (isTooLarge && !isBase)) change.giveUp(slot);
     else if (areAlike && !isBase && slot.hasNode && slot.bin.items.length === 0) change.swapForBusy(slot);
   }
   // A deployment or a user has lowered the limits.
@@ -194,7 +195,8 @@ function findIdleTimes(unneeded: readonly SlotBin[], { spec, catalog, demand }: 
     const { size, items } = slot.bin;
     // A move costs a save and a restore, so it waits for the whole cooldown.
     if (items.some(({ isMovable }) => isMovable)) continue;
-    times.set(slot, defaultIdleMs(size, idleBill, scaleInCooldownMs, isStream));
+    const awaitsStream = isStream && size.instance.vCpus === fewestVCpus(catalog);
+    times.set(slot, defaultIdleMs(size, idleBill, scaleInCooldownMs, awaitsStream));
     if (items.length === 0) idleBill += billOf(size);
   }
   return times;
@@ -213,8 +215,7 @@ function isOversizedFor(slot: SlotBin, items: readonly Item[], view: SizerView, 
   const { spec, catalog, isPaused } = view;
   // A node that stays in any case may as well work. A waiver lasts until its tasks have started.
   const stays = isPaused === true || slot.slot < (spec.launch.onDemandBase ?? 0);
-  if (!slot.hasNode || stays || spec.waivedSlots?.includes(slot.slot) || !items.some(({ need }) => need.mayPin))
-    return false;
+  if (stays || spec.waivedSlots?.includes(slot.slot) || !items.some(({ need }) => need.mayPin)) return false;
   const bin = slot.bin.copy();
   bin.fill(items);
   return needsWaiver({ ...slot, bin }, catalog) && isCheaperElsewhere(largestFirst(bin.items), slot, trusted);
@@ -284,13 +285,13 @@ function fillSlots(
   slots: readonly SlotBin[],
   items: readonly Item[],
   isStuck: (slot: SlotBin) => boolean,
-  view: SizerView,
-  { all: packer, trusted }: Packers,
+  isOversized: (slot: SlotBin, items: readonly Item[]) => boolean,
+  packer: Packer,
 ): readonly Item[] {
   let rest = items;
   for (const slot of slots.toSorted((a, b) => Number(b.hasNode) - Number(a.hasNode))) {
     const { bin } = slot;
-    bin.isOversized = isOversizedFor(slot, rest, view, trusted);
+    bin.isOversized = isOversized(slot, rest);
     // EC2 may have no capacity for this size, so tasks that can use a cheaper one do not wait for it.
     const canAvoid = (item: Item): boolean => (packer.sizeFor([item])?.price ?? 0) < bin.size.price;
     const avoiding = isStuck(slot) ? rest.filter(canAvoid) : [];

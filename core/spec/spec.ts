@@ -1,6 +1,5 @@
 import { cached } from '../cached.js';
 import type { FORMAT } from '../formats.js';
-import type { KeptNode } from '../scaling/demand.js';
 import type { InstanceSize } from '../scaling/instance-sizes.js';
 import { isTimeZone } from '../scaling/local-time.js';
 import type { CriuFailure, RefusedSize } from '../scaling/obstacles.js';
@@ -221,6 +220,12 @@ export interface Spec extends ReadBy<typeof SPEC> {
   readonly refusedSizes?: readonly RefusedSize[];
   /** This is present if CRIU works on no node. Only core/scaling/size.ts sets it. */
   readonly criuFailure?: CriuFailure;
+}
+
+/** A node that has been given up, and the ID of the first task without checkpoints that it waits for. */
+export interface KeptNode {
+  readonly node: string;
+  readonly task: string;
 }
 
 export const runsOnlyTasks = ({ workloads }: { readonly workloads: readonly { readonly kind: string }[] }): boolean =>

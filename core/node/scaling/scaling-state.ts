@@ -2,7 +2,7 @@ import type { SlotRecord } from '../../cloud.js';
 import { createScaler, type NodeLoad } from '../../scaling/scaler.js';
 import type { SizeRecord } from '../../scaling/size.js';
 import { createSizer } from '../../scaling/sizer.js';
-import type { MeasuredLoad } from '../../spec/spec.js';
+import type { MeasuredLoad, Spec } from '../../spec/spec.js';
 import type { Offer } from '../../tasks/fit.js';
 import type { MonoMs } from '../../time.js';
 import type { MeasuredUsage } from '../port.js';
@@ -36,6 +36,8 @@ export class ScalingState {
   lastSpotLossMs: MonoMs | null = null;
   /** What this node's worker is told in `WorkerRole.smallerSizes`. It is absent while the worker takes all tasks. */
   smallerSizes: readonly Offer[] | undefined;
+  /** The spec from which that list was derived. */
+  smallerSizesFor: Spec | null = null;
 
   // Only the deciding node uses the remaining fields.
 

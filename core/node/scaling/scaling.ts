@@ -61,6 +61,8 @@ export function reconcileScaling(state: Writable<'scaling' | 'calls'>, step: Ste
   const { scaling, spec, identity } = state;
   if (spec.scaling === undefined) return;
   readSizeIfDue(state, step);
+  // A new node claims its first tasks right after it has read its size.
+  if (scaling.smallerSizesFor !== spec) updateSmallerSizes(state, liveMembers(state.gossip));
   if (state.phase !== 'serving' || step.scheduleIfFuture(scaling.reportDueMs)) return;
   const live = liveMembers(state.gossip);
   const intervalMs = Math.max(REPORT_INTERVAL_MS, REPORT_INTERVAL_MS_PER_NODE * live.length);

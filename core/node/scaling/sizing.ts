@@ -1,7 +1,7 @@
 /** Runs the sizer (scaling/sizer.ts) on the deciding node of a cluster that scales with its tasks. */
 import type { Member } from '../../gossip/member.js';
 import { hasEarlierRules } from '../../gossip/rules.js';
-import type { KeptNode, TaskDemand } from '../../scaling/demand.js';
+import type { TaskDemand } from '../../scaling/demand.js';
 import type { LiveNode } from '../../scaling/layout.js';
 import { catalogOf, scaledTasks, sizeOfNode, sizeOfSlot, uniformCatalog } from '../../scaling/node-sizes.js';
 import type { SizeRecord } from '../../scaling/size.js';
@@ -9,7 +9,7 @@ import { type Sizer, stepSizer } from '../../scaling/sizer.js';
 import { sizerTerms } from '../../scaling/sizer-terms.js';
 import type { SlotPlan } from '../../scaling/slot-plan.js';
 import { smallerSizes } from '../../scaling/thrift.js';
-import { slotsOf } from '../../spec/spec.js';
+import { type KeptNode, slotsOf } from '../../spec/spec.js';
 import { criuFailureOf } from '../../tasks/suspend/failure.js';
 import type { WorkerRole } from '../../tasks/worker/port.js';
 import { after, type MonoMs, type WallMs } from '../../time.js';
@@ -30,6 +30,7 @@ export const workerRole = ({ spec, scaling }: ReadonlyState): WorkerRole => ({
 export function updateSmallerSizes({ spec, scaling, identity }: Writable<'scaling'>, live: readonly Member[]): void {
   const catalog = catalogOf(spec);
   const { slot } = identity.slotLaunch;
+  scaling.smallerSizesFor = spec;
   if (catalog?.isMixed !== true || spec.waivedSlots?.includes(slot) || hasEarlierRules(live)) {
     scaling.smallerSizes = undefined;
     return;
@@ -54,8 +55,9 @@ export function planForTasks(
   step: Step,
 ): SlotPlan | null {
   const { spec, scaling, timings } = state;
-  const { demand, seenMs = LONG_AGO } = scaling.usage.openTasks ?? {};
-  if (spec.scaling === undefined || demand === undefined || step.nowMs - seenMs > timings.queueKnownMs) return null;
+  const { demand: surveyed, seenMs = LONG_AGO } = scaling.usage.openTasks ?? {};
+  if (spec.scaling === undefined || surveyed === undefined || step.nowMs - seenMs > timings.queueKnownMs) return null;
+  const demand = catalogOf(spec)?.isMixed ? withoutEndedTasks(surveyed, state) : surveyed;
   const uniform = demand.nodeCapacity === undefined ? null : uniformCatalog(demand.nodeCapacity);
   const wallMs = awsTimeMs(state, step);
   const terms = sizerTerms(spec, state.release.record, demand.waiting, wallMs, uniform);
@@ -91,6 +93,12 @@ export function planForTasks(
   return { ...plan, criuFailure: criuFailureOf(spec, state.revision, step.wallMs) };
 }
 
+/** The queue lists a task for up to a minute after its end, but a node reports at once that it is idle. */
+const withoutEndedTasks = (demand: TaskDemand, { scaling }: ReadonlyState): TaskDemand => ({
+  ...demand,
+  running: demand.running.filter(({ node }) => scaling.reports.get(node)?.running !== 0),
+});
+
 /** Every node reads the size record, so it names only this many. */
 const MAX_KEPT_NODES = 10;
 
@@ -109,6 +117,9 @@ function findKeptNodes(
     .slice(0, MAX_KEPT_NODES);
 }
 
+/** A pause between two tasks is not worth a write that every node must read. */
+const RECORDED_AFTER_MS = 45_000;
+
 const timesBySlot = (record: SizeRecord | null): Map<number, WallMs> =>
   new Map(record?.unneeded?.flatMap(({ sinceMs, slots }) => slots.map((slot) => [slot, sinceMs] as const)));
 
@@ -123,7 +134,7 @@ function groupByTime(
   const groups = new Map<WallMs, number[]>();
   for (const slot of slots) {
     const since = unneededSince.get(slot);
-    if (since === undefined) continue;
+    if (since === undefined || (!recorded.has(slot) && nowMs - since < RECORDED_AFTER_MS)) continue;
     const sinceMs = recorded.get(slot) ?? (Math.round(wallMs + since - nowMs) as WallMs);
     groups.set(sinceMs, [...(groups.get(sinceMs) ?? []), slot]);
   }

@@ -19,6 +19,7 @@
 import { mustExist } from '../../invariant.js';
 import { success } from '../../result.js';
 import { randomInt } from '../../rng.js';
+import { CLOSING_MS } from '../../scaling/demand.js';
 import { after, type Context, type MonoMs, monoMs, NEVER } from '../../time.js';
 import { beginDrain, reconcileDrain, requestReplan } from './drain/drain.js';
 import { cancelOffer, handleRunning } from './drain/handoff.js';
@@ -210,7 +211,8 @@ function handleEvent(state: WorkerState, event: WorkerEvent): void {
       return;
     case 'role':
       // A waiver is for tasks that this node may not have seen yet.
-      if (event.role.surveysDemand || (state.role.smallerSizes && !event.role.smallerSizes)) pollSoon(state, 0);
+      if (state.role.smallerSizes && !event.role.smallerSizes) pollSoon(state, 0);
+      if (event.role.surveysDemand) pollSoon(state, state.role.surveysDemand ? CLOSING_MS : 0);
       state.role = event.role;
       state.queue.needsSelection = true;
       return;

@@ -6,7 +6,7 @@ import { NODE_TIMINGS } from '../../../core/node/timings.js';
 
 import { orphanGraceMs, WORKER_TIMINGS } from '../../../core/tasks/worker/timings.js';
 import { MINUTE_MS } from '../../../core/units.js';
-import type { Setup } from '../world/setup.js';
+import { type Setup, sizeOf } from '../world/setup.js';
 
 /** The time that the reconciler leaves to the agents, beyond their own timeouts. */
 const AGENT_GRACE_MS = 5 * MINUTE_MS;
@@ -14,6 +14,8 @@ const AGENT_GRACE_MS = 5 * MINUTE_MS;
 const RETRY_MS = MINUTE_MS;
 /** The longest `stop-timeout` that the task of a story may have. */
 const TASK_STOP_MS = 10 * MINUTE_MS;
+/** Without an `idleTimeout`, the smallest node waits for up to this long if tasks arrive one by one. */
+const LONGEST_IDLE_MS = 20 * MINUTE_MS;
 
 export type Bounds = ReturnType<typeof boundsOf>;
 
@@ -36,6 +38,8 @@ export function boundsOf(setup: Setup) {
     reconcileMs +
     startMs;
   const handoverMs = failedNodeMs + AGENT_GRACE_MS + drainMs;
+  const hasSizes = setup.scale === 'tasks' && new Set(setup.types.map((type) => sizeOf(type).vCpus)).size > 1;
+  const longestIdleMs = hasSizes && setup.hasDefaultCooldown && !setup.hasWeb ? LONGEST_IDLE_MS : cooldownMs;
   return {
     /** Agents give up a node that hangs, and then a replacement that never joins. */
     lossMs: unresponsiveTimeoutMs + bootTimeoutMs + setup.launchDelayMs,
@@ -47,7 +51,7 @@ export function boundsOf(setup: Setup) {
     /** The size follows the spec, the schedule, or the load. */
     resizeMs: node.specPollMs + reconcileMs + cooldownMs + node.queueKnownMs,
     /** An idle node outlasts the cooldown, perhaps again under another deciding node, and then drains. */
-    idleMs: 2 * cooldownMs + node.queueKnownMs + reconcileMs + AGENT_GRACE_MS + idleDrainMs,
+    idleMs: longestIdleMs + cooldownMs + node.queueKnownMs + reconcileMs + AGENT_GRACE_MS + idleDrainMs,
     /** In a drain that can wait, a task gets its stop timeout after the notification, and again after SIGTERM. */
     slowStopMs: 2 * TASK_STOP_MS,
     /** No node makes way for a size that EC2 has refused within this time. */

@@ -6,7 +6,7 @@
 import type { Resources } from '../../../resources.js';
 import { MAX_PLANNED_TASKS, type Need, type PlacedTask, type TaskDemand, taskNeed } from '../../../scaling/demand.js';
 import { after, earliest } from '../../../time.js';
-import { MINUTE_MS } from '../../../units.js';
+import { MINUTE_MS, SECOND_MS } from '../../../units.js';
 import type { OpenEntry } from '../../queue/keys.js';
 import { isMovable, taskKey } from '../../queue/task.js';
 import { acceptsTasks, couldRun, totalResources } from '../resources.js';
@@ -68,6 +68,7 @@ function collectDemand(state: WorkerState): TaskDemand | null {
   const staying = new Set(state.peers.flatMap(({ id, leaving }) => (leaving ? [] : id)));
   let reads = 0;
   let small = 0;
+  let newestMs = 0;
   let hasCriuElsewhere = false;
   for (const entry of queue.entries) {
     const place = findPlace(state, entry, staying);
@@ -91,10 +92,13 @@ function collectDemand(state: WorkerState): TaskDemand | null {
     } else {
       const isSmall = couldRun(state, spec);
       if (isSmall) small++;
+      newestMs = Math.max(newestMs, entry.submittedMs);
       if (isSmall || !isBeyond) waiting.push(needOf(state, spec));
     }
   }
   if (reads > 0) return null;
+  // These tasks have not started here, so a node of another size should not wait for its next regular poll.
+  if (state.role.hasMixedSizes) state.newestTaskAt = Math.max(state.newestTaskAt, Math.floor(newestMs / SECOND_MS));
   const open = new Set(queue.entries.map(taskKey));
   survey.holders = new Map([...survey.holders].filter(([key]) => open.has(key)));
   const { slots: _, ...capacity } = totalResources(state);
