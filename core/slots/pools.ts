@@ -103,9 +103,10 @@ export function choosePools(spec: PoolsSpec, wanted: WantedNode, facts: PoolFact
     }
   }
   const choices = requests.filter((request) => request.length > 0).map((request) => toChoice(request, pools));
-  // Of equal requests, the last one stays, because the list must end with the widest.
+  // Of equal requests, the first one stays. But the list must end with the widest.
   const keys = choices.map((choice) => JSON.stringify(choice));
-  return choices.filter((_, index) => keys.lastIndexOf(keys[index] ?? '') === index);
+  const placeOf = (key = ''): number => (key === keys.at(-1) ? keys.length - 1 : keys.indexOf(key));
+  return choices.filter((_, index) => placeOf(keys[index]) === index);
 }
 
 /** If nodes have failed in all zones, the zones are not the cause. A slot then only leaves the zone of its last node. */
