@@ -204,8 +204,14 @@ describe('checkpoint', () => {
   it('fails at its deadline, aborts the upload, and succeeds later', async () => {
     let hang = true;
     let reached = false;
+    let named = 0;
     const transfer: Transfer = {
       ...bucket.transfer,
+      async createUpload(...args) {
+        const id = await bucket.transfer.createUpload(...args);
+        named++;
+        return id;
+      },
       putPart: (key, id, number, body, signal) => {
         if (!hang) return bucket.transfer.putPart(key, id, number, body, signal);
         reached = true;
@@ -218,19 +224,17 @@ describe('checkpoint', () => {
     };
     const at = place({ fencingToken: fencingToken(), transfer });
     at.write('large', Buffer.alloc(18 * 1_048_576, 1));
-    const uploads = (action: string) => bucket.requests(`${action}MultipartUpload`);
-    let [created, aborted] = [0, 0];
+    const abortedBefore = bucket.requests('AbortMultipartUpload');
     // A busy machine needs longer to reach the upload. If the deadline comes before S3 has named the upload, the agent
-    // cannot abort it, so only the last attempt counts.
+    // cannot abort it, so only the named uploads count.
     for (let ms = 500; !reached; ms *= 2) {
-      [created, aborted] = [uploads('Create'), uploads('Abort')];
       expect(await at.checkpoints.save(1, performance.now() + ms)).toMatchObject({
         ok: false,
         error: 'not enough time',
       });
     }
-    expect(uploads('Abort') - aborted).toBeGreaterThan(0);
-    expect(uploads('Abort') - aborted).toBe(uploads('Create') - created);
+    expect(named).toBeGreaterThan(0);
+    expect(bucket.requests('AbortMultipartUpload') - abortedBefore).toBe(named);
     hang = false;
     await saved(at, 2);
   });
