@@ -3,7 +3,6 @@ import { describe, expect, it } from 'vitest';
 import { arrayParts } from '../../../../../core/tasks/queue/arrays.js';
 import { quietSeq } from '../../../../../core/tasks/queue/checkpoint-states.js';
 import { leaseKey, manifestKey } from '../../../../../core/tasks/queue/keys.js';
-import { LONG } from '../../../../campaign.js';
 import { task } from '../bench.js';
 import { LEASE } from '../samples.js';
 import { Scene } from '../scene.js';
@@ -226,7 +225,7 @@ describe('an array', () => {
     expect(scene.effects('run-task')).toHaveLength(21);
   });
 
-  it('counts for scaling with the tasks that the node has not read', { skip: !LONG }, () => {
+  it('counts for scaling with the tasks that the node has not read', () => {
     const { entries, unreadTasks } = withArray(5_000).scene.bench.state.queue;
     expect(entries.length + unreadTasks).toBe(5_001);
     expect(unreadTasks).toBeGreaterThan(0);
@@ -242,7 +241,7 @@ describe('an array', () => {
     expect(scene.lease.state).toBe('held');
   });
 
-  it('keeps the leases of tasks in parts that the node has not read', { skip: !LONG }, () => {
+  it('keeps the leases of tasks in parts that the node has not read', () => {
     const { scene } = withArray(51_000);
     const lease = { ...LEASE, id: 'many-50999', state: 'free', holder: null };
     scene.s3.put('i-2', leaseKey(lease), JSON.stringify(lease));
