@@ -57,6 +57,35 @@ function outcomeAt<C extends CallOf<Calls>>(outcomes: readonly AnyOutcome[], ind
   return (outcomes[index] ?? MISSING_OUTCOME) as Outcome<C>;
 }
 
+/** A node writes an object at most every few seconds, so more conflicts in a row than this are unlikely. */
+export const MAX_CONFLICTS = 10;
+
+/** What a script has decided after reading an object. The write has the condition that the object is unchanged. */
+export interface Decision<T, W> {
+  readonly write?: W;
+  readonly result: T;
+}
+
+/**
+ * Carries out a conditional update, and starts over if somebody else was faster. Returns the result of the decision that
+ * took effect, or null if a request failed or the object kept changing.
+ * @param decide reads the object, and returns null if that fails
+ */
+export function* conditionalUpdate<T, C, W extends CallOf<Calls>>(
+  decide: () => Script<Decision<T, W> | null, C>,
+  tries = MAX_CONFLICTS,
+): Script<T | null, C | W> {
+  for (let n = 0; n < tries; n++) {
+    const decision = yield* decide();
+    if (decision === null) return null;
+    if (decision.write === undefined) return decision.result;
+    const written = yield* call(decision.write);
+    if (written.ok) return decision.result;
+    if (written.error.kind !== 'conflict') return null;
+  }
+  return null;
+}
+
 /** Runs scripts side by side, and returns their results in the same order. */
 export function* together<T, C>(scripts: readonly Script<T, C>[]): Script<T[], C> {
   const results: T[] = [];

@@ -1,7 +1,8 @@
 /** Runs the scripts of core/tasks/queue/store-script.ts for the client and the functions. It throws the errors of the SDK. */
 import type { CloudError } from '../../core/cloud.js';
 import { failure, success } from '../../core/result.js';
-import { type Changer, MAX_CONFLICTS, type StoreScript, update } from '../../core/tasks/queue/store-script.js';
+import { MAX_CONFLICTS } from '../../core/script.js';
+import { type Changer, type StoreScript, update } from '../../core/tasks/queue/store-script.js';
 import type { StoreCall, StoreOutcome } from '../../core/tasks/worker/port.js';
 import { AwsFailure } from '../explain.js';
 import { inParallel } from '../parallel.js';

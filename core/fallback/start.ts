@@ -15,15 +15,13 @@ import { catalogOf } from '../scaling/node-sizes.js';
 import { limitsAt, type Resize, sizeFromZero, slotRange } from '../scaling/scaler.js';
 import { resized, sizedSpec, sizeText } from '../scaling/size.js';
 import { isSamePlan, type SlotPlan, withoutPlan } from '../scaling/slot-plan.js';
-import { call, now, type Script } from '../script.js';
+import { call, conditionalUpdate, type Decision, now, type Script } from '../script.js';
 import { inSlot, isServing, reportsFailure } from '../slots/nodes.js';
 import { isPaused, type SizeReason, type Spec, slotsOf } from '../spec/spec.js';
 import type { WallMs } from '../time.js';
 import { readSize } from './cluster-snapshot.js';
 import { EMPTY_QUEUE, hopelessIn, planSlots, readQueueHead, UNREAD_QUEUE, usableNodes } from './first-slots.js';
-
-/** Concurrent writers are rare, so if the write keeps conflicting, something else is wrong. */
-const MAX_WRITE_ATTEMPTS = 5;
+import type { AnyCall } from './port.js';
 
 export interface StartResult {
   /** The spec with the cluster's size after this script. */
@@ -59,9 +57,9 @@ export function* startFromZero(spec: Spec, isSubmission: boolean, nodes?: readon
     (nodes !== undefined && (isUnattended(sized, nodes, wallMs) || isLeftOn(sized, nodes, wallMs)));
   let unchanged: StartResult = { spec, resize: null };
   if (scaling === undefined || (!needsPlan(spec) && !isSubmission)) return unchanged;
-  for (let attempt = 0; attempt < MAX_WRITE_ATTEMPTS; attempt++) {
+  const started = yield* conditionalUpdate(function* (): Script<Decision<StartResult, AnyCall> | null> {
     const stored = yield* readSize(spec);
-    if (!stored.ok) return unchanged;
+    if (!stored.ok) return null;
     const { record, etag } = stored.value;
     const current = sizedSpec(spec, record);
     // Another run may have dropped the slots that this one was about to fill.
@@ -70,7 +68,7 @@ export function* startFromZero(spec: Spec, isSubmission: boolean, nodes?: readon
     let next = record;
     let resize: Resize | null = null;
     const decision = needsPlan(current) ? yield* decide(current, scaling, nodes ?? []) : success(null);
-    if (!decision.ok) return { ...unchanged, queueError: decision.error };
+    if (!decision.ok) return { result: { ...unchanged, queueError: decision.error } };
     if (decision.value !== null && (record === null || !isSamePlan(decision.value.plan, record))) {
       const { plan, reason } = decision.value;
       const from = record?.desired ?? current.desired;
@@ -78,16 +76,15 @@ export function* startFromZero(spec: Spec, isSubmission: boolean, nodes?: readon
       const change = isResized ? { ...reason, from, atMs: wallMs, by: 'reconciler' } : record.change;
       if (current.desired === 0) resize = { ...reason, desired: plan.desired };
       next = { ...withoutPlan(record), revision: record?.revision ?? 0, ...plan, specVersion: spec.version, change };
-    } else if (current.desired === 0 || !isSubmission) return unchanged;
+    } else if (current.desired === 0 || !isSubmission) return { result: unchanged };
     // The cluster is running at its initial size and has no record to rewrite.
-    if (next === null) return unchanged;
+    if (next === null) return { result: unchanged };
     // A new revision changes the ETag even if the size is the same.
     next = { ...next, revision: next.revision + 1 };
-    const written = yield* call({ op: 'writeSize', bucket, body: sizeText(next), etag });
-    if (written.ok) return { spec: sizedSpec(spec, next), resize };
-    if (written.error.kind !== 'conflict') return unchanged;
-  }
-  return unchanged;
+    const write = { op: 'writeSize', bucket, body: sizeText(next), etag } as const;
+    return { write, result: { spec: sizedSpec(spec, next), resize } };
+  });
+  return started ?? unchanged;
 }
 
 /** Returns the slots that the cluster should have, or null if they stay as they are. */

@@ -1,11 +1,8 @@
 /** Scripts that only call the bucket, so that nodes, the client, and the reconciler can all run them. */
-import { call, type Script } from '../../script.js';
+import { call, conditionalUpdate, type Decision, type Script } from '../../script.js';
 import type { StoreCall, StoredObject, StoreEntry } from '../worker/port.js';
 
 export type StoreScript<T> = Script<T, StoreCall>;
-
-/** A node writes an object at most every few seconds, so more conflicts in a row than this are unlikely. */
-export const MAX_CONFLICTS = 10;
 
 /** Returns null if a request failed. */
 export function* listAll(prefix: string): StoreScript<StoreEntry[] | null> {
@@ -28,23 +25,17 @@ export interface Change<T> {
 export type Changer<T> = (stored: StoredObject | null) => Change<T>;
 
 /**
- * Reads an object, changes it, and writes it unless somebody else was faster, in which case it starts over. Returns the
- * change that took effect, or null if a request failed or the object kept changing. A deletion has no condition, so it
- * suits only an object to which nobody adds anything.
+ * Updates an object of the bucket: see `conditionalUpdate`. A deletion has no condition, so it suits only an object to which
+ * nobody adds anything.
  */
-export function* update<T>(key: string, changer: Changer<T>, tries = MAX_CONFLICTS): StoreScript<Change<T> | null> {
-  for (let n = 0; n < tries; n++) {
+export function update<T>(key: string, changer: Changer<T>, tries?: number): StoreScript<Change<T> | null> {
+  return conditionalUpdate(function* (): StoreScript<Decision<Change<T>, StoreCall> | null> {
     const stored = yield* call({ op: 'get', key });
     if (!stored.ok) return null;
-    const change = changer(stored.value);
-    const { body } = change;
-    if (body === undefined || body === (stored.value?.body ?? null)) return change;
-    const written =
-      body === null
-        ? yield* call({ op: 'delete', keys: [key] })
-        : yield* call({ op: 'put', key, body, etag: stored.value?.etag ?? null });
-    if (written.ok) return change;
-    if (written.error.kind !== 'conflict') return null;
-  }
-  return null;
+    const result = changer(stored.value);
+    const { body } = result;
+    if (body === undefined || body === (stored.value?.body ?? null)) return { result };
+    if (body === null) return { write: { op: 'delete', keys: [key] }, result };
+    return { write: { op: 'put', key, body, etag: stored.value?.etag ?? null }, result };
+  }, tries);
 }

@@ -2,9 +2,9 @@
  * The plan for `avoid-zone`. It lists the zone in the release record, which no deployment overwrites. Agents read that
  * record for each new version of the spec, so the plan then writes the same spec again.
  */
-import { classify } from '../../../aws/errors.js';
 import { AwsFailure } from '../../../aws/explain.js';
-import { putText, s3Calls } from '../../../aws/s3.js';
+import { updateObject } from '../../../aws/tasks/run-script.js';
+import { queueStore } from '../../../aws/tasks/store.js';
 import { EMPTY_RECORD, RELEASE_KEY, releaseIn, releaseText } from '../../../core/release/record.js';
 import { countText } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
@@ -13,9 +13,6 @@ import { awaitedSpec, type ClusterView, type NodeRow, type ZoneRow } from '../vi
 import { type ActionPlan, type Progress, servingProgress } from './plan.js';
 import { safe } from './safety.js';
 import { applyEdit } from './scale.js';
-
-/** Agents write the record rarely, so more conflicts than this have another cause. */
-const MAX_WRITES = 5;
 
 /** @throws UserError if the cluster has no such zone, or no other one */
 export function avoidZonePlan(name: string, ends: boolean, cluster: Cluster, view: ClusterView): ActionPlan {
@@ -72,17 +69,9 @@ function emptied(zone: string, view: ClusterView): Progress {
 }
 
 async function changeAvoidedZones({ session }: Cluster, bucket: string, zone: string, ends: boolean): Promise<void> {
-  const client = await session.client('s3');
-  for (let writes = 1; ; writes++) {
-    const stored = await s3Calls(() => client).readRelease({ bucket }, { abortSignal: AbortSignal.timeout(10_000) });
-    const { avoidedZones: before = [], ...record } = releaseIn(stored) ?? EMPTY_RECORD;
+  await updateObject(queueStore(await session.client('s3'), bucket), RELEASE_KEY, (stored) => {
+    const { avoidedZones: before = [], ...record } = releaseIn(stored && { text: stored.body }) ?? EMPTY_RECORD;
     const avoidedZones = [...before.filter((other) => other !== zone), ...(ends ? [] : [zone])].sort();
-    const text = releaseText(avoidedZones.length === 0 ? record : { ...record, avoidedZones });
-    try {
-      await putText(client, bucket, RELEASE_KEY, text, stored?.etag ?? null);
-      return;
-    } catch (error) {
-      if (classify(error).kind !== 'conflict' || writes === MAX_WRITES) throw error;
-    }
-  }
+    return { body: releaseText(avoidedZones.length === 0 ? record : { ...record, avoidedZones }), result: null };
+  });
 }
