@@ -16,7 +16,7 @@
  */
 import { fits } from '../resources.js';
 import { runsOnlyTasks, type Spec } from '../spec/spec.js';
-import { type MonoMs, wallMs } from '../time.js';
+import { type MonoMs, NEVER, wallMs } from '../time.js';
 import { Change, isHomeless, type Packers } from './change.js';
 import { CLOSING_MS, type TaskDemand } from './demand.js';
 import { type EmptySlots, hasRecentLaunch, withoutRefusedSlots } from './empty-slots.js';
@@ -127,12 +127,9 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
   const isDue = (slot: SlotBin): boolean =>
     closed.has(slot) || isUnused(slot) || unneededMs(slot) >= (idleTimes.get(slot) ?? scaleInCooldownMs);
 
-  // A node can claim a task at any time, so only a survey from after it was closed shows all of them.
-  const isSurveyed = ({ slot, hasNode }: SlotBin): boolean =>
-    !hasNode || view.demandSeenMs - (sizer.closedSince.get(slot) ?? nowMs) >= CLOSING_MS;
   // If all nodes are alike and only their number is limited, a removed node waits for its tasks by itself.
   const areAlike = !catalog.isMixed && totalVCpuMax === undefined;
-  const isRemovable = (slot: SlotBin): boolean => areAlike || (isSurveyed(slot) && !hasImmovableTasks(slot));
+  const isRemovable = (slot: SlotBin): boolean => areAlike || canDrainNow(slot, sizer, view, lingering);
 
   // The scaler's count lags behind the tasks, and would keep launching small nodes that nothing needs.
   const followsOnlyTasks = targets.length === 1 && spec.scaling?.overprovision === 0;
@@ -181,6 +178,16 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
     ...(postponed.length > 0 && { postponedSlots: postponed }),
     ...(waived.length > 0 && { waivedSlots: waived.sort((a, b) => a - b) }),
   };
+}
+
+/** False if the slot's node would stay after the removal of its slot, and would then no longer count toward the limits. */
+function canDrainNow(slot: SlotBin, { closedSince }: Sizer, view: SizerView, lingering: readonly SlotBin[]): boolean {
+  if (hasImmovableTasks(slot)) return false;
+  if (!slot.hasNode) return true;
+  // The removed nodes of a service stay until every slot serves.
+  if (!runsOnlyTasks(view.spec) && lingering.some(({ running }) => running === 0)) return false;
+  // A node can claim a task at any time, so only a survey from after it was closed shows all of them.
+  return view.demandSeenMs - (closedSince.get(slot.slot) ?? NEVER) >= CLOSING_MS;
 }
 
 /** Returns the idle times that differ from the cooldown. */
