@@ -45,6 +45,8 @@ const REPLACEMENTS: readonly Replacement[] = [
   },
   // This comes before the return, because its replacement can bring the slot back to spot capacity as well.
   { reason: 'update', candidates: outdatedNodes, launch: 'best-effort', exemptFrom: ['update', 'safety'] },
+  // So does this, because a return takes the launch of every run for as long as there is no spot capacity.
+  { reason: 'node-age', candidates: agedNodes, launch: 'renew', exemptFrom: [], waitsForTasks: true },
   // An update that has stopped must not keep the cluster on expensive capacity.
   {
     reason: 'return-to-spot',
@@ -53,7 +55,6 @@ const REPLACEMENTS: readonly Replacement[] = [
     exemptFrom: ['update'],
     waitsForTasks: true,
   },
-  { reason: 'node-age', candidates: agedNodes, launch: 'renew', exemptFrom: [], waitsForTasks: true },
   // A move avoids the zone in which the last one failed, so it need not wait.
   {
     reason: 'zone-balance',
