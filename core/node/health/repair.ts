@@ -282,6 +282,8 @@ function isAloneOnTrial(state: Writable<'repair'>, step: Step): boolean {
     release.isOnTrial &&
     release.record?.proven != null &&
     !isTriedFromZero(state.spec, release.record) &&
+    // A healthy task worker does the work of its slot, and its tasks could keep a replacement idle for hours.
+    !(runsOnlyTasks(state.spec) && release.passingSinceMs !== null) &&
     // In a network partition, the older node may only be unreachable.
     state.partition.isolatedSinceMs === null &&
     othersInSlot(state).every(({ meta }) => meta.slotLaunch.generation > identity.slotLaunch.generation);
