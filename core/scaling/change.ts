@@ -91,6 +91,13 @@ export class Change {
     return nodes < 0 || vCpus < 0;
   }
 
+  /** True if they exceed one together with the removed nodes that finish tasks. One may have been taken for lost. */
+  get isCrowded(): boolean {
+    const busy = [...this.#lingering].filter(({ running }) => running > 0);
+    const { nodes, vCpus } = this.#allowanceBeside([...this.kept], busy);
+    return busy.length > 0 && (nodes < 0 || vCpus < 0);
+  }
+
   get #open(): SlotBin[] {
     return [...this.kept].filter((slot) => !this.closed.has(slot));
   }

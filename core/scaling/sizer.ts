@@ -137,7 +137,7 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
   const change = new Change({ slots, lingering, unplaced: rest }, limits, packers, isRemovable);
   const order = inOrderOfRemoval(slots, sizer, view).filter((slot) => !isPaused || isUnused(slot));
   const leastPrice = packers.trusted.emptySize?.price ?? Number.POSITIVE_INFINITY;
-  for (const slot of unneeded.filter(isDue)) {
+  for (const slot of unneeded.filter((one) => isDue(one) || (change.isCrowded && one.bin.items.length === 0))) {
     // A slot that the minimum requires is only exchanged for a much cheaper one.
     const idleMs = slot.bin.items.length === 0 ? unneededMs(slot) : 0;
     const size = idleMs > patienceMs(slot, view, leastPrice) ? slot.bin.size : slot.nextSize;
