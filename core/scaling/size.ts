@@ -39,7 +39,7 @@ export interface SizeRecord {
   readonly postponedSlots?: readonly number[];
   /** The slots whose nodes take all tasks, even if they are oversized for them: see thrift.ts. */
   readonly waivedSlots?: readonly number[];
-  /** The tasks that closed slots wait for, so that `synkti status` can name them. */
+  /** The nodes that stay only for a task, so that `synkti status` can name it. */
   readonly keptNodes?: readonly KeptNode[];
   /** Since when slots have been unneeded, for the next deciding node. */
   readonly unneeded?: readonly { readonly sinceMs: WallMs; readonly slots: readonly number[] }[];

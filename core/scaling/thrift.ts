@@ -8,10 +8,11 @@
  */
 
 import type { Resources } from '../resources.js';
+import type { Spec } from '../spec/spec.js';
 import { holds, type Offer, without } from '../tasks/fit.js';
 import { MINUTE_MS, SECOND_MS } from '../units.js';
 import { MAX_PLANNED_TASKS, PAYBACK_MS } from './demand.js';
-import type { Catalog, NodeSize } from './node-sizes.js';
+import { type Catalog, type NodeSize, sizeOfNode, sizeOfSlot } from './node-sizes.js';
 import { billOf, type Item, needKey } from './packing.js';
 
 /** The next smaller size of a family costs half as much, and a little more in a family with more memory. */
@@ -20,6 +21,12 @@ const ABOUT_HALF = 0.6;
 /** Returns the capacities of the sizes that cost about half of this price, or less. */
 export const smallerSizes = ({ sizes }: Catalog, price: number): Offer[] =>
   sizes.flatMap((size) => (size.price <= ABOUT_HALF * price ? size.capacity : []));
+
+/** The same for a running node. If EC2 chose a larger type than its slot asked for, the slot's size counts. */
+export function smallerThanNode(catalog: Catalog, spec: Spec, slot: number, instanceType: string): Offer[] {
+  const { price } = sizeOfSlot(catalog, spec, slot);
+  return smallerSizes(catalog, Math.min(price, sizeOfNode(catalog, spec, instanceType)?.price ?? price));
+}
 
 /** Checks whether one of these capacities holds all of the tasks at once. */
 export const fitInOne = (capacities: readonly Offer[], needs: readonly Resources[]): boolean =>

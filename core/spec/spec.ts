@@ -212,7 +212,7 @@ export interface Spec extends ReadBy<typeof SPEC> {
   readonly postponedSlots?: readonly number[];
   /** The slots whose nodes take all tasks, even if they are oversized. Only core/scaling/size.ts sets them. */
   readonly waivedSlots?: readonly number[];
-  /** The tasks that closed slots wait for. Only core/scaling/size.ts sets them. */
+  /** The nodes that stay only for a task. Only core/scaling/size.ts sets them. */
   readonly keptNodes?: readonly KeptNode[];
   /** The limit that keeps the cluster from adding a node for a waiting task. Only core/scaling/size.ts sets it. */
   readonly sizeLimit?: 'max' | 'totalVCpuMax';
@@ -222,7 +222,7 @@ export interface Spec extends ReadBy<typeof SPEC> {
   readonly criuFailure?: CriuFailure;
 }
 
-/** A node that has been given up, and the ID of the first task without checkpoints that it waits for. */
+/** A node that is oversized or has been given up, and the ID of the first task without checkpoints that it waits for. */
 export interface KeptNode {
   readonly node: string;
   readonly task: string;

@@ -5,11 +5,13 @@
  */
 import { isPendingVerification, type LaunchRefusal } from '../cloud.js';
 import type { Resources } from '../resources.js';
+import type { Need } from '../scaling/demand.js';
 import { type InstanceSize, instanceSize, isKnown, unknownSize } from '../scaling/instance-sizes.js';
-import { catalogOf, mostVCpusOfNode } from '../scaling/node-sizes.js';
+import { catalogOf, isSameSize, mostVCpusOfNode } from '../scaling/node-sizes.js';
 import type { RefusalCause } from '../scaling/obstacles.js';
 import { DISTRUST_MS, findRefusal } from '../scaling/refused-sizes.js';
 import { slotRange } from '../scaling/scaler.js';
+import { fitInOne, smallerSizes } from '../scaling/thrift.js';
 import { describeRefusedSize, refusalText } from '../slots/refusal.js';
 import type { Spec } from '../spec/spec.js';
 import { countText, elapsedText, several } from '../text/format.js';
@@ -18,6 +20,7 @@ import { SECOND_MS } from '../units.js';
 import { offerOf, whyNot } from './fit.js';
 import { type Blockage, blockageText } from './gates/blockage.js';
 import { lacksCriu } from './suspend/failure.js';
+import { WORKER_TIMINGS } from './worker/timings.js';
 
 export interface WaitReason {
   readonly kind:
@@ -40,7 +43,7 @@ export interface WaitReason {
 
 export interface WaitingTask {
   /** Null if the task's spec was not read. */
-  readonly need: Resources | null;
+  readonly need: Need | null;
   /** Why a submission would refuse the task today, as the end of a sentence, or null if it would not. */
   readonly unfit: string | null;
   readonly waitedMs: number;
@@ -129,6 +132,8 @@ function whyWaitingForNode(task: WaitingTask, facts: WaitFacts): WaitReason {
       withoutSuitableNode(spec, slots.length, limit)
     );
   }
+  const saving = savingReason(task, facts, suitable);
+  if (saving !== null) return saving;
   if (facts.running === 0) {
     const text = 'No task runs, so a node should take one within seconds. If none does, run: synkti logs';
     return reason('next', text);
@@ -137,6 +142,28 @@ function whyWaitingForNode(task: WaitingTask, facts: WaitFacts): WaitReason {
   // Without reading the leases, a task that has just ended looks like a running one, so the count would be too high.
   const full = `No ${nodes} has room${facts.busyNodes === null ? '.' : `: ${loadText(task, facts)}`}`;
   return limit === null ? reason('no-room', full) : reason('limit', `${full} ${limit}`);
+}
+
+/** Returns the reason if a rule of scaling/thrift.ts may hold the task back, while no limit does. */
+function savingReason(
+  { need, waitedMs }: WaitingTask,
+  { spec, running }: WaitFacts,
+  suitable: readonly SlotFacts[],
+): WaitReason | null {
+  const catalog = catalogOf(spec);
+  const isOverdue = waitedMs >= WORKER_TIMINGS[spec.gossip.preset].starvationMs;
+  if (need === null || catalog?.isMixed !== true || spec.sizeLimit !== undefined || isOverdue) return null;
+  if (need.shortRunMs !== undefined && running > 0) {
+    return reason('next', 'It is expected to be short, so it follows other tasks instead of getting a new node.');
+  }
+  const hasOversized = catalog.sizes.some(
+    ({ instance, price }) =>
+      suitable.some(({ size }) => size !== null && isSameSize(size, instance)) &&
+      fitInOne(smallerSizes(catalog, price), [need]),
+  );
+  const text =
+    'No node of a suitable size has taken it. A much larger node would have to stay for it, because it has no checkpoints and may be long. It gets a smaller node, or a large one with room if the limits allow no other.';
+  return need.mayPin && hasOversized ? reason('no-room', text) : null;
 }
 
 /** Unknown memory counts as enough. Whether a type without GPUs may run a task is for a submission to say. */

@@ -2,14 +2,13 @@
 import type { Member } from '../../gossip/member.js';
 import { hasEarlierRules } from '../../gossip/rules.js';
 import type { TaskDemand } from '../../scaling/demand.js';
-import type { LiveNode } from '../../scaling/layout.js';
-import { catalogOf, scaledTasks, sizeOfNode, sizeOfSlot, uniformCatalog } from '../../scaling/node-sizes.js';
+import { catalogOf, scaledTasks, uniformCatalog } from '../../scaling/node-sizes.js';
 import type { SizeRecord } from '../../scaling/size.js';
 import { type Sizer, stepSizer } from '../../scaling/sizer.js';
 import { sizerTerms } from '../../scaling/sizer-terms.js';
 import type { SlotPlan } from '../../scaling/slot-plan.js';
-import { smallerSizes } from '../../scaling/thrift.js';
-import { type KeptNode, slotsOf } from '../../spec/spec.js';
+import { smallerThanNode } from '../../scaling/thrift.js';
+import { slotsOf } from '../../spec/spec.js';
 import { criuFailureOf } from '../../tasks/suspend/failure.js';
 import type { WorkerRole } from '../../tasks/worker/port.js';
 import { after, type MonoMs, type WallMs } from '../../time.js';
@@ -17,6 +16,7 @@ import type { ReadonlyState, Writable } from '../access.js';
 import { awsTimeMs } from '../aws-time.js';
 import { LONG_AGO, type Step } from '../step.js';
 import { watchEmptySlots } from './empty-slots.js';
+import { findKeptNodes } from './kept-nodes.js';
 
 /** Returns what this node's task worker must know about the sizing of the cluster. */
 export const workerRole = ({ spec, scaling }: ReadonlyState): WorkerRole => ({
@@ -35,11 +35,7 @@ export function updateSmallerSizes({ spec, scaling, identity }: Writable<'scalin
     scaling.smallerSizes = undefined;
     return;
   }
-  const { price } = sizeOfSlot(catalog, spec, slot);
-  const sizes = smallerSizes(
-    catalog,
-    Math.min(price, sizeOfNode(catalog, spec, identity.instanceType)?.price ?? price),
-  );
+  const sizes = smallerThanNode(catalog, spec, slot, identity.instanceType);
   // The worker is told only about a new list.
   if (JSON.stringify(sizes) !== JSON.stringify(scaling.smallerSizes)) scaling.smallerSizes = sizes;
 }
@@ -85,7 +81,7 @@ export function planForTasks(
   scaling.sizer.unneededSince = new Map([...adopted, ...scaling.sizer.unneededSince]);
   const { waivesMinimum, ...sized } = stepSizer(scaling.sizer, view, step.nowMs);
   const unneeded = sharesTimes ? groupByTime(scaling.sizer, slotsOf(sized), recorded, wallMs, step.nowMs) : [];
-  const keptNodes = findKeptNodes(nodes, sized, demand);
+  const keptNodes = findKeptNodes(state, view, sized.closedSlots ?? [], step);
   const slots = { ...sized, ...(keptNodes.length > 0 && { keptNodes }), ...(unneeded.length > 0 && { unneeded }) };
   // Nodes of earlier releases always fill the minimum. They would launch again each node that drains for the limit.
   const plan = waivesMinimum === undefined || hasEarlierRules(live) ? slots : { ...slots, waivesMinimum };
@@ -98,24 +94,6 @@ const withoutEndedTasks = (demand: TaskDemand, { scaling }: ReadonlyState): Task
   ...demand,
   running: demand.running.filter(({ node }) => scaling.reports.get(node)?.running !== 0),
 });
-
-/** Every node reads the size record, so it names only this many. */
-const MAX_KEPT_NODES = 10;
-
-function findKeptNodes(
-  nodes: readonly LiveNode[],
-  { closedSlots = [] }: SlotPlan,
-  { running }: TaskDemand,
-): KeptNode[] {
-  const closed = new Set(
-    nodes.flatMap(({ id, slot, isLeaving }) => (closedSlots.includes(slot) && !isLeaving ? id : [])),
-  );
-  return running
-    .flatMap(({ id, node, isMovable }) =>
-      id !== undefined && !isMovable && closed.delete(node) ? { node, task: id } : [],
-    )
-    .slice(0, MAX_KEPT_NODES);
-}
 
 /** A pause between two tasks is not worth a write that every node must read. */
 const RECORDED_AFTER_MS = 45_000;

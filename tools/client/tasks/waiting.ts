@@ -9,7 +9,7 @@ import type { QueueReader } from '../../../aws/tasks/reader.js';
 import { type Room, roomOf, whyUnfit } from '../../../aws/tasks/room.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
-import { taskNeed } from '../../../core/scaling/demand.js';
+import { plannedNeed } from '../../../core/scaling/demand.js';
 import { instanceSize } from '../../../core/scaling/instance-sizes.js';
 import { catalogOf, cheapestSize } from '../../../core/scaling/node-sizes.js';
 import { inSlot, isHolder } from '../../../core/slots/nodes.js';
@@ -60,7 +60,7 @@ export interface QueuePlace {
 }
 
 export const explainWait = ({ spec, ...place }: QueuePlace, room: Room, facts: WaitFacts): WaitReason =>
-  whyWaiting({ ...place, need: spec && taskNeed(spec), unfit: spec && whyUnfit(spec, facts.spec, room) }, facts);
+  whyWaiting({ ...place, need: spec && plannedNeed(spec), unfit: spec && whyUnfit(spec, facts.spec, room) }, facts);
 
 /** After a rollback, the queue can have tasks that no node understands. Returns null for all other tasks. */
 export async function whyUnsupported(session: Session, spec: Spec, task: TaskSpec | null): Promise<WaitReason | null> {

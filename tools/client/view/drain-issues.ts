@@ -22,13 +22,13 @@ export function findDrainIssues(view: Observed, named: readonly Issue[], specCha
   return [...drains, ...findKeptNodes(view)];
 }
 
-function findKeptNodes({ spec, slots }: Observed): Issue[] {
-  // A deciding node of an earlier release opens slots without updating the list of tasks.
-  const closed = slots.flatMap(({ slot, nodes }) => (spec.closedSlots?.includes(slot) ? nodes : []));
+function findKeptNodes({ spec, nodes }: Observed): Issue[] {
   return (spec.keptNodes ?? []).flatMap(({ node, task }) => {
-    const row = closed.find((one) => one.node.instanceId === node);
+    const row = nodes.find((one) => one.node.instanceId === node && one.condition === 'serving');
     if (row === undefined) return [];
-    const text = `${node} (${row.node.instanceType}) takes no new tasks, but stays until task ${printable(task)} ends. With checkpoints, the task would move to another node.`;
+    const isClosed = spec.closedSlots?.some((slot) => slot === row.node.slotLaunch?.slot) === true;
+    const state = isClosed ? 'takes no new tasks' : 'is much larger than its tasks need';
+    const text = `${node} (${row.node.instanceType}) ${state}, but stays until task ${printable(task)} ends. With checkpoints, the task could move to another node.`;
     return { ...issueOf('kept-node', text, [row]), command: `synkti tasks show ${printable(task)}` };
   });
 }

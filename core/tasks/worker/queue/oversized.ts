@@ -4,6 +4,7 @@
  */
 import { type Need, plannedNeed, taskNeed } from '../../../scaling/demand.js';
 import { fitInOne } from '../../../scaling/thrift.js';
+import { SECOND_MS } from '../../../units.js';
 import { withoutIndex } from '../../queue/member-id.js';
 import { type TaskRecord, type TaskSpec, taskKey } from '../../queue/task.js';
 import { type FreeResources, fits, subtractTask } from '../resources.js';
@@ -43,5 +44,11 @@ export function withoutPinningTasks<T extends { readonly spec: TaskSpec }>(
     needs.push(taskNeed(spec));
     free = subtractTask(free, spec);
   }
-  return fitInOne(smallerSizes, needs) ? shortlist.filter(({ spec }) => !needOf(state, spec).mayPin) : shortlist;
+  if (!fitInOne(smallerSizes, needs)) return shortlist;
+  return shortlist.filter(({ spec }) => {
+    if (!needOf(state, spec).mayPin) return true;
+    // The smaller nodes and the deciding node should not wait for their next regular poll.
+    state.newestTaskAt = Math.max(state.newestTaskAt, Math.floor(spec.submittedMs / SECOND_MS));
+    return false;
+  });
 }

@@ -6,7 +6,7 @@ import { specOf } from '../../../../aws/tasks/end.js';
 import { type QueueReader, queueReader } from '../../../../aws/tasks/reader.js';
 import { type Room, whyUnfit } from '../../../../aws/tasks/room.js';
 import { moreRecent, type TaskView, withArraysOfRetries } from '../../../../aws/tasks/view.js';
-import { taskNeed } from '../../../../core/scaling/demand.js';
+import { plannedNeed } from '../../../../core/scaling/demand.js';
 import { runsOnlyTasks } from '../../../../core/spec/spec.js';
 import type { Attempt, TaskSpec } from '../../../../core/tasks/queue/task.js';
 import { type WaitFacts, whyBlocked, whyWaiting } from '../../../../core/tasks/waiting.js';
@@ -165,7 +165,7 @@ export class TaskBoard implements TaskAnswers {
       const [{ spec, ahead }, room] = await Promise.all([place, rooms]);
       const waitedMs = nowMs - (task.lease?.attempts.at(-1)?.endedMs ?? task.submittedMs);
       const unfit = spec && room && whyUnfit(spec, view.spec, room);
-      const need = spec && taskNeed(spec);
+      const need = spec && plannedNeed(spec);
       return whyWaiting({ need, unfit, waitedMs, ahead, suspend: suspendFacts(task, spec) }, facts).text;
     };
   }
