@@ -29,7 +29,7 @@ function findKeptNodes({ spec, nodes }: Observed): Issue[] {
     const isClosed = spec.closedSlots?.some((slot) => slot === row.node.slotLaunch?.slot) === true;
     const state = isClosed ? 'takes no new tasks' : 'is much larger than its tasks need';
     const text = `${node} (${row.node.instanceType}) ${state}, but stays until task ${printable(task)} ends. With checkpoints, the task could move to another node.`;
-    return { ...issueOf('kept-node', text, [row]), command: `synkti tasks show ${printable(task)}` };
+    return issueOf('kept-node', text, [row]);
   });
 }
 
