@@ -26,8 +26,9 @@ function findKeptNodes({ spec, nodes }: Observed): Issue[] {
   return (spec.keptNodes ?? []).flatMap(({ node, task }) => {
     const row = nodes.find((one) => one.node.instanceId === node && one.condition === 'serving');
     if (row === undefined) return [];
+    // A closed slot opens again when enough tasks wait, so this does not promise that the node takes none.
     const isClosed = spec.closedSlots?.some((slot) => slot === row.node.slotLaunch?.slot) === true;
-    const state = isClosed ? 'takes no new tasks' : 'is much larger than its tasks need';
+    const state = isClosed ? 'is due to be removed' : 'is much larger than its tasks need';
     const text = `${node} (${row.node.instanceType}) ${state}, but stays until task ${printable(task)} ends. With checkpoints, the task could move to another node.`;
     return issueOf('kept-node', text, [row]);
   });
