@@ -1,10 +1,12 @@
 /** What no node may ever do. These checks run before each effect, and once per second. */
 import { planDrain } from '../../../core/drain/plan.js';
+import { GOSSIP_PRESETS } from '../../../core/gossip/config.js';
 import type { NodeEffect } from '../../../core/node/port.js';
+import { NODE_TIMINGS } from '../../../core/node/timings.js';
 import { slotsOf } from '../../../core/spec/spec.js';
 import { MAX_STOP_MS } from '../../../core/tasks/worker/drain/stop-times.js';
 import { MINUTE_MS } from '../../../core/units.js';
-import type { Machine } from '../world/machine.js';
+import { COARSE_MS, type Machine } from '../world/machine.js';
 import type { Node } from '../world/node.js';
 import { MEMORY_MIB, targetGroupArn, WORKER_STOP_MS } from '../world/setup.js';
 import type { World } from '../world/world.js';
@@ -12,10 +14,11 @@ import { names } from './service-concerns.js';
 import { Violation } from './violation.js';
 
 /**
- * How long two nodes may hold one slot by mistake. Gossip must carry one node's record to the other, and the surplus
- * node must drain. Nodes that do not know each other must also wait until EC2 shows them.
+ * How long two nodes may hold one slot by mistake. An update can miss a member, which then gets it in its next full
+ * exchange, and lets the newer node settle. Both timers can be coarse. Nodes that do not know each other must also wait
+ * until EC2 shows them.
  */
-const SURPLUS_WINDOW_MS = 45_000;
+const SURPLUS_WINDOW_MS = GOSSIP_PRESETS.lan.exchangeIntervalMs + NODE_TIMINGS.lan.replacementSettleMs + 2 * COARSE_MS;
 /** How long after the end or the illness of a node its peers may still believe that it serves. */
 const STALE_VIEW_MS = 90_000;
 /** The causes of a drain that do not depend on another node of the slot. */

@@ -27,7 +27,7 @@ import type { World } from './world.js';
 const PORT = 7946;
 const WEB_TARGETS = targetGroupArn('web');
 /** A load report expires after five seconds, so a node must wake up sooner. */
-const COARSE_MS = 4_000;
+export const COARSE_MS = 4_000;
 /** How long the timers of a node stay exact after it has logged something. */
 const BUSY_MS = 3_000;
 /** After a calm minute, a node that sends no load reports to a peer wakes up even less often. */
