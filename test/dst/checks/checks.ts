@@ -14,6 +14,7 @@ import { HOUR_MS, MINUTE_MS } from '../../../core/units.js';
 import type { Issue } from '../../../tools/client/view/view.js';
 import { timeText } from '../story/words.js';
 import { readStatus } from '../world/client.js';
+import type { Machine } from '../world/machine.js';
 import type { Node } from '../world/node.js';
 import type { World } from '../world/world.js';
 import { type Bounds, boundsOf, callsPerMinute, launchesPerSlotAndHour } from './bounds.js';
@@ -34,6 +35,15 @@ const WINDOW_MS = 10 * MINUTE_MS;
 const CALM_MS = 150_000;
 /** A cluster that keeps changing for this long without tasks to run never comes to rest. */
 const RESTLESS_MS = 6 * HOUR_MS;
+
+/** By the rule of the manual: after a short task, the next ones count as long only once they have run for the boot timeout. */
+function hasLongTask(machine: Machine): boolean {
+  const { longTasks, spec } = machine.controller;
+  // Older releases lack the field.
+  const [oldest] = longTasks?.starts.values() ?? [];
+  if (oldest === undefined) return false;
+  return !longTasks.wasLastShort || machine.context().nowMs - oldest.nowMs >= spec.policy.bootTimeoutMs;
+}
 
 export class Checks {
   readonly nodes: NodeChecks;
@@ -96,8 +106,12 @@ export class Checks {
     this.#checkOscillation();
   }
 
-  onLaunch({ slot, launchedMs }: Node): void {
-    const { nodes, setup } = this.#world;
+  onLaunch({ slot, launchedMs, launchedBy }: Node): void {
+    const { nodes, setup, machines } = this.#world;
+    for (const machine of machines.filter(({ node }) => node.slot === slot)) {
+      const isOptional = launchedBy === 'reconciler' || machine.node.record.rebalanceNoticeMs !== null;
+      machine.node.seemedFree = isOptional && !hasLongTask(machine);
+    }
     const isFutile = (node: Node): boolean => node.launchedMs > launchedMs - HOUR_MS && !node.hasRunTask;
     const count = [...nodes.values()].filter((node) => node.slot === slot && isFutile(node)).length;
     if (count > launchesPerSlotAndHour(setup) + this.commands) {

@@ -29,13 +29,15 @@ export const names = (nodes: readonly Node[]): string => nodes.map(({ name }) =>
 
 /**
  * True if a user has asked for the replacement of a node that waits for its tasks: with `synkti replace`, a deployment, or
- * `synkti avoid-zone`. A repair counts too, because the service needs the new node and the tasks need the old one. That wait
- * is documented, up to `taskWaitTime`, and the status must name it.
+ * `synkti avoid-zone`. A repair counts too, because the service needs the new node and the tasks need the old one. So does an
+ * optional replacement that could not foresee a long task. That wait is documented, up to `taskWaitTime`, and the
+ * status must name it.
  */
 export function isAskedFor(inSlot: readonly Node[]): boolean {
   const isWaiting = inSlot.some(({ machine }) => machine?.isRunning && machine.controller.taskWait !== null);
   const isRepaired = inSlot.some(({ machine }) => machine?.controller.repair?.isReplacing);
-  return isWaiting && (isRepaired || inSlot.some((node) => node.launchedBy === 'operator' || node.wasUnwanted));
+  const hasReason = (node: Node): boolean => node.launchedBy === 'operator' || node.wasUnwanted || node.seemedFree;
+  return isWaiting && (isRepaired || inSlot.some(hasReason));
 }
 
 /** Only the reconciler ends a node that hangs. */

@@ -29,6 +29,8 @@ export class Node {
   hasRunTask = false;
   /** True once a deployment has outdated it, or an operator has avoided its zone. */
   wasUnwanted = false;
+  /** True if its optional replacement was launched while none of its tasks counted as long. */
+  seemedFree = false;
   readonly #instance: Instance;
 
   constructor(instance: Instance, slotLaunch: SlotLaunch, nowMs: number, by: string) {
