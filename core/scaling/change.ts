@@ -124,7 +124,8 @@ export class Change {
 
   /** Removes an idle slot if a removed one can take its place, whose node has to stay for its tasks anyway. */
   swapForBusy(idle: SlotBin): void {
-    const busy = [...this.#lingering].find(({ running }) => running > 0);
+    const fits = (slot: SlotBin): boolean => hasRoom(this.#allowanceBeside([...this.#keptWithout([idle]), slot]), null);
+    const busy = [...this.#lingering].find((slot) => slot.running > 0 && fits(slot));
     if (busy === undefined) return;
     this.remove(idle);
     this.#lingering.delete(busy);

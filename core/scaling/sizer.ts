@@ -145,7 +145,8 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
     const isTooLarge = catalog.isMixed && lingering.length === 0 && leastPrice <= WORTH_MOVING * size.price;
     const isBase = slot.slot < (spec.launch.onDemandBase ?? 0);
     if (change.kept.size - change.closed.size > minSlots || (isTooLarge && !isBase)) change.giveUp(slot);
-    else if (areAlike && !isBase && slot.hasNode && slot.bin.items.length === 0) change.swapForBusy(slot);
+    else if (!isBase && slot.bin.items.length === 0 && (change.isCrowded || (areAlike && slot.hasNode)))
+      change.swapForBusy(slot);
   }
   // A deployment or a user has lowered the limits.
   for (const slot of order) {
