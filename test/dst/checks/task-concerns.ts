@@ -1,7 +1,10 @@
 /** Progress, waste, and silence of tasks: each one starts if it can, and no node stays without work. */
 import { assignDevices, needsGpu } from '../../../core/gpus.js';
 import { isCordoned } from '../../../core/node/drain/tasks.js';
+import { DISTRUST_MS, findRefusal } from '../../../core/scaling/refused-sizes.js';
 import { slotRange } from '../../../core/scaling/scaler.js';
+import { sizedSpec } from '../../../core/scaling/size.js';
+import type { PoolSpec } from '../../../core/spec/spec.js';
 import { BLOCKED, ENDED, LEASES, OPEN } from '../../../core/tasks/queue/keys.js';
 import { type TaskSpec, taskGpuRequest } from '../../../core/tasks/queue/task.js';
 import { SAVE_WAIT_MS } from '../../../core/tasks/worker/drain/stop-times.js';
@@ -50,8 +53,14 @@ function hasFreeNode(spec: TaskSpec, busy: readonly Node[], world: World): boole
   return world.live.some((node) => isTaking(node) && isOpen(node) && fits(spec, node.record.instanceType, world));
 }
 
+/** Synkti learns of a quota or a shortage only from a launch, and forgets it after a while. */
+function seemsAvailable(world: World, { instanceType }: PoolSpec): boolean {
+  const known = sizedSpec(world.spec, world.sizes.at(-1) ?? null);
+  return findRefusal(known, sizeOf(instanceType), DISTRUST_MS, world.context().wallMs) === undefined;
+}
+
 /** True if the task could start while the nodes in `busy` keep their tasks. */
-function hasRoom(spec: TaskSpec, busy: readonly Node[], { world, pools }: Situation): boolean {
+function hasRoom(spec: TaskSpec, busy: readonly Node[], { world, pools }: Situation, launches = wouldLaunch): boolean {
   if (hasFreeNode(spec, busy, world)) return true;
   const { scaling } = world.spec;
   const isPaused = isPausedNow(world);
@@ -72,7 +81,7 @@ function hasRoom(spec: TaskSpec, busy: readonly Node[], { world, pools }: Situat
       keptSlots < max &&
       keptVCpus + sizeOf(pool.instanceType).vCpus <= (scaling.totalVCpuMax ?? Number.POSITIVE_INFINITY) &&
       fits(spec, pool.instanceType, world) &&
-      wouldLaunch(world, pool, inQuota),
+      launches(world, pool, inQuota),
   );
 }
 
@@ -122,7 +131,10 @@ function* openTasks(situation: Situation): Iterable<Concern> {
     return rooms.get(need) === true;
   };
   // Small tasks may get no new node, so that a large one gets the room that running tasks leave.
-  const isHeldBack = busy.length > 0 && ready.some((task) => !canStart(task, busy) && canStart(task, []));
+  const isUntried = ({ spec }: Task): boolean =>
+    !hasRoom(spec, busy, situation, () => true) && hasRoom(spec, [], situation, seemsAvailable);
+  const needsRoom = (task: Task): boolean => !canStart(task, busy) && (canStart(task, []) || isUntried(task));
+  const isHeldBack = busy.length > 0 && ready.some(needsRoom);
   const lasting = { progress: world.checks.leases.starts, boundMs: bounds.taskStartMs };
   for (const task of ready.filter(({ spec }) => !isHeldBack || hasFreeNode(spec, busy, world))) {
     const text = `task ${task.group} does not start`;
