@@ -187,10 +187,13 @@ function* idleNodes({ world, bounds, pools, hasOnlyLosses }: Situation): Iterabl
   const working = live.filter(({ machine }) => machine?.isWorking);
   // The replacement of a service serves requests, so it is not idle beside the node that it replaces.
   const isAboveMinimum = (setup.hasWeb ? new Set(working.map(({ slot }) => slot)).size : working.length) > min;
+  // A closed slot is removed only after the nodes of those that were removed before it have drained.
+  const waitingSlots = live.some(({ slot }) => !slots.has(slot)) ? (world.sizes.at(-1)?.closedSlots ?? []) : [];
   for (const node of working.filter((one) => !isBusy(one))) {
     const progress = node.machine?.bridge?.worker.state.counters.claims ?? 0;
     // A service may keep a node that was given up in place of one that another slot lacks.
-    const isNeeded = setup.hasWeb && world.servingSlots < slots.size && !slots.has(node.slot);
+    const isGivenUp = !slots.has(node.slot) || waitingSlots.includes(node.slot);
+    const isNeeded = setup.hasWeb && world.servingSlots < slots.size && isGivenUp;
     const mayStay = isNeeded || (setup.hasWeb && isAskedFor(live.filter(({ slot }) => slot === node.slot)));
     const isExplainedBy = namesCauseIn(isNeeded ? [node.slot, ...lackingSlots(world)] : [node.slot]);
     const lasting = { check: 'No waste', progress, boundMs, ...(mayStay && { isExplainedBy }) } as const;
