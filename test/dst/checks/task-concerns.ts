@@ -210,8 +210,11 @@ function* idleNodes({ world, bounds, pools, hasOnlyLosses }: Situation): Iterabl
   const isFree = pools.length === spec.launch.pools.length && pools.every((pool) => wouldLaunch(world, pool, live));
   // The manual promises an exchange only for a node that costs at most three quarters as much.
   const leastPrice = Math.min(...pools.map(({ instanceType }) => priceOf(instanceType, 'spot')));
+  // Every launch asks for the three cheapest types, so an exchange could get any of them again.
+  const prices = [...new Set(spec.launch.pools.map(({ instanceType }) => instanceType))].map((t) => priceOf(t, 'spot'));
+  const isDear = (price: number): boolean => leastPrice <= 0.75 * price && prices.filter((p) => p < price).length >= 3;
   const large = working.filter(
-    ({ vCpus, record }) => vCpus > leastVCpus(world) && leastPrice <= 0.75 * priceOf(record.instanceType, 'spot'),
+    ({ vCpus, record }) => vCpus > leastVCpus(world) && isDear(priceOf(record.instanceType, 'spot')),
   );
   // A launch takes a larger type on spot before it falls back to on-demand capacity.
   const hasSmallSpot = pools.some(
