@@ -21,14 +21,18 @@ const MAX_STOLEN_TASKS = 32;
 /** With each `stealDelayMs`, this many times more nodes may steal a task. */
 const GROWTH_OF_THIEVES = 4;
 
-/** A claimable task in the line of its assigned node. */
+/** A claimable task and its place in the line of its assigned node. */
 interface AssignedTask {
   readonly entry: OpenEntry;
   readonly nodeId: string;
+  /** How many tasks are ahead of it in the line. */
+  readonly position: number;
   /** How long it has been claimable. */
   readonly waitedMs: number;
   /** How long ago it first headed a line, or 0 if it never has. */
   readonly firstInLineMs: number;
+  /** The same for the task that heads its line now. A high value means that the line is not moving. */
+  readonly lineStalledMs: number;
 }
 
 /**
@@ -77,7 +81,7 @@ function formLines(state: WorkerState, pollMs: MonoMs): AssignedTask[] {
   const nodes = [self, ...peers];
   const previouslyWaiting = queue.waiting;
   queue.waiting = new Map();
-  const nodesWithLine = new Set<string>();
+  const lastInLine = new Map<string, AssignedTask>();
   const assigned: AssignedTask[] = [];
   for (const entry of queue.entries) {
     const key = taskKey(entry);
@@ -86,14 +90,23 @@ function formLines(state: WorkerState, pollMs: MonoMs): AssignedTask[] {
     if (status.type === 'unavailable' || status.type === 'invalid') continue;
 
     const nodeId = assignedNode(key, nodes) ?? self.id;
+    const ahead = lastInLine.get(nodeId);
     const previous = previouslyWaiting.get(key);
     const claimableSinceMs = previous?.claimableSinceMs ?? pollMs;
-    const firstInLineSinceMs = previous?.firstInLineSinceMs ?? (nodesWithLine.has(nodeId) ? null : pollMs);
-    nodesWithLine.add(nodeId);
+    const firstInLineSinceMs = previous?.firstInLineSinceMs ?? (ahead === undefined ? pollMs : null);
     queue.waiting.set(key, { claimableSinceMs, firstInLineSinceMs });
 
     const firstInLineMs = pollMs - (firstInLineSinceMs ?? pollMs);
-    assigned.push({ entry, nodeId, waitedMs: pollMs - claimableSinceMs, firstInLineMs });
+    const task: AssignedTask = {
+      entry,
+      nodeId,
+      position: ahead === undefined ? 0 : ahead.position + 1,
+      waitedMs: pollMs - claimableSinceMs,
+      firstInLineMs,
+      lineStalledMs: ahead?.lineStalledMs ?? firstInLineMs,
+    };
+    lastInLine.set(nodeId, task);
+    assigned.push(task);
   }
   return assigned;
 }
@@ -108,13 +121,13 @@ function selectTasksToSteal(
   ownPriority: number | null,
   pollMs: MonoMs,
 ): ClaimCandidate[] {
-  const { queue, timings } = state;
+  const { queue, timings, options } = state;
   const { self, peers } = rankingNodes(state);
   const idsWithMemory = new Set(state.peers.filter((peer) => peer.freeMemoryMiB > 0).map((peer) => peer.id));
   const peersWithMemory = peers.filter(({ id }) => idsWithMemory.has(id));
   const idleMs = pollMs - (queue.idleSinceMs ?? pollMs);
   const stolen: ClaimCandidate[] = [];
-  for (const { entry, waitedMs, firstInLineMs } of foreign) {
+  for (const { entry, position, waitedMs, firstInLineMs, lineStalledMs } of foreign) {
     if (stolen.length >= MAX_STOLEN_TASKS) break;
     if (isForOtherNodes(state, entry)) continue;
     // A starving task is exempt from the rules below. The first comparison only saves the cost of the ranking.
@@ -128,6 +141,8 @@ function selectTasksToSteal(
     // A node with a line of its own steals only more urgent tasks, and waits much longer than an idle node.
     if (ownPriority !== null && entry.priority <= ownPriority) continue;
     if (waitedMs < (ownPriority === null ? timings.stealDelayMs : timings.maxQueueAgeMs)) continue;
+    // The assigned node is about to claim the first tasks in its line, unless that line has stalled.
+    if (position < options.workload.maxTasks && lineStalledMs < 2 * timings.stealDelayMs) continue;
     // The nodes take turns by their rank. Gossip does not tell which of them are too full for the task, so each turn
     // admits several times more nodes than the last one. The wait then hardly grows with the cluster.
     const turns = Math.min(waitedMs / timings.stealDelayMs - 1, idleMs / timings.stealDelayMs);
