@@ -87,6 +87,7 @@ export function readSetup(words: Words) {
     zones: zonesIn(words) ?? ZONES,
     maxNodeAgeMs: words.time('age'),
     onDemandAfter: words.has('spot-only') ? null : (words.number('on-demand-after') ?? 3),
+    onDemandBase: words.number('base'),
     policy: {
       ...policy,
       rebalance: words.choice('rebalance', 'standby', 'ignore', 'replace'),
@@ -160,7 +161,7 @@ function workloadsOf(setup: Setup): object[] {
 
 /** The JSON of the first deployment. */
 export function firstSpec(setup: Setup, templateId: string): object {
-  const { scale, min, max, totalVCpuMax, schedule, onDemandAfter, maxNodeAgeMs } = setup;
+  const { scale, min, max, totalVCpuMax, schedule, onDemandAfter, onDemandBase, maxNodeAgeMs } = setup;
   const target =
     scale === 'tasks'
       ? { metric: 'tasks', perNode: setup.maxTasks }
@@ -181,7 +182,15 @@ export function firstSpec(setup: Setup, templateId: string): object {
     clusterUid: 'e1',
     desired: setup.nodes,
     ...(scale !== 'never' && { scaling }),
-    launch: { templateId, templateVersion: 1, templateDigest: 't1-ami-1', pools, onDemandAfter, maxNodeAgeMs },
+    launch: {
+      templateId,
+      templateVersion: 1,
+      templateDigest: 't1-ami-1',
+      pools,
+      onDemandAfter,
+      onDemandBase,
+      maxNodeAgeMs,
+    },
     workloads: workloadsOf(setup),
     policy: setup.policy,
     gossip: { preset: setup.preset, port: 7946, secretId: 'synkti/dst' },
