@@ -62,7 +62,7 @@ export function readBounded<T>(name: string, text: string, maxLength: number, re
 }
 
 /** Measures how deeply JSON text nests its objects and arrays, without parsing it. */
-function nestingDepth(json: string): number {
+export function nestingDepth(json: string): number {
   let depth = 0;
   let maxDepth = 0;
   let isInString = false;
