@@ -229,7 +229,7 @@ export class TasksHost {
         execution.saveOutput(effect.prefix);
         return;
       case 'note-task':
-        execution.note(effect.text);
+        execution.addToLog(effect.text);
         return;
       case 'save-task-log':
         execution.saveLog(effect.key);

@@ -8,6 +8,7 @@ import { openCluster } from '../client/open.js';
 import type { Session } from '../client/session.js';
 import { readLog } from '../client/tasks/logs.js';
 import { cancelNamed, findTasks, type TaskQueue } from '../client/tasks/named-tasks.js';
+import { readNotes } from '../client/tasks/notes.js';
 import { TemporaryClusterError } from './error.js';
 import { type AwsOptions, checkAws } from './options-aws.js';
 import type { TaskCancellation, TaskLog, TaskStatus } from './types.js';
@@ -40,7 +41,7 @@ export const getTaskLogs = (ids: readonly string[], options: TaskQueryOptions = 
     const { tasks } = await findTasks(queue, ids, options);
     return inParallel(tasks, async (task) => {
       const { id, run, state } = task;
-      return { id, run, state, text: await readLog(queue.store, task) };
+      return { id, run, state, text: await readLog(queue.store, task), notes: await readNotes(queue.store, task) };
     });
   });
 

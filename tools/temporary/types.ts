@@ -131,6 +131,8 @@ export interface TaskCancellation {
 export interface TaskLog extends Pick<TaskStatus, 'id' | 'run' | 'state'> {
   /** The output of the last execution. While it runs, this is its last 256 KiB, and up to 30 s behind. */
   readonly text: string;
+  /** What the node has to say about that execution, such as the files that it discarded. */
+  readonly notes?: readonly string[];
 }
 
 export interface TemporaryNode {

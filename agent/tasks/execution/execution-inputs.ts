@@ -7,7 +7,7 @@ import { type Access, NO_ACCESS, type WorkloadAccess } from '../../roles/access.
 import { fillWithData, listData } from '../inputs/data.js';
 import { cacheName, type Fill } from '../inputs/folder-cache.js';
 import { prepareWorkdir } from '../inputs/workdir.js';
-import type { ExecutionOptions } from './execution-options.js';
+import type { ExecutionContext } from './execution-options.js';
 
 export type Environment = Readonly<Record<string, string>>;
 
@@ -16,12 +16,12 @@ export class ExecutionInputs {
   isWarm = true;
   /** The paths of the cached folders in use: first the data, then the workdir and its setup. */
   readonly cachedFolders: string[] = [];
-  readonly #options: ExecutionOptions;
+  readonly #options: ExecutionContext;
   readonly #signal: AbortSignal;
   /** The names of the cached folders that this execution has acquired and must release. */
   readonly #cacheNames: string[] = [];
 
-  constructor(options: ExecutionOptions, signal: AbortSignal) {
+  constructor(options: ExecutionContext, signal: AbortSignal) {
     this.#options = options;
     this.#signal = signal;
   }
@@ -46,14 +46,14 @@ export class ExecutionInputs {
   }
 
   /** Downloads the task's input data unless it is cached, and returns one folder for each URL. */
-  async fetchData(note: (text: string) => void): Promise<{ readonly folder: string; readonly version: string }[]> {
+  async fetchData(): Promise<{ readonly folder: string; readonly version: string }[]> {
     const { spec, transfer, downloader, findOutputs } = this.#options;
     const findInputs = findOutputs && ((name: string) => findOutputs(name, spec));
     const data = [];
     for (const url of spec.data) {
       const listing = await listData(url, transfer, this.#signal, findInputs);
       const { version } = listing;
-      if (listing.note !== undefined) note(`${url}: ${listing.note}`);
+      if (listing.note !== undefined) this.#options.note(`${url}: ${listing.note}`);
       data.push({ folder: await this.#acquireCachedFolder(url, fillWithData(listing, downloader), version), version });
     }
     return data;

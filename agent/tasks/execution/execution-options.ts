@@ -58,3 +58,9 @@ export interface ExecutionOptions extends TaskNode {
   /** Delivers an event to the worker. */
   readonly onEvent: (event: WorkerEvent) => void;
 }
+
+/** What the parts of an execution receive. */
+export interface ExecutionContext extends ExecutionOptions {
+  /** Tells the user something about this execution, in whole sentences. Commands print it to stderr. */
+  readonly note: (text: string) => void;
+}

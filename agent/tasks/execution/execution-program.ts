@@ -10,7 +10,7 @@ import { type ContainerOptions, startContainer } from '../program/container.js';
 import { type StartResult, startProcess } from '../program/program.js';
 import type { CommandWrapper } from '../program/stable-paths.js';
 import { type ExecutionFolders, makeWorldWritable, type TaskFolders } from './execution-folders.js';
-import type { ExecutionOptions } from './execution-options.js';
+import type { ExecutionContext } from './execution-options.js';
 
 type ContainerWork = Extract<TaskSpec['work'], { readonly kind: 'container' }>;
 
@@ -56,7 +56,7 @@ export function containerFolders(spec: TaskSpec): TaskFolders {
 }
 
 export async function startProgram(
-  options: ExecutionOptions,
+  options: ExecutionContext,
   prepared: Preparation,
   signal: AbortSignal,
 ): Promise<StartResult> {
@@ -78,6 +78,7 @@ export async function startProgram(
       mount: prepared.mount,
       logPath: folders.logPath,
       memoryMiB: spec.memoryMiB,
+      note: options.note,
       stateDir: folders.root,
     });
   }
@@ -89,7 +90,7 @@ export async function startProgram(
 }
 
 export function buildEnvironment(
-  { spec, fencingToken, environment: nodeVariables, devices = [] }: ExecutionOptions,
+  { spec, fencingToken, environment: nodeVariables, devices = [] }: ExecutionContext,
   { visibleFolders, cachedData, variables, access }: Omit<Preparation, 'folders' | 'user' | 'mount'>,
 ): Record<string, string> {
   return {
@@ -116,7 +117,7 @@ export function buildEnvironment(
 
 function describeContainer(
   { image, args, gpus }: ContainerWork,
-  options: ExecutionOptions,
+  options: ExecutionContext,
   prepared: Preparation,
 ): Omit<ContainerOptions, 'signal'> {
   const { spec, fencingToken, workload, devices = [] } = options;
@@ -144,7 +145,7 @@ function describeContainer(
 
 /** A container gets only the folders that its task uses. */
 function listMounts(
-  { spec, rehearsal }: ExecutionOptions,
+  { spec, rehearsal }: ExecutionContext,
   { folders, visibleFolders, cachedData }: Preparation,
 ): ContainerOptions['mounts'] {
   const writable = (name: keyof TaskFolders) =>

@@ -10,7 +10,6 @@
  */
 import { appendFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { discardedText } from '../../../core/tasks/queue/discarded-files.js';
 import { type CheckpointRef, taskKey } from '../../../core/tasks/queue/task.js';
 import { violatedRule } from '../../../core/tasks/rules.js';
 import type { WorkerEvent } from '../../../core/tasks/worker/port.js';
@@ -24,6 +23,7 @@ import { blocked, Checkpoints, type SaveResult } from '../checkpoint/checkpoint.
 import type { Saver } from '../checkpoint/saver.js';
 import { isDiskFullError, readDiskSpace } from '../files/disk-space.js';
 import { appendSetupOutput } from '../inputs/workdir.js';
+import { Notes } from '../output/notes.js';
 import type { Program, ProgramExit } from '../program/program.js';
 import { type CommandWrapper, createMountWrapper, occupy, runningDir, vacate } from '../program/stable-paths.js';
 import { VISIBLE_HOME } from '../suspend/sandbox.js';
@@ -37,7 +37,7 @@ import {
   withTaskFolders,
 } from './execution-folders.js';
 import { ExecutionInputs } from './execution-inputs.js';
-import type { ExecutionOptions } from './execution-options.js';
+import type { ExecutionContext, ExecutionOptions } from './execution-options.js';
 import { buildEnvironment, containerFolders, startProgram } from './execution-program.js';
 import { withDiskProblem } from './full-disk.js';
 import { Monitor } from './monitor.js';
@@ -51,7 +51,8 @@ const LOG_UPLOAD_TIMEOUT_MS = MINUTE_MS;
 const MAX_SKIPPED_TEXT = 300;
 
 export class Execution {
-  readonly #options: ExecutionOptions;
+  readonly #options: ExecutionContext;
+  readonly #notes: Notes;
   readonly #task: string;
   readonly #folders: ExecutionFolders & TaskFolders;
   /** The same folders as the program sees them, which differs in a container or a mount namespace. */
@@ -82,13 +83,14 @@ export class Execution {
 
   constructor(options: ExecutionOptions) {
     const { spec, stateDir, users } = options;
-    this.#options = options;
+    this.#notes = new Notes(options);
+    this.#options = { ...options, note: this.#notes.add };
     this.#task = taskKey(spec);
-    this.#inputs = new ExecutionInputs(options, this.#abortController.signal);
+    this.#inputs = new ExecutionInputs(this.#options, this.#abortController.signal);
     const hasOwnUser = this.#isProcess && users.isEnabled;
     this.#folders = this.#foldersWithHome(hasOwnUser ? join(runningDir(stateDir), spec.id) : undefined);
     this.#visibleFolders = this.#isProcess ? this.#folders : containerFolders(spec);
-    this.#workFolder = new WorkFolder(options, this.#folders, this.#inputs, this.#abortController.signal);
+    this.#workFolder = new WorkFolder(this.#options, this.#folders, this.#inputs, this.#abortController.signal);
     this.#finished = this.#runAndReportEnd();
   }
 
@@ -125,8 +127,8 @@ export class Execution {
     return this.#checkpoints.save(seq, deadlineMs);
   }
 
-  /** Adds a line of the agent to the program's log. */
-  note(text: string): void {
+  /** Adds a line of the agent to the program's log. Only the lines that 0.4.0 has go there, and all others are notes. */
+  addToLog(text: string): void {
     appendFile(this.#folders.logPath, `synkti: ${text}\n`).catch(() => {});
   }
 
@@ -135,7 +137,8 @@ export class Execution {
     const { fencingToken, onEvent } = this.#options;
     this.#checkpoints?.onProgramSucceeded?.();
     const id = { task: this.#task, fencingToken };
-    this.#outputUpload = this.#workFolder.saveOutput(prefix, this.#visibleFolders).then((result) => {
+    this.#outputUpload = this.#workFolder.saveOutput(prefix, this.#visibleFolders).then(async (result) => {
+      await this.#notes.flush();
       if (result.ok) {
         const { fileCount: files, bytes, omittedCount: omitted, unchanged, notes } = result.value;
         onEvent({ type: 'output-saved', files, bytes, omitted, unchanged, note: notes.join('\n') || null, ...id });
@@ -181,6 +184,7 @@ export class Execution {
     await this.#logUpload;
     await this.#outputUpload;
     await this.#checkpoints?.close();
+    await this.#notes.flush();
     await this.#containerRemoval;
     const problem = await removeFolders(this.#folders, users, engine);
     if (problem !== null) this.#warn('task-folders-not-deleted', problem);
@@ -196,20 +200,15 @@ export class Execution {
     });
     this.#program = null;
     await this.#monitor?.close();
-    const isDone = exit.exitCode === 0 && !this.#isNotified && this.#stopTimeoutMs === Number.POSITIVE_INFINITY;
-    if (isDone) await this.#noteDiscardedFiles();
+    if (!this.#isNotified && this.#stopTimeoutMs === Number.POSITIVE_INFINITY) {
+      if (exit.exitCode === 0) await this.#workFolder.noteDiscarded();
+      // A client reads the notes for the last time when it sees the end. A drain has no time to wait for them.
+      await this.#notes.flush();
+    }
     const { tail, longLog } = await readTail(this.#folders.logPath);
     this.#inputs.release();
     const usage = this.#monitor?.usage;
     onEvent({ type: 'task-ended', task: this.#task, fencingToken, ...exit, tail, longLog, ...(usage && { usage }) });
-  }
-
-  async #noteDiscardedFiles(): Promise<void> {
-    const { logPath } = this.#folders;
-    const paths = await this.#workFolder.listDiscarded();
-    if (paths.length === 0) return;
-    const separator = /(^|\n)$/.test((await readTail(logPath)).tail) ? '' : '\n';
-    await appendFile(logPath, `${separator}synkti: ${discardedText(paths)}\n`).catch(() => {});
   }
 
   /** Resolves when the program has ended, and rejects if it could not be started. */
@@ -232,7 +231,7 @@ export class Execution {
     const [folders, inputs] = [this.#folders, this.#inputs];
     const sharedVariables = await inputs.sharedVariables();
     const taskVariables = await inputs.taskVariables();
-    const cachedData = (await inputs.fetchData((text) => this.note(text))).map(({ folder }) => folder);
+    const cachedData = (await inputs.fetchData()).map(({ folder }) => folder);
     const workdirVariables = await this.#workFolder.provide(spec.workdir, sharedVariables);
     const variables = { ...sharedVariables, ...taskVariables, ...workdirVariables };
     const mount = await this.#prepareMount();
@@ -273,7 +272,7 @@ export class Execution {
     const { spec, users, suspension, restore } = options;
     const [folders, inputs] = [this.#folders, this.#inputs];
     const variables = { ...(await inputs.sharedVariables()), ...(await inputs.taskVariables()) };
-    const data = await inputs.fetchData((text) => this.note(text));
+    const data = await inputs.fetchData();
     const access = await inputs.requestAccess('host', variables);
     const visibleFolders = this.#foldersWithHome(VISIBLE_HOME);
     const cachedData = data.map(({ folder }) => folder);
@@ -302,7 +301,7 @@ export class Execution {
       signal: this.#abortController.signal,
       environmentWith: (relayed) =>
         buildEnvironment(options, { visibleFolders, cachedData, variables, access: relayed }),
-      note: (text) => this.note(text),
+      addToLog: (text) => this.addToLog(text),
     });
     this.#isNodeProblem = false;
     this.#workFolder.listUntouched = listUntouched;
@@ -341,7 +340,7 @@ export class Execution {
       writers,
       mayPause: spec.checkpoint?.pause === true,
       onNoReflinks: () => this.#warn('checkpoint-no-reflinks', 'the file system has no reflinks'),
-      onNote: (text) => this.note(text),
+      onNote: (text) => this.addToLog(text),
       visibleFolder: this.#visibleFolders.checkpointFolder,
       onSkipped: (paths) =>
         log('warn', 'checkpoint-skipped', { task: this.#task, files: paths.join(' ').slice(0, MAX_SKIPPED_TEXT) }),

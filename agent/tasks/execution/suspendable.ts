@@ -30,7 +30,7 @@ import { SuspendableProcess } from '../suspend/process.js';
 import { type Place, VISIBLE_HOME } from '../suspend/sandbox.js';
 import type { Suspension } from '../suspend/self-test.js';
 import type { ExecutionFolders } from './execution-folders.js';
-import type { ExecutionOptions } from './execution-options.js';
+import type { ExecutionContext } from './execution-options.js';
 
 /** What an execution has prepared for the program of a task with `suspend`. */
 export interface SuspendablePreparation {
@@ -42,7 +42,7 @@ export interface SuspendablePreparation {
   readonly environmentWith: (access: Access) => Readonly<Record<string, string>>;
   /** Fills the empty working folder for a new program. */
   readonly fillWorkFolder: () => Promise<void>;
-  readonly note: (text: string) => void;
+  readonly addToLog: (text: string) => void;
   readonly signal: AbortSignal;
 }
 
@@ -55,7 +55,7 @@ export interface SuspendableStart {
 }
 
 interface Context extends SuspendablePreparation {
-  readonly options: ExecutionOptions;
+  readonly options: ExecutionContext;
   readonly cpu: string;
   readonly place: Place;
   readonly files: TaskFiles;
@@ -80,11 +80,11 @@ exec "$@"`;
 const WITHOUT_NODE_MARKS = { EMULATOR_MACHINE: undefined, SYNKTI_CONTAINER_OWNER: undefined };
 
 export async function startSuspendable(
-  options: ExecutionOptions,
+  options: ExecutionContext,
   { cpu, bundle }: Suspension,
   prepared: SuspendablePreparation,
 ): Promise<SuspendableStart> {
-  const { folders, user, data, note } = prepared;
+  const { folders, user, data, addToLog } = prepared;
   const place = {
     home: folders.home,
     user,
@@ -92,6 +92,7 @@ export async function startSuspendable(
     bundle,
     logPath: folders.logPath,
     memoryMiB: options.spec.memoryMiB,
+    note: options.note,
   };
   const context = { ...prepared, options, cpu, place, files: new TaskFiles(place) };
   const path = await writeNodeFiles(place, options.fencingToken, options.processPath);
@@ -107,7 +108,7 @@ export async function startSuspendable(
   if (problem === null) return started;
   const outcome = restored === null ? 'The task starts over' : 'The task continues from an older image';
   const reason = `${outcome}, because its image cannot be continued: ${problem}.`;
-  note(reason);
+  addToLog(reason);
   options.log('warn', 'task-not-restored', {
     task: taskKey(options.spec),
     fencingToken: options.fencingToken,
@@ -140,13 +141,13 @@ async function continueAnImage(context: Context): Promise<{ running: Running | n
   return { running: null, problem: problem ?? 'it is empty' };
 }
 
-function logCriuError({ spec, fencingToken, log }: ExecutionOptions, error: unknown): void {
+function logCriuError({ spec, fencingToken, log }: ExecutionContext, error: unknown): void {
   const why = criuMessageOf(error);
   if (why !== undefined) log('info', 'criu-failed', { task: taskKey(spec), fencingToken, why });
 }
 
 async function continueImage(context: Context, { checkpoint, manifest }: StoredCheckpoint): Promise<Running> {
-  const { options, place, files, signal, note } = context;
+  const { options, place, files, signal, addToLog } = context;
   const download = join(context.folders.root, 'download');
   const startMs = performance.now();
   await files.clear();
@@ -174,8 +175,8 @@ async function continueImage(context: Context, { checkpoint, manifest }: StoredC
     run === options.spec.run
       ? `The log of execution ${checkpoint.fencingToken} has its earlier output.`
       : `Its earlier output belongs to run ${run}, and is not in the logs of this run.`;
-  note(`The program continues from its image. ${earlier}`);
-  if (connections > 0) note(`The move to this node has closed ${countText(connections, 'idle TCP connection')}.`);
+  addToLog(`The program continues from its image. ${earlier}`);
+  if (connections > 0) addToLog(`The move to this node has closed ${countText(connections, 'idle TCP connection')}.`);
   return { process, relay, image: { checkpoint, manifest, files: restoredFiles } };
 }
 

@@ -6,6 +6,7 @@ import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Overlay } from '../../../core/tasks/queue/checkpoint-details.js';
+import { discardedText } from '../../../core/tasks/queue/discarded-files.js';
 import { toRaw } from '../../../core/tasks/queue/file-names.js';
 import { taskKey, type Workdir } from '../../../core/tasks/queue/task.js';
 import { checkpointPathOf, outputPathOf } from '../../../core/tasks/queue/task-folders.js';
@@ -22,7 +23,7 @@ import { type ProvidedFiles, readProvidedFiles, saveOutput } from '../output/out
 import { changeOwner } from '../program/task-users.js';
 import { type ExecutionFolders, rejectLinks, type TaskFolders } from './execution-folders.js';
 import type { Environment, ExecutionInputs } from './execution-inputs.js';
-import type { ExecutionOptions } from './execution-options.js';
+import type { ExecutionContext } from './execution-options.js';
 
 export type InitialState = Pick<CheckpointsOptions, 'origin' | 'restored' | 'preparedMs' | 'baseline' | 'overlay'>;
 
@@ -30,7 +31,7 @@ export type InitialState = Pick<CheckpointsOptions, 'origin' | 'restored' | 'pre
 const isHidden: Skips = (rawPath) => /(^|\/)\.[^/]*$/.test(rawPath);
 
 export class WorkFolder {
-  readonly #options: ExecutionOptions;
+  readonly #options: ExecutionContext;
   readonly #folders: ExecutionFolders & TaskFolders;
   readonly #inputs: ExecutionInputs;
   readonly #signal: AbortSignal;
@@ -43,7 +44,7 @@ export class WorkFolder {
   listUntouched: (() => Promise<ReadonlySet<string>>) | null = null;
 
   constructor(
-    options: ExecutionOptions,
+    options: ExecutionContext,
     folders: ExecutionFolders & TaskFolders,
     inputs: ExecutionInputs,
     signal: AbortSignal,
@@ -104,7 +105,7 @@ export class WorkFolder {
   async saveOutput(prefix: string, visible: TaskFolders): ReturnType<typeof saveOutput> {
     const folders = this.#folders;
     const mountOf = (name: keyof TaskFolders) => ({ folder: folders[name], visibleFolder: visible[name] });
-    return saveOutput({
+    const saved = await saveOutput({
       ...folders,
       visibleFolder: visible.outputFolder,
       mounts: [mountOf('checkpointFolder'), mountOf('workFolder')],
@@ -114,13 +115,26 @@ export class WorkFolder {
       uploader: this.#options.uploader,
       signal: this.#signal,
     });
+    const { spec, note } = this.#options;
+    const { fileCount = 0, unchanged = [] } = saved.ok ? saved.value : {};
+    if (fileCount > 0 && unchanged.length === fileCount && spec.checkpoint !== null && spec.suspend !== true) {
+      note(
+        `The output lacks new files, so the checkpoint is kept. To download it: synkti tasks get ${spec.id} --checkpoint`,
+      );
+    }
+    return saved;
+  }
+
+  async noteDiscarded(): Promise<void> {
+    const paths = await this.#listDiscarded();
+    if (paths.length > 0) this.#options.note(discardedText(paths));
   }
 
   /**
    * Returns the files that the task wrote outside its output folder, those nearest to the top first. A checkpoint folder
    * is left out, because users expect it to be deleted. It never rejects.
    */
-  async listDiscarded(): Promise<string[]> {
+  async #listDiscarded(): Promise<string[]> {
     const { spec } = this.#options;
     const { workFolder } = this.#folders;
     const skipsProvided = outputPathOf(spec) === '.' ? null : await this.#skips().catch(() => null);

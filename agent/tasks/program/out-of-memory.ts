@@ -54,7 +54,7 @@ interface MemoryWatchOptions {
   readonly requestMiB: number | undefined;
   readonly user: number | null;
   /** Adds a line to the task's log. */
-  readonly note: (text: string) => Promise<void>;
+  readonly note: (text: string) => void;
 }
 
 /** Follows the memory of one program. Create it before the program starts. */
@@ -115,7 +115,7 @@ export class MemoryWatch {
     };
     if (!this.#pids.some(isGone)) return;
     const text = `Memory ran out, and the kernel has ended a process, probably of this task. ${describeExcess(use)}.`;
-    this.#track(this.#options.note(text));
+    this.#options.note(text);
   }
 
   #track(write: Promise<void>): void {

@@ -4,7 +4,6 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { fchmodSync, fchownSync } from 'node:fs';
-import { appendFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { failure, type Result, success } from '../../../core/result.js';
 import { MIB } from '../../../core/units.js';
@@ -83,6 +82,8 @@ interface ProcessOptions {
   readonly logPath: string;
   /** The memory that the task has requested. */
   readonly memoryMiB?: number;
+  /** Receives notes for the user. */
+  readonly note?: (text: string) => void;
   /** The folder in which the process ID is recorded, so that a restarted agent can kill the orphaned process. */
   readonly stateDir: string;
 }
@@ -194,13 +195,9 @@ export function adoptProcess(running: RunningProcess): Program {
 export function watchMemory({
   memoryMiB,
   user,
-  logPath,
-}: Pick<ProcessOptions, 'memoryMiB' | 'user' | 'logPath'>): MemoryWatch {
-  return new MemoryWatch({
-    requestMiB: memoryMiB,
-    user,
-    note: (text) => appendFile(logPath, `synkti: ${text}\n`).catch(() => {}),
-  });
+  note = () => {},
+}: Pick<ProcessOptions, 'memoryMiB' | 'user' | 'note'>): MemoryWatch {
+  return new MemoryWatch({ requestMiB: memoryMiB, user, note });
 }
 
 export function openTaskLog(path: string, user: number | null): LogFile {

@@ -42,6 +42,8 @@ export interface Place {
   readonly logPath: string;
   /** The memory that the task has requested. */
   readonly memoryMiB?: number;
+  /** Receives notes for the user. */
+  readonly note?: (text: string) => void;
 }
 
 /** By their numbers, because the names need a recent libcap-ng. */

@@ -13,6 +13,7 @@
  *     tasks/unsaved/<time>-<task>.json                         a report of a missed checkpoint (unsaved.ts)
  *     tasks/logs/<task>/<token>.log                            the full output, if it exceeds the lease's tail
  *     tasks/logs/<task>/<token>.live                           the end of the output so far (live-log.ts)
+ *     tasks/logs/<task>/<token>.notes                          what the node tells the user (notes.ts)
  *     tasks/logs/usage/<ID>/<instance>-<n>.json                what executions have used (usage-report.ts)
  *     tasks/logs/progress/<ID>.json                            the members of an array that are done (gates/progress.ts)
  *     tasks/outputs/<task>/<token>/<path>                      the output folder's files, under their own names
@@ -82,6 +83,8 @@ export const failedKey = (task: Run): string => `${FAILED}${taskKey(task)}.json`
 export const logKey = (task: Run, fencingToken: number): string => `${LOGS}${taskKey(task)}/${fencingToken}.log`;
 
 export const liveLogKey = (task: Run, fencingToken: number): string => `${LOGS}${taskKey(task)}/${fencingToken}.live`;
+
+export const notesKey = (task: Run, fencingToken: number): string => `${LOGS}${taskKey(task)}/${fencingToken}.notes`;
 
 /** Each lease holder has its own prefix, so a stale execution cannot overwrite its successor's files. */
 export const outputPrefix = (task: Run, fencingToken: number): string => `${OUTPUTS}${taskKey(task)}/${fencingToken}/`;

@@ -202,7 +202,7 @@ export type WorkerEffect =
   | ({ readonly type: 'prune'; readonly keep: readonly CheckpointRef[] } & ExecutionId)
   /** Uploads the output folder under this prefix. `output-saved` or `output-failed` follows. */
   | ({ readonly type: 'save-output'; readonly prefix: string } & ExecutionId)
-  /** Adds a line to the log of an execution. */
+  /** Adds a line to the log of an execution. This is only for the lines that 0.4.0 has: see queue/notes.ts. */
   | ({ readonly type: 'note-task'; readonly text: string } & ExecutionId)
   /** Uploads the full log of an execution to this key. */
   | ({ readonly type: 'save-task-log'; readonly key: string } & ExecutionId)

@@ -36,6 +36,8 @@ export interface Bucket {
   readonly endpoint: Endpoint;
   readonly client: Parameters<typeof createTransfer>[0];
   keys(prefix?: string): string[];
+  /** Returns the content of an object, or an empty text if it does not exist. */
+  text(key: string): Promise<string>;
   /** Number of requests by action. */
   requests(action: string): number;
   close(): Promise<void>;
@@ -66,6 +68,11 @@ export async function openBucket(): Promise<Bucket> {
     client,
     keys: (prefix = '') =>
       s3.objects().flatMap(({ bucket, key }) => (bucket === BUCKET && key.startsWith(prefix) ? [key] : [])),
+    async text(key) {
+      if (!s3.objects().some((object) => object.key === key)) return '';
+      const chunks = await transfer.get({ bucket: null, key }, null, 2 ** 26, AbortSignal.timeout(120_000));
+      return Buffer.concat(chunks).toString();
+    },
     requests: (action) =>
       endpoint.history.counts().reduce((sum, one) => sum + (one.action === action ? one.count : 0), 0),
     async close() {

@@ -12,9 +12,11 @@ import type { LogPlace } from '../../../core/tasks/queue/live-log.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { readChunk, taskLog } from '../../client/change/live-log.js';
 import { bytesAfter, readLiveLog, readLog } from '../../client/tasks/logs.js';
+import { readNotes } from '../../client/tasks/notes.js';
 import { readableChunks } from '../../client/tasks/readable-log.js';
 import type { CommandSession } from '../session.js';
 import { change } from './follow.js';
+import { notesText } from './logs.js';
 import type { WaitReporter } from './wait-reasons.js';
 
 interface FollowLogOptions {
@@ -41,7 +43,7 @@ export async function followLog(first: TaskView, options: FollowLogOptions): Pro
   const { session, store, reader, signal, write, say, whyWaiting } = options;
   const spec = await specOf(store, first);
   let task = first;
-  let position: { readonly fencingToken: number; readonly byte: number } | null = null;
+  let position = null as { readonly fencingToken: number; readonly byte: number } | null;
   /** A character can be in two chunks. */
   let decoder = new TextDecoder();
   const readable = readableChunks();
@@ -52,6 +54,7 @@ export async function followLog(first: TaskView, options: FollowLogOptions): Pro
   let part: LogPlace['part'] = 0;
   /** Identifies the last copy that was read from the bucket. */
   let copied = '';
+  const sayNewNotes = followNotes(options, () => /[^\n]$/.test(seen));
 
   /** The task continues in any case, so a temporary problem of AWS only delays the next lines. */
   function tolerate(error: unknown): null {
@@ -120,17 +123,13 @@ export async function followLog(first: TaskView, options: FollowLogOptions): Pro
     }
   }
 
-  /** Prints what the stored log of the last execution has beyond the printed output. */
-  async function printRest(): Promise<void> {
-    const log = await readLog(store, task);
-    const isSameExecution = position?.fencingToken === task.lease?.attempts.at(-1)?.fencingToken;
-    await print(isSameExecution ? rest(log, seen, position?.byte ?? 0) : log);
-  }
-
   if (!isFinal(task.state)) say(`${change(undefined, task, Date.now()) ?? `${task.id} is waiting for a node`}\n`);
   for (;;) {
     if (isFinal(task.state)) {
-      await printRest();
+      const log = await readLog(store, task);
+      const isSameExecution = position?.fencingToken === task.lease?.attempts.at(-1)?.fencingToken;
+      await print(isSameExecution ? rest(log, seen, position?.byte ?? 0) : log);
+      await sayNewNotes(task).catch(tolerate);
       return task;
     }
     if (isStuck(task)) return task;
@@ -138,6 +137,7 @@ export async function followLog(first: TaskView, options: FollowLogOptions): Pro
     if (task.state === 'running' && attempt !== undefined && attempt.end === null) {
       if (mayReadNodes) await poll(attempt.instanceId, attempt.fencingToken).catch(handlePollError);
       if (!mayReadNodes) await pollBucket(attempt.fencingToken).catch(tolerate);
+      await sayNewNotes(task).catch(tolerate);
     }
     await pause(POLL_MS, signal);
     if (signal.aborted) return null;
@@ -149,6 +149,21 @@ export async function followLog(first: TaskView, options: FollowLogOptions): Pro
     if (line !== null && !isFinal(next.state)) say(`${line}\n`);
     task = next;
   }
+}
+
+/** Returns a function that prints each note once. An execution can end between two calls, so it reads that one again. */
+function followNotes({ session, store, say, terminal }: FollowLogOptions, isLineOpen: () => boolean) {
+  const said = new Set<string>();
+  let fromToken: number | undefined;
+  return async (task: TaskView): Promise<void> => {
+    const tokens = (task.lease?.attempts ?? []).map(({ fencingToken }) => fencingToken);
+    for (const token of tokens.filter((one) => one >= (fromToken ?? tokens.at(-1) ?? 0))) {
+      const notes = (await readNotes(store, task, token)).filter((note) => !said.has(`${token} ${note}`));
+      for (const note of notes) said.add(`${token} ${note}`);
+      if (notes.length > 0) say(`${terminal && isLineOpen() ? '\n' : ''}${session.suggest(notesText(notes))}`);
+      fromToken = token;
+    }
+  };
 }
 
 /** Returns the part of a log after the text that was already printed, which ends at `byte` unless the log was cut. */

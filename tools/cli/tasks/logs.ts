@@ -5,6 +5,7 @@ import { isFinal, type TaskView } from '../../../aws/tasks/view.js';
 import { visible } from '../../../core/text/printable.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { copyLog, readLog } from '../../client/tasks/logs.js';
+import { readNotes, selectWithNotes } from '../../client/tasks/notes.js';
 import { readableChunks, readableLog } from '../../client/tasks/readable-log.js';
 import { jsonLines } from './json-lines.js';
 
@@ -14,6 +15,8 @@ interface LogOutput {
   readonly write: (chunk: string | Uint8Array) => Promise<void>;
   /** Prints messages to the user, separate from the log. */
   readonly say: (text: string) => void;
+  /** Completes the commands in a text. */
+  readonly suggest?: (text: string) => string;
 }
 
 interface LogOptions extends LogOutput {
@@ -24,9 +27,13 @@ interface LogOptions extends LogOutput {
 /** The number of logs that are in memory at the same time. */
 const LOGS_AT_ONCE = 16;
 
+/** Returns notes as lines for stderr. @param id names the task, if the command has several */
+export const notesText = (notes: readonly string[], id?: string): string =>
+  notes.map((note) => `synkti: ${id === undefined ? '' : `${id}: `}${note}\n`).join('');
+
 /** @throws UserError when there is no log */
 export async function writeLog(store: QueueStore, task: TaskView, options: LogOptions): Promise<void> {
-  const { fencingToken, terminal, write, say } = options;
+  const { fencingToken, terminal, write, say, suggest = String } = options;
   // A character can be in two chunks.
   const decoder = new TextDecoder();
   const readable = readableChunks();
@@ -34,21 +41,27 @@ export async function writeLog(store: QueueStore, task: TaskView, options: LogOp
     if (typeof chunk === 'string') return write(`${(terminal ? readableLog(chunk) : chunk).trimEnd()}\n`);
     return write(terminal ? readable(decoder.decode(chunk, { stream: true })) : chunk);
   });
-  if (hasOutput) return;
-  if (!hasRun(task)) throw new UserError(whyEmpty(task));
-  say(`${whyEmpty(task)}\n`);
+  if (!hasOutput && !hasRun(task)) throw new UserError(whyEmpty(task));
+  if (!hasOutput) say(`${whyEmpty(task)}\n`);
+  const notes = await readNotes(store, task, fencingToken);
+  if (notes.length > 0) say(suggest(notesText(notes)));
 }
 
 /** Writes the logs of several tasks one after the other. Each line names its task. */
 export async function writeLogs(
   store: QueueStore,
   tasks: readonly TaskView[],
-  { terminal, write, say, json }: LogOutput & { readonly json: boolean },
+  { terminal, write, say, suggest = String, json }: LogOutput & { readonly json: boolean },
 ): Promise<void> {
+  const noted = new Set(await selectWithNotes(store, tasks));
   for (let at = 0; at < tasks.length; at += LOGS_AT_ONCE) {
     const some = tasks.slice(at, at + LOGS_AT_ONCE);
-    const logs = await inParallel(some, async (task) => ({ task, log: await readLog(store, task) }));
-    for (const { task, log } of logs) {
+    const logs = await inParallel(some, async (task) => ({
+      task,
+      log: await readLog(store, task),
+      notes: noted.has(task) ? await readNotes(store, task) : [],
+    }));
+    for (const { task, log, notes } of logs) {
       if (log === '') say(`${whyEmpty(task)}\n`);
       else if (json) {
         const lines = jsonLines({ id: task.id, run: task.run }, (text) => write(visible(text)));
@@ -58,6 +71,7 @@ export async function writeLogs(
         const lines = (terminal ? readableLog(log) : log).replace(/\n$/, '').split('\n');
         await write(lines.map((line) => `${task.id}: ${line}\n`).join(''));
       }
+      if (notes.length > 0) say(suggest(notesText(notes, task.id)));
     }
   }
 }

@@ -38,9 +38,9 @@ export function showText(
   c: Colors,
   bucket: string,
   warning: NoticeWarning | null = null,
-  options: ShowOptions & { readonly waiting?: WaitReason | null } = {},
+  options: ShowOptions & { readonly waiting?: WaitReason | null; readonly notes?: readonly string[] } = {},
 ): string {
-  const { width = 80, waiting = null } = options;
+  const { width = 80, waiting = null, notes = [] } = options;
   const { lease } = task;
   const attempts = lease?.attempts ?? [];
   const until = endedMs(task);
@@ -74,6 +74,7 @@ export function showText(
     facts.push(['Redone', redone === 0 ? 'nothing' : `${showSpan(redone)} of computation`]);
     facts.push(...lossFacts(attempts), ['Cost', costText(cost)]);
   }
+  facts.push(...notes.map((note): Fact => ['Note', note]));
   const lines = [c.bold(task.run === 1 ? task.id : `${task.id}, run ${task.run}`), ...factLines(facts, options)];
   if (warning !== null) {
     const text = wrap(`Warning: ${warning.text}`, width).join('\n').replace('Warning:', c.yellow('Warning:'));

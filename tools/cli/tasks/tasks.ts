@@ -13,6 +13,7 @@ import { openCluster } from '../../client/open.js';
 import { remainsOf } from '../../client/tasks/clean.js';
 import { costOf } from '../../client/tasks/cost.js';
 import { type FindOptions, findTasks } from '../../client/tasks/named-tasks.js';
+import { readNotes } from '../../client/tasks/notes.js';
 import { readNoticeWarning } from '../../client/tasks/notice-fit.js';
 import { withReportedUsage } from '../../client/tasks/reported-usage.js';
 import { totalUsage } from '../../client/tasks/total-usage.js';
@@ -256,9 +257,17 @@ async function show(place: Place, ids: readonly string[], flags: Flags): Promise
   }
   const noticeWarning = await readNoticeWarning(place, task, spec);
   const usage = totalUsage(attempts, nowMs);
+  const notes = await readNotes(store, task);
   if (session.json)
-    writeJson({ ...showJson(task, spec, cost, store.bucket), values: task.values, usage, waiting, noticeWarning });
-  else write(showText(task, spec, cost, nowMs, session.colors, store.bucket, noticeWarning, options));
+    writeJson({
+      ...showJson(task, spec, cost, store.bucket),
+      values: task.values,
+      usage,
+      waiting,
+      noticeWarning,
+      notes,
+    });
+  else write(showText(task, spec, cost, nowMs, session.colors, store.bucket, noticeWarning, { ...options, notes }));
   return 0;
 }
 
@@ -286,13 +295,19 @@ async function logs(place: Place, ids: readonly string[], flags: Flags): Promise
       const option = flags.follow === true ? '--follow' : '--execution';
       throw new UserError(`${option} is for one task, but these are ${tasks.length}. Name one, such as ${task?.id}.`);
     }
-    await writeLogs(store, tasks, { terminal, json: session.json, write: writeWhole, say: writeError });
+    await writeLogs(store, tasks, {
+      terminal,
+      json: session.json,
+      write: writeWhole,
+      say: writeError,
+      suggest: session.suggest,
+    });
     return 0;
   }
   const lines = session.json ? jsonLines({ id: task.id, run: task.run }, (text) => writeWhole(visible(text))) : null;
   const output = { terminal, write: lines?.feed ?? writeWhole, say: writeError };
   if (flags.follow !== true) {
-    await writeLog(store, task, { ...output, fencingToken: readExecution(flags) });
+    await writeLog(store, task, { ...output, suggest: session.suggest, fencingToken: readExecution(flags) });
     await lines?.end();
     return 0;
   }

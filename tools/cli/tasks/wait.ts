@@ -1,13 +1,15 @@
 /** `synkti submit --wait`: follows the submitted tasks until they end. */
 
 import { isOutputLost, OUTPUT_LOST, unchangedIn } from '../../../aws/tasks/output.js';
+import type { QueueStore } from '../../../aws/tasks/store.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
 import { DISCARDED_LINE } from '../../../core/tasks/queue/discarded-files.js';
 import { unchangedText } from '../../../core/tasks/queue/unchanged-files.js';
-import { countText, several, wrap } from '../../../core/text/format.js';
+import { countText, several } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
 import { completeCommands } from '../../client/suggestions.js';
 import { findTasks } from '../../client/tasks/named-tasks.js';
+import { readNotes, selectWithNotes } from '../../client/tasks/notes.js';
 import type { Accepted } from '../../client/tasks/submit.js';
 import type { ClusterFlags } from '../flags.js';
 import { type CommandSession, printResult } from '../session.js';
@@ -16,9 +18,11 @@ import { writeError, writeOut, writeWhole } from '../terminal.js';
 import { endText, type Followed, follow, notDoneText } from './follow.js';
 import { followLog } from './follow-log.js';
 import { listJson } from './list.js';
+import { notesText } from './logs.js';
 import { reportWaits } from './wait-reasons.js';
 
 const INTERVAL_MS = 2_000;
+const MAX_NAMES = 20;
 
 /** Prints the log of a single task, or the changes of several tasks. @returns the exit code */
 export async function waitForTasks(session: CommandSession, accepted: Accepted, flags: ClusterFlags): Promise<number> {
@@ -41,8 +45,8 @@ export async function waitForTasks(session: CommandSession, accepted: Accepted, 
   }
   const unchanged = unchangedIn(tasks);
   if (unchanged !== undefined) writeError(`synkti: ${unchangedText(unchanged)}\n`);
-  // The log of a single task has already shown the line.
-  if (!showsLog(session, accepted)) writeError(discardedNote(tasks));
+  // The notes of a single task have come with its log.
+  if (!showsLog(session, accepted)) suggest(await firstNotes(store, tasks));
   const kept = tasks.find(({ lease }) => (lease?.output?.files ?? 0) > 0);
   if (kept !== undefined && !session.json) {
     suggest(`To download the output:\n  synkti tasks get ${kept.array ?? kept.id}\n`);
@@ -53,16 +57,23 @@ export async function waitForTasks(session: CommandSession, accepted: Accepted, 
 const showsLog = ({ json }: CommandSession, { tasks, arrays }: Accepted): boolean =>
   !json && tasks.length <= 1 && arrays.size === 0;
 
-/** Names the files that the first such task has left behind. Returns an empty text if no task has. */
-function discardedNote(tasks: readonly TaskView[]): string {
-  const found = tasks.flatMap(({ id, state, lease }) => {
-    const text = state === 'done' ? DISCARDED_LINE.exec(lease?.tail ?? '')?.[1] : undefined;
-    return text === undefined ? [] : [`${id}: ${printable(text)}`];
-  });
-  if (found.length === 0) return '';
-  const others =
-    found.length === 1 ? [] : [`The logs of ${countText(found.length - 1, 'other task')} name such files too.`];
-  return `${[...wrap(`synkti: ${found[0]}`, 80), ...others].join('\n')}\n`;
+/** Returns the notes of the first task that has any, and says where those of the others are. */
+async function firstNotes(store: QueueStore, tasks: readonly TaskView[]): Promise<string> {
+  const stored = new Set(await selectWithNotes(store, tasks));
+  // Nodes of 0.5.0 have this note in the log.
+  const inLog = ({ state, lease }: TaskView): string[] =>
+    state === 'done'
+      ? (DISCARDED_LINE.exec(lease?.tail ?? '')
+          ?.slice(1)
+          .map(printable) ?? [])
+      : [];
+  const [first, ...others] = tasks.filter((task) => stored.has(task) || inLog(task).length > 0);
+  if (first === undefined) return '';
+  const notes = stored.has(first) ? await readNotes(store, first) : inLog(first);
+  const names = [...new Set(others.map(({ array, id }) => array ?? id))].slice(0, MAX_NAMES).join(' ');
+  const count = countText(others.length, 'other task has', 'other tasks have');
+  const more = others.length === 0 ? '' : `${count} notes too. To see them:\n  synkti tasks logs ${names}\n`;
+  return notesText(notes, first.id) + more;
 }
 
 async function followAll(session: CommandSession, accepted: Accepted, signal: AbortSignal): Promise<Followed | null> {

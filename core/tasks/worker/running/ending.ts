@@ -28,8 +28,8 @@ const NEWER_STATE_NOTE =
   'The task also failed with the older state of its checkpoint folder. Its next execution starts from the newest state.';
 const NO_OUTPUT_NOTE = 'The output folder is empty.';
 const NO_OUTPUT_KEPT_NOTE = 'The output folder is empty, so the checkpoints of the task are kept.';
-const keptNote = (lack: string, id: string): string =>
-  `The output lacks ${lack}, so the checkpoint is kept. To download it: synkti tasks get ${id} --checkpoint`;
+const keptNote = (id: string): string =>
+  `The output lacks entries, so the checkpoint is kept. To download it: synkti tasks get ${id} --checkpoint`;
 
 /** Shells and Docker report a fatal signal as 128 plus the signal's number on Linux. */
 const SIGNALS_BY_EXIT_CODE: ReadonlyMap<number | null, string> = new Map([
@@ -69,8 +69,7 @@ function settleSuccess(state: WorkerState, task: OwnedTask, lease: Lease, { exit
   const isCheckpointKept = keepsCheckpoints(output ?? undefined);
   if (isCheckpointKept && !saveLastState(state, task)) return false;
   const checkpoint = newestCheckpoint(task, lease);
-  const lack = output?.omitted === undefined ? 'new files' : 'entries';
-  const omissionNote = isCheckpointKept && checkpoint !== null ? keptNote(lack, spec.id) : null;
+  const omissionNote = output?.omitted !== undefined && checkpoint !== null ? keptNote(spec.id) : null;
   const emptyNote = spec.checkpoint === null ? NO_OUTPUT_NOTE : NO_OUTPUT_KEPT_NOTE;
   const note = output?.files === 0 ? emptyNote : omissionNote;
   const change: LeaseChange = {

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { ExecutionInputs } from '../../../../agent/tasks/execution/execution-inputs.js';
-import type { ExecutionOptions } from '../../../../agent/tasks/execution/execution-options.js';
+import type { ExecutionContext } from '../../../../agent/tasks/execution/execution-options.js';
 import { SPEC } from '../../../core/tasks/worker/samples.js';
 
 const CHECKPOINT = { folder: 'state', intervalMs: null, notify: { by: 'none' } } as const;
@@ -11,6 +11,6 @@ it.each([
   ['suspend', { checkpoint: CHECKPOINT, suspend: true }, undefined],
 ])('sets PYTHONUNBUFFERED only if a task is never stopped: %s', async (_, change, value) => {
   const options = { spec: { ...SPEC, ...change }, environment: {}, workload: { environment: {} } };
-  const inputs = new ExecutionInputs(options as unknown as ExecutionOptions, new AbortController().signal);
+  const inputs = new ExecutionInputs(options as unknown as ExecutionContext, new AbortController().signal);
   expect((await inputs.sharedVariables()).PYTHONUNBUFFERED).toBe(value);
 });

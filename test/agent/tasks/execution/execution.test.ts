@@ -15,7 +15,6 @@ import { createTaskImages } from '../../../../agent/tasks/inputs/images.js';
 import { fillWithWorkdir } from '../../../../agent/tasks/inputs/workdir.js';
 import { createTaskUsers } from '../../../../agent/tasks/program/task-users.js';
 import { zip } from '../../../../aws/zip.js';
-import { discardedText } from '../../../../core/tasks/queue/discarded-files.js';
 import { workdirKey } from '../../../../core/tasks/queue/keys.js';
 import type { CheckpointRef, TaskSpec } from '../../../../core/tasks/queue/task.js';
 import type { WorkerEvent } from '../../../../core/tasks/worker/port.js';
@@ -158,7 +157,7 @@ describe('execution', () => {
     }
     const setup = `echo once $SHARED $OWN $TOKEN >> ${join(stateDir, 'setups')}; echo "made by the setup" > made`;
     const spec = specOf(['sh', 'main.sh'], { workdir: { ...packed.value, setup }, secrets: { TOKEN: SECRET } });
-    const tail = `made by the setup\noriginal\n8\nsynkti: ${discardedText(['input'])}\n`;
+    const tail = 'made by the setup\noriginal\n8\n';
     const ends = await Promise.all([1, 2].map((fencingToken) => run(spec, { fencingToken }).ended()));
     expect(ends).toMatchObject([
       { tail, exitCode: 0 },

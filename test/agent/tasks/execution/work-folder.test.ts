@@ -12,7 +12,7 @@ import { createFolderCache } from '../../../../agent/tasks/inputs/folder-cache.j
 import { createTaskImages } from '../../../../agent/tasks/inputs/images.js';
 import { createTaskUsers } from '../../../../agent/tasks/program/task-users.js';
 import { failure, success } from '../../../../core/result.js';
-import { workdirKey } from '../../../../core/tasks/queue/keys.js';
+import { notesKey, workdirKey } from '../../../../core/tasks/queue/keys.js';
 import { taskFrom } from '../../../../core/tasks/queue/submission.js';
 import { type CheckpointRef, type TaskSpec, taskKey } from '../../../../core/tasks/queue/task.js';
 import type { WorkerEvent } from '../../../../core/tasks/worker/port.js';
@@ -106,6 +106,7 @@ function start(spec: TaskSpec, fencingToken = 1, restore: CheckpointRef | null =
   return {
     next,
     containers,
+    notes: () => bucket.text(notesKey(spec, fencingToken)),
     async log(): Promise<string> {
       const { exitCode, tail, problem } = await next('task-ended');
       expect({ exitCode, problem }, tail).toEqual({ exitCode: 0, problem: null });
@@ -138,7 +139,6 @@ const LIST = `'${process.execPath}' -e 'for (const path of fs.readdirSync(".", {
   const content = stats.isSymbolicLink() ? fs.readlinkSync(path) : stats.isFile() && !/tool/.test(path) && fs.readFileSync(path, "utf8");
   console.log(path, stats.mtimeNs / 1000n, content);
 }'`;
-const withoutNotes = (log: string): string => log.replace(/^synkti: .*\n/gm, '');
 
 describe('the working folder as the checkpoint', () => {
   it('saves only what the task did, and comes back the same on each further node', async () => {
@@ -166,7 +166,7 @@ describe('the working folder as the checkpoint', () => {
     await first.log();
     const { ref, paths } = await first.save();
     expect(paths).toEqual(['in/b']);
-    expect(withoutNotes(await start(spec, 2, ref).log())).toBe('a\n');
+    expect(await start(spec, 2, ref).log()).toBe('a');
   });
 
   it('keeps links to the data and to the setup, and the times of the data', async () => {
@@ -195,7 +195,7 @@ describe('the working folder as the checkpoint', () => {
     const spec = await submit({ checkpoint: '.', setup }, [work, `cat in/new; ls ${victim}`], FILES);
     const first = start(spec);
     await first.log();
-    expect(withoutNotes(await start(spec, 2, (await first.save()).ref).log())).toBe('task\nfile\nsign\n');
+    expect(await start(spec, 2, (await first.save()).ref).log()).toBe('task\nfile\nsign\n');
   });
 
   it('saves the state of a marker, and keeps an output folder inside', async () => {
@@ -277,15 +277,27 @@ describe('the files that a task writes beside itself', () => {
     expect(log).toMatch(/^-rwxr-xr-x\n-rwxr-xr-x\n-rw-r.-r--\n-rwxr-xr-x\n$/);
   });
 
-  it('are named in the log if no output keeps them', async () => {
+  it('are named in a note if no output keeps them', async () => {
     const spec = await submit({ output: 'out', checkpoint: 'ck', setup: SETUP }, [work], FILES);
-    expect(await start(spec).log()).toBe(
-      'done\nsynkti: Discarded 2 files that the task wrote: "edited", "model.pt". To keep such files, use "--output .".\n',
+    const execution = start(spec);
+    expect(await execution.log()).toBe('done');
+    expect(await execution.notes()).toBe(
+      'Discarded 2 files that the task wrote: "edited", "model.pt". To keep such files, use "--output .".\n',
     );
   });
 
   it('are not named after a failure', async () => {
-    const ended = await start(await submit({}, [`${work}; exit 3`], FILES)).next('task-ended');
-    expect(ended.tail).toBe('done');
+    const execution = start(await submit({}, [`${work}; exit 3`], FILES));
+    expect((await execution.next('task-ended')).tail).toBe('done');
+    expect(await execution.notes()).toBe('');
+  });
+
+  it('get a note about their checkpoint if the output has only files of the workdir', async () => {
+    const execution = start(await submit({ output: 'old', checkpoint: 'ck' }, ['touch ck/model'], FILES));
+    await execution.log();
+    await execution.output();
+    expect(await execution.notes()).toMatch(
+      /^The output lacks new files, so the checkpoint is kept\. .* --checkpoint\n$/,
+    );
   });
 });

@@ -43,7 +43,7 @@ function newMachine() {
 
 function watch(machine: SharedMemory, requestMiB: number, user: number | null = null) {
   const notes: string[] = [];
-  return { notes, watch: new MemoryWatch({ requestMiB, user, note: async (text) => void notes.push(text) }, machine) };
+  return { notes, watch: new MemoryWatch({ requestMiB, user, note: (text) => void notes.push(text) }, machine) };
 }
 
 it.each([

@@ -79,6 +79,9 @@ export async function compare(comparison: Comparison, { onTestFinished }: TestCo
   const result = { exitCode: lease.attempts.at(-1)?.exitCode, output: await task.output(lease) };
   expect(result, context).toEqual(plain);
   expect(lease.attempts[0]?.end, context).toBe('interrupted');
+  if (program.traits.includes('logs-result')) {
+    expect(log.slice(-(plain?.output.stdout?.length ?? 0)), context).toBe(plain?.output.stdout);
+  }
   const startCount = log.match(START_LINE)?.length;
   const restored = second?.log().find(({ code }) => code === 'task-started')?.fields.restored;
   if (mode === 'checkpoint') {

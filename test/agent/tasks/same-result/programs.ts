@@ -27,6 +27,8 @@ const TRAITS = [
   'resumes',
   /** Its checkpoint folder is the working folder. Only ordinary checkpoints have such a folder. */
   'saves-beside',
+  /** It also logs its result, with which the log of the task must end. */
+  'logs-result',
 ] as const;
 
 export interface Program {

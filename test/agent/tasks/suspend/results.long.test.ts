@@ -31,7 +31,7 @@ describe('Python that writes into a full pipe', NEEDS_CRIU, () => {
     node.allow();
     expect(await node.next('task-ended')).toMatchObject({
       exitCode: 0,
-      tail: expect.stringMatching(/^awaits go\n1000000\nsynkti: Discarded 2 files .*\n$/),
+      tail: 'awaits go\n1000000\n',
     });
   });
 

@@ -31,7 +31,7 @@ it.each([
   scene.send({ type: 'output-saved', ...scene.execution, files, bytes: 1, unchanged: ['model'], note: null });
   if (isKept) scene.saved();
   expect(scene.lease.output).toMatchObject({ files, unchanged: { files: 1, paths: ['model'] } });
-  expect(scene.lease.tail.includes('The output lacks new files, so the checkpoint is kept.')).toBe(isKept);
+  expect(scene.lease.tail).not.toContain('The output lacks');
   scene.pass(300_000);
   expect(scene.s3.under('tasks/checkpoints/').length > 0).toBe(isKept);
 });

@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { ENDED, leaseKey, OUTPUTS } from '../../../../core/tasks/queue/keys.js';
+import { ENDED, leaseKey, notesKey, OUTPUTS } from '../../../../core/tasks/queue/keys.js';
 import { xmlResponse } from '../../../../tools/emulator/s3/response.js';
 import { type Ended, Run } from '../../cli/spawn.js';
 import type { TestBucket } from './bucket.js';
@@ -65,6 +65,35 @@ describe('submit --wait', { timeout }, () => {
     expect(end.err).toContain(
       'Note: the files in ck are deleted when the task is done.\nTo keep them, add --output ck\n',
     );
+  });
+
+  it('prints the lines of the program to stdout and the notes to stderr, like tasks logs', async () => {
+    const waiting = synkti('submit', '--id', 'noted', '--wait', '--', 'true');
+    const spec = await submitted(bucket, 'noted');
+    const out = 'synkti: a line of the program\n{"loss": 0.25}\n';
+    await bucket.put(notesKey(spec, 1), 'Discarded \u001b1 file.\n');
+    await bucket.archive(spec, leaseOf(spec, 'done', { tail: out }));
+    const expected = { code: 0, out, err: expect.stringMatching(/^synkti: Discarded \?1 file\.$/m) };
+    expect(await waiting).toMatchObject(expected);
+    expect(await synkti('tasks', 'logs', 'noted')).toMatchObject(expected);
+    expect((await synkti('tasks', 'show', 'noted')).out).toMatch(/^Note +Discarded \?1 file\.$/m);
+  });
+
+  it('prints the notes of the first member of an array that has any', async () => {
+    const waiting = synkti('submit', '--id', 'many', '--array', '0-2', '--wait', '--', 'true');
+    const spec = await submitted(bucket, 'many');
+    for (const id of ['many-0', 'many-1', 'many-2']) {
+      if (id !== 'many-0') await bucket.put(notesKey({ id, run: 1 }, 1), `A note of ${id}.\n`);
+      await bucket.put(leaseKey({ id, run: 1 }), JSON.stringify(leaseOf({ ...spec, id }, 'done', { tail: '1\n' })));
+    }
+    expect((await waiting).err).toContain(
+      'synkti: many-1: A note of many-1.\n1 other task has notes too. To see them:\n  synkti tasks logs many ',
+    );
+    expect(await synkti('tasks', 'logs', 'many')).toEqual({
+      code: 0,
+      out: 'many-0: 1\nmany-1: 1\nmany-2: 1\n',
+      err: 'synkti: many-1: A note of many-1.\nsynkti: many-2: A note of many-2.\n',
+    });
   });
 
   it('fails if an older node kept no files', async () => {

@@ -1,0 +1,46 @@
+/** Stores the notes of an execution in the bucket as they arise: see core/tasks/queue/notes.ts. */
+import { notesKey } from '../../../core/tasks/queue/keys.js';
+import { withNote, writeNotes } from '../../../core/tasks/queue/notes.js';
+import { taskKey } from '../../../core/tasks/queue/task.js';
+import { messageOf } from '../../../core/text/error-message.js';
+import { SECOND_MS } from '../../../core/units.js';
+import { serialQueue } from '../../base/serial-queue.js';
+import { withDeadline } from '../bucket/requests.js';
+import type { LiveLogOptions } from './live-log.js';
+
+/** The end of a task waits for its notes, so this is short. */
+const UPLOAD_TIMEOUT_MS = 5 * SECOND_MS;
+
+type NotesOptions = Omit<LiveLogOptions, 'logPath'>;
+
+export class Notes {
+  readonly #options: NotesOptions;
+  readonly #enqueue = serialQueue();
+  #notes: readonly string[] = [];
+  /** The list that the bucket has. */
+  #stored = this.#notes;
+
+  constructor(options: NotesOptions) {
+    this.#options = options;
+  }
+
+  readonly add = (text: string): void => {
+    const before = this.#notes;
+    this.#notes = withNote(before, text);
+    if (this.#notes !== before) void this.flush();
+  };
+
+  /** Uploads what the bucket lacks, also after an earlier failure. It never rejects, because no result depends on it. */
+  flush(): Promise<void> {
+    const { spec, fencingToken, transfer, log } = this.#options;
+    return this.#enqueue(async () => {
+      const notes = this.#notes;
+      if (notes === this.#stored) return;
+      const body = Buffer.from(writeNotes(notes));
+      await withDeadline(UPLOAD_TIMEOUT_MS, null, (signal) =>
+        transfer.put(notesKey(spec, fencingToken), body, { contentType: 'text/plain; charset=utf-8', signal }),
+      );
+      this.#stored = notes;
+    }).catch((error) => log('warn', 'task-log-not-saved', { task: taskKey(spec), why: messageOf(error) }));
+  }
+}
