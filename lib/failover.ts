@@ -65,7 +65,8 @@ export interface FailoverOptions {
   readonly bootTimeout?: Duration;
   /**
    * Restart a workload that was healthy and has been unhealthy for 90 seconds, and replace its node if restarts do not
-   * help. While most nodes are unhealthy, no node is replaced. Turn it off to inspect a hung process.
+   * help. While most nodes are unhealthy, one is replaced at a time, and only by a node that has stayed healthy under
+   * load. Turn it off to inspect a hung process.
    *
    * @default true
    */

@@ -57,7 +57,12 @@ export function createFallbackCloud(config: ClientConfig) {
       // The load balancer already removes draining targets.
       return targets
         .filter(({ state }) => state !== 'draining')
-        .map(({ instanceId, port, state }) => ({ instanceId, port, healthy: state === 'healthy' }));
+        .map(({ instanceId, port, state }) => ({
+          instanceId,
+          port,
+          healthy: state === 'healthy',
+          ...(state !== 'healthy' && state !== 'unhealthy' && { isUnchecked: true as const }),
+        }));
     },
 
     async returnMessage({ queue: QueueName, receipt: ReceiptHandle, afterSeconds: VisibilityTimeout }, options) {

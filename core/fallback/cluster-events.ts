@@ -140,7 +140,7 @@ export function operatorActions(
     },
     {
       kind: 'shared-failure',
-      summary: 'Most nodes are unhealthy, so none is replaced',
+      summary: 'Most nodes are unhealthy, so none is replaced until a new one works',
       nodes: unhealthy,
       causes: unhealthy.map((node) => node.repair?.workload),
     },

@@ -115,6 +115,8 @@ export interface RegisteredTarget {
   readonly instanceId: string;
   readonly port: number;
   readonly healthy: boolean;
+  /** True if the load balancer has no verdict: its first check is pending, or it does not check this target. */
+  readonly isUnchecked?: true;
 }
 
 /** A resource of the cluster that can outlive its node and keep costing money. */

@@ -11,11 +11,21 @@
  * changes, and failed status checks. They are longer than the agents' timeouts, so it acts only if no agent did.
  */
 
+import type { NodeView } from '../cloud.js';
 import { invariant } from '../invariant.js';
 import { addAnswers, type RecentAnswers } from '../relay/recent.js';
 import { releaseState } from '../release/record.js';
 import { withAwaitedSlots } from '../scaling/empty-slots.js';
-import { bySlot, isHolder, isLiveNode, lastLaunchMs, nextSlotLaunch, partitionedNodes } from '../slots/nodes.js';
+import {
+  bySlot,
+  isHolder,
+  isLiveNode,
+  isServing,
+  lastLaunchMs,
+  nextSlotLaunch,
+  partitionedNodes,
+  reportsFailure,
+} from '../slots/nodes.js';
 import { slotsOf } from '../spec/spec.js';
 import { MINUTE_MS } from '../units.js';
 import type { ClusterState, FallbackAction } from './action.js';
@@ -47,7 +57,7 @@ interface ClusterCounts {
   readonly desired: number;
   /** The number of desired slots without a working node. */
   readonly empty: number;
-  /** The number of desired slots with a serving node. */
+  /** The number of desired slots with a serving node that neither its agent nor the load balancer finds unhealthy. */
   readonly serving: number;
   readonly onDemand: number;
   /**
@@ -61,7 +71,7 @@ interface ClusterCounts {
   readonly launchDenied: number;
   /** The number of nodes with a workload that keeps exiting. */
   readonly crashLoops: number;
-  /** The number of unhealthy nodes that are not being replaced, because most other nodes are unhealthy too. */
+  /** The number of unhealthy nodes that wait for a canary, because most other nodes are unhealthy too. */
   readonly sharedFailures: number;
   readonly stoppedUpdates: number;
   /** The number of slots whose last nodes all left before they served. */
@@ -105,8 +115,17 @@ export function planReconciliation(facts: ReconciliationFacts): ReconciliationPl
       ...(voluntary?.action ? [voluntary.action] : []),
     ],
     returnBlocked: voluntary?.blocked['return-to-spot'] ?? null,
-    counts: countNodes(facts, { empty: emptySlots.length, serving, surplus }),
+    counts: countNodes(facts, { empty: emptySlots.length, serving: countHealthySlots(facts, working), surplus }),
   };
+}
+
+/** The state tag stays `serving` when a workload fails later, so it alone would hide an outage. */
+function countHealthySlots({ spec, targets }: ReconciliationFacts, working: readonly NodeView[]): number {
+  const failing = new Set(targets?.filter((one) => !one.healthy && !one.isUnchecked).map((one) => one.instanceId));
+  const healthyIn = bySlot(
+    working.filter((node) => isServing(node) && !reportsFailure(node) && !failing.has(node.instanceId)),
+  );
+  return [...slotsOf(spec)].filter((slot) => healthyIn(slot).length > 0).length;
 }
 
 function countNodes(

@@ -23,6 +23,7 @@ import { handleImds, reconcileInterruption } from './drain/interruption.js';
 import { reconcilePostponement } from './drain/postponed-replacement.js';
 import { reconcileBlockedDisruption } from './drain/safety.js';
 import { reconcileTaskWait } from './drain/tasks.js';
+import { reconcileCanary } from './health/canary.js';
 import { reconcileRepair } from './health/repair.js';
 import { handleWorkloadStatus, reconcileServing, reconcileStart } from './health/serving.js';
 import { addNewTargets } from './health/targets.js';
@@ -63,8 +64,9 @@ const CONTROLLERS: readonly ((state: NodeState, step: Step) => void)[] = [
   // After those above, which can start a drain. A draining node must not start workloads or register targets.
   reconcileServing,
   // After reconcileUpdate, so that a halted update is reported at once. It decides whether the node is on trial, which
-  // reconcileRepair reads.
+  // the next two read, and tracks the health checks that a canary must pass.
   reconcileRelease,
+  reconcileCanary,
   reconcileRepair,
   // After everything that can start a drain, so that the drain takes its first actions in the same step.
   reconcileLeaving,

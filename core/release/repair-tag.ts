@@ -6,7 +6,7 @@ export interface Repair {
   /**
    * - restarted: the agent has restarted the workload
    * - replacing: that did not help, so the node launches its replacement
-   * - shared: most nodes are unhealthy, so the node is not replaced
+   * - shared: most nodes are unhealthy, so the node is replaced only by a canary that has passed its test
    */
   readonly action: 'restarted' | 'replacing' | 'shared';
   readonly workload: string;
@@ -36,6 +36,6 @@ export function repairText({ action, workload, restarts }: Repair): string {
     case 'replacing':
       return `Restarts of the workload ${workload} did not help, so the node is being replaced.`;
     case 'shared':
-      return `The workload ${workload} is unhealthy, like those of most nodes. The cause is shared, so no node is replaced.`;
+      return `The workload ${workload} is unhealthy, like those of most nodes. The cause may be shared, so the node stays until a new one has proved to work.`;
   }
 }

@@ -43,7 +43,7 @@ function wasJustReclaimed(node: NodeView, successors: readonly NodeView[], wallM
   return isRecent && isInterrupted(node);
 }
 
-/** Returns the zones in which a node has failed to boot or to serve, and no later node has served. */
+/** Returns the zones in which a node has failed to start or two have fallen ill, and no later node has served. */
 export function findFailedZones(nodes: readonly NodeView[], spec: Spec, wallMs: WallMs): string[] {
   const serving = nodes.filter(isServing);
   // A version that works nowhere says nothing about a zone, except to the launch that tries it once more.
@@ -59,13 +59,23 @@ export function findFailedZones(nodes: readonly NodeView[], spec: Spec, wallMs: 
   const hasFailed = (node: NodeView): boolean =>
     hasFailedTrial(node) ||
     hasFailedToBoot(node) ||
-    // The agent drains when the reconciler terminates its node, so the state tag does not show that it never served.
-    (!isHolder(node) && !isInterrupted(node) && (node.failedCheck ?? node.crashLoop ?? null) !== null) ||
-    node.repair?.action === 'replacing' ||
+    isUnhealthy(node) ||
     (isLiveNode(node) && (node.phase ?? null) === null && isBootOverdue(node, spec.policy, wallMs));
   // A node that served and has left since, for example in a scale-in, speaks for its zone too.
   const worked = [...serving, ...nodes.filter((node) => node.drain?.hasServed === true && !hasFailed(node))];
   const hasRecovered = ({ zone, launchTimeMs }: NodeView): boolean =>
     worked.some((node) => node.zone === zone && node.launchTimeMs > launchTimeMs);
-  return nodes.filter((node) => hasFailed(node) && blamesZone(node) && !hasRecovered(node)).map(({ zone }) => zone);
+  const failed = nodes.filter((node) => hasFailed(node) && blamesZone(node) && !hasRecovered(node));
+  // A node that has served shows that its zone worked, so a defect of its own is more likely, until a second one fails.
+  const isEvidence = (node: NodeView): boolean =>
+    !(isServing(node) || node.drain?.hasServed) || failed.some((other) => other !== node && other.zone === node.zone);
+  return failed.filter(isEvidence).map(({ zone }) => zone);
+}
+
+/** The agent drains when the reconciler terminates its node, so the state tag does not show that it never served. */
+function isUnhealthy(node: NodeView): boolean {
+  // A canary that has failed like the old nodes points to a cause that they share.
+  if (node.trial == null && node.drain?.cause === 'surplus' && !node.drain.hasServed) return false;
+  const hasLeftSick = !isHolder(node) && !isInterrupted(node) && (node.failedCheck ?? node.crashLoop ?? null) !== null;
+  return hasLeftSick || node.repair?.action === 'replacing';
 }

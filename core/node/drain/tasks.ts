@@ -5,6 +5,7 @@ import { MAX_STOP_MS } from '../../tasks/worker/drain/stop-times.js';
 import { countText } from '../../text/format.js';
 import { after, NEVER, type WallMs } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
+import { isCanary } from '../health/canary-state.js';
 import type { Step } from '../step.js';
 import { blockDisruption } from './safety.js';
 
@@ -53,14 +54,14 @@ export function areTasksMovable(
 
 /**
  * True while the node must not claim new tasks, because it waits for its current ones or for its replacement before it
- * drains, or because the sizer has given up its slot.
+ * drains, because it is a canary that may leave again, or because the sizer has given up its slot.
  */
 export function isCordoned(state: ReadonlyState): boolean {
   const { spec, identity, scaling } = state;
   const { slot } = identity.slotLaunch;
   // The sizer may have given a slot's vCPUs to others while its node was booting, so only the size record opens a node.
   const isRemoved = catalogOf(spec)?.isMixed === true && (scaling.syncedMs === null || !slotsOf(spec).has(slot));
-  const isLeavingSoon = isWaitingForTasks(state) || state.postponement !== null;
+  const isLeavingSoon = isWaitingForTasks(state) || state.postponement !== null || isCanary(state);
   return isLeavingSoon || isRemoved || spec.closedSlots?.includes(slot) === true;
 }
 

@@ -1,5 +1,6 @@
 import type { MonoMs, WallMs } from '../../time.js';
 import { LONG_AGO } from '../step.js';
+import { type CanaryState, SharedFailureState } from './canary-state.js';
 
 /** This node's part in repairing unhealthy workloads: see repair.ts. */
 export class RepairState {
@@ -17,6 +18,9 @@ export class RepairState {
   aloneSinceMs: MonoMs | null = null;
   /** When this node last saw that most nodes were unhealthy, which points to a cause outside of this node. */
   lastSharedFailureMs = LONG_AGO;
+  readonly shared = new SharedFailureState();
+  /** This node's test as a canary, or null if it has never been one. */
+  canary: CanaryState | null = null;
 }
 
 /** One moment on both clocks: monotonic time for timeouts, and wall time for the repair tag. */

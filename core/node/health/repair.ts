@@ -4,7 +4,7 @@
  *     it is unhealthy for `restartAfterMs`                     -> restart it
  *     it keeps failing, or is not healthy by the boot timeout  -> launch a replacement, and drain when that is healthy
  *     the same, while the slot's older node still works        -> drain, so that the older node stays
- *     most nodes are unhealthy, so the cause is shared         -> restart it, but keep the node
+ *     most nodes are unhealthy, so the cause may be shared     -> restart it, and queue for a canary (shared-failure.ts)
  *
  * A program that is starting or loading a model gets the whole boot timeout, even after an exit. A workload that was
  * never healthy on this node is left to the reconciler, unless it is a replica. The tag `synkti:repair`
@@ -29,7 +29,9 @@ import { CRASH_LOOP_EXITS, writeOwnTag } from '../peers/own-tags.js';
 import { shouldRunHere } from '../replicas/replicas.js';
 import { runsEverywhere } from '../replicas/reported-replicas.js';
 import type { Step } from '../step.js';
+import { isCanary } from './canary-state.js';
 import type { WorkloadHistory } from './repair-state.js';
+import { isQueued, reconcileSharedFailure } from './shared-failure.js';
 import { failsAtLoadBalancer } from './targets.js';
 import type { WorkloadState } from './workload-state.js';
 
@@ -42,7 +44,7 @@ const RESTART_GROUPS = 4;
 /** A restart stays in the tag for this long, so that three runs of the reconciler see it. */
 const REPORT_RETENTION_MS = 15 * MINUTE_MS;
 
-/** What a workload needs beyond restarts: a new node, patience because the cause is shared, or the older node. */
+/** What a workload needs beyond restarts: a new node, a canary because the cause may be shared, or the older node. */
 type Verdict = 'replacing' | 'shared' | 'yielding';
 
 export function reconcileRepair(state: Writable<'repair' | LeaveFields>, step: Step): void {
@@ -55,6 +57,7 @@ export function reconcileRepair(state: Writable<'repair' | LeaveFields>, step: S
   // The tag has room for one workload. One with a verdict takes precedence over one that was only restarted.
   let report: Repair | null = null;
   let needsReplacement = false;
+  let sharedWorkload: string | null = null;
   for (const [name, workload] of state.workloads) {
     const history = updateHistory(state, name, workload, step);
     if (history === null) continue;
@@ -65,6 +68,7 @@ export function reconcileRepair(state: Writable<'repair' | LeaveFields>, step: S
       return;
     }
     needsReplacement ||= verdict === 'replacing';
+    if (verdict === 'shared') sharedWorkload ??= name;
     const { restarts, lastRestart, unhealthySince } = history;
     const isRecent = lastRestart !== null && step.scheduleIfFuture(after(lastRestart.nowMs, REPORT_RETENTION_MS));
     const action = verdict ?? (isRecent ? 'restarted' : null);
@@ -74,9 +78,14 @@ export function reconcileRepair(state: Writable<'repair' | LeaveFields>, step: S
   if (needsReplacement && !repair.isReplacing) {
     step.log('warn', 'repair-replacing', { workload: report?.workload ?? '' });
   }
+  const isWidespread = isFailureWidespread(state, step);
+  reconcileSharedFailure(state, { workload: sharedWorkload, isWidespread }, step);
+  needsReplacement ||= repair.shared.attempt !== null;
+  if (report?.action === 'shared' && !isWidespread) report = { ...report, action: 'replacing' };
   // A replacement that is already on its way takes over, even if the last restart has helped for a moment.
   repair.isReplacing = needsReplacement || (repair.isReplacing && isReplacementUnderWay(state));
-  if (repair.isReplacing && report?.action === 'restarted') report = { ...report, action: 'replacing' };
+  if (repair.isReplacing && repair.shared.attempt === null && report?.action === 'restarted')
+    report = { ...report, action: 'replacing' };
   repair.wantsReplacement = isAloneOnTrial(state, step) || repair.isReplacing;
   if (repair.wantsReplacement && findReplacement(state) === null && slotsOf(state.spec).has(ownSlot(state))) {
     launchOwnReplacement(state, step);
@@ -108,8 +117,9 @@ function updateHistory(
   step: Step,
 ): WorkloadHistory | null {
   const { histories } = state.repair;
+  const isUnderTest = state.release.isOnTrial || isCanary(state);
   const isRepairable = workload.isRestartable || isWorkerStuck(state, workload, step);
-  if (!isRepairable || workload.stopRequested || !shouldRunHere(state, name) || state.release.isOnTrial) {
+  if (!isRepairable || workload.stopRequested || !shouldRunHere(state, name) || isUnderTest) {
     histories.delete(name);
     return null;
   }
@@ -179,8 +189,7 @@ function repairWorkload(
   if (areMostNodesUnhealthy(state)) state.repair.lastSharedFailureMs = step.nowMs;
   // A node whose slot has a working older node needs no replacement, so a shared cause is no reason to keep it.
   const canYield = hasWorkingPredecessor(state);
-  // A shared failure is remembered for a while, because workloads in a crash loop look healthy for moments.
-  const isShared = !canYield && step.scheduleIfFuture(after(state.repair.lastSharedFailureMs, restartAfterMs));
+  const isShared = !canYield && (isFailureWidespread(state, step) || isQueued(state));
   const unhealthySinceMs = history.unhealthySince.nowMs;
   const isLasting = !step.scheduleIfFuture(after(unhealthySinceMs, restartAfterMs));
   if (!state.spec.policy.repair) return isShared && isLasting ? 'shared' : null;
@@ -198,6 +207,10 @@ function repairWorkload(
   if (canYield) return 'yielding';
   return mayLaunchReplacement(state, unhealthySinceMs, step) ? 'replacing' : null;
 }
+
+/** A shared failure is remembered for a while, because workloads in a crash loop look healthy for moments. */
+const isFailureWidespread = ({ repair, timings }: ReadonlyState, step: Step): boolean =>
+  step.scheduleIfFuture(after(repair.lastSharedFailureMs, timings.restartAfterMs));
 
 function restartDueMs(
   state: ReadonlyState,

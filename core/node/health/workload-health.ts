@@ -4,16 +4,17 @@ import { after } from '../../time.js';
 import type { ReadonlyState } from '../access.js';
 import { shouldRunHere } from '../replicas/replicas.js';
 import type { Step } from '../step.js';
+import { isCanary } from './canary-state.js';
 import { isActive } from './target-health.js';
 import { failsAtLoadBalancer, isInSpec, isUnprovenTarget } from './targets.js';
 
 /**
- * The health that this node reports to its peers. A node on trial reports `starting`, so that no node drains for it and
- * its failure does not count as a failure of the service.
+ * The health that this node reports to its peers. A node on trial or a canary reports `starting`, so that no node drains
+ * for it and its failure does not count as a failure of the service.
  */
 export function reportedHealth(state: ReadonlyState): WorkloadHealth {
   const health = workloadHealth(state);
-  if (state.release.isOnTrial && health !== 'stopped') return 'starting';
+  if ((state.release.isOnTrial || isCanary(state)) && health !== 'stopped') return 'starting';
   return health === 'healthy' && hasNeverPassed(state) ? 'unhealthy' : health;
 }
 

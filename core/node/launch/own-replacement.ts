@@ -33,8 +33,9 @@ export function trackFailedReplacements(state: Writable<'failedReplacements'>, s
     if (slot !== own.slot || generation <= Math.max(counted, own.generation)) continue;
     const isEnded = meta.leaving === null ? status === 'dead' : meta.leaving.cause !== 'interruption';
     if (!isEnded) continue;
-    // A node that is sent away says nothing about its zone.
-    const blamesZone = meta.workload !== 'healthy' && meta.leaving?.cause !== 'surplus';
+    // A node that is sent away says nothing about its zone. A canary leaves in the same way after it has failed.
+    const isSentAway = meta.leaving?.cause === 'surplus' && state.repair.shared.illness === null;
+    const blamesZone = meta.workload !== 'healthy' && !isSentAway;
     const failed = blamesZone ? { ...zones, [meta.zone]: generation } : zones;
     state.failedReplacements = { specVersion, generation, count: count + 1, atMs: step.nowMs, zones: failed };
   }

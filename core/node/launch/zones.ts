@@ -15,7 +15,8 @@ import { type Spec, slotsOf } from '../../spec/spec.js';
 import type { Context } from '../../time.js';
 import { HOUR_MS } from '../../units.js';
 import type { ReadonlyState } from '../access.js';
-import { hasWorkingPredecessor } from '../peers/membership.js';
+import { isCanary } from '../health/canary-state.js';
+import { hasWorkingPredecessor, predecessors } from '../peers/membership.js';
 
 /** Combines gossip, which is faster, with the nodes that EC2 listed for this launch, which include booting ones. */
 export function poolFacts(state: ReadonlyState, { slot, listed }: Provisioning, spec: Spec, ctx: Context): PoolFacts {
@@ -31,7 +32,10 @@ export function poolFacts(state: ReadonlyState, { slot, listed }: Provisioning, 
   ];
   const failedZones = findFailedZones(listed, spec, ctx.wallMs);
   if (slot !== state.identity.slotLaunch.slot) return { nodes, failedZones, purpose: 'fill' };
-  if (state.repair.isReplacing || isStoppedUnhealthy(state)) failedZones.push(state.identity.zone);
+  // If each sick node sent its canary to another zone, healing the cluster would unbalance it.
+  const { isReplacing, shared } = state.repair;
+  const suspectsZone = isReplacing && !(shared.illness !== null && shared.spansZones);
+  if (suspectsZone || isStoppedUnhealthy(state)) failedZones.push(state.identity.zone);
   // A new launch in this slot has no list from EC2 yet, and gossip soon forgets a node that has ended.
   const failedGenerations = ctx.nowMs - state.failedReplacements.atMs < HOUR_MS ? state.failedReplacements.zones : {};
   failedZones.push(...Object.keys(failedGenerations));
@@ -58,10 +62,11 @@ const isStoppedUnhealthy = ({ leaving, drain, unhealthySinceMs }: ReadonlyState)
 
 /**
  * True if this node was stopped while it was unhealthy, and the node that it was to replace still works. Its own
- * replacement would end that node for nothing. Whoever wanted the move tries again.
+ * replacement would end that node for nothing. Whoever wanted the move tries again. So does the sick node of a canary,
+ * after a pause.
  */
 export const isFailedMove = (state: ReadonlyState): boolean =>
-  isStoppedUnhealthy(state) && hasWorkingPredecessor(state);
+  isStoppedUnhealthy(state) && (isCanary(state) ? predecessors(state).length > 0 : hasWorkingPredecessor(state));
 
 function placeMember(state: ReadonlyState, member: Member, { wallMs }: Context): PlacedNode {
   const { slotLaunch, zone, instanceType, lifecycle, standby } = member.meta;

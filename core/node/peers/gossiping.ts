@@ -13,6 +13,7 @@ import { after } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { trackImmovableTasks } from '../drain/long-tasks.js';
 import { trackPeakFreeMemory } from '../drain/safety.js';
+import { turnEntry } from '../health/canary-state.js';
 import { reportedHealth } from '../health/workload-health.js';
 import type { Publication } from '../port.js';
 import { handleSpecVersion, publishedSpecVersion } from '../release/spec-watch.js';
@@ -136,6 +137,8 @@ export function buildMeta(state: ReadonlyState): Meta {
   for (const { stage, slotLaunch } of provisionings.values()) {
     if (stage !== 'over' && provisioning.length < MAX_PROVISIONING) provisioning.push(slotLaunch);
   }
+  const { turn } = state.repair.shared;
+  const entries = turn === null ? [RULES_ENTRY] : [RULES_ENTRY, turnEntry(turn)];
   return {
     slotLaunch: identity.slotLaunch,
     zone: identity.zone,
@@ -143,7 +146,7 @@ export function buildMeta(state: ReadonlyState): Meta {
     lifecycle: identity.lifecycle,
     freeMemoryMiB: published.freeMemoryMiB,
     freeGpuMemoryMiB: published.freeGpuMemoryMiB,
-    cachedData: [...published.cachedData, RULES_ENTRY],
+    cachedData: [...published.cachedData.slice(0, MAX_CACHED_DATA - entries.length), ...entries],
     newestTaskAt: state.newestTaskAt,
     onDemandRequested: state.onDemandRequested,
     workload: reportedHealth(state),

@@ -14,6 +14,7 @@ import { HOUR_MS, MINUTE_MS } from '../../units.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { isCallPending, sendCall } from '../calls.js';
 import { isInLaunchLoop, longTasksTag } from '../drain/long-tasks.js';
+import { isCanary } from '../health/canary-state.js';
 import type { Step } from '../step.js';
 import type { OwnTag } from './tag-state.js';
 
@@ -116,7 +117,9 @@ function handleTagWrite(state: Writable<'ownTags'>, tag: OwnTag, value: string, 
 
 /** Writes the node's phase to the tag `synkti:state`. A node counts as serving only once it is healthy. */
 function writePhase(state: Writable<'phaseTag' | 'calls'>, step: Step): void {
-  const isServing = state.phase === 'serving' && state.meta.workload === 'healthy';
+  // The reconciler ends a node that has not served by the boot timeout, which can fall into the test of a canary.
+  const isHealthy = isCanary(state) ? state.release.passingSinceMs !== null : state.meta.workload === 'healthy';
+  const isServing = state.phase === 'serving' && isHealthy;
   if (isServing && state.phaseTag.wanted !== 'serving')
     state.phaseTag = { ...state.phaseTag, wanted: 'serving', hasServed: true };
   const { wanted, written, dueMs, omitsOtherTags } = state.phaseTag;

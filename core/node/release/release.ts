@@ -29,6 +29,7 @@ import { after } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { noteAwsTime } from '../aws-time.js';
 import { isCallPending, sendCall } from '../calls.js';
+import { isCanary } from '../health/canary-state.js';
 import { findUnconfirmedTarget, pollTargetHealth } from '../health/target-health.js';
 import { workloadHealth } from '../health/workload-health.js';
 import { isPoller, othersInSlot } from '../peers/membership.js';
@@ -44,7 +45,7 @@ export function reconcileRelease(state: Writable<'release' | 'targets' | 'calls'
   // A candidate is a node that could prove the spec's version.
   const isCandidate = releaseState(spec, release.record).state !== 'proven' && isCurrent(state.revision, spec);
   release.unprovenSinceMs = isCandidate ? (release.unprovenSinceMs ?? step.nowMs) : null;
-  const hasPassed = trackHealthChecks(state, isCandidate || release.isOnTrial, step);
+  const hasPassed = trackHealthChecks(state, isCandidate || release.isOnTrial || isCanary(state), step);
   // Replicas run on a few nodes only, so the proof also waits until each of them has run with this version.
   const hasProof = hasPassed && isCandidate && areReplicasCurrent(state);
   // A node with a proof stays on trial until the proof is stored. Without one, passing is enough.

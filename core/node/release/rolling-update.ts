@@ -21,6 +21,7 @@ import type { RollingUpdate } from '../drain/disruption-state.js';
 import { type LeaveFields, leave } from '../drain/draining.js';
 import { replacementSettledMs } from '../drain/interruption.js';
 import { blockDisruption, isDisruptionAllowed } from '../drain/safety.js';
+import { isCanary } from '../health/canary-state.js';
 import { isBroken, workloadHealth } from '../health/workload-health.js';
 import { launchOwnReplacement } from '../launch/own-replacement.js';
 import { haltUpdate } from '../launch/provisioning.js';
@@ -42,6 +43,8 @@ export function reconcileUpdate(
     if (makesWayForSecondTrial(state) || cannotTakeOver(state, step)) leave(state, 'surplus', null, step);
     return;
   }
+  // A canary reports `starting` and so looks broken, but must first take over or leave.
+  if (isCanary(state)) return;
   // A node that is draining, or whose slot was removed, will be gone without an update.
   if (state.phase !== 'serving' || !slotsOf(state.spec).has(state.identity.slotLaunch.slot)) return;
   if (isBroken(state, step) && (isOutdatedReplacement(state) || isFailingTrial(state))) {

@@ -14,6 +14,7 @@ import { countText, elapsedText, timeText } from '../../../core/text/format.js';
 import { wallMs } from '../../../core/time.js';
 import { safetyView } from '../change/safety.js';
 import type { Answers, OpsNode } from './answers.js';
+import { findCanaryIssues } from './canary-issues.js';
 import { findDrainIssues } from './drain-issues.js';
 import { findLaunchIssues } from './launch-issues.js';
 import { findReleaseIssues } from './release-issues.js';
@@ -41,6 +42,7 @@ export function findIssues(
   const found = [
     ...slotIssues(view),
     ...view.nodes.flatMap((row) => nodeIssues(row, view.spec)),
+    ...findCanaryIssues(view),
     ...partitions(view),
     ...findReplicaIssues(view, answers),
     ...capacity(view),

@@ -158,6 +158,7 @@ const ISSUE_LEVELS = {
   'tasks-waiting': 'waiting',
   starting: 'waiting',
   standby: 'waiting',
+  canary: 'waiting',
   draining: 'waiting',
   'replacement-delayed': 'waiting',
   unbalanced: 'waiting',

@@ -58,11 +58,29 @@ describe('a workload that stays unhealthy', () => {
     expect([restarts(scene), scene.host.state.meta.workload]).toEqual([1, 'unhealthy']);
   });
 
-  it('keeps its node and reports the shared cause if most nodes are unhealthy', () => {
+  it('keeps its node, reports the shared cause, and launches one canary if most nodes are unhealthy', () => {
     const scene = serving();
     scene.peers['i-1'] = { slotLaunch: slotLaunchOf(0), workload: 'unhealthy' };
+    scene.pass(20, SICK);
+    expect([restarts(scene), scene.launches()]).toEqual([1, []]);
+    // The peer has a lower slot, but publishes no turn, like a node of release 0.5.0.
+    scene.pass(20, SICK);
+    expect([scene.launches(), scene.host.state.leaving]).toEqual([['generation 5, template 3'], null]);
+    expect(lastTag(scene)).toMatch(/^shared api /);
+  });
+
+  it.each(['canary=wait:0', 'canary=try:0', 'canary=pause:1'])('launches no canary beside a peer with %s', (entry) => {
+    const scene = serving();
+    scene.peers['i-1'] = { slotLaunch: slotLaunchOf(0), workload: 'unhealthy', cachedData: [entry] };
+    scene.pass(40, SICK);
+    expect(scene.launches()).toEqual([]);
+  });
+
+  it('launches no canary if repairs are turned off', () => {
+    const scene = serving({ repair: false });
+    scene.peers['i-1'] = { slotLaunch: slotLaunchOf(0), workload: 'unhealthy' };
     scene.pass(80, SICK);
-    expect([restarts(scene), scene.launches()]).toEqual([3, []]);
+    expect([restarts(scene), scene.launches()]).toEqual([0, []]);
     expect(lastTag(scene)).toMatch(/^shared api /);
   });
 
@@ -106,4 +124,31 @@ it('leaves a model alone that loads again after an exit', () => {
   scene.pass(28, { ...SICK, exits: 1 });
   scene.pass(5);
   expect([restarts(scene), scene.launches()]).toEqual([0, []]);
+});
+
+describe('a canary whose workload only the load balancer checks', () => {
+  function canary(): Scene {
+    const workloads = OLD.workloads.map((workload) => ({ ...workload, health: null }));
+    const spec = { ...OLD, workloads, policy: policyOf({ bootTimeoutMs: 60_000 }) };
+    const scene = new Scene(spec, recordOf(spec));
+    scene.peers['i-3'] = { slotLaunch: slotLaunchOf(1, 3), workload: 'unhealthy', cachedData: ['canary=try:0'] };
+    return scene;
+  }
+
+  it('reports that it is healthy only after its test', () => {
+    const scene = canary();
+    scene.pass(25);
+    expect(scene.host.state.meta.workload).toBe('starting');
+    scene.pass(10);
+    expect(scene.host.state.meta.workload).toBe('healthy');
+  });
+
+  it('leaves without a replacement if the load balancer never passes it', () => {
+    const scene = canary();
+    scene.balancer = FAILS;
+    scene.pass(55);
+    expect([scene.host.state.meta.workload, scene.host.state.leaving]).toEqual(['starting', null]);
+    scene.pass(7);
+    expect([scene.host.state.leaving?.cause, scene.launches()]).toEqual(['surplus', []]);
+  });
 });

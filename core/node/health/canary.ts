@@ -1,0 +1,55 @@
+/**
+ * The test of a canary, which is the additional node that a sick cluster tries (shared-failure.ts). The canary registers
+ * with the load balancer and gets its share of the requests, but reports `starting` to its peers, so that the sick node
+ * does not drain for it. It takes no tasks, because it may have to leave again.
+ *
+ *     it passes the agent's and the load balancer's checks for three minutes without a break -> it takes over the slot
+ *     it does not pass them at any moment after the boot timeout                             -> it drains as surplus
+ *
+ * The canary judges itself, because only it learns the load balancer's verdict. A workload without a health check of the
+ * agent counts as healthy from its start, even if its database is down.
+ */
+import { wantedRevision } from '../../spec/revision.js';
+import { after } from '../../time.js';
+import type { Writable } from '../access.js';
+import { type LeaveFields, leave } from '../drain/draining.js';
+import { predecessors } from '../peers/membership.js';
+import type { Step } from '../step.js';
+import { turnOf } from './canary-state.js';
+import { failuresInCluster } from './shared-failure.js';
+
+/**
+ * The length of the test, as a multiple of `provingMs`. If too much load has made the nodes sick, a new one is healthy at
+ * first, and fails only after the load balancer has found it, its queues have filled, and several checks have failed.
+ */
+const TEST_FACTOR = 3;
+
+export function reconcileCanary(state: Writable<'repair' | LeaveFields>, step: Step): void {
+  if (state.phase !== 'serving') return;
+  const { repair, release, spec, timings } = state;
+  if (repair.canary === null) {
+    // A node that tries a new version has a test of its own.
+    if (release.isOnTrial || !predecessors(state).some(({ meta }) => turnOf(meta)?.phase === 'try')) return;
+    repair.canary = { isUnderTest: true, wantedRevision: wantedRevision(spec) };
+    step.log('info', 'canary-started', {});
+  }
+  if (!repair.canary.isUnderTest) return;
+  const { passingSinceMs } = release;
+  // A deployment may bring the fix, and the update of this slot must not wait for the test.
+  const isCutShort = repair.canary.wantedRevision !== wantedRevision(spec);
+  const hasPassed =
+    passingSinceMs !== null &&
+    (isCutShort || !step.scheduleIfFuture(after(passingSinceMs, TEST_FACTOR * timings.provingMs)));
+  if (hasPassed || predecessors(state).length === 0) {
+    repair.canary = { ...repair.canary, isUnderTest: false };
+    repair.shared.failures = failuresInCluster(state);
+    repair.shared.isOnProbation = true;
+    step.log('info', 'canary-admitted', { hasPassed });
+  } else if (
+    passingSinceMs === null &&
+    (isCutShort || !step.scheduleIfFuture(after(state.startedMs, spec.policy.bootTimeoutMs)))
+  ) {
+    step.log('warn', 'canary-leaving', { isCutShort });
+    leave(state, 'surplus', null, step);
+  }
+}

@@ -1,0 +1,24 @@
+/** Says what a cluster does about a failure of most of its nodes: see core/node/health/shared-failure.ts. */
+import { hasSharedFailure } from '../../../core/fallback/cluster-events.js';
+import { isHolder, isInterrupted } from '../../../core/slots/nodes.js';
+import type { OpsNode } from './answers.js';
+import { type Issue, isReplacement, issueOf, type Observed } from './view.js';
+
+export function findCanaryIssues({ nodes: rows, ended, spec }: Observed): Issue[] {
+  const sick = rows.filter(({ node }) => isHolder(node) && hasSharedFailure(node));
+  if (sick.length === 0) return [];
+  if (!spec.policy.repair) return [issueOf('canary', 'No node is replaced, because failover.repair is off.')];
+  const isCanary = (node: OpsNode): boolean =>
+    node.trial == null &&
+    !hasSharedFailure(node) &&
+    sick.some((row) => isReplacement(node.slotLaunch, row.node.slotLaunch));
+  const running = rows.find(({ node }) => isHolder(node) && isCanary(node));
+  if (running !== undefined) {
+    const text = `The cluster tries the additional node ${running.node.instanceId}. If that stays healthy, the unhealthy nodes are replaced one at a time.`;
+    return [issueOf('canary', text, [running])];
+  }
+  const failed = [...rows.map(({ node }) => node), ...ended].find((node) => isCanary(node) && !isInterrupted(node));
+  if (failed === undefined) return [];
+  const text = `The additional node ${failed.instanceId} did not take over, so the old nodes stay, and the next try backs off. Look for what all nodes need, such as a database.`;
+  return [{ ...issueOf('canary', text), command: `synkti logs ${failed.instanceId}` }];
+}
