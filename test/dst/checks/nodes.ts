@@ -32,9 +32,10 @@ function holdsSlot(machine: Machine | null): boolean {
   // The service of a node still works when its task worker has lost S3, but no node makes way for such a one.
   if (machine.bridge?.health === 'unhealthy') return false;
   // Older releases lack some of these fields.
-  const { release, standby, targets, blockedDisruption, replicas, meta, taskWait, spec } = machine.controller;
-  // A node on trial runs beside the older node until its version has proved itself. So does a standby node, on purpose.
-  if (release?.isOnTrial || standby !== 'none') return false;
+  const { release, repair, standby, targets, blockedDisruption, replicas, meta, taskWait, spec } = machine.controller;
+  // A node on trial runs beside the older node until its version has proved itself. So does a standby node, on purpose,
+  // and a canary until the recovered node of its slot has released it.
+  if (release?.isOnTrial || repair?.canary?.isUnderTest || standby !== 'none') return false;
   // A node serves until its replacement is a target, which takes long if AWS loses the calls.
   if (targets.some(({ state }) => state !== 'registered')) return false;
   // A node stays during an on-demand request, and for its tasks. The bound of a handover applies to the latter.
