@@ -5,6 +5,7 @@ import { holds, type Offer, without } from '../fit.js';
 import type { TaskSpec } from '../queue/task.js';
 import { allowedSlots } from './running/node-problem.js';
 import { canSuspend } from './running/suspend.js';
+import type { OwnedTask } from './running/task-state.js';
 import type { Capacity, WorkerState } from './state.js';
 
 export interface FreeResources extends Offer {
@@ -21,10 +22,19 @@ export const totalResources = ({ options }: WorkerState): FreeResources => ({
   slots: options.workload.maxTasks,
 });
 
+/**
+ * Returns the tasks that run here or are about to. A node also holds a task while it records that the task has lost too
+ * many nodes. It does that whether or not the task fits, and never starts it.
+ */
+export const occupyingTasks = ({ tasks }: WorkerState): OwnedTask[] =>
+  [...tasks.values()].filter(
+    ({ leaseState }) => leaseState.lease !== null || leaseState.pendingWrite?.reason !== 'failed',
+  );
+
 /** Returns the resources that neither a task on this node nor a reservation for a peer's task occupies. */
 export function freeResources(state: WorkerState): FreeResources {
   let free = totalResources(state);
-  for (const { spec, devices } of state.tasks.values()) free = subtractTask(free, spec, devices);
+  for (const { spec, devices } of occupyingTasks(state)) free = subtractTask(free, spec, devices);
   for (const [key, { spec, devices }] of state.reservations) {
     if (!state.tasks.has(key)) free = subtractTask(free, spec, devices);
   }

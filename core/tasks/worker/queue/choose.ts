@@ -14,7 +14,15 @@ import { parseLease, parseTaskSpec } from '../../queue/parse.js';
 import { type Run, type TaskSpec, taskKey } from '../../queue/task.js';
 import type { StoredObject } from '../port.js';
 import { callStore } from '../requests.js';
-import { acceptsTasks, type FreeResources, fits, freeResources, hasSpareCapacity, subtractTask } from '../resources.js';
+import {
+  acceptsTasks,
+  type FreeResources,
+  fits,
+  freeResources,
+  hasSpareCapacity,
+  occupyingTasks,
+  subtractTask,
+} from '../resources.js';
 import { canSuspend } from '../running/suspend.js';
 import type { WorkerState } from '../state.js';
 import { log, scheduleIfFuture } from '../step.js';
@@ -170,7 +178,7 @@ function claimShortlisted(state: WorkerState, tasks: ShortlistedTask[], initiall
   for (const { spec, starving } of tasks) {
     const stillFits = starving === null ? fits(spec, free) : fitsBeside(spec, free, starving);
     if (!stillFits) continue;
-    const running = [...state.tasks.values()].map((task) => task.spec);
+    const running = occupyingTasks(state).map((task) => task.spec);
     const reason = state.options.admit?.(spec, running) ?? null;
     if (reason !== null) {
       log(state, 'debug', 'task-waits', { task: taskKey(spec), reason });
