@@ -190,7 +190,9 @@ function* idleNodes({ world, bounds, pools, hasOnlyLosses }: Situation): Iterabl
   const isAboveMinimum = (setup.hasWeb ? new Set(working.map(({ slot }) => slot)).size : working.length) > min;
   // A closed slot is removed only after the nodes of those that were removed before it have drained.
   const waitingSlots = live.some(({ slot }) => !slots.has(slot)) ? (world.sizes.at(-1)?.closedSlots ?? []) : [];
-  for (const node of working.filter((one) => !isBusy(one))) {
+  // The user has asked for these on-demand nodes, whether or not they have work.
+  const isBase = ({ slot }: Node): boolean => slot < Math.min(min, setup.onDemandBase ?? 0) && slots.has(slot);
+  for (const node of working.filter((one) => !isBusy(one) && !isBase(one))) {
     const progress = node.machine?.bridge?.worker.state.counters.claims ?? 0;
     // A service may keep a node that was given up in place of one that another slot lacks.
     const isGivenUp = !slots.has(node.slot) || waitingSlots.includes(node.slot);
