@@ -23,6 +23,7 @@ import { MINUTE_MS } from '../../units.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { countRunningTasks } from '../health/workload-health.js';
 import { awaitedSpec } from '../peers/membership.js';
+import { findStandIns } from '../scaling/stand-ins.js';
 import type { Step } from '../step.js';
 import type { BlockedDisruption } from './disruption-state.js';
 
@@ -95,11 +96,13 @@ export function reconcileBlockedDisruption(state: Writable<'blockedDisruption'>,
 /**
  * The cluster as this node sees it, for the safety check. Gossip carries only the free memory of a peer, so its total
  * memory is estimated: as the most free memory that it has reported, or as this node's total if that is higher and both
- * have the same instance type. Peers in removed slots count as leaving, because they will drain too.
+ * have the same instance type. Peers in removed slots count as leaving, because they will drain too, unless they
+ * stay in place of this node.
  */
 export function safetyView(state: ReadonlyState): SafetyView {
   const { spec, identity } = state;
   const slots = slotsOf(spec);
+  const standIns = slots.has(identity.slotLaunch.slot) ? [] : findStandIns(state).peers;
   const nodes = liveMembers(state.gossip).map(({ id, meta }): SafeNode => {
     const sameType = meta.instanceType === identity.instanceType ? identity : null;
     const peak = state.peakFreeMemory.get(id);
@@ -109,7 +112,8 @@ export function safetyView(state: ReadonlyState): SafetyView {
       pool: poolName(meta),
       lifecycle: meta.lifecycle,
       serves: meta.workload === 'healthy',
-      leaving: id !== identity.id && (meta.leaving !== null || !slots.has(meta.slotLaunch.slot)),
+      leaving:
+        id !== identity.id && !standIns.includes(id) && (meta.leaving !== null || !slots.has(meta.slotLaunch.slot)),
       freeMemoryMiB: meta.freeMemoryMiB,
       freeGpuMemoryMiB: meta.freeGpuMemoryMiB,
       memoryMiB: Math.max(meta.freeMemoryMiB, peak?.memoryMiB ?? 0, sameType?.freeMemoryMiB ?? 0),

@@ -1,0 +1,31 @@
+/**
+ * Decides which nodes of removed slots stay, because they serve in place of slots that have no healthy node. One node
+ * stays for each such slot. If all of them stayed, a single slot that cannot be filled would keep the cluster at its
+ * largest size. The healthy nodes with the lowest IDs stay, so a node counts only on peers that do not count on it.
+ */
+import { liveMembers } from '../../gossip/gossip.js';
+import { slotsOf } from '../../spec/spec.js';
+import type { ReadonlyState } from '../access.js';
+import { awaitedSpec } from '../peers/membership.js';
+
+export interface StandIns {
+  /** The instance IDs of the peers that stay before this node does. */
+  readonly peers: readonly string[];
+  /** True if they are too few, so that this node must stay too. */
+  readonly includesSelf: boolean;
+}
+
+/** This applies only to a node whose own slot was removed. */
+export function findStandIns(state: ReadonlyState): StandIns {
+  const { identity, meta: own, spec } = state;
+  const slots = slotsOf(spec);
+  const lacking = new Set(slotsOf(awaitedSpec(state)));
+  const candidates: string[] = [];
+  for (const { id, status, meta } of liveMembers(state.gossip)) {
+    if (id === identity.id || meta.workload !== 'healthy' || meta.leaving !== null) continue;
+    const { slot } = meta.slotLaunch;
+    lacking.delete(slot);
+    if (!slots.has(slot) && status === 'alive' && (id < identity.id || own.workload !== 'healthy')) candidates.push(id);
+  }
+  return { peers: candidates.sort().slice(0, lacking.size), includesSelf: candidates.length < lacking.size };
+}
