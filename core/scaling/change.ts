@@ -22,6 +22,8 @@ export interface Limits {
   readonly min: number;
   readonly max: number;
   readonly vCpus: number;
+  /** The slots below this number always use on-demand capacity. */
+  readonly onDemandBase: number;
 }
 
 /** True if the limits hold with a new node of this size, or without one, and leave enough for the minimum. */
@@ -98,6 +100,10 @@ export class Change {
     return busy.length > 0 && (nodes < 0 || vCpus < 0);
   }
 
+  isBase({ slot }: SlotBin): boolean {
+    return slot < this.#limits.onDemandBase;
+  }
+
   get #open(): SlotBin[] {
     return [...this.kept].filter((slot) => !this.closed.has(slot));
   }
@@ -155,8 +161,8 @@ export class Change {
       const first = inQueueOrder[index];
       if (first !== undefined && isHomeless(first, [...this.kept, ...this.#returnable])) {
         const older = new Set(inQueueOrder.slice(0, index));
-        const yielding = order.filter((slot) => this.kept.has(slot) && !slot.bin.items.some((item) => older.has(item)));
-        this.#makeWayFor(first, yielding);
+        const kept = order.filter((slot) => this.kept.has(slot));
+        this.#makeWayFor(first, kept, (slot) => !slot.bin.items.some((item) => older.has(item)));
         if (this.isMakingWay) return this.#bindingLimit();
       }
       // At the limit, every node that can take a task is needed.
@@ -175,11 +181,14 @@ export class Change {
     return this.#bindingLimit();
   }
 
-  /** If small nodes use up `max` while many tasks wait, one of them at a time finishes its tasks and makes way. */
+  /**
+   * If small nodes use up `max` while many tasks wait, one of them at a time finishes its tasks and makes way. The larger
+   * node gets another slot, so a node of the on-demand base would be exchanged for a spot node.
+   */
   #enlargeSmallest(order: readonly SlotBin[]): void {
     if (this.#allowance.nodes !== 0 || this.#lingering.size > 0) return;
     const [slot] = order
-      .filter((one) => one.hasNode && this.kept.has(one))
+      .filter((one) => one.hasNode && this.kept.has(one) && !this.isBase(one))
       .sort((a, b) => vCpusOfSlot(a) - vCpusOfSlot(b));
     const vCpus = [...this.kept].reduce((sum, one) => sum + vCpusOfSlot(one), 0);
     if (slot === undefined || vCpusOfSlot(slot) > SMALL_SHARE * vCpus) return;
@@ -200,11 +209,17 @@ export class Change {
     }
   }
 
-  /** Adds a node for a task that no slot could hold, and first gives up as many of these slots as the limits require. */
-  #makeWayFor(item: Item, candidates: readonly SlotBin[]): void {
+  /**
+   * Adds a node for a task that no slot could hold, and first gives up as many of these slots as the limits require. The
+   * on-demand base makes way only if the task could otherwise never start.
+   * @param mayYield returns false for a slot that is needed for the time being
+   */
+  #makeWayFor(item: Item, slots: readonly SlotBin[], mayYield: (slot: SlotBin) => boolean): void {
     const fitting = this.#packers.trusted.ownSizes(item);
     const size = fitting.reduce((least, other) => (other.instance.vCpus < least.instance.vCpus ? other : least));
-    const victims = this.#findVictims(size, candidates);
+    const aboveBase = slots.filter((slot) => !this.isBase(slot));
+    const candidates = this.#findVictims(size, aboveBase) === null ? slots : aboveBase;
+    const victims = this.#findVictims(size, candidates.filter(mayYield));
     if (victims === null) return;
     const awaitsDrain = !hasRoom(this.#allowanceBeside(this.#keptWithout(victims), this.#lingering), size);
     if (awaitsDrain && victims.length === 0) return;

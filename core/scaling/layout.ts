@@ -9,6 +9,8 @@ export interface LiveNode {
   readonly slot: number;
   readonly instanceType: string;
   readonly isLeaving: boolean;
+  /** True if its workloads are known not to be healthy. */
+  readonly isDown?: boolean;
   /** True if its slot also has an older node that does not drain. */
   readonly isReplacement?: boolean;
 }

@@ -84,14 +84,11 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
   const maxTasks = scaledTasks(spec)?.maxTasks ?? 1;
   const perNode = targets.find(({ metric }) => metric === 'tasks')?.perNode ?? maxTasks;
   const packer = new Packer(catalog, Math.min(maxTasks, Math.ceil(perNode)));
-  const packers: Packers = {
-    all: packer,
-    available: avoidingRefused(packer, spec, AVOID_MS, emptySlots.wallMs),
-    trusted: avoidingRefused(packer, spec, DISTRUST_MS, emptySlots.wallMs),
-  };
+  const packers = packersOf(packer, spec, emptySlots);
   const { slots, unplaced, lingering } = layOut(spec, view.nodes, demand, packer);
   for (const { slot, bin } of slots) if (refusals.slots.has(slot)) bin.freeSlots = 0;
-  const limits = { ...view.slotRange, vCpus: totalVCpuMax ?? Number.POSITIVE_INFINITY };
+  const { onDemandBase = 0 } = spec.launch;
+  const limits = { ...view.slotRange, vCpus: totalVCpuMax ?? Number.POSITIVE_INFINITY, onDemandBase };
   const mostVCpus = mostVCpusOfNode(catalog, limits);
   const affordable = unplaced.filter((item) => packer.sizeFor([item], mostVCpus) !== null);
   const wanted = withoutBacklog(affordable, demand.running.length, maxTasks / perNode, slots);
@@ -129,12 +126,15 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
 
   // If all nodes are alike and only their number is limited, a removed node waits for its tasks by itself.
   const areAlike = !catalog.isMixed && totalVCpuMax === undefined;
-  const isRemovable = (slot: SlotBin): boolean => areAlike || canDrainNow(slot, sizer, view, lingering);
+  // A removed node of a service stands in for a slot that does not serve. Further exchanges would collect such nodes.
+  const hasStandIn = !runsOnlyTasks(spec) && lingering.some(({ running }) => running === 0);
+  const mustWait = ({ hasNode }: SlotBin): boolean => hasNode && hasStandIn && change.kept.size <= minSlots;
+  const isRemovable = (slot: SlotBin): boolean => areAlike || (!mustWait(slot) && canDrainNow(slot, sizer, view));
 
   // The scaler's count lags behind the tasks, and would keep launching small nodes that nothing needs.
   const followsOnlyTasks = targets.length === 1 && spec.scaling?.overprovision === 0;
   const minSlots = Math.max(view.slotRange.min, followsOnlyTasks && catalog.isMixed ? 0 : view.scalerSlots);
-  const change = new Change({ slots, lingering, unplaced: rest }, limits, packers, isRemovable);
+  const change: Change = new Change({ slots, lingering, unplaced: rest }, limits, packers, isRemovable);
   const order = inOrderOfRemoval(slots, sizer, view).filter((slot) => !isPaused || isUnused(slot));
   const leastPrice = packers.trusted.emptySize?.price ?? Number.POSITIVE_INFINITY;
   for (const slot of unneeded.filter((one) => isDue(one) || (change.isCrowded && one.bin.items.length === 0))) {
@@ -143,7 +143,9 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
     const size = idleMs > patienceMs(slot, view, leastPrice) ? slot.bin.size : slot.nextSize;
     // The node of an earlier exchange must drain first, so that a minimum that does not serve collects no nodes.
     const isTooLarge = catalog.isMixed && lingering.length === 0 && leastPrice <= WORTH_MOVING * size.price;
-    const isBase = slot.slot < (spec.launch.onDemandBase ?? 0);
+    const isBase = change.isBase(slot);
+    // Otherwise a busy spot node would take the place of the base in the minimum, and keep it when its tasks have ended.
+    if (isBase && slot.slot < minSlots) continue;
     if (change.kept.size - change.closed.size > minSlots || (isTooLarge && !isBase)) change.giveUp(slot);
     else if (!isBase && slot.bin.items.length === 0 && (change.isCrowded || (areAlike && slot.hasNode)))
       change.swapForBusy(slot);
@@ -181,12 +183,16 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
   };
 }
 
+const packersOf = (all: Packer, spec: Spec, emptySlots: EmptySlots): Packers => ({
+  all,
+  available: avoidingRefused(all, spec, AVOID_MS, emptySlots.wallMs),
+  trusted: avoidingRefused(all, spec, DISTRUST_MS, emptySlots.wallMs),
+});
+
 /** False if the slot's node would stay after the removal of its slot, and would then no longer count toward the limits. */
-function canDrainNow(slot: SlotBin, { closedSince }: Sizer, view: SizerView, lingering: readonly SlotBin[]): boolean {
+function canDrainNow(slot: SlotBin, { closedSince }: Sizer, view: SizerView): boolean {
   if (hasImmovableTasks(slot)) return false;
   if (!slot.hasNode) return true;
-  // The removed nodes of a service stay until every slot serves.
-  if (!runsOnlyTasks(view.spec) && lingering.some(({ running }) => running === 0)) return false;
   // A node can claim a task at any time, so only a survey from after it was closed shows all of them.
   return view.demandSeenMs - (closedSince.get(slot.slot) ?? NEVER) >= CLOSING_MS;
 }
@@ -325,13 +331,16 @@ function reopen(closed: Set<SlotBin>, items: readonly Item[], packer: Packer): r
 }
 
 /** Idle slots come first, and then those that have been unneeded before, so that the choice stays the same. */
-function inOrderOfRemoval(slots: readonly SlotBin[], sizer: Sizer, { spec, removable }: SizerView): SlotBin[] {
+function inOrderOfRemoval(slots: readonly SlotBin[], sizer: Sizer, { spec, removable, nodes }: SizerView): SlotBin[] {
+  const serving = new Set(nodes.flatMap(({ slot, isLeaving, isDown }) => (isLeaving || isDown ? [] : slot)));
   const places = new Map(removable.map((slot, index) => [slot, index]));
   const rank = (entry: SlotBin): number[] => {
     const { slot, bin } = entry;
     const isBase = slot < (spec.launch.onDemandBase ?? 0);
     const isUnneeded = sizer.unneededSince.has(slot) || spec.closedSlots?.includes(slot) === true;
-    const flags = [isBase, bin.items.length > 0, !isUnneeded, hasImmovableTasks(entry)].map(Number);
+    // If an idle slot stayed whose service is down, the node of a removed slot would have to stand in for it.
+    const isDown = !runsOnlyTasks(spec) && bin.items.length === 0 && !serving.has(slot);
+    const flags = [isBase, bin.items.length > 0, !isDown, !isUnneeded, hasImmovableTasks(entry)].map(Number);
     return [...flags, bin.value / bin.size.price, -entry.nextSize.price, places.get(slot) ?? 0];
   };
   const ranked = slots.map((slot) => ({ slot, rank: rank(slot) }));

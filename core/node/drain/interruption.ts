@@ -22,7 +22,6 @@ import { launchOwnReplacement, trackFailedReplacements } from '../launch/own-rep
 import { isOnDemandRequested, provision } from '../launch/provisioning.js';
 import { isNextToLeaveZone } from '../launch/zones.js';
 import {
-  everySlotServes,
   findReplacement,
   isSlotOccupied,
   nextLaunchInOwnSlot,
@@ -31,6 +30,7 @@ import {
 } from '../peers/membership.js';
 import { findNeededReplica } from '../replicas/replica-layout.js';
 import { isSizeOutdated } from '../scaling/size-record.js';
+import { findStandIns } from '../scaling/stand-ins.js';
 import type { Step } from '../step.js';
 import { type LeaveFields, leave } from './draining.js';
 import { longTasksSinceMs } from './long-tasks.js';
@@ -212,7 +212,7 @@ function isScaleInAllowed(state: Writable<'blockedDisruption'>, step: Step): boo
   // An idle node helps nobody by staying while another slot waits for capacity, and it may be an expensive one.
   const isIdle = runsOnlyTasks(state.spec) && catalogOf(state.spec)?.isMixed === true && countRunningTasks(state) === 0;
   if (isIdle && !isPaused(state.spec.policy, step.wallMs)) return true;
-  if (!everySlotServes(state) && !isUseless(state, step)) {
+  if (findStandIns(state).includesSelf && !isUseless(state, step)) {
     return blockDisruption(state, 'scale-in', 'service', 'Not every requested slot has a healthy node.', step);
   }
   return isReplicaLossAllowed(state, 'scale-in', step) && isDisruptionAllowed(state, 'scale-in', step);

@@ -68,6 +68,7 @@ export function planForTasks(
     slot: meta.slotLaunch.slot,
     instanceType: meta.instanceType,
     isLeaving: meta.leaving !== null,
+    isDown: meta.workload !== 'healthy',
     isReplacement: meta.slotLaunch.generation > (oldest.get(meta.slotLaunch.slot) ?? meta.slotLaunch.generation),
   }));
   const emptySlots = terms.catalog.byType.size === 0 ? {} : { emptySlots: watchEmptySlots(state, live, step) };
