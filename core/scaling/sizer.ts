@@ -93,11 +93,8 @@ export function stepSizer(sizer: Sizer, view: SizerView, nowMs: MonoMs): SlotPla
   const affordable = unplaced.filter((item) => packer.sizeFor([item], mostVCpus) !== null);
   const wanted = withoutBacklog(affordable, demand.running.length, maxTasks / perNode, slots);
 
-  sizer.emptySince = since(
-    sizer.emptySince,
-    slots.filter(({ hasNode }) => !hasNode),
-    nowMs,
-  );
+  const empty = slots.filter(({ hasNode }) => !hasNode);
+  sizer.emptySince = since(sizer.emptySince, empty, nowMs);
   const isStuck = ({ slot }: SlotBin): boolean =>
     nowMs - (sizer.emptySince.get(slot) ?? nowMs) > spec.policy.bootTimeoutMs;
   const closed = new Set(slots.filter(({ slot }) => !isPaused && spec.closedSlots?.includes(slot)));
