@@ -18,6 +18,7 @@ const CHANGES: Readonly<Record<Version, readonly string[]>> = {
   ],
   '0.3.0': [],
   '0.4.0': [],
+  '0.5.0': [],
 };
 
 /** Each release has another agent, and so another boot script. */
