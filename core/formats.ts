@@ -56,6 +56,8 @@ export const FORMAT = {
   usageReport: 1,
   /** S3 `logs/`: tasks/queue/live-log.ts. */
   liveLog: 1,
+  /** S3 `checkpoints/kept/`: tasks/queue/kept-files.ts. */
+  keptFiles: 1,
   /** Envelope of all messages between nodes: gossip/keyring.ts. Nodes with different versions cannot communicate. */
   gossip: 2,
 } as const;

@@ -17,8 +17,10 @@ const ENDED = 'tasks/ended/';
 const INDEX = 'tasks/index/';
 const BLOCKED = 'tasks/blocked/';
 const UNSAVED = 'tasks/unsaved/';
+/** Prefix of the files that a task without an output has left. */
+const LEFT = 'tasks/checkpoints/kept/';
 /** Prefixes of records, reports, logs, and output folders of tasks. */
-const KEPT: readonly string[] = [ENDED, 'tasks/failed/', 'tasks/logs/', 'tasks/outputs/', UNSAVED];
+const KEPT: readonly string[] = [ENDED, 'tasks/failed/', 'tasks/logs/', 'tasks/outputs/', UNSAVED, LEFT];
 /** Prefix of working folders. Each is written again within this number of days while a task needs it. */
 const WORKDIRS = 'tasks/workdirs/';
 const WORKDIR_RENEWAL_DAYS = 14;

@@ -228,6 +228,9 @@ export class TasksHost {
       case 'save-output':
         execution.saveOutput(effect.prefix);
         return;
+      case 'keep-files':
+        execution.keepFiles(effect.reason, effect.byMs);
+        return;
       case 'note-task':
         execution.addToLog(effect.text);
         return;
@@ -240,13 +243,15 @@ export class TasksHost {
     }
   }
 
-  /** The worker waits for the outcome of these three effects, so it must get one even if there is no execution. */
+  /** The worker waits for the outcome of these effects, so it must get one even if there is no execution. */
   #reportMissingExecution({ type, task, fencingToken }: ExecutionEffect): void {
     const reason = 'the task does not run on this node';
     if (type === 'save-task') {
       this.push({ type: 'save-failed', task, fencingToken, why: reason, isBlocked: true });
     } else if (type === 'save-output') {
       this.push({ type: 'output-failed', task, fencingToken, why: reason, isNodeProblem: true });
+    } else if (type === 'keep-files') {
+      this.push({ type: 'files-kept', task, fencingToken });
     } else if (type === 'stop-task') {
       const exit: ProgramExit = { exitCode: null, signal: null, problem: reason };
       this.push({ type: 'task-ended', task, fencingToken, ...exit, tail: '', longLog: false });

@@ -9,6 +9,7 @@ import {
   CHECKPOINTS,
   ENDED,
   FAILED,
+  KEPT,
   LEASES,
   LOGS,
   OPEN,
@@ -153,6 +154,7 @@ describe('objects under tasks/', () => {
       LOGS,
       OUTPUTS,
       UNSAVED,
+      KEPT,
     ]);
     expect(rules).toContainEqual(
       expect.objectContaining({
@@ -162,7 +164,7 @@ describe('objects under tasks/', () => {
       }),
     );
     expect(rules).toContainEqual(expect.objectContaining({ Prefix: WORKDIRS, ExpirationInDays: 7 + 14 }));
-    expect(rules).toHaveLength(7);
+    expect(rules).toHaveLength(8);
   });
 
   it('do not expire while a task is open', () => {

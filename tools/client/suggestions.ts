@@ -16,7 +16,7 @@ export const CLUSTER_COMMANDS =
   );
 
 const SYNKTI = `(?<![\\w/"-]|\\b(?:of|with|like) )(?:npx )?synkti (?:${CLUSTER_COMMANDS.join('|')}|verify-aws)(?![\\w-])`;
-const AWS = '(?<=^|: |&& )aws [a-z0-9-]+ [a-z]+-';
+const AWS = '(?<=^|: |&& )aws (?:s3 rm|[a-z0-9-]+ [a-z]+-)';
 /** A command ends with its line or its clause. The words after ` -- ` belong to another program. */
 const END = '(?: -- .*|(?=$|(?<! )[.,](?: |$)|[`)\\u001b]| \\(| (?:to|and|or|rolls|&&) ))';
 /** Messages put a user's text into quotes. An apostrophe within a word starts no quotation. */

@@ -12,7 +12,7 @@ import { appendFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type CheckpointRef, taskKey } from '../../../core/tasks/queue/task.js';
 import { violatedRule } from '../../../core/tasks/rules.js';
-import type { WorkerEvent } from '../../../core/tasks/worker/port.js';
+import type { KeepReason, WorkerEvent } from '../../../core/tasks/worker/port.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import type { WallMs } from '../../../core/time.js';
 import { MINUTE_MS } from '../../../core/units.js';
@@ -140,12 +140,21 @@ export class Execution {
     this.#outputUpload = this.#workFolder.saveOutput(prefix, this.#visibleFolders).then(async (result) => {
       await this.#notes.flush();
       if (result.ok) {
-        const { fileCount: files, bytes, omittedCount: omitted, unchanged, notes } = result.value;
-        onEvent({ type: 'output-saved', files, bytes, omitted, unchanged, note: notes.join('\n') || null, ...id });
+        const { fileCount: files, bytes, omittedCount: omitted, notes, ...lists } = result.value;
+        onEvent({ type: 'output-saved', files, bytes, omitted, ...lists, note: notes.join('\n') || null, ...id });
       } else {
         onEvent({ type: 'output-failed', why: result.error.reason, isNodeProblem: result.error.isNodeProblem, ...id });
       }
     });
+  }
+
+  /** Starts to upload the files that the program has left, and reports the end as an event. */
+  keepFiles(reason: KeepReason, byMs: number): void {
+    const { fencingToken, onEvent } = this.#options;
+    void this.#workFolder
+      .keep(reason, this.#visibleFolders, byMs)
+      .then(() => this.#notes.flush())
+      .then(() => onEvent({ type: 'files-kept', task: this.#task, fencingToken }));
   }
 
   async prune(keep: readonly CheckpointRef[]): Promise<void> {
@@ -183,6 +192,7 @@ export class Execution {
     await this.#finished;
     await this.#logUpload;
     await this.#outputUpload;
+    await this.#workFolder.close();
     await this.#checkpoints?.close();
     await this.#notes.flush();
     await this.#containerRemoval;
@@ -201,7 +211,7 @@ export class Execution {
     this.#program = null;
     await this.#monitor?.close();
     if (!this.#isNotified && this.#stopTimeoutMs === Number.POSITIVE_INFINITY) {
-      if (exit.exitCode === 0) await this.#workFolder.noteDiscarded();
+      if (exit.exitCode === 0 && this.#options.spec.output === undefined) await this.#workFolder.noteDiscarded();
       // A client reads the notes for the last time when it sees the end. A drain has no time to wait for them.
       await this.#notes.flush();
     }

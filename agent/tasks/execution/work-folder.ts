@@ -7,9 +7,10 @@ import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Overlay } from '../../../core/tasks/queue/checkpoint-details.js';
 import { discardedText } from '../../../core/tasks/queue/discarded-files.js';
-import { toRaw } from '../../../core/tasks/queue/file-names.js';
+import { isAtOrBelow, toRaw } from '../../../core/tasks/queue/file-names.js';
 import { taskKey, type Workdir } from '../../../core/tasks/queue/task.js';
 import { checkpointPathOf, outputPathOf } from '../../../core/tasks/queue/task-folders.js';
+import type { KeepReason } from '../../../core/tasks/worker/port.js';
 import { SECOND_MS } from '../../../core/units.js';
 import type { CheckpointsOptions } from '../checkpoint/checkpoint.js';
 import { type CheckpointOrigin, readOrigin } from '../checkpoint/origin.js';
@@ -19,7 +20,9 @@ import { CLOCK_TICK_MS } from '../checkpoint/staging.js';
 import { Baseline, isBytecodeCache } from '../files/baseline.js';
 import { totalBytes } from '../files/file-info.js';
 import { type Skips, scanFolder } from '../files/scan.js';
+import { FileKeeper, type Selection } from '../output/kept-files.js';
 import { type ProvidedFiles, readProvidedFiles, saveOutput } from '../output/output.js';
+import type { Mount } from '../output/output-links.js';
 import { changeOwner } from '../program/task-users.js';
 import { type ExecutionFolders, rejectLinks, type TaskFolders } from './execution-folders.js';
 import type { Environment, ExecutionInputs } from './execution-inputs.js';
@@ -35,6 +38,7 @@ export class WorkFolder {
   readonly #folders: ExecutionFolders & TaskFolders;
   readonly #inputs: ExecutionInputs;
   readonly #signal: AbortSignal;
+  readonly #keeper: FileKeeper;
   #providedOutput: ProvidedFiles = new Map();
   #origin: CheckpointOrigin | null = null;
   /** It is null for a task with `suspend`, whose program runs the setup itself, and keeps its own list. */
@@ -53,6 +57,7 @@ export class WorkFolder {
     this.#folders = folders;
     this.#inputs = inputs;
     this.#signal = signal;
+    this.#keeper = new FileKeeper(options);
   }
 
   /** Gives the task its own copy of the user's folder, and returns the variables that the copy needs. */
@@ -103,21 +108,23 @@ export class WorkFolder {
 
   /** All of the task's processes must have ended. */
   async saveOutput(prefix: string, visible: TaskFolders): ReturnType<typeof saveOutput> {
+    const { spec, note, uploader } = this.#options;
     const folders = this.#folders;
-    const mountOf = (name: keyof TaskFolders) => ({ folder: folders[name], visibleFolder: visible[name] });
     const saved = await saveOutput({
       ...folders,
       visibleFolder: visible.outputFolder,
-      mounts: [mountOf('checkpointFolder'), mountOf('workFolder')],
+      mounts: this.#mounts(visible, ['checkpointFolder', 'workFolder']),
       providedFiles: this.#providedOutput,
       ...(folders.outputFolder === folders.workFolder && { skips: await this.#skips().catch(() => isBytecodeCache) }),
       prefix,
-      uploader: this.#options.uploader,
+      uploader,
       signal: this.#signal,
     });
-    const { spec, note } = this.#options;
-    const { fileCount = 0, unchanged = [] } = saved.ok ? saved.value : {};
-    if (fileCount > 0 && unchanged.length === fileCount && spec.checkpoint !== null && spec.suspend !== true) {
+    if (!saved.ok) return saved;
+    const { fileCount, unchanged } = saved.value;
+    // Beside an output without new files, the other files are kept.
+    if (fileCount > unchanged.length) await this.noteDiscarded();
+    else if (fileCount > 0 && this.#checkpointPath !== undefined) {
       note(
         `The output lacks new files, so the checkpoint is kept. To download it: synkti tasks get ${spec.id} --checkpoint`,
       );
@@ -125,26 +132,60 @@ export class WorkFolder {
     return saved;
   }
 
-  async noteDiscarded(): Promise<void> {
-    const paths = await this.#listDiscarded();
-    if (paths.length > 0) this.#options.note(discardedText(paths));
+  /** Uploads what a task without an output has left: see `FileKeeper.keep`. */
+  keep(reason: KeepReason, visible: TaskFolders, byMs: number): Promise<void> {
+    const select = async (): Promise<Selection> => ({
+      workFolder: this.#folders.workFolder,
+      visibleFolder: visible.workFolder,
+      mounts: this.#mounts(visible, ['checkpointFolder', 'outputFolder']),
+      skips: await (reason === 'failure' ? this.#onlyNamedFolders() : this.#onlyOtherFiles()),
+    });
+    return this.#keeper.keep(select, byMs);
   }
 
-  /**
-   * Returns the files that the task wrote outside its output folder, those nearest to the top first. A checkpoint folder
-   * is left out, because users expect it to be deleted. It never rejects.
-   */
-  async #listDiscarded(): Promise<string[]> {
-    const { spec } = this.#options;
+  /** Resolves when the folder can be deleted. */
+  close(): Promise<void> {
+    return this.#keeper.close();
+  }
+
+  /** Names the files that the task wrote outside its output folder, those nearest to the top first. It never rejects. */
+  async noteDiscarded(): Promise<void> {
+    const { spec, note } = this.#options;
     const { workFolder } = this.#folders;
-    const skipsProvided = outputPathOf(spec) === '.' ? null : await this.#skips().catch(() => null);
-    if (skipsProvided === null) return [];
-    const named = [outputPathOf(spec), spec.suspend === true ? undefined : checkpointPathOf(spec)];
-    const tops = named.flatMap((path) => (path === undefined ? [] : toRaw(path)));
-    const skips: Skips = (rawPath) => skipsProvided(rawPath) || isHidden(rawPath) || tops.includes(rawPath);
-    const scanned = await scanFolder(workFolder, workFolder, { followsLinks: false, skips });
+    const skips = outputPathOf(spec) === '.' ? null : await this.#onlyOtherFiles().catch(() => null);
+    const scanned = skips && (await scanFolder(workFolder, workFolder, { followsLinks: false, skips }));
     // The scan lists the files of a folder before its subfolders.
-    return scanned.ok ? [...scanned.value.files.keys()] : [];
+    if (scanned?.ok && scanned.value.files.size > 0) note(discardedText([...scanned.value.files.keys()]));
+  }
+
+  /** A task with `suspend` has no checkpoint folder. */
+  get #checkpointPath(): string | undefined {
+    const { spec } = this.#options;
+    return spec.suspend === true ? undefined : checkpointPathOf(spec);
+  }
+
+  /** The raw paths of the output folder and the checkpoint folder, as far as the task has them. */
+  get #namedFolders(): string[] {
+    const paths = [outputPathOf(this.#options.spec), this.#checkpointPath];
+    return paths.flatMap((path) => (path === undefined ? [] : toRaw(path)));
+  }
+
+  /** Selects what the task wrote outside these folders. Users expect a checkpoint folder to be deleted. */
+  async #onlyOtherFiles(): Promise<Skips> {
+    const [skipsProvided, named] = [await this.#skips(), this.#namedFolders];
+    return (rawPath) => skipsProvided(rawPath) || isHidden(rawPath) || named.includes(rawPath);
+  }
+
+  /** Selects these folders. As in a checkpoint, the working folder itself counts without the provided files. */
+  async #onlyNamedFolders(): Promise<Skips> {
+    const named = this.#namedFolders;
+    const skipsOthers = named.includes('.') ? await this.#skips() : () => true;
+    const isOnPath = (rawPath: string) => named.some((top) => isAtOrBelow(rawPath, top) || isAtOrBelow(top, rawPath));
+    return (rawPath) => !isOnPath(rawPath) && skipsOthers(rawPath);
+  }
+
+  #mounts(visible: TaskFolders, names: readonly (keyof TaskFolders)[]): Mount[] {
+    return names.map((name) => ({ folder: this.#folders[name], visibleFolder: visible[name] }));
   }
 
   async #skips(): Promise<Skips> {

@@ -6,6 +6,7 @@ import { createHash } from 'node:crypto';
 import { mkdir, rm, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { RegionalPage, Transfer } from '../../../aws/transfer.js';
+import { countDeletedCredentials } from '../../../core/tasks/queue/credential-files.js';
 import { pathProblem, producerOf } from '../../../core/tasks/queue/fields.js';
 import { joinUnchanged, unchangedText } from '../../../core/tasks/queue/unchanged-files.js';
 import { Damaged, type Downloader, ObjectChanged } from '../bucket/download.js';
@@ -69,9 +70,11 @@ async function listOutputs(
     throw new Damaged(`the outputs have more than ${MAX_OBJECTS} files. Pack them into archives`);
   }
   const objects: DataObject[] = [];
-  await mapConcurrently(folders, async ({ bucket, prefix, path, files }) => {
+  await mapConcurrently(folders, async ({ bucket, prefix, path, files, credentials }) => {
     const listed = (await listObjects(transfer, bucket, prefix, signal)).objects;
-    if (listed.length < files) throw new Damaged(`files under s3://${bucket}/${prefix} have expired or were deleted`);
+    if (listed.length < files - countDeletedCredentials(credentials, listed)) {
+      throw new Damaged(`files under s3://${bucket}/${prefix} have expired or were deleted`);
+    }
     for (const object of listed) objects.push({ ...object, path: `${path}${object.path}` });
   });
   objects.sort((a, b) => (a.key < b.key ? -1 : 1));

@@ -5,7 +5,7 @@ import { reusedIdText } from '../../../aws/tasks/view.js';
 import { indexesIn } from '../../../core/tasks/gates/ranges.js';
 import { outputPrefix } from '../../../core/tasks/queue/keys.js';
 import { memberId, splitMemberId } from '../../../core/tasks/queue/member-id.js';
-import type { TaskSpec } from '../../../core/tasks/queue/task.js';
+import type { OutputRef, TaskSpec } from '../../../core/tasks/queue/task.js';
 import type { UnchangedFiles } from '../../../core/tasks/queue/unchanged-files.js';
 import { serialQueue } from '../../base/serial-queue.js';
 import { Damaged } from '../bucket/download.js';
@@ -17,6 +17,7 @@ export interface OutputFolder {
   readonly path: string;
   readonly files: number;
   readonly unchanged?: UnchangedFiles | undefined;
+  readonly credentials?: OutputRef['credentials'];
 }
 
 /** @throws Damaged if the task or array has no complete output */
@@ -35,9 +36,9 @@ export function outputFinder(reader: Pick<QueueReader, 'read'>, bucket: string):
       const lease = done.get(id)?.lease;
       if (lease === undefined) throw new Damaged(`the record and the output of the task ${id} have expired`);
       if (lease?.output === undefined) throw new Damaged(`the task ${id} has kept no output folder`);
-      const { fencingToken, files, unchanged } = lease.output;
+      const { fencingToken, files, unchanged, credentials } = lease.output;
       const path = id === name ? '' : `${splitMemberId(id)?.index}/`;
-      return { bucket, prefix: outputPrefix(lease, fencingToken), path, files, unchanged };
+      return { bucket, prefix: outputPrefix(lease, fencingToken), path, files, unchanged, credentials };
     });
   };
   // A reader keeps the objects of one call for the next, so calls must not overlap.

@@ -6,7 +6,9 @@ import { join, relative } from 'node:path';
 import { classify } from '../../../aws/errors.js';
 import { isTemporary } from '../../../aws/retry.js';
 import { failure, type Result, success } from '../../../core/result.js';
+import { findCredentials } from '../../../core/tasks/queue/credential-files.js';
 import { fromRaw, toRaw } from '../../../core/tasks/queue/file-names.js';
+import type { PathList } from '../../../core/tasks/queue/path-list.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import { countText } from '../../../core/text/format.js';
 import { mapConcurrently } from '../bucket/requests.js';
@@ -16,7 +18,7 @@ import { joinRaw, openRegularFile } from '../files/open-folder.js';
 import { childPath, type FolderScan, openTaskFolder, quote, type Skips, scanFolder } from '../files/scan.js';
 import { findLinkedFile, type Mount } from './output-links.js';
 
-interface OutputOptions {
+interface FolderOptions {
   readonly outputFolder: string;
   /** The task's working folder, which contains the output folder. */
   readonly workFolder: string;
@@ -25,6 +27,9 @@ interface OutputOptions {
   /** The other folders to which links may lead. */
   readonly mounts?: readonly Mount[];
   readonly providedFiles?: ProvidedFiles;
+}
+
+interface OutputOptions extends FolderOptions {
   /** The entries that are no part of the output. */
   readonly skips?: Skips;
   /** The key prefix for the uploaded objects. */
@@ -40,6 +45,7 @@ interface SavedOutput {
   readonly omittedCount: number;
   /** The paths of the uploaded files that come from the submitted folder, and that the task did not write. */
   readonly unchanged: readonly string[];
+  readonly credentials?: PathList;
   /** Lines for the task's log about the entries that were left out or renamed. */
   readonly notes: readonly string[];
 }
@@ -74,7 +80,7 @@ export async function readProvidedFiles(outputFolder: string, workFolder: string
  * A later time means that this execution has written the file, even if the content is the same. A checkpoint restores
  * files with their earlier times, so for all others the content decides.
  */
-async function isUnchanged(file: FileInfo, { providedFiles, outputFolder }: OutputOptions): Promise<boolean> {
+async function isUnchanged(file: FileInfo, { providedFiles, outputFolder }: FolderOptions): Promise<boolean> {
   const provided = providedFiles?.get(file.path);
   if (provided === undefined || file.bytes !== provided.bytes || file.modifiedNs > provided.readNs) return false;
   return provided.digest === (await digestOf(joinRaw(outputFolder, file.rawPath)).catch(() => null));
@@ -105,11 +111,13 @@ export async function saveOutput(options: OutputOptions): Promise<Result<SavedOu
     return failure({ reason: messageOf(error), isNodeProblem: !isPermanent(error) });
   }
   const notes = describeSelection(omitted, [...scanned.value.escapedNames.keys()].sort());
-  return success({ fileCount: files.length, bytes: totalBytes(files), omittedCount: omitted.length, unchanged, notes });
+  const credentials = findCredentials(files.map(({ path }) => path));
+  const counts = { fileCount: files.length, bytes: totalBytes(files), omittedCount: omitted.length };
+  return success({ ...counts, unchanged, ...(credentials && { credentials }), notes });
 }
 
 /** Returns the files to upload, with raw paths that are relative to the working folder, and the paths of the rest. */
-async function selectFiles(scan: FolderScan, options: OutputOptions) {
+export async function selectFiles(scan: FolderScan, options: FolderOptions) {
   const { outputFolder, workFolder, visibleFolder = outputFolder } = options;
   const rawOutputPath = toRaw(relative(workFolder, outputFolder));
   const files: FileInfo[] = [];
@@ -141,7 +149,11 @@ function isRealFolder(folder: string, workFolder: string): boolean {
 }
 
 /** A transfer needs a path that is valid text, so a file with any other path is copied beside the working folder. */
-async function withTextPath(file: FileInfo, index: number, workFolder: string): Promise<FileInfo & { source: string }> {
+export async function withTextPath(
+  file: FileInfo,
+  index: number,
+  workFolder: string,
+): Promise<FileInfo & { source: string }> {
   const text = fromRaw(file.rawPath);
   if (text !== null) return { ...file, source: join(workFolder, text) };
   const folder = `${workFolder}.output`;

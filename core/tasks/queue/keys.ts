@@ -23,6 +23,8 @@
  *     tasks/checkpoints/<task>/<token>/<seq>.states.json       see checkpoint-states.ts
  *     tasks/checkpoints/<task>/<token>/last-upload             the duration of a slow upload (last-upload.ts)
  *     tasks/checkpoints/<task>/<token>/files/<seq>-<sha256>    a file's content, which checkpoint <seq> uploaded
+ *     tasks/checkpoints/kept/<task>/<token>/<path>             what a task without an output has left (kept-files.ts)
+ *     tasks/checkpoints/kept/<task>/<token>.summary            the KeptFiles for that folder
  *
  * The object in `tasks/open/` is called the task's open object. A task without one must not run.
  *
@@ -49,6 +51,8 @@ export const LOGS = 'tasks/logs/';
 /** Each node on which CRIU does not work stores the reason here, under its instance ID. It expires with the logs. */
 export const CRIU_PROBLEMS = `${LOGS}criu/`;
 export const CHECKPOINTS = 'tasks/checkpoints/';
+/** These files are no checkpoints, and they expire. They are in this folder because submitters may delete from it. */
+export const KEPT = `${CHECKPOINTS}kept/`;
 export const OUTPUTS = 'tasks/outputs/';
 export const WORKDIRS = 'tasks/workdirs/';
 
@@ -88,6 +92,10 @@ export const notesKey = (task: Run, fencingToken: number): string => `${LOGS}${t
 
 /** Each lease holder has its own prefix, so a stale execution cannot overwrite its successor's files. */
 export const outputPrefix = (task: Run, fencingToken: number): string => `${OUTPUTS}${taskKey(task)}/${fencingToken}/`;
+
+export const keptPrefix = (task: Run, fencingToken: number): string => `${KEPT}${taskKey(task)}/${fencingToken}/`;
+
+export const keptKey = (task: Run, fencingToken: number): string => `${KEPT}${taskKey(task)}/${fencingToken}.summary`;
 
 export const workdirKey = (sha256: string): string => `${WORKDIRS}${sha256}.zip`;
 

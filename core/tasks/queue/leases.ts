@@ -103,11 +103,13 @@ export function resumePoint(lease: Progress | null, { resume }: Pick<TaskSpec, '
 export const committedWorkMs = (lease: Progress | null, spec: TaskSpec): number =>
   resumePoint(lease, spec)?.doneMs ?? 0;
 
-const hasWrittenFiles = ({ files, unchanged }: OutputRef): boolean => files > (unchanged?.files ?? 0);
+/** Returns true if a task has an output, but has written no file of it. */
+export const isEmptyOutput = (output: OutputRef | undefined): boolean =>
+  output !== undefined && output.files <= (output.unchanged?.files ?? 0);
 
 /** Returns true if an output has nothing new, or is incomplete. The checkpoints may then hold the only copy of the results. */
 export const keepsCheckpoints = (output: OutputRef | undefined): boolean =>
-  output !== undefined && (!hasWrittenFiles(output) || output.omitted !== undefined);
+  isEmptyOutput(output) || output?.omitted !== undefined;
 
 /** Returns as much of the end of a program's output as fits into a lease. */
 export const truncateTail = (output: string): string => output.slice(-MAX_TAIL);

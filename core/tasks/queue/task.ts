@@ -33,7 +33,7 @@ import {
   variables,
   wallTime,
 } from './fields.js';
-import { readUnchanged } from './unchanged-files.js';
+import { readPathList } from './path-list.js';
 
 export type { Usage } from './attempt-extras.js';
 
@@ -268,7 +268,9 @@ const OUTPUT_REF = {
   /** The number of entries that could not be uploaded, such as links to folders. It is absent if there were none. */
   omitted: optional((field) => field.integer(1, Number.MAX_SAFE_INTEGER)),
   /** The files that the task did not write. They are part of `files`. */
-  unchanged: optional(readUnchanged),
+  unchanged: optional(readPathList),
+  /** The files that are known to hold credentials. They are part of `files`, but users may have deleted them. */
+  credentials: optional(readPathList),
 } satisfies Readers;
 
 /** A complete upload of a task's output folder. */

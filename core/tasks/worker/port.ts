@@ -11,6 +11,7 @@ import type { Address } from '../../gossip/member.js';
 import type { LogFields, LogLevel } from '../../node/port.js';
 import type { MonoMs, WallMs } from '../../time.js';
 import type { Offer } from '../fit.js';
+import type { PathList } from '../queue/path-list.js';
 import type { CheckpointRef, Lease, TaskSpec, Usage } from '../queue/task.js';
 
 export type WorkerEvent =
@@ -94,13 +95,19 @@ export type WorkerEvent =
       readonly type: 'output-saved';
       /** The paths of the uploaded files that the task did not write. */
       readonly unchanged?: readonly string[];
+      /** The uploaded files that are known to hold credentials. */
+      readonly credentials?: PathList | undefined;
       readonly files: number;
       readonly bytes: number;
       /** The number of entries that could not be uploaded. */
       readonly omitted?: number;
       readonly note: string | null;
     } & ExecutionId)
-  | ({ readonly type: 'output-failed'; readonly why: string; readonly isNodeProblem: boolean } & ExecutionId);
+  | ({ readonly type: 'output-failed'; readonly why: string; readonly isNodeProblem: boolean } & ExecutionId)
+  /** The host has done what it could for `keep-files`. */
+  | ({ readonly type: 'files-kept' } & ExecutionId);
+
+export type KeepReason = 'failure' | 'empty-output';
 
 /** What the host found out about the checkpoint that it restored: see checkpoint-states.ts. */
 export interface CheckpointOrigin {
@@ -202,6 +209,11 @@ export type WorkerEffect =
   | ({ readonly type: 'prune'; readonly keep: readonly CheckpointRef[] } & ExecutionId)
   /** Uploads the output folder under this prefix. `output-saved` or `output-failed` follows. */
   | ({ readonly type: 'save-output'; readonly prefix: string } & ExecutionId)
+  /**
+   * Uploads the files that the program has left until `byMs`, and then their summary (queue/kept-files.ts). Repeating it
+   * only brings the deadline forward. `files-kept` follows.
+   */
+  | ({ readonly type: 'keep-files'; readonly reason: KeepReason; readonly byMs: MonoMs } & ExecutionId)
   /** Adds a line to the log of an execution. This is only for the lines that 0.4.0 has: see queue/notes.ts. */
   | ({ readonly type: 'note-task'; readonly text: string } & ExecutionId)
   /** Uploads the full log of an execution to this key. */

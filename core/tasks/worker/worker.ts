@@ -270,6 +270,9 @@ function handleTaskEvent(state: WorkerState, event: TaskEvent): void {
     case 'output-failed':
       handleOutputResult(state, task, event);
       return;
+    case 'files-kept':
+      task.keepUntilMs = 'over';
+      return;
     // The remaining events change the inputs of the evacuation plan.
     case 'task-not-notified':
       if (task.notification !== null) task.notification = { ...task.notification, isDelivered: false };

@@ -1,5 +1,6 @@
 /** The programs of one machine and the work of their host, in virtual time: starts, checkpoints, uploads, and exits. */
 import { chance, randomInt } from '../../../core/rng.js';
+import { keptKey } from '../../../core/tasks/queue/keys.js';
 import { type CheckpointRef, type TaskSpec, taskKey, type Usage } from '../../../core/tasks/queue/task.js';
 import type { WorkerEffect, WorkerEvent } from '../../../core/tasks/worker/port.js';
 import {
@@ -11,6 +12,7 @@ import {
   recordUpload,
 } from '../../../core/tasks/worker/running/contents.js';
 import type { MonoMs } from '../../../core/time.js';
+import { Violation } from '../checks/violation.js';
 import {
   type Behavior,
   behaviorOf,
@@ -55,6 +57,7 @@ interface Program {
   stopped: boolean;
   /** The step that a save in progress writes. The program does not compute meanwhile. */
   savingSteps: number | null;
+  keepByMs?: MonoMs;
   /** Saves and prunes run one after another. */
   readonly queue: ((done: () => void) => void)[];
 }
@@ -102,6 +105,31 @@ export class Programs {
         (answered) => {
           if (!answered) upload();
           else this.#host.deliver({ type: 'output-saved', task, fencingToken, files: 1, bytes: 7, note: null });
+        },
+      );
+    this.#host.after(setup.uploadMs, upload);
+  }
+
+  /** Tries to upload the summary of the kept files until its deadline, which a later call can bring forward. */
+  keepFiles({ task, fencingToken, byMs }: Extract<WorkerEffect, { type: 'keep-files' }>): void {
+    const program = this.#program(task, fencingToken);
+    if (program === null) return;
+    if (program.endedSteps === null) throw new Violation('Safety', `the files of ${task} are kept while it runs`);
+    const hasStarted = program.keepByMs !== undefined;
+    program.keepByMs = byMs;
+    if (hasStarted) return;
+    const { s3, setup, checks } = this.#host.world;
+    const upload = (): void =>
+      this.#request(
+        () => s3.put(`${this.#host.id} keep`, keptKey(program.spec, fencingToken), '{}'),
+        (answered) => {
+          const hasTime = this.#host.nowMs() < (program.keepByMs ?? 0);
+          const end = checks.leases.completed.get(task);
+          if (hasTime && end?.state === 'failed' && end.fencingToken === fencingToken) {
+            throw new Violation('Safety', `${task} has failed before its files are in the bucket`);
+          }
+          if (!answered && hasTime) upload();
+          else this.#host.deliver({ type: 'files-kept', task, fencingToken });
         },
       );
     this.#host.after(setup.uploadMs, upload);

@@ -113,6 +113,9 @@ export class Worker {
       case 'save-output':
         programs.saveOutput(effect.task, effect.fencingToken, effect.prefix);
         return;
+      case 'keep-files':
+        programs.keepFiles(effect);
+        return;
       case 'prune':
         programs.prune(effect);
         return;

@@ -73,6 +73,8 @@ export const EXAMPLES = {
       '# An array: models/0, models/1, and so on.',
       'synkti tasks get sweep models --cluster training',
       'synkti tasks get train-7 latest --checkpoint --force --cluster training',
+      '# The files as a failure left them.',
+      'synkti tasks get train-7 --failed --cluster training',
     ],
     '0 success; 1 AWS failed, or some tasks of an array have no files; 2 no such task, it has no files, or existing files differ; 130 canceled (Ctrl-C).',
   ),

@@ -6,11 +6,13 @@ import { unchangedText } from '../../../core/tasks/queue/unchanged-files.js';
 import { columns, countText, several, showBytes } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
 import { type GetOptions, type Got, getFiles, subfolderOf } from '../../client/tasks/get.js';
+import { sampleKept } from '../../client/tasks/kept-files.js';
 import { type CommandSession, printResult } from '../session.js';
 import { stoppable } from '../signals.js';
 import { writeError } from '../terminal.js';
 import { byIndex } from './list.js';
 import { startProgress } from './progress.js';
+import { credentialsNote, keptAdvice, leftOutNote } from './stored-files.js';
 
 interface Place extends Pick<GetOptions, 'cluster' | 'store' | 'reader'> {
   readonly session: CommandSession;
@@ -18,6 +20,7 @@ interface Place extends Pick<GetOptions, 'cluster' | 'store' | 'reader'> {
 
 export interface GetFlags {
   readonly checkpoint?: boolean;
+  readonly failed?: boolean;
   readonly force?: boolean;
 }
 
@@ -25,7 +28,7 @@ export interface GetFlags {
 export async function get(place: Place, operands: readonly string[], flags: GetFlags): Promise<number> {
   const { session, cluster } = place;
   const [name = '', folder = name] = operands;
-  const what = flags.checkpoint === true ? 'checkpoint' : 'output';
+  const what = flags.checkpoint === true ? 'checkpoint' : flags.failed === true ? 'kept files' : 'output';
   const client = await session.client('s3');
   const progress = startProgress(`Downloading ${name}`);
   const options = { ...place, client, name, folder, what, force: flags.force === true } as const;
@@ -36,13 +39,28 @@ export async function get(place: Place, operands: readonly string[], flags: GetF
     }),
   ).finally(progress.clear);
   if (got === null) {
-    writeError(`synkti: Canceled.${what === 'output' ? ' The same command downloads the missing files.' : ''}\n`);
+    writeError(`synkti: Canceled.${what === 'checkpoint' ? '' : ' The same command downloads the missing files.'}\n`);
     return 130;
   }
-  const { files, bytes, unchanged, unchangedOutput, missing } = got;
+  const { files, bytes, unchanged, unchangedOutput, missing, kept, exposures } = got;
   const tasks = got.tasks.map(({ id, run, values }) => ({ id, run, values }));
   const result = { cluster, folder: resolve(folder), files, bytes, unchanged, unchangedOutput, tasks, missing };
-  printResult(session, result, () => gotText(got, what, folder) + valuesTable(got, name, folder, session));
+  const leftOut = kept.flatMap(({ task, leftOut }) => leftOut.map((one) => ({ id: task.id, ...one })));
+  const credentials = exposures.map(({ task, credentials }) => ({ id: task.id, ...credentials }));
+  const lists = { ...(what === 'kept files' && { leftOut }), ...(credentials.length > 0 && { credentials }) };
+  printResult(
+    session,
+    { ...result, ...lists },
+    () => gotText(got, what, folder) + valuesTable(got, name, folder, session),
+  );
+  const isOneOfMany = got.tasks.some(({ array }) => array === name);
+  // An output that has only files of the workdir counts as empty too.
+  const others = what === 'output' ? await sampleKept(place.store, got.tasks) : [];
+  writeError(
+    leftOutNote(kept, isOneOfMany) +
+      keptAdvice(others, isOneOfMany, session.suggest) +
+      credentialsNote(exposures, place.store.bucket, session.suggest),
+  );
   if (missing.length === 0) return 0;
   const ids = several(missing.map(({ id }) => id));
   const count = `${missing.length} of ${tasks.length + missing.length} tasks ${missing.length === 1 ? 'has' : 'have'}`;
@@ -69,7 +87,8 @@ function gotText(
   what: GetOptions['what'],
   folder: string,
 ): string {
-  const whose = tasks.length === 1 ? `${what} of ${tasks[0]?.id}` : `${what}s of ${tasks.length} tasks`;
+  const whose =
+    tasks.length === 1 ? `${what} of ${tasks[0]?.id}` : `${what.replace(/s?$/, 's')} of ${tasks.length} tasks`;
   if (files === 0) return `The ${whose} contained no files.\n`;
   const kept = unchanged === 0 ? '' : ` The folder already had ${unchanged === files ? 'all' : unchanged} of them.`;
   const old = unchangedOutput === null ? '' : `${unchangedText(unchangedOutput)}\n`;

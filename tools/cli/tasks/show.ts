@@ -3,6 +3,7 @@
 import { isOutputLost, OUTPUT_LOST, outputUriOf } from '../../../aws/tasks/output.js';
 import { endedMs, isFinal, reusedIdText, type TaskView } from '../../../aws/tasks/view.js';
 import { isQuietState } from '../../../core/tasks/queue/checkpoint-states.js';
+import { leftOutText } from '../../../core/tasks/queue/kept-files.js';
 import { keepsCheckpoints, resumePoint } from '../../../core/tasks/queue/leases.js';
 import type { Attempt, TaskSpec } from '../../../core/tasks/queue/task.js';
 import { optionFacts } from '../../../core/tasks/queue/task-options.js';
@@ -12,6 +13,7 @@ import { printable } from '../../../core/text/printable.js';
 import { wrapAroundCommands } from '../../client/suggestions.js';
 import { type Cost, dollarText } from '../../client/tasks/cost.js';
 import { failureCause } from '../../client/tasks/failure.js';
+import { type Kept, keptCommand, runName } from '../../client/tasks/kept-files.js';
 import type { NoticeWarning } from '../../client/tasks/notice-warning.js';
 import { readableLog } from '../../client/tasks/readable-log.js';
 import { totalUsage } from '../../client/tasks/total-usage.js';
@@ -19,6 +21,7 @@ import type { WaitReason } from '../../client/tasks/wait-reason.js';
 import { workText } from '../../client/tasks/work-text.js';
 import type { Colors } from '../flags.js';
 import { type Column, tableLines } from '../table.js';
+import { keptSize } from './stored-files.js';
 
 /** A literal text comes from the user, so what looks like a command in it is no suggestion. */
 export type Fact = [name: string, text: string, kind?: 'literal'];
@@ -38,7 +41,11 @@ export function showText(
   c: Colors,
   bucket: string,
   warning: NoticeWarning | null = null,
-  options: ShowOptions & { readonly waiting?: WaitReason | null; readonly notes?: readonly string[] } = {},
+  options: ShowOptions & {
+    readonly waiting?: WaitReason | null;
+    readonly notes?: readonly string[];
+    readonly kept?: Kept | undefined;
+  } = {},
 ): string {
   const { width = 80, waiting = null, notes = [] } = options;
   const { lease } = task;
@@ -55,7 +62,7 @@ export function showText(
   facts.push(...usageFacts(attempts, spec, nowMs));
   if (spec !== null) facts.push(...settingFacts(spec, nowMs));
   if (failureCause(lease) === 'out of memory') facts.push(['Fix', `synkti tasks retry ${task.id} --memory SIZE`]);
-  facts.push(...outputFacts(task, spec, bucket));
+  facts.push(...outputFacts(task, spec, bucket), ...keptFacts(options.kept));
   const progress = lease?.progress ?? lease?.checkpoint?.progress ?? null;
   if (progress !== null && task.state !== 'done') facts.push(['Progress', showPercent(progress)]);
   const checkpoint = resumePoint(lease, { resume: spec?.resume ?? null });
@@ -161,6 +168,14 @@ function outputFacts({ id, run, state, lease }: TaskView, spec: TaskSpec | null,
   if (isOutputLost(spec.output, lease)) return [['Output', `none: ${OUTPUT_LOST}`]];
   return [['Output', isFinal(state) ? 'none, because the task is not done' : `${spec.output}, when the task is done`]];
 }
+
+const keptFacts = (kept: Kept | undefined): Fact[] =>
+  kept === undefined
+    ? []
+    : [
+        ['Kept', `${keptSize(kept)}: ${keptCommand(runName(kept.task))}`],
+        ...kept.leftOut.map((one): Fact => ['', printable(leftOutText(one)), 'literal']),
+      ];
 
 const attemptColumns = (nowMs: number): Column<Attempt>[] => [
   { head: 'EXECUTION', value: ({ fencingToken }) => String(fencingToken) },

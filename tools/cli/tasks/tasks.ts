@@ -12,6 +12,7 @@ import { readDuration, readWhole } from '../../../core/text/values.js';
 import { openCluster } from '../../client/open.js';
 import { remainsOf } from '../../client/tasks/clean.js';
 import { costOf } from '../../client/tasks/cost.js';
+import { sampleKept } from '../../client/tasks/kept-files.js';
 import { type FindOptions, findTasks } from '../../client/tasks/named-tasks.js';
 import { readNotes } from '../../client/tasks/notes.js';
 import { readNoticeWarning } from '../../client/tasks/notice-fit.js';
@@ -34,6 +35,7 @@ import { writeLog, writeLogs } from './logs.js';
 import { type RetryFlags, readMemory, retry } from './retry.js';
 import { showJson, showText } from './show.js';
 import { arrayJson, arrayText } from './show-array.js';
+import { credentialsNote, exposuresIn, keptAdvice, keptJson } from './stored-files.js';
 import { reportWaits } from './wait-reasons.js';
 
 interface Place {
@@ -123,12 +125,18 @@ export function register(program: Command): void {
       .argument('<id>', 'ID of a task or an array. Each task of an array gets a subfolder with its index.')
       .argument('[folder]', 'Local folder for the files (default: the ID).')
       .option('--checkpoint', 'Download the last checkpoint of a task that runs or has failed.')
+      .addOption(
+        new Option(
+          '--failed',
+          'Download the files that a failed task left, or the other files of a task with an empty output.',
+        ).conflicts('checkpoint'),
+      )
       .option('--force', 'Replace existing files that differ.'),
   ).action(act(get));
   addClusterOptions(
     tasks
       .command('clean')
-      .description('Delete the checkpoints that ended tasks have left.')
+      .description('Delete the checkpoints and the kept files that ended tasks have left.')
       .option('--older-than <time>', 'Minimum time since the task ended.', '30d')
       .option('--dry-run', 'List the checkpoints and delete nothing.'),
   ).action(act(clean));
@@ -230,6 +238,8 @@ async function list(place: Place, ids: readonly string[], flags: Flags): Promise
   return 0;
 }
 
+const asParagraph = (text: string): string => (text === '' ? '' : `\n${text}`);
+
 async function show(place: Place, ids: readonly string[], flags: Flags): Promise<number> {
   const { session, store } = place;
   const prices = await onDemandPricesIn(flags);
@@ -249,10 +259,16 @@ async function show(place: Place, ids: readonly string[], flags: Flags): Promise
     readWaitReason(place, task, spec),
   ]);
   const options = { width: terminalWidth(), suggest: session.suggest, waiting };
+  const shown = id === null ? [task] : picked;
+  const kept = await sampleKept(store, shown);
+  const exposures = exposuresIn(shown, kept);
+  const credentials = exposures.map((one) => ({ id: one.task.id, ...one.credentials }));
+  const warning = credentialsNote(exposures, store.bucket, session.suggest);
   if (id !== null) {
     const array = { id, tasks: picked, attempts, spec, cost, waiting, nowMs };
-    if (session.json) writeJson(arrayJson(array));
-    else write(arrayText(array, session.colors, options));
+    if (session.json) writeJson({ ...arrayJson(array), credentials });
+    else
+      write(arrayText(array, session.colors, options) + asParagraph(keptAdvice(kept, true, session.suggest) + warning));
     return 0;
   }
   const noticeWarning = await readNoticeWarning(place, task, spec);
@@ -266,8 +282,17 @@ async function show(place: Place, ids: readonly string[], flags: Flags): Promise
       waiting,
       noticeWarning,
       notes,
+      keptFiles: keptJson(kept[0]),
+      credentials,
     });
-  else write(showText(task, spec, cost, nowMs, session.colors, store.bucket, noticeWarning, { ...options, notes }));
+  else
+    write(
+      showText(task, spec, cost, nowMs, session.colors, store.bucket, noticeWarning, {
+        ...options,
+        notes,
+        kept: kept[0],
+      }) + asParagraph(warning),
+    );
   return 0;
 }
 

@@ -8,6 +8,7 @@ import { unchangedText } from '../../../core/tasks/queue/unchanged-files.js';
 import { countText, several } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
 import { completeCommands } from '../../client/suggestions.js';
+import { sampleKept } from '../../client/tasks/kept-files.js';
 import { findTasks } from '../../client/tasks/named-tasks.js';
 import { readNotes, selectWithNotes } from '../../client/tasks/notes.js';
 import type { Accepted } from '../../client/tasks/submit.js';
@@ -19,6 +20,7 @@ import { endText, type Followed, follow, notDoneText } from './follow.js';
 import { followLog } from './follow-log.js';
 import { listJson } from './list.js';
 import { notesText } from './logs.js';
+import { credentialsNote, exposuresIn, keptAdvice } from './stored-files.js';
 import { reportWaits } from './wait-reasons.js';
 
 const INTERVAL_MS = 2_000;
@@ -27,7 +29,8 @@ const MAX_NAMES = 20;
 /** Prints the log of a single task, or the changes of several tasks. @returns the exit code */
 export async function waitForTasks(session: CommandSession, accepted: Accepted, flags: ClusterFlags): Promise<number> {
   const { cluster, store, tasks: specs } = accepted;
-  const suggest = (text: string): void => writeError(completeCommands(text, { ...flags, cluster }));
+  const complete = (text: string): string => completeCommands(text, { ...flags, cluster });
+  const suggest = (text: string): void => writeError(complete(text));
   const end = await stoppable((signal) => followAll(session, accepted, signal));
   if (end === null) {
     const ids = specs.length <= 3 ? specs.map(({ id }) => id).join(' ') : 'ID...';
@@ -47,6 +50,11 @@ export async function waitForTasks(session: CommandSession, accepted: Accepted, 
   if (unchanged !== undefined) writeError(`synkti: ${unchangedText(unchanged)}\n`);
   // The notes of a single task have come with its log.
   if (!showsLog(session, accepted)) suggest(await firstNotes(store, tasks));
+  const left = await sampleKept(store, tasks);
+  const isOneOfMany = tasks.length > 1;
+  writeError(
+    credentialsNote(exposuresIn(tasks, left), store.bucket, complete) + keptAdvice(left, isOneOfMany, complete),
+  );
   const kept = tasks.find(({ lease }) => (lease?.output?.files ?? 0) > 0);
   if (kept !== undefined && !session.json) {
     suggest(`To download the output:\n  synkti tasks get ${kept.array ?? kept.id}\n`);

@@ -1,7 +1,8 @@
 /**
  * Finds checkpoints that are no longer needed. Nodes delete the checkpoints of completed runs. Those of failed and
  * canceled runs, and of runs with an empty output folder, stay until this code deletes them. It deletes all checkpoints of
- * a task ID or none, because later runs can refer to unchanged files of earlier runs.
+ * a task ID or none, because later runs can refer to unchanged files of earlier runs. The kept files of the task
+ * (core/tasks/queue/kept-files.ts) go with them.
  */
 
 import type { QueueStore } from '../../../aws/tasks/store.js';
@@ -15,7 +16,7 @@ interface Remains {
   readonly bytes: number;
 }
 
-const OBJECT = /^tasks\/checkpoints\/([a-z0-9-]{1,63})\.[1-9][0-9]{0,5}\//;
+const OBJECT = /^tasks\/checkpoints\/(?:kept\/)?([a-z0-9-]{1,63})\.[1-9][0-9]{0,5}\//;
 
 /**
  * @param endedBeforeMs keeps the checkpoints of a task if any of its runs is open, ended later, or was written later

@@ -1,4 +1,4 @@
-/** Downloads the output folder or the last checkpoint of a task, or those of all tasks of an array. */
+/** Downloads the output folder, the last checkpoint, or the kept files of a task, or those of all tasks of an array. */
 
 import { AwsFailure } from '../../../aws/explain.js';
 import { inParallel } from '../../../aws/parallel.js';
@@ -7,13 +7,17 @@ import { isOutputLost, OUTPUT_LOST } from '../../../aws/tasks/output.js';
 import type { QueueReader } from '../../../aws/tasks/reader.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { isFinal, stateText, type TaskView } from '../../../aws/tasks/view.js';
+import { findCredentials } from '../../../core/tasks/queue/credential-files.js';
+import { outputPrefix } from '../../../core/tasks/queue/keys.js';
 import { keepsCheckpoints } from '../../../core/tasks/queue/leases.js';
 import { splitMemberId } from '../../../core/tasks/queue/member-id.js';
+import type { PathList } from '../../../core/tasks/queue/path-list.js';
 import { joinUnchanged, type UnchangedFiles } from '../../../core/tasks/queue/unchanged-files.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { type Downloaded, type DownloadOptions, FolderDownload } from './download.js';
+import { type Kept, keptCommand, mayHaveKeptFiles, readKept, runName, sampleKept } from './kept-files.js';
 import { findTasks } from './named-tasks.js';
-import { asSubfolders, listCheckpoint, listOutput, ObjectGone, type RemoteFolder } from './remote-files.js';
+import { asSubfolders, listCheckpoint, listKept, listOutput, ObjectGone, type RemoteFolder } from './remote-files.js';
 import { refuseOtherValues, saveValues, type ValuesByFolder } from './saved-values.js';
 
 export interface GetOptions extends Omit<DownloadOptions, 'bucket' | 'isAtomic'> {
@@ -22,7 +26,23 @@ export interface GetOptions extends Omit<DownloadOptions, 'bucket' | 'isAtomic'>
   readonly reader: QueueReader;
   /** The ID of a task or an array, or `id.run`. */
   readonly name: string;
-  readonly what: 'output' | 'checkpoint';
+  readonly what: 'output' | 'checkpoint' | 'kept files';
+}
+
+/** Files of credentials in a folder of the bucket. */
+export interface Exposure {
+  readonly task: TaskView;
+  readonly what: 'output' | 'kept files';
+  readonly credentials: PathList;
+  readonly prefix: string;
+  /** True if the node has not recorded the files. Without them, readers would take the folder for incomplete. */
+  readonly isWhole?: boolean;
+}
+
+interface TaskFiles {
+  readonly files: RemoteFolder;
+  readonly kept?: Kept;
+  readonly exposure?: Exposure | undefined;
 }
 
 export interface Got extends Downloaded {
@@ -30,6 +50,9 @@ export interface Got extends Downloaded {
   readonly tasks: readonly TaskView[];
   /** The files of an output that the tasks did not write, with their paths in the folder. */
   readonly unchangedOutput: UnchangedFiles | null;
+  /** The summaries of the tasks, if the files are kept ones. */
+  readonly kept: readonly Kept[];
+  readonly exposures: readonly Exposure[];
   /** The other tasks of an array, each with a sentence that gives the reason. */
   readonly missing: readonly { readonly id: string; readonly why: string }[];
 }
@@ -68,21 +91,22 @@ export const subfolderOf = ({ id }: TaskView): string => String(splitMemberId(id
 
 async function findFiles(
   options: GetOptions,
-): Promise<Pick<Got, 'tasks' | 'missing' | 'unchangedOutput'> & { remote: RemoteFolder; values: ValuesByFolder }> {
+): Promise<Omit<Got, keyof Downloaded> & { remote: RemoteFolder; values: ValuesByFolder }> {
   const { name, what } = options;
   const { tasks: picked } = await findTasks(options, [name]);
   const isArray = !picked.some(({ id, key }) => name === id || name === key);
-  const results = await inParallel(picked, async (task) => ({
-    task,
-    files: await (what === 'output' ? outputOf(task, options) : checkpointOf(task, options)),
-  }));
-  const found = results.flatMap(({ task, files }) => (typeof files === 'string' ? [] : [{ task, files }]));
+  // The members that have an output, or will get one, lack nothing.
+  const wanted = what === 'kept files' && picked.some(mayHaveKeptFiles) ? picked.filter(mayHaveKeptFiles) : picked;
+  const filesOf = { output: outputOf, checkpoint: checkpointOf, 'kept files': keptOf }[what];
+  const results = await inParallel(wanted, async (task) => ({ task, files: await filesOf(task, options) }));
+  const found = results.flatMap(({ task, files }) => (typeof files === 'string' ? [] : [{ task, ...files }]));
   const missing = results.flatMap(({ task, files }) =>
     typeof files === 'string' ? [{ id: task.id, why: files }] : [],
   );
   const [first] = found;
   if (first === undefined) {
-    const none = isArray ? `No task of the array "${name}" has ${what === 'output' ? 'an' : 'a'} ${what}. ` : '';
+    const article = { output: 'an ', checkpoint: 'a ', 'kept files': '' }[what];
+    const none = isArray ? `No task of the array "${name}" has ${article}${what}. ` : '';
     throw new UserError(`${none}${missing[0]?.why}`);
   }
   const byIndex = new Map(found.map(({ task, files }) => [subfolderOf(task), files]));
@@ -92,21 +116,28 @@ async function findFiles(
   );
   const unchangedOutput = what === 'output' ? (unchanged ?? null) : null;
   const values = new Map(tasks.flatMap((task) => (isArray && task.values ? [[subfolderOf(task), task.values]] : [])));
-  return { remote: isArray ? asSubfolders(byIndex) : first.files, values, tasks, missing, unchangedOutput };
+  const kept = found.flatMap((one) => one.kept ?? []);
+  const exposures = found.flatMap(({ exposure }) => exposure ?? []);
+  const remote = isArray ? asSubfolders(byIndex) : first.files;
+  return { remote, values, tasks, missing, unchangedOutput, kept, exposures };
 }
 
 /** Returns the files, or the reason why there are none. */
-async function outputOf(task: TaskView, { store }: GetOptions): Promise<RemoteFolder | string> {
+async function outputOf(task: TaskView, { store }: GetOptions): Promise<TaskFiles | string> {
   const { id, state, lease } = task;
   const orCheckpoint =
     (lease?.checkpoint ?? null) === null ? null : ' To download its last checkpoint, add --checkpoint.';
-  if (state === 'done' && lease?.output !== undefined) {
-    if (lease.output.files > 0) return listOutput(store, task, lease.output);
-    return `Task "${id}" wrote no file into its output folder.${orCheckpoint ?? ''}`;
+  const output = state === 'done' ? lease?.output : undefined;
+  if (output !== undefined && output.files > 0) {
+    const files = await listOutput(store, task, output);
+    const place = { task, what: 'output', prefix: outputPrefix(task, output.fencingToken) } as const;
+    return { files, exposure: exposureIn(files, { ...place, isWhole: output.credentials === undefined }) };
   }
+  if (output !== undefined)
+    return `Task "${id}" wrote no file into its output folder.${orCheckpoint ?? ''}${await orKept(store, task)}`;
   if (state !== 'done') {
     const next = isFinal(state) ? '' : ` To wait for it: synkti tasks follow ${id}`;
-    return `Task "${id}" ${stateText(state)}, and only a task that is done has an output.${orCheckpoint ?? next}`;
+    return `Task "${id}" ${stateText(state)}, and only a task that is done has an output.${orCheckpoint ?? next}${await orKept(store, task)}`;
   }
   if (isOutputLost((await specOf(store, task))?.output, lease)) {
     return `Task "${id}" kept no files, because ${OUTPUT_LOST}. Upgrade the cluster, and run: synkti tasks retry ${id} --from-start`;
@@ -114,8 +145,41 @@ async function outputOf(task: TaskView, { store }: GetOptions): Promise<RemoteFo
   return `Task "${id}" kept no files, because it has no output folder. Submit it again with --output FOLDER.`;
 }
 
+/** Returns a sentence that offers the kept files of a task, or an empty text if it has none. */
+async function orKept(store: QueueStore, task: TaskView): Promise<string> {
+  const [kept] = await sampleKept(store, [task]);
+  return kept === undefined ? '' : ` To download the files that it left: ${keptCommand(runName(task))}`;
+}
+
+function exposureIn({ files }: RemoteFolder, place: Omit<Exposure, 'credentials'>): Exposure | undefined {
+  const credentials = findCredentials(files.map(({ path }) => path));
+  return credentials && { ...place, credentials };
+}
+
 /** Returns the files, or the reason why there are none. */
-async function checkpointOf(task: TaskView, options: GetOptions): Promise<RemoteFolder | string> {
+async function keptOf(task: TaskView, { store }: GetOptions): Promise<TaskFiles | string> {
+  const { id, run, state, lease } = task;
+  const kept = await readKept(store, task);
+  if (kept !== null) {
+    const files = await listKept(store, kept);
+    return { files, kept, exposure: exposureIn(files, { task, what: 'kept files', prefix: kept.prefix }) };
+  }
+  if (!mayHaveKeptFiles(task)) {
+    const orOutput =
+      state === 'done' && lease?.output !== undefined ? ' To download its output, leave out --failed.' : '';
+    const orEarlier = run === 1 ? '' : ` For an earlier run, name it, such as ${id}.${run - 1}.`;
+    return `Task "${id}" ${stateText(state)}, and --failed is for a task that has failed or left its output empty.${orOutput}${orEarlier}`;
+  }
+  const spec = await specOf(store, task);
+  if (spec !== null && spec.output === undefined && (spec.checkpoint === null || spec.suspend === true)) {
+    return `Task "${id}" kept no files, because it has no output folder and no checkpoint folder. Submit it again with --output FOLDER.`;
+  }
+  const orCheckpoint = lease?.checkpoint == null ? '' : ' To download its last checkpoint, use --checkpoint instead.';
+  return `Task "${id}" has no kept files: it left none, they were deleted, or its node was lost or had a release before 0.6.${orCheckpoint}`;
+}
+
+/** Returns the files, or the reason why there are none. */
+async function checkpointOf(task: TaskView, options: GetOptions): Promise<TaskFiles | string> {
   const { store, reader } = options;
   const { id, state, lease } = task;
   if (state === 'done' && !keepsCheckpoints(lease?.output)) {
@@ -123,9 +187,10 @@ async function checkpointOf(task: TaskView, options: GetOptions): Promise<Remote
     return `Task "${id}" is done, so its checkpoints are deleted.${hint}`;
   }
   const checkpoint = lease?.checkpoint ?? (await specOf(store, task))?.resume ?? null;
-  if (checkpoint === null) return `Task "${id}" ${stateText(state)}, and has saved no checkpoint.`;
+  if (checkpoint === null)
+    return `Task "${id}" ${stateText(state)}, and has saved no checkpoint.${await orKept(store, task)}`;
   try {
-    return await listCheckpoint(store, checkpoint);
+    return { files: await listCheckpoint(store, checkpoint) };
   } catch (error) {
     if (!(error instanceof ObjectGone)) throw error;
     const now = isFinal(state)

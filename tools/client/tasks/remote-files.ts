@@ -1,13 +1,15 @@
-/** Lists the files of a task in the bucket: those of its output folder, or those of its last checkpoint. */
+/** Lists the files of a task in the bucket: those of its output folder, its last checkpoint, or its kept files. */
 
 import { AwsFailure } from '../../../aws/explain.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { type Links, readLinks } from '../../../core/legacy/links-as-folders.js';
+import { countDeletedCredentials } from '../../../core/tasks/queue/credential-files.js';
 import { pathProblem } from '../../../core/tasks/queue/fields.js';
 import { outputPrefix } from '../../../core/tasks/queue/keys.js';
 import { parseManifest } from '../../../core/tasks/queue/parse.js';
 import type { CheckpointRef, OutputRef, Run } from '../../../core/tasks/queue/task.js';
 import { countText, show, showBytes } from '../../../core/text/format.js';
+import type { Kept } from './kept-files.js';
 
 export interface RemoteFile {
   /** Relative to the folder, with `/` separators. */
@@ -38,13 +40,10 @@ export class ObjectGone extends AwsFailure {
 export async function listOutput(store: QueueStore, task: Run, output: OutputRef): Promise<RemoteFolder> {
   const prefix = outputPrefix(task, output.fencingToken);
   const place = `s3://${store.bucket}/${prefix}`;
-  const { entries } = await store.list(prefix);
-  const files = entries
-    // The S3 console creates such objects for folders.
-    .filter(({ key }) => !key.endsWith('/'))
-    .map(({ key, bytes }) => ({ path: key.slice(prefix.length), key, bytes, sha256: null, mode: null }));
+  const files = await listFiles(store, prefix);
   const bytes = totalBytes(files);
-  if (files.length !== output.files || bytes !== output.bytes) {
+  const deleted = countDeletedCredentials(output.credentials, files);
+  if (files.length !== output.files - deleted || (deleted === 0 && bytes !== output.bytes)) {
     const uploaded = `${countText(output.files, 'file')} (${showBytes(output.bytes)})`;
     const cause = files.length < output.files ? 'Outputs expire after taskRetention.' : 'Somebody has changed them.';
     throw new AwsFailure(
@@ -52,6 +51,32 @@ export async function listOutput(store: QueueStore, task: Run, output: OutputRef
     );
   }
   return checked({ files, emptyFolders: [], links: new Map() }, place);
+}
+
+/**
+ * An upload can arrive after the node has given up on it. Such a file is complete, so it does no harm.
+ * @throws AwsFailure if files are missing
+ */
+export async function listKept(store: QueueStore, kept: Kept): Promise<RemoteFolder> {
+  const place = `s3://${store.bucket}/${kept.prefix}`;
+  const files = await listFiles(store, kept.prefix);
+  if (files.length < kept.files - countDeletedCredentials(kept.credentials, files)) {
+    throw new AwsFailure(
+      `Task "${kept.task.id}" left ${countText(kept.files, 'file')}, but ${place} has ${files.length}. The others have expired or were deleted.`,
+    );
+  }
+  const links = new Map(kept.links.map(({ path, target }) => [path, target]));
+  return checked({ files, emptyFolders: kept.emptyFolders, links }, place);
+}
+
+async function listFiles(store: QueueStore, prefix: string): Promise<RemoteFile[]> {
+  const { entries } = await store.list(prefix);
+  return (
+    entries
+      // The S3 console creates such objects for folders.
+      .filter(({ key }) => !key.endsWith('/'))
+      .map(({ key, bytes }) => ({ path: key.slice(prefix.length), key, bytes, sha256: null, mode: null }))
+  );
 }
 
 /** @throws ObjectGone if the checkpoint was deleted, AwsFailure if it is damaged */

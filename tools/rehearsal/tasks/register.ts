@@ -6,6 +6,7 @@ import {
   CHECKPOINTS,
   ENDED,
   FAILED,
+  KEPT,
   LEASES,
   OPEN,
   parseArrayKey,
@@ -135,7 +136,7 @@ export class Register {
       else this.#journals.delete(key);
       return null;
     }
-    if (key.startsWith(CHECKPOINTS)) {
+    if (key.startsWith(CHECKPOINTS) && !key.startsWith(KEPT)) {
       const [, task = '', token, manifest] = CHECKPOINT_KEY.exec(key) ?? [];
       if (task === '') return this.#stray(key);
       const change = { atMs, by, task, fencingToken: Number(token) };

@@ -1,7 +1,8 @@
 /**
  * Settles a task whose program has exited on its own or reached its time limit. The node keeps the lease until it has
  * uploaded what the program left behind: the output folder after a success, or the last consistent checkpoint after a
- * failure. It then records in the lease that the task is done, has failed for good, or is free for another attempt.
+ * failure, and the files of keep-files.ts if the task ends without an output. It then records in the lease that the task
+ * is done, has failed for good, or is free for another attempt.
  */
 
 import { invariant, mustExist } from '../../../invariant.js';
@@ -9,12 +10,13 @@ import { showSpan } from '../../../text/format.js';
 import { after } from '../../../time.js';
 import { isQuietState } from '../../queue/checkpoint-states.js';
 import { outputPrefix } from '../../queue/keys.js';
-import { keepsCheckpoints, withLine } from '../../queue/leases.js';
+import { isEmptyOutput, keepsCheckpoints, withLine } from '../../queue/leases.js';
 import type { CheckpointRef, Lease } from '../../queue/task.js';
 import { listUnchanged } from '../../queue/unchanged-files.js';
 import type { WorkerEvent } from '../port.js';
 import type { WorkerState } from '../state.js';
 import { emit, executionId, log } from '../step.js';
+import { keepFiles } from './keep-files.js';
 import { beginLeaseWrite } from './lease-writes.js';
 import { changedLease, type LeaseChange } from './next-lease.js';
 import { describeAttemptEnd, executionOutcome } from './program.js';
@@ -68,6 +70,7 @@ function settleSuccess(state: WorkerState, task: OwnedTask, lease: Lease, { exit
   }
   const isCheckpointKept = keepsCheckpoints(output ?? undefined);
   if (isCheckpointKept && !saveLastState(state, task)) return false;
+  if (isEmptyOutput(output ?? undefined) && !keepFiles(state, task, 'empty-output')) return false;
   const checkpoint = newestCheckpoint(task, lease);
   const omissionNote = output?.omitted !== undefined && checkpoint !== null ? keptNote(spec.id) : null;
   const emptyNote = spec.checkpoint === null ? NO_OUTPUT_NOTE : NO_OUTPUT_KEPT_NOTE;
@@ -94,7 +97,7 @@ export function handleOutputResult(
   const { exit } = task;
   if (!mustExist(exit, 'The output is uploaded only after the program has exited.')) return;
   if (event.type === 'output-saved') {
-    const { files, bytes, omitted = 0, note } = event;
+    const { files, bytes, omitted = 0, credentials, note } = event;
     const unchanged = listUnchanged(event.unchanged ?? []);
     task.output = {
       fencingToken: task.fencingToken,
@@ -102,6 +105,7 @@ export function handleOutputResult(
       bytes,
       ...(omitted === 0 ? {} : { omitted }),
       ...(unchanged && { unchanged }),
+      ...(credentials && { credentials }),
     };
     if (note !== null) task.exit = { ...exit, tail: withLine(exit.tail, note) };
     return;
@@ -117,22 +121,34 @@ function settleFailure(state: WorkerState, task: OwnedTask, lease: Lease, exit: 
   // at its time limit had the chance to save, and one whose output failed has succeeded.
   const hasConsistentState = task.saves.markerMs !== null || task.stopReason === 'time-limit' || task.output !== null;
   if (hasConsistentState && !saveLastState(state, task)) return false;
+  const { checkpoint, suspend, output } = task.spec;
+  const hasFolders = output !== undefined || (checkpoint !== null && suspend !== true);
+  const hasLeftFiles = hasFolders && task.startedMs !== null;
+  if (hasLeftFiles && judgeFailure(task, lease, exit).isLast && !keepFiles(state, task, 'failure')) return false;
   recordFailure(state, task, lease, exit);
   return true;
+}
+
+/** Decides whether a failure uses a retry, and whether another attempt is not allowed or pointless. */
+function judgeFailure(task: OwnedTask, lease: Lease, exit: ProgramExit) {
+  const isRestart = startsOver(task, lease, exit);
+  const isFree = exit.isNodeProblem || (isRestart && hasFreeRestart(lease));
+  const failures = lease.failures + (isFree ? 0 : 1);
+  // Another execution would produce the same output, which could not be uploaded either.
+  const isPointless = task.stopReason === 'time-limit' || (task.output === 'failed' && !exit.isNodeProblem);
+  return { isRestart, isFree, failures, isLast: failures > task.spec.retries || isPointless };
 }
 
 /** Returns true once the state that the program left is saved, or cannot be. */
 const saveLastState = (state: WorkerState, task: OwnedTask): boolean =>
   isPastUploadDeadline(state) || saveAfterExit(state, task, after(state.nowMs, MAX_SAVE_MS));
 
-/** Writes a failure to the lease. The task goes back to the queue unless another attempt is not allowed or pointless. */
+/** Writes a failure to the lease. The task goes back to the queue unless this attempt was its last. */
 function recordFailure(state: WorkerState, task: OwnedTask, lease: Lease, exit: ProgramExit): void {
   const { exitCode, signal, problem, isNodeProblem } = exit;
   // An unconfirmed checkpoint can have two states. If one may have caused the failure, the next attempt gets the other.
   const otherState = isCheckpointSuspect(task, exit) ? (task.origin?.otherState ?? null) : null;
-  const isRestart = startsOver(task, lease, exit);
-  const isFree = isNodeProblem || (isRestart && hasFreeRestart(lease));
-  const failures = lease.failures + (isFree ? 0 : 1);
+  const { isRestart, isFree, failures, isLast } = judgeFailure(task, lease, exit);
   const checkpoint = isRestart ? null : (otherState ?? newestCheckpoint(task, lease));
 
   let { tail } = exit;
@@ -146,9 +162,7 @@ function recordFailure(state: WorkerState, task: OwnedTask, lease: Lease, exit: 
     emit(state, { type: 'note-task', ...executionId(task), text: task.restartReason });
   }
 
-  // Another execution would produce the same output, which could not be uploaded either.
-  const isFinal = task.stopReason === 'time-limit' || (task.output === 'failed' && !isNodeProblem);
-  const nextState = failures > task.spec.retries || isFinal ? 'failed' : 'free';
+  const nextState = isLast ? 'failed' : 'free';
   const end = describeAttemptEnd(state, task, { checkpoint }, isNodeProblem ? 'lost' : 'failed');
   const next = changedLease(state, lease, { state: nextState, holder: null, checkpoint, failures, tail }, end);
   log(state, 'warn', 'task-failed', { task: task.key, exitCode, signal, failures, isNodeProblem, problem });

@@ -49,6 +49,8 @@ export interface OwnedTask {
 
   /** The progress or result of uploading the output folder, or null if the upload has not started. */
   output: 'uploading' | 'failed' | OutputRef | null;
+  /** The deadline for uploading the files that the program left (keep-files.ts). It is absent until that starts. */
+  keepUntilMs?: MonoMs | 'over';
   readonly saves: SaveState;
 
   /** What the current drain plans to do with this task, or null if there is no plan for it. */

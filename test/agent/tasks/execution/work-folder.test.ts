@@ -12,7 +12,7 @@ import { createFolderCache } from '../../../../agent/tasks/inputs/folder-cache.j
 import { createTaskImages } from '../../../../agent/tasks/inputs/images.js';
 import { createTaskUsers } from '../../../../agent/tasks/program/task-users.js';
 import { failure, success } from '../../../../core/result.js';
-import { notesKey, workdirKey } from '../../../../core/tasks/queue/keys.js';
+import { keptPrefix, notesKey, workdirKey } from '../../../../core/tasks/queue/keys.js';
 import { taskFrom } from '../../../../core/tasks/queue/submission.js';
 import { type CheckpointRef, type TaskSpec, taskKey } from '../../../../core/tasks/queue/task.js';
 import type { WorkerEvent } from '../../../../core/tasks/worker/port.js';
@@ -281,9 +281,33 @@ describe('the files that a task writes beside itself', () => {
     const spec = await submit({ output: 'out', checkpoint: 'ck', setup: SETUP }, [work], FILES);
     const execution = start(spec);
     expect(await execution.log()).toBe('done');
+    await execution.output();
     expect(await execution.notes()).toBe(
       'Discarded 2 files that the task wrote: "edited", "model.pt". To keep such files, use "--output .".\n',
     );
+  });
+
+  it('are named in a note if the task has no output', async () => {
+    const execution = start(await submit({}, ['touch model.pt'], FILES));
+    await execution.log();
+    expect(await execution.notes()).toMatch(/^Discarded 1 file that the task wrote: "model\.pt"/);
+  });
+
+  it.each([
+    [
+      'failure',
+      { checkpoint: '.', output: 'old' },
+      ['.cache/c', 'ck/state', 'edited', 'model.pt', 'old/x', 'old/y', 'out/o'],
+    ],
+    ['empty-output', { checkpoint: 'ck', output: 'old' }, ['edited', 'model.pt', 'out/o']],
+  ] as const)('are kept for the reason %s, without the other files of the workdir', async (reason, line, paths) => {
+    const spec = await submit({ ...line, setup: SETUP }, [work], FILES);
+    const execution = start(spec);
+    await execution.log();
+    executions.at(-1)?.keepFiles(reason, nowMs() + 120_000);
+    await execution.next('files-kept');
+    const prefix = keptPrefix(spec, 1);
+    expect(bucket.keys(prefix).sort()).toEqual(paths.map((path) => `${prefix}${path}`));
   });
 
   it('are not named after a failure', async () => {

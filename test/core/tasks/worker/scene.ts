@@ -23,6 +23,8 @@ export class Scene {
   origin: CheckpointOrigin | undefined;
   /** What it reports about an image that it could not continue. */
   restart: Restart | undefined;
+  /** If false, the test sends `files-kept` itself. */
+  keepsFilesAtOnce = true;
   #seen = 0;
 
   constructor(
@@ -74,6 +76,8 @@ export class Scene {
       if (this.#seen > MAX_EFFECTS) throw new Error(`The worker does not rest: ${JSON.stringify(effect)}`);
       if (effect?.type === 'store') {
         this.bench.send({ type: 'stored', id: effect.id, outcome: this.s3.carryOut('i-1', effect.call) });
+      } else if (effect?.type === 'keep-files' && this.keepsFilesAtOnce) {
+        this.bench.send({ type: 'files-kept', task: effect.task, fencingToken: effect.fencingToken });
       } else if (effect?.type === 'run-task') {
         const { spec, fencingToken } = effect;
         const origin = this.origin === undefined ? {} : { origin: this.origin };

@@ -1,0 +1,156 @@
+/** Uploads the files that a task without an output has left: see core/tasks/queue/kept-files.ts. */
+import { setMaxListeners } from 'node:events';
+import { findCredentials } from '../../../core/tasks/queue/credential-files.js';
+import { storedName } from '../../../core/tasks/queue/file-names.js';
+import {
+  KEPT_SUMMARY_MS,
+  type KeptFiles,
+  type LeftOut,
+  MAX_KEPT_BYTES,
+  MAX_LISTED_ENTRIES,
+  MAX_REASON_LENGTH,
+  splitBySize,
+  writeKeptFiles,
+} from '../../../core/tasks/queue/kept-files.js';
+import { keptKey, keptPrefix } from '../../../core/tasks/queue/keys.js';
+import { MAX_FILES } from '../../../core/tasks/queue/manifest.js';
+import { listPaths } from '../../../core/tasks/queue/path-list.js';
+import type { Run } from '../../../core/tasks/queue/task.js';
+import { messageOf } from '../../../core/text/error-message.js';
+import { showBytes } from '../../../core/text/format.js';
+import { mapConcurrently, withDeadline } from '../bucket/requests.js';
+import type { Uploader } from '../bucket/upload.js';
+import { type FileInfo, totalBytes } from '../files/file-info.js';
+import { type Skips, scanFolder } from '../files/scan.js';
+import { selectFiles, withTextPath } from './output.js';
+import type { Mount } from './output-links.js';
+
+interface KeeperOptions {
+  readonly spec: Run;
+  readonly fencingToken: number;
+  readonly uploader: Pick<Uploader, 'uploadTo' | 'putJson'>;
+  readonly nowMs: () => number;
+  readonly note: (text: string) => void;
+  /** Tests use smaller limits. */
+  readonly maxBytes?: number;
+  readonly maxEntries?: number;
+}
+
+/** The part of the working folder to keep. */
+export interface Selection {
+  readonly workFolder: string;
+  /** The working folder's path as the task sees it. */
+  readonly visibleFolder: string;
+  readonly mounts: readonly Mount[];
+  readonly skips: Skips;
+}
+
+const UPLOAD_FAILED = 'the upload failed';
+
+export class FileKeeper {
+  readonly #options: KeeperOptions;
+  readonly #timeUp = new AbortController();
+  #timer: NodeJS.Timeout | undefined;
+  #upload: Promise<void> | null = null;
+  /** The paths that are not kept, by their reason. */
+  readonly #leftOut = new Map<string, string[]>();
+
+  constructor(options: KeeperOptions) {
+    this.#options = options;
+    setMaxListeners(0, this.#timeUp.signal);
+  }
+
+  /**
+   * Uploads files until `byMs`, and then the summary. A further call only moves that deadline. It never rejects. All of
+   * the task's processes must have ended, because the files are read in place.
+   */
+  keep(select: () => Promise<Selection>, byMs: number): Promise<void> {
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(() => this.#timeUp.abort(), Math.max(0, byMs - this.#options.nowMs()));
+    this.#upload ??= select()
+      .then((selection) => this.#keep(selection))
+      .catch((error) => this.#options.note(`The files that the task left are not kept: ${messageOf(error)}.`));
+    return this.#upload;
+  }
+
+  /** Resolves when no file is read any longer. */
+  async close(): Promise<void> {
+    clearTimeout(this.#timer);
+    this.#timeUp.abort();
+    await this.#upload;
+  }
+
+  async #keep(selection: Selection): Promise<void> {
+    const { spec, fencingToken, uploader, maxBytes = MAX_KEPT_BYTES } = this.#options;
+    const { workFolder, visibleFolder } = selection;
+    const skips = this.#withEntryLimit(selection.skips);
+    const scanned = await scanFolder(workFolder, workFolder, { followsLinks: false, visibleFolder, skips });
+    if (!scanned.ok) throw new Error(scanned.error.reason.replace('checkpoint folder', 'working folder'));
+    const scan = scanned.value;
+    const { files, omitted } = await selectFiles(scan, { ...selection, outputFolder: workFolder });
+    if (files.length === 0 && this.#leftOut.size === 0) return;
+
+    const { fitting, others } = splitBySize(files, maxBytes);
+    for (const { path } of [...others].reverse()) this.#leaveOut(`the limit is ${showBytes(maxBytes)}`, path);
+    const uploaded = (
+      await mapConcurrently(fitting, (file, index) => this.#uploadFile(file, index, workFolder))
+    ).flat();
+    const links: KeptFiles['links'][number][] = [];
+    for (const path of omitted) {
+      const target = scan.links.get(path);
+      if (target !== undefined && links.length < MAX_LISTED_ENTRIES) links.push({ path, target });
+      else this.#leaveOut('special files and links to other places are not kept', path);
+    }
+    for (const path of scan.emptyFolders.slice(MAX_LISTED_ENTRIES)) {
+      this.#leaveOut(`the limit is ${MAX_LISTED_ENTRIES} empty folders`, path);
+    }
+    const credentials = findCredentials(uploaded.map(({ path }) => path));
+    const summary = writeKeptFiles({
+      files: uploaded.length,
+      bytes: totalBytes(uploaded),
+      emptyFolders: scan.emptyFolders.slice(0, MAX_LISTED_ENTRIES),
+      links,
+      leftOut: [...this.#leftOut].map(([reason, paths]): LeftOut => ({ files: 1, paths, ...listPaths(paths), reason })),
+      ...(credentials && { credentials }),
+    });
+    await withDeadline(KEPT_SUMMARY_MS, null, (signal) =>
+      uploader.putJson(keptKey(spec, fencingToken), summary, signal),
+    );
+  }
+
+  /** A scan fails as a whole beyond its limit, which would cost the logs too. */
+  #withEntryLimit(skips: Skips): Skips {
+    const { maxEntries = MAX_FILES } = this.#options;
+    let count = 0;
+    return (rawPath) => {
+      if (skips(rawPath)) return true;
+      if (++count <= maxEntries) return false;
+      this.#leaveOut(`the limit is ${maxEntries} files and folders`, rawPath.split('/').map(storedName).join('/'));
+      return true;
+    };
+  }
+
+  /** Returns the file if it is in the bucket. One that fails does not cost the others. */
+  async #uploadFile(file: FileInfo, index: number, workFolder: string): Promise<FileInfo[]> {
+    const { spec, fencingToken, uploader } = this.#options;
+    const { signal } = this.#timeUp;
+    try {
+      signal.throwIfAborted();
+      const source = await withTextPath(file, index, workFolder);
+      await uploader.uploadTo(`${keptPrefix(spec, fencingToken)}${file.path}`, source, { signal });
+      return [file];
+    } catch (error) {
+      // Errors can name their files, so only the first one is a reason. Otherwise, the summary would have no bound.
+      const failed = [...this.#leftOut.keys()].find((reason) => reason.startsWith(UPLOAD_FAILED));
+      const reason = failed ?? `${UPLOAD_FAILED} (${messageOf(error).slice(0, MAX_REASON_LENGTH / 2)})`;
+      this.#leaveOut(signal.aborted ? 'the time for the upload was over' : reason, file.path);
+      return [];
+    }
+  }
+
+  #leaveOut(reason: string, path: string): void {
+    const paths = this.#leftOut.get(reason);
+    if (paths === undefined) this.#leftOut.set(reason, [path]);
+    else paths.push(path);
+  }
+}

@@ -1,0 +1,33 @@
+/** Lets the host upload the files that a task without an output has left: see queue/kept-files.ts. */
+import { after, earliest, type MonoMs } from '../../../time.js';
+import { SECOND_MS } from '../../../units.js';
+import { KEPT_SUMMARY_MS, MAX_KEEP_MS } from '../../queue/kept-files.js';
+import type { KeepReason } from '../port.js';
+import type { WorkerState } from '../state.js';
+import { emit, executionId, scheduleIfFuture } from '../step.js';
+import { uploadDeadlineMs } from './saves.js';
+import type { OwnedTask } from './task-state.js';
+
+/** In a drain, the checkpoints of the other tasks need the network more than the remains of a failure do. */
+const FAILURE_IN_DRAIN_MS = 10 * SECOND_MS;
+
+/**
+ * Returns true once the files are in the bucket, or their time is over. The final lease comes after them, so that a user
+ * who sees the end can download them. If they fail, the task ends all the same.
+ */
+export function keepFiles(state: WorkerState, task: OwnedTask, reason: KeepReason): boolean {
+  const { keepUntilMs } = task;
+  if (keepUntilMs === 'over') return true;
+  const byMs = deadlineMs(state, reason);
+  if (keepUntilMs === undefined || byMs < keepUntilMs) {
+    task.keepUntilMs = byMs;
+    emit(state, { type: 'keep-files', ...executionId(task), reason, byMs });
+  }
+  return !scheduleIfFuture(state, after(earliest(byMs, keepUntilMs ?? byMs), KEPT_SUMMARY_MS));
+}
+
+function deadlineMs({ nowMs, drain }: WorkerState, reason: KeepReason): MonoMs {
+  if (drain === null) return after(nowMs, MAX_KEEP_MS);
+  const ownMs = after(nowMs, reason === 'failure' ? FAILURE_IN_DRAIN_MS : MAX_KEEP_MS);
+  return earliest(ownMs, after(uploadDeadlineMs(drain), -KEPT_SUMMARY_MS));
+}

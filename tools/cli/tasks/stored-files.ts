@@ -1,0 +1,93 @@
+/** What the commands say about the kept files of tasks, and about credentials among the files in the bucket. */
+
+import type { TaskView } from '../../../aws/tasks/view.js';
+import { leftOutText } from '../../../core/tasks/queue/kept-files.js';
+import { outputPrefix } from '../../../core/tasks/queue/keys.js';
+import { pathsText } from '../../../core/tasks/queue/path-list.js';
+import { countText, showBytes, wrap } from '../../../core/text/format.js';
+import { printable } from '../../../core/text/printable.js';
+import { shellWord } from '../../../core/text/split-command.js';
+import type { Exposure } from '../../client/tasks/get.js';
+import { type Kept, keptCommand, runName } from '../../client/tasks/kept-files.js';
+import { terminalWidth } from '../table.js';
+
+type Suggest = (text: string) => string;
+
+export const keptSize = ({ files, bytes }: Kept): string => `${countText(files, 'file')}, ${showBytes(bytes)}`;
+
+export const keptJson = (kept: Kept | undefined): object | null =>
+  kept === undefined ? null : { files: kept.files, bytes: kept.bytes, leftOut: kept.leftOut };
+
+const paragraph = (text: string): string => `${wrap(printable(text), Math.min(terminalWidth(), 100)).join('\n')}\n`;
+
+/** Names what the first task with such entries lacks. @param isOneOfMany whether the text has to name its task */
+export function leftOutNote(kept: readonly Kept[], isOneOfMany: boolean): string {
+  const [first, ...others] = kept.filter(({ leftOut }) => leftOut.length > 0);
+  if (first === undefined) return '';
+  const lines = first.leftOut.map((one) => `synkti: ${isOneOfMany ? `${first.task.id}: ` : ''}${leftOutText(one)}`);
+  if (others.length > 0) lines.push(`The files of ${countText(others.length, 'other task')} are incomplete too.`);
+  return lines.map(paragraph).join('');
+}
+
+/** Says how to download the kept files of tasks that have just ended. */
+export function keptAdvice(kept: readonly Kept[], isOneOfMany: boolean, suggest: Suggest): string {
+  const advice = (state: TaskView['state'], text: (size: string) => string): string => {
+    const some = kept.filter(({ task, files }) => task.state === state && files > 0);
+    const names = new Set(some.map(({ task }) => (isOneOfMany ? task.array : null) ?? runName(task)));
+    const commands = [...names].slice(0, 5).map((name) => `  ${keptCommand(name)}\n`);
+    const size = some[0] === undefined || isOneOfMany ? '' : ` (${keptSize(some[0])})`;
+    return names.size === 0 ? '' : `${text(size)}:\n${suggest(commands.join(''))}`;
+  };
+  return (
+    advice('failed', (size) => `To download the files as the failure left them${size}`) +
+    advice('done', (size) => `The output has no new file. To download the other files${size}`) +
+    leftOutNote(kept, isOneOfMany)
+  );
+}
+
+/** Returns the credentials that the nodes of these tasks have found. */
+export const exposuresIn = (tasks: readonly TaskView[], kept: readonly Kept[]): Exposure[] => [
+  ...tasks.flatMap((task): Exposure[] => {
+    const { fencingToken = 0, credentials } = task.lease?.output ?? {};
+    if (credentials === undefined) return [];
+    return [{ task, what: 'output', credentials, prefix: outputPrefix(task, fencingToken) }];
+  }),
+  ...kept.flatMap(({ task, credentials, prefix }): Exposure[] =>
+    credentials === undefined ? [] : [{ task, what: 'kept files', credentials, prefix }],
+  ),
+];
+
+const MAX_DELETED_TASKS = 3;
+
+/** Names files of credentials, and says how to keep them out and how to delete them. Returns an empty text for none. */
+export function credentialsNote(exposures: readonly Exposure[], bucket: string, suggest: Suggest): string {
+  const [first] = exposures;
+  if (first === undefined) return '';
+  const shown = exposures.slice(0, MAX_DELETED_TASKS);
+  const sentences = [
+    `synkti: There are files of credentials in the ${first.what} of ${first.task.id}: ${pathsText(first.credentials)}.`,
+    exposures.length === 1 ? [] : `The same goes for ${countText(exposures.length - 1, 'other task')}.`,
+    'Everyone who may submit tasks can read them. To keep them out, pass tokens with --secret instead of logging in,',
+    'or use a subfolder without them for --output and --checkpoint.',
+    shown.some(needsWholeDeletion)
+      ? 'To delete them from the bucket, with all other files:'
+      : 'To delete them from the bucket:',
+  ];
+  const commands = shown.flatMap((one) => deletions(one, bucket, suggest));
+  const next = exposures[MAX_DELETED_TASKS]?.task;
+  const more = next && `Each further task shows its own commands, as in:\n  synkti tasks show ${runName(next)}\n`;
+  return [paragraph(sentences.flat().join(' ')), ...commands, suggest(more ?? '')].join('');
+}
+
+const needsWholeDeletion = ({ isWhole, credentials }: Exposure): boolean =>
+  isWhole === true || credentials.paths.length < credentials.files;
+
+function deletions(exposure: Exposure, bucket: string, suggest: Suggest): string[] {
+  // The task has chosen the paths, so they are inserted last, where nothing can take them for the end of the command.
+  const command = (path: string, flags: string): string => {
+    const url = shellWord(printable(`s3://${bucket}/${exposure.prefix}${path}`));
+    return `  ${suggest(`aws s3 rm URL${flags}`).replace('URL', () => url)}\n`;
+  };
+  if (needsWholeDeletion(exposure)) return [command('', ' --recursive')];
+  return exposure.credentials.paths.map((path) => command(path, ''));
+}
