@@ -2,7 +2,16 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { ENDED, leaseKey, notesKey, OUTPUTS } from '../../../../core/tasks/queue/keys.js';
+import { writeKeptFiles } from '../../../../core/tasks/queue/kept-files.js';
+import {
+  ENDED,
+  keptKey,
+  keptPrefix,
+  leaseKey,
+  notesKey,
+  OUTPUTS,
+  outputPrefix,
+} from '../../../../core/tasks/queue/keys.js';
 import { xmlResponse } from '../../../../tools/emulator/s3/response.js';
 import { type Ended, Run } from '../../cli/spawn.js';
 import type { TestBucket } from './bucket.js';
@@ -94,6 +103,39 @@ describe('submit --wait', { timeout }, () => {
       out: 'many-0: 1\nmany-1: 1\nmany-2: 1\n',
       err: 'synkti: many-1: A note of many-1.\nsynkti: many-2: A note of many-2.\n',
     });
+  });
+
+  it('says how to download the files of a failure, and what they lack', async () => {
+    const waiting = synkti('submit', '--id', 'typo', '--output', 'out', '--wait', '--', 'false');
+    const spec = await submitted(bucket, 'typo');
+    const leftOut = [{ files: 1, paths: ['out/large'], reason: 'the limit is 10 GiB' }];
+    await bucket.put(`${keptPrefix(spec, 1)}out/log`, 'boom');
+    await bucket.put(keptKey(spec, 1), writeKeptFiles({ files: 1, bytes: 4, emptyFolders: [], links: [], leftOut }));
+    await bucket.archive(spec, failed(spec, 7));
+    const lack = 'Left out, because the limit is 10 GiB: "out/large".\n';
+    const advice = `(1 file, 4 B):\n  synkti tasks get typo --failed --cluster training\nsynkti: ${lack}`;
+    expect(await waiting).toMatchObject({ code: 7, err: expect.stringContaining(advice) });
+    expect((await synkti('tasks', 'show', 'typo')).out).toMatch(
+      /^Kept +1 file, 4 B:\s+synkti tasks get typo --failed/m,
+    );
+    const folder = join(bucket.directory, 'typo');
+    expect(await synkti('tasks', 'get', 'typo', folder, '--failed')).toMatchObject({ code: 0, err: `synkti: ${lack}` });
+    expect(readFileSync(join(folder, 'out/log'), 'utf8')).toBe('boom');
+    expect(await synkti('tasks', 'get', 'typo', '--failed', '--checkpoint')).toMatchObject({ code: 2 });
+  });
+
+  it('names the credentials in an output, like tasks show and tasks get', async () => {
+    const waiting = synkti('submit', '--id', 'login', '--output', 'out', '--wait', '--', 'true');
+    const spec = await submitted(bucket, 'login');
+    const path = "it's $& home/.netrc";
+    await bucket.put(`${outputPrefix(spec, 1)}${path}`, 'x');
+    const output = { fencingToken: 1, files: 1, bytes: 1, credentials: { files: 1, paths: [path] } };
+    await bucket.archive(spec, leaseOf(spec, 'done', { output }));
+    const command = `\n  aws s3 rm 's3://${bucket.store.bucket}/tasks/outputs/login.1/1/it'\\''s $& home/.netrc'\n`;
+    expect(await waiting).toMatchObject({ code: 0, err: expect.stringContaining(command) });
+    expect((await synkti('tasks', 'show', 'login')).out).toContain(command);
+    const got = await synkti('tasks', 'get', 'login', join(bucket.directory, 'login'));
+    expect(got).toMatchObject({ code: 0, err: expect.stringContaining(command) });
   });
 
   it('fails if an older node kept no files', async () => {
