@@ -19,6 +19,8 @@ export type TaskRules = Pick<TasksWorkload, 'environment' | 'processes'> &
 export const DATA_BUCKETS = 'SYNKTI_DATA_BUCKETS';
 /** The environment variable that carries the workload's `python` option. It is not a field for the same reason. */
 export const PYTHON = 'SYNKTI_PYTHON';
+/** Only a rehearsal sets this variable: the folder with the commands of a Python that lacks the machine's packages. */
+export const EMPTY_PYTHON = 'SYNKTI_EMPTY_PYTHON';
 
 /**
  * Describes the first rule that the task violates, or returns null if it violates none. The text completes a sentence

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { mkdir, rm, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { PYTHON } from '../../../core/tasks/rules.js';
+import { EMPTY_PYTHON, PYTHON } from '../../../core/tasks/rules.js';
 import { SECOND_MS } from '../../../core/units.js';
 import type { Log } from '../../base/log.js';
 
@@ -18,6 +18,8 @@ export async function pathWithPython(
   stateDir: string,
   log: Log['write'],
 ): Promise<string | undefined> {
+  const empty = environment[EMPTY_PYTHON];
+  if (empty !== undefined) return `${empty}:${environment.PATH ?? process.env.PATH}`;
   const version = environment[PYTHON];
   if (version === undefined || !/^3\.\d+$/.test(version)) return undefined;
   const folder = join(stateDir, 'python');

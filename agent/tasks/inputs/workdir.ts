@@ -12,6 +12,7 @@
  * their digest, so all working folders with the same setup files share it. The node computes the digest, because a task
  * that could claim a digest would decide what the tasks of others run.
  */
+
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { appendFile, chmod, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
@@ -20,6 +21,7 @@ import { unzip, zip } from '../../../aws/zip.js';
 import { isAtOrBelow } from '../../../core/tasks/queue/file-names.js';
 import { workdirKey } from '../../../core/tasks/queue/keys.js';
 import type { Workdir } from '../../../core/tasks/queue/task.js';
+import { EMPTY_PYTHON } from '../../../core/tasks/rules.js';
 import { workdirName } from '../../../core/tasks/worker/queue/cached-data.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import { MIB, SECOND_MS } from '../../../core/units.js';
@@ -129,10 +131,10 @@ async function writeFiles(files: Files, folder: string): Promise<void> {
 
 /**
  * Creates a virtual environment in which the machine image's packages stay visible. If Python or its `venv` module is
- * missing, the setup runs without one.
+ * missing, the setup runs without one. In a rehearsal, the visible packages would be those of the user's own machine.
  */
 export const CREATE_VENV_SCRIPT = `command -v python3 >/dev/null &&
-  python3 -m venv --system-site-packages "$VIRTUAL_ENV" >/dev/null 2>&1 ||
+  python3 -m venv $([ -n "$${EMPTY_PYTHON}" ] || echo --system-site-packages) "$VIRTUAL_ENV" >/dev/null 2>&1 ||
   { rm -rf "$VIRTUAL_ENV"/*; unset VIRTUAL_ENV; }`;
 
 /** Runs the user's setup command as a task user, who owns the folders only for that time. */
