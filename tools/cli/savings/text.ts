@@ -1,5 +1,6 @@
 /** Prints savings: a summary, a table by day, a table by pool, and what the figures omit. */
 
+import { isLoopback } from '../../../core/loopback.js';
 import { countText, shortZone, usdText, wrap } from '../../../core/text/format.js';
 import { DAY_MS } from '../../../core/units.js';
 import { openCluster } from '../../client/open.js';
@@ -16,8 +17,10 @@ export const showSavings = (flags: ClusterFlags, days: number, onDemand: Readonl
     const { spec } = await openCluster(flags, session);
     const fromMs = (Math.floor(Date.now() / DAY_MS) - days + 1) * DAY_MS;
     const saved = await readSavings(session, spec, { fromMs, onDemand });
-    printResult(session, { cluster: spec.cluster, region, ...saved }, () =>
-      savingsText(saved, spec.cluster, { width: terminalWidth(), colors, region }),
+    // Other endpoints can be those of AWS, for example in a VPC.
+    const emulatedPrices = session.endpoint !== null && isLoopback(session.endpoint);
+    printResult(session, { cluster: spec.cluster, region, ...saved, ...(emulatedPrices && { emulatedPrices }) }, () =>
+      savingsText(saved, spec.cluster, { width: terminalWidth(), colors, region, emulatedPrices }),
     );
   });
 
@@ -25,11 +28,16 @@ export interface TextOptions {
   readonly width: number;
   readonly colors: Colors;
   readonly region: string;
+  /** True if the spot prices come from an emulator. */
+  readonly emulatedPrices?: boolean;
 }
 
 export function savingsText(saved: Saved, cluster: string, options: TextOptions): string {
   const { width, colors, region } = options;
-  const head = wrap(headline(saved, cluster), width);
+  const head = wrap(
+    headline(saved, options.emulatedPrices === true ? `${cluster}, at emulated prices` : cluster),
+    width,
+  );
   head[0] = colors.bold(head[0] ?? '');
   const day: Column<DaySums> = { head: 'DAY (UTC)', value: (row) => row.day };
   const pool: Column<PoolSums> = {
