@@ -121,6 +121,12 @@ export const FLAGS = {
   delete: ['--delete <@time>', 'Delete the stack: @20s.', LIST],
   tasks: ['--tasks <number>', 'Submit this number of example tasks with verifiable results.', whole(1, MAX_TASKS)],
   taskFile: ['--task-file <file>', 'Submit your own tasks, one JSON object per line, as in `synkti submit`.'],
+  sameResult: ['--same-result', 'Check that your tasks give the same result after a notice and after a crash.'],
+  exclude: [
+    '--exclude <pattern>',
+    "Output files that --same-result leaves out, as in .gitignore: '*.log' (repeatable).",
+    LIST,
+  ],
   criu: [
     '--criu <folder>',
     'Bundle from `synkti bundle-criu`, for tasks with suspend (default: the CRIU of this machine).',

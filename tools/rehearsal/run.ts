@@ -98,11 +98,14 @@ async function rehearse(session: Session): Promise<RunEnd> {
   player.host = hostOf(session, deployed);
   const entryPoint = stack.serves ? await deployed.entryPoint() : null;
   const target = entryPoint === null ? null : trafficTarget(entryPoint, settings.workload.requestPath);
-  const tasks = settings.tasks === null ? null : await startTasks(session, settings.tasks, deployed);
+  const tasks = settings.tasks === null ? null : watchTasks(session, settings.tasks, deployed);
+  // The faults of `--same-result` start with the scenario, so a task that starts earlier could end before them.
+  if (settings.sameResult === null) await tasks?.submit(signal);
   const unhealthy = await untilReady(session);
   if (unhealthy !== null) return unhealthy;
   const [criuProblem] = settings.tasks?.suspend == null ? [] : session.criuProblems;
   if (criuProblem !== undefined) throw new UserError(`${criuProblem}. ${criuAdvice(settings.boot !== null)}`);
+  if (settings.sameResult !== null) await tasks?.submit(signal);
   display.start();
   const keepAlive =
     settings.workload.isOwn && target !== null
@@ -116,6 +119,7 @@ async function rehearse(session: Session): Promise<RunEnd> {
   atEnd(() => lag.stop());
   const jobTaskFacts = watchJobTasks(session, deployed.spec);
   const job = startJob(session, deployed, target?.url ?? null);
+  const onPlayed = tasks === null ? undefined : session.observe?.(session, tasks);
   await playScenario(session, deployed, tasks, job);
   if (signal.aborted) return { type: 'stopped' };
 
@@ -138,6 +142,7 @@ async function rehearse(session: Session): Promise<RunEnd> {
     events,
     traffic,
     hasTargets: stack.serves,
+    hasWorkers: settings.readiness !== 'tasks',
     limits: limitsOf(settings.timings, settings.faults),
     leftovers: null,
     stack: await deployed.facts(),
@@ -163,6 +168,7 @@ async function rehearse(session: Session): Promise<RunEnd> {
     ...(keepAlive === null ? {} : { idleTimeoutMs: keepAlive.idleTimeoutMs }),
     troubles: [...recorder.troubles, ...(tasks?.problems ?? [])],
   };
+  await onPlayed?.(whole);
   return cleanUp(session, deployed, upToEnd(whole, deployed), figures, target?.url ?? null);
 }
 
@@ -193,8 +199,7 @@ async function cleanUp(
     display.rest();
     await hold({ cloud, url, spec: deployed.spec }, timeline, figures);
   }
-  // The proof that the deletion is complete takes time, so it is only for the user's stack.
-  if (settings.stack !== null && !settings.ignoresNotices) {
+  if (settings.checksDeletion) {
     if (!deployed.isDeleted) display.note('>> deletion of the stack, to check what remains');
     await deployed.delete();
   }
@@ -229,8 +234,8 @@ function hostOf(session: Session, stack: StackRun): NonNullable<Player['host']> 
   };
 }
 
-async function startTasks(session: Session, settings: NonNullable<Settings['tasks']>, stack: StackRun) {
-  const { cloud, player, display, listeners, signal, atEnd } = session;
+function watchTasks(session: Session, settings: NonNullable<Settings['tasks']>, stack: StackRun): TaskRun {
+  const { cloud, player, display, listeners, atEnd } = session;
   const { noticeMs } = session.settings.timings;
   const limitsUploads = session.settings.faults.uploads?.bytesPerSecond != null;
   const tasks = new TaskRun({ settings, cloud, noticeMs, limitsUploads, report: display.note }, stack.spec);
@@ -238,7 +243,6 @@ async function startTasks(session: Session, settings: NonNullable<Settings['task
   listeners.push((event) => tasks.observe(event));
   player.pause = (row, lastsMs) => tasks.pause(row, lastsMs);
   display.tasks = tasks;
-  await tasks.submit(signal);
   return tasks;
 }
 

@@ -16,6 +16,7 @@ import { type JobSettings, readJob } from './job/job-settings.js';
 import { type LlmSettings, readLlm } from './llm/settings.js';
 import { type Location, locationOf } from './pools.js';
 import { checkComparable } from './report/compare.js';
+import { nodesFor, readSameResult, type SameResultSettings } from './same-result/settings.js';
 import { readAwsSettings, withMeasured } from './scenario/aws-report.js';
 import {
   DEPLOYMENT,
@@ -88,6 +89,10 @@ export interface Settings {
   readonly compares: boolean;
   /** True in that second run. */
   readonly ignoresNotices: boolean;
+  /** Null: the rehearsal does not compare the results of tasks. */
+  readonly sameResult: SameResultSettings | null;
+  /** True if the stack is deleted at the end, to check what remains. That takes time, so it is only for the user's stack. */
+  readonly checksDeletion: boolean;
   /** The variables of the user's shell that the service does not receive, in a sentence. Null: there are none. */
   readonly notPassed: string | null;
   /** Null: the user has no job. */
@@ -112,6 +117,7 @@ export async function readSettings(
   boot: BootSettings | null = null,
 ): Promise<Settings> {
   if (flags.isolate === true) checkIsolation();
+  const sameResult = readSameResult(flags);
   const service = {
     port: readFlag(flags, 'port'),
     path: readFlag(flags, 'path'),
@@ -120,7 +126,7 @@ export async function readSettings(
   };
   const stack = await readStack(flags, { ...service, exampleService: programs.exampleService }, report);
   try {
-    const settings = settingsWith(stack, flags, programs, service, boot, report);
+    const settings = { ...settingsWith(stack, flags, programs, service, boot, report), sameResult };
     if (settings.compares) checkComparable(flags, settings.scenario);
     if (settings.json !== null) requireWritable(settings.json, '--json');
     if (settings.keepLogs !== null) makeFolder(settings.keepLogs, '--keep-logs');
@@ -146,6 +152,7 @@ export async function readSettings(
 export const ignoringNotices = (settings: Settings): Settings => ({
   ...settings,
   ignoresNotices: true,
+  checksDeletion: false,
   keepLogs: null,
   scenario: { ...settings.scenario, acts: settings.scenario.acts.filter(({ act }) => act.type !== 'rebalance') },
 });
@@ -157,14 +164,16 @@ function settingsWith(
   service: Pick<WorkloadFlags, 'port' | 'path' | 'environment' | 'isolate'>,
   boot: BootSettings | null,
   report: (text: string) => void,
-): Settings {
-  const nodes = stack?.cluster.desired ?? readFlag(flags, 'nodes');
+): Omit<Settings, 'sameResult'> {
+  const givenNodes = stack?.cluster.desired ?? readFlag(flags, 'nodes');
   const rate = readFlag(flags, 'rate');
   const seed = flags.seed ?? String(Math.floor(Math.random() * 1_000_000));
   if (!/^[\w.-]{1,40}$/.test(seed)) {
     throw new UserError(`Invalid --seed "${seed}". Use 1 to 40 letters, digits, dots, hyphens, and underscores.`);
   }
   const tasks = readTasks(tasksWith(stack, flags), seed, programs.exampleTask, stack, flags.docker === true);
+  const fitsTasks = flags.sameResult === true && tasks !== null && stack === null && flags.nodes === undefined;
+  const nodes = fitsTasks ? nodesFor(tasks, givenNodes) : givenNodes;
   const llm = readLlm(flags, { '--workload': flags.workload, 'a stack': stack, tasks });
   const realTime = flags.realTime === true;
   const aws = readAwsSettings(flags.awsBehavior ?? []);
@@ -217,6 +226,7 @@ function settingsWith(
     readiness: serves ? 'target' : stack?.hasWorkers === true ? 'tag' : 'tasks',
     compares: flags.compare === true,
     ignoresNotices: false,
+    checksDeletion: stack !== null,
     notPassed: null,
     job: readJob(flags, service.environment),
   };
@@ -273,6 +283,8 @@ function readScenario(flags: Flags, traces: readonly Trace[], settings: Pick<Set
       'The cluster starts without nodes, so nothing would be tested. Send it work with --run "python job.py", or set capacity.desired.',
     );
   }
+  // The faults follow from the undisturbed run.
+  if (flags.sameResult === true) return { title: 'same result', acts: script, atStart: [], lengthMs: 0 };
   if (traces.length > 0) {
     const speed = readFlag(flags, 'speed');
     const forMs = readFlag(flags, 'for');

@@ -54,6 +54,7 @@ export async function openCloud(
       stacks: templateHooks({
         docker: stack.docker,
         isBooted: boot !== null,
+        hidesPackages: true,
         ...specTimes(timings),
         hasEarlierAgents: settings.stack?.upgrade !== undefined,
         stubFor: ({ port, healthPath }) => stubFor(bundles.exampleService, port, healthPath),

@@ -3,11 +3,15 @@
  * node failure. Their models must equal those of undisturbed runs. Run it with `npx tsx test/integ/journeys/frameworks.ts`
  * after `npm run build`. It needs a Python with torch, transformers, accelerate, and lightning: `PYTHON`, or `python3`.
  */
+import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { check, journey, ROOT, type User } from './shell.js';
 
-const PYTHON = process.env.PYTHON ?? 'python3';
+/** Only a Python that a task names by its path has the packages of this machine. */
+const PYTHON =
+  process.env.PYTHON ??
+  execFileSync('python3', ['-c', 'import sys; print(sys.executable)'], { encoding: 'utf8' }).trim();
 const TASKS = { trainer: 'hf_trainer.py', lightning: 'lightning_trainer.py' } as const;
 const IDS = Object.keys(TASKS);
 const ACTIONS = ['interrupt', 'interrupt', 'kill'] as const;

@@ -61,8 +61,14 @@ function startAsCommonJs(user: User): Project {
   return { cwd, run: 'npm run synkti:', printed };
 }
 
-function rehearseTask(user: User, { cwd, run }: Project, flags = ''): void {
-  const report = user.shell(`${run}rehearse${flags}`, { cwd, ...REHEARSED });
+async function rehearseTask(user: User, { cwd, run }: Project, flags = '', meanwhile = async () => {}): Promise<void> {
+  // Nobody reads a pipe while another command runs, so the report goes into a file.
+  const rehearsal = user.start(`${run}rehearse${flags} > rehearsal.txt 2>&1`, cwd);
+  await meanwhile().finally(() => rehearsal.ended);
+  const report = readFileSync(join(cwd, 'rehearsal.txt'), 'utf8');
+  for (const fault of ['notice', 'crash']) {
+    check(report.includes(`PASS  The result is the same after a ${fault}`), `the sample survives a ${fault}`, report);
+  }
   check(report.includes('PASS  Every task succeeds'), 'the sample succeeds in the rehearsal', report);
   check(/^ {2}1\. Interrupted after/m.test(report), 'the interruption hits the running sample', report);
   const isHonest = report.includes('only 1 retained resource remains') && !/no resources/i.test(report);
@@ -185,19 +191,22 @@ await journey(async (user) => {
   });
   const packed = user.pack();
   const tasks = startEmpty(user, packed);
-  rehearseTask(user, tasks, IS_RELEASE ? ` -- ${NEW_ACCOUNT}` : '');
+  // The first script installs the packages.
+  user.shell(`${tasks.run}rehearse -- --help`, tasks);
   const service = startAsCommonJs(user);
   const { scripts } = JSON.parse(readFileSync(join(service.cwd, 'package.json'), 'utf8'));
   check(scripts.deploy === 'exit 1', "the project's own script stays");
   const [ofTasks, ofService] = IS_RELEASE ? ['', NEW_ACCOUNT] : [NEW_ACCOUNT, ''];
-  // The first script installs the packages.
   user.shell(`${service.run}rehearse -- --help`, service);
+  // The three runs of the rehearsal mostly wait, so the other project goes on meanwhile.
+  await rehearseTask(user, tasks, IS_RELEASE ? ` -- ${NEW_ACCOUNT}` : '', () =>
+    inAccount(user, service, ofService, () => deployAndRequest(user, service)),
+  );
   await inAccount(user, tasks, ofTasks, () => deployAndTrain(user, tasks));
-  await inAccount(user, service, ofService, () => deployAndRequest(user, service));
   if (!IS_RELEASE) return;
 
   const gpu = startAsModule(user, packed);
-  rehearseTask(user, gpu);
+  await rehearseTask(user, gpu);
   await inAccount(user, gpu, NEW_ACCOUNT, async () => {
     deployWithoutQuota(user, gpu);
     await submitWithoutQuota(user, gpu);

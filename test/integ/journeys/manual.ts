@@ -22,6 +22,7 @@ const ELSEWHERE: readonly (readonly [command: RegExp, test: string])[] = [
   [/--app "python/, 'test/integ/journeys/cdk-python.ts'],
   [/--app/, 'test/integ/journeys/init.ts'],
   [/^synkti rehearse --workload /, 'test/integ/journeys/web-server.ts'],
+  [/--same-result/, 'test/integ/journeys/same-result.ts'],
   [/--task-file/, 'test/integ/journeys/frameworks.ts'],
   [/^synkti rehearse( --llm)?$/, '.ci/run'],
   [/^synkti rehearse --keep$/, 'test/integ/journeys/shell.ts'],

@@ -62,7 +62,7 @@ export function appOf(kind: AppKind, folder: string, root: string): App {
       copy('job/train.py', 'a sample program that continues from checkpoints'),
       { path: 'tasks.jsonl', text: `${line}\n`, purpose: 'the task of the rehearsal' },
     ],
-    scripts: { ...scripts, rehearse: `${scripts.rehearse} --task-file tasks.jsonl --interrupt 0@5s` },
+    scripts: { ...scripts, rehearse: `${scripts.rehearse} --task-file tasks.jsonl --same-result` },
     firstUse: [
       `npx synkti submit ${hasGpu ? '--gpus 1 ' : ''}--workdir job --checkpoint ckpt --output model \\\n    --wait -- python3 train.py`,
     ],

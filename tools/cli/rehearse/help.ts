@@ -8,7 +8,7 @@ import { FLAGS, type FlagName, optionOf } from '../../rehearsal/flags.js';
 /** The flags of the first level, by their heading. */
 const COMMON: Readonly<Record<string, readonly FlagName[]>> = {
   'What to rehearse (default: an example service):': ['app', 'docker', 'workload', 'health', 'env', 'taskFile', 'run'],
-  'What happens (default: random interruptions):': ['nodes', 'interrupt', 'kill', 'notice', 'compare'],
+  'What happens (default: random interruptions):': ['nodes', 'interrupt', 'kill', 'notice', 'sameResult', 'compare'],
   'Output:': ['ui', 'keep', 'verbose', 'json'],
 };
 
@@ -22,6 +22,8 @@ Examples:
   synkti rehearse --app
   # Run your own service; it listens on $PORT.
   synkti rehearse --workload "node server.js" --health /healthz
+  # Check that interruptions do not change the results of your tasks.
+  synkti rehearse --task-file tasks.jsonl --same-result
   # Run your own job against its cluster, while a node is interrupted.
   synkti rehearse --app --run "python job.py" --interrupt 1@5s`;
 

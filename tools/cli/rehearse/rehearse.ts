@@ -25,9 +25,11 @@ import type { RunFigures } from '../../rehearsal/report/figures.js';
 import { nextStepText } from '../../rehearsal/report/next-step.js';
 import { openingText } from '../../rehearsal/report/opening.js';
 import { laterFailures, type ReportOptions, reportJson, reportText } from '../../rehearsal/report/report.js';
-import { exportLines, liveScreen, plainScreen } from '../../rehearsal/report/screen.js';
+import { exportLines, liveScreen, plainScreen, type Screen } from '../../rehearsal/report/screen.js';
 import type { HeldOpen } from '../../rehearsal/report/session.js';
 import type { RunEnd } from '../../rehearsal/run.js';
+import type { SameResultReport } from '../../rehearsal/same-result/report.js';
+import type { SameResultOptions } from '../../rehearsal/same-result/runs.js';
 import { crowdedHint, exitText, serviceHint, withoutAgentLog } from '../../rehearsal/service/service-log.js';
 import { ignoringNotices, readSettings, type Settings } from '../../rehearsal/settings.js';
 import { otherProtocolHint } from '../../rehearsal/stack/protocols.js';
@@ -85,27 +87,29 @@ async function rehearse(flags: Flags): Promise<number> {
   const stop = onSignals();
   let printed: Report | null = null;
   const print = (timeline: RehearsalTimeline, figures: RunFigures, more: Additions = {}): boolean => {
-    const { held, comparison } = more;
-    const report = evaluateRehearsal(timeline);
+    const { held, comparison, sameResult } = more;
+    const report = sameResult?.report ?? evaluateRehearsal(timeline);
     const hasNotice = report.incidents.some(({ kind }) => kind === 'announced');
     const options: ReportOptions = {
       verbose: flags.verbose === true,
       next: held === undefined ? nextStepText(flags, settings, report.passed, hasNotice) : HELD_NEXT,
       ...(held === undefined ? {} : { access: heldText(held, settings) }),
       ...(comparison === undefined ? {} : { comparison: comparisonText(comparison) }),
+      ...(sameResult === undefined ? {} : { sameResult }),
     };
     write(printed === null ? withNpx(reportText(report, figures, timeline, options)) : laterFailures(printed, report));
     printed = report;
-    if (settings.json !== null) writeJson(settings.json, reportJson(report, figures, timeline, comparison));
+    if (settings.json !== null) writeJson(settings.json, reportJson(report, figures, timeline, comparison, sameResult));
     return report.passed;
   };
   // The emulator and the SDK clients load slowly, so help texts and errors do not load them.
   const { run } = await import('../../rehearsal/run.js');
+  const newScreen = (): Screen => (live ? liveScreen(process.stdout) : plainScreen(write));
   const play = (played: Settings): Promise<RunEnd> =>
     run({
       settings: played,
       bundles,
-      screen: live ? liveScreen(process.stdout) : plainScreen(write),
+      screen: newScreen(),
       signal: stop.signal,
       keepsStack: true,
       hold: async (held, timeline, figures) => {
@@ -128,6 +132,10 @@ async function rehearse(flags: Flags): Promise<number> {
     return 1;
   };
   try {
+    if (settings.sameResult !== null) {
+      const end = await compareRuns({ settings, bundles, signal: stop.signal, newScreen }, print, () => stop.wait());
+      return typeof end === 'number' ? end : unplayed(end);
+    }
     const end = await play(settings);
     if (end.type !== 'played') return unplayed(end);
     if (!settings.compares) return print(end.timeline, end.figures) ? 0 : 1;
@@ -151,6 +159,28 @@ async function rehearse(flags: Flags): Promise<number> {
 interface Additions {
   readonly held?: HeldOpen;
   readonly comparison?: Comparison;
+  readonly sameResult?: SameResultReport;
+}
+
+/** Plays `--same-result`. Returns the exit code, or the end of a run that was not played. */
+async function compareRuns(
+  options: Omit<SameResultOptions, 'announce' | 'hold'>,
+  print: (timeline: RehearsalTimeline, figures: RunFigures, more: Additions) => boolean,
+  waitForStop: () => Promise<unknown>,
+): Promise<number | Exclude<RunEnd, { readonly type: 'played' }>> {
+  const { runSameResult } = await import('../../rehearsal/same-result/runs.js');
+  const show = (sameResult: SameResultReport, more: Additions = {}): boolean =>
+    print(sameResult.timeline, sameResult.figures, { ...more, sameResult });
+  const end = await runSameResult({
+    ...options,
+    announce: (text, isFirst) => writeOut(`${isFirst ? '' : '\n'}${pc.bold(text)}\n`),
+    hold: async (held, report) => {
+      show(report, { held });
+      await waitForStop();
+    },
+  });
+  if (end.type !== 'compared') return end;
+  return show(end.report) ? 0 : 1;
 }
 
 const HELD_NEXT = 'Next, use the commands above in another terminal. To stop, press Ctrl-C.';

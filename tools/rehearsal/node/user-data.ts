@@ -21,6 +21,7 @@ export interface NodePlan {
   /** Links to Node.js that the user data creates. */
   readonly nodeLinks: readonly string[];
   readonly needsDocker: boolean;
+  readonly hasBootCommands: boolean;
   /** One sentence for each setting of the user that only a real boot applies. */
   readonly skipped: readonly string[];
 }
@@ -34,9 +35,10 @@ export interface Fetch {
   readonly path: string;
 }
 
+const BOOT_COMMANDS = '/etc/synkti/boot-commands';
 /** By the file that lib/node/first-commands.ts writes. */
 const SKIPPED: Readonly<Record<string, string>> = {
-  '/etc/synkti/boot-commands': 'The nodes do not run machine.bootCommands. To run them, add --boot.',
+  [BOOT_COMMANDS]: 'The nodes do not run machine.bootCommands. To run them, add --boot.',
   '/etc/synkti/proxy.env': 'The nodes do not use machine.proxy.',
 };
 
@@ -78,6 +80,7 @@ export function readUserData(text: string, where: string): NodePlan {
       unpacked,
       nodeLinks,
       needsDocker: lines.includes('systemctl enable --now docker'),
+      hasBootCommands: files.some(([written]) => written === BOOT_COMMANDS),
       skipped: files.flatMap(([written]) => SKIPPED[written] ?? []),
     };
   }

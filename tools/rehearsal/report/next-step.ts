@@ -7,6 +7,8 @@ import { isShortened } from '../timings.js';
 /** A longer command would fill the last screen. */
 const MAX_COMMAND = 150;
 
+const DEPLOY = 'Next, deploy the app:\n  npx cdk deploy';
+
 const wordsOf = (flags: Flags): string[] =>
   Object.entries(flags).flatMap(([name, given]) =>
     [given ?? []].flat().flatMap((value) => {
@@ -28,13 +30,15 @@ export function nextStepText(flags: Flags, settings: Settings, passed: boolean, 
     return `Next, read the logs of the nodes:\n  ls ${shellWord(flags.keepLogs)}/*`;
   if (!passed)
     return again('repeat it with all details and the logs', { seed, verbose: true, keepLogs: 'rehearsal-logs' });
+  // With the notice of AWS, a node would let a task of a rehearsal's length finish.
+  if (settings.sameResult !== null && stack !== null) return DEPLOY;
   if (stack !== null) {
     const stubbed = stack.imagesNotRun.length > 0 && flags.stub === undefined;
     if (stubbed) return again('run your real containers', { docker: true });
     if (isShortened(timings)) return again('use the times of AWS', { notice: undefined, realTime: true });
-    return 'Next, deploy the app:\n  npx cdk deploy';
+    return DEPLOY;
   }
-  if (hasInterruption && !settings.compares && !settings.ui)
+  if (hasInterruption && !settings.compares && settings.sameResult === null && !settings.ui)
     return again('compare it with a cluster that does not react to notices', { compare: true });
   if (workload.isOwn || tasks?.isOwn === true)
     return 'Next, add a SynktiCluster to your CDK app, and rehearse the app:\n  synkti rehearse --app';

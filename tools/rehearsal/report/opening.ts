@@ -18,7 +18,7 @@ export function openingText(settings: Settings): string {
   const sentences = [
     `On an AWS emulator on this machine, this rehearsal ${list}.`,
     compares ? 'Then it repeats the scenario with a cluster that does not react to notices.' : null,
-    durationText(settings),
+    settings.sameResult === null ? durationText(settings) : SAME_RESULT,
     isHurried(timings)
       ? `Times are shortened, and ${notice}.`
       : isShortened(timings)
@@ -29,6 +29,9 @@ export function openingText(settings: Settings): string {
   const slots = 'A slot is the place of one node. A replacement takes over its slot.';
   return `${[...wrap(sentences.filter(Boolean).join(' '), 80), slots].join('\n')}\n\n`;
 }
+
+const SAME_RESULT =
+  'It does so three times: without a fault, with a notice, and with a crash. Then it compares the results. Each run takes as long as your tasks, plus up to a minute.';
 
 function workOf({ serves, llm, load, rate, tasks, job, stack }: Settings): string[] {
   const requests =

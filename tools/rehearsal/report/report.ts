@@ -9,15 +9,23 @@ import { uncertainStopTexts } from '../checks/stops.js';
 import type { LagFacts } from '../checks/waits.js';
 import { earlyJobText, type JobFacts } from '../job/job-facts.js';
 import { answersText } from '../llm/facts.js';
+import type { SameResultReport } from '../same-result/report.js';
 import { briefStackText, permissionsText, stackText } from '../stack/report.js';
 import { tasksJson, tasksText } from '../tasks/report.js';
 import { REAL_NOTICE_MS, REQUEST_TIMEOUT_MS } from '../timings.js';
 import type { Comparison } from './compare.js';
 import type { RunFigures } from './figures.js';
 import { callsText, figuresText, incidentTable, wrapped } from './report-details.js';
+import { NOT_TESTED, untestedText } from './tested.js';
 
 /** The parts of the timeline that a report shows. */
-type ShownTimeline = Pick<RehearsalTimeline, 'startedMs' | 'stack' | 'tasks' | 'answers' | 'job' | 'workloads'>;
+type ShownTimeline = Pick<
+  RehearsalTimeline,
+  'startedMs' | 'stack' | 'tasks' | 'jobTasks' | 'answers' | 'job' | 'workloads' | 'hasWorkers'
+>;
+
+/** What `--same-result` adds to a report. */
+type SameResult = Pick<SameResultReport, 'text' | 'caveat' | 'json'>;
 
 export interface ReportOptions {
   /** Adds every check with its figure, the incidents, AWS calls, permissions, and measurements of the rehearsal. */
@@ -26,6 +34,7 @@ export interface ReportOptions {
   readonly access?: string;
   /** The table of `--compare`. */
   readonly comparison?: string;
+  readonly sameResult?: SameResult;
   /** What the user can do next. */
   readonly next?: string;
 }
@@ -38,11 +47,13 @@ export function reportText(
   report: Report,
   figures: RunFigures,
   timeline: ShownTimeline & Partial<Pick<RehearsalTimeline, 'events' | 'lag'>>,
-  { verbose = false, access, comparison, next }: ReportOptions = {},
+  { verbose = false, access, comparison, sameResult, next }: ReportOptions = {},
 ): string {
   const { startedMs, events = [], stack, tasks, answers, job, workloads } = timeline;
+  const caveat = sameResult === undefined ? untestedText(report, timeline) : sameResult.caveat;
+  const paint = !report.passed ? pc.red : caveat === null ? pc.green : pc.yellow;
   const verdict = linesOf([
-    (report.passed ? pc.green : pc.red)(pc.bold(summaryText(report.checks))),
+    ...wrap(verdictText(report, caveat), WIDTH).map((line) => paint(pc.bold(line))),
     pc.dim(wrap(circumstancesText(figures), WIDTH).join('\n')),
     next,
   ]);
@@ -58,7 +69,7 @@ export function reportText(
     access,
   ]);
   const results = linesOf([
-    tasks === undefined ? null : tasksText(tasks, verbose),
+    tasks === undefined || sameResult !== undefined ? null : tasksText(tasks, verbose),
     answers === undefined ? trafficText(report) : answersText(answers),
     lossesText(report),
     figures.scaling ? wrapped(scalingFiguresText(figures.scaling)) : null,
@@ -80,7 +91,7 @@ export function reportText(
     details,
     fits ? [] : failures,
     results,
-    linesOf([comparison]),
+    linesOf([comparison, sameResult?.text]),
     fits ? failures : recapOf(failed, room),
     verdict,
   ];
@@ -88,6 +99,14 @@ export function reportText(
 }
 
 const WIDTH = 80;
+
+function verdictText({ passed, checks }: Report, caveat: string | null): string {
+  const summary = summaryText(checks);
+  // After a failure, the limits of a pass would only distract.
+  return caveat === null || (!passed && caveat !== NOT_TESTED)
+    ? summary
+    : `${summary.slice(0, -1)}, ${passed ? 'but' : 'and'} ${caveat}.`;
+}
 
 const linesOf = (texts: readonly (string | null | undefined)[]): string[] =>
   texts.flatMap((text) => text?.split('\n') ?? []);
@@ -220,12 +239,16 @@ function trafficText({ traffic }: Report): string | null {
 export function reportJson(
   report: Report,
   figures: RunFigures,
-  { startedMs, stack, tasks, answers, job, workloads }: ShownTimeline,
+  timeline: ShownTimeline,
   comparison?: Comparison,
+  sameResult?: SameResult,
 ): object {
+  const { startedMs, stack, tasks, answers, job, workloads } = timeline;
+  const caveat = sameResult === undefined ? untestedText(report, timeline) : sameResult.caveat;
   return {
     format: 1,
     passed: report.passed,
+    interruptionTested: caveat !== NOT_TESTED,
     startedAt: new Date(startedMs).toISOString(),
     run: figures,
     checks: report.checks,
@@ -241,5 +264,6 @@ export function reportJson(
     ...(workloads === undefined ? {} : { stops: workloads.stops }),
     ...(job === undefined ? {} : { job }),
     ...(comparison === undefined ? {} : { comparison }),
+    ...(sameResult === undefined ? {} : { sameResult: sameResult.json }),
   };
 }

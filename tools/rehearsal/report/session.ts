@@ -13,6 +13,7 @@ import { defaultStack } from '../stack/default-stack.js';
 import type { DeployedStack } from '../stack/settings.js';
 import { openCloud } from '../stage.js';
 import { criuProblemIn } from '../tasks/criu.js';
+import type { TaskRun } from '../tasks/task-run.js';
 import { LivePage } from '../ui/live-page.js';
 import { describeEvent } from './describe.js';
 import { Display } from './display.js';
@@ -35,6 +36,8 @@ export interface RunOptions {
   readonly signal: AbortSignal;
   /** True if another run needs the synthesized files of the stack. */
   readonly keepsStack?: boolean;
+  /** Called when the scenario starts. The function that it returns is called at the end, while the bucket still exists. */
+  readonly observe?: (session: Session, tasks: TaskRun) => (timeline: RehearsalTimeline) => Promise<void>;
   /** With `--keep`: called with the timeline before everything stops. */
   readonly hold: (held: HeldOpen, timeline: RehearsalTimeline, figures: RunFigures) => Promise<void>;
 }

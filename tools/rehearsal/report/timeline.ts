@@ -12,6 +12,8 @@ import type { JobTaskFacts } from '../tasks/own/facts.js';
 
 /** A timeline with the data that only a rehearsal has. */
 export interface RehearsalTimeline extends Timeline {
+  /** False if the cluster has only a task queue, so that the loss of an idle node tests no program. */
+  readonly hasWorkers?: boolean;
   /** Absent if the rehearsal has no stack. */
   readonly stack?: StackFacts;
   /** Absent if the rehearsal has no tasks. */

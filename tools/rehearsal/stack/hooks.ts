@@ -1,13 +1,26 @@
 /** Adapts the templates of clusters to one machine, for the emulator that deploys them. */
 import { parseSpec } from '../../../core/spec/parse.js';
 import { withDeregistrationDelay } from '../../../core/spec/spec.js';
-import { DeployError, isObject, type Standing, type TemplateHooks } from '../../emulator/index.js';
+import {
+  DeployError,
+  isObject,
+  type Json,
+  type JsonObject,
+  type Standing,
+  type TemplateHooks,
+} from '../../emulator/index.js';
 import { hereOf, type NodePlan, nodeFilesDir, readUserData } from '../node/user-data.js';
 import { referencesIn, storedEnvironment } from '../service/outside-references.js';
 import { adaptSpec, type RehearsalOptions } from './adapt-spec.js';
 import { placesOf, specIn } from './places.js';
+import { withNodePackages } from './python-packages.js';
 
-type HookOptions = RehearsalOptions & { readonly portOf?: TemplateHooks['ports']; readonly isBooted?: boolean };
+type HookOptions = RehearsalOptions & {
+  readonly portOf?: TemplateHooks['ports'];
+  readonly isBooted?: boolean;
+  /** True if tasks must not see more Python packages than on real nodes. */
+  readonly hidesPackages?: boolean;
+};
 
 export const templateHooks = (options: HookOptions = {}): TemplateHooks => hooksWith(options, new Set());
 
@@ -19,7 +32,7 @@ const hooksWith = (options: HookOptions, ofFirstRelease: Set<string>): TemplateH
   needs: placesOf,
   parameter: (value, { name, resources, portOf, runDir }) => {
     refuseInvalidSpec(name, value);
-    const plan = planOf(resources, value);
+    const { plan, imageId } = machineOf(resources, value);
     const here = (path: string): string | null =>
       plan === null || options.isBooted === true ? null : hereOf(plan, path, nodeFilesDir(runDir));
     const buckets = (plan?.fetches ?? []).map(({ bucket }) => bucket);
@@ -37,8 +50,11 @@ const hooksWith = (options: HookOptions, ofFirstRelease: Set<string>): TemplateH
         storedOf: (digest) => storedEnvironment(digest, resources),
       },
     );
-    const changes = [...adapted.changes, ...(options.isBooted === true ? [] : (plan?.skipped ?? []))];
-    return { ...adapted, changes, buckets, ...referencesIn(value, resources) };
+    const isBooted = options.isBooted === true;
+    const machine = { imageId, hasBootCommands: plan?.hasBootCommands === true, isBooted, hasEarlierAgents };
+    const packages = options.hidesPackages === true ? withNodePackages(adapted.value, machine, runDir) : null;
+    const changes = [...(packages?.changes ?? []), ...adapted.changes, ...(isBooted ? [] : (plan?.skipped ?? []))];
+    return { value: (packages ?? adapted).value, changes, buckets, ...referencesIn(value, resources) };
   },
   // Other launch templates may contain any user data.
   checkUserData: (text, { name, tags }) => void (tags.includes('"synkti:cluster"') && readUserData(text, name)),
@@ -55,14 +71,14 @@ function refuseInvalidSpec(parameter: string, value: string): void {
   throw new DeployError('PARAMETER', `The spec of the cluster ${cluster} is invalid: ${parsed.error}`);
 }
 
-/** Reads the user data that the nodes of a spec boot with. */
-function planOf(resources: readonly Standing[], text: string): NodePlan | null {
+/** Reads the AMI and the user data that the nodes of a spec boot with. */
+function machineOf(resources: readonly Standing[], text: string): { plan: NodePlan | null; imageId: Json | undefined } {
   const launch = specIn(text)?.launch;
   const id = isObject(launch) ? launch.templateId : undefined;
   const data = resources.find(({ physicalId }) => physicalId === id)?.properties.LaunchTemplateData;
-  const userData = isObject(data) ? data.UserData : undefined;
-  if (typeof id !== 'string' || typeof userData !== 'string') return null;
-  return readUserData(Buffer.from(userData, 'base64').toString('utf8'), id);
+  const { UserData: userData, ImageId: imageId }: JsonObject = isObject(data) ? data : {};
+  if (typeof id !== 'string' || typeof userData !== 'string') return { plan: null, imageId };
+  return { plan: readUserData(Buffer.from(userData, 'base64').toString('utf8'), id), imageId };
 }
 
 /**

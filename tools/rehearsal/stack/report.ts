@@ -1,6 +1,7 @@
 import pc from 'picocolors';
 import { countText, several, wrap } from '../../../core/text/format.js';
 import type { StackFacts } from './facts.js';
+import { LOCAL_PACKAGES } from './python-packages.js';
 
 const WIDTH = 80;
 
@@ -14,7 +15,9 @@ const MAX_BRIEF_NOTES = 3;
 
 /** Says in a few lines what stubs replaced, and what else is special in this stack. Null: nothing. */
 export function briefStackText({ stubs, imagesNotRun, notes }: StackFacts): string | null {
-  const special = notes.filter((note) => !ROUTINE_NOTE.test(note));
+  // Other notes must not push out the one that says why a task may fail on AWS.
+  const rank = (note: string): number => (note.includes(LOCAL_PACKAGES) ? 0 : 1);
+  const special = notes.filter((note) => !ROUTINE_NOTE.test(note)).sort((a, b) => rank(a) - rank(b));
   const more = special.length - MAX_BRIEF_NOTES;
   const types = several([...new Set(stubs.map(({ type }) => type))], 3);
   const texts = [

@@ -89,6 +89,7 @@ export class StackRun {
         stubs: stack.stubs,
         docker: stack.docker,
         isBooted: settings.boot !== null,
+        hidesPackages: true,
         environment: stack.workload.environment,
         portOf: stack.portOf,
         ...specTimes(settings.timings),

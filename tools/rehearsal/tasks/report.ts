@@ -28,7 +28,7 @@ function tasksSummary(facts: TaskFacts) {
     redoneMs,
     redoneShare: usefulMs === 0 ? null : redoneMs / (usefulMs + redoneMs),
     tookMs: facts.allEndedMs === null ? null : facts.allEndedMs - facts.submittedMs,
-    cost: { ...facts.cost, savedShare: onDemandUsd > 0 ? 1 - usd / onDemandUsd : null },
+    cost: { ...facts.cost, emulatedPrices: true, savedShare: onDemandUsd > 0 ? 1 - usd / onDemandUsd : null },
     faults: history.faults,
     stories,
   };
@@ -60,7 +60,7 @@ export function tasksText(facts: TaskFacts, verbose = true): string {
     `  executions: ${of.attempts}; interrupted tasks: ${of.interrupted} (handed off ${times(of.handedOver)}, ` +
       `claimed after an expired lease ${times(of.takenOver)}${resumed})`,
     `  ${computed}redone: ${seconds(of.redoneMs)}${redone}`,
-    `  cost: $${usd.toFixed(4)} for ${countText(Math.round(instanceSeconds), 'instance second')}, on-demand $${onDemandUsd.toFixed(4)}${saved}`,
+    `  cost at emulated prices: $${usd.toFixed(4)} for ${countText(Math.round(instanceSeconds), 'instance second')}, on-demand $${onDemandUsd.toFixed(4)}${saved}`,
     ...(of.interrupted === 0 || !verbose
       ? []
       : [`  most often moved: ${most.map(({ key, nodes }) => `${key} (${nodes.length} nodes)`).join(', ')}`]),

@@ -40,12 +40,17 @@ export interface TaskSettings {
   readonly leaseMs: number;
   /** Time limit for all tasks. Null: three times the expected time, and some margin. */
   readonly limitMs: number | null;
+  /** The least value of that default. */
+  readonly leastLimitMs?: number;
   /** Images of tasks that are containers. */
   readonly images: readonly string[];
   /** Null: no task uses `suspend`. */
   readonly suspend: SuspendSettings | null;
-  /** Creates example tasks, which record their progress in a folder, or reads the user's file. */
-  readonly make: (logFolder: string) => MadeTasks;
+  /**
+   * Creates example tasks, which record their progress in a folder, or reads the user's file.
+   * @param intervals replace the checkpoint intervals in that file, by the ID of the line
+   */
+  readonly make: (logFolder: string, intervals?: ReadonlyMap<string, number>) => MadeTasks;
 }
 
 export interface MadeTasks extends Pick<Submission, 'folders' | 'arrays'> {
@@ -189,12 +194,13 @@ function tasksOfFile(path: string, flags: Flags, room: Room): TaskSource {
   }
   const text = readText(path, '--task-file', WHOLE_LINE);
   const packer = createPacker();
-  const read = (): Pick<MadeTasks, 'specs' | 'arrays' | 'plan'> => {
+  const read = (intervals?: ReadonlyMap<string, number>): Pick<MadeTasks, 'specs' | 'arrays' | 'plan'> => {
     const arrays = new Map<string, readonly number[]>();
     const parsed = parseSubmissions(text, basename(path), { ...contextAt(Date.now(), packer), arrays });
     if (!parsed.ok) throw new UserError(parsed.error);
-    const plan = planGates(parsed.value, { arrays, known: new Map() });
-    if (plan.ok) return { specs: parsed.value, arrays, plan: plan.value };
+    const specs = parsed.value.map((spec) => withInterval(spec, intervals?.get(spec.id)));
+    const plan = planGates(specs, { arrays, known: new Map() });
+    if (plan.ok) return { specs, arrays, plan: plan.value };
     throw new UserError(`${basename(path)}: the task ${parsed.value[plan.error.index]?.id} ${plan.error.problem}`);
   };
   const { specs, arrays } = read();
@@ -208,14 +214,23 @@ function tasksOfFile(path: string, flags: Flags, room: Room): TaskSource {
   }
   const totalMs = eachTask({ specs, arrays }).reduce((sum, { expectedMs }) => sum + (expectedMs ?? GUESSED_MS), 0);
   // Read the file again at the submission, because relative deadlines start then.
-  const make = (): MadeTasks => {
-    const submission = read();
-    const tasks = eachTask(submission);
-    return { ...submission, facts: tasks.map(factsOf), own: tasks.map(ownSpecOf), folders: packer.folders };
+  const make: TaskSettings['make'] = (_, intervals) => {
+    const submission = read(intervals);
+    const own = submission.specs.flatMap((spec) => {
+      const line = { id: spec.id, after: spec.after ?? [], hasExpectedTime: spec.expectedMs !== null };
+      return eachTask({ specs: [spec], arrays }).map((task) => ({ ...ownSpecOf(task), line }));
+    });
+    // The limit for repeated work follows from the user's own intervals.
+    return { ...submission, facts: eachTask({ specs, arrays }).map(factsOf), own, folders: packer.folders };
   };
   const images = specs.flatMap(({ work }) => (work.kind === 'container' ? [work.image] : []));
   return { count, lengthMs: Math.round(totalMs / count), chainMs: chainMs({ specs, arrays }), images, make, specs };
 }
+
+const withInterval = (spec: TaskSpec, intervalMs: number | undefined): TaskSpec =>
+  intervalMs === undefined || spec.checkpoint === null
+    ? spec
+    : { ...spec, checkpoint: { ...spec.checkpoint, intervalMs } };
 
 function chainMs({ specs, arrays }: Pick<MadeTasks, 'specs' | 'arrays'>): number {
   const byId = new Map(specs.map((spec) => [spec.id, spec]));

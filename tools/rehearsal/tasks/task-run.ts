@@ -1,7 +1,7 @@
 import { S3Client } from '@aws-sdk/client-s3';
 import { clientOptions } from '../../../aws/client.js';
 import { tasksOf } from '../../../aws/tasks/room.js';
-import { queueStore } from '../../../aws/tasks/store.js';
+import { type QueueStore, queueStore } from '../../../aws/tasks/store.js';
 import { transferWith } from '../../../aws/transfer.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import { violatedRule } from '../../../core/tasks/rules.js';
@@ -20,7 +20,7 @@ import { executionLogFolder, readExecutionLogs } from './execution-log.js';
 import type { SubmittedTask, TaskFacts } from './facts.js';
 import { readAgentEvents } from './own/agent-events.js';
 import { BucketWatch } from './own/bucket-watch.js';
-import { type OwnTaskFacts, type OwnTaskSpec, usableNotices } from './own/facts.js';
+import { type OwnTaskFacts, type OwnTaskSpec, type StoredTask, usableNotices } from './own/facts.js';
 import { Pauses } from './pause.js';
 import { progressText, Register, type TaskCounts } from './register.js';
 import type { MadeTasks, TaskSettings } from './settings.js';
@@ -95,10 +95,7 @@ export class TaskRun {
       const violation = violatedRule(task, tasksOf(this.#spec), bucket);
       if (violation !== null) throw new UserError(`The task ${task.id} ${violation}.`);
     }
-    const options = clientOptions(clientConfig(this.#options.cloud), ATTEMPTS);
-    const client = new S3Client({ ...options, forcePathStyle: true });
-    try {
-      const store = queueStore(client, bucket);
+    await this.withStore(async (store, client) => {
       const transfer = transferWith(client, bucket);
       // The queue is empty, so no ID is in use.
       const accepted = { cluster, tasks: specs, store, transfer, folders, arrays, plan, givenIds: false };
@@ -106,9 +103,28 @@ export class TaskRun {
       if (end.type === 'not-put' && end.why !== 'stopped') {
         throw new Error(`Cannot submit the tasks: ${messageOf(end.error)}`);
       }
+    });
+  }
+
+  /** Gives access to the bucket with the keys of the user. */
+  async withStore<T>(use: (store: QueueStore, client: S3Client) => Promise<T>): Promise<T> {
+    const options = clientOptions(clientConfig(this.#options.cloud), ATTEMPTS);
+    const client = new S3Client({ ...options, forcePathStyle: true });
+    try {
+      return await use(queueStore(client, this.#spec.bucket), client);
     } finally {
       client.destroy();
     }
+  }
+
+  /** Empty for the example tasks. */
+  get ownSpecs(): readonly OwnTaskSpec[] {
+    return this.#own?.specs ?? [];
+  }
+
+  /** Returns what the bucket has of one of the user's tasks. */
+  stored(key: string): StoredTask | undefined {
+    return this.#own?.bucket.stored(key);
   }
 
   pause({ node }: NodeRow, lastsMs: number): void {
@@ -137,7 +153,8 @@ export class TaskRun {
   get limitMs(): number {
     const { settings, noticeMs } = this.#options;
     // The user's tasks may use a whole notice to stop.
-    return settings.limitMs ?? 3 * this.#estimateMs + LIMIT_MS + (this.#own === null ? 0 : 2 * noticeMs);
+    const usualMs = 3 * this.#estimateMs + LIMIT_MS + (this.#own === null ? 0 : 2 * noticeMs);
+    return settings.limitMs ?? Math.max(usualMs, settings.leastLimitMs ?? 0);
   }
 
   get #estimateMs(): number {

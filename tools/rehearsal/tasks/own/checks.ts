@@ -19,7 +19,7 @@ import {
   wasInterrupted,
   wasStarting,
 } from './executions.js';
-import type { OwnTask, OwnTaskFacts } from './facts.js';
+import { executionKey, type OwnTask, type OwnTaskFacts } from './facts.js';
 import { REAL_WINDOW_MS, realNoticeText, realSaveText, realSignals, timingOf } from './real-node.js';
 import { continuationProblems, lostImage, SMALLER_IMAGE } from './suspended.js';
 
@@ -51,7 +51,10 @@ export function ownTaskFindings(facts: OwnTaskFacts): Readonly<Record<OwnTaskChe
   return {
     'tasks-succeed': findingOf(facts.tasks.filter(hasEnded).map(failureOf), 'task'),
     'saves-complete': savesComplete(histories, facts.noticeMs),
-    'tasks-resume': findingOf(histories.flatMap(resumptionProblems), 'restart'),
+    'tasks-resume': findingOf(
+      histories.flatMap((one) => resumptionProblems(one, facts)),
+      'restart',
+    ),
     'fits-real-notice': findingOf(histories.flatMap(timingProblems), 'save'),
     'outputs-stored': findingOf(facts.tasks.flatMap(outputProblems), 'output'),
   };
@@ -77,7 +80,9 @@ function failureOf({ key, lease, suspend }: OwnTask): string | null {
   const fix =
     firstFailure > 0 && !suspend
       ? 'It failed only after an interruption. Unless its state was lost, check how it loads its checkpoint, and replace the marker only when all files are complete.'
-      : 'Fix the program or its line in the task file.';
+      : line?.startsWith('ModuleNotFoundError') === true
+        ? 'Real nodes lack the Python packages of this machine. Install them in its line, for example with "setup": "pip install -r requirements.txt".'
+        : 'Fix the program or its line in the task file.';
   return `${key} failed${how}. ${fix} For its whole output, add --keep, and run: synkti tasks logs ${lease.id}`;
 }
 
@@ -146,7 +151,7 @@ function lostUpload(execution: OwnExecution, noticeMs: number): string | null {
 }
 
 /** Returns one entry for each execution that had work of an interrupted one to continue. */
-function resumptionProblems({ task, executions }: History): (string | null)[] {
+function resumptionProblems({ task, executions }: History, { aimedAt }: OwnTaskFacts): (string | null)[] {
   if (task.suspend) {
     return continuationProblems(executions).map(([one, problem]) => problem && `${nameOf(task, one)}: ${problem}`);
   }
@@ -154,13 +159,18 @@ function resumptionProblems({ task, executions }: History): (string | null)[] {
     const before = executions[index - 1];
     if (before === undefined || (!wasInterrupted(before) && !execution.isFallback)) return [];
     const hadNothing = isEmpty(before.restored) && isEmpty(before.saved);
-    if (hadNothing && before.workedMs < MIN_WORK_MS) return [];
-    const problem = isEmpty(execution.restored) ? whyEmpty(task, before) : wrongStart(task, execution, before);
+    // A fault that was timed for another task of the node can come before the first save. This task gets its own later.
+    const isBystander = aimedAt?.has(executionKey(task.key, before.fencingToken)) === false && wasInterrupted(before);
+    if (hadNothing && (before.workedMs < MIN_WORK_MS || isBystander)) return [];
+    const problem = isEmpty(execution.restored)
+      ? whyEmpty(task, before, aimedAt === undefined)
+      : wrongStart(task, execution, before);
     return [problem === null ? null : `${nameOf(task, execution)} ${problem}`];
   });
 }
 
-function whyEmpty({ checkpoint }: OwnTask, before: OwnExecution): string {
+/** @param isScripted true if the user can choose the time of the fault */
+function whyEmpty({ checkpoint }: OwnTask, before: OwnExecution, isScripted: boolean): string {
   const start = `started from nothing, after ${seconds(before.workedMs)} of work.`;
   const folder = `"${checkpoint?.folder}"`;
   if (before.end === 'failed') return `${start} The program failed with its only checkpoint. Use the marker.`;
@@ -183,7 +193,8 @@ function whyEmpty({ checkpoint }: OwnTask, before: OwnExecution): string {
   if (before.saved === null && (before.uploadProblem !== null || before.plan === 'restart' || stop?.marked === true)) {
     return `${start} The upload of its checkpoint was lost.`;
   }
-  return `${start} The folder ${folder} was empty when the program stopped. Write the state to $SYNKTI_CHECKPOINT_DIR, regularly or on SIGUSR1 or SIGTERM. If the program was still starting, interrupt it later, for example with --interrupt 0@60s.`;
+  const later = isScripted ? 'interrupt it later, for example with --interrupt 0@60s' : 'let it run longer';
+  return `${start} The folder ${folder} was empty when the program stopped. Write the state to $SYNKTI_CHECKPOINT_DIR, regularly or on SIGUSR1 or SIGTERM. If the program was still starting, ${later}.`;
 }
 
 /** Explains why an execution with a checkpoint did not continue the work. Null: nothing shows that. */

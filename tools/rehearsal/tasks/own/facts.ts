@@ -20,7 +20,11 @@ export interface OwnTaskFacts {
   readonly limitsUploads: boolean;
   /** The interruption notices that EC2 sent. */
   readonly notices: readonly Notice[];
+  /** The executions for which `--same-result` has timed a fault, by {@link executionKey}. Absent: the user chose the times. */
+  readonly aimedAt?: ReadonlySet<string>;
 }
+
+export const executionKey = (task: string, fencingToken: number): string => `${task}.${fencingToken}`;
 
 /** The tasks that the job of `--run` has submitted. */
 export interface JobTaskFacts extends OwnTaskFacts {
@@ -50,13 +54,20 @@ export interface OwnTaskSpec {
   readonly output: string | null;
   readonly stopTimeoutMs: number;
   readonly suspend?: true;
+  /** True if its command names a Python of this machine by its path, which keeps its packages. */
+  readonly namesPython?: true;
+  /** Its line in the task file, which the tasks of an array share. Absent: a job has submitted it. */
+  readonly line?: { readonly id: string; readonly after: readonly string[]; readonly hasExpectedTime: boolean };
 }
+
+const PYTHON_BY_PATH = /(^|[\s'"])\/\S*\/python[\d.]*($|[\s'"])/;
 
 export const ownSpecOf = (spec: TaskSpec): OwnTaskSpec => ({
   key: taskKey(spec),
   checkpoint: spec.checkpoint && { ...spec.checkpoint, folder: checkpointPathOf(spec) ?? '.' },
   output: outputPathOf(spec) ?? null,
   stopTimeoutMs: spec.stopTimeoutMs,
+  ...(spec.work.kind === 'process' && PYTHON_BY_PATH.test(spec.work.command.join(' ')) && { namesPython: true }),
   // The stop timeout does not limit a dump.
   ...(spec.suspend === true && { suspend: true, stopTimeoutMs: DEFAULT_STOP_TIMEOUT_MS }),
 });

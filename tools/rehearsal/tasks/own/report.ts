@@ -31,44 +31,62 @@ const TRIVIAL_RATE = MIB;
 const SAME_MACHINE =
   'All nodes had the CPU, the kernel, and the files of this machine. On AWS, an image lacks what its program writes outside its working folder and the temporary folders.';
 
+const historiesOf = ({ tasks, notices }: OwnTaskFacts) =>
+  tasks.map((task) => ({ task, executions: executionsOf(task, notices) }));
+
+const eventfulIn = (facts: OwnTaskFacts) =>
+  historiesOf(facts).filter(({ executions }) => executions.length > 1 || executions.some(wasInterrupted));
+
 /** @param leaseMs the length of a lease in this rehearsal */
-export function ownTasksText(facts: OwnTaskFacts, leaseMs: number): string[] {
-  const all = facts.tasks.map((task) => ({ task, executions: executionsOf(task, facts.notices) }));
-  const eventful = all.filter(({ executions }) => executions.length > 1 || executions.some(wasInterrupted));
-  const hidden = eventful.length - MAX_TASKS_SHOWN;
+export const ownTasksText = (facts: OwnTaskFacts, leaseMs: number): string[] => [
+  ...executionLines(facts, '', MAX_TASKS_SHOWN),
+  ...[...untestedTexts(facts), ...ownTaskNotes(facts, leaseMs)].flatMap((note) => wrap(note, WIDTH)),
+];
+
+/** Lists the executions of the first tasks that had several. @param suffix follows the name of each task */
+export function executionLines(facts: OwnTaskFacts, suffix: string, maxTasks: number): string[] {
+  const eventful = eventfulIn(facts);
+  const hidden = eventful.length - maxTasks;
+  return [
+    ...eventful
+      .slice(0, maxTasks)
+      .flatMap(({ task, executions }) => [
+        `Executions of ${task.key}${suffix}:`,
+        ...executions.flatMap((one) => wrap(executionText(task, one), WIDTH, `  ${one.number}. `)),
+      ]),
+    ...(hidden > 0 ? [`For the executions of ${countText(hidden, 'more task')}, add --json.`] : []),
+  ];
+}
+
+function untestedTexts(facts: OwnTaskFacts): string[] {
   // Only the lease has the executions that were interrupted before their program started, such as during the setup.
   const hadInterruption = ({ lease }: OwnTask): boolean => lease?.attempts.some(wasInterrupted) === true;
-  const withCheckpoints = all.filter(({ task }) => task.checkpoint !== null);
+  const withCheckpoints = historiesOf(facts).filter(({ task }) => task.checkpoint !== null);
   const untested = withCheckpoints.filter(({ task }) => !hadInterruption(task)).map(({ task }) => task.key);
   const early = withCheckpoints
     .filter(({ task, executions }) => hadInterruption(task) && executions.filter(wasInterrupted).every(wasStarting))
     .map(({ task }) => task.key);
-  const notes = [
-    ...missedSavesTexts(facts),
-    hidden > 0 ? `For the executions of ${countText(hidden, 'more task')}, add --json.` : null,
+  return [
     untested.length === 0
       ? null
       : `Not interrupted, so their checkpoints are untested: ${several(untested)}. To interrupt every running task, use --nodes 1 --interrupt 0@10s.`,
     early.length === 0
       ? null
       : `Interrupted during their start, so their checkpoints are untested: ${several(early)}. Interrupt them later, for example with --interrupt 0@60s.`,
-    pathsText(facts),
-    eventful.some(({ task }) => task.suspend) ? SAME_MACHINE : null,
-    ...realNodeTexts(
-      facts,
-      leaseMs,
-      eventful.flatMap(({ executions }) => executions),
-    ),
-  ];
+  ].filter((text) => text !== null);
+}
+
+/** Returns sentences about missed saves, and about what would be different in AWS. */
+export function ownTaskNotes(facts: OwnTaskFacts, leaseMs: number): string[] {
+  const eventful = eventfulIn(facts);
+  const executions = eventful.flatMap((one) => one.executions);
   return [
-    ...eventful
-      .slice(0, MAX_TASKS_SHOWN)
-      .flatMap(({ task, executions }) => [
-        `Executions of ${task.key}:`,
-        ...executions.flatMap((one) => wrap(executionText(task, one), WIDTH, `  ${one.number}. `)),
-      ]),
-    ...notes.flatMap((note) => (note === null ? [] : wrap(note, WIDTH))),
-  ];
+    ...missedSavesTexts(facts),
+    pathsText(facts),
+    pythonText(facts),
+    eventful.some(({ task }) => task.suspend) ? SAME_MACHINE : null,
+    ...realNodeTexts(facts, leaseMs, executions),
+  ].filter((text) => text !== null);
 }
 
 function executionText(task: OwnTask, execution: OwnExecution): string {
@@ -139,6 +157,12 @@ function missedSavesTexts({ tasks }: OwnTaskFacts): string[] {
   if (first === undefined) return [];
   const text = `Regular saves were missed, so a node failure can cost more than one interval of work: ${several(missed.map(({ task }) => task.key))}. For ${first.task.key}, ${first.reason}.`;
   return missed.some(({ task }) => lackedReflinks(task)) ? [text, NO_REFLINKS] : [text];
+}
+
+function pythonText({ tasks }: OwnTaskFacts): string | null {
+  const keys = tasks.filter(({ namesPython }) => namesPython).map(({ key }) => key);
+  if (keys.length === 0) return null;
+  return `These tasks name a Python by its path, so their packages came from this machine: ${several(keys)}.`;
 }
 
 function pathsText({ tasks }: OwnTaskFacts): string | null {

@@ -1,0 +1,73 @@
+import { describe, expect, it } from 'vitest';
+import {
+  isDue,
+  remainingTargets,
+  shorterIntervals,
+  type Target,
+  targetsOf,
+} from '../../../../tools/rehearsal/same-result/moments.js';
+import { ownTaskFindings } from '../../../../tools/rehearsal/tasks/own/checks.js';
+import { factsWith } from '../tasks/own-facts.js';
+import { undisturbed } from './tasks.js';
+
+const NOTICE_MS = 6_000;
+
+describe('the moments of the faults', () => {
+  const momentsOf = (...args: Parameters<typeof undisturbed>) =>
+    (['notice', 'crash'] as const).map((fault) => targetsOf([undisturbed(...args)], fault, NOTICE_MS)[0]?.momentsMs);
+
+  it.each([
+    ['one for a short task', momentsOf(20_000), [[8_800], [8_800]]],
+    [
+      'two for a long one',
+      momentsOf(100_000),
+      [
+        [29_000, 61_000],
+        [29_000, 61_000],
+      ],
+    ],
+    ['one for a task that starts again', momentsOf(100_000, { checkpoint: null }), [[44_000], [44_000]]],
+    [
+      'an early notice if the node could let it finish',
+      momentsOf(8_000, { lowestProgress: new Map([[1, 0]]) }),
+      [[2_000], [3_520]],
+    ],
+    ['none for a task that no fault can reach', momentsOf(300), [undefined, undefined]],
+    ['none for a task that has not run', momentsOf(20_000, { lease: null }), [undefined, undefined]],
+  ])('are %s', (_, moments, expected) => expect(moments).toEqual(expected));
+
+  it('wait for a checkpoint, but not until the task has ended', () => {
+    const [target] = targetsOf([undisturbed(20_000)], 'crash', NOTICE_MS);
+    const at = (ms: number, hasSaved: boolean) => target && isDue(target, { totalMs: ms, currentMs: ms, hasSaved });
+    expect([at(8_000, true), at(9_000, false), at(9_000, true), at(15_000, false)]).toEqual([false, false, true, true]);
+  });
+
+  it('hit one task of an array, each stage of a pipeline, and only some of many lines', () => {
+    const target = (key: string, line = key, stage = ''): Target => ({
+      key,
+      line,
+      stage,
+      momentsMs: [1, 2],
+      waitsUntilMs: 0,
+    });
+    const [first, second, next] = [target('a-0', 'a'), target('a-1', 'a'), target('b', 'b', 'a')];
+    expect(remainingTargets([first, second, next], [first], [])).toEqual([{ ...first, momentsMs: [2] }, next]);
+    const many = Array.from({ length: 100 }, (_, index) => target(`line${index}`));
+    expect(remainingTargets([...many.slice(8), next], [], many.slice(0, 8))).toEqual([next]);
+  });
+
+  it('shorten only a long interval', () => {
+    const every = (intervalMs: number | null) =>
+      ({ checkpoint: { folder: 'ck', intervalMs, notify: { by: 'none' } } }) as const;
+    const intervalOf = (changes: Parameters<typeof undisturbed>[1]) =>
+      shorterIntervals([undisturbed(100_000, changes)]).get('one');
+    expect([every(600_000), every(5_000), every(null)].map(intervalOf)).toEqual([13_000, undefined, undefined]);
+  });
+
+  it("do not blame a task that another task's fault has hit before its first save", () => {
+    const facts = factsWith({ noticeMs: null, end: 'lost', stop: null, upload: null, checkpoint: null });
+    const blamed = (...aimedAt: string[]) =>
+      ownTaskFindings({ ...facts, aimedAt: new Set(aimedAt) })['tasks-resume']?.because ?? [];
+    expect([blamed('other.1.1').length, blamed('one.1.1').length]).toEqual([0, 1]);
+  });
+});

@@ -1,0 +1,125 @@
+/** Compares the exit codes and the files of a run that had faults with those of the undisturbed runs. Pure. */
+import { compareText } from '../../../core/text/format.js';
+import { executionsOf, isEmpty, wasInterrupted } from '../tasks/own/executions.js';
+import type { OwnTask } from '../tasks/own/facts.js';
+import { type Files, LAST_LINE, LOG, type Stored } from './results.js';
+
+/** What the tasks of one run have left. */
+export interface Results {
+  readonly tasks: readonly OwnTask[];
+  /** By the key of each task that is done. */
+  readonly files: ReadonlyMap<string, Files>;
+}
+
+export interface Difference {
+  readonly path: string;
+  /** Null: that run has no such file. */
+  readonly expected: Stored | null;
+  readonly actual: Stored | null;
+}
+
+export interface TaskComparison {
+  readonly task: OwnTask;
+  /** True if a fault has stopped its program, and the task has continued from its checkpoint if it has a folder for one. */
+  readonly isTested: boolean;
+  /** Null: the task has ended in the same way. */
+  readonly end: { readonly expected: string; readonly actual: string } | null;
+  /** The number of equal files that show something, because the task has written them and they are not empty. */
+  readonly equal: number;
+  readonly different: readonly Difference[];
+  /** The files that also differ between the two undisturbed runs. */
+  readonly notComparable: readonly Difference[];
+  readonly excluded: readonly string[];
+}
+
+/** @param repeated the second undisturbed run. Null: there is none, so each difference counts. */
+export function compareResults(
+  disturbed: Results,
+  undisturbed: Results,
+  repeated: Results | null,
+  isExcluded: (path: string) => boolean,
+): TaskComparison[] {
+  const references = new Map(undisturbed.tasks.map((task) => [task.key, task]));
+  return disturbed.tasks.map((task) => {
+    const reference = references.get(task.key);
+    const [expected, actual] = [endText(reference), endText(task)];
+    const [first, second, files] = [undisturbed, repeated, disturbed].map((run) => run?.files.get(task.key));
+    const compared =
+      first === undefined || files === undefined
+        ? { same: [], different: [], notComparable: [], excluded: [] }
+        : compareFiles(files, first, second ?? first, isExcluded);
+    const { same, ...others } = compared;
+    const end = expected === actual ? null : { expected, actual };
+    return { task, isTested: isTested(task), end, equal: countWritten(same, reference), ...others };
+  });
+}
+
+function isTested(task: OwnTask): boolean {
+  const executions = executionsOf(task, []);
+  const hasResumed = task.checkpoint === null || executions.some(({ restored }) => !isEmpty(restored));
+  return hasResumed && executions.some(wasInterrupted);
+}
+
+function endText(task: OwnTask | undefined): string {
+  const lease = task?.lease ?? null;
+  if (lease === null) return 'did not start';
+  if (lease.state === 'held' || lease.state === 'free') return 'did not end';
+  if (lease.state === 'canceled') return 'was canceled';
+  const exitCode = lease.attempts.at(-1)?.exitCode ?? null;
+  if (exitCode === null || (exitCode === 0 && lease.state === 'failed')) return lease.state;
+  return `exited with code ${exitCode}`;
+}
+
+function compareFiles(files: Files, first: Files, second: Files, isExcluded: (path: string) => boolean) {
+  const same: [path: string, file: Stored][] = [];
+  const different: Difference[] = [];
+  const notComparable: Difference[] = [];
+  const excluded: string[] = [];
+  // A name with a time or a process ID is new in each run, so no undisturbed run can have it.
+  const changingNames = new Set([...first.keys()].filter((path) => !second.has(path)).map(withoutNumbers));
+  for (const path of [...new Set([...first.keys(), ...second.keys(), ...files.keys()])].sort(inOrder)) {
+    const [expected = null, again = null, actual = null] = [first, second, files].map((run) => run.get(path));
+    const difference = { path, expected, actual };
+    if (isExcluded(path)) excluded.push(path);
+    // Whatever a file contains, it must exist if both undisturbed runs have it.
+    else if (expected !== null && again !== null && actual === null) different.push(difference);
+    else if (expected?.sha256 !== again?.sha256) notComparable.push(difference);
+    else if (expected === null && changingNames.has(withoutNumbers(path))) notComparable.push(difference);
+    else if (expected !== null && expected.sha256 === actual?.sha256) same.push([path, expected]);
+    else different.push(difference);
+  }
+  return { same, different, notComparable, excluded };
+}
+
+const withoutNumbers = (path: string): string => path.replace(/[a-z0-9]+/gi, (word) => (/\d/.test(word) ? '#' : word));
+
+/** A file says more than a part of the log, so its difference is shown first. */
+const inOrder = (a: string, b: string): number =>
+  [LAST_LINE, LOG].indexOf(a) - [LAST_LINE, LOG].indexOf(b) || compareText(a, b);
+
+/**
+ * With `"output": "."`, the output has the program itself, which is equal in every run. A lease names only the first of
+ * the files that the task did not write, so any equal file may be one of the others.
+ */
+function countWritten(same: readonly (readonly [string, Stored])[], reference: OwnTask | undefined): number {
+  const { files = 0, paths = [] } = reference?.lease?.output?.unchanged ?? {};
+  const written = same.filter(([path, { bytes }]) => bytes > 0 && !paths.includes(path));
+  return Math.max(0, written.length - (files - paths.length));
+}
+
+export const hasDifference = ({ end, different }: TaskComparison): boolean => end !== null || different.length > 0;
+
+/**
+ * Returns the tested tasks of which nothing shows that their result is right. An equal exit code does not, because a
+ * program that loses work usually exits with 0. The equal files of a task that comes after one count for it too.
+ */
+export function withoutEvidence(comparisons: readonly TaskComparison[]): TaskComparison[] {
+  const names = ({ task }: TaskComparison): string[] => [task.line?.id ?? '', task.key.replace(/\.\d+$/, '')];
+  const proven = new Set<string>();
+  const hasEvidence = (one: TaskComparison): boolean => one.equal > 0 || names(one).some((name) => proven.has(name));
+  for (let size = -1; size < proven.size; ) {
+    size = proven.size;
+    for (const one of comparisons.filter(hasEvidence)) for (const name of one.task.line?.after ?? []) proven.add(name);
+  }
+  return comparisons.filter((one) => one.isTested && !hasEvidence(one) && !hasDifference(one));
+}

@@ -1,0 +1,88 @@
+/** Interrupts or crashes the node of a task when the task has reached its moment. */
+import { targetOf } from '../answers.js';
+import type { Session } from '../report/session.js';
+import { readAgentEvents } from '../tasks/own/agent-events.js';
+import { isEmpty } from '../tasks/own/executions.js';
+import { type AgentEvent, executionKey } from '../tasks/own/facts.js';
+import type { TaskRun } from '../tasks/task-run.js';
+import { CLOSE_SHARE, type Fault, isDue, type Running, remainingTargets, type Target } from './moments.js';
+
+interface Seen extends Running {
+  readonly target: Target;
+  readonly instanceId: string;
+  readonly execution: string;
+}
+
+export class FaultPlayer {
+  /** The executions at which a fault was aimed. Others only shared their node. */
+  readonly aimedAt = new Set<string>();
+  readonly #session: Pick<Session, 'cloud' | 'look' | 'player'>;
+  readonly #tasks: TaskRun;
+  readonly #fault: Fault;
+  #targets: readonly Target[];
+  readonly #hit: Target[] = [];
+  /** When each fault began, by the ID of its node. */
+  readonly #faultMs = new Map<string, number>();
+  #events: ReadonlyMap<string, readonly AgentEvent[]> = new Map();
+
+  constructor(
+    session: Pick<Session, 'cloud' | 'look' | 'player'>,
+    tasks: TaskRun,
+    fault: Fault,
+    targets: readonly Target[],
+  ) {
+    this.#session = session;
+    this.#tasks = tasks;
+    this.#fault = fault;
+    this.#targets = targets;
+  }
+
+  /** Plays at most one fault. */
+  poll(): void {
+    const seen = this.#runningTargets();
+    const view = this.#session.look();
+    for (const { instanceId } of seen.filter((one) => isDue(one.target, one))) {
+      const slot = view?.nodes.find(({ node }) => node.instanceId === instanceId)?.node.slotLaunch?.slot;
+      // An action names a slot, which can have a second node for a moment.
+      if (slot === undefined || targetOf(view, slot)?.node.instanceId !== instanceId) continue;
+      const hit = seen.filter((one) => one.instanceId === instanceId && isDue(one.target, one, CLOSE_SHARE));
+      const targets = hit.map(({ target }) => target);
+      this.#targets = remainingTargets(this.#targets, targets, this.#hit);
+      this.#hit.push(...targets);
+      for (const { execution } of hit) this.aimedAt.add(execution);
+      this.#faultMs.set(instanceId, Date.now());
+      const slots = [slot];
+      this.#session.player.play(
+        this.#fault === 'crash' ? { type: 'kill', slots } : { type: 'interrupt', slots, announced: true },
+      );
+      return;
+    }
+  }
+
+  #runningTargets(): Seen[] {
+    const nowMs = Date.now();
+    let hasRead = false;
+    return this.#targets.flatMap((target): Seen[] => {
+      const { lease, checkpoints } = this.#tasks.stored(target.key) ?? {};
+      // The lease of a crashed node stays held until it expires.
+      if (lease?.holder == null || this.#faultMs.has(lease.holder)) return [];
+      const { holder: instanceId, fencingToken } = lease;
+      const starts = () => (this.#events.get(target.key) ?? []).filter(({ code }) => code === 'task-started');
+      const current = () => starts().find((start) => start.fencingToken === fencingToken);
+      // A lease begins before the setup, so only the log of the agent shows when the program has started.
+      if (current() === undefined && !hasRead) {
+        this.#events = readAgentEvents(this.#session.cloud);
+        hasRead = true;
+      }
+      const started = current();
+      if (started === undefined) return [];
+      const currentMs = nowMs - started.atMs;
+      const totalMs = starts().reduce(
+        (sum, start) => sum + Math.max(0, (this.#faultMs.get(start.instanceId) ?? start.atMs) - start.atMs),
+        currentMs,
+      );
+      const hasSaved = checkpoints?.some((one) => one.fencingToken === fencingToken && !isEmpty(one)) === true;
+      return [{ target, instanceId, execution: executionKey(target.key, fencingToken), totalMs, currentMs, hasSaved }];
+    });
+  }
+}

@@ -1,0 +1,57 @@
+/** Measures how much work the faults of a run have cost, by a comparison with the undisturbed run. Pure. */
+import { SECOND_MS } from '../../../core/units.js';
+import type { TimelineEvent } from '../../client/checks/timeline.js';
+import { executionsOf, isEmpty, wasInterrupted } from '../tasks/own/executions.js';
+import type { OwnTask } from '../tasks/own/facts.js';
+
+export interface RepeatedWork {
+  /** The number of tasks whose program a fault has stopped. */
+  readonly interrupted: number;
+  /** The running time of all tasks in the undisturbed run. */
+  readonly workMs: number;
+  readonly repeatedMs: number;
+  /** The keys of the tasks that needed nearly their whole time again, although they had received a checkpoint. */
+  readonly startedOver: readonly string[];
+}
+
+const STARTED_OVER_SHARE = 0.93;
+/** The time of a shorter task is mostly that of its start. */
+const MIN_TELLING_MS = 8 * SECOND_MS;
+
+const sum = (all: readonly number[]): number => all.reduce((total, one) => total + one, 0);
+
+export function repeatedWork(
+  tasks: readonly OwnTask[],
+  undisturbed: readonly OwnTask[],
+  events: readonly TimelineEvent[],
+): RepeatedWork {
+  const lengths = new Map(undisturbed.map((task) => [task.key, executionsOf(task, []).at(-1)?.workedMs ?? 0]));
+  const interrupted = tasks
+    .map((task) => ({ task, executions: executionsOf(task, []), usualMs: lengths.get(task.key) ?? 0 }))
+    .filter(({ executions }) => executions.some(wasInterrupted));
+  // A lease cannot know whether a program has used its checkpoint, and a measured time varies with the machine's load.
+  const repeated = interrupted.map(({ task, executions, usualMs }) =>
+    Math.max(runningMs(task, events) - usualMs, sum(executions.map(({ redoneMs }) => redoneMs))),
+  );
+  const startedOver = interrupted.filter(({ executions, usualMs }) => {
+    const { restored = null, workedMs = 0 } = executions.at(-1) ?? {};
+    return !isEmpty(restored) && usualMs >= MIN_TELLING_MS && workedMs >= STARTED_OVER_SHARE * usualMs;
+  });
+  return {
+    interrupted: interrupted.length,
+    workMs: sum([...lengths.values()]),
+    repeatedMs: sum(repeated),
+    startedOver: startedOver.map(({ task }) => task.key),
+  };
+}
+
+/** How long the program of a task ran in all its executions. */
+function runningMs(task: OwnTask, events: readonly TimelineEvent[]): number {
+  const times = executionsOf(task, []).map(({ fencingToken, end, workedMs, stop }) => {
+    const started = task.events.find((one) => one.code === 'task-started' && one.fencingToken === fencingToken);
+    // The lease of a crashed node knows only its last renewal.
+    const died = end === 'lost' && events.find((one) => one.type === 'died' && one.instanceId === started?.instanceId);
+    return died && started !== undefined ? died.atMs - started.atMs : workedMs + (stop?.endedAfterMs ?? 0);
+  });
+  return sum(times);
+}

@@ -1,0 +1,111 @@
+/** Fetches the results of a run from its bucket, before the emulator stops. */
+import { createHash, randomUUID } from 'node:crypto';
+import { open, rename } from 'node:fs/promises';
+import { join } from 'node:path';
+import { inParallel } from '../../../aws/parallel.js';
+import { lastLineOf, resultIn } from '../../../aws/tasks/result.js';
+import type { QueueStore } from '../../../aws/tasks/store.js';
+import { logKey } from '../../../core/tasks/queue/keys.js';
+import type { Lease } from '../../../core/tasks/queue/task.js';
+import { listOutput } from '../../client/tasks/remote-files.js';
+import type { OwnTask } from '../tasks/own/facts.js';
+
+/** The contents are in a local file whose name is the digest, so equal results of several runs take no more space. */
+export interface Stored {
+  readonly sha256: string;
+  readonly bytes: number;
+  readonly lines: number;
+}
+
+/** The files of a task by their paths in its output folder, and the parts of its log that count as results. */
+export type Files = ReadonlyMap<string, Stored>;
+
+export const LOG = '(log)';
+export const LAST_LINE = '(last line)';
+
+const NEWLINE = 0x0a;
+/** Python writes the time of the source and its absolute path into these files, and checkpoints leave them out. */
+const BYTECODE = /(^|\/)__pycache__\//;
+
+export class ResultStore {
+  readonly #folder: string;
+  /** For each task, how many lines at the end of its log are compared. */
+  readonly #endingLines = new Map<string, number>();
+
+  constructor(folder: string) {
+    this.#folder = folder;
+  }
+
+  readonly pathOf = ({ sha256 }: Stored): string => join(this.#folder, sha256);
+
+  /**
+   * Returns the files of each task that is done. The first call must be for the undisturbed run.
+   * @param bytesBeforeEnd see endings.ts
+   */
+  async fetch(
+    store: QueueStore,
+    tasks: readonly OwnTask[],
+    bytesBeforeEnd: (key: string) => number | null,
+  ): Promise<ReadonlyMap<string, Files>> {
+    const results = new Map<string, Files>();
+    for (const task of tasks) {
+      const { key, lease } = task;
+      if (lease?.state !== 'done') continue;
+      const listed = lease.output === undefined ? [] : (await listOutput(store, lease, lease.output)).files;
+      const files = await inParallel(
+        listed.filter(({ path }) => !BYTECODE.test(path)),
+        async (file) => [file.path, await this.#keep((write) => store.copy(file.key, write))] as const,
+      );
+      const last = (await lastLineOf(store, lease)) ?? '';
+      // Beside an output folder, a log mostly has durations and progress. Only a last line in JSON is a result there.
+      const hasLastLine = task.output === null ? last !== '' : resultIn(last) !== null;
+      const ending = task.output === null ? this.#endingOf(await readLog(store, lease), task, bytesBeforeEnd(key)) : [];
+      if (hasLastLine) files.push([LAST_LINE, await this.#keep((write) => write(Buffer.from(`${last}\n`)))]);
+      if (ending.length > 0)
+        files.push([LOG, await this.#keep((write) => write(Buffer.from(`${ending.join('\n')}\n`, 'latin1')))]);
+      results.set(key, new Map(files));
+    }
+    return results;
+  }
+
+  /** Returns the lines that count: all if the task starts again after a fault, and none if only the last one does. */
+  #endingOf(log: string, { key, checkpoint }: OwnTask, bytesBeforeEnd: number | null): string[] {
+    const lines = programLines(log);
+    if (checkpoint === null) return lines.length > 1 ? lines : [];
+    const count = this.#endingLines.get(key) ?? programLines(log.slice(bytesBeforeEnd ?? log.length)).length;
+    this.#endingLines.set(key, count);
+    return count > 1 ? lines.slice(-count) : [];
+  }
+
+  async #keep(copy: (write: (chunk: Uint8Array) => Promise<void>) => Promise<unknown>): Promise<Stored> {
+    const path = join(this.#folder, randomUUID());
+    const file = await open(path, 'wx');
+    const hash = createHash('sha256');
+    let [bytes, lines] = [0, 0];
+    await copy(async (chunk) => {
+      hash.update(chunk);
+      bytes += chunk.length;
+      for (let at = chunk.indexOf(NEWLINE); at >= 0; at = chunk.indexOf(NEWLINE, at + 1)) lines++;
+      await file.writeFile(chunk);
+    }).finally(() => file.close());
+    const stored = { sha256: hash.digest('hex'), bytes, lines };
+    await rename(path, this.pathOf(stored));
+    return stored;
+  }
+}
+
+/** Returns the log of the last execution with one character for each byte. Only a long log has an object. */
+async function readLog(store: QueueStore, lease: Lease): Promise<string> {
+  const chunks: Uint8Array[] = [];
+  const isLong = await store.copy(logKey(lease, lease.fencingToken), async (chunk) => void chunks.push(chunk));
+  return (isLong ? Buffer.concat(chunks) : Buffer.from(lease.tail)).toString('latin1');
+}
+
+/** The agent adds lines about restores and saves to the log, which differ between the runs on purpose. */
+const programLines = (log: string): string[] =>
+  log === ''
+    ? []
+    : log
+        .replace(/\n$/, '')
+        .split('\n')
+        .filter((line) => !line.startsWith('synkti: '));

@@ -1,0 +1,170 @@
+/**
+ * Plays the runs of `--same-result`, each in a new cluster:
+ *
+ *     undisturbed -> with notices -> with crashes -> undisturbed again, only if a file differs
+ *
+ * The runs follow each other, because a user's program may need a port, a GPU, or most of the memory for itself.
+ */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { MINUTE_MS } from '../../../core/units.js';
+import type { RehearsalTimeline } from '../checks/checks.js';
+import type { RunFigures } from '../report/figures.js';
+import type { HeldOpen, RunOptions } from '../report/session.js';
+import { type RunEnd, run } from '../run.js';
+import type { Settings } from '../settings.js';
+import { compareResults, type Results, type TaskComparison } from './compare.js';
+import { EndingWatch } from './endings.js';
+import { FaultPlayer } from './faults.js';
+import { firstDifference } from './first-difference.js';
+import { type Fault, shorterIntervals, targetsOf } from './moments.js';
+import { type PlayedRun, RUN_TEXT, type RunKind, type SameResultReport, sameResultReport } from './report.js';
+import { ResultStore } from './results.js';
+
+export interface SameResultOptions extends Pick<RunOptions, 'settings' | 'bundles' | 'signal'> {
+  readonly newScreen: () => RunOptions['screen'];
+  /** Prints the heading of a run. */
+  readonly announce: (text: string, isFirst: boolean) => void;
+  /** With `--keep`: called while the cluster of the last fault still runs. */
+  readonly hold: (held: HeldOpen, report: SameResultReport) => Promise<void>;
+}
+
+export type SameResultEnd =
+  | { readonly type: 'compared'; readonly report: SameResultReport }
+  | Exclude<RunEnd, { readonly type: 'played' }>;
+
+const POLL_MS = 100;
+/** Nothing is known about the length of the tasks before the first run. */
+const FIRST_LIMIT_MS = 15 * MINUTE_MS;
+
+export async function runSameResult(options: SameResultOptions): Promise<SameResultEnd> {
+  const folder = mkdtempSync(join(tmpdir(), 'synkti-results-'));
+  // A second Ctrl-C ends the process without a `finally`.
+  const remove = (): void => rmSync(folder, { recursive: true, force: true });
+  process.once('exit', remove);
+  try {
+    return await new Runs(options, new ResultStore(folder)).playAll();
+  } finally {
+    process.off('exit', remove);
+    remove();
+  }
+}
+
+class Runs {
+  readonly #options: SameResultOptions;
+  readonly #store: ResultStore;
+  readonly #played = new Map<RunKind, PlayedRun>();
+  readonly #results = new Map<RunKind, Results>();
+  /** The end of a run that was canceled, or whose cluster did not start. */
+  #failure: Exclude<RunEnd, { readonly type: 'played' }> | null = null;
+
+  constructor(options: SameResultOptions, store: ResultStore) {
+    this.#options = options;
+    this.#store = store;
+  }
+
+  async playAll(): Promise<SameResultEnd> {
+    await this.#play('undisturbed');
+    if (this.#canDisturb) {
+      await this.#play('notice');
+      await this.#play('crash');
+      await this.#repeatIfNeeded();
+    }
+    return this.#failure ?? { type: 'compared', report: this.#report() };
+  }
+
+  get #reference(): Results['tasks'] {
+    return this.#results.get('undisturbed')?.tasks ?? [];
+  }
+
+  get #canDisturb(): boolean {
+    const hasEnded = this.#played.get('undisturbed')?.timeline.tasks?.allEndedMs != null;
+    return hasEnded && targetsOf(this.#reference, 'crash', 0).length > 0;
+  }
+
+  async #repeatIfNeeded(): Promise<void> {
+    const differs = [...this.#compare('notice'), ...this.#compare('crash')].some((one) => one.different.length > 0);
+    if (differs && !this.#played.has('repeated')) await this.#play('repeated');
+  }
+
+  async #play(kind: RunKind): Promise<void> {
+    if (this.#failure !== null) return;
+    const { bundles, signal, newScreen, announce } = this.#options;
+    announce(RUN_TEXT[kind].heading, kind === 'undisturbed');
+    const settings = this.#settingsOf(kind);
+    let aimedAt: ReadonlySet<string> = new Set();
+    const record = (timeline: RehearsalTimeline, figures: RunFigures): void => {
+      const { tasks } = timeline;
+      const marked = tasks?.own === undefined ? {} : { tasks: { ...tasks, own: { ...tasks.own, aimedAt } } };
+      this.#played.set(kind, { kind, timeline: { ...timeline, ...marked }, figures });
+    };
+    const observe: RunOptions['observe'] = (session, tasks) => {
+      const isFault = kind === 'notice' || kind === 'crash';
+      const targets = isFault ? targetsOf(this.#reference, kind, settings.timings.noticeMs) : [];
+      const faults = isFault ? new FaultPlayer(session, tasks, kind, targets) : null;
+      const endings = new EndingWatch(session.cloud.runDir, tasks);
+      const timer = setInterval(() => (faults ?? endings).poll(), POLL_MS);
+      session.atEnd(() => clearInterval(timer));
+      return async (timeline) => {
+        clearInterval(timer);
+        aimedAt = faults?.aimedAt ?? aimedAt;
+        const own = timeline.tasks?.own?.tasks ?? [];
+        const files = await tasks.withStore((store) =>
+          this.#store.fetch(store, own, (key) => endings.bytesBeforeEnd(key)),
+        );
+        this.#results.set(kind, { tasks: own, files });
+      };
+    };
+    const hold: RunOptions['hold'] = async (held, timeline, figures) => {
+      record(timeline, figures);
+      if (kind === 'undisturbed' ? this.#canDisturb : kind !== 'crash') return;
+      await this.#repeatIfNeeded();
+      if (this.#failure === null) await this.#options.hold(held, this.#report());
+    };
+    const end = await run({ settings, bundles, signal, screen: newScreen(), keepsStack: true, observe, hold });
+    if (end.type === 'played') record(end.timeline, end.figures);
+    else this.#failure = end;
+  }
+
+  #settingsOf(kind: RunKind): Settings {
+    const { settings } = this.#options;
+    const { tasks, keep, keepLogs, endpointPort, timings } = settings;
+    const first = this.#played.get('undisturbed')?.timeline.tasks;
+    const tookMs = first?.allEndedMs == null ? null : first.allEndedMs - first.submittedMs;
+    const leastLimitMs = tookMs === null ? FIRST_LIMIT_MS : 3 * tookMs + 4 * timings.noticeMs + 3 * MINUTE_MS;
+    const intervals = kind === 'crash' ? shorterIntervals(this.#reference) : new Map<string, number>();
+    return {
+      ...settings,
+      tasks: tasks && { ...tasks, leastLimitMs, make: (logFolder) => tasks.make(logFolder, intervals) },
+      // The user keeps the last cluster that had a fault, or the first one if no other follows.
+      keep: keep && (kind === 'undisturbed' || kind === 'crash'),
+      endpointPort: kind === 'repeated' ? 0 : endpointPort,
+      keepLogs: keepLogs === null ? null : join(keepLogs, kind),
+      checksDeletion: settings.checksDeletion && kind === 'crash',
+    };
+  }
+
+  #compare(fault: Fault): TaskComparison[] {
+    const [disturbed, undisturbed] = [this.#results.get(fault), this.#results.get('undisturbed')];
+    if (disturbed === undefined || undisturbed === undefined) return [];
+    const isExcluded = (path: string): boolean => this.#options.settings.sameResult?.isExcluded(path) === true;
+    return compareResults(disturbed, undisturbed, this.#results.get('repeated') ?? null, isExcluded);
+  }
+
+  #report(): SameResultReport {
+    const { pathOf } = this.#store;
+    const described = (fault: Fault) =>
+      this.#compare(fault).map((comparison) => {
+        const changed = comparison.different.find(({ expected, actual }) => expected !== null && actual !== null);
+        if (changed?.expected == null || changed.actual === null) return { ...comparison, firstDifference: null };
+        const text = firstDifference(pathOf(changed.expected), pathOf(changed.actual));
+        return { ...comparison, firstDifference: { path: changed.path, text } };
+      });
+    return sameResultReport({
+      runs: [...this.#played.values()],
+      comparisons: { notice: described('notice'), crash: described('crash') },
+      intervals: shorterIntervals(this.#reference),
+    });
+  }
+}

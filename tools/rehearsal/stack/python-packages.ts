@@ -1,0 +1,94 @@
+/**
+ * Hides the Python packages of this machine from tasks if real nodes would lack them. Otherwise, a task that forgets its
+ * setup would pass each rehearsal, and fail on AWS. Tasks get an empty virtual environment at the start of their PATH, so
+ * a command that names an interpreter by its path keeps it.
+ *
+ * The default AMIs have a few packages for their own tools, such as cloud-init. AWS promises none of them, so this
+ * assumes that they have none.
+ */
+import { spawnSync } from 'node:child_process';
+import { existsSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { EMPTY_PYTHON, PYTHON } from '../../../core/tasks/rules.js';
+import { idOf, isObject, type Json, type JsonObject } from '../../emulator/index.js';
+import { listOf, specIn } from './places.js';
+
+/** The parameters that lib/machine.ts reads. The emulator derives the ID of an AMI from the name of its parameter. */
+const DEFAULT_IMAGES = ['arm64', 'x86_64'].flatMap((architecture) => [
+  idOf('Image', `/aws/service/ami-amazon-linux-latest/al2023-ami-kernel-6.12-${architecture}`),
+  idOf(
+    'Image',
+    `/aws/service/deeplearning/ami/${architecture}/base-oss-nvidia-driver-gpu-amazon-linux-2023/latest/ami-id`,
+  ),
+]);
+
+export const LOCAL_PACKAGES = 'Tasks use the Python packages of this machine';
+
+export interface NodeMachine {
+  readonly imageId: Json | undefined;
+  readonly hasBootCommands: boolean;
+  readonly isBooted: boolean;
+  readonly hasEarlierAgents: boolean;
+}
+
+/** Returns why the tasks of a queue keep the packages. Null: they do not. */
+function reasonToKeep(queue: JsonObject, machine: NodeMachine): string | null {
+  if (machine.isBooted) return 'unless --boot names an image';
+  if (!DEFAULT_IMAGES.includes(String(machine.imageId))) return 'because those of your AMI are unknown';
+  if (machine.hasBootCommands) return 'because machine.bootCommands may install some';
+  // A task with `suspend` has temporary folders of its own, so it would not see the virtual environment.
+  if (queue.suspend !== undefined) return 'because the cluster can suspend tasks. Real nodes lack them';
+  return machine.hasEarlierAgents ? 'because earlier agents may run. Real nodes lack them' : null;
+}
+
+/** Returns the text of the spec, and a sentence for each queue whose tasks keep the packages. */
+export function withNodePackages(
+  text: string,
+  machine: NodeMachine,
+  runDir: string,
+): { readonly value: string; readonly changes: readonly string[] } {
+  const spec = specIn(text);
+  if (spec === null) return { value: text, changes: [] };
+  const changes: string[] = [];
+  const workloads = listOf(spec.workloads).map((queue) => {
+    if (!isObject(queue) || queue.kind !== 'tasks' || queue.processes === false) return queue;
+    const environment = isObject(queue.environment) ? queue.environment : {};
+    const reason = reasonToKeep(queue, machine);
+    const selected = /^3\.\d+$/.exec(String(environment[PYTHON]))?.[0];
+    const folder = reason === null ? createEmptyPython(runDir, selected) : null;
+    if (folder !== null) return { ...queue, environment: { ...environment, [EMPTY_PYTHON]: folder } };
+    if (python('python3', '--version') !== null) {
+      changes.push(`${LOCAL_PACKAGES}, ${reason ?? 'because it lacks the module venv. Real nodes lack them'}.`);
+    }
+    return queue;
+  });
+  return { value: JSON.stringify({ ...spec, workloads }), changes };
+}
+
+/** Returns what the program has printed. Null: it failed. */
+function python(program: string, ...args: readonly string[]): string | null {
+  const { stdout, status } = spawnSync(program, args, { encoding: 'utf8', timeout: 30_000 });
+  return status === 0 ? stdout : null;
+}
+
+/** Without the current folder, in which a user's file can have the name of a standard module. */
+const LIST_COMMANDS =
+  'import sys; sys.path.pop(0); import importlib.metadata as m; print(*(e.name for d in m.distributions() for e in d.entry_points if e.group == "console_scripts"))';
+
+/** Returns the folder with the commands. Null: this machine cannot create it. */
+function createEmptyPython(runDir: string, selected: string | undefined): string | null {
+  const root = join(runDir, `python${selected ?? ''}`);
+  const folder = join(root, 'bin');
+  if (existsSync(join(folder, 'pip'))) return folder;
+  const programs = [...(selected === undefined ? [] : [`python${selected}`]), 'python3'];
+  if (!programs.some((program) => python(program, '-I', '-m', 'venv', '--without-pip', root) !== null)) return null;
+  // A command of a package, such as torchrun, names its interpreter in its first line, so it must be hidden too.
+  const listed = (python('python3', '-c', LIST_COMMANDS) ?? '').split(/\s+/);
+  const isOfSystem = (name: string): boolean =>
+    name === 'aws' || [folder, '/usr/bin', '/bin'].some((one) => existsSync(join(one, name)));
+  for (const name of [...listed.filter((one) => /^\w[\w.-]*$/.test(one) && !isOfSystem(one)), 'pip3', 'pip']) {
+    const text = `${name}: not found. Real nodes lack the Python packages of this machine. Install them in the setup of the task.`;
+    writeFileSync(join(folder, name), `#!/bin/sh\necho '${text}' >&2\nexit 127\n`, { mode: 0o755 });
+  }
+  return folder;
+}
