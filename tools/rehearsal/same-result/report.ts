@@ -184,6 +184,16 @@ const startingOver = ({ runs }: SameResultFacts): string[] => [
   ...new Set(runs.flatMap((run) => summaryOf(run, runs[0]).startedOver)),
 ];
 
+/** A save that is late only for a shortened interval is no problem of the program. */
+function notesOf({ kind, timeline: { tasks } }: PlayedRun, intervals: SameResultFacts['intervals']): string[] {
+  if (tasks?.own === undefined) return [];
+  const withoutOverdue = (task: OwnTask): OwnTask =>
+    kind === 'crash' && intervals.has(task.line?.id ?? '')
+      ? { ...task, events: task.events.filter(({ code }) => code !== 'checkpoint-overdue') }
+      : task;
+  return ownTaskNotes({ ...tasks.own, tasks: tasks.own.tasks.map(withoutOverdue) }, tasks.leaseMs);
+}
+
 function textOf(facts: SameResultFacts): string {
   const { runs, intervals } = facts;
   const disturbed = runs.filter(({ kind }) => kind === 'notice' || kind === 'crash');
@@ -194,7 +204,7 @@ function textOf(facts: SameResultFacts): string {
   });
   const shortened = several([...intervals].map(([id, ms]) => `${id} every ${seconds(ms)}`));
   const notes = [
-    ...new Set(runs.flatMap(({ timeline: { tasks } }) => (tasks?.own ? ownTaskNotes(tasks.own, tasks.leaseMs) : []))),
+    ...new Set(runs.flatMap((run) => notesOf(run, intervals))),
     ...(disturbed.length === 0 || intervals.size === 0
       ? []
       : [
