@@ -3,9 +3,11 @@
  * must get them directly. The topmost process with a handler is responsible for its own children: a trainer needs its
  * data loaders while it saves.
  */
+import type { KnownProgram } from './stop/known-programs.js';
+
 export type StopSignal = 'SIGUSR1' | 'SIGTERM';
 
-export interface TreeProcess {
+export interface TreeProcess extends Partial<KnownProgram> {
   readonly pid: number;
   readonly parent: number;
   readonly isShell: boolean;
@@ -103,9 +105,15 @@ function select<P extends TreeProcess>(tree: readonly P[], rule: Select<P>, top?
 /**
  * Returns the receivers of SIGUSR1, which would end a process without a handler. A shell with a trap is one of them, but
  * not in place of its programs, because it runs the trap only after its current command.
+ *
+ * @param expecting the IDs of processes that get the signal although their program has another use for it
  */
-export const receiversOfNotification = <P extends TreeProcess>(tree: readonly P[]): readonly P[] =>
+export const receiversOfNotification = <P extends TreeProcess>(
+  tree: readonly P[],
+  expecting: readonly number[] = [],
+): readonly P[] =>
   select(tree, (member, below) => {
+    if (member.hasOtherUse === true && !expecting.includes(member.pid)) return below();
     if (member.isLauncher || !member.handles.includes('SIGUSR1')) return below();
     return member.isShell ? [member, ...below()] : [member];
   });
@@ -128,6 +136,13 @@ export const handlersOfTermination = <P extends TreeProcess>(
     if (trapsFirst && member.hasTrap === true) return [member];
     // Such a launcher would wait forever for a paused process below it.
     if (member.isLauncher && paused.has(member.pid)) return below();
+    // A paused runner comes after its programs: `make` then deletes their unfinished targets, and a shell above it can
+    // run its trap. The paused processes below it end with it, because it would wait for them forever.
+    if (member.isRunner === true && paused.has(member.pid) && !trapsFirst) {
+      const programs = below();
+      if (programs.length > 0) return programs;
+      return select(tree, (one, lower) => (paused.has(one.pid) ? [one, ...lower()] : []), member);
+    }
     const hasHandler = member.handles.includes('SIGTERM');
     if (!member.isShell && !member.isLauncher && (hasHandler || notified.has(member.pid))) return [member];
     const programs = below();

@@ -33,6 +33,8 @@ export interface Container {
   readonly pid: number;
   /** The number of the image's STOPSIGNAL. The default is SIGTERM. */
   readonly stopSignal: number;
+  /** The program and the arguments with which the first process was started. */
+  readonly command: readonly string[];
   readonly labels: Readonly<Record<string, string>>;
   /** The container's address in its own network. It is empty if the container is not running or has no such network. */
   readonly ip: string;
@@ -174,6 +176,8 @@ async function completeForRole(call: DockerCall, request: CreateRequest): Promis
 
 interface InspectResponse {
   Id: string;
+  Path?: string;
+  Args?: string[] | null;
   State: { Running: boolean; ExitCode: number; Pid: number; OOMKilled?: boolean; StartedAt?: string };
   Config?: { Labels?: Record<string, string> | null; StopSignal?: string };
   NetworkSettings?: {
@@ -184,7 +188,7 @@ interface InspectResponse {
 }
 
 function parseContainer(body: string): Container {
-  const { Id, State, Config, NetworkSettings } = JSON.parse(body) as InspectResponse;
+  const { Id, Path = '', Args, State, Config, NetworkSettings } = JSON.parse(body) as InspectResponse;
   return {
     id: Id,
     running: State.Running === true,
@@ -193,6 +197,7 @@ function parseContainer(body: string): Container {
     isOutOfMemory: State.OOMKilled === true,
     pid: State.Pid ?? 0,
     stopSignal: signalNumber(Config?.StopSignal ?? ''),
+    command: [Path, ...(Args ?? [])],
     ports: Object.fromEntries(
       Object.entries(NetworkSettings?.Ports ?? {}).map(([port, bindings]) => [port, Number(bindings?.[0]?.HostPort)]),
     ),

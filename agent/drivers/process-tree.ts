@@ -14,6 +14,7 @@ import {
   MAX_DEPTH,
   type StopSignal,
 } from '../../core/process-tree.js';
+import { type KnownProgram, knownProgram } from '../../core/stop/known-programs.js';
 import type { LiveProcess } from '../../core/stop/state.js';
 import { MIB } from '../../core/units.js';
 import {
@@ -194,8 +195,11 @@ function describeFromPs({ pid, parent, group, startedTicks, command = [] }: Proc
   return { pid, parent, group, startedTicks, ...kind, handles };
 }
 
-function classify(command: readonly string[]): Pick<LiveProcess, 'name' | 'isShell' | 'isLauncher' | 'isMpi'> {
+type Kind = Pick<LiveProcess, 'name' | 'isShell' | 'isLauncher' | 'isMpi'> & KnownProgram;
+
+function classify(command: readonly string[]): Kind {
   return {
+    ...knownProgram(command),
     name: programName(command),
     isShell: isShell(command),
     isLauncher: isLauncher(command),

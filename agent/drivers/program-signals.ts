@@ -4,6 +4,7 @@ import {
   type ControlSignal,
   type ExitStatus,
   type Observation,
+  type Processes,
   type StopEffect,
   type StopEvent,
   StopState,
@@ -71,11 +72,18 @@ export class ProgramSignals {
     return this.#state.stage.name === 'killed';
   }
 
+  /** The names of the programs that were sent SIGUSR1. */
+  get notifiedNames(): readonly string[] {
+    return [...this.#state.notifiedNames];
+  }
+
   /**
    * Sends SIGUSR1 to the processes that handle it. Returns null if it reached any, and otherwise the reason why not.
+   * @param findExpecting returns the IDs of processes that get it although their program has another use for it
    */
-  async notify(): Promise<string | null> {
-    const responses = await this.#step({ type: 'notify' });
+  async notify(findExpecting?: (tree: Processes) => Promise<readonly number[]>): Promise<string | null> {
+    const expecting = findExpecting === undefined ? [] : await findExpecting(this.#target.list());
+    const responses = await this.#step({ type: 'notify', expecting });
     const results = responses.flatMap((one) => (one?.type === 'signaled' && one.purpose === 'notify' ? one : []));
     if (results.some(({ isDelivered }) => isDelivered)) return null;
     const hasEnded = results.length > 0 || this.#state.hasRootEnded || this.#target.list().length === 0;

@@ -1,7 +1,7 @@
 /**
  * A stop proceeds in rounds, and each round waits until its receivers have exited:
  *
- *     programs with a handler -> shells with a trap, from the inside out -> other programs -> SIGKILL for the rest
+ *     programs with a handler -> shells with a trap and paused runners, from the inside out -> other programs -> SIGKILL
  *
  * In a service, a shell with a trap counts as a program with a handler, because its trap decides how the service stops.
  */
@@ -67,12 +67,12 @@ function selectReceivers(state: StopState, stage: StageOf<'selecting'>, seen: Ob
 
   let receivers = handlersOfTermination(tree, notified, paused, isService);
   // Programs without a handler come last. If a task's root has exited, they are mere leftovers and get SIGKILL.
-  if (receivers.length === 0 && (isRootRunning || isService)) {
-    receivers = programsOf(tree, paused);
-    if (receivers.length > 0 && stage.mayHaveUnflushedOutput) {
-      state.stage = { name: 'selecting', atMs: seen.nowMs + OUTPUT_FLUSH_MS, mayHaveUnflushedOutput: false };
-      return;
-    }
+  const isLast = receivers.length === 0 && (isRootRunning || isService);
+  if (isLast) receivers = programsOf(tree, paused);
+  const mayEndOutput = receivers.some(({ pid, isRunner }) => isLast || (isRunner === true && paused.has(pid)));
+  if (mayEndOutput && stage.mayHaveUnflushedOutput) {
+    state.stage = { name: 'selecting', atMs: seen.nowMs + OUTPUT_FLUSH_MS, mayHaveUnflushedOutput: false };
+    return;
   }
   recordMissingHandler(state, tree, receivers);
   if (receivers.length === 0) {

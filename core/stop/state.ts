@@ -48,8 +48,8 @@ export interface Observation {
 export type StopEvent =
   /** The state's `wakeMs` has been reached. */
   | { readonly type: 'tick' }
-  /** Sends SIGUSR1 to the processes that handle it. */
-  | { readonly type: 'notify' }
+  /** Sends SIGUSR1 to the processes that handle it. `receiversOfNotification` explains `expecting`. */
+  | { readonly type: 'notify'; readonly expecting?: readonly number[] }
   /** The program is about to be notified by other means than a signal, after which it may save and exit. */
   | { readonly type: 'expect-notification' }
   /** With several of these, the earliest deadline applies. `dumps` counts only in the one that begins the stop. */
@@ -114,6 +114,8 @@ export class StopState {
   readonly paused = new Set<number>();
   /** The IDs of the processes that were sent SIGUSR1. */
   readonly notified = new Set<number>();
+  /** The names of their programs. */
+  readonly notifiedNames = new Set<string>();
   /** The receivers of the current round. It is empty before the first round. */
   receivers: Processes = [];
   /** True if the stop signal of the current round has reached any receiver. */
@@ -124,7 +126,7 @@ export class StopState {
   hasRootEnded = false;
   /** True if the root process was still there after the last round, so that it got SIGKILL instead of exiting. */
   wasRootKilled = false;
-  /** True if the root process is a shell, and a program below it has been notified. */
+  /** True if the root process is a shell or a runner, and a program below it has been notified. */
   wasNotifiedBelowShell = false;
   /** True if the root process then ended before a stop was requested. */
   hasEndedAfterNotification = false;

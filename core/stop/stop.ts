@@ -4,7 +4,7 @@
  *
  * process-tree.ts selects the processes that receive a signal. Before they do, the processes above them are paused with
  * SIGSTOP. This keeps a shell from dying before its program has saved, which would end a container, and from starting
- * its next command afterwards.
+ * its next command afterwards. The same goes for runners such as `xargs` and `make` (known-programs.ts).
  *
  * A stop sends its signals in rounds (rounds.ts). It can dump the processes instead, which then get no signal but
  * SIGKILL. If the dump fails, the rounds follow.
@@ -17,6 +17,7 @@ import {
   type ExitStatus,
   emit,
   kill,
+  type LiveProcess,
   type Observation,
   POLL_INTERVAL_MS,
   type Processes,
@@ -68,7 +69,7 @@ function handleEvent(state: StopState, event: StopEvent, seen: Observation): voi
       return;
     case 'notify':
     case 'expect-notification':
-      notify(state, event.type === 'notify', seen);
+      notify(state, event, seen);
       return;
     case 'stop':
       requestStop(state, event, seen);
@@ -92,21 +93,27 @@ function handleEvent(state: StopState, event: StopEvent, seen: Observation): voi
   }
 }
 
-function notify(state: StopState, sendsSignal: boolean, seen: Observation): void {
+type Notification = StopEvent & { readonly type: 'notify' | 'expect-notification' };
+
+function notify(state: StopState, event: Notification, seen: Observation): void {
   // A dump must not see a signal, and frozen processes must stay as the image has them.
   if (state.hasRootEnded || state.stage.name === 'dumping') return;
   const tree = seen.list();
-  const receivers = sendsSignal ? receiversOfNotification(tree) : programsOf(tree, state.paused);
+  const sendsSignal = event.type === 'notify';
+  const receivers = sendsSignal ? receiversOfNotification(tree, event.expecting) : programsOf(tree, state.paused);
   pauseShellsAbove(state, tree, receivers);
   // Children come first, because a shell can exit in its trap.
-  for (const { pid, rewritten } of sendsSignal ? [...receivers].reverse() : []) {
+  for (const { pid, name, rewritten } of sendsSignal ? [...receivers].reverse() : []) {
     state.notified.add(pid);
+    state.notifiedNames.add(name);
     send(state, 'notify', [{ pid, signal: rewritten?.SIGUSR1 ?? 'SIGUSR1' }]);
   }
 }
 
+const runsCommands = ({ isShell, isRunner }: LiveProcess): boolean => isShell || isRunner === true;
+
 /**
- * Pauses the shells above the receivers of a notification. A paused shell cannot exit by itself, so the stop begins as
+ * Pauses the shells and runners above the receivers of a notification. They cannot exit then, so the stop begins as
  * soon as the commands that these shells were running have exited.
  */
 function pauseShellsAbove(state: StopState, tree: Processes, receivers: Processes): void {
@@ -114,11 +121,11 @@ function pauseShellsAbove(state: StopState, tree: Processes, receivers: Processe
   // Once the stop has begun, its rounds decide what is paused.
   if (stage.name !== 'running') return;
   const programs = receivers.filter(({ isShell }) => !isShell);
-  if (ancestorsOf(tree, programs).some(({ pid, isShell }) => isShell && pid === program.root)) {
+  if (ancestorsOf(tree, programs).some((ancestor) => runsCommands(ancestor) && ancestor.pid === program.root)) {
     state.wasNotifiedBelowShell = true;
   }
   const ancestors = ancestorsOf(tree, receivers);
-  const shells = ancestors.filter((ancestor) => ancestor.isShell && !receivers.includes(ancestor));
+  const shells = ancestors.filter((ancestor) => runsCommands(ancestor) && !receivers.includes(ancestor));
   if (shells.length === 0) return;
   pause(state, shells);
   // A process above a paused shell cannot exit either, so it must not be waited for.

@@ -109,6 +109,8 @@ export class Execution {
     };
     this.#isNotified = true;
     const reason = await send().catch(messageOf);
+    const names = program?.notifiedNames() ?? [];
+    if (reason === null && names.length > 0) onEvent({ type: 'task-signaled', task, fencingToken, names });
     if (reason === null) return;
     this.#isNotified = false;
     log('warn', 'task-not-notified', { task, fencingToken, by: method.by, why: reason });

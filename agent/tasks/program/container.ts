@@ -9,6 +9,7 @@ import { existsSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { failure, success } from '../../../core/result.js';
+import { installedName, knownProgram } from '../../../core/stop/known-programs.js';
 import { MIB, SECOND_MS } from '../../../core/units.js';
 import { createOutputCopier } from '../../drivers/container-output.js';
 import { findContainerProcesses } from '../../drivers/container-processes.js';
@@ -18,6 +19,7 @@ import { hostConfig } from '../../drivers/docker-host-config.js';
 import { ProgramSignals } from '../../drivers/program-signals.js';
 import { HIDDEN_WRITERS, withPauses } from './pause.js';
 import { INTERRUPTED, type Program, type ProgramExit, type StartResult } from './program.js';
+import { findResumingSessions } from './r-sessions.js';
 import { meterUsage } from './usage.js';
 
 export interface ContainerOptions {
@@ -95,7 +97,8 @@ export async function startContainer(engine: DockerEngine, options: ContainerOpt
     ended: exited.then((exit) => (exit.isNodeProblem === true ? removed.then(() => exit) : exit)),
     removed,
     writers: pausable?.writers ?? HIDDEN_WRITERS,
-    notify: () => signals.notify(),
+    notify: () => signals.notify(findResumingSessions),
+    notifiedNames: () => signals.notifiedNames,
     expectNotification: () => signals.expectNotification(),
     stop: (timeoutMs) => signals.stop(timeoutMs),
     async host() {
@@ -151,7 +154,7 @@ const nodeFailure = (problem: string): ProgramExit => ({ exitCode: null, signal:
 
 const isUnreachable = (result: DockerResult<unknown>): boolean => !result.ok && result.error.status === 0;
 
-type Signals = Pick<Program, 'notify' | 'expectNotification' | 'stop'> & Pick<ProgramSignals, 'afterRootEnded'>;
+type Signals = Pick<ProgramSignals, 'notify' | 'notifiedNames' | 'expectNotification' | 'stop' | 'afterRootEnded'>;
 
 /**
  * Sends signals through Docker's API, which reaches only the container's first process. This is the fallback when the
@@ -161,7 +164,14 @@ function signalsThroughDocker(engine: DockerEngine, id: string): Signals {
   let killTimer: NodeJS.Timeout | undefined;
   let killAtMs = Number.POSITIVE_INFINITY;
   return {
+    notifiedNames: [],
     async notify() {
+      const inspected = await engine.inspect(id);
+      const command = (inspected.ok && inspected.value?.command) || [];
+      // The agent cannot read the code of R here, which may resume from its workspace.
+      if (knownProgram(command).hasOtherUse && installedName(command) !== 'R') {
+        return 'the program has no handler for SIGUSR1';
+      }
       const sent = await engine.kill(id, 'SIGUSR1');
       if (!sent.ok) return sent.error.message;
       return 'SIGUSR1 was sent, but the agent cannot see whether the container has a handler';

@@ -13,6 +13,7 @@ import { isGroupRunning, workloadPidFile } from '../../drivers/process-group.js'
 import { ProgramSignals, processGroupTarget, type SignalTarget } from '../../drivers/program-signals.js';
 import { MemoryWatch } from './out-of-memory.js';
 import { type Writers, withPauses } from './pause.js';
+import { findResumingSessions } from './r-sessions.js';
 import { type CommandWrapper, isRunnable } from './stable-paths.js';
 import { asUser, killUserProcesses, processesOfUser } from './task-users.js';
 import { meterUsage, type UsageMeter } from './usage.js';
@@ -31,6 +32,8 @@ export interface Program {
    * Sends SIGUSR1 if the program handles it. Returns null if the signal reached a handler, and otherwise the reason.
    */
   notify(): Promise<string | null>;
+  /** Returns the names of the programs that were sent SIGUSR1. */
+  notifiedNames(): readonly string[];
   /**
    * Prepares for a notification by HTTP. If the program then exits, its parent shell runs no further command.
    */
@@ -184,7 +187,8 @@ export function adoptProcess(running: RunningProcess): Program {
   return {
     ended,
     writers,
-    notify: () => signals.notify(),
+    notify: () => signals.notify(findResumingSessions),
+    notifiedNames: () => signals.notifiedNames,
     expectNotification: () => signals.expectNotification(),
     stop: (timeoutMs, suspends) => signals.stop(timeoutMs, suspends),
     host: async () => '127.0.0.1',

@@ -47,6 +47,9 @@ export function withCheckpoint(
 export const saveProblem = (field: Field): string =>
   field.text(/^[\s\S]{0,200}$/, `text of at most ${MAX_SAVE_PROBLEM} characters`);
 
+/** The maximum length of an attempt's `signaled`. */
+export const MAX_SIGNALED = 200;
+
 /** Nodes before 0.4 write none of these fields. */
 export const ATTEMPT_EXTRAS = {
   /** This is absent if the node took no sample. */
@@ -55,13 +58,16 @@ export const ATTEMPT_EXTRAS = {
   saveProblem: optional(saveProblem),
   /** This is absent if the execution has saved no checkpoint, or if its node is older than 0.5. */
   checkpoints: optional((field): SavedCheckpoints => field.kept(CHECKPOINTS)),
+  /** The names of the programs that got SIGUSR1. This is absent if none did, or if the node is older than 0.6. */
+  signaled: optional((field) => field.text(/^[\s\S]{0,200}$/, `text of at most ${MAX_SIGNALED} characters`)),
 } satisfies Readers;
 
 export interface AttemptExtras extends ReadBy<typeof ATTEMPT_EXTRAS> {}
 
 /** Returns only the extras that are set. */
-export const extrasOf = ({ usage, saveProblem, checkpoints }: AttemptExtras): AttemptExtras => ({
+export const extrasOf = ({ usage, saveProblem, checkpoints, signaled }: AttemptExtras): AttemptExtras => ({
   ...(usage && { usage }),
   ...(saveProblem !== undefined && { saveProblem }),
   ...(checkpoints && { checkpoints }),
+  ...(signaled !== undefined && { signaled }),
 });

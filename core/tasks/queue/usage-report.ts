@@ -53,7 +53,7 @@ export function splitExtras(lease: Lease): { readonly lease: Lease; readonly exe
   const { id, run } = lease;
   const executions: ReportedExecution[] = [];
   const attempts = lease.attempts.map((whole) => {
-    const { usage: _usage, saveProblem: _problem, checkpoints: _checkpoints, ...attempt } = whole;
+    const { usage: _usage, saveProblem: _problem, checkpoints: _checkpoints, signaled: _signaled, ...attempt } = whole;
     const extras = extrasOf(whole);
     if (Object.keys(extras).length > 0) executions.push({ id, run, fencingToken: attempt.fencingToken, ...extras });
     return attempt;

@@ -62,6 +62,8 @@ export type WorkerEvent =
     } & ExecutionId)
   /** What the running program has used so far. */
   | ({ readonly type: 'task-usage'; readonly usage: Usage } & ExecutionId)
+  /** SIGUSR1 reached the programs with these names. */
+  | ({ readonly type: 'task-signaled'; readonly names: readonly string[] } & ExecutionId)
   /** A notification reached no handler, so the task will not save its state before SIGTERM. */
   | ({ readonly type: 'task-not-notified' } & ExecutionId)
   /** The task replaced its checkpoint marker, so its folder is consistent. */

@@ -21,6 +21,7 @@ import { success } from '../../result.js';
 import { randomInt } from '../../rng.js';
 import { CLOSING_MS } from '../../scaling/demand.js';
 import { after, type Context, type MonoMs, monoMs, NEVER } from '../../time.js';
+import { MAX_SIGNALED } from '../queue/attempt-extras.js';
 import { beginDrain, reconcileDrain, requestReplan } from './drain/drain.js';
 import { cancelOffer, handleRunning } from './drain/handoff.js';
 import {
@@ -265,6 +266,9 @@ function handleTaskEvent(state: WorkerState, event: TaskEvent): void {
       return;
     case 'task-usage':
       if (task.exit === null) task.usage = event.usage;
+      return;
+    case 'task-signaled':
+      task.signaled = event.names.join(', ').slice(0, MAX_SIGNALED);
       return;
     case 'output-saved':
     case 'output-failed':

@@ -6,7 +6,7 @@ import { isStopOver, stepStop, wasInterrupted } from '../../../core/stop/stop.js
 import { runs } from '../../campaign.js';
 
 const NEVER = Number.POSITIVE_INFINITY;
-const KINDS = ['shell', 'trap', 'launcher', 'saver', 'plain', 'stubborn'] as const;
+const KINDS = ['shell', 'trap', 'launcher', 'saver', 'plain', 'stubborn', 'runner'] as const;
 type Kind = (typeof KINDS)[number];
 
 interface Fake extends LiveProcess {
@@ -48,7 +48,13 @@ class Machine {
       isShell: node.kind === 'shell' || node.kind === 'trap',
       isLauncher: node.kind === 'launcher',
       hasTrap: node.kind === 'trap',
-      handles: node.kind === 'saver' ? ['SIGUSR1', 'SIGTERM'] : /shell|plain/.test(node.kind) ? [] : ['SIGTERM'],
+      isRunner: node.kind === 'runner',
+      hasOtherUse: node.kind === 'runner',
+      handles: /saver|runner/.test(node.kind)
+        ? ['SIGUSR1', 'SIGTERM']
+        : /shell|plain/.test(node.kind)
+          ? []
+          : ['SIGTERM'],
       isPaused: false,
       hasPendingStop: false,
       exitMs: NEVER,
@@ -154,7 +160,7 @@ describe('a stop of a random process tree', () => {
         expect(machine.state.isTimedOut).toBe(false);
         for (const { kind, signals, isPaused } of machine.all) {
           expect(signals.filter((signal) => signal === 'SIGTERM').length).toBeLessThanOrEqual(1);
-          // SIGUSR1 would end any other process.
+          // SIGUSR1 would end any other process, or mean something else to it.
           if (kind !== 'saver') expect(signals).not.toContain('SIGUSR1');
           if (signals.includes('SIGTERM')) expect(isPaused).toBe(false);
         }

@@ -79,7 +79,7 @@ export function showText(
   const redone = attempts.reduce((sum, { redoneMs }) => sum + redoneMs, 0);
   if (attempts.length > 0) {
     facts.push(['Redone', redone === 0 ? 'nothing' : `${showSpan(redone)} of computation`]);
-    facts.push(...lossFacts(attempts), ['Cost', costText(cost)]);
+    facts.push(...lossFacts(attempts), ...signalFacts(attempts), ['Cost', costText(cost)]);
   }
   facts.push(...notes.map((note): Fact => ['Note', note]));
   const lines = [c.bold(task.run === 1 ? task.id : `${task.id}, run ${task.run}`), ...factLines(facts, options)];
@@ -102,6 +102,13 @@ const lossFacts = (attempts: readonly Attempt[]): Fact[] =>
     ])
     .map((text): Fact => ['', printable(text.replace(/\s+/g, ' '))])
     .slice(-3);
+
+/** A program can react to SIGUSR1 in a way that its user does not expect, so this names the latest receivers. */
+const signalFacts = (attempts: readonly Attempt[]): Fact[] =>
+  attempts
+    .flatMap(({ fencingToken, signaled }) => (signaled ? `sent to ${signaled} in execution ${fencingToken}` : []))
+    .slice(-3)
+    .map((text, index): Fact => [index === 0 ? 'SIGUSR1' : '', printable(text.replace(/\s+/g, ' ')), 'literal']);
 
 function endOf({ state, lease }: TaskView): string {
   const last = lease?.attempts.at(-1);

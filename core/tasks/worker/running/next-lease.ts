@@ -80,7 +80,7 @@ export function changedLease(state: WorkerState, lease: Lease, change: LeaseChan
 /** The next holder clears the lease's `saveProblem`, so an attempt that loses work keeps its own. */
 function withOwnExtras(state: WorkerState, lease: Lease, end: AttemptEnd | null): readonly Attempt[] {
   const task = state.tasks.get(taskKey(lease));
-  const { checkpoints, fencingToken, saves, restartReason } = task ?? {};
+  const { checkpoints, fencingToken, saves, restartReason, signaled } = task ?? {};
   // The last usage waits for the last checkpoint, so that one report can carry both (usage-reports.ts).
   const usage = end === null && saves?.upload?.isFinal === true ? undefined : task?.usage;
   const saveProblem = end !== null && end.redoneMs > 0 ? saves?.problem : null;
@@ -88,6 +88,7 @@ function withOwnExtras(state: WorkerState, lease: Lease, end: AttemptEnd | null)
     ...(usage && { usage }),
     ...(checkpoints && { checkpoints }),
     ...(saveProblem && { saveProblem }),
+    ...(signaled && { signaled }),
     ...(restartReason && { restartReason: restartReason.slice(0, MAX_RESTART_REASON) }),
   };
   return withAbandonedWork(lease.attempts, task).map((attempt) =>

@@ -44,6 +44,8 @@ export interface OwnedTask {
    * host reports that no handler received it.
    */
   notification: { readonly atMs: MonoMs; readonly isDelivered: boolean } | null;
+  /** The names of the programs that got SIGUSR1, if any did. Each write of the lease records them. */
+  signaled?: string;
   /** When the program was sent SIGTERM and when SIGKILL follows, or null if no SIGTERM was sent. */
   termination: { readonly atMs: MonoMs; readonly killMs: MonoMs } | null;
 

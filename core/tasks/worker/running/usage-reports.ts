@@ -35,8 +35,9 @@ export function moveExtrasToReport(state: WorkerState, spec: TaskSpec, next: Lea
 }
 
 /** The times of checkpoints are not worth a request, so they wait for the next change of the usage. */
-const hasNews = ({ usage, saveProblem }: ReportedExecution, known: ReportedExecution | undefined): boolean =>
+const hasNews = ({ usage, saveProblem, signaled }: ReportedExecution, known: ReportedExecution | undefined): boolean =>
   (usage !== undefined && JSON.stringify(usage) !== JSON.stringify(known?.usage)) ||
+  (signaled !== undefined && signaled !== known?.signaled) ||
   (saveProblem !== undefined && saveProblem !== known?.saveProblem);
 
 /** A user may look at a task as soon as it has ended. Only members of an array that others will follow can wait. */

@@ -62,6 +62,19 @@ export const SHELL_CASES: readonly ShellCase[] = [
   { name: 'a trap that translates', script: `trap 'kill -USR2 $!; wait; exit' TERM; saver USR2 & wait`, act: 'stop' },
   { name: 'an exit after SIGUSR1', script: 'saver USR1 | cat && echo next', act: 'notify' },
   { name: 'SIGUSR1 below a launcher', script: 'flock $READY.lock saver USR1; echo next', act: 'notify' },
+  { name: 'SIGUSR1 below xargs', script: 'seq 3 | xargs -I {} saver USR1; echo next', act: 'notify' },
+  {
+    name: 'xargs as the first process',
+    script: `seq 3 > $READY.list; exec xargs -a $READY.list -n 1 sh -c 'saver USR1; echo next'`,
+    act: 'notify',
+  },
+  { name: 'xargs above a handler for SIGTERM', script: 'seq 3 | xargs -I {} saver TERM; echo next', act: 'refused' },
+  {
+    name: 'a trap above xargs',
+    script: `trap "echo cleanup; exit 1" TERM; exec 2> /dev/null; seq 3 | xargs -n 1 sh -c 'saver USR1; echo next'`,
+    act: 'notify',
+    output: `${SAVED}cleanup\n`,
+  },
   { name: 'SIGUSR1 below a trap for it', script: 'trap : USR1; saver USR1; exit 0', act: 'notify' },
 ];
 

@@ -18,7 +18,6 @@ import { COMMAND, type Program } from './programs.js';
 import { type SubmittedTask, submit } from './queue.js';
 
 export const MODES = {
-  // Node.js and Go catch the signal of a notification, and the drain would wait for their marker.
   checkpoint: { checkpoint: { folder: 'state', interval: '1s', notify: 'none' } },
   suspend: { suspend: true, suspendInterval: '1s' },
 };
@@ -62,10 +61,15 @@ export async function compare(comparison: Comparison, { onTestFinished }: TestCo
   if (!plainRuns.has(key)) plainRuns.set(key, runPlainly(machine, program));
   const plain = await plainRuns.get(key);
 
-  const beside = program.traits.includes('saves-beside') && {
-    checkpoint: { ...MODES.checkpoint.checkpoint, folder: '.' },
+  const checkpoint = mode === 'checkpoint' && {
+    checkpoint: {
+      ...MODES.checkpoint.checkpoint,
+      ...(program.traits.includes('saves-beside') && { folder: '.' }),
+      // A simple machine can be a Mac, where the agent must assume that each program has a handler.
+      ...(isFaithful && !program.traits.includes('catches-signal') && { notify: 'signal' }),
+    },
   };
-  const line = { command: COMMAND, output: 'out', retries: 0, ...MODES[mode], ...beside };
+  const line = { command: COMMAND, output: 'out', retries: 0, ...MODES[mode], ...checkpoint };
   const task = await submit(bucket, line, program.files);
   const mustContinue = mode === 'suspend' && program.traits.includes('continues');
   const mustSave = mode === 'checkpoint' || mustContinue;
@@ -86,6 +90,8 @@ export async function compare(comparison: Comparison, { onTestFinished }: TestCo
   const restored = second?.log().find(({ code }) => code === 'task-started')?.fields.restored;
   if (mode === 'checkpoint') {
     expect({ startCount, restored }, context).toEqual({ startCount: 2, restored: expect.any(String) });
+    const { signaled } = lease.attempts[0] ?? {};
+    expect(signaled !== undefined, `SIGUSR1 went to ${signaled}`).toBe(program.traits.includes('notified'));
     if (program.traits.includes('resumes')) expect(log).toMatch(/^resumes at [1-9]/m);
     return null;
   }

@@ -29,6 +29,10 @@ const TRAITS = [
   'saves-beside',
   /** It also logs its result, with which the log of the task must end. */
   'logs-result',
+  /** It saves at SIGUSR1. No process of another program may get that signal. */
+  'notified',
+  /** Its runtime catches SIGUSR1 without saving, so a drain would wait in vain. It runs with `notify: none`. */
+  'catches-signal',
 ] as const;
 
 export interface Program {

@@ -295,6 +295,15 @@ it('shows why checkpoints fail while a task runs', async () => {
   }
 });
 
+it('names the programs that got SIGUSR1', async () => {
+  const queue = new FakeQueue();
+  const spec = specOf('a');
+  const attempts = [{ ...attempt(1, 'i-a', 'interrupted'), signaled: 'python3,\nR' }, attempt(2, 'i-b', 'done')];
+  for (const _ of queue.archive(spec, leaseOf(spec, 'done', { attempts })));
+  const text = showText(await viewOf(queue, 'a'), spec, { usd: 0, without: null }, NOW_MS, plain, queue.bucket);
+  expect(text).toMatch(/\nSIGUSR1 +sent to python3, R in execution 1\nCost/);
+});
+
 it('shows why a task that is done had to repeat work', async () => {
   const queue = new FakeQueue();
   const spec = specOf('a');

@@ -1,5 +1,5 @@
 # Goroutines compute and allocate while timers run.
-# Traits: continues
+# Traits: continues catches-signal
 cat > main.go <<'END'
 package main
 

@@ -1,5 +1,5 @@
 # Streams of Node.js 20.
-# Traits: continues
+# Traits: continues catches-signal
 node --version | grep '^v20'
 node helpers/streams.cjs | hold | cksum
 cksum copy.gz

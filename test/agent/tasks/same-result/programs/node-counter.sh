@@ -1,5 +1,5 @@
 # Node.js continues a chain of digests from a file that it replaces at each step.
-# Traits: quick continues resumes
+# Traits: quick continues resumes catches-signal
 cat > main.cjs <<'END'
 const fs = require('node:fs');
 const { STATE, BUSY, RELEASED } = process.env;

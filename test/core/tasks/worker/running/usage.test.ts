@@ -65,6 +65,18 @@ it('keeps the reason in the attempt if a failed save costs work', () => {
   expect(scene.lease).toMatchObject({ state: 'free', attempts: [{ saveProblem: 'S3 did not respond' }] });
 });
 
+it('records which programs got SIGUSR1', () => {
+  const scene = new Scene({ output: 'out' });
+  scene.send({ type: 'leaving', deadlineMs: null, cause: 'interruption' });
+  scene.send({ type: 'stop', timeoutMs: 30_000 });
+  scene.send({ type: 'task-signaled', ...scene.execution, names: ['python3', 'R'] });
+  const exit = { exitCode: 0, signal: null, problem: null, tail: '', longLog: false };
+  scene.send({ type: 'task-ended', ...scene.execution, ...exit });
+  scene.saved();
+  scene.pass(1_000);
+  expect(parseLease(JSON.stringify(scene.lease))).toMatchObject({ value: { attempts: [{ signaled: 'python3, R' }] } });
+});
+
 it('records when the saved states were marked, and keeps an even sample of many', () => {
   const scene = new Scene({ checkpoint: { folder: 'ck', intervalMs: null, notify: { by: 'none' } }, output: 'out' });
   const markedMs: number[] = [];
