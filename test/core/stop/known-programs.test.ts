@@ -18,7 +18,7 @@ it.each([
   ['other use', ['/usr/bin/redis-server *:6379']],
   ['other use', ['/usr/local/gromacs/bin.AVX2_256/gmx_mpi', 'mdrun']],
   ['unknown', ['./script']],
-  ['unknown', ['/work/build/parallel']],
+  ['unknown', ['/opt/build/parallel']],
   ['unknown', ['python3', 'make']],
   ['unknown', ['perl', 'train.pl', 'parallel']],
   ['unknown', ['make-model']],
