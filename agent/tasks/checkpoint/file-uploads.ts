@@ -6,6 +6,7 @@ import {
   type Contents,
   findUploadedKey,
   keyForSave,
+  recordManifestKeys,
   recordUpload,
 } from '../../../core/tasks/worker/running/contents.js';
 import { mapConcurrently } from '../bucket/requests.js';
@@ -74,7 +75,11 @@ export class FileUploads {
       }
     });
     // A file can share an upload that has failed.
-    for (const file of uploaded.flat()) if (this.#isStored(file)) this.#files.set(file.path, file);
+    const stored = uploaded.flat().filter((file) => this.#isStored(file));
+    for (const file of stored) this.#files.set(file.path, file);
+    // No snapshot stages these files again, so a prune must keep their contents until a later save has taken over.
+    const keys = stored.map(({ entry }) => entry.key);
+    if (keys.length > 0) recordManifestKeys(this.#contents, save.seq, keys);
   }
 
   /** The contents of other files may be deleted from now on. */

@@ -1,6 +1,7 @@
 /**
- * Tells a log that has grown from a file that was rewritten. After each scan, it takes a digest of the ends of the files
- * that changed last. A file has only grown for as long as each earlier end is still in its place.
+ * Tells a log that has grown from a file that was rewritten. After each scan, it takes a digest of the start and the end
+ * of the files that changed last. A file has only grown for as long as both are still in their places. The start matters
+ * because formats such as WAV and HDF5 append their data, and then count it in a header.
  */
 import { createHash } from 'node:crypto';
 import { closeSync, readSync } from 'node:fs';
@@ -10,13 +11,14 @@ import { type FolderScan, openTaskFolder } from '../files/scan.js';
 
 interface Sample {
   readonly file: FileInfo;
-  readonly endDigest: string | null;
+  readonly digest: string | null;
   /** The change time of the oldest version that this one only extends. */
   readonly sinceNs: bigint;
 }
 
 const MAX_FILES = 64;
-const COMPARED_BYTES = 4_096;
+const START_BYTES = 65_536;
+const END_BYTES = 4_096;
 /** A shorter text that does not end a line could match by chance, as a counter does that goes from 10 to 105. */
 const MIN_BYTES = 32;
 const NEWLINE = 0x0a;
@@ -46,11 +48,11 @@ export class GrowingFiles {
     const isLonger =
       earlier !== undefined && identityOf(earlier.file) === identityOf(file) && earlier.file.bytes < file.bytes;
     const hasGrown =
-      isLonger && earlier.endDigest !== null && earlier.endDigest === this.#digestAt(earlier.file.bytes, file);
-    return { file, endDigest: this.#digestAt(file.bytes, file), sinceNs: hasGrown ? earlier.sinceNs : file.changedNs };
+      isLonger && earlier.digest !== null && earlier.digest === this.#digestAt(earlier.file.bytes, file);
+    return { file, digest: this.#digestAt(file.bytes, file), sinceNs: hasGrown ? earlier.sinceNs : file.changedNs };
   }
 
-  /** Returns the digest of the bytes before a position, or null if they cannot be read or are not distinctive. */
+  /** Returns the digest of both ends of the bytes before a position, or null if they are unreadable or not distinctive. */
   #digestAt(position: number, file: FileInfo): string | null {
     const closers: (() => void)[] = [];
     try {
@@ -63,10 +65,13 @@ export class GrowingFiles {
       const { fd, stats } = openRegularFileSync(cursor.pathTo(file.rawPath));
       closers.push(() => closeSync(fd));
       if (stats.ino !== file.inode) return null;
-      const end = Buffer.alloc(Math.min(COMPARED_BYTES, position));
-      const isComplete = readSync(fd, end, 0, end.length, position - end.length) === end.length;
+      const end = Buffer.alloc(Math.min(END_BYTES, position));
+      const start = Buffer.alloc(Math.min(START_BYTES, position - end.length));
+      const isComplete =
+        readSync(fd, start, 0, start.length, 0) === start.length &&
+        readSync(fd, end, 0, end.length, position - end.length) === end.length;
       const isDistinctive = end.length >= MIN_BYTES || end.at(-1) === NEWLINE;
-      return isComplete && isDistinctive ? createHash('sha256').update(end).digest('base64') : null;
+      return isComplete && isDistinctive ? createHash('sha256').update(start).update(end).digest('base64') : null;
     } catch {
       return null;
     } finally {

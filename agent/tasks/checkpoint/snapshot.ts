@@ -109,6 +109,8 @@ export class Snapshots {
   #prevented: { readonly markerId: string | undefined; readonly reason: string } | null = null;
   /** The files of the last snapshot, by path. Their staged contents may have been deleted. */
   #previous: ReadonlyMap<string, StagedFile> = new Map();
+  /** True if the task has touched further entries of the baseline during the current snapshot. */
+  #isTouching = false;
   #count = 0;
   readonly #enqueue = serialQueue();
   /** How long all pauses together have lasted. */
@@ -209,6 +211,7 @@ export class Snapshots {
   }
 
   async #takeWithRetries(request: SnapshotRequest): Promise<SnapshotResult> {
+    this.#isTouching = false;
     for (let attempt = 1; ; attempt++) {
       const [folder, staging] = this.#newStaging(request.isQuiet ? 'quiet-' : '');
       try {
@@ -242,17 +245,21 @@ export class Snapshots {
     const startMs = performance.now();
     const { hasInterfered } = this.#busyFiles;
     const { baseline } = this.#paths;
-    const touched = baseline?.touched ?? new Set<string>();
     const pause = this.#paths.mayPause && hasInterfered && !request.isQuiet ? await this.#writers.pause() : null;
+    // Reading the baseline can take long, so a pause includes that only if the task would disturb it.
+    const isTouching = this.#isTouching;
     let result: SnapshotResult;
+    let touched: Touched;
     try {
+      touched = (isTouching ? await baseline?.refresh() : baseline?.touched) ?? new Set();
       result = await this.#capture(request, staging, pause, touched);
+      if (result.ok && isTouching) await this.#verifyBaseline(touched);
     } finally {
       await pause?.resume();
       if (pause !== null) this.pausedMs += performance.now() - startMs;
     }
     if (!result.ok) return result;
-    if (baseline !== undefined && (await baseline.refresh()) !== touched) throw new Interference('/');
+    if (!isTouching) await this.#verifyBaseline(touched);
     const isAtRisk = result.value.marker !== null || request.isQuiet === true || hasInterfered;
     const history = { ...request, previous: this.#previous, isDraining: this.#isDraining };
     const files =
@@ -263,6 +270,12 @@ export class Snapshots {
     if (files.some((file) => file.copy === undefined && wasJustChanged(file))) await sleep(CLOCK_TICK_MS);
     this.#previous = new Map(files.map((file) => [file.path, file]));
     return success({ ...result.value, files });
+  }
+
+  async #verifyBaseline(touched: Touched): Promise<void> {
+    if ((await this.#paths.baseline?.hasOnlyTouched(touched)) !== false) return;
+    this.#isTouching = true;
+    throw new Interference('/');
   }
 
   /** Performs the first four steps. */

@@ -68,13 +68,31 @@ export class Baseline {
   /** Looks for entries that were touched since the last call. If there is none, it returns the same set again. */
   async refresh(): Promise<Touched> {
     const found: string[] = [];
-    await this.#forEach((rawPath, stamp) => {
-      if (stampOf(this.#stat(rawPath)) !== stamp) found.push(rawPath);
-    });
+    // The entries that the task is working on come last, so that the result is as recent as possible for them.
+    for (const rawPaths of this.#untouchedEntries(this.#touched).reverse()) {
+      for (const rawPath of rawPaths) {
+        if (++this.#count % BATCH_SIZE === 0) await nextTurn();
+        if (this.#differs(rawPath)) found.push(rawPath);
+      }
+    }
     const touched = new Set(this.#touched);
     for (let rawPath of found) for (; rawPath !== ''; rawPath = parentOf(rawPath)) touched.add(rawPath);
     if (touched.size > this.#touched.size) this.#touched = touched;
     return this.#touched;
+  }
+
+  /**
+   * Returns true if no other entry was touched before this call. A change during the call can also make it return false,
+   * so it first checks the entries that the task is working on. A setup can have so many that they take seconds.
+   */
+  async hasOnlyTouched(touched: Touched): Promise<boolean> {
+    for (const rawPaths of this.#untouchedEntries(touched)) {
+      for (const rawPath of rawPaths) {
+        if (++this.#count % BATCH_SIZE === 0) await nextTurn();
+        if (this.#differs(rawPath)) return false;
+      }
+    }
+    return true;
   }
 
   /** Runs an operation of the agent that changes only the metadata of entries, such as a change of their owner. */
@@ -84,15 +102,29 @@ export class Baseline {
     await this.#stampAll();
   }
 
+  #differs(rawPath: string): boolean {
+    return stampOf(this.#stat(rawPath)) !== this.#stamps.get(rawPath);
+  }
+
+  /** Returns the entries in the top folder and in touched folders, which the task probably changes next, and the others. */
+  #untouchedEntries(touched: Touched): [likely: string[], unlikely: string[]] {
+    const [likely, unlikely]: [string[], string[]] = [[], []];
+    for (const rawPath of this.#stamps.keys()) {
+      const parent = parentOf(rawPath);
+      if (!touched.has(rawPath)) (parent === '' || touched.has(parent) ? likely : unlikely).push(rawPath);
+    }
+    return [likely, unlikely];
+  }
+
   #stampAll(): Promise<void> {
     return this.#forEach((rawPath) => this.#stamps.set(rawPath, stampOf(this.#stat(rawPath))));
   }
 
   /** Visits the untouched entries. */
-  async #forEach(visit: (rawPath: string, stamp: string) => void): Promise<void> {
-    for (const [rawPath, stamp] of this.#stamps) {
+  async #forEach(visit: (rawPath: string) => void): Promise<void> {
+    for (const rawPath of this.#stamps.keys()) {
       if (++this.#count % BATCH_SIZE === 0) await nextTurn();
-      if (!this.#touched.has(rawPath)) visit(rawPath, stamp);
+      if (!this.#touched.has(rawPath)) visit(rawPath);
     }
   }
 

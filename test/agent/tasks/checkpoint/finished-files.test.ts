@@ -3,29 +3,35 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { HIDDEN_WRITERS } from '../../../../agent/tasks/program/pause.js';
 import { eventually } from '../../wait.js';
-import { contents, openBucket, openPlace, restored } from '../world.js';
+import { contents, openBucket, openPlace, restored, saved } from '../world.js';
 
 it('uploads finished files at a missed save, so that the last save sends only the rest', async ({ onTestFinished }) => {
   const bucket = await openBucket();
-  let folders = 0;
+  let [folders, isRestless] = [0, false];
   // The agent reads the mappings after each scan, so this task disturbs every snapshot.
   function mappedInodes(): Set<bigint> {
-    mkdirSync(join(place.folder, `job-${++folders}`));
+    if (isRestless) mkdirSync(join(place.folder, `job-${++folders}`));
     return new Set();
   }
   const place = openPlace({ bucket, writers: { ...HIDDEN_WRITERS, mappedInodes } });
   onTestFinished(() => place.close().finally(() => bucket.close()));
+  const first = await saved(place, 1);
+  const keysBefore = bucket.keys();
+  const newKeys = () => bucket.keys().filter((key) => !keysBefore.includes(key));
   place.write('finished', 'a large result');
-  let seq = 0;
+  isRestless = true;
+  let seq = 1;
   const save = () => place.checkpoints.save(++seq, performance.now() + 120_000);
   await eventually(
     async () => {
       expect(await save()).toMatchObject({ ok: false, isBlocked: true });
-      return bucket.keys();
+      return newKeys();
     },
     (keys) => keys.length > 0,
   );
-  expect(bucket.keys()).toEqual([expect.stringContaining('/files/')]);
+  // No checkpoint refers to the file yet, but the next one will.
+  await place.checkpoints.prune([first]);
+  expect(newKeys()).toEqual([expect.stringContaining('/files/')]);
 
   place.write('recent', 'new');
   place.checkpoints.onProgramEnded();
