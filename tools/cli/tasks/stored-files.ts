@@ -1,5 +1,7 @@
 /** What the commands say about the kept files of tasks, and about credentials among the files in the bucket. */
 
+import { inParallel } from '../../../aws/parallel.js';
+import { etagOf, type QueueStore } from '../../../aws/tasks/store.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
 import { leftOutText } from '../../../core/tasks/queue/kept-files.js';
 import { outputPrefix } from '../../../core/tasks/queue/keys.js';
@@ -8,7 +10,7 @@ import { countText, showBytes, wrap } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
 import { shellWord } from '../../../core/text/split-command.js';
 import type { Exposure } from '../../client/tasks/get.js';
-import { type Kept, keptCommand, runName } from '../../client/tasks/kept-files.js';
+import { type Kept, keptCommand, mayHaveKeptFiles, runName } from '../../client/tasks/kept-files.js';
 import { terminalWidth } from '../table.js';
 
 type Suggest = (text: string) => string;
@@ -57,6 +59,22 @@ export const exposuresIn = (tasks: readonly TaskView[], kept: readonly Kept[]): 
   ),
 ];
 
+/** Each path costs a request. */
+const MAX_CHECKED_PATHS = 100;
+
+/** Leaves out the folders from which the user has already deleted all credentials. */
+export async function withoutDeleted(store: QueueStore, exposures: readonly Exposure[]): Promise<Exposure[]> {
+  let count = 0;
+  const found = await inParallel(exposures, async (exposure) => {
+    const { paths } = exposure.credentials;
+    count += paths.length;
+    if (count > MAX_CHECKED_PATHS) return [exposure];
+    for (const path of paths) if ((await etagOf(store, `${exposure.prefix}${path}`)) !== null) return [exposure];
+    return [];
+  });
+  return found.flat();
+}
+
 const MAX_DELETED_TASKS = 3;
 
 /** Names files of credentials, and says how to keep them out and how to delete them. Returns an empty text for none. */
@@ -76,7 +94,11 @@ export function credentialsNote(exposures: readonly Exposure[], bucket: string, 
   const commands = shown.flatMap((one) => deletions(one, bucket, suggest));
   const next = exposures[MAX_DELETED_TASKS]?.task;
   const more = next && `Each further task shows its own commands, as in:\n  synkti tasks show ${runName(next)}\n`;
-  return [paragraph(sentences.flat().join(' ')), ...commands, suggest(more ?? '')].join('');
+  // The objects of a checkpoint are named after their content, and a checkpoint without one of them is useless.
+  const checkpoint = shown.some(({ task }) => task.lease?.checkpoint != null && mayHaveKeptFiles(task))
+    ? paragraph('A checkpoint can have them too, until "tasks clean" deletes it.')
+    : '';
+  return [paragraph(sentences.flat().join(' ')), ...commands, checkpoint, suggest(more ?? '')].join('');
 }
 
 const needsWholeDeletion = ({ isWhole, credentials }: Exposure): boolean =>

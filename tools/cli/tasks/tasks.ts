@@ -4,6 +4,7 @@ import type { QueueReader, Snapshot } from '../../../aws/tasks/reader.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
 import type { Spec } from '../../../core/spec/spec.js';
+import { KEPT } from '../../../core/tasks/queue/keys.js';
 import { countText, several, showBytes } from '../../../core/text/format.js';
 import { suggestion } from '../../../core/text/nearest.js';
 import { visible } from '../../../core/text/printable.js';
@@ -35,7 +36,7 @@ import { writeLog, writeLogs } from './logs.js';
 import { type RetryFlags, readMemory, retry } from './retry.js';
 import { showJson, showText } from './show.js';
 import { arrayJson, arrayText } from './show-array.js';
-import { credentialsNote, exposuresIn, keptAdvice, keptJson } from './stored-files.js';
+import { credentialsNote, exposuresIn, keptAdvice, keptJson, withoutDeleted } from './stored-files.js';
 import { reportWaits } from './wait-reasons.js';
 
 interface Place {
@@ -261,7 +262,7 @@ async function show(place: Place, ids: readonly string[], flags: Flags): Promise
   const options = { width: terminalWidth(), suggest: session.suggest, waiting };
   const shown = id === null ? [task] : picked;
   const kept = await sampleKept(store, shown);
-  const exposures = exposuresIn(shown, kept);
+  const exposures = await withoutDeleted(store, exposuresIn(shown, kept));
   const credentials = exposures.map((one) => ({ id: one.task.id, ...one.credentials }));
   const warning = credentialsNote(exposures, store.bucket, session.suggest);
   if (id !== null) {
@@ -355,7 +356,8 @@ async function clean({ session, cluster, store, reader }: Place, _: readonly str
   if (session.json) writeJson({ cluster, removed: flags.dryRun !== true, ids: remains.ids, bytes: remains.bytes });
   else if (remains.keys.length === 0) write('No checkpoints to delete.\n');
   else {
-    const what = `${showBytes(remains.bytes)} of checkpoints of ${countText(remains.ids.length, 'task')}: ${several(remains.ids)}`;
+    const kinds = remains.keys.some((key) => key.startsWith(KEPT)) ? 'checkpoints and kept files' : 'checkpoints';
+    const what = `${showBytes(remains.bytes)} of ${kinds} of ${countText(remains.ids.length, 'task')}: ${several(remains.ids)}`;
     write(`${flags.dryRun === true ? 'Would delete' : 'Deleted'} ${what}.\n`);
   }
   return 0;

@@ -48,8 +48,8 @@ export async function waitForTasks(session: CommandSession, accepted: Accepted, 
   }
   const unchanged = unchangedIn(tasks);
   if (unchanged !== undefined) writeError(`synkti: ${unchangedText(unchanged)}\n`);
-  // The notes of a single task have come with its log.
-  if (!showsLog(session, accepted)) suggest(await firstNotes(store, tasks));
+  // The notes of a single task have come with its log. A failed read of them must not change the exit code.
+  if (!showsLog(session, accepted)) suggest(await firstNotes(store, tasks).catch(() => ''));
   const left = await sampleKept(store, tasks);
   const isOneOfMany = tasks.length > 1;
   writeError(

@@ -3,6 +3,8 @@ import { mkdirSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { S3Client } from '@aws-sdk/client-s3';
 import { describe, expect, it, onTestFinished, type TestContext } from 'vitest';
+import { listData } from '../../../../agent/tasks/inputs/data.js';
+import { outputFinder } from '../../../../agent/tasks/inputs/producers.js';
 import { FileKeeper } from '../../../../agent/tasks/output/kept-files.js';
 import { queueReader } from '../../../../aws/tasks/reader.js';
 import { queueStore } from '../../../../aws/tasks/store.js';
@@ -82,13 +84,17 @@ describe.concurrent('a task that is done', () => {
   });
 
   it('has credentials in its output, whose deletion leaves the rest complete', async (context) => {
-    const { store, lease, get, files } = await run(context, 'echo secret > .netrc; echo w > model', { output: '.' });
+    const { cluster, store, lease, get, files } = await run(context, 'echo secret > .netrc; echo w > model', { output: '.' });
     const credentials = { files: 1, paths: ['.netrc'] };
     context.expect(lease?.output).toMatchObject({ files: 2, credentials });
     context.expect((await get('output')).exposures).toMatchObject([{ credentials, isWhole: false }]);
     await store.remove(['tasks/outputs/job.1/1/.netrc']);
     context.expect(await files('output')).toEqual({ model: 'w\n' });
+    const findOutputs = (name: string) => outputFinder(queueReader(store, 60_000), BUCKET)(name, {});
+    const asData = () => listData('task:job', cluster.bucket.transfer, context.signal, findOutputs);
+    context.expect((await asData()).objects).toMatchObject([{ path: 'model' }]);
     await store.remove(['tasks/outputs/job.1/1/model']);
+    await context.expect(asData()).rejects.toThrow('have expired or were deleted');
     await context.expect(get('output')).rejects.toThrow('uploaded 2 files');
   });
 });

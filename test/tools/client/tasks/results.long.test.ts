@@ -136,6 +136,14 @@ describe('submit --wait', { timeout }, () => {
     expect((await synkti('tasks', 'show', 'login')).out).toContain(command);
     const got = await synkti('tasks', 'get', 'login', join(bucket.directory, 'login'));
     expect(got).toMatchObject({ code: 0, err: expect.stringContaining(command) });
+    await bucket.store.remove([`${outputPrefix(spec, 1)}${path}`]);
+    expect((await synkti('tasks', 'show', 'login')).out).not.toContain('credentials');
+  });
+
+  it('leaves it to tasks get to find the credentials in the output of an older node', async () => {
+    await bucket.complete(specOf('earlier', { output: 'out' }), { '.netrc': 'x', model: 'w' });
+    const { err } = await synkti('tasks', 'get', 'earlier', join(bucket.directory, 'earlier'));
+    expect(err).toMatch(/"\.netrc"[\s\S]*all\sother\sfiles:\n {2}aws s3 rm \S+\/earlier\.1\/1\/ --recursive\n$/);
   });
 
   it('fails if an older node kept no files', async () => {
