@@ -165,6 +165,10 @@ function connectTaskWorker(
       identity,
       client,
       clock,
+      async describeNode(instanceId, timeoutMs) {
+        const outcome = await agent.cloud.call({ op: 'describeNode', instanceId }, timeoutMs);
+        return outcome.ok ? outcome.value : null;
+      },
       sendRequest: socket.sendPeerMessage,
       sendResponse: socket.respond,
       onHealth,

@@ -4,6 +4,7 @@
  * executions (execution.ts). Their outcomes go back to the worker as new events.
  */
 import type { Store } from '../../aws/store.js';
+import type { NodeView } from '../../core/cloud.js';
 import type { Address, WorkloadHealth } from '../../core/gossip/member.js';
 import type { RunningTask } from '../../core/node/port.js';
 import { taskKey } from '../../core/tasks/queue/task.js';
@@ -37,6 +38,8 @@ export interface TasksHostOptions extends TaskNode {
   readonly jobs?: TransferProcesses | undefined;
   readonly clock: () => Context;
   readonly store: Pick<Store, 'call'>;
+  /** Asks EC2 about an instance. Returns null if that fails. */
+  readonly describeNode?: (instanceId: string, timeoutMs: number) => Promise<NodeView | null>;
   /** Sends a message to a peer, and returns its response, or null if there was none. */
   readonly sendRequest: (to: Address, message: string, timeoutMs: number) => Promise<string | null>;
   /** Responds to the peer message that arrived on a connection. */
@@ -165,6 +168,9 @@ export class TasksHost {
     switch (effect.type) {
       case 'store':
         void this.#callStore(effect);
+        return;
+      case 'describe-node':
+        void this.#describeNode(effect);
         return;
       case 'ask':
         void this.#askPeer(effect);
@@ -309,6 +315,11 @@ export class TasksHost {
     if (health === this.#reportedHealth || this.#reportedHealth === 'stopped') return;
     this.#reportedHealth = health;
     this.#options.onHealth(health);
+  }
+
+  async #describeNode({ instanceId, timeoutMs }: Effect<'describe-node'>): Promise<void> {
+    const node = (await this.#options.describeNode?.(instanceId, timeoutMs)) ?? null;
+    this.push({ type: 'node-described', instanceId, node });
   }
 
   async #askPeer({ id, to, note, timeoutMs }: Effect<'ask'>): Promise<void> {

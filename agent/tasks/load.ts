@@ -43,6 +43,7 @@ interface LoadOptions
     | 'readSecret'
     | 'access'
     | 'engine'
+    | 'describeNode'
     | 'sendRequest'
     | 'sendResponse'
     | 'log'

@@ -10,6 +10,8 @@ export interface Need extends Resources {
   readonly shortRunMs?: number;
   /** True if the task cannot move and may be long, so that its node has to stay for it. */
   readonly mayPin?: true;
+  /** True if the task shares its node with no other, because it may be what crashes nodes: see tasks/queue/crashes.ts. */
+  readonly isAlone?: true;
 }
 
 export interface TaskDemand {

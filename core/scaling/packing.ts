@@ -33,13 +33,14 @@ export class Bin {
   }
 
   hasRoomFor({ need }: Item): boolean {
+    if (need.isAlone && this.items.length > 0) return false;
     return this.freeSlots > 0 && !(this.isOversized && need.mayPin) && holds(this.free, need);
   }
 
   add(item: Item): void {
     this.items.push(item);
     this.free = without(this.free, item.need);
-    this.freeSlots--;
+    this.freeSlots = item.need.isAlone ? 0 : this.freeSlots - 1;
     this.value += item.value;
   }
 
@@ -158,7 +159,9 @@ export class Packer {
   /** Returns null if no size holds the task. */
   item(need: Need, isMovable = true): Item | null {
     const value = this.#valueOf(need);
-    if (value !== null) return { need, value, isMovable };
+    // A task that shares its node with no other costs the whole node.
+    const ownPrice = need.isAlone ? this.#sizesHolding(need)[0]?.price : undefined;
+    if (value !== null) return { need, value: ownPrice ?? value, isMovable };
     // Real nodes have a little more memory than their size promises, so such a task gets a node of its own.
     const roomiest = this.catalog.sizes.findLast(({ memoryBoundMiB }) => need.memoryMiB < memoryBoundMiB);
     const whole = { ...need, memoryMiB: roomiest?.capacity.memoryMiB ?? need.memoryMiB };

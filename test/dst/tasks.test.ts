@@ -30,7 +30,7 @@ describe('a task', () => {
   it('fails with a reason if it crashes its nodes', { skip: !LONG }, async () => {
     const { s3 } = await play(`${TASK} deadly\nend expect failed = 1`);
     const [key = ''] = s3.under('tasks/failed/');
-    expect(s3.objects.get(key)?.body).toMatch(/20 executions in a row were lost.*Retry the tasks one at a time/);
+    expect(s3.objects.get(key)?.body).toMatch(/it crashes its node: 4 nodes were lost .* ran no other task/);
   });
 
   it('fails after its retries', async () => {

@@ -16,7 +16,7 @@ import {
 
 /**
  * A task fails once this many executions in a row have lost their node without saving a checkpoint, because the task
- * itself is then the likely cause. Fewer than one in ten node losses happen without notice.
+ * itself is then the likely cause. Nodes that EC2 took back do not count. crashes.ts finds most such tasks much earlier.
  */
 export const MAX_LOST = 20;
 
@@ -64,7 +64,7 @@ export function countConsecutiveLosses(lease: Lease): number {
   for (const attempt of [...lease.attempts].reverse()) {
     const isLost = attempt.end === 'lost' || (attempt.end === null && lease.state === 'held');
     if (!isLost || attempt.fencingToken <= checkpointToken) break;
-    losses++;
+    if (attempt.lossCause !== 'reclaimed') losses++;
   }
   return losses;
 }

@@ -253,6 +253,10 @@ const ATTEMPT = {
   redoneMs: duration,
   /** For a task with `suspend`, why this execution gave up an image, at its start or at its end. */
   restartReason: optional((field) => field.text(/^[\s\S]{0,400}$/, `text of at most ${MAX_RESTART_REASON} characters`)),
+  /** Why the node of a lost execution was lost, if that is known: see crashes.ts. */
+  lossCause: optional((field) => field.word<'crash' | 'reclaimed' | 'other-task'>()),
+  /** True if the node started no other task beside this execution, because the task may be what crashes nodes. */
+  isAlone: optional((field) => field.boolean(false)),
   ...ATTEMPT_EXTRAS,
 } satisfies Readers;
 

@@ -6,7 +6,7 @@
  * whose in-flight requests are the unfinished tasks.
  */
 
-import type { CallOf, CloudResult } from '../../cloud.js';
+import type { CallOf, CloudResult, NodeView } from '../../cloud.js';
 import type { Address } from '../../gossip/member.js';
 import type { LogFields, LogLevel } from '../../node/port.js';
 import type { MonoMs, WallMs } from '../../time.js';
@@ -36,6 +36,8 @@ export type WorkerEvent =
   | { readonly type: 'work-announced'; readonly at?: number }
   /** The bucket's response to the `store` effect with this ID. */
   | { readonly type: 'stored'; readonly id: number; readonly outcome: StoreOutcome }
+  /** EC2's response to `describe-node`. The node is null if the call failed, or if EC2 does not know the instance. */
+  | { readonly type: 'node-described'; readonly instanceId: string; readonly node: NodeView | null }
   /** A request from a peer. The worker must soon respond with an `answer` effect on the same connection. */
   | { readonly type: 'asked'; readonly connection: number; readonly from: string; readonly note: PeerMessage }
   /** A peer's response to the `ask` effect with this ID, or null if none arrived in time. */
@@ -168,6 +170,8 @@ export interface PeerView {
 export type WorkerEffect =
   /** Sends a request to the bucket. The host must respond with `stored` and the same ID within `timeoutMs`. */
   | { readonly type: 'store'; readonly id: number; readonly call: StoreCall; readonly timeoutMs: number }
+  /** Asks EC2 about a node that was lost. The worker waits for `node-described` for at most `timeoutMs`. */
+  | { readonly type: 'describe-node'; readonly instanceId: string; readonly timeoutMs: number }
   /** Sends a request to a peer. The host must respond with `answered` and the same ID within `timeoutMs`. */
   | {
       readonly type: 'ask';

@@ -2,6 +2,7 @@
 import { assignDevices } from '../../gpus.js';
 import { taskNeed } from '../../scaling/demand.js';
 import { holds, type Offer, without } from '../fit.js';
+import { runsAlone } from '../queue/crashes.js';
 import type { TaskSpec } from '../queue/task.js';
 import { allowedSlots } from './running/node-problem.js';
 import { canSuspend } from './running/suspend.js';
@@ -23,13 +24,24 @@ export const totalResources = ({ options }: WorkerState): FreeResources => ({
 });
 
 /**
- * Returns the tasks that run here or are about to. A node also holds a task while it records that the task has lost too
- * many nodes. It does that whether or not the task fits, and never starts it.
+ * Returns the tasks that run here or are about to. A node also has a task while it only frees or fails the lease of a
+ * lost node. It does that whether or not the task fits, and never starts it.
  */
 export const occupyingTasks = ({ tasks }: WorkerState): OwnedTask[] =>
   [...tasks.values()].filter(
-    ({ leaseState }) => leaseState.lease !== null || leaseState.pendingWrite?.reason !== 'failed',
+    ({ leaseState: { lease, pendingWrite } }) => lease !== null || (pendingWrite?.next.state ?? 'held') === 'held',
   );
+
+/** True if the task must have this node to itself: see queue/crashes.ts. */
+export function isAloneHere({ leaseState }: OwnedTask): boolean {
+  const lease = leaseState.lease ?? leaseState.pendingWrite?.next;
+  return lease !== undefined && runsAlone(lease);
+}
+
+const runsSuspect = ({ tasks }: WorkerState): boolean => [...tasks.values()].some(isAloneHere);
+
+export const isEmptyNode = (state: WorkerState): boolean =>
+  state.reservations.size === 0 && occupyingTasks(state).length === 0;
 
 /** Returns the resources that neither a task on this node nor a reservation for a peer's task occupies. */
 export function freeResources(state: WorkerState): FreeResources {
@@ -38,7 +50,7 @@ export function freeResources(state: WorkerState): FreeResources {
   for (const [key, { spec, devices }] of state.reservations) {
     if (!state.tasks.has(key)) free = subtractTask(free, spec, devices);
   }
-  return { ...free, slots: state.isCordoned ? 0 : allowedSlots(state, free.slots) };
+  return { ...free, slots: state.isCordoned || runsSuspect(state) ? 0 : allowedSlots(state, free.slots) };
 }
 
 /** Returns the indexes of the GPUs that a task would get, or null if not enough of them are free. */
@@ -61,3 +73,7 @@ export const subtractTask = (free: FreeResources, spec: TaskSpec, devices?: read
 export const hasSpareCapacity = (free: FreeResources): boolean => free.slots > 0 && free.memoryMiB > 0;
 
 export const acceptsTasks = (state: WorkerState): boolean => state.phase === 'running' && state.drain === null;
+
+/** A node that runs a suspect takes no task. But all nodes may run one, and some node must fail the culprit. */
+export const looksAtQueue = (state: WorkerState, free: FreeResources): boolean =>
+  hasSpareCapacity(free) || runsSuspect(state);

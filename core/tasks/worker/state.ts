@@ -13,7 +13,7 @@ import type { GateEntry } from '../gates/gate.js';
 import type { Lease, TaskRecord, TaskSpec } from '../queue/task.js';
 import type { ReportedExecution } from '../queue/usage-report.js';
 import type { PeerMessage, PeerView, StoreOutcome, WorkerEffect, WorkerRole } from './port.js';
-import type { QueueView, Survey } from './queue/queue-state.js';
+import type { Losses, QueueView, Survey } from './queue/queue-state.js';
 import type { OwnedTask } from './running/task-state.js';
 import type { WorkerTimings } from './timings.js';
 
@@ -87,6 +87,7 @@ export interface WorkerState {
   readonly transferredLeases: Map<string, TransferredLease>;
   readonly queue: QueueView;
   readonly survey: Survey;
+  readonly losses: Losses;
   readonly archive: Archive;
   readonly gateUpdates: GateUpdates;
   readonly duplicates: DuplicateCheck;

@@ -8,7 +8,7 @@
  *
  * This file dispatches the events. The work is done in these files:
  *
- *     finding tasks          poll.ts, assign.ts, by-size.ts, choose.ts, claim.ts
+ *     finding tasks          poll.ts, assign.ts, by-size.ts, choose.ts, claim.ts, suspects.ts
  *     keeping a lease        holding.ts, lease-writes.ts, next-lease.ts
  *     running a program      program.ts, saves.ts
  *     finishing a task       ending.ts, gates.ts, archive.ts
@@ -44,6 +44,7 @@ import { noteAnnouncement, requireFullPoll } from './queue/partial-poll.js';
 import { pollSoon, reconcilePoll } from './queue/poll.js';
 import type { QueueView } from './queue/queue-state.js';
 import { reconcileSurvey } from './queue/survey.js';
+import { handleNodeDescribed } from './queue/suspects.js';
 import { respondToPeer } from './requests.js';
 import { handleOutputResult } from './running/ending.js';
 import { handleLeaseResponse, reconcileTask } from './running/holding.js';
@@ -82,6 +83,7 @@ export function createWorker(options: WorkerOptions, { nowMs, wallMs, rng }: Con
     transferredLeases: new Map(),
     queue: emptyQueueView(nowMs),
     survey: { result: null, holders: new Map(), dueMs: nowMs, arrayRunMs: new Map(), submissions: null },
+    losses: { agentStartedMs: wallMs, nodes: new Map(), blamedNodes: new Set() },
     archive: { items: [], nextJournal: 1 },
     gateUpdates: emptyGateUpdates(nowMs),
     duplicates: emptyDuplicateCheck(nowMs),
@@ -226,6 +228,9 @@ function handleEvent(state: WorkerState, event: WorkerEvent): void {
       return;
     case 'stored':
       completeRequest(state, event.id, treatOversizedAsInvalid(event.outcome));
+      return;
+    case 'node-described':
+      handleNodeDescribed(state, event.instanceId, event.node);
       return;
     case 'answered':
       completeRequest(state, event.id, event.note);

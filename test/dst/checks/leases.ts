@@ -104,7 +104,21 @@ export class LeaseChecks {
     // The manual says that a task fails after so many lost nodes, also if another task has crashed them.
     const hasLostTooOften = countConsecutiveLosses(lease) >= MAX_LOST;
     const isBystander = hasLostTooOften && [...all.values()].some((other) => behaviorOf(other.spec).deadly);
-    return exit > 0 || deadly || reaction !== undefined || isBystander;
+    return exit > 0 || deadly || reaction !== undefined || isBystander || this.#seemsDeadly(lease);
+  }
+
+  /**
+   * Nothing tells a task that crashes its nodes from one whose nodes keep crashing. The manual fails it after four such
+   * nodes, of which two must have crashed without a task that does that.
+   */
+  #seemsDeadly({ attempts }: Lease): boolean {
+    const { nodes, tasks } = this.#world;
+    const deadly = [...tasks.all.values()].filter(({ spec }) => behaviorOf(spec).deadly);
+    const killed = new Set(deadly.flatMap(({ starts }) => starts.map(({ node }) => node.id)));
+    const crashed = attempts.filter(
+      ({ end, instanceId }) => end === 'lost' && nodes.get(instanceId)?.record.interruption === null,
+    );
+    return crashed.length >= 4 && crashed.filter(({ instanceId }) => !killed.has(instanceId)).length >= 2;
   }
 
   #checkThrottle({ id }: Lease): void {

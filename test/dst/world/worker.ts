@@ -1,4 +1,5 @@
 /** The host of one task worker. It carries out the worker's requests to S3 and to its peers, and runs its programs. */
+import type { NodeView } from '../../../core/cloud.js';
 import { idleDevices } from '../../../core/gpus.js';
 import { chance, randomInt } from '../../../core/rng.js';
 import { taskCapacity } from '../../../core/scaling/instance-sizes.js';
@@ -91,6 +92,9 @@ export class Worker {
       case 'store':
         this.#store(effect);
         return;
+      case 'describe-node':
+        this.#describeNode(effect);
+        return;
       case 'ask':
         this.#ask(effect);
         return;
@@ -151,6 +155,15 @@ export class Worker {
     queue.after(wayMs, () => {
       const outcome = isRefused ? failure('throttle', 'SlowDown') : s3.carryOut(machine.id, call, pageKeys);
       if (isAnswered) respond(outcome, 5 + randomInt(rng, 40));
+    });
+  }
+
+  #describeNode({ instanceId, timeoutMs }: Effect<'describe-node'>): void {
+    const machine = this.#machine;
+    this.#world.cloud.send({ op: 'describeNode', instanceId }, machine.id, timeoutMs, (outcome) => {
+      const node = outcome.ok ? (outcome.value as NodeView | null) : null;
+      if (machine.bridge === this.#bridge)
+        machine.after(0, () => this.deliver({ type: 'node-described', instanceId, node }));
     });
   }
 

@@ -33,6 +33,7 @@ export interface WaitReason {
     | 'launching'
     | 'limit'
     | 'no-room'
+    | 'suspect'
     | 'next'
     | 'unknown';
   /** One or more sentences, with the way out if there is one. */
@@ -49,6 +50,8 @@ export interface WaitingTask {
   readonly waitedMs: number;
   /** The number of waiting tasks that come before it in the queue. */
   readonly ahead: number;
+  /** True if the task needs a node of its own, because it may be what crashes nodes. */
+  readonly isSuspect?: boolean | undefined;
   /** This is present for a task with `suspend`. `imageType` is the instance type that made its image, if it has one. */
   readonly suspend?: { readonly imageType: string | null } | undefined;
 }
@@ -69,6 +72,8 @@ export interface WaitFacts {
   readonly slots: readonly SlotFacts[] | null;
   /** The number of running tasks. */
   readonly running: number;
+  /** How many of them have a node to themselves. This is absent if the leases were not read. */
+  readonly runningAlone?: number;
   /** The number of nodes that run them, or null if the leases were not read. */
   readonly busyNodes: number | null;
   readonly nowMs: number;
@@ -92,7 +97,8 @@ export function whyWaiting(task: WaitingTask, facts: WaitFacts): WaitReason {
       'It has suspend, but CRIU works on no node, so no node is kept for it. For the cause, search the logs for criu-fails. Then deploy a new bundle from: synkti bundle-criu';
     return reason('cannot-run', text, true);
   }
-  const found = whyWaitingForNode(task, facts);
+  const usual = whyWaitingForNode(task, facts);
+  const found = task.isSuspect === true ? asSuspect(usual, facts) : usual;
   const cpuWaitMs = facts.spec.workloads.find((workload) => workload.kind === 'tasks')?.suspend?.cpuWaitMs;
   if (task.suspend === undefined || cpuWaitMs === undefined || found.needsAction) return found;
   const { imageType } = task.suspend;
@@ -101,6 +107,17 @@ export function whyWaiting(task: WaitingTask, facts: WaitFacts): WaitReason {
       ? `Its image needs a CPU like that of ${imageType}. In ${elapsedText(cpuWaitMs - task.waitedMs)}, it starts over on any node.`
       : 'Only a node on which CRIU works takes it.';
   return { ...found, text: `${found.text}${found.text.endsWith('.') ? '' : '.'} ${needs}` };
+}
+
+const SUSPECT =
+  'Its nodes have failed without a notice, and it may be the cause, so it needs a node that runs no other task.';
+
+/** A node that has room is not enough for a suspect. All other obstacles apply to it as to any task. */
+function asSuspect(usual: WaitReason, facts: WaitFacts): WaitReason {
+  const lacksRoom = !usual.needsAction && ['next', 'no-room', 'limit'].includes(usual.kind);
+  if (!lacksRoom) return { ...usual, text: `${SUSPECT} ${usual.text}` };
+  const limit = limitText(facts, facts.slots?.length ?? facts.busyNodes ?? 0);
+  return reason('suspect', `${SUSPECT} Such tasks take turns.${limit === null ? '' : ` ${limit}`}`);
 }
 
 function whyWaitingForNode(task: WaitingTask, facts: WaitFacts): WaitReason {
@@ -273,8 +290,9 @@ function withoutSuitableNode(spec: Spec, nodes: number, limit: string | null): W
   return reason('cannot-run', `${lack} ${fix}`, true);
 }
 
-function loadText({ ahead }: WaitingTask, { running }: WaitFacts): string {
-  const runs = running === 0 ? 'no task runs' : `${countText(running, 'task runs', 'tasks run')}`;
+function loadText({ ahead }: WaitingTask, { running, runningAlone = 0 }: WaitFacts): string {
+  const alone = runningAlone === 0 ? '' : ` (${runningAlone} alone on a node, after nodes have failed)`;
+  const runs = running === 0 ? 'no task runs' : `${countText(running, 'task runs', 'tasks run')}${alone}`;
   return ahead === 0 ? `${runs}.` : `${runs}, and ${countText(ahead, 'is', 'are')} ahead in the queue.`;
 }
 

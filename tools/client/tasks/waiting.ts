@@ -14,6 +14,7 @@ import { instanceSize } from '../../../core/scaling/instance-sizes.js';
 import { catalogOf, cheapestSize } from '../../../core/scaling/node-sizes.js';
 import { inSlot, isHolder } from '../../../core/slots/nodes.js';
 import { type Spec, slotsOf } from '../../../core/spec/spec.js';
+import { isSuspect, runsAlone } from '../../../core/tasks/queue/crashes.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { findCluster, withSize } from '../open.js';
 import type { Session } from '../session.js';
@@ -57,6 +58,7 @@ export interface QueuePlace {
   readonly waitedMs: number;
   readonly ahead: number;
   readonly suspend?: WaitingTask['suspend'];
+  readonly isSuspect?: WaitingTask['isSuspect'];
 }
 
 export const explainWait = ({ spec, ...place }: QueuePlace, room: Room, facts: WaitFacts): WaitReason =>
@@ -84,10 +86,12 @@ export async function readWaitReason(
     reader.readOpen(),
   ]);
   const holders = tasks.flatMap(({ state, lease }) => (state === 'running' ? [lease?.holder] : []));
-  const facts = { ...cluster, running: holders.length, busyNodes: new Set(holders).size, nowMs };
+  const runningAlone = tasks.filter(({ state, lease }) => state === 'running' && lease && runsAlone(lease)).length;
+  const facts = { ...cluster, running: holders.length, runningAlone, busyNodes: new Set(holders).size, nowMs };
   const waitedMs = nowMs - (task.lease?.attempts.at(-1)?.endedMs ?? task.submittedMs);
   const ahead = tasks.filter((other) => isAhead(other, task)).length;
-  return explainWait({ spec: taskSpec, suspend: suspendFacts(task, taskSpec), waitedMs, ahead }, room, facts);
+  const place = { spec: taskSpec, suspend: suspendFacts(task, taskSpec), waitedMs, ahead };
+  return explainWait({ ...place, isSuspect: task.lease != null && isSuspect(task.lease) }, room, facts);
 }
 
 export const isAhead = ({ state, priority, submittedMs, blocked }: TaskView, of: TaskView): boolean =>

@@ -19,6 +19,7 @@ import {
   MAX_TASKS_PER_PART,
   parseArrayPart,
 } from '../../../core/tasks/queue/arrays.js';
+import { isSuspect } from '../../../core/tasks/queue/crashes.js';
 import {
   LEASES,
   leaseKey,
@@ -41,7 +42,7 @@ import { type ClusterView, type Issue, issueOf, LEVELS } from './view.js';
 
 /** The most open objects that are read. Each has one task, or up to 500 of an array. */
 const MAX_READS = 20;
-/** The most expired leases that are read. A cancellation writes this many before it archives their tasks. */
+/** The most expired or free leases that are read. A cancellation writes this many before it archives their tasks. */
 const MAX_LEASE_READS = 500;
 /** Each page of a listing has 1,000 keys. */
 const MAX_PAGES = 5;
@@ -113,6 +114,8 @@ interface WaitingGroup {
   /** Why this release cannot read the object, for example after a rollback. */
   readonly error?: string;
   readonly waitedMs: number;
+  /** True if each of these tasks needs a node of its own: see core/tasks/queue/crashes.ts. */
+  readonly isSuspect?: true;
 }
 
 interface WaitingQueue {
@@ -144,21 +147,24 @@ export async function readWaiting(store: QueueStore, leaseMs: number): Promise<W
     const run = parseLeaseKey(key);
     return openKeys.has(key) || (run !== null && sparse.some((part) => coversTask(part, run)));
   };
-  const expired = leases.entries.filter(
-    ({ key, bytes }) => !held.has(key) && !isApparentlyFree(bytes) && mayBeOpen(key),
-  );
-  const ended = await finalLeases(
+  const unheld = leases.entries
+    .filter(({ key }) => !held.has(key) && mayBeOpen(key))
+    .sort((a, b) => Number(isApparentlyFree(a.bytes)) - Number(isApparentlyFree(b.bytes)));
+  const { ended, suspects } = await readLeases(
     store,
-    expired.slice(0, MAX_LEASE_READS).map(({ key }) => key),
+    unheld.slice(0, MAX_LEASE_READS).map(({ key }) => key),
   );
   const waits = (entry: OpenEntry): boolean => !held.has(leaseKey(entry)) && !ended.has(leaseKey(entry));
   const candidates = open.entries
     .flatMap(({ key }) => expandOpenKey(key).find(waits) ?? sparse.find((part) => part.key === key) ?? [])
     .sort((a, b) => a.submittedMs - b.submittedMs);
   const groupOf = (entries: readonly OpenEntry[], spec: TaskSpec | null): WaitingGroup[] =>
-    entries[0] === undefined
-      ? []
-      : [{ ids: entries.map(({ id }) => id), spec, waitedMs: nowMs - entries[0].submittedMs }];
+    [true, false].flatMap((areSuspects) => {
+      const alike = entries.filter((entry) => suspects.has(leaseKey(entry)) === areSuspects);
+      if (alike[0] === undefined) return [];
+      const waitedMs = nowMs - alike[0].submittedMs;
+      return { ids: alike.map(({ id }) => id), spec, waitedMs, ...(areSuspects && { isSuspect: true }) };
+    });
   const unreadable = (entries: readonly OpenEntry[], error: string): WaitingGroup[] =>
     groupOf(entries, null).map((group) => ({ ...group, error }));
   const read = await inParallel(candidates.slice(0, MAX_READS), async (entry) => {
@@ -180,13 +186,21 @@ export async function readWaiting(store: QueueStore, leaseMs: number): Promise<W
   return { groups, hasMore: open.more || singles.length < unread.length, running: held.size, nowMs };
 }
 
-/** A task that has ended stays in the queue until a node archives it, for example after an interrupted cancellation. */
-async function finalLeases(store: QueueStore, keys: readonly string[]): Promise<ReadonlySet<string>> {
-  const found = await inParallel(keys, async (key) => {
+/**
+ * Returns the keys of the leases of ended tasks, and of suspects. A task that has ended stays in the queue until a node
+ * archives it, for example after an interrupted cancellation.
+ */
+async function readLeases(
+  store: QueueStore,
+  keys: readonly string[],
+): Promise<Record<'ended' | 'suspects', Set<string>>> {
+  const found = { ended: new Set<string>(), suspects: new Set<string>() };
+  await inParallel(keys, async (key) => {
     const lease = parseLease((await store.get(key))?.body ?? '');
-    return lease.ok && finalLease(lease.value) ? [key] : [];
+    if (lease.ok && finalLease(lease.value)) found.ended.add(key);
+    else if (lease.ok && isSuspect(lease.value)) found.suspects.add(key);
   });
-  return new Set(found.flat());
+  return found;
 }
 
 const whyUnreadable = (error: string): WaitReason => ({

@@ -8,10 +8,11 @@
  */
 import { failure, type Result } from '../../../result.js';
 import { after, earliest, type MonoMs, NEVER } from '../../../time.js';
+import { isCulprit, isSuspect } from '../../queue/crashes.js';
 import { leaseKey, type OpenEntry } from '../../queue/keys.js';
 import { countConsecutiveLosses, MAX_LOST } from '../../queue/leases.js';
 import { parseLease, parseTaskSpec } from '../../queue/parse.js';
-import { type Run, type TaskSpec, taskKey } from '../../queue/task.js';
+import { type Lease, type Run, type TaskSpec, taskKey } from '../../queue/task.js';
 import type { StoredObject } from '../port.js';
 import { callStore } from '../requests.js';
 import {
@@ -19,7 +20,8 @@ import {
   type FreeResources,
   fits,
   freeResources,
-  hasSpareCapacity,
+  isEmptyNode,
+  looksAtQueue,
   occupyingTasks,
   subtractTask,
 } from '../resources.js';
@@ -29,11 +31,12 @@ import { log, scheduleIfFuture } from '../step.js';
 import { archiveTask } from './archive.js';
 import { orderBySize } from './by-size.js';
 import { cacheableFolders, cachedDataShare } from './cached-data.js';
-import { claimTask, failUnrecoverableTask } from './claim.js';
+import { claimTask, failUnrecoverableTask, freeSuspect } from './claim.js';
 import { claimStatus, findSpec, forgetQueuedTask, recordObservedLease, selectAgainBy } from './observed.js';
 import { withoutPinningTasks } from './oversized.js';
-import { KEYS_PER_PAGE, type QueueView } from './queue-state.js';
+import { KEYS_PER_PAGE, type ObservedLease, type QueueView } from './queue-state.js';
 import { fitsBeside, fitsOnEmptyNode } from './starvation.js';
+import { withLossCauses } from './suspects.js';
 
 /** If tasks need data, the worker considers this many more of them than it has slots, to find some with cached data. */
 const LOOKAHEAD = 4;
@@ -49,6 +52,8 @@ interface Shortlist {
 
 interface ShortlistedTask {
   readonly spec: TaskSpec;
+  /** The lease that a claim replaces, or null if there is none. */
+  readonly lease: Lease | null;
   /** The starving task ahead of this one, for which it must leave resources, or null if there is none. */
   readonly starving: TaskSpec | null;
 }
@@ -60,7 +65,7 @@ export function reconcileSelection(state: WorkerState): void {
   queue.nextSelectionMs = NEVER;
   if (!acceptsTasks(state) || queue.lastPollStartMs === null) return;
   const free = freeResources(state);
-  if (!hasSpareCapacity(free)) return;
+  if (!looksAtQueue(state, free)) return;
 
   if (isViewOutdated(state)) {
     queue.nextPollMs = earliest(queue.nextPollMs, state.nowMs);
@@ -118,7 +123,7 @@ function buildShortlist(state: WorkerState, free: FreeResources): Shortlist {
   // Among mixed sizes, the list must reach the small tasks that fill the gaps beside the large ones.
   const limit = state.role.hasMixedSizes
     ? queue.candidates.length
-    : free.slots + (anyTaskNeedsData(queue) ? LOOKAHEAD : 0);
+    : Math.max(1, free.slots) + (anyTaskNeedsData(queue) ? LOOKAHEAD : 0);
   const tasks: ShortlistedTask[] = [];
   let unread = 0;
   let starving: TaskSpec | null = null;
@@ -147,18 +152,37 @@ function buildShortlist(state: WorkerState, free: FreeResources): Shortlist {
     if (status.type === 'finished') {
       archiveTask(state, { spec, lease: status.lease });
       forgetQueuedTask(queue, key);
-    } else if (status.type === 'reclaimable' && countConsecutiveLosses(status.lease) >= MAX_LOST) {
-      failUnrecoverableTask(state, spec, status.observed, status.lease);
-    } else if (!canSuspend(state, spec)) {
+      continue;
+    }
+    const lease = status.type === 'reclaimable' ? withLossCauses(state, status.observed, status.lease) : null;
+    if (status.type === 'reclaimable') {
+      if (lease === null) unread++;
+      if (lease === null || settleLosses(state, spec, status.observed, lease)) continue;
+    }
+    if (!canSuspend(state, spec)) {
       log(state, 'debug', 'task-waits', { task: key, reason: 'This node cannot suspend tasks.' });
+    } else if (needsOwnNode({ lease }) && !isEmptyNode(state)) {
+      // A suspect needs the whole node, so no later task may start beside the ones that it waits for.
+      if (isStarving && starving === null && free.slots > 0 && fitsOnEmptyNode(state, spec)) break;
     } else if (!fits(spec, free)) {
       if (isStarving && starving === null && fitsOnEmptyNode(state, spec)) starving = spec;
     } else if (starving === null || fitsBeside(spec, free, starving)) {
-      tasks.push({ spec, starving });
+      tasks.push({ spec, lease, starving });
     }
   }
   return { tasks, isWaitingForReads: unread > 0 };
 }
+
+/** Fails or frees a lease if the losses of its nodes call for that. Returns false if the task can be claimed as it is. */
+function settleLosses(state: WorkerState, spec: TaskSpec, observed: ObservedLease, lease: Lease): boolean {
+  if (isCulprit(lease) || countConsecutiveLosses(lease) >= MAX_LOST)
+    failUnrecoverableTask(state, spec, observed, lease);
+  else if (lease.state === 'held' && isSuspect(lease)) freeSuspect(state, spec, observed, lease);
+  else return false;
+  return true;
+}
+
+const needsOwnNode = ({ lease }: Pick<ShortlistedTask, 'lease'>): boolean => lease !== null && isSuspect(lease);
 
 function anyTaskNeedsData({ specs, parts }: QueueView): boolean {
   const needsData = (spec: Pick<TaskSpec, 'data' | 'workdir'> | null | undefined): boolean =>
@@ -174,10 +198,14 @@ function claimShortlisted(state: WorkerState, tasks: ShortlistedTask[], initiall
   const cachedShare = ({ spec }: ShortlistedTask): number => cachedDataShare(cacheableFolders(spec), state.cachedData);
   // The sort is stable, so tasks with equal shares stay in queue order. Among mixed sizes, the size matters more.
   if (!state.role.hasMixedSizes) tasks.sort((a, b) => cachedShare(b) - cachedShare(a));
+  // An empty node is rare, and may have been launched for the suspect, so only a more urgent task comes before that.
+  const priority = Math.max(...tasks.map(({ spec }) => spec.priority));
+  const comesFirst = (task: ShortlistedTask): number => Number(needsOwnNode(task) && task.spec.priority === priority);
+  tasks.sort((a, b) => comesFirst(b) - comesFirst(a));
   let free = initiallyFree;
-  for (const { spec, starving } of tasks) {
+  for (const { spec, lease, starving } of tasks) {
     const stillFits = starving === null ? fits(spec, free) : fitsBeside(spec, free, starving);
-    if (!stillFits) continue;
+    if (!stillFits || (needsOwnNode({ lease }) && !isEmptyNode(state))) continue;
     const running = occupyingTasks(state).map((task) => task.spec);
     const reason = state.options.admit?.(spec, running) ?? null;
     if (reason !== null) {
@@ -185,7 +213,8 @@ function claimShortlisted(state: WorkerState, tasks: ShortlistedTask[], initiall
       selectAgainBy(state, after(state.nowMs, state.timings.pollMs));
       continue;
     }
-    claimTask(state, spec);
+    claimTask(state, spec, lease);
+    if (needsOwnNode({ lease })) return;
     free = subtractTask(free, spec);
   }
 }

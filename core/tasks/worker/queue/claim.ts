@@ -24,13 +24,14 @@ import { after, type MonoMs, NEVER } from '../../../time.js';
 import { stateInGate } from '../../gates/decide.js';
 import { parseGate } from '../../gates/gate.js';
 import { isOpenIn } from '../../queue/arrays.js';
+import { crashesOf, isCulprit, isSuspect } from '../../queue/crashes.js';
 import { leaseKey, openKey } from '../../queue/keys.js';
 import { type Lease, type TaskSpec, taskKey } from '../../queue/task.js';
 import type { StoreOutcome } from '../port.js';
 import { callStore } from '../requests.js';
-import { freeResources, selectDevices } from '../resources.js';
+import { freeResources, isEmptyNode, selectDevices } from '../resources.js';
 import { beginLeaseWrite, emptyLeaseState, UNKNOWN_ETAG } from '../running/lease-writes.js';
-import { claimedLease, unrecoverableLease } from '../running/next-lease.js';
+import { claimedLease, freedLease, unrecoverableLease } from '../running/next-lease.js';
 import type { IncomingHandoff, LostLease, OpenCheck, OwnedTask } from '../running/task-state.js';
 import type { WorkerState } from '../state.js';
 import { log, scheduleIfFuture } from '../step.js';
@@ -39,6 +40,7 @@ import { removeRevivedTask } from './archive.js';
 import { hasOwnId } from './duplicates.js';
 import { forgetQueuedTask, lastSeenOpenMs, leaseAgeMs, recordObservedLease } from './observed.js';
 import type { ObservedLease } from './queue-state.js';
+import { blameCulprit } from './suspects.js';
 
 /** Adds a task to this node. It occupies resources from now on, although the node does not hold its lease yet. */
 export function addTask(
@@ -94,23 +96,39 @@ export function addTask(
   return task;
 }
 
-/** A first claim may have to wait for a look at the gates. The task then stays a candidate. */
-export function claimTask(state: WorkerState, spec: TaskSpec): void {
+/**
+ * A first claim may have to wait for a look at the gates. The task then stays a candidate.
+ * @param previous the free or expired lease, or null if the task has none
+ */
+export function claimTask(state: WorkerState, spec: TaskSpec, previous: Lease | null): void {
   const observed = state.queue.leases.get(taskKey(spec));
   if (observed === undefined && !hasOwnId(state, spec)) return;
-  const previous = observed?.lease === 'invalid' ? null : (observed?.lease ?? null);
+  const isAlone = previous !== null && isSuspect(previous);
+  invariant(!isAlone || isEmptyNode(state), 'Only a node without tasks claims a suspect.');
   const task = addTaskFromQueue(state, spec, observed, previous);
   // Only a claim that creates the lease can revive an archived task.
   if (observed !== undefined && spec.gate === undefined) task.openCheck = null;
   state.counters.claims++;
-  beginLeaseWrite(state, task, claimedLease(state, spec, previous, previousRunMs(state, observed, previous)), 'claim');
+  const next = claimedLease(state, spec, previous, previousRunMs(state, observed, previous), isAlone);
+  beginLeaseWrite(state, task, next, 'claim');
 }
 
 /** Marks a task that has lost its node too often as failed, instead of running it again. */
 export function failUnrecoverableTask(state: WorkerState, spec: TaskSpec, observed: ObservedLease, lease: Lease): void {
   const task = addTaskFromQueue(state, spec, observed, lease);
+  if (isCulprit(lease)) blameCulprit(state, lease);
   log(state, 'error', 'task-unrecoverable', { task: task.key, fencingToken: lease.fencingToken });
   beginLeaseWrite(state, task, unrecoverableLease(state, lease, previousRunMs(state, observed, lease)), 'failed');
+}
+
+/**
+ * Frees the expired lease of a suspect. The task may wait for an empty node for longer than EC2 remembers the lost one,
+ * and the sizer and `synkti status` learn only from the lease that it needs such a node.
+ */
+export function freeSuspect(state: WorkerState, spec: TaskSpec, observed: ObservedLease, lease: Lease): void {
+  const task = addTaskFromQueue(state, spec, observed, lease);
+  log(state, 'warn', 'task-suspected', { task: task.key, crashes: crashesOf(lease).length });
+  beginLeaseWrite(state, task, freedLease(state, lease, previousRunMs(state, observed, lease)), 'free');
 }
 
 /** Adds a queued task to this node, so that its first write is conditional on the lease that was observed. */

@@ -8,6 +8,7 @@
  */
 import { after, earliest, type MonoMs, monoMs } from '../../../time.js';
 import { arrayMemberSpec } from '../../queue/arrays.js';
+import { runsAlone } from '../../queue/crashes.js';
 import type { OpenEntry } from '../../queue/keys.js';
 import { countConsecutiveLosses, MAX_LOST } from '../../queue/leases.js';
 import { type Lease, taskKey } from '../../queue/task.js';
@@ -89,13 +90,14 @@ export function findSpec(queue: QueueView, entry: OpenEntry): ObservedSpec | und
 
 /**
  * True if the task is known to be for another kind of node. It must not count toward a limit of candidates, or it could
- * hide the tasks behind it. Any node handles a task whose lease needs a read, or that must be failed or archived.
+ * hide the tasks behind it. Any node handles a task whose lease needs a read, or that may have to be failed or archived.
  */
 export function isForOtherNodes(state: WorkerState, entry: OpenEntry): boolean {
   const spec = findSpec(state.queue, entry)?.spec;
   if (spec == null || couldRun(state, spec)) return false;
   const status = claimStatus(state, taskKey(entry));
-  const isLost = status.type === 'reclaimable' && countConsecutiveLosses(status.lease) >= MAX_LOST;
+  const isLost =
+    status.type === 'reclaimable' && (countConsecutiveLosses(status.lease) >= MAX_LOST || runsAlone(status.lease));
   return !isLost && status.type !== 'needs-read' && status.type !== 'finished';
 }
 

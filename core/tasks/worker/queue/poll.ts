@@ -19,7 +19,7 @@ import { isApparentlyFree } from '../../queue/leases.js';
 import { taskKey } from '../../queue/task.js';
 import type { StoreListing, StoreOutcome } from '../port.js';
 import { callStore, hasPendingRequest } from '../requests.js';
-import { acceptsTasks, freeResources, hasSpareCapacity } from '../resources.js';
+import { acceptsTasks, freeResources, looksAtQueue } from '../resources.js';
 import type { WorkerState } from '../state.js';
 import { log, scheduleIfFuture } from '../step.js';
 import { orphanGraceMs, retryDelayMs, S3_CLOCK_RESOLUTION_MS } from '../timings.js';
@@ -76,7 +76,7 @@ export function pollSoon(state: WorkerState, delayMs: number): void {
 function shouldPoll(state: WorkerState): boolean {
   if (!acceptsTasks(state)) return false;
   const isFirst = state.queue.lastPollStartMs === null;
-  return isFirst || hasSpareCapacity(freeResources(state)) || isWatcher(state) || state.role.surveysDemand;
+  return isFirst || looksAtQueue(state, freeResources(state)) || isWatcher(state) || state.role.surveysDemand;
 }
 
 function startPoll(state: WorkerState): void {

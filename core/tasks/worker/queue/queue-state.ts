@@ -1,10 +1,10 @@
 /** What a node knows about the task queue in S3. poll.ts refreshes this view, and choose.ts claims tasks from it. */
 
 import type { TaskDemand } from '../../../scaling/demand.js';
-import type { MonoMs } from '../../../time.js';
+import type { MonoMs, WallMs } from '../../../time.js';
 import type { ArrayPart } from '../../queue/arrays.js';
 import type { ArrayEntry, OpenEntry } from '../../queue/keys.js';
-import type { Lease, TaskSpec } from '../../queue/task.js';
+import type { Attempt, Lease, TaskSpec } from '../../queue/task.js';
 
 export const KEYS_PER_PAGE = 1_000;
 
@@ -160,11 +160,21 @@ export interface Survey {
   /** The result for the poll that started at `seenMs`, or null before the first one. */
   result: { readonly demand: TaskDemand; readonly seenMs: MonoMs } | null;
   /** The node that held each task's lease when it was last read, by task key. */
-  holders: Map<string, { readonly node: string; readonly readMs: MonoMs }>;
+  holders: Map<string, { readonly node: string; readonly isAlone: boolean; readonly readMs: MonoMs }>;
   /** The longest time of a finished member of each array, as far as this node has seen: see oversized.ts. */
   readonly arrayRunMs: Map<string, number>;
   /** When the oldest and the newest task that this node has seen were submitted, and the last poll that this includes. */
   submissions: { readonly firstMs: number; readonly lastMs: number; readonly pollMs: MonoMs | null } | null;
   /** When an incomplete survey continues. */
   dueMs: MonoMs;
+}
+
+/** What this node knows about nodes that were lost with their tasks: see suspects.ts. */
+export interface Losses {
+  /** An execution on this node from before this time belongs to an earlier agent process. */
+  readonly agentStartedMs: WallMs;
+  /** What EC2 has said, by instance ID. */
+  readonly nodes: Map<string, { readonly askedMs: MonoMs; cause: Attempt['lossCause'] | 'pending' }>;
+  /** The instance IDs of the nodes that were crashed by a task which this node has failed for that. */
+  readonly blamedNodes: Set<string>;
 }

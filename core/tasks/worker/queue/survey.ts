@@ -7,9 +7,10 @@ import type { Resources } from '../../../resources.js';
 import { MAX_PLANNED_TASKS, type Need, type PlacedTask, type TaskDemand, taskNeed } from '../../../scaling/demand.js';
 import { after, earliest } from '../../../time.js';
 import { MINUTE_MS, SECOND_MS } from '../../../units.js';
+import { isSuspect, runsAlone } from '../../queue/crashes.js';
 import type { OpenEntry } from '../../queue/keys.js';
 import { isMovable, taskKey } from '../../queue/task.js';
-import { acceptsTasks, couldRun, totalResources } from '../resources.js';
+import { acceptsTasks, couldRun, isAloneHere, totalResources } from '../resources.js';
 import { canSuspend } from '../running/suspend.js';
 import type { WorkerState } from '../state.js';
 import { scheduleIfFuture } from '../step.js';
@@ -85,7 +86,12 @@ function collectDemand(state: WorkerState): TaskDemand | null {
     const { spec } = observed;
     if (spec === null) continue;
     if (place !== 'waiting') {
-      running.push({ id: spec.id, need: needOf(state, spec), node: place.node, isMovable: isMovable(spec) });
+      running.push({
+        id: spec.id,
+        need: withRoom(needOf(state, spec), place.isAlone),
+        node: place.node,
+        isMovable: isMovable(spec),
+      });
       hasCriuElsewhere ||= spec.suspend === true;
     } else if (!canSuspend(state, spec)) {
       needingCriu.push(taskNeed(spec));
@@ -93,7 +99,7 @@ function collectDemand(state: WorkerState): TaskDemand | null {
       const isSmall = couldRun(state, spec);
       if (isSmall) small++;
       newestMs = Math.max(newestMs, entry.submittedMs);
-      if (isSmall || !isBeyond) waiting.push(needOf(state, spec));
+      if (isSmall || !isBeyond) waiting.push(withRoom(needOf(state, spec), isWaitingSuspect(state, entry)));
     }
   }
   if (reads > 0) return null;
@@ -114,15 +120,27 @@ function collectDemand(state: WorkerState): TaskDemand | null {
   };
 }
 
+/** A suspect follows no other task on its node, however short it is. */
+function withRoom(need: Need, isAlone: boolean): Need {
+  const { shortRunMs: _, ...rest } = need;
+  return isAlone ? { ...rest, isAlone } : need;
+}
+
+function isWaitingSuspect({ queue }: WorkerState, entry: OpenEntry): boolean {
+  const lease = queue.leases.get(taskKey(entry))?.lease;
+  return lease != null && lease !== 'invalid' && isSuspect(lease);
+}
+
 /** A task that is over or invalid is `nowhere`. The place is `unknown` until the task's lease has been read. */
 function findPlace(
   state: WorkerState,
   entry: OpenEntry,
   staying: ReadonlySet<string>,
-): { readonly node: string } | 'waiting' | 'nowhere' | 'unknown' {
+): { readonly node: string; readonly isAlone: boolean } | 'waiting' | 'nowhere' | 'unknown' {
   const { queue, survey, timings, nowMs } = state;
   const key = taskKey(entry);
-  if (state.tasks.has(key)) return { node: state.options.identity.id };
+  const own = state.tasks.get(key);
+  if (own !== undefined) return { node: state.options.identity.id, isAlone: isAloneHere(own) };
   const observed = queue.leases.get(key);
   if (observed === undefined) return 'waiting';
   const { lease, looksFree } = observed;
@@ -136,6 +154,7 @@ function findPlace(
   survey.holders.delete(key);
   if (lease.state === 'free' || claimStatus(state, key).type === 'reclaimable') return 'waiting';
   if (lease.holder === null) return 'nowhere';
-  survey.holders.set(key, { node: lease.holder, readMs: nowMs });
-  return { node: lease.holder };
+  const place = { node: lease.holder, isAlone: runsAlone(lease) };
+  survey.holders.set(key, { ...place, readMs: nowMs });
+  return place;
 }

@@ -228,7 +228,7 @@ export function handleLeaseResponse(state: WorkerState, task: OwnedTask, respons
       removeReleasedTask(state, task, lease);
       return;
     case 'free':
-      if (executionOutcome(task) === 'interrupted') state.counters.interrupted++;
+      if (task.stopReason !== null && executionOutcome(task) === 'interrupted') state.counters.interrupted++;
       announceTask(state);
       removeReleasedTask(state, task, lease);
       recordObservedLease(state, task.key, etag, lease);

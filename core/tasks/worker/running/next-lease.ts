@@ -7,6 +7,7 @@ import { taskNeed } from '../../../scaling/demand.js';
 import { instanceSize } from '../../../scaling/instance-sizes.js';
 import type { WallMs } from '../../../time.js';
 import { shareOf } from '../../fit.js';
+import { crashesOf, isCulprit, loneCrashesOf } from '../../queue/crashes.js';
 import { type AttemptEnd, closeAttempt, MAX_LOST, unclaimedLease, withLine } from '../../queue/leases.js';
 import {
   type Attempt,
@@ -31,40 +32,56 @@ export const newNonce = (state: WorkerState): string => `${state.noncePrefix}-${
  * Returns a lease that makes this node the holder.
  * @param previous the free or expired lease, or null for a task's first claim
  * @param previousRunMs how long the previous execution is known to have run, or null if that is unknown
+ * @param isAlone true if this node will start no other task beside this one
  */
 export function claimedLease(
   state: WorkerState,
   spec: TaskSpec,
   previous: Lease | null,
   previousRunMs: number | null,
+  isAlone = false,
 ): Lease {
   const attempts = previous === null ? [] : closeLostAttempt(previous, previousRunMs, state.wallMs);
   const fencingToken = (previous?.fencingToken ?? 0) + 1;
+  const attempt = { ...newAttempt(state, spec, fencingToken), ...(isAlone && { isAlone }) };
   return {
     ...(previous ?? unclaimedLease(spec)),
     state: 'held',
     fencingToken,
     holder: state.options.identity.id,
     nonce: newNonce(state),
-    attempts: trimAttempts([...attempts, newAttempt(state, spec, fencingToken)]),
+    attempts: trimAttempts([...attempts, attempt]),
     saveProblem: null,
   };
 }
 
+/** Returns a free lease in place of an expired one. It records the loss of its holder. */
+export const freedLease = (state: WorkerState, previous: Lease, previousRunMs: number | null): Lease => ({
+  ...previous,
+  state: 'free',
+  fencingToken: previous.fencingToken + 1,
+  holder: null,
+  nonce: newNonce(state),
+  attempts: closeLostAttempt(previous, previousRunMs, state.wallMs),
+});
+
 /** Returns a lease that fails a task for good, because the task has lost its node too often. */
-export function unrecoverableLease(state: WorkerState, previous: Lease, previousRunMs: number | null): Lease {
-  const explanation =
-    `The task failed because ${MAX_LOST} executions in a row were lost because of their node and made no progress. ` +
-    'If other tasks failed at the same time, one of them may have crashed these nodes. Retry the tasks one at a time.';
-  return {
-    ...previous,
-    state: 'failed',
-    fencingToken: previous.fencingToken + 1,
-    holder: null,
-    nonce: newNonce(state),
-    attempts: closeLostAttempt(previous, previousRunMs, state.wallMs),
-    tail: withLine(previous.tail, explanation),
-  };
+export const unrecoverableLease = (state: WorkerState, previous: Lease, previousRunMs: number | null): Lease => ({
+  ...freedLease(state, previous, previousRunMs),
+  state: 'failed',
+  tail: withLine(previous.tail, isCulprit(previous) ? explainCrashes(previous) : TOO_MANY_LOSSES),
+});
+
+const TOO_MANY_LOSSES =
+  `The task failed because ${MAX_LOST} executions in a row were lost because of their node and made no progress. ` +
+  'If other tasks failed at the same time, one of them may have crashed these nodes. Retry the tasks one at a time.';
+
+function explainCrashes(lease: Lease): string {
+  const lone = loneCrashesOf(lease).map(({ instanceId }) => instanceId);
+  return (
+    `The task failed because it crashes its node: ${crashesOf(lease).length} nodes were lost without a notice while it ran, ` +
+    `and ${lone.join(' and ')} ran no other task. Check whether it exhausts the node's memory, processes, or disk.`
+  );
 }
 
 /**

@@ -212,6 +212,7 @@ describe('the selection of tasks', () => {
       'get',
       text({ ...held, holder: 'i-9', attempts: held.attempts.map((a) => ({ ...a, instanceId: 'i-9' })) }),
     );
+    bench.send({ type: 'node-described', instanceId: 'i-9', node: null });
     const call = bench.answer('put', { etag: '"2"' });
     expect(call).toMatchObject({ etag: '"l"' });
     expect(leaseOf(call)).toMatchObject({
