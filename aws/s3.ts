@@ -293,7 +293,12 @@ const SLOT_RECORD = {
   launched: optional((field) => field.fields({ instanceId: text, atMs: time })),
   plan: optional((field) => field.fields(PLAN)),
   refusal: optional((field) =>
-    field.fields({ generation: count, ...REFUSAL_CAUSE, sized: optional((sized) => sized.fields(SIZE_REFUSAL)) }),
+    field.fields({
+      generation: count,
+      ...REFUSAL_CAUSE,
+      sized: optional((sized) => sized.fields(SIZE_REFUSAL)),
+      isSpotOnly: optional((flag) => flag.boolean(false)),
+    }),
   ),
 } satisfies Readers;
 

@@ -237,6 +237,8 @@ export interface LaunchRefusal extends RefusalCause {
   readonly generation: number;
   /** This is present only for a slot that has a size. */
   readonly sized?: SizeRefusal;
+  /** True if EC2 has refused only spot capacity for this generation so far. Release 0.5.0 does not record that. */
+  readonly isSpotOnly?: boolean;
 }
 
 /** Why the widest requests for one size have failed. */

@@ -17,6 +17,7 @@ import { createEnvelope, readKeyring } from '../gossip/keyring.js';
 import { NodeHost, type NodeHostOptions } from '../host/host.js';
 import { maintainNodesFile, nodesFilePath } from '../host/nodes-file.js';
 import { queueToWatch, watchBacklog } from '../host/sqs-backlog.js';
+import { DISKS, watchDisks } from '../machine/full-disk.js';
 import { measureMachine } from '../machine/machine-size.js';
 import { readGpus, startUsageReports } from '../machine/usage.js';
 import { pollImds } from '../metadata/imds-poller.js';
@@ -134,7 +135,7 @@ async function tryListen(
   }
 }
 
-/** Starts the loops that send interruption signals and usage measurements to the controller. */
+/** Starts the loops that send interruption signals, full disks, and usage measurements to the controller. */
 function startPolling({ log, clock, imds, cloud, shutdown }: Agent, host: NodeHost, targets: EventTargets): void {
   pollImds(
     imds,
@@ -142,6 +143,7 @@ function startPolling({ log, clock, imds, cloud, shutdown }: Agent, host: NodeHo
     (signal, status, body) => host.push({ type: 'imds', signal, status, body }),
     shutdown,
   );
+  watchDisks(DISKS, (event) => host.push(event), shutdown);
   startUsageReports({
     metrics: () => host.state.spec.scaling?.targets.map(({ metric }) => metric) ?? [],
     openTasks() {

@@ -25,6 +25,7 @@ import {
   isLiveNode,
   nextSlotLaunch,
 } from '../slots/nodes.js';
+import { rebalancePauseMs } from '../slots/rebalance-pause.js';
 import type { ReplacementReason } from '../slots/replacement-reasons.js';
 import { isPaused, slotsOf } from '../spec/spec.js';
 import { type WallMs, wallMs } from '../time.js';
@@ -57,6 +58,8 @@ export function evaluateInterruption(
     if (isPaused(policy, cluster.wallMs)) return notNeeded('paused');
     // The agent is working, but its safety check or a long task has postponed the replacement.
     if ((node.blockedDisruption ?? node.longTasksSinceMs ?? null) !== null) return notNeeded('node-waits');
+    const pauseMs = rebalancePauseMs(node.slotLaunch, cluster.nodes);
+    if (pauseMs > 0 && cluster.wallMs - node.launchTimeMs < pauseMs) return notNeeded('node-waits');
   }
   return replaceEarly(node, cluster, signal === 'rebalance' ? signal : 'maintenance');
 }

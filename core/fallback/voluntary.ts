@@ -6,10 +6,12 @@
  * To add a kind, add a row here, its name in slots/replacement-reasons.ts, and a line in docs/fallback-functions.md.
  */
 import type { NodeView } from '../cloud.js';
+import { releaseState } from '../release/record.js';
 import { hasOnlyFailedVersion } from '../release/versions.js';
 import { checkSafety, poolName, type SafetyView } from '../safety/check.js';
 import { generationOf, inSlot, isHolder, isLeaving, isLiveNode, isReclaimed, nextSlotLaunch } from '../slots/nodes.js';
 import { REPLACEMENT_REASONS, type ReplacementReason } from '../slots/replacement-reasons.js';
+import { PAUSED_REBALANCE, STOPPED_UPDATE } from '../slots/tags.js';
 import { isPaused, type Spec } from '../spec/spec.js';
 import type { ActionOfType } from './action.js';
 import {
@@ -74,22 +76,31 @@ type Check = 'serving' | 'update' | 'pause' | 'blocked' | 'failure' | 'version' 
 /** Each check returns why the replacement must not start, or null if it may. */
 const CHECKS: Readonly<Record<Check, (node: NodeView, row: Replacement, facts: Facts) => string | null>> = {
   serving: (_, { reason }, { allSlotsServe }) => (allSlotsServe ? null : blockedText(reason, 'not every slot serves')),
-  // A rolling update replaces the old nodes anyway, and would compete for their slots.
+  // A rolling update replaces the old nodes anyway, and would compete for their slots. A failed version replaces none.
   update: (_, { reason }, { spec, live, release }) =>
-    release === undefined || live.some((node) => isOutdated(node, spec, release))
+    release === undefined || (!hasFailed(spec, release) && live.some((node) => isOutdated(node, spec, release)))
       ? blockedText(reason, 'a rolling update may be in progress')
       : null,
   pause: (_, { reason }, { spec, wallMs }) =>
     isPaused(spec.policy, wallMs) ? blockedText(reason, 'voluntary disruptions are paused') : null,
   // If an agent is holding back a disruption of its own, the cluster is not stable enough for another one.
-  blocked: (_, __, { live }) => {
-    const waiting = live.find(({ blockedDisruption = null }) => blockedDisruption !== null);
+  // A backoff and a failed version can last for days, and say nothing about that.
+  blocked: (_, { reason }, { spec, live, release }) => {
+    const isLasting = (text: string): boolean =>
+      text.startsWith(PAUSED_REBALANCE) ||
+      (text.startsWith(STOPPED_UPDATE) && reason !== 'update' && hasFailed(spec, release));
+    const waiting = live.find(({ blockedDisruption: text = null }) => text !== null && !isLasting(text));
     return waiting ? `Node ${waiting.instanceId} has a blocked disruption: ${waiting.blockedDisruption}` : null;
   },
   // The next try comes when EC2 stops listing the failed node, after about an hour.
-  failure: (node, { reason }, { nodes }) => {
+  failure: (node, { reason }, { nodes, spec, release }) => {
+    // Only an update would try that version again, unless there is no other.
+    const countsTrials = reason === 'update' || hasOnlyFailedVersion(spec, release ?? null);
     const isFailure = (other: NodeView): boolean =>
-      generationOf(other) > generationOf(node) && !isHolder(other) && !isReclaimed(other);
+      generationOf(other) > generationOf(node) &&
+      !isHolder(other) &&
+      !isReclaimed(other) &&
+      (countsTrials || other.trial == null);
     const failed = inSlot(node.slotLaunch?.slot ?? -1, nodes).find(isFailure);
     return failed ? blockedText(reason, `the last replacement, ${failed.instanceId}, did not take over`) : null;
   },
@@ -102,6 +113,9 @@ const CHECKS: Readonly<Record<Check, (node: NodeView, row: Replacement, facts: F
     return result.safe ? null : result.reason;
   },
 };
+
+const hasFailed = (spec: Spec, release: Facts['release']): boolean =>
+  releaseState(spec, release ?? null).state === 'failed';
 
 const blockedText = (reason: ReplacementReason, cause: string): string =>
   `The ${REPLACEMENT_REASONS[reason].title} is blocked because ${cause}.`;

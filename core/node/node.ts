@@ -21,11 +21,12 @@ import { deliverOutcome, expireCalls } from './calls.js';
 import { handleStopRequest, reconcileLeaving } from './drain/draining.js';
 import { handleImds, reconcileInterruption } from './drain/interruption.js';
 import { reconcilePostponement } from './drain/postponed-replacement.js';
+import { reportRebalancePause } from './drain/rebalance-pause.js';
 import { reconcileBlockedDisruption } from './drain/safety.js';
 import { reconcileTaskWait } from './drain/tasks.js';
 import { reconcileCanary } from './health/canary.js';
 import { reconcileRepair } from './health/repair.js';
-import { handleWorkloadStatus, reconcileServing, reconcileStart } from './health/serving.js';
+import { handleDiskReport, handleWorkloadStatus, reconcileServing, reconcileStart } from './health/serving.js';
 import { addNewTargets } from './health/targets.js';
 import { checkInvariants } from './invariants.js';
 import { reconcileVacancies } from './launch/empty-slots.js';
@@ -81,6 +82,8 @@ const CONTROLLERS: readonly ((state: NodeState, step: Step) => void)[] = [
   // is polled after reconcileLeaving, which holds back the node's replacement while a read is pending.
   reconcileSpec,
   reconcileScaling,
+  // After all that can block a disruption, because their reasons matter more.
+  reportRebalancePause,
   // These two clear the wait and the block, unless a controller above renewed them in this step.
   reconcileTaskWait,
   reconcileBlockedDisruption,
@@ -155,6 +158,9 @@ function handleEvent(state: NodeState, event: NodeEvent, step: Step): void {
       return;
     case 'workload':
       handleWorkloadStatus(state, event.name, event.status, step);
+      return;
+    case 'disk':
+      handleDiskReport(state, event.fullDisk, step);
       return;
     case 'output':
       handleOutput(state, event.name, event.text);

@@ -18,6 +18,8 @@ export type NodeEvent =
   | { readonly type: 'outcome'; readonly id: number; readonly outcome: Outcome }
   /** Sent whenever the health changes, and otherwise about once per second, or every 250 ms during a drain. */
   | { readonly type: 'workload'; readonly name: string; readonly status: WorkloadStatus }
+  /** A disk has become full, which a path on it names, or none is full any longer. */
+  | { readonly type: 'disk'; readonly fullDisk: string | null }
   /** The response to `read-output`. */
   | { readonly type: 'output'; readonly name: string; readonly text: string }
   /** What peers should know about this node's memory and tasks. The host can send it at any rate. */

@@ -137,6 +137,8 @@ export class NodeState {
   readonly replicas: ReplicaState;
   readonly release: ReleaseProgress;
   readonly repair = new RepairState();
+  /** A path on a disk that is full, or null if none is. It keeps its value once a drain has begun. */
+  fullDisk: string | null = null;
 
   // Batch tasks, as the host reports them
 
@@ -169,6 +171,8 @@ export class NodeState {
   isRiskUnhandled = false;
   /** True while an early replacement is wanted but has not passed the safety check. */
   wantsEarlyReplacement = false;
+  /** How long the node must have run before it launches that replacement: see slots/rebalance-pause.ts. */
+  rebalancePauseMs = 0;
   /** Whether this node wants to keep or to release a standby node in its slot. */
   standby: Meta['standby'] = 'none';
   /** When each newer node in this slot became healthy, by instance ID. Nodes that are not healthy are not listed. */

@@ -25,9 +25,12 @@ export const isHolder = (node: NodeView): boolean => isLiveNode(node) && !isLeav
 
 export const isServing = (node: NodeView): boolean => isLiveNode(node) && node.phase === 'serving';
 
+/** True if restarts have not cured the node's workload. */
+export const needsRepair = ({ repair }: NodeView): boolean => repair != null && repair.action !== 'restarted';
+
 /** The state tag stays `serving` when a workload fails later. These tags report such a failure. */
-export const reportsFailure = ({ failedCheck, crashLoop, repair }: NodeView): boolean =>
-  failedCheck != null || crashLoop != null || (repair != null && repair.action !== 'restarted');
+export const reportsFailure = (node: NodeView): boolean =>
+  node.failedCheck != null || node.crashLoop != null || needsRepair(node);
 
 /** Returns the node's generation, or 0 if it has no valid slot tags. */
 export const generationOf = (node: NodeView): number => node.slotLaunch?.generation ?? 0;

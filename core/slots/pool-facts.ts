@@ -31,7 +31,9 @@ export function placedNodes(nodes: readonly NodeView[], wallMs: WallMs, warned?:
     const successors = nodesIn(slot).filter((other) => generationOf(other) > generation);
     const isReclaimed = warned?.has(node.instanceId) === true || wasJustReclaimed(node, successors, wallMs);
     const status = isReclaimed && lifecycle === 'spot' ? 'reclaimed' : isHolder(node) ? 'staying' : 'gone';
-    return [{ slot, generation, zone, instanceType, lifecycle, status }];
+    const hasServed = node.phase === 'serving' || node.drain?.hasServed === true;
+    const wasPassedOver = !isHolder(node) && (node.drain?.cause === 'surplus' || (node.trial != null && !hasServed));
+    return [{ slot, generation, zone, instanceType, lifecycle, status, ...(wasPassedOver && { wasPassedOver }) }];
   });
 }
 
@@ -56,11 +58,13 @@ export function findFailedZones(nodes: readonly NodeView[], spec: Spec, wallMs: 
     node.templateVersion === spec.launch.templateVersion &&
     !isServing(node) &&
     !isInterrupted(node);
+  const isCanary = ({ slotLaunch }: NodeView): boolean =>
+    serving.some((node) => node.repair?.action === 'shared' && node.slotLaunch?.slot === slotLaunch?.slot);
   const hasFailed = (node: NodeView): boolean =>
     hasFailedTrial(node) ||
     hasFailedToBoot(node) ||
     isUnhealthy(node) ||
-    (isLiveNode(node) && (node.phase ?? null) === null && isBootOverdue(node, spec.policy, wallMs));
+    (isLiveNode(node) && (node.phase ?? null) === null && isBootOverdue(node, spec.policy, wallMs) && !isCanary(node));
   // A node that served and has left since, for example in a scale-in, speaks for its zone too.
   const worked = [...serving, ...nodes.filter((node) => node.drain?.hasServed === true && !hasFailed(node))];
   const hasRecovered = ({ zone, launchTimeMs }: NodeView): boolean =>

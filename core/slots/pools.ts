@@ -32,6 +32,8 @@ export interface PlacedNode {
    * - gone: it has ended or drains for another reason
    */
   readonly status: 'staying' | 'reclaimed' | 'gone';
+  /** True if it has left without taking over its slot, like a failed trial. The slot then keeps the place that it had. */
+  readonly wasPassedOver?: boolean;
 }
 
 /** What a caller knows about the cluster. */
@@ -202,7 +204,9 @@ function layoutOf(spec: PoolsSpec, ownSlot: number, nodes: readonly PlacedNode[]
   const slots = [...new Set([...slotsOf(spec), ownSlot])].sort((a, b) => a - b);
   const isStaying = (node: PlacedNode | undefined): node is PlacedNode => node?.status === 'staying';
   const byRank = (a: PlacedNode, b: PlacedNode): number =>
-    Number(isStaying(a)) - Number(isStaying(b)) || a.generation - b.generation;
+    Number(isStaying(a)) - Number(isStaying(b)) ||
+    Number(b.wasPassedOver === true) - Number(a.wasPassedOver === true) ||
+    a.generation - b.generation;
   const lastNodes = new Map([...nodes].sort(byRank).map((node) => [node.slot, node]));
   const isOpen = (slot: number): boolean => slot === ownSlot || !isStaying(lastNodes.get(slot));
   const staying = slots.flatMap((slot) => (isOpen(slot) ? [] : (lastNodes.get(slot) ?? [])));

@@ -91,13 +91,15 @@ function withRefusal(state: Provisioning, error: CloudError, isAboutSize: boolea
   const refusal = refusalOf(error, slotLaunch);
   if (refusal === null) return state;
   const size = round?.size;
-  let sized = refusalFor(state.refusal, slotLaunch)?.sized;
+  const earlier = refusalFor(state.refusal, slotLaunch);
+  const isSpotOnly = refusal.kind === 'capacity' && capacityType === 'spot' && (earlier === null || earlier.isSpotOnly);
+  let sized = earlier?.sized;
   if (isAboutSize && size !== undefined) {
     const cause = { kind: refusal.kind, code: refusal.code };
     const answer = capacityType === 'spot' ? { spot: cause } : { onDemand: cause };
     sized = { ...currentAnswers(sized, size, wallMs), size, atMs: wallMs, ...answer };
   }
-  return { ...state, refusal: { ...refusal, ...(sized && { sized }) } };
+  return { ...state, refusal: { ...refusal, ...(sized && { sized }), ...(isSpotOnly && { isSpotOnly }) } };
 }
 
 const isNarrow = ({ plan, slotLaunch }: Provisioning): boolean => planFor(plan, slotLaunch)?.isNarrow === true;

@@ -86,8 +86,30 @@ function phaseFromTags(tags: Tags): NodePhase | null {
 /** The words by which the `failedCheck` tag reports a failed pull. The name of the image follows. */
 export const FAILED_PULL = 'cannot pull the image';
 
+/** EC2's limit for the length of a tag's value. */
+export const MAX_TAG_LENGTH = 256;
+
+/** The `failedCheck` tag of a node whose task worker is unhealthy. */
+export const FAILED_WORKER = 'the task worker cannot read the queue, or cannot start tasks';
+
+/** The `failedCheck` tag ends with a full disk, if there is one. Earlier releases show that as part of the text. */
+export function failedCheckTag(check: string, fullDisk: string | null): string {
+  if (fullDisk === null) return check.slice(0, MAX_TAG_LENGTH);
+  const disk = `the disk of ${fullDisk} is full`;
+  return check === '' ? disk : `${check.slice(0, MAX_TAG_LENGTH - disk.length - 2)}; ${disk}`;
+}
+
+/** Returns the parts of that tag. Each is null if the tag lacks it. */
+export function splitFailedCheck(text: string | null | undefined): { check: string | null; fullDisk: string | null } {
+  const [suffix = '', fullDisk = null] = /(?:^|; )the disk of (\/[\w/.-]*) is full$/.exec(text ?? '') ?? [];
+  return { check: text?.slice(0, text.length - suffix.length) || null, fullDisk };
+}
+
 /** The prefix of the `blockedDisruption` tag on a node whose rolling update has stopped. */
 export const STOPPED_UPDATE = 'update: ';
+
+/** The prefix of that tag on a node whose early replacement backs off: see rebalance-pause.ts. */
+export const PAUSED_REBALANCE = 'rebalance: ';
 
 /** The count is followed by an expiry time in Unix seconds, because a node that fails cannot clear its tag. */
 export const aliveMembersTag = (aliveMembers: number, untilMs: WallMs): string =>
@@ -125,15 +147,19 @@ interface DrainReport {
   readonly cause: string;
   /** False if the node drains without ever having served. */
   readonly hasServed: boolean;
+  /** True if a rebalance recommendation has made the node replace itself early. */
+  readonly wasWarned?: boolean;
 }
 
 /** Returns a text such as `1767225600 surplus never-served`. The deadline is in Unix seconds. */
-export const drainTag = ({ deadlineMs, cause, hasServed }: DrainReport): string =>
-  `${Math.ceil(deadlineMs / SECOND_MS)} ${cause}${hasServed ? '' : ' never-served'}`;
+export const drainTag = ({ deadlineMs, cause, hasServed, wasWarned }: DrainReport): string =>
+  `${Math.ceil(deadlineMs / SECOND_MS)} ${cause}${hasServed ? '' : ' never-served'}${wasWarned ? ' warned' : ''}`;
 
 function drainFromTag(text: string | undefined): DrainReport | null {
-  const [, seconds, cause = '', unserved] = /^(\d{1,12}) ([a-z-]{1,32})( never-served)?/.exec(text ?? '') ?? [];
-  return seconds === undefined ? null : { deadlineMs: Number(seconds) * SECOND_MS, cause, hasServed: !unserved };
+  const [, seconds, cause = '', unserved, warned] =
+    /^(\d{1,12}) ([a-z-]{1,32})( never-served)?( warned)?/.exec(text ?? '') ?? [];
+  if (seconds === undefined) return null;
+  return { deadlineMs: Number(seconds) * SECOND_MS, cause, hasServed: !unserved, ...(warned && { wasWarned: true }) };
 }
 
 /** Parses a load such as `cpu=45 requests=80.5`, and ignores invalid parts. */

@@ -23,16 +23,17 @@ export interface RollingUpdate {
 
 /** A voluntary disruption that the node wants to start but must not: see safety.ts. */
 export interface BlockedDisruption {
-  /** The type `update` stands for a rolling update that has halted. */
-  readonly type: VoluntaryDisruption['type'] | 'update';
+  /** The type `update` stands for a rolling update that has halted, and `rebalance` for an early replacement. */
+  readonly type: VoluntaryDisruption['type'] | 'update' | 'rebalance';
   /**
    * Either the result of the safety check, or one of these:
    * - `paused`: the policy has paused voluntary disruptions.
    * - `on-demand-request`: a task with a deadline needs this on-demand node.
    * - `stopped`: the update has halted.
    * - `tasks`: the node waits for tasks without checkpoints.
+   * - `backoff`: the earlier nodes of the slot were replaced early too.
    */
-  readonly cause: UnsafeCause | 'paused' | 'on-demand-request' | 'stopped' | 'tasks';
+  readonly cause: UnsafeCause | 'paused' | 'on-demand-request' | 'stopped' | 'tasks' | 'backoff';
   /** One sentence for the operator. */
   readonly reason: string;
   /** When a disruption of this type was first blocked. A change of the cause does not reset it. */

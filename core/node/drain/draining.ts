@@ -27,6 +27,7 @@ import { slotsOf } from '../../spec/spec.js';
 import { after, earliest, type MonoMs, NEVER, type WallMs } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { isCallPending, sendCall } from '../calls.js';
+import { isCanary } from '../health/canary-state.js';
 import { changeRegistration } from '../health/targets.js';
 import { isAnyWorkloadRunning } from '../health/workload-health.js';
 import type { Target } from '../health/workload-state.js';
@@ -122,7 +123,8 @@ export function handleStopRequest(
   // Only a signal sets a time limit, because systemd kills an agent that does not exit after one.
   const dueMs = reason === 'signal' ? after(step.nowMs, drainMs + STOP_GRACE_MS) : NEVER;
   state.stopDueMs = earliest(state.stopDueMs ?? NEVER, dueMs);
-  if (state.drain === null) leave(state, 'stop', null, step);
+  // The reconciler stops a canary that misses its boot timeout. A replacement for it would skip the cluster's backoff.
+  if (state.drain === null) leave(state, isCanary(state) ? 'surplus' : 'stop', null, step);
 }
 
 /** Advances the drain, and ends the node afterwards. */
@@ -268,7 +270,8 @@ function writeIncidentReport(state: Writable<'calls'>, { drainSteps }: Drain, st
   if (isUpToDate) return;
   const { cluster, bucket } = state.spec;
   const { zone, instanceType, lifecycle } = state.identity;
-  const body = JSON.stringify({ format: 1, cluster, zone, instanceType, lifecycle, ...drainSteps });
+  const fullDisk = state.fullDisk ?? undefined;
+  const body = JSON.stringify({ format: 1, cluster, zone, instanceType, lifecycle, ...drainSteps, fullDisk });
   if (written === null) step.emit({ type: 'save-log', bucket, key: `final-logs/${id}.log` });
   const onResponse = (node: Writable<'incidentReport'>, { ok }: Outcome, { nowMs, rng }: Step): void => {
     node.incidentReport = ok ? { written: body, dueMs: nowMs } : { written, dueMs: after(nowMs, backoffMs(1, rng)) };

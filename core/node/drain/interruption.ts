@@ -34,6 +34,7 @@ import { findStandIns } from '../scaling/stand-ins.js';
 import type { Step } from '../step.js';
 import { type LeaveFields, leave } from './draining.js';
 import { longTasksSinceMs } from './long-tasks.js';
+import { isEarlyReplacementPaused } from './rebalance-pause.js';
 import { blockDisruption, isDisruptionAllowed } from './safety.js';
 import { areTasksMovable } from './tasks.js';
 
@@ -139,6 +140,7 @@ function replaceEarly(
 ): void {
   if (!state.wantsEarlyReplacement) return;
   if (findReplacement(state) === null && !state.provisionings.has(state.identity.slotLaunch.slot)) {
+    if (isEarlyReplacementPaused(state, step)) return;
     if (longTasksSinceMs(state, step) !== null || !isDisruptionAllowed(state, 'replace', step)) return;
     provision(state, 'best-effort', nextLaunchInOwnSlot(state), step);
   }

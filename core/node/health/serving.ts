@@ -8,6 +8,7 @@ import type { Outcome } from '../../cloud.js';
 import { liveMembers } from '../../gossip/gossip.js';
 import { invariant } from '../../invariant.js';
 import { failedStarts, findNodes, inSlot, isHolder, isServing } from '../../slots/nodes.js';
+import { rebalancePauseMs } from '../../slots/rebalance-pause.js';
 import { decideBeforeServing } from '../../slots/surplus.js';
 import { after } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
@@ -37,7 +38,7 @@ function checkEc2(state: Writable<'calls'>, step: Step): void {
 }
 
 function handleEc2Check(
-  state: Writable<'ec2CheckDueMs' | 'failedStartsBefore' | 'repair' | LeaveFields>,
+  state: Writable<'ec2CheckDueMs' | 'failedStartsBefore' | 'rebalancePauseMs' | 'repair' | LeaveFields>,
   outcome: Outcome<'findNodes'>,
   step: Step,
 ): void {
@@ -57,6 +58,7 @@ function handleEc2Check(
   }
   if (state.phase !== 'checking') return;
   state.failedStartsBefore = failedStarts(inSlot(identity.slotLaunch.slot, outcome.value)).length;
+  state.rebalancePauseMs = rebalancePauseMs(identity.slotLaunch, outcome.value);
   const decision = decideBeforeServing({ id: identity.id, slotLaunch: identity.slotLaunch }, outcome.value);
   startServing(state, step);
   if (decision !== 'stay') leave(state, decision, null, step);
@@ -117,6 +119,13 @@ function registerReadyTargets(state: Writable<'targets' | 'calls'>, step: Step):
       changeRegistration(state, target, 'register', step);
     }
   }
+}
+
+/** A drain removes the containers and so can free the disk, but its report must still say that the disk was full. */
+export function handleDiskReport(state: Writable<'fullDisk'>, fullDisk: string | null, step: Step): void {
+  if (state.leaving !== null) return;
+  state.fullDisk = fullDisk;
+  if (fullDisk !== null) step.log('error', 'disk-full', { path: fullDisk });
 }
 
 /** Records the host's report on a workload. A report on an unknown workload is ignored. */

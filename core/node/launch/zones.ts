@@ -6,7 +6,7 @@
 import { liveMembers, members } from '../../gossip/gossip.js';
 import { isLive, type Member } from '../../gossip/member.js';
 import { releaseState } from '../../release/record.js';
-import { provenSpec } from '../../release/versions.js';
+import { hasWorked, provenSpec } from '../../release/versions.js';
 import { findFailedZones, placedNodes, RECLAIMED_POOL_MS } from '../../slots/pool-facts.js';
 import { type PlacedNode, type PoolFacts, zonesOf } from '../../slots/pools.js';
 import type { Provisioning } from '../../slots/provisioning-state.js';
@@ -15,8 +15,7 @@ import { type Spec, slotsOf } from '../../spec/spec.js';
 import type { Context } from '../../time.js';
 import { HOUR_MS } from '../../units.js';
 import type { ReadonlyState } from '../access.js';
-import { isCanary } from '../health/canary-state.js';
-import { hasWorkingPredecessor, predecessors } from '../peers/membership.js';
+import { hasWorkingPredecessor } from '../peers/membership.js';
 
 /** Combines gossip, which is faster, with the nodes that EC2 listed for this launch, which include booting ones. */
 export function poolFacts(state: ReadonlyState, { slot, listed }: Provisioning, spec: Spec, ctx: Context): PoolFacts {
@@ -41,9 +40,15 @@ export function poolFacts(state: ReadonlyState, { slot, listed }: Provisioning, 
   failedZones.push(...Object.keys(failedGenerations));
   // The reconciler stops a replacement that does not become healthy.
   const { generation } = state.identity.slotLaunch;
+  // A version that has not worked anywhere says nothing about a zone, except to the launch that tries it once more.
+  const isOtherTrial = (revision: string): boolean =>
+    spec.launch.trial === undefined &&
+    revision !== state.revision &&
+    isCurrent(revision, state.spec) &&
+    !hasWorked(revision, state.spec, state.release.record);
   for (const { meta } of known) {
     const isSuccessor = meta.slotLaunch.slot === slot && meta.slotLaunch.generation > generation;
-    if (isSuccessor && meta.leaving?.cause === 'stop') failedZones.push(meta.zone);
+    if (isSuccessor && meta.leaving?.cause === 'stop' && !isOtherTrial(meta.revision)) failedZones.push(meta.zone);
   }
   if (state.leaving === null && state.update?.isHalted === false) {
     // A replacement that has failed drains as surplus. Gossip shows that sooner than the release record.
@@ -62,11 +67,10 @@ const isStoppedUnhealthy = ({ leaving, drain, unhealthySinceMs }: ReadonlyState)
 
 /**
  * True if this node was stopped while it was unhealthy, and the node that it was to replace still works. Its own
- * replacement would end that node for nothing. Whoever wanted the move tries again. So does the sick node of a canary,
- * after a pause.
+ * replacement would end that node for nothing. Whoever wanted the move tries again.
  */
 export const isFailedMove = (state: ReadonlyState): boolean =>
-  isStoppedUnhealthy(state) && (isCanary(state) ? predecessors(state).length > 0 : hasWorkingPredecessor(state));
+  isStoppedUnhealthy(state) && hasWorkingPredecessor(state);
 
 function placeMember(state: ReadonlyState, member: Member, { wallMs }: Context): PlacedNode {
   const { slotLaunch, zone, instanceType, lifecycle, standby } = member.meta;
@@ -80,7 +84,11 @@ function placeMember(state: ReadonlyState, member: Member, { wallMs }: Context):
   const mayBeInterrupted = isSelf && leaving?.cause === 'stop' && hasOtherPool;
   const isReclaimed = lifecycle === 'spot' && (isAtRisk || isInterrupted || mayBeInterrupted);
   const status = isReclaimed ? 'reclaimed' : isLive(member) && leaving === null ? 'staying' : 'gone';
-  return { slot: slotLaunch.slot, generation: slotLaunch.generation, zone, instanceType, lifecycle, status };
+  const { slot, generation } = slotLaunch;
+  const own = state.identity.slotLaunch;
+  const isOwnSuccessor = slot === own.slot && generation > own.generation;
+  const wasPassedOver = status !== 'staying' && (leaving?.cause === 'surplus' || isOwnSuccessor);
+  return { slot, generation, zone, instanceType, lifecycle, status, wasPassedOver };
 }
 
 /** The zones in which the spec's version has had a node that did not become healthy, as far as this node knows. */

@@ -6,7 +6,15 @@
 import { type CloudError, isDenied, type Outcome } from '../../cloud.js';
 import { liveMembers } from '../../gossip/gossip.js';
 import { parseAnswers } from '../../relay/recent.js';
-import { aliveMembersTag, drainTag, FAILED_PULL, TAG } from '../../slots/tags.js';
+import {
+  aliveMembersTag,
+  drainTag,
+  FAILED_PULL,
+  FAILED_WORKER,
+  failedCheckTag,
+  MAX_TAG_LENGTH,
+  TAG,
+} from '../../slots/tags.js';
 import { digestOf } from '../../spec/revision.js';
 import { runsTasks } from '../../spec/spec.js';
 import { after } from '../../time.js';
@@ -15,11 +23,10 @@ import type { ReadonlyState, Writable } from '../access.js';
 import { isCallPending, sendCall } from '../calls.js';
 import { isInLaunchLoop, longTasksTag } from '../drain/long-tasks.js';
 import { isCanary } from '../health/canary-state.js';
+import { workloadHealth } from '../health/workload-health.js';
 import type { Step } from '../step.js';
 import type { OwnTag } from './tag-state.js';
 
-/** EC2's limit for the length of a tag's value. */
-const MAX_VALUE_LENGTH = 256;
 /** If EC2 denies the write of a tag, the node retries after this time. */
 const DENIED_RETRY_MS = HOUR_MS;
 /** The phase matters more than the other tags, so a failed write is retried soon. */
@@ -53,14 +60,14 @@ export function reconcileOwnTags(
     writeMeasurement(state, 'answers', answers, hasNewFailures(state.ownTags.answers.written, answers), step);
   }
   // A node that ends keeps this tag, which tells later launches that it failed in its zone.
-  if (state.leaving === null) writeOwnTag(state, 'failedCheck', firstFailedCheck(state), step);
+  if (state.leaving === null) writeOwnTag(state, 'failedCheck', describeFailure(state, step), step);
   writePhase(state, step);
 }
 
 function writeBlockedDisruption(state: Writable<'calls'>, step: Step): void {
   const { blockedDisruption: blocked, phaseTag } = state;
   if (blocked !== null && !step.scheduleIfFuture(after(blocked.sinceMs, REPORT_BLOCK_AFTER_MS))) {
-    writeOwnTag(state, 'blockedDisruption', `${blocked.type}: ${blocked.reason}`.slice(0, MAX_VALUE_LENGTH), step);
+    writeOwnTag(state, 'blockedDisruption', `${blocked.type}: ${blocked.reason}`.slice(0, MAX_TAG_LENGTH), step);
     return;
   }
   // The reconciler spares a node that postpones its drain or is draining, so one of the two tags must always say so.
@@ -134,9 +141,13 @@ function writePhase(state: Writable<'phaseTag' | 'calls'>, step: Step): void {
     }
     tags[TAG.workloads] = digestOf(state.revision);
   }
-  const isNewDrain = state.leaving !== null && (written === null || written === 'serving');
-  if (isNewDrain && !omitsOtherTags)
-    tags[TAG.drain] = drainTag({ ...state.leaving, hasServed: state.phaseTag.hasServed });
+  const { leaving, spec, interruption, phaseTag } = state;
+  const isNewDrain = leaving !== null && (written === null || written === 'serving');
+  if (isNewDrain && !omitsOtherTags) {
+    const wasWarned =
+      leaving.cause === 'superseded' && spec.policy.rebalance === 'replace' && interruption.risk?.cause === 'rebalance';
+    tags[TAG.drain] = drainTag({ ...leaving, hasServed: phaseTag.hasServed, wasWarned });
+  }
   const onResponse = (node: Writable<'phaseTag'>, outcome: Outcome, { nowMs }: Step): void => {
     const { phaseTag } = node;
     node.phaseTag = outcome.ok
@@ -180,15 +191,26 @@ function crashLoopingWorkloads({ workloads }: ReadonlyState): string {
   return names.slice(1, 200);
 }
 
+/** Readers take this tag as a failure of the node, so it names a full disk only while a workload fails. */
+function describeFailure(state: ReadonlyState, step: Step): string {
+  const check = firstFailedCheck(state, step);
+  const isFailing = state.fullDisk !== null && (check !== '' || workloadHealth(state) === 'unhealthy');
+  return failedCheckTag(check, isFailing ? state.fullDisk : null);
+}
+
 /** A node registers with the load balancer only when it is healthy, so only its agent knows why it is not. */
-function firstFailedCheck({ workloads }: ReadonlyState): string {
-  for (const { status } of workloads.values()) {
+function firstFailedCheck({ workloads, timings }: ReadonlyState, step: Step): string {
+  let worker = '';
+  for (const { status, isRestartable, unhealthySinceMs } of workloads.values()) {
     // A container that has no image is never checked.
     const lacksImage = status.health !== 'healthy' && status.lastExit?.includes(FAILED_PULL) === true;
     const reason = lacksImage ? status.lastExit : status.failedCheck;
-    if (reason) return reason.slice(0, MAX_VALUE_LENGTH);
+    if (reason) return reason;
+    // The task worker has no health check. It retries by itself, so a short failure is not worth a tag.
+    const isWorkerDown = !isRestartable && status.health === 'unhealthy' && unhealthySinceMs !== null;
+    if (isWorkerDown && !step.scheduleIfFuture(after(unhealthySinceMs, timings.brokenMs))) worker = FAILED_WORKER;
   }
-  return '';
+  return worker;
 }
 
 /** An answer relay's recent figures. Only its agent knows them, and the reconciler turns them into metrics. */

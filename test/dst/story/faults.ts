@@ -136,11 +136,12 @@ export const DEFECTS: Commands = {
     world.breakages.add(breakage);
     endLater(call, () => world.breakages.delete(breakage));
   },
-  /** The service fails its checks on the chosen nodes. A restart cures it only if it is `hung`. */
+  /** The service fails its checks on the chosen nodes. A restart cures it only if it is `hung`. With `disk`, a full disk is the cause. */
   sicken(call) {
     const illness = call.words.has('hung') ? 'hung' : 'lasting';
     const machines = machinesOf(call);
     for (const machine of machines) machine.illness = illness;
+    if (call.words.has('disk')) for (const machine of machines) machine.deliver({ type: 'disk', fullDisk: '/' });
     endLater(call, () => {
       for (const machine of machines) machine.illness = null;
     });

@@ -112,6 +112,7 @@ export const incidentTitle = (incident: Incident): string =>
 export function whatHappened(incident: Incident): string {
   const { node, slotLaunch, atMs, deadlineMs, launchedMs, instanceId, writtenBy } = incident;
   const why = causeOf(incident).text;
+  const disk = incident.fullDisk === undefined ? '' : ` The disk of ${incident.fullDisk} was full.`;
   const lived = launchedMs === null ? '' : ` It ran for ${elapsedText(atMs - launchedMs)}.`;
   const notice = deadlineMs === null ? '' : `, with ${secondsText(deadlineMs - atMs)} of notice left`;
   const by =
@@ -120,7 +121,7 @@ export function whatHappened(incident: Incident): string {
       : writtenBy === 'fallback'
         ? ' It left no report, so a fallback function wrote this one.'
         : ' There is no report.';
-  return `${instanceId} (slot ${slotLaunch.slot}.${slotLaunch.generation}, ${node.instanceType} ${node.lifecycle} in ${node.zone}) left the cluster at ${timeText(atMs)} UTC: ${why}${notice}.${lived}${by}`;
+  return `${instanceId} (slot ${slotLaunch.slot}.${slotLaunch.generation}, ${node.instanceType} ${node.lifecycle} in ${node.zone}) left the cluster at ${timeText(atMs)} UTC: ${why}${notice}.${disk}${lived}${by}`;
 }
 
 const BAR = 24;

@@ -21,6 +21,8 @@ export interface Incident {
   readonly cause: DrainCause | 'silent';
   /** Why a newer node took over the slot. Null: the cause is not `superseded`, or no launch record says why. */
   readonly reason: ReplacementReason | null;
+  /** A path on a disk that was full when the drain began. Absent: none was, or the report does not say. */
+  readonly fullDisk?: string;
   /** When the event was detected. For a node failure, the best estimate from EC2. */
   readonly atMs: number;
   readonly deadlineMs: number | null;
@@ -104,6 +106,7 @@ export function incidentOf(report: Report, facts: IncidentFacts): Incident {
     slotLaunch,
     cause: report.cause,
     reason: takeover?.reason ?? null,
+    ...(report.fullDisk !== undefined && { fullDisk: report.fullDisk }),
     atMs: report.detectedMs,
     deadlineMs,
     writtenBy: report.writtenBy,

@@ -44,6 +44,7 @@ const report = z
     replacement: instanceId.nullable(),
     // Reports of older agents do not have this field.
     requestsLost: count.nullable().default(null),
+    fullDisk: z.string().max(200).transform(printable).optional().catch(undefined),
     writtenBy: z.literal('fallback').optional(),
   })
   .transform(({ format: _, writtenBy, ...rest }) => ({ ...rest, writtenBy: writtenBy ?? ('node' as const) }));

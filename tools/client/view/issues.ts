@@ -1,14 +1,13 @@
 /** Finds the issues of a cluster. Each is a sentence, and the most severe ones come first. */
 
-import { repairText } from '../../../core/release/repair-tag.js';
 import { neededAfterLoss, poolName, possibleLossesOf } from '../../../core/safety/check.js';
 import { scaledTasks } from '../../../core/scaling/node-sizes.js';
 import { slotRange } from '../../../core/scaling/scaler.js';
 import { attemptCapacityType } from '../../../core/slots/launch.js';
-import { isBootOverdue, partitionedNodes } from '../../../core/slots/nodes.js';
+import { partitionedNodes } from '../../../core/slots/nodes.js';
 import { isSpotQuota, refusalProblem, refusalSummary } from '../../../core/slots/refusal.js';
 import { slotLabel } from '../../../core/slots/slot-generation.js';
-import { FAILED_PULL, STOPPED_UPDATE } from '../../../core/slots/tags.js';
+import { PAUSED_REBALANCE, STOPPED_UPDATE } from '../../../core/slots/tags.js';
 import { isPaused, runsOnlyTasks, type Spec, slotsOf } from '../../../core/spec/spec.js';
 import { countText, elapsedText, timeText } from '../../../core/text/format.js';
 import { wallMs } from '../../../core/time.js';
@@ -17,6 +16,7 @@ import type { Answers, OpsNode } from './answers.js';
 import { findCanaryIssues } from './canary-issues.js';
 import { findDrainIssues } from './drain-issues.js';
 import { findLaunchIssues } from './launch-issues.js';
+import { findNodeIssues } from './node-issues.js';
 import { findReleaseIssues } from './release-issues.js';
 import { findReplicaIssues } from './replica-issues.js';
 import {
@@ -41,7 +41,7 @@ export function findIssues(
 ): Issue[] {
   const found = [
     ...slotIssues(view),
-    ...view.nodes.flatMap((row) => nodeIssues(row, view.spec)),
+    ...view.nodes.flatMap((row) => findNodeIssues(row, view.spec)),
     ...findCanaryIssues(view),
     ...partitions(view),
     ...findReplicaIssues(view, answers),
@@ -152,66 +152,6 @@ function slotRecordText(
   return `. ${failed}, and the next one requests ${attemptCapacityType(hint.attempt, spec.launch.onDemandAfter)} capacity`;
 }
 
-function nodeIssues(row: NodeRow, spec: Spec): Issue[] {
-  const { node, condition, ageMs } = row;
-  if (condition === 'ending') return [];
-  const found: Issue[] = [];
-  if (node.slotLaunch === null) {
-    const text = `${node.instanceId} has the tags of the cluster but no slot. The reconciler terminates it.`;
-    found.push(issueOf('no-slot', text, [row]));
-  }
-  const bad = row.health.filter(({ isHealthy }) => !isHealthy);
-  const logs = `synkti logs ${node.slotLaunch?.slot ?? node.instanceId}`;
-  const output = (workload = suspectWorkload(bad, spec)): string =>
-    workload === undefined ? logs : `${logs} --workload ${workload}`;
-  const add = (kind: Issue['kind'], text: string, cause: string, command: string): void =>
-    void found.push({ ...issueOf(kind, text, [row]), cause, command });
-  if (condition === 'unhealthy') {
-    const reason = bad.map((one) => one.failedCheck ?? one.reason ?? one.state ?? 'not registered').join('; ');
-    const text = `${place(row)} runs but is not healthy: ${reason}.`;
-    if (bad.some((one) => one.reason === 'Target.NotInUse')) {
-      const fix = `The load balancer does not use ${node.zone}. Enable that zone, or run: synkti avoid-zone ${node.zone}`;
-      found.push(issueOf('unhealthy', `${text} ${fix}`, [row]));
-    } else add('unhealthy', text, `Not healthy: ${node.failedCheck || reason}.`, output());
-  } else if (node.failedCheck?.includes(FAILED_PULL)) {
-    const reason = node.failedCheck.replace(/\.$/, '');
-    add('unhealthy', `${place(row)} has no image: ${reason}.`, `No image: ${reason}.`, 'synkti doctor');
-  } else if (node.failedCheck && condition === 'serving') {
-    const text = `${place(row)} fails the health check of its agent: ${node.failedCheck}.`;
-    add('unhealthy', text, `Not healthy: ${node.failedCheck}.`, output());
-  } else if (node.failedCheck && condition === 'booting') {
-    const text = `${place(row)} is not healthy yet. Its last check: ${node.failedCheck}.`;
-    add('starting', text, `Not healthy yet: ${node.failedCheck}.`, output());
-  }
-  const looping = node.crashLoop ?? null;
-  if (looping !== null) {
-    const command = output(looping.split(' ')[0]);
-    const text = `${place(row)} restarts ${looping} again and again. For its output: ${command}`;
-    add('crash-loop', text, `The agent restarts ${looping} again and again.`, command);
-  }
-  const repair = node.repair ?? null;
-  if (repair !== null) {
-    const isWorker = spec.workloads.some(({ kind, name }) => kind === 'tasks' && name === repair.workload);
-    const command = isWorker ? logs : output(repair.workload);
-    const cause = `${isWorker ? 'The task worker cannot read the queue, or cannot start tasks. ' : ''}${repairText(repair)}`;
-    const text = `${place(row).replace(/,$/, '')}: ${cause} For its output: ${command}`;
-    add(repair.action === 'shared' ? 'shared-failure' : 'repair', text, cause, command);
-  }
-  if (condition === 'booting' && isBootOverdue(node, spec.policy, wallMs(node.launchTimeMs + ageMs))) {
-    const limit = elapsedText(spec.policy.bootTimeoutMs);
-    const text = `${place(row)} was launched ${elapsedText(ageMs)} ago but does not serve yet. After ${limit}, the agents replace it.`;
-    add('stuck-boot', text, `Still not serving after ${limit}, so the agents launch a replacement.`, logs);
-  }
-  return found;
-}
-
-/** Returns the workload behind a failing target, or the only one. Otherwise, only the agent's log can name it. */
-function suspectWorkload(bad: NodeRow['health'], { workloads }: Spec): string | undefined {
-  const services = workloads.filter(({ kind }) => kind !== 'tasks');
-  const failing = services.find(({ targetGroupArns }) => bad.some(({ arn }) => targetGroupArns.includes(arn)));
-  return (failing ?? (services.length === 1 ? services[0] : undefined))?.name;
-}
-
 export const usesSpot = ({
   launch,
   desired,
@@ -305,7 +245,11 @@ function waiting(view: Observed, answers: Pick<Answers, 'specChangedMs'>): Issue
   for (const row of nodes) {
     const why = row.node.blockedDisruption ?? null;
     if (why === null || why.startsWith(STOPPED_UPDATE)) continue;
-    found.push(issueOf('unsafe', `The safety check blocks a disruption on ${idOf(row)}: ${why}`, [row]));
+    found.push(
+      why.startsWith(PAUSED_REBALANCE)
+        ? issueOf('replacement-delayed', `${idOf(row)} is at risk. ${why.slice(PAUSED_REBALANCE.length)}`, [row])
+        : issueOf('unsafe', `The safety check blocks a disruption on ${idOf(row)}: ${why}`, [row]),
+    );
   }
   if (isPaused(spec.policy, wallMs(atMs))) {
     const { pausedUntilMs } = spec.policy;
@@ -325,8 +269,6 @@ function listText(names: readonly string[]): string {
 
 const isServing = ({ condition }: NodeRow): boolean => condition === 'serving';
 const idOf = ({ node }: NodeRow): string => node.instanceId;
-const place = ({ node }: NodeRow): string =>
-  node.slotLaunch === null ? node.instanceId : `Slot ${node.slotLaunch.slot}, ${node.instanceId},`;
 
 /**
  * Agents that stopped an update report it in a tag. An agent of an earlier release does not, so an update without

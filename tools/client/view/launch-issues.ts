@@ -2,7 +2,7 @@
 
 import { findLaunchLoops } from '../../../core/fallback/cluster-events.js';
 import { findDelayedReplacements } from '../../../core/fallback/voluntary.js';
-import { generationOf, hasFailedToBoot, isHolder } from '../../../core/slots/nodes.js';
+import { generationOf, hasFailedToBoot, isHolder, needsRepair } from '../../../core/slots/nodes.js';
 import { refusalText } from '../../../core/slots/refusal.js';
 import { wallMs } from '../../../core/time.js';
 import { type Issue, issueOf, type Observed } from './view.js';
@@ -31,10 +31,15 @@ export function findLaunchIssues({ spec, nodes: rows, ended, atMs, refusals, zon
     // The issue `on-demand` already reports a return to spot that finds no capacity.
     const isAvoided = zones.some(({ zone, avoided }) => avoided && zone === row.node.zone);
     const isDue = row.old === true || isAvoided || row.ageMs >= (spec.launch.maxNodeAgeMs ?? Number.POSITIVE_INFINITY);
-    const isReturn = lifecycle === 'on-demand' && !isDue;
+    const isReturn = lifecycle === 'on-demand' && !isDue && !needsRepair(row.node);
     if (found === undefined || found.hasLaunched || !isHolder(row.node) || isReturn) return [];
     if (found.refusal.generation <= generationOf(row.node)) return [];
-    return issueOf('replacement-refused', `${instanceId} gets no replacement. ${refusalText(found.refusal)}`, [row]);
+    const { isSpotOnly, code } = found.refusal;
+    const text =
+      isSpotOnly && spec.launch.onDemandAfter !== null
+        ? `${instanceId} waits for its replacement. EC2 has no capacity for a spot node (${code}), and the cluster has yet to try on-demand capacity.`
+        : `${instanceId} gets no replacement. ${refusalText(found.refusal)}`;
+    return issueOf('replacement-refused', text, [row]);
   });
   return [...loops, ...delayed, ...refused];
 }

@@ -13,7 +13,7 @@ import { s3Calls } from '../../../aws/s3.js';
 import type { NodeView, SlotRecord } from '../../../core/cloud.js';
 import { agedNodes, isOutdated, nodesInAvoidedZones } from '../../../core/fallback/candidates.js';
 import { type ReleaseRecord, releaseIn } from '../../../core/release/record.js';
-import { failedBoots, inSlot, isHolder } from '../../../core/slots/nodes.js';
+import { failedBoots, inSlot, isHolder, needsRepair } from '../../../core/slots/nodes.js';
 import { refusalFor } from '../../../core/slots/refusal.js';
 import type { SlotLaunch } from '../../../core/slots/slot-generation.js';
 import { TAG } from '../../../core/slots/tags.js';
@@ -87,7 +87,7 @@ function dueNodes(spec: Spec, nodes: readonly OpsNode[], release: Answers['relea
   const outdated = live.filter((node) => isOutdated(node, spec, release));
   outdated.sort((a, b) => (a.slotLaunch?.slot ?? 0) - (b.slotLaunch?.slot ?? 0));
   const others = [nodesInAvoidedZones(facts), agedNodes(facts)].flatMap(([first]) => first?.node ?? []);
-  return [...outdated.slice(0, 1), ...others];
+  return [...outdated.slice(0, 1), ...others, ...live.filter(needsRepair)];
 }
 
 async function readRelease(session: Session, { bucket }: Spec): Promise<ReleaseRecord | null> {

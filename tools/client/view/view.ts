@@ -136,6 +136,7 @@ const ISSUE_LEVELS = {
   'crash-loop': 'down',
   'failed-requests': 'down',
   'shared-failure': 'down',
+  'full-disk': 'risk',
   repair: 'risk',
   'stuck-boot': 'risk',
   'stuck-drain': 'risk',

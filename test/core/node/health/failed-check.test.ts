@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { splitFailedCheck } from '../../../../core/slots/tags.js';
 import { Host } from '../host.js';
 
 it('a node that cannot pull its image says so in the same tag', () => {
@@ -22,4 +23,17 @@ it('a node that has never been healthy writes its failed check into a tag, and c
   host.health('healthy');
   host.pass(5_000, ({ call }) => (['registerTarget', 'tagNode'].includes(call.op) ? { ok: true, value: null } : null));
   expect(host.tagValues('synkti:failed-check')).toEqual([failedCheck, '']);
+});
+
+it('names a full disk only while a workload fails, and within the length of a tag', () => {
+  const host = new Host();
+  host.step();
+  host.answer('findNodes', { ok: true, value: [] });
+  host.step({ type: 'disk', fullDisk: '/var/lib/docker' });
+  expect(host.tagValues('synkti:failed-check')).toEqual([]);
+  const failedCheck = 'x'.repeat(300);
+  host.step({ type: 'workload', name: 'api', status: { health: 'starting', inFlight: 0, failedCheck } });
+  const [tag] = host.tagValues('synkti:failed-check');
+  expect(tag).toHaveLength(256);
+  expect(splitFailedCheck(tag)).toEqual({ check: 'x'.repeat(219), fullDisk: '/var/lib/docker' });
 });

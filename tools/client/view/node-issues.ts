@@ -1,0 +1,81 @@
+/** Finds the issues of one node. */
+
+import { repairText } from '../../../core/release/repair-tag.js';
+import { isBootOverdue } from '../../../core/slots/nodes.js';
+import { FAILED_PULL, FAILED_WORKER, splitFailedCheck } from '../../../core/slots/tags.js';
+import type { Spec } from '../../../core/spec/spec.js';
+import { elapsedText } from '../../../core/text/format.js';
+import { wallMs } from '../../../core/time.js';
+import { type Issue, issueOf, type NodeRow } from './view.js';
+
+export function findNodeIssues(row: NodeRow, spec: Spec): Issue[] {
+  const { node, condition, ageMs } = row;
+  if (condition === 'ending') return [];
+  const { check, fullDisk } = splitFailedCheck(node.failedCheck);
+  const found: Issue[] = [];
+  if (node.slotLaunch === null) {
+    const text = `${node.instanceId} has the tags of the cluster but no slot. The reconciler terminates it.`;
+    found.push(issueOf('no-slot', text, [row]));
+  }
+  const bad = row.health.filter(({ isHealthy }) => !isHealthy);
+  const logs = `synkti logs ${node.slotLaunch?.slot ?? node.instanceId}`;
+  const output = (workload = suspectWorkload(bad, spec)): string =>
+    workload === undefined ? logs : `${logs} --workload ${workload}`;
+  const add = (kind: Issue['kind'], text: string, cause: string, command: string): void =>
+    void found.push({ ...issueOf(kind, text, [row]), cause, command });
+  if (condition === 'unhealthy') {
+    const reason = bad.map((one) => one.failedCheck ?? one.reason ?? one.state ?? 'not registered').join('; ');
+    const text = `${place(row)} runs but is not healthy: ${reason}.`;
+    if (bad.some((one) => one.reason === 'Target.NotInUse')) {
+      const fix = `The load balancer does not use ${node.zone}. Enable that zone, or run: synkti avoid-zone ${node.zone}`;
+      found.push(issueOf('unhealthy', `${text} ${fix}`, [row]));
+    } else add('unhealthy', text, `Not healthy: ${check || reason}.`, output());
+  } else if (check?.includes(FAILED_PULL)) {
+    const reason = check.replace(/\.$/, '');
+    add('unhealthy', `${place(row)} has no image: ${reason}.`, `No image: ${reason}.`, 'synkti doctor');
+  } else if (check === FAILED_WORKER) {
+    // The issue of a repair says the same.
+    if (node.repair == null)
+      add('unhealthy', `${place(row)} is not healthy: ${check}.`, `Not healthy: ${check}.`, logs);
+  } else if (check && condition === 'serving') {
+    const text = `${place(row)} fails the health check of its agent: ${check}.`;
+    add('unhealthy', text, `Not healthy: ${check}.`, output());
+  } else if (check && condition === 'booting') {
+    const text = `${place(row)} is not healthy yet. Its last check: ${check}.`;
+    add('starting', text, `Not healthy yet: ${check}.`, output());
+  }
+  if (fullDisk !== null) {
+    const cause = `The disk of ${fullDisk} is full. A new node helps until its disk fills too, so write less, or raise machine.rootVolumeSize.`;
+    add('full-disk', `${place(row).replace(/,$/, '')}: ${cause}`, cause, output());
+  }
+  const looping = node.crashLoop ?? null;
+  if (looping !== null) {
+    const command = output(looping.split(' ')[0]);
+    const text = `${place(row)} restarts ${looping} again and again. For its output: ${command}`;
+    add('crash-loop', text, `The agent restarts ${looping} again and again.`, command);
+  }
+  const repair = node.repair ?? null;
+  if (repair !== null) {
+    const isWorker = spec.workloads.some(({ kind, name }) => kind === 'tasks' && name === repair.workload);
+    const command = isWorker ? logs : output(repair.workload);
+    const cause = `${isWorker ? 'The task worker cannot read the queue, or cannot start tasks. ' : ''}${repairText(repair)}`;
+    const text = `${place(row).replace(/,$/, '')}: ${cause} For its output: ${command}`;
+    add(repair.action === 'shared' ? 'shared-failure' : 'repair', text, cause, command);
+  }
+  if (condition === 'booting' && isBootOverdue(node, spec.policy, wallMs(node.launchTimeMs + ageMs))) {
+    const limit = elapsedText(spec.policy.bootTimeoutMs);
+    const text = `${place(row)} was launched ${elapsedText(ageMs)} ago but does not serve yet. After ${limit}, the agents replace it.`;
+    add('stuck-boot', text, `Still not serving after ${limit}, so the agents launch a replacement.`, logs);
+  }
+  return found;
+}
+
+/** Returns the workload behind a failing target, or the only one. Otherwise, only the agent's log can name it. */
+function suspectWorkload(bad: NodeRow['health'], { workloads }: Spec): string | undefined {
+  const services = workloads.filter(({ kind }) => kind !== 'tasks');
+  const failing = services.find(({ targetGroupArns }) => bad.some(({ arn }) => targetGroupArns.includes(arn)));
+  return (failing ?? (services.length === 1 ? services[0] : undefined))?.name;
+}
+
+const place = ({ node }: NodeRow): string =>
+  node.slotLaunch === null ? node.instanceId : `Slot ${node.slotLaunch.slot}, ${node.instanceId},`;
