@@ -18,7 +18,7 @@ import { isDraft, type LateChange, type MarkerHistory } from '../../../core/task
 import { SECOND_MS } from '../../../core/units.js';
 import { serialQueue } from '../../base/serial-queue.js';
 import { type Baseline, deletedIn, type Touched } from '../files/baseline.js';
-import { type FileInfo, isUnchanged, NS_PER_MS, totalBytes } from '../files/file-info.js';
+import { type FileInfo, identityOf, isUnchanged, NS_PER_MS, totalBytes } from '../files/file-info.js';
 import { isGone } from '../files/open-folder.js';
 import { OwnLinks } from '../files/own-links.js';
 import {
@@ -55,6 +55,8 @@ export interface Snapshot {
   readonly changedNs: bigint;
   /** The raw paths of the baseline's entries that this state lacks. */
   readonly deleted: readonly string[];
+  /** The files of an unconfirmed state that the task had open for writing. */
+  readonly openFiles: readonly FileInfo[];
   /** The caller must remove it. */
   readonly staging: Staging;
 }
@@ -100,6 +102,7 @@ export class Snapshots {
   readonly #ownLinks = new OwnLinks();
   readonly #selector: StateSelector;
   #writers: Writers;
+  readonly #listOpenFiles: () => Iterable<string>;
   #isDraining = false;
   #skipsOutsideLinks = false;
   readonly #busyFiles = new BusyFiles();
@@ -119,6 +122,7 @@ export class Snapshots {
   constructor(paths: SnapshotOptions, writers = HIDDEN_WRITERS) {
     this.#paths = paths;
     this.#writers = writers;
+    this.#listOpenFiles = () => writers.openFiles?.() ?? [];
     this.#selector = new StateSelector(paths, this.#ownLinks);
   }
 
@@ -286,6 +290,8 @@ export class Snapshots {
     touched: Touched,
   ): Promise<SnapshotResult> {
     const marker = request.ignoresMarker ? null : await readMarker(this.#paths.markerPath);
+    // The task can open or close a file between the moment and a look at its descriptors, so there is one on each side.
+    const openBefore = marker === null ? this.#listOpenFiles() : [];
     const scanned = await this.#scan(touched);
     if (!scanned.ok && scanned.error.isTransient) throw new Interference('/');
     if (!scanned.ok) return scanned;
@@ -367,7 +373,9 @@ export class Snapshots {
       const final = withFiles(content, files);
       const changedNs = marker?.changedNs ?? (hasMappedFile ? BigInt(Date.now()) * NS_PER_MS : final.changedNs);
       const [bytes, deleted] = [totalBytes(files), deletedIn(final, touched)];
-      return success({ scan: final, files, bytes, marker, lateChanges, changedNs, deleted, staging });
+      const open = new Set(marker === null ? [...openBefore, ...this.#listOpenFiles()] : []);
+      const openFiles = marker === null ? files.filter((file) => open.has(identityOf(file)) || isMapped(file)) : [];
+      return success({ scan: final, files, bytes, marker, lateChanges, changedNs, deleted, openFiles, staging });
     } finally {
       root.close();
     }

@@ -1,5 +1,10 @@
 /** Describes a state of the checkpoint folder whose files are all in the bucket. */
-import { type CheckpointDetails, NO_DETAILS, type Overlay } from '../../../core/tasks/queue/checkpoint-details.js';
+import {
+  type CheckpointDetails,
+  MAX_OPEN_FILES,
+  NO_DETAILS,
+  type Overlay,
+} from '../../../core/tasks/queue/checkpoint-details.js';
 import { isQuietState } from '../../../core/tasks/queue/checkpoint-states.js';
 import type { Manifest } from '../../../core/tasks/queue/manifest.js';
 import type { CheckpointOrigin, StoredCheckpoint } from './origin.js';
@@ -45,7 +50,8 @@ export function isSameState(a: StoredState, b: StoredState): boolean {
   return a.files.length === b.files.length && fingerprint(a) === fingerprint(b);
 }
 
-export function detailsOf({ scan, files, deleted }: Snapshot, overlay?: Omit<Overlay, 'deleted'>): CheckpointDetails {
+export function detailsOf(snapshot: Snapshot, overlay?: Omit<Overlay, 'deleted'>): CheckpointDetails {
+  const { scan, files, deleted, openFiles } = snapshot;
   const firstPaths = new Map<bigint, string>();
   const regularFiles = files.filter(({ path }) => !scan.symlinks.has(path));
   return {
@@ -64,6 +70,7 @@ export function detailsOf({ scan, files, deleted }: Snapshot, overlay?: Omit<Ove
       modifiedUs: toMicroseconds(modifiedNs),
     })),
     names: [...scan.escapedNames].map(([path, name]) => ({ path, name })),
+    ...(openFiles.length > 0 && { openFiles: openFiles.slice(0, MAX_OPEN_FILES).map(({ path }) => path) }),
     ...(overlay && { overlay: { ...overlay, deleted } }),
   };
 }

@@ -8,6 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Overlay } from '../../../core/tasks/queue/checkpoint-details.js';
 import { discardedText } from '../../../core/tasks/queue/discarded-files.js';
 import { isAtOrBelow, toRaw } from '../../../core/tasks/queue/file-names.js';
+import { restoreNotes } from '../../../core/tasks/queue/restore-notes.js';
 import { taskKey, type Workdir } from '../../../core/tasks/queue/task.js';
 import { checkpointPathOf, outputPathOf } from '../../../core/tasks/queue/task-folders.js';
 import type { KeepReason } from '../../../core/tasks/worker/port.js';
@@ -87,6 +88,7 @@ export class WorkFolder {
       // The user of an image does not own the restored folders, so a private mode would lock that user out.
       const isOwner = spec.work.kind === 'process' || workload.useImageUser !== true;
       if (isOwner) restoreFolderModes(origin.manifest, checkpointFolder);
+      for (const text of restoreNotes(origin.checkpoint, origin.manifest.details)) this.#options.note(text);
     }
     await mkdir(checkpointFolder, { recursive: true });
   }

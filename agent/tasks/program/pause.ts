@@ -10,6 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { SECOND_MS } from '../../../core/units.js';
 import { parseStat, processStat } from '../../drivers/process-group.js';
 import type { SignalTarget } from '../../drivers/program-signals.js';
+import { watchOpenFiles } from './open-files.js';
 
 /** What a snapshot needs from a running program. */
 export interface Writers {
@@ -17,6 +18,8 @@ export interface Writers {
   pause(): Promise<Pause>;
   /** Returns the inodes of the files that have a shared, writable mapping, or null if the agent cannot see them. */
   mappedInodes(): ReadonlySet<bigint> | null;
+  /** Returns the identities of the files that are open for writing: see open-files.ts. It also works after the end. */
+  openFiles?(): ReadonlySet<string>;
 }
 
 export interface Pause {
@@ -126,13 +129,15 @@ export function withPauses(
     };
   }
 
+  const { target: watched, openFiles } = watchOpenFiles(target, listProcesses);
   const send: SignalTarget['send'] = async (pid, signal) => {
     await resumed;
     if (signal === 'SIGSTOP') stoppedByOthers.add(pid);
     if (signal === 'SIGCONT') stoppedByOthers.delete(pid);
-    return target.send(pid, signal);
+    return watched.send(pid, signal);
   };
-  return { target: { ...target, send }, writers: { pause, mappedInodes: () => mappedInodes(listProcesses()) } };
+  const writers = { pause, openFiles, mappedInodes: () => mappedInodes(listProcesses()) };
+  return { target: { ...watched, send }, writers };
 }
 
 function hasActiveThread(pid: number): boolean {

@@ -16,6 +16,9 @@ import { MAX_MANIFEST_TEXT } from './parse.js';
 /** The maximum number of links to folders and to missing files in a checkpoint. */
 export const MAX_LINKS = 10_000;
 
+/** The details name at most this many files that were open for writing. */
+export const MAX_OPEN_FILES = 100;
+
 export const detailsKey = (manifestKey: string): string => manifestKey.replace(/\.json$/, '.details');
 
 const microseconds = (field: Field): number => field.integer(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
@@ -89,6 +92,8 @@ const DETAILS = {
   symlinks: listOf(SYMLINK),
   names: listOf(NAME),
   overlay: optional((field): Overlay => field.fields(OVERLAY)),
+  /** If no marker confirms the state, the files that the task had open for writing. Nodes before 0.6 do not record them. */
+  openFiles: optional((field) => field.list(0, MAX_OPEN_FILES).map(innerPath)),
 } satisfies Readers;
 
 export interface CheckpointDetails extends ReadBy<typeof DETAILS> {}

@@ -140,6 +140,27 @@ const LIST = `'${process.execPath}' -e 'for (const path of fs.readdirSync(".", {
   console.log(path, stats.mtimeNs / 1000n, content);
 }'`;
 
+describe.skipIf(process.platform !== 'linux')('a restore without a marker', () => {
+  it.each([
+    ['while the task runs', false],
+    ['after a stop', true],
+  ])('names the files that were open for writing %s', async (_, stops) => {
+    const work = 'echo 1 > whole; exec 3< whole 4> in/half; echo 1 >&4; touch ready; sleep 600';
+    const spec = await submit({ checkpoint: '.' }, [work, 'true'], FILES);
+    const first = start(spec);
+    await first.next('task-started');
+    let saved = await eventually(first.save, ({ paths }) => paths.includes('ready'));
+    if (stops) {
+      executions.at(-1)?.stop(600_000);
+      await first.next('task-ended');
+      saved = await first.save();
+    }
+    const second = start(spec, 2, saved.ref);
+    expect(await second.log()).toBe('');
+    expect(await second.notes()).toMatch(/This file was open for writing, and may be incomplete: "in\/half"\. /);
+  });
+});
+
 describe('the working folder as the checkpoint', () => {
   it('saves only what the task did, and comes back the same on each further node', async () => {
     const work = `echo new > in/c; echo more >> edited; rm -r old in/b kind; mkdir kind empty; echo 1 > kind/inner
