@@ -23,13 +23,16 @@ import { EXECUTION_VARIABLE, type TaskSpec } from '../tasks/queue/task.js';
 import { lacksCriu } from '../tasks/suspend/failure.js';
 import type { WallMs } from '../time.js';
 import { MINUTE_MS } from '../units.js';
+import type { ListedObject } from './port.js';
+import { type ReadBudget, readWithin } from './read-budget.js';
 import { readReleaseRecord } from './versions.js';
 
 /** The first agent reads the rest of the queue, so this only has to be quick. */
 const READS_PER_PAGE = 50;
-/** Further pages are read only while no task so far can get a node, and only up to these limits. */
+/** Further pages are read only while no task so far can get a node, and only up to this limit. */
 const MAX_PAGES = 20;
-const MAX_BYTES = 16 * 1024 * 1024;
+/** This applies once to the open tasks, and once to their leases. Parsed JSON can take twenty times its size. */
+const MAX_BYTES = 6 * 1024 * 1024;
 const MAX_OBJECT_BYTES = 1024 * 1024;
 /** One page of a listing. A canceled task with a later lease gets a node, which then deletes the leases. */
 const MAX_LEASES = 1_000;
@@ -147,27 +150,22 @@ export function* readQueueHead(spec: Spec, wallMs: WallMs): Script<QueueHead> {
   const isHopeless = hopelessIn(spec, wallMs);
   const isBlocked = (task: TaskSpec): boolean => isHopeless(task) || isRefused(spec, taskNeed(task), wallMs);
   const tasks: TaskSpec[] = [];
-  const leased = yield* listLeased(bucket);
+  const leases = yield* listLeases(bucket);
+  const budget = { bytesLeft: MAX_BYTES };
   let after = OPEN;
-  let bytes = 0;
-  for (let pages = 0; pages < MAX_PAGES && bytes < MAX_BYTES; pages++) {
+  for (let pages = 0; pages < MAX_PAGES; pages++) {
     const page = yield* call({ op: 'findObjects', bucket, prefix: OPEN, after, limit: READS_PER_PAGE });
     if (!page.ok) break;
     const { objects, more } = page.value;
-    const responses = yield* callAll(
-      objects.map(({ key }) => ({ op: 'readObject', bucket, key, maxBytes: MAX_OBJECT_BYTES }) as const),
-    );
-    const found = responses.map(({ call: { key }, outcome }) =>
-      outcome.ok && outcome.value !== null ? tasksIn(key, outcome.value) : null,
-    );
+    const texts = yield* readWithin(budget, bucket, objects, MAX_OBJECT_BYTES);
+    const found = objects.map(({ key }) => tasksIn(key, texts.get(key) ?? ''));
     const open = found.flatMap((some) => some ?? []);
-    const read = yield* withoutEnded(open, leased, bucket, wallMs);
+    const read = yield* withoutEnded(open, leases, bucket, wallMs);
     for (const task of read) tasks.push(task);
     if (found.includes(null)) break;
     if (!more) return { tasks, isComplete: pages > 0 || open.length > 0 };
     if (![...new Set(read)].every(isBlocked)) break;
     after = objects.at(-1)?.key ?? after;
-    bytes += objects.reduce((sum, object) => sum + object.bytes, 0);
   }
   return { tasks, isComplete: false };
 }
@@ -189,33 +187,36 @@ function tasksIn(key: string, body: string): OpenTask[] | null {
   return expandOpenKey(key, part.value.open).map((member) => ({ task: part.value.task, lease: leaseKey(member) }));
 }
 
-/** Returns when the first leases that are not free were written, by their keys. */
-function* listLeased(bucket: string): Script<ReadonlyMap<string, number>> {
+/** The first leases that are not free. */
+interface Leases extends ReadBudget {
+  /** Those that have not been tried yet, by key. Many open objects can name the same task. */
+  readonly unread: Map<string, ListedObject>;
+  /** The keys of those whose tasks are not worth a node. */
+  readonly ended: Set<string>;
+}
+
+function* listLeases(bucket: string): Script<Leases> {
   const page = yield* call({ op: 'findObjects', bucket, prefix: LEASES, after: LEASES, limit: MAX_LEASES });
   const leases = page.ok ? page.value.objects.filter(({ bytes }) => !isApparentlyFree(bytes)) : [];
-  return new Map(leases.map(({ key, writtenMs }) => [key, writtenMs]));
+  return { bytesLeft: MAX_BYTES, unread: new Map(leases.map((lease) => [lease.key, lease])), ended: new Set() };
 }
 
 /**
  * A lost node or an interrupted cancellation leaves ended tasks in the queue until a node archives them. A canceled task
  * is not worth a node, and any other only for a while, unless a Step Functions execution waits for its record.
+ * A task whose lease cannot be read counts as waiting.
  */
-function* withoutEnded(
-  open: readonly OpenTask[],
-  leased: ReadonlyMap<string, number>,
-  bucket: string,
-  wallMs: WallMs,
-): Script<TaskSpec[]> {
-  const doubtful = open.filter(({ task, lease }) => leased.has(lease) && !(EXECUTION_VARIABLE in task.environment));
-  const responses = yield* callAll(
-    doubtful.map(({ lease: key }) => ({ op: 'readObject', bucket, key, maxBytes: MAX_OBJECT_BYTES }) as const),
-  );
-  const ended = new Set<string>();
-  for (const { call: read, outcome } of responses) {
-    const lease = parseLease((outcome.ok && outcome.value) || '');
+function* withoutEnded(open: readonly OpenTask[], leases: Leases, bucket: string, wallMs: WallMs): Script<TaskSpec[]> {
+  const { unread, ended } = leases;
+  const isAwaited = ({ environment }: TaskSpec): boolean => EXECUTION_VARIABLE in environment;
+  const doubtful = new Set(open.flatMap(({ task, lease }) => (isAwaited(task) ? [] : (unread.get(lease) ?? []))));
+  const texts = yield* readWithin(leases, bucket, [...doubtful], MAX_OBJECT_BYTES);
+  for (const { key, writtenMs } of doubtful) {
+    unread.delete(key);
+    const lease = parseLease(texts.get(key) ?? '');
     const state = lease.ok ? lease.value.state : null;
-    const isOld = wallMs - (leased.get(read.key) ?? wallMs) > ARCHIVING_MS;
-    if (state === 'canceled' || (isOld && (state === 'done' || state === 'failed'))) ended.add(read.key);
+    const isOld = wallMs - writtenMs > ARCHIVING_MS;
+    if (state === 'canceled' || (isOld && (state === 'done' || state === 'failed'))) ended.add(key);
   }
-  return open.flatMap(({ task, lease }) => (ended.has(lease) ? [] : task));
+  return open.flatMap(({ task, lease }) => (ended.has(lease) && !isAwaited(task) ? [] : task));
 }

@@ -137,6 +137,12 @@ const PAGE_SIZE = 1_000;
 const CONCURRENT_READS = 5;
 /** Nodes limit a journal to a million characters, so a larger object is not a real journal. */
 const MAX_JOURNAL_BYTES = 4_000_000;
+/** Submitters can write journals too, so one run has these limits for each feed. The next run continues from there. */
+const MAX_PAGES = 100;
+const MAX_JOURNALS = 10_000;
+const MAX_TEXT = 64 * 1024 * 1024;
+/** No record is shorter. Parsing millions of tiny lines would outlast the function in each run. */
+const MIN_LINE_LENGTH = 32;
 
 /**
  * Publishes an event for each task that has completed, has failed, or has missed a checkpoint. Nodes write these to
@@ -169,20 +175,29 @@ function* publishFeed(feed: Feed, origin: EventOrigin, untilMs: MonoMs): Script<
   const journals = listing.value;
   let publishedCount = 0;
   let error: CloudError | null = null;
-  while (publishedCount < journals.length && error === null && (yield* now()).nowMs < untilMs) {
-    const batch = journals.slice(publishedCount, publishedCount + CONCURRENT_READS);
-    error = yield* publishJournals(batch, feed, origin);
+  const read = { length: 0 };
+  const count = Math.min(journals.length, MAX_JOURNALS);
+  while (publishedCount < count && read.length < MAX_TEXT && error === null && (yield* now()).nowMs < untilMs) {
+    const batch = journals.slice(publishedCount, Math.min(count, publishedCount + CONCURRENT_READS));
+    error = yield* publishJournals(batch, feed, origin, read);
     if (error === null) publishedCount += batch.length;
   }
   if (publishedCount === 0) return error;
 
   // The cursor moves to the first unpublished journal, or just past the last journal if all were published.
-  const nextCursorMs = journals[publishedCount]?.writtenMs ?? (journals.at(-1)?.writtenMs ?? 0) + 1;
+  const unpublishedMs = journals[publishedCount]?.writtenMs ?? (journals.at(-1)?.writtenMs ?? 0) + 1;
+  // Nodes never write this much in one second. If the cursor stayed there, no later task would get its event.
+  const isFlooded =
+    (read.length >= MAX_TEXT || publishedCount >= MAX_JOURNALS) && unpublishedMs === journals[0]?.writtenMs;
+  const nextCursorMs = unpublishedMs + Number(isFlooded);
   const written = yield* call({ op: 'putObject', bucket, key: feed.cursorKey, body: String(nextCursorMs) });
   return error ?? (written.ok ? null : written.error);
 }
 
-/** Lists the journals that were written from `sinceMs` until just before `beforeMs`, oldest first. */
+/**
+ * Lists the journals that were written from `sinceMs` until just before `beforeMs`, oldest first. It keeps one more than a
+ * run publishes, so that the cursor stops there.
+ */
 function* findJournals(
   bucket: string,
   { prefix }: Feed,
@@ -193,25 +208,35 @@ function* findJournals(
   const isWanted = ({ writtenMs, bytes }: Journal): boolean =>
     writtenMs >= sinceMs && writtenMs < beforeMs && bytes <= MAX_JOURNAL_BYTES;
   let after = `${prefix}${timeDigits(Math.max(0, sinceMs - MAX_WRITE_DELAY_MS))}`;
-  for (let hasMore = true; hasMore; ) {
+  for (let pages = 0, hasMore = true; hasMore && pages < MAX_PAGES; pages++) {
     const page = yield* call({ op: 'findObjects', bucket, prefix, after, limit: PAGE_SIZE });
     if (!page.ok) return page;
     const { objects, more } = page.value;
     journals.push(...objects.filter(isWanted));
+    journals.sort((a, b) => a.writtenMs - b.writtenMs).splice(MAX_JOURNALS + 1);
     after = objects.at(-1)?.key ?? after;
     hasMore = more;
   }
-  return success(journals.sort((a, b) => a.writtenMs - b.writtenMs));
+  return success(journals);
 }
 
-/** Reads journals concurrently and sends their events. If any of them cannot be read, it sends nothing. */
-function* publishJournals(journals: readonly Journal[], feed: Feed, origin: EventOrigin): Script<CloudError | null> {
+/**
+ * Reads journals concurrently and sends their events. If any of them cannot be read, it sends nothing.
+ * @param read counts the characters that were read
+ */
+function* publishJournals(
+  journals: readonly Journal[],
+  feed: Feed,
+  origin: EventOrigin,
+  read: { length: number },
+): Script<CloudError | null> {
   const { bucket } = origin;
   const reads = journals.map(({ key }) => ({ op: 'readObject', bucket, key, maxBytes: MAX_JOURNAL_BYTES }) as const);
   const events: ClusterEvent[] = [];
   for (const { outcome } of yield* callAll(reads)) {
     if (!outcome.ok) return outcome.error;
-    const lines = (outcome.value ?? '').split('\n').filter((line) => line !== '');
+    read.length += outcome.value?.length ?? 0;
+    const lines = (outcome.value ?? '').split('\n').filter((line) => line.length >= MIN_LINE_LENGTH);
     events.push(...lines.flatMap((line) => feed.eventOf(line) ?? []));
   }
   return yield* sendEvents(events, origin);

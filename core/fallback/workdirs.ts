@@ -38,6 +38,10 @@ const SCAN_INTERVAL_MS = 6 * HOUR_MS;
 const MIN_TASK_AGE_MS = 6 * HOUR_MS;
 const PAGE_SIZE = 1_000;
 const CONCURRENT_READS = 20;
+/** One run lists at most this many pages of archives, and as many of the queue. Submitters can write any number of keys. */
+const MAX_PAGES = 20;
+/** One run starts no further reads after this many characters. */
+const MAX_TEXT = 64 * 1024 * 1024;
 /** The record limit counts UTF-16 code units, and each of those takes at most three bytes in UTF-8. */
 const MAX_RECORD_BYTES = 3 * MAX_RECORD_TEXT;
 
@@ -56,6 +60,12 @@ interface Scan {
   readonly untilMs: MonoMs;
   /** The keys of the archives that are old enough to need renewal and have not been renewed yet. */
   readonly agingArchives: Set<string>;
+  /** If there are too many archives, the last one that was listed. All later ones count as aging. */
+  lastListed: string | null;
+  /** The keys of the archives that this run has renewed. */
+  readonly renewed: Set<string>;
+  /** How many characters this run has read. */
+  textRead: number;
   /** The last key in the queue that has been handled, or undefined once the scan is complete. */
   after: string | undefined;
 }
@@ -70,26 +80,33 @@ export function* renewWorkdirs(bucket: string, untilMs: MonoMs): Script<CloudErr
   const isResuming = cursor?.after !== undefined;
   if (cursor !== null && !isResuming && Math.abs(wallMs - cursor.startedMs) < SCAN_INTERVAL_MS) return null;
 
-  const scan: Scan = { bucket, untilMs, agingArchives: new Set(), after: cursor?.after ?? BLOCKED };
+  const archives = { agingArchives: new Set<string>(), lastListed: null, renewed: new Set<string>() };
+  const scan: Scan = { bucket, untilMs, ...archives, textRead: 0, after: cursor?.after ?? BLOCKED };
   const error = (yield* findAgingArchives(scan, wallMs)) ?? (yield* scanQueue(scan, wallMs));
   const nextCursor = { startedMs: isResuming ? cursor.startedMs : wallMs, after: scan.after };
   const written = yield* call({ op: 'putObject', bucket, key: CURSOR_KEY, body: JSON.stringify(nextCursor) });
   return error ?? (written.ok ? null : written.error);
 }
 
-/** Lists all archives, and adds those that need renewal to `scan.agingArchives`. */
-function* findAgingArchives({ bucket, agingArchives }: Scan, wallMs: WallMs): Script<CloudError | null> {
-  for (let after = WORKDIRS, hasMore = true; hasMore; ) {
+/** Lists the archives, and adds those that need renewal to `scan.agingArchives`. */
+function* findAgingArchives(scan: Scan, wallMs: WallMs): Script<CloudError | null> {
+  const { bucket, agingArchives } = scan;
+  let after = WORKDIRS;
+  for (let pages = 0; pages < MAX_PAGES; pages++) {
     const page = yield* call({ op: 'findObjects', bucket, prefix: WORKDIRS, after, limit: PAGE_SIZE });
     if (!page.ok) return page.error;
     for (const { key, writtenMs } of page.value.objects) {
       if (wallMs - writtenMs >= WORKDIR_RENEWAL_MS) agingArchives.add(key);
       after = key;
     }
-    hasMore = page.value.more;
+    if (!page.value.more) return null;
   }
+  scan.lastListed = after;
   return null;
 }
+
+const hasAgingArchives = ({ agingArchives, lastListed }: Scan): boolean =>
+  agingArchives.size > 0 || lastListed !== null;
 
 /**
  * Reads the gates and then the open tasks, in the order in which tasks move, and renews their archives. It advances
@@ -97,20 +114,21 @@ function* findAgingArchives({ bucket, agingArchives }: Scan, wallMs: WallMs): Sc
  * aging archive is left.
  */
 function* scanQueue(scan: Scan, wallMs: WallMs): Script<CloudError | null> {
-  const { bucket, agingArchives } = scan;
+  const { bucket } = scan;
   const isWorthReading = ({ key, bytes }: ListedObject): boolean => {
     const entry = parseOpenKey(key) ?? parseArrayKey(key);
     return key.startsWith(BLOCKED)
       ? bytes <= MAX_GATE_BYTES
       : entry !== null && wallMs - entry.submittedMs >= MIN_TASK_AGE_MS && bytes <= MAX_RECORD_BYTES;
   };
-  while (scan.after !== undefined && agingArchives.size > 0) {
+  for (let pages = 0; scan.after !== undefined && hasAgingArchives(scan); pages++) {
+    if (pages >= MAX_PAGES) return null;
     const prefix: string = scan.after.startsWith(BLOCKED) ? BLOCKED : OPEN;
     const page = yield* call({ op: 'findObjects', bucket, prefix, after: scan.after, limit: PAGE_SIZE });
     if (!page.ok) return page.error;
     const taskKeys = page.value.objects.filter(isWorthReading).map(({ key }) => key);
-    for (let offset = 0; offset < taskKeys.length && agingArchives.size > 0; offset += CONCURRENT_READS) {
-      if ((yield* now()).nowMs >= scan.untilMs) return null;
+    for (let offset = 0; offset < taskKeys.length && hasAgingArchives(scan); offset += CONCURRENT_READS) {
+      if (scan.textRead >= MAX_TEXT || (yield* now()).nowMs >= scan.untilMs) return null;
       const batch = taskKeys.slice(offset, offset + CONCURRENT_READS);
       const error = yield* renewArchives(batch, scan);
       if (error !== null) return error;
@@ -124,14 +142,20 @@ function* scanQueue(scan: Scan, wallMs: WallMs): Script<CloudError | null> {
 }
 
 /** Renews the aging archives that these tasks refer to. */
-function* renewArchives(taskKeys: readonly string[], { bucket, agingArchives }: Scan): Script<CloudError | null> {
+function* renewArchives(taskKeys: readonly string[], scan: Scan): Script<CloudError | null> {
+  const { bucket, agingArchives, lastListed } = scan;
   const reads = taskKeys.map((key) => ({ op: 'readObject', bucket, key, maxBytes: MAX_GATE_BYTES }) as const);
   for (const { call: request, outcome } of yield* callAll(reads)) {
     if (!outcome.ok) return outcome.error;
+    scan.textRead += outcome.value?.length ?? 0;
     // The object is gone if its task has ended since the listing.
     for (const { workdir } of outcome.value === null ? [] : tasksIn(request.key, outcome.value)) {
-      if (workdir === undefined || !agingArchives.delete(workdirKey(workdir.sha256))) continue;
-      const renewed = yield* call({ op: 'renewObject', bucket, key: workdirKey(workdir.sha256) });
+      if (workdir === undefined) continue;
+      const key = workdirKey(workdir.sha256);
+      const isAging = agingArchives.delete(key) || (lastListed !== null && key > lastListed);
+      if (!isAging || scan.renewed.has(key)) continue;
+      scan.renewed.add(key);
+      const renewed = yield* call({ op: 'renewObject', bucket, key });
       if (!renewed.ok && renewed.error.kind !== 'not-found') return renewed.error;
     }
   }

@@ -78,6 +78,17 @@ class World {
 }
 
 describe('a working folder', () => {
+  it('is renewed once, although there are too many others to list it', () => {
+    const world = new World();
+    for (let i = 0; i <= 20_000; i++) world.put(workdirKey(String(i).padStart(64, '0')), 'zip');
+    world.put(workdirKey(digest('f')), 'zip', 14 * DAY - 7 * HOUR);
+    for (const id of ['one', 'two']) world.submit(id, 'f');
+    world.nowMs += 7 * HOUR;
+    expect(world.run().calls.filter(({ op }) => op === 'renewObject')).toMatchObject([
+      { key: workdirKey(digest('f')) },
+    ]);
+  });
+
   it('stays while a task or an array is open, outlives their records, and then expires', () => {
     const world = new World();
     // A client of 0.2 does not upload an archive of this age again.
