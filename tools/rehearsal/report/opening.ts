@@ -14,7 +14,10 @@ export function openingText(settings: Settings): string {
     ...eventsOf(settings),
   ];
   const list = steps.length < 3 ? steps.join(' and ') : `${steps.slice(0, -1).join(', ')}, and ${steps.at(-1)}`;
-  const notice = `a notice lasts ${timings.noticeMs / 1_000} s instead of 120 s`;
+  const notice =
+    settings.sameResult?.hasFixedNotice === false
+      ? 'the length of a notice follows that of its task'
+      : `a notice lasts ${timings.noticeMs / 1_000} s instead of 120 s`;
   const sentences = [
     `On an AWS emulator on this machine, this rehearsal ${list}.`,
     compares ? 'Then it repeats the scenario with a cluster that does not react to notices.' : null,

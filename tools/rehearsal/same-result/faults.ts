@@ -16,6 +16,8 @@ interface Seen extends Running {
 export class FaultPlayer {
   /** The executions at which a fault was aimed. Others only shared their node. */
   readonly aimedAt = new Set<string>();
+  /** Null: there was no notice. */
+  longestNoticeMs: number | null = null;
   readonly #session: Pick<Session, 'cloud' | 'look' | 'player'>;
   readonly #tasks: TaskRun;
   readonly #fault: Fault;
@@ -41,7 +43,10 @@ export class FaultPlayer {
   poll(): void {
     const seen = this.#runningTargets();
     const view = this.#session.look();
-    for (const { instanceId } of seen.filter((one) => isDue(one.target, one))) {
+    for (const {
+      instanceId,
+      target: { noticeMs },
+    } of seen.filter((one) => isDue(one.target, one))) {
       const slot = view?.nodes.find(({ node }) => node.instanceId === instanceId)?.node.slotLaunch?.slot;
       // An action names a slot, which can have a second node for a moment.
       if (slot === undefined || targetOf(view, slot)?.node.instanceId !== instanceId) continue;
@@ -51,9 +56,10 @@ export class FaultPlayer {
       this.#hit.push(...targets);
       for (const { execution } of hit) this.aimedAt.add(execution);
       this.#faultMs.set(instanceId, Date.now());
+      if (this.#fault === 'notice') this.longestNoticeMs = Math.max(this.longestNoticeMs ?? 0, noticeMs);
       const slots = [slot];
       this.#session.player.play(
-        this.#fault === 'crash' ? { type: 'kill', slots } : { type: 'interrupt', slots, announced: true },
+        this.#fault === 'crash' ? { type: 'kill', slots } : { type: 'interrupt', slots, announced: true, noticeMs },
       );
       return;
     }
@@ -67,7 +73,8 @@ export class FaultPlayer {
       // The lease of a crashed node stays held until it expires.
       if (lease?.holder == null || this.#faultMs.has(lease.holder)) return [];
       const { holder: instanceId, fencingToken } = lease;
-      const starts = () => (this.#events.get(target.key) ?? []).filter(({ code }) => code === 'task-started');
+      const events = () => this.#events.get(target.key) ?? [];
+      const starts = () => events().filter(({ code }) => code === 'task-started');
       const current = () => starts().find((start) => start.fencingToken === fencingToken);
       // A lease begins before the setup, so only the log of the agent shows when the program has started.
       if (current() === undefined && !hasRead) {
@@ -77,10 +84,13 @@ export class FaultPlayer {
       const started = current();
       if (started === undefined) return [];
       const currentMs = nowMs - started.atMs;
-      const totalMs = starts().reduce(
-        (sum, start) => sum + Math.max(0, (this.#faultMs.get(start.instanceId) ?? start.atMs) - start.atMs),
-        currentMs,
-      );
+      // A program works on after a notice, until its node stops it.
+      const endOf = (start: AgentEvent): number =>
+        events().find(({ code, fencingToken }) => code === 'task-stopped' && fencingToken === start.fencingToken)
+          ?.atMs ??
+        this.#faultMs.get(start.instanceId) ??
+        start.atMs;
+      const totalMs = starts().reduce((sum, start) => sum + Math.max(0, endOf(start) - start.atMs), currentMs);
       const hasSaved = checkpoints?.some((one) => one.fencingToken === fencingToken && !isEmpty(one)) === true;
       return [{ target, instanceId, execution: executionKey(target.key, fencingToken), totalMs, currentMs, hasSaved }];
     });

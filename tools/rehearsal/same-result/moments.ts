@@ -19,6 +19,7 @@ export interface Target {
   readonly momentsMs: readonly number[];
   /** Until this running time, a fault waits for a checkpoint, because only a restore can show what it lacks. */
   readonly waitsUntilMs: number;
+  readonly noticeMs: number;
 }
 
 /** A shorter task ends before a fault can reach it. */
@@ -32,6 +33,11 @@ const EARLIEST_SHARE = 0.1;
 const LAST_WAIT_SHARE = 0.75;
 /** A node learns of a notice up to a second late. */
 const NOTICE_DELAY_MS = 1_500;
+/**
+ * The length of a notice as a share of the task's length. On AWS, a program can run for a minute between the notification
+ * and SIGTERM. A short notice would hide what it does in that time, and would cut a slow save short.
+ */
+const NOTICE_SHARE = { mayFinish: 0.35, other: 0.5 };
 /** The share of a task's length between two checkpoints in the run with a crash. */
 const INTERVAL_SHARE = 0.13;
 /** Limits the length of a run whose file has hundreds of lines. */
@@ -41,14 +47,23 @@ const MAX_TARGETS_PER_STAGE = 8;
 const lengthOf = (task: OwnTask): number | null =>
   task.lease?.state === 'done' ? (executionsOf(task, []).at(-1)?.workedMs ?? null) : null;
 
-/** @param tasks those of the undisturbed run */
-export function targetsOf(tasks: readonly OwnTask[], fault: Fault, noticeMs: number): Target[] {
+/**
+ * @param tasks those of the undisturbed run
+ * @param notice the limits for the length of a notice
+ */
+export function targetsOf(
+  tasks: readonly OwnTask[],
+  fault: Fault,
+  notice: { readonly minMs: number; readonly maxMs: number },
+): Target[] {
   return tasks.flatMap((task): Target[] => {
     const { key, checkpoint, line, lowestProgress, checkpoints } = task;
     const lengthMs = lengthOf(task) ?? 0;
     if (line === undefined || lengthMs < MIN_LENGTH_MS) return [];
     // A node lets a task finish if it knows that the task will end within the notice.
     const mayFinish = line.hasExpectedTime || lowestProgress.size > 0;
+    const wantedS = Math.floor((NOTICE_SHARE[mayFinish ? 'mayFinish' : 'other'] * lengthMs) / SECOND_MS);
+    const noticeMs = Math.max(notice.minMs, Math.min(notice.maxMs, wantedS * SECOND_MS));
     const marginMs = fault === 'crash' ? 0 : mayFinish ? noticeMs : NOTICE_DELAY_MS;
     const at = (share: number): number =>
       Math.round(Math.max(EARLIEST_SHARE * lengthMs, Math.min(share * lengthMs, lengthMs - marginMs)));
@@ -57,7 +72,9 @@ export function targetsOf(tasks: readonly OwnTask[], fault: Fault, noticeMs: num
     const savesRegularly =
       checkpoints.filter((one) => !isEmpty(one)).length > 1 || (fault === 'crash' && checkpoint !== null);
     const waitsUntilMs = savesRegularly ? at(LAST_WAIT_SHARE) : 0;
-    return [{ key, line: line.id, stage: line.after.join(), momentsMs: [...new Set(shares.map(at))], waitsUntilMs }];
+    return [
+      { key, line: line.id, stage: line.after.join(), momentsMs: [...new Set(shares.map(at))], waitsUntilMs, noticeMs },
+    ];
   });
 }
 

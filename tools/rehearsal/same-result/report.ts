@@ -83,6 +83,7 @@ export function sameResultReport(facts: SameResultFacts): SameResultReport {
   };
   const figures: RunFigures = {
     ...last.figures,
+    noticeMs: Math.max(...runs.map((run) => run.figures.noticeMs ?? 0)),
     wallMs: runs.reduce((sum, run) => sum + run.figures.wallMs, 0),
     troubles: runs.flatMap((run) => run.figures.troubles),
   };

@@ -14,11 +14,12 @@ import type { RunFigures } from '../report/figures.js';
 import type { HeldOpen, RunOptions } from '../report/session.js';
 import { type RunEnd, run } from '../run.js';
 import type { Settings } from '../settings.js';
+import { REAL_NOTICE_MS } from '../timings.js';
 import { compareResults, type Results, type TaskComparison } from './compare.js';
 import { EndingWatch } from './endings.js';
 import { FaultPlayer } from './faults.js';
 import { firstDifference } from './first-difference.js';
-import { type Fault, shorterIntervals, targetsOf } from './moments.js';
+import { type Fault, shorterIntervals, type Target, targetsOf } from './moments.js';
 import { type PlayedRun, RUN_TEXT, type RunKind, type SameResultReport, sameResultReport } from './report.js';
 import { ResultStore } from './results.js';
 
@@ -80,7 +81,13 @@ class Runs {
 
   get #canDisturb(): boolean {
     const hasEnded = this.#played.get('undisturbed')?.timeline.tasks?.allEndedMs != null;
-    return hasEnded && targetsOf(this.#reference, 'crash', 0).length > 0;
+    return hasEnded && this.#targets('crash').length > 0;
+  }
+
+  #targets(fault: Fault): Target[] {
+    const { timings, sameResult } = this.#options.settings;
+    const maxMs = sameResult?.hasFixedNotice === true ? timings.noticeMs : REAL_NOTICE_MS;
+    return targetsOf(this.#reference, fault, { minMs: timings.noticeMs, maxMs });
   }
 
   async #repeatIfNeeded(): Promise<void> {
@@ -93,22 +100,21 @@ class Runs {
     const { bundles, signal, newScreen, announce } = this.#options;
     announce(RUN_TEXT[kind].heading, kind === 'undisturbed');
     const settings = this.#settingsOf(kind);
-    let aimedAt: ReadonlySet<string> = new Set();
+    let faults: FaultPlayer | null = null;
     const record = (timeline: RehearsalTimeline, figures: RunFigures): void => {
       const { tasks } = timeline;
-      const marked = tasks?.own === undefined ? {} : { tasks: { ...tasks, own: { ...tasks.own, aimedAt } } };
-      this.#played.set(kind, { kind, timeline: { ...timeline, ...marked }, figures });
+      const noticeMs = faults?.longestNoticeMs ?? settings.timings.noticeMs;
+      const aimedAt = faults?.aimedAt ?? new Set<string>();
+      const marked = tasks?.own === undefined ? {} : { tasks: { ...tasks, own: { ...tasks.own, aimedAt, noticeMs } } };
+      this.#played.set(kind, { kind, timeline: { ...timeline, ...marked }, figures: { ...figures, noticeMs } });
     };
     const observe: RunOptions['observe'] = (session, tasks) => {
-      const isFault = kind === 'notice' || kind === 'crash';
-      const targets = isFault ? targetsOf(this.#reference, kind, settings.timings.noticeMs) : [];
-      const faults = isFault ? new FaultPlayer(session, tasks, kind, targets) : null;
+      if (kind === 'notice' || kind === 'crash') faults = new FaultPlayer(session, tasks, kind, this.#targets(kind));
       const endings = new EndingWatch(session.cloud.runDir, tasks);
       const timer = setInterval(() => (faults ?? endings).poll(), POLL_MS);
       session.atEnd(() => clearInterval(timer));
       return async (timeline) => {
         clearInterval(timer);
-        aimedAt = faults?.aimedAt ?? aimedAt;
         const own = timeline.tasks?.own?.tasks ?? [];
         const files = await tasks.withStore((store) =>
           this.#store.fetch(store, own, (key) => endings.bytesBeforeEnd(key)),
@@ -137,6 +143,8 @@ class Runs {
     return {
       ...settings,
       tasks: tasks && { ...tasks, leastLimitMs, make: (logFolder) => tasks.make(logFolder, intervals) },
+      // The last notice can outlast the tasks.
+      timings: { ...timings, healMs: timings.healMs + (kind === 'notice' ? REAL_NOTICE_MS : 0) },
       // The user keeps the last cluster that had a fault, or the first one if no other follows.
       keep: keep && (kind === 'undisturbed' || kind === 'crash'),
       endpointPort: kind === 'repeated' ? 0 : endpointPort,

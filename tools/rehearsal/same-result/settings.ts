@@ -7,6 +7,8 @@ import type { TaskSettings } from '../tasks/settings.js';
 export interface SameResultSettings {
   /** Checks whether `--exclude` matches a path in an output folder. */
   readonly isExcluded: (path: string) => boolean;
+  /** True if the user has set the length of a notice. Otherwise, it grows with the length of a task. */
+  readonly hasFixedNotice: boolean;
 }
 
 /** These would also disturb the undisturbed run. */
@@ -30,7 +32,10 @@ export function readSameResult(flags: Flags): SameResultSettings | null {
   }
   const patterns = (flags.exclude ?? []).map((pattern) => pattern.replace(/^\.\//, '/'));
   const rules = ignore({ ignorecase: false, allowRelativePaths: true }).add(patterns);
-  return { isExcluded: (path) => rules.ignores(path) };
+  return {
+    isExcluded: (path) => rules.ignores(path),
+    hasFixedNotice: firstGiven(flags, ['notice', 'realTime']) !== undefined,
+  };
 }
 
 /** A spare node lets the tasks continue at once. More nodes would only slow this machine down. */

@@ -3,8 +3,13 @@ import type { Shortage } from '../../emulator/index.js';
 
 /** The actions of a scenario with their times. An action names slots, and affects the nodes in these slots at that time. */
 export type Action =
-  /** EC2 interrupts the nodes. `announced`: with a notice. */
-  | { readonly type: 'interrupt'; readonly slots: readonly number[]; readonly announced: boolean }
+  /** EC2 interrupts the nodes. `announced`: with a notice, which has the usual length unless `noticeMs` is set. */
+  | {
+      readonly type: 'interrupt';
+      readonly slots: readonly number[];
+      readonly announced: boolean;
+      readonly noticeMs?: number;
+    }
   /** The nodes fail without notice. */
   | { readonly type: 'kill'; readonly slots: readonly number[] }
   | { readonly type: 'rebalance'; readonly slots: readonly number[] }

@@ -76,7 +76,7 @@ export class Player {
     this.#report(describeAction(act));
     switch (act.type) {
       case 'interrupt':
-        for (const slot of act.slots) this.#on(slot, (row) => this.#interrupt(row, act.announced));
+        for (const slot of act.slots) this.#on(slot, (row) => this.#interrupt(row, act.announced, act.noticeMs));
         return;
       case 'kill':
         for (const slot of act.slots) this.#on(slot, (row) => this.#cloud.fail(row.node.instanceId));
@@ -157,14 +157,15 @@ export class Player {
     }
   }
 
-  #interrupt({ node }: NodeRow, announced: boolean): void {
+  #interrupt({ node }: NodeRow, announced: boolean, noticeMs?: number): void {
     if (node.lifecycle === 'on-demand') {
       this.#report(`slot ${node.slotLaunch?.slot} has an on-demand node, so its interruption is skipped`, true);
       return;
     }
+    const length = noticeMs === undefined ? {} : { noticeMs };
     this.#cloud.interrupt(
       node.instanceId,
-      !announced ? { announce: 'none', noticeMs: 0 } : this.hidesNotices ? { announce: 'none' } : {},
+      !announced ? { announce: 'none', noticeMs: 0 } : this.hidesNotices ? { announce: 'none' } : length,
     );
   }
 

@@ -10,11 +10,11 @@ import { ownTaskFindings } from '../../../../tools/rehearsal/tasks/own/checks.js
 import { factsWith } from '../tasks/own-facts.js';
 import { undisturbed } from './tasks.js';
 
-const NOTICE_MS = 6_000;
+const NOTICE = { minMs: 6_000, maxMs: 120_000 };
 
 describe('the moments of the faults', () => {
   const momentsOf = (...args: Parameters<typeof undisturbed>) =>
-    (['notice', 'crash'] as const).map((fault) => targetsOf([undisturbed(...args)], fault, NOTICE_MS)[0]?.momentsMs);
+    (['notice', 'crash'] as const).map((fault) => targetsOf([undisturbed(...args)], fault, NOTICE)[0]?.momentsMs);
 
   it.each([
     ['one for a short task', momentsOf(20_000), [[8_800], [8_800]]],
@@ -36,8 +36,22 @@ describe('the moments of the faults', () => {
     ['none for a task that has not run', momentsOf(20_000, { lease: null }), [undefined, undefined]],
   ])('are %s', (_, moments, expected) => expect(moments).toEqual(expected));
 
+  // xargs once took the notification for an order to run commands in parallel. After 6 s, none of them had ended.
+  it('give a program time to act on its notification, but not to finish', () => {
+    const reportsProgress = { lowestProgress: new Map([[1, 0]]) };
+    const tasks = [
+      undisturbed(5_000),
+      undisturbed(150_000),
+      undisturbed(100_000, reportsProgress),
+      undisturbed(900_000),
+    ];
+    expect(targetsOf(tasks, 'notice', NOTICE).map(({ noticeMs }) => noticeMs)).toEqual([
+      6_000, 75_000, 35_000, 120_000,
+    ]);
+  });
+
   it('wait for a checkpoint, but not until the task has ended', () => {
-    const [target] = targetsOf([undisturbed(20_000)], 'crash', NOTICE_MS);
+    const [target] = targetsOf([undisturbed(20_000)], 'crash', NOTICE);
     const at = (ms: number, hasSaved: boolean) => target && isDue(target, { totalMs: ms, currentMs: ms, hasSaved });
     expect([at(8_000, true), at(9_000, false), at(9_000, true), at(15_000, false)]).toEqual([false, false, true, true]);
   });
@@ -49,6 +63,7 @@ describe('the moments of the faults', () => {
       stage,
       momentsMs: [1, 2],
       waitsUntilMs: 0,
+      noticeMs: 1,
     });
     const [first, second, next] = [target('a-0', 'a'), target('a-1', 'a'), target('b', 'b', 'a')];
     expect(remainingTargets([first, second, next], [first], [])).toEqual([{ ...first, momentsMs: [2] }, next]);

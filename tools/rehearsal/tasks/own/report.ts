@@ -178,7 +178,7 @@ function realNodeTexts(facts: OwnTaskFacts, leaseMs: number, executions: readonl
   const texts: string[] = [];
   if (noticeMs !== REAL_NOTICE_MS && interrupted.some(({ hadNotice }) => hadNotice)) {
     texts.push(
-      `The notice lasted ${seconds(noticeMs)}. A real one lasts ${seconds(REAL_NOTICE_MS)}, of which tasks have ${seconds(REAL_WINDOW_MS)} for their saves and uploads. A real node can also let a task finish that has only about a minute left.`,
+      `The ${facts.aimedAt === undefined ? 'notice' : 'longest notice'} lasted ${seconds(noticeMs)}. A real one lasts ${seconds(REAL_NOTICE_MS)}, of which tasks have ${seconds(REAL_WINDOW_MS)} for their saves and uploads. A real node can also let a task finish that has only about a minute left.`,
     );
   }
   if (!limitsUploads && interrupted.some(({ upload }) => upload !== null && upload.bytes >= TRIVIAL_RATE)) {
