@@ -26,6 +26,8 @@ export function nextStepText(flags: Flags, settings: Settings, passed: boolean, 
     return `Next, ${purpose}:\n  ${isShown ? command : `the same command with ${wordsOf(more).join(' ')}`}`;
   };
   const { stack, seed, workload, tasks, timings } = settings;
+  if (!passed && flags.keepLogs !== undefined && settings.sameResult !== null)
+    return `Next, read the logs and the outputs of the tasks in each run:\n  ls ${shellWord(flags.keepLogs)}/*/*/results`;
   if (!passed && flags.keepLogs !== undefined)
     return `Next, read the logs of the nodes:\n  ls ${shellWord(flags.keepLogs)}/*`;
   if (!passed)

@@ -2,14 +2,7 @@
 import { compareText } from '../../../core/text/format.js';
 import { executionsOf, isEmpty, wasInterrupted } from '../tasks/own/executions.js';
 import type { OwnTask } from '../tasks/own/facts.js';
-import { type Files, LAST_LINE, LOG, type Stored } from './results.js';
-
-/** What the tasks of one run have left. */
-export interface Results {
-  readonly tasks: readonly OwnTask[];
-  /** By the key of each task that is done. */
-  readonly files: ReadonlyMap<string, Files>;
-}
+import { type Files, LAST_LINE, LOG, type Results, type Stored } from './results.js';
 
 export interface Difference {
   readonly path: string;

@@ -1,7 +1,7 @@
 /** Fetches the results of a run from its bucket, before the emulator stops. */
 import { createHash, randomUUID } from 'node:crypto';
-import { open, rename } from 'node:fs/promises';
-import { join } from 'node:path';
+import { constants, copyFile, mkdir, open, rename, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { inParallel } from '../../../aws/parallel.js';
 import { lastLineOf, resultIn } from '../../../aws/tasks/result.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
@@ -19,6 +19,13 @@ export interface Stored {
 
 /** The files of a task by their paths in its output folder, and the parts of its log that count as results. */
 export type Files = ReadonlyMap<string, Stored>;
+
+/** What the tasks of one run have left. */
+export interface Results {
+  readonly tasks: readonly OwnTask[];
+  /** By the key of each task that is done. */
+  readonly files: ReadonlyMap<string, Files>;
+}
 
 export const LOG = '(log)';
 export const LAST_LINE = '(last line)';
@@ -66,6 +73,19 @@ export class ResultStore {
       results.set(key, new Map(files));
     }
     return results;
+  }
+
+  /** Writes the log and the output of each task into a folder of the user. */
+  async export(store: QueueStore, { tasks, files }: Results, folder: string): Promise<void> {
+    await mkdir(folder, { recursive: true });
+    for (const { key, lease } of tasks) {
+      if (lease !== null) await writeFile(join(folder, `${key}.log`), await readLog(store, lease), 'latin1');
+      for (const [path, file] of files.get(key) ?? []) {
+        if (path === LOG || path === LAST_LINE) continue;
+        await mkdir(dirname(join(folder, key, path)), { recursive: true });
+        await copyFile(this.pathOf(file), join(folder, key, path), constants.COPYFILE_FICLONE);
+      }
+    }
   }
 
   /** Returns the lines that count: all if the task starts again after a fault, and none if only the last one does. */

@@ -15,13 +15,13 @@ import type { HeldOpen, RunOptions } from '../report/session.js';
 import { type RunEnd, run } from '../run.js';
 import type { Settings } from '../settings.js';
 import { REAL_NOTICE_MS } from '../timings.js';
-import { compareResults, type Results, type TaskComparison } from './compare.js';
+import { compareResults, type TaskComparison } from './compare.js';
 import { EndingWatch } from './endings.js';
 import { FaultPlayer } from './faults.js';
 import { firstDifference } from './first-difference.js';
 import { type Fault, shorterIntervals, type Target, targetsOf } from './moments.js';
 import { type PlayedRun, RUN_TEXT, type RunKind, type SameResultReport, sameResultReport } from './report.js';
-import { ResultStore } from './results.js';
+import { ResultStore, type Results } from './results.js';
 
 export interface SameResultOptions extends Pick<RunOptions, 'settings' | 'bundles' | 'signal'> {
   readonly newScreen: () => RunOptions['screen'];
@@ -96,8 +96,9 @@ class Runs {
   }
 
   async #play(kind: RunKind): Promise<void> {
-    if (this.#failure !== null) return;
     const { bundles, signal, newScreen, announce } = this.#options;
+    if (signal.aborted) this.#failure ??= { type: 'stopped' };
+    if (this.#failure !== null) return;
     announce(RUN_TEXT[kind].heading, kind === 'undisturbed');
     const settings = this.#settingsOf(kind);
     let faults: FaultPlayer | null = null;
@@ -116,10 +117,16 @@ class Runs {
       return async (timeline) => {
         clearInterval(timer);
         const own = timeline.tasks?.own?.tasks ?? [];
-        const files = await tasks.withStore((store) =>
-          this.#store.fetch(store, own, (key) => endings.bytesBeforeEnd(key)),
-        );
-        this.#results.set(kind, { tasks: own, files });
+        await tasks.withStore(async (store) => {
+          const results = {
+            tasks: own,
+            files: await this.#store.fetch(store, own, (key) => endings.bytesBeforeEnd(key)),
+          };
+          this.#results.set(kind, results);
+          // The folder of a run is new, so no file of an earlier rehearsal can pass for one of this.
+          if (settings.keepLogs !== null)
+            await this.#store.export(store, results, join(session.cloud.runDir, 'results'));
+        });
       };
     };
     const hold: RunOptions['hold'] = async (held, timeline, figures) => {

@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import type { Attempt } from '../../../../core/tasks/queue/task.js';
 import type { RunFigures } from '../../../../tools/rehearsal/report/figures.js';
-import { compareResults, type Results } from '../../../../tools/rehearsal/same-result/compare.js';
+import { compareResults } from '../../../../tools/rehearsal/same-result/compare.js';
 import { type RunKind, sameResultReport } from '../../../../tools/rehearsal/same-result/report.js';
+import type { Results } from '../../../../tools/rehearsal/same-result/results.js';
 import { readSameResult } from '../../../../tools/rehearsal/same-result/settings.js';
 import type { OwnTask } from '../../../../tools/rehearsal/tasks/own/facts.js';
 import { goodEvents, timelineOf } from '../story.js';

@@ -49,7 +49,10 @@ export function ownTaskFindings(facts: OwnTaskFacts): Readonly<Record<OwnTaskChe
     .filter(({ checkpoint }) => checkpoint !== null)
     .map((task) => ({ task, executions: executionsOf(task, facts.notices) }));
   return {
-    'tasks-succeed': findingOf(facts.tasks.filter(hasEnded).map(failureOf), 'task'),
+    'tasks-succeed': findingOf(
+      facts.tasks.filter(hasEnded).map((task) => failureOf(task, facts)),
+      'task',
+    ),
     'saves-complete': savesComplete(histories, facts.noticeMs),
     'tasks-resume': findingOf(
       histories.flatMap((one) => resumptionProblems(one, facts)),
@@ -70,7 +73,7 @@ function findingOf(problems: readonly (string | null)[], what: string): Finding 
 /** Another check reports the tasks that did not end. */
 const hasEnded = ({ lease }: OwnTask): boolean => lease !== null && lease.state !== 'held' && lease.state !== 'free';
 
-function failureOf({ key, lease, suspend }: OwnTask): string | null {
+function failureOf({ key, lease, suspend }: OwnTask, { aimedAt }: OwnTaskFacts): string | null {
   if (lease === null || lease.state === 'done') return null;
   if (lease.state === 'canceled') return `${key} was canceled.`;
   const exitCode = lease.attempts.at(-1)?.exitCode ?? null;
@@ -83,7 +86,12 @@ function failureOf({ key, lease, suspend }: OwnTask): string | null {
       : line?.startsWith('ModuleNotFoundError') === true
         ? 'Real nodes lack the Python packages of this machine. Install them in its line, for example with "setup": "pip install -r requirements.txt".'
         : 'Fix the program or its line in the task file.';
-  return `${key} failed${how}. ${fix} For its whole output, add --keep, and run: synkti tasks logs ${lease.id}`;
+  // Of the clusters of `--same-result`, only one can stay.
+  const more =
+    aimedAt === undefined
+      ? `add --keep, and run: synkti tasks logs ${lease.id}`
+      : `add --keep-logs logs, and read logs/*/*/results/${key}.log`;
+  return `${key} failed${how}. ${fix} For its whole output, ${more}`;
 }
 
 function savesComplete(histories: readonly History[], noticeMs: number): Finding {
