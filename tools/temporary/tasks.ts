@@ -2,6 +2,7 @@
 
 import { inParallel } from '../../aws/parallel.js';
 import { outputUriOf } from '../../aws/tasks/output.js';
+import type { QueueStore } from '../../aws/tasks/store.js';
 import type { TaskView } from '../../aws/tasks/view.js';
 import { withoutDiscardedLine } from '../../core/tasks/queue/discarded-files.js';
 import { openCluster } from '../client/open.js';
@@ -9,6 +10,7 @@ import type { Session } from '../client/session.js';
 import { readLog } from '../client/tasks/logs.js';
 import { cancelNamed, findTasks, type TaskQueue } from '../client/tasks/named-tasks.js';
 import { readNotes } from '../client/tasks/notes.js';
+import { type TaskWithResult, withResults } from '../client/tasks/results.js';
 import { TemporaryClusterError } from './error.js';
 import { type AwsOptions, checkAws } from './options-aws.js';
 import type { TaskCancellation, TaskLog, TaskStatus } from './types.js';
@@ -25,7 +27,7 @@ export interface TaskQueryOptions extends AwsOptions {
 export const describeTasks = (ids: readonly string[], options: TaskQueryOptions = {}): Promise<TaskStatus[]> =>
   withQueue(ids, options, async (queue) => {
     const { tasks } = await findTasks(queue, ids, options);
-    return tasks.map((task) => statusOf(task, queue.store.bucket));
+    return statusesOf(queue.store, tasks);
   });
 
 /** @throws TemporaryClusterError */
@@ -45,7 +47,10 @@ export const getTaskLogs = (ids: readonly string[], options: TaskQueryOptions = 
     });
   });
 
-export const statusOf = ({ id, run, state, lease, blocked, values }: TaskView, bucket: string): TaskStatus => ({
+export const statusesOf = async (store: QueueStore, tasks: readonly TaskView[]): Promise<TaskStatus[]> =>
+  (await withResults(store, tasks)).map((task) => statusOf(task, store.bucket));
+
+const statusOf = ({ id, run, state, lease, blocked, values, result }: TaskWithResult, bucket: string): TaskStatus => ({
   id,
   run,
   state,
@@ -53,6 +58,7 @@ export const statusOf = ({ id, run, state, lease, blocked, values }: TaskView, b
   output: withoutDiscardedLine(lease?.tail ?? ''),
   outputUri: outputUriOf(bucket, lease),
   ...(values && { values }),
+  ...(result !== null && { result }),
   ...(blocked === undefined ? {} : { blocked: { after: blocked.after, by: blocked.obstacle?.id ?? null } }),
 });
 

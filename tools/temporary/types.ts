@@ -109,6 +109,8 @@ export interface TaskResult {
   readonly outputUri: string | null;
   /** The variables that the task got from `each`. This is absent if the task is not part of a sweep. */
   readonly values?: Readonly<Record<string, string>>;
+  /** The last line that the program printed, parsed as JSON. This is absent if it is not JSON, or the task is not done. */
+  readonly result?: unknown;
 }
 
 /** A task at one moment. It has the fields of a result, which are empty until an execution has ended. */

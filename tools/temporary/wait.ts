@@ -10,7 +10,7 @@ import type { Session } from '../client/session.js';
 import { findTasks, type TaskQueue } from '../client/tasks/named-tasks.js';
 import { TemporaryClusterError } from './error.js';
 import type { AwsOptions } from './options-aws.js';
-import { statusOf, withQueue } from './tasks.js';
+import { statusesOf, withQueue } from './tasks.js';
 import type { TaskResult } from './types.js';
 
 export interface WaitOptions extends AwsOptions {
@@ -28,7 +28,7 @@ const MAX_FAILURES = 30;
 export async function waitForTasks(ids: readonly string[], options: WaitOptions = {}): Promise<TaskResult[]> {
   return withQueue(ids, options, async (queue, session) => {
     const tasks = await endedTasks(queue, session, ids, options.signal ?? new AbortController().signal);
-    return tasks.map((task) => statusOf(task, queue.store.bucket) as TaskResult);
+    return (await statusesOf(queue.store, tasks)) as TaskResult[];
   });
 }
 

@@ -2,15 +2,18 @@
 
 import { outputUriOf } from '../../../aws/tasks/output.js';
 import type { Snapshot } from '../../../aws/tasks/reader.js';
+import type { QueueStore } from '../../../aws/tasks/store.js';
 import { endedMs, isStuck, nodeOf, STATES, type State, type TaskView } from '../../../aws/tasks/view.js';
 import { blockageNote } from '../../../core/tasks/gates/blockage.js';
 import { valuesText } from '../../../core/tasks/queue/each.js';
 import { splitMemberId } from '../../../core/tasks/queue/member-id.js';
-import { columns, countText, several, showPercent, showSpan } from '../../../core/text/format.js';
+import { columns, countText, several, showPercent, showSpan, wrap } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { failureCause } from '../../client/tasks/failure.js';
+import { type TaskWithResult, withResults } from '../../client/tasks/results.js';
 import type { Colors } from '../flags.js';
+import { withResultColumns } from './result-columns.js';
 
 /** Maximum number of lines without `--all`. */
 const MOST = 50;
@@ -57,19 +60,20 @@ export const countsText = (counts: Record<State, number>): string =>
     .map((state) => `${counts[state]} ${state}`)
     .join(', ');
 
-/** @param unfoldsSweeps whether each task of a sweep gets a line, as all tasks do with `all` */
-export function listText(
-  cluster: string,
-  snapshot: Pick<Snapshot, 'tasks' | 'nowMs'>,
-  shown: readonly TaskView[],
-  all: boolean,
-  c: Colors,
-  unfoldsSweeps = false,
-): string {
-  if (snapshot.tasks.length === 0)
-    return `Cluster ${cluster} has no tasks. To submit tasks: synkti submit --cluster ${cluster} tasks.jsonl\n`;
+interface ListOptions {
+  /** Whether each task of a sweep gets a line, as all tasks do with `all`. */
+  readonly unfoldsSweeps?: boolean;
+  /** The results by `id.run`. Only the tasks of {@link tasksWithLines} need one. */
+  readonly results?: ReadonlyMap<string, unknown>;
+  /** A table with results leaves out columns to stay within this width. */
+  readonly width?: number;
+}
+
+type Listed = Pick<Snapshot, 'tasks' | 'nowMs'>;
+
+/** Returns the tasks of each line, and those that the first line counts. */
+function linesOf(snapshot: Listed, shown: readonly TaskView[], all: boolean, unfoldsSweeps: boolean) {
   const counted = all ? snapshot.tasks : withArrays(snapshot.tasks).flat();
-  const lines = [`${countText(counted.length, 'task')}: ${countsText(countsOf(counted))}`, ''];
   const keys = new Set(counted.map(({ key }) => key));
   const listed = all
     ? shown.map((task) => [task])
@@ -77,28 +81,52 @@ export function listText(
         shown.filter(({ key }) => keys.has(key)),
         unfoldsSweeps,
       );
+  return { counted, listed, some: all ? listed : listed.slice(0, MOST) };
+}
+
+/** Returns the tasks that get a line of their own. */
+export const tasksWithLines = (...list: Parameters<typeof linesOf>): TaskView[] =>
+  linesOf(...list).some.flatMap((tasks) => (tasks.length === 1 ? tasks : []));
+
+export function listText(
+  cluster: string,
+  snapshot: Listed,
+  shown: readonly TaskView[],
+  all: boolean,
+  c: Colors,
+  { unfoldsSweeps = false, results = new Map(), width = Number.POSITIVE_INFINITY }: ListOptions = {},
+): string {
+  if (snapshot.tasks.length === 0)
+    return `Cluster ${cluster} has no tasks. To submit tasks: synkti submit --cluster ${cluster} tasks.jsonl\n`;
+  const { counted, listed, some } = linesOf(snapshot, shown, all, unfoldsSweeps);
+  const lines = [`${countText(counted.length, 'task')}: ${countsText(countsOf(counted))}`, ''];
   if (listed.length === 0) return `${lines[0]}\nNo task is in the selected states.\n`;
-  const some = all ? listed : listed.slice(0, MOST);
-  const table = tableOf(some, snapshot.nowMs).split('\n');
-  table.forEach((line, i) => {
-    const state = stateOf(some[i - 1] ?? []);
-    lines.push(i === 0 ? c.bold(line) : state === 'failed' ? c.red(line) : state === 'running' ? c.green(line) : line);
-  });
+  const ownResults = some.map(([task, other]) => (task && !other ? (results.get(task.key) ?? null) : null));
+  const { rows, omitted } = withResultColumns(tableOf(some, snapshot.nowMs), ownResults, width);
+  columns(rows)
+    .split('\n')
+    .forEach((line, i) => {
+      const state = stateOf(some[i - 1] ?? []);
+      lines.push(
+        i === 0 ? c.bold(line) : state === 'failed' ? c.red(line) : state === 'running' ? c.green(line) : line,
+      );
+    });
   if (some.length < listed.length) lines.push(`... and ${listed.length - some.length} more (show with --all)`);
+  if (omitted.length > 0) lines.push(...wrap(`More fields (show with --json): ${several(omitted)}`, width));
   return `${lines.join('\n')}\n`;
 }
 
 /** If all rows have values, those take the place of the node, so that the table stays narrow. */
-function tableOf(groups: readonly (readonly TaskView[])[], nowMs: number): string {
+function tableOf(groups: readonly (readonly TaskView[])[], nowMs: number): string[][] {
   const head = ['TASK', 'STATE', 'PROGRESS', 'EXECUTIONS', 'AGE', 'NODE'];
   const rows = [head, ...groups.map((tasks) => row(tasks, nowMs))];
   const values = [
     'VALUES',
     ...groups.map((tasks) => (tasks.length > 1 ? '' : printable(valuesText(tasks[0]?.values)))),
   ];
-  if (values.slice(1).every((text) => text === '')) return columns(rows);
+  if (values.slice(1).every((text) => text === '')) return rows;
   const kept = values.includes('') ? head.length : head.length - 1;
-  return columns(rows.map((cells, at) => [...cells.slice(0, kept), values[at] ?? '']));
+  return rows.map((cells, at) => [...cells.slice(0, kept), values[at] ?? '']);
 }
 
 /** Names the IDs that `--ignore-unknown` has left out. */
@@ -160,13 +188,17 @@ function row(tasks: readonly TaskView[], nowMs: number): string[] {
   ];
 }
 
+export const tasksJson = async (store: QueueStore, tasks: readonly TaskView[]): Promise<object[]> =>
+  (await withResults(store, tasks)).map((task) => listJson(task, store.bucket));
+
 /** Fields of a task in the JSON output. */
-export const listJson = (task: TaskView, bucket: string): object => ({
+const listJson = (task: TaskWithResult, bucket: string): object => ({
   id: task.id,
   run: task.run,
   state: task.state,
   overdue: task.overdue,
   ...(task.values && { values: task.values }),
+  result: task.result,
   ...(task.blocked === undefined ? {} : { blocked: task.blocked }),
   priority: task.priority,
   submittedMs: task.submittedMs,

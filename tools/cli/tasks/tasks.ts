@@ -18,6 +18,7 @@ import { type FindOptions, findTasks } from '../../client/tasks/named-tasks.js';
 import { readNotes } from '../../client/tasks/notes.js';
 import { readNoticeWarning } from '../../client/tasks/notice-fit.js';
 import { withReportedUsage } from '../../client/tasks/reported-usage.js';
+import { readResult, withResults } from '../../client/tasks/results.js';
 import { totalUsage } from '../../client/tasks/total-usage.js';
 import { readWaitReason } from '../../client/tasks/waiting.js';
 import { addClusterOptions, addPriceOptions, type ClusterFlags, onDemandPricesIn, type PriceFlags } from '../flags.js';
@@ -31,7 +32,7 @@ import { endText, follow, notDoneText } from './follow.js';
 import { followLog } from './follow-log.js';
 import { type GetFlags, get } from './get.js';
 import { jsonLines } from './json-lines.js';
-import { inIndexOrder, inOrder, listJson, listText, readStates, unknownText } from './list.js';
+import { inIndexOrder, inOrder, listText, readStates, tasksJson, tasksWithLines, unknownText } from './list.js';
 import { writeLog, writeLogs } from './logs.js';
 import { type RetryFlags, readMemory, retry } from './retry.js';
 import { showJson, showText } from './show.js';
@@ -227,13 +228,17 @@ async function list(place: Place, ids: readonly string[], flags: Flags): Promise
   const states = readStates(flags.state);
   const shown = tasks.filter(({ state }) => states === null || states.has(state));
   if (session.json) {
-    writeJson({ cluster, nowMs, tasks: shown.map((task) => listJson(task, store.bucket)), unknown: named?.unknown });
+    writeJson({ cluster, nowMs, tasks: await tasksJson(store, shown), unknown: named?.unknown });
     return 0;
   }
   if (named === null || tasks.length > 0) {
-    write(
-      session.suggest(listText(cluster, { tasks, nowMs }, shown, flags.all === true, session.colors, named !== null)),
-    );
+    const [listed, listsAll, unfoldsSweeps] = [{ tasks, nowMs }, flags.all === true, named !== null];
+    const read = await withResults(store, tasksWithLines(listed, shown, listsAll, unfoldsSweeps));
+    const results = new Map(read.map(({ key, result }) => [key, result]));
+    // A program that reads the table gets all of its columns.
+    const hasWidth = process.stdout.isTTY === true || process.env.COLUMNS !== undefined;
+    const options = { unfoldsSweeps, results, ...(hasWidth && { width: terminalWidth() }) };
+    write(session.suggest(listText(cluster, listed, shown, listsAll, session.colors, options)));
   }
   write(unknownText(named?.unknown ?? []));
   return 0;
@@ -279,6 +284,7 @@ async function show(place: Place, ids: readonly string[], flags: Flags): Promise
     writeJson({
       ...showJson(task, spec, cost, store.bucket),
       values: task.values,
+      result: await readResult(store, task),
       usage,
       waiting,
       noticeWarning,
@@ -305,7 +311,7 @@ async function followTasks(place: Place, ids: readonly string[], flags: Flags): 
   const end = await stoppable((signal) => follow(reader, { ...output, cluster, ids, intervalMs, signal, explain }));
   if (end === null) return 130;
   const { tasks, deleted } = end;
-  if (session.json) writeJson({ cluster, tasks: tasks.map((task) => listJson(task, store.bucket)), deleted });
+  if (session.json) writeJson({ cluster, tasks: await tasksJson(store, tasks), deleted });
   const notDone = notDoneText(end);
   writeError(session.suggest(notDone));
   return notDone === '' ? 0 : 1;

@@ -18,7 +18,7 @@ import { stoppable } from '../signals.js';
 import { writeError, writeOut, writeWhole } from '../terminal.js';
 import { endText, type Followed, follow, notDoneText } from './follow.js';
 import { followLog } from './follow-log.js';
-import { listJson } from './list.js';
+import { tasksJson } from './list.js';
 import { notesText } from './logs.js';
 import { credentialsNote, exposuresIn, keptAdvice } from './stored-files.js';
 import { reportWaits } from './wait-reasons.js';
@@ -38,7 +38,7 @@ export async function waitForTasks(session: CommandSession, accepted: Accepted, 
     return 130;
   }
   const { tasks, deleted } = end;
-  printResult(session, { cluster, tasks: tasks.map((task) => listJson(task, store.bucket)), deleted }, () => '');
+  if (session.json) printResult(session, { cluster, tasks: await tasksJson(store, tasks), deleted }, () => '');
   if (tasks.length > 1 || deleted.length > 0) suggest(notDoneText(end));
   const folders = new Map(specs.map(({ id, output }) => [id, output]));
   const lost = tasks.filter(({ id, array, lease }) => isOutputLost(folders.get(array ?? id), lease));

@@ -2,10 +2,10 @@
 import pc from 'picocolors';
 import { expect, it } from 'vitest';
 import { notDoneText } from '../../../../tools/cli/tasks/follow.js';
-import { inIndexOrder, listJson, listText } from '../../../../tools/cli/tasks/list.js';
+import { inIndexOrder, listText, tasksJson } from '../../../../tools/cli/tasks/list.js';
 import { arrayJson, arrayText } from '../../../../tools/cli/tasks/show-array.js';
 import { findTasks } from '../../../../tools/client/tasks/named-tasks.js';
-import { statusOf } from '../../../../tools/temporary/tasks.js';
+import { statusesOf } from '../../../../tools/temporary/tasks.js';
 import { attemptOf } from '../../client/tasks/fake-queue.js';
 import { Cluster } from '../../client/tasks/pipeline-cluster.js';
 
@@ -31,13 +31,16 @@ it.each([{}, { array: '%2' }])('knows the values of waiting, ended, and retried 
   expect(await read()).toMatchObject(expected);
   await cluster.retry('s-1');
   const tasks = await read();
-  expect(tasks.map((task) => listJson(task, 'b'))).toMatchObject(expected);
-  expect(tasks.map((task) => statusOf(task, 'b').values)).toEqual(expected.map(({ values }) => values));
+  expect(await tasksJson(cluster.store, tasks)).toMatchObject(expected);
+  expect((await statusesOf(cluster.store, tasks)).map(({ values }) => values)).toEqual(
+    expected.map(({ values }) => values),
+  );
 });
 
 it('lists a named sweep with its values, and folds it in the list of all tasks', async () => {
   const tasks = await (await sweep()).read();
-  const list = (isNamed: boolean) => listText('c', { tasks, nowMs: 0 }, tasks, false, colors, isNamed).split('\n');
+  const list = (unfoldsSweeps: boolean) =>
+    listText('c', { tasks, nowMs: 0 }, tasks, false, colors, { unfoldsSweeps }).split('\n');
   expect(list(true).slice(2)).toMatchObject({
     0: 'TASK  STATE    PROGRESS  EXECUTIONS  AGE  VALUES',
     3: 's-2   waiting  -         -           0s   LR=0.1 SEED=3',

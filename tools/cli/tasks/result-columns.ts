@@ -1,0 +1,40 @@
+/** Adds the results of tasks to their table, with one column for each field. */
+import { fieldNames, fieldText, resultFields } from '../../client/tasks/results.js';
+
+type Rows = readonly (readonly string[])[];
+
+/** The columns that make room for results, in this order. */
+const DISPENSABLE = ['EXECUTIONS', 'NODE', 'AGE', 'PROGRESS'];
+const GAP = 2;
+
+/**
+ * Lines that wrap make a table unreadable, so it leaves out other columns first, and then the last fields. The first
+ * field always stays.
+ * @param rows the header, and then one row for each result
+ * @returns the new rows, and the names of the fields that they lack
+ */
+export function withResultColumns(
+  rows: Rows,
+  results: readonly unknown[],
+  width: number,
+): { readonly rows: Rows; readonly omitted: readonly string[] } {
+  const fields = results.map(resultFields);
+  const names = fieldNames(fields);
+  if (names.length === 0) return { rows, omitted: [] };
+  let others = (rows[0] ?? []).map((_, at) => rows.map((row) => row[at] ?? ''));
+  const added = names.map((name) => [name, ...fields.map((one) => (one.has(name) ? fieldText(one.get(name)) : '-'))]);
+  const isTooWide = (): boolean =>
+    [...others, ...added].reduce((sum, cells) => sum + widthOf(cells) + GAP, -GAP) > width;
+  for (const head of DISPENSABLE)
+    if (isTooWide()) others = others.filter((cells) => cells[0] !== head || isNeeded(cells));
+  while (added.length > 1 && isTooWide()) added.pop();
+  const shown = [...others, ...added];
+  return { rows: rows.map((_, at) => shown.map((cells) => cells[at] ?? '')), omitted: names.slice(added.length) };
+}
+
+const widthOf = (cells: readonly string[]): number => cells.reduce((most, { length }) => Math.max(most, length), 0);
+
+/** The progress of unfinished tasks, and the failures of a folded array, appear nowhere else in the table. */
+const isNeeded = ([head, ...cells]: readonly string[]): boolean =>
+  (head === 'PROGRESS' && cells.some((cell) => cell !== '100%' && cell !== '-')) ||
+  (head === 'NODE' && cells.some((cell) => cell.includes(' ')));
