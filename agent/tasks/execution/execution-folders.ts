@@ -7,6 +7,7 @@
  *     <home>/work/                the working directory, which contains the checkpoint folder and the output folder
  *     <home>/marker/consistent    the checkpoint marker
  *     <home>/data/                links to the input data, which the task can only read
+ *     <home>/inputs.json          the tasks whose outputs are in that data
  *
  * The root is `<state dir>/tasks/<id>.<run>.<fencing token>`, and only the agent can open it. The home is the same
  * folder, unless the task is a process with its own user. In that case, it is the stable path of stable-paths.ts. Other
@@ -31,12 +32,13 @@ export interface ExecutionFolders {
   readonly markerPath: string;
   readonly stagingFolder: string;
   readonly dataFolder: string;
+  readonly inputsPath: string;
   readonly logPath: string;
 }
 
 /** The paths that a task's program uses. */
 export interface TaskFolders
-  extends Pick<ExecutionFolders, 'workFolder' | 'markerFolder' | 'markerPath' | 'dataFolder'> {
+  extends Pick<ExecutionFolders, 'workFolder' | 'markerFolder' | 'markerPath' | 'dataFolder' | 'inputsPath'> {
   readonly checkpointFolder: string;
   readonly outputFolder: string;
 }
@@ -51,6 +53,7 @@ export function executionFolders(stateDir: string, executionName: string, separa
     home,
     workFolder: join(home, 'work'),
     dataFolder: join(home, 'data'),
+    inputsPath: join(home, 'inputs.json'),
     logPath: join(root, 'task.log'),
     markerFolder: join(home, 'marker'),
     markerPath: join(home, 'marker/consistent'),

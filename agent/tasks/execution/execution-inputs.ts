@@ -6,6 +6,7 @@ import { readSecrets } from '../../base/secrets.js';
 import { type Access, NO_ACCESS, type WorkloadAccess } from '../../roles/access.js';
 import { fillWithData, listData } from '../inputs/data.js';
 import { cacheName, type Fill } from '../inputs/folder-cache.js';
+import { readsOutputs, writeInputsFile } from '../inputs/inputs-file.js';
 import { prepareWorkdir } from '../inputs/workdir.js';
 import type { ExecutionContext } from './execution-options.js';
 
@@ -45,17 +46,20 @@ export class ExecutionInputs {
     return { ...withConsistentRegion(environment), ...(await this.#readSecrets(secrets)) };
   }
 
-  /** Downloads the task's input data unless it is cached, and returns one folder for each URL. */
-  async fetchData(): Promise<{ readonly folder: string; readonly version: string }[]> {
+  /** Downloads the task's input data unless it is cached, and returns one folder for each URL. It also writes `inputsPath`. */
+  async fetchData(inputsPath: string): Promise<{ readonly folder: string; readonly version: string }[]> {
     const { spec, transfer, downloader, findOutputs } = this.#options;
     const findInputs = findOutputs && ((name: string) => findOutputs(name, spec));
     const data = [];
+    const outputs = [];
     for (const url of spec.data) {
       const listing = await listData(url, transfer, this.#signal, findInputs);
       const { version } = listing;
+      outputs.push(listing.outputs ?? []);
       if (listing.note !== undefined) this.#options.note(`${url}: ${listing.note}`);
       data.push({ folder: await this.#acquireCachedFolder(url, fillWithData(listing, downloader), version), version });
     }
+    if (readsOutputs(spec)) await writeInputsFile(inputsPath, outputs);
     return data;
   }
 

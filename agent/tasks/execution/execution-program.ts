@@ -6,6 +6,7 @@ import { type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
 import { checkpointPathOf, outputPathOf } from '../../../core/tasks/queue/task-folders.js';
 import { threadVariables } from '../../../core/tasks/threads.js';
 import type { Access } from '../../roles/access.js';
+import { readsOutputs } from '../inputs/inputs-file.js';
 import { type ContainerOptions, startContainer } from '../program/container.js';
 import { type StartResult, startProcess } from '../program/program.js';
 import type { CommandWrapper } from '../program/stable-paths.js';
@@ -38,6 +39,7 @@ const CONTAINER_FOLDERS: TaskFolders = {
   markerFolder: '/synkti/marker',
   markerPath: '/synkti/marker/consistent',
   dataFolder: '/synkti/data',
+  inputsPath: '/synkti/inputs.json',
 };
 const DOCKER_DEFAULT_SHM_MIB = 64;
 /** An image has no account for the agent's user, but many programs need a home folder and a user name. */
@@ -112,6 +114,7 @@ export function buildEnvironment(
         }),
     ...(spec.output === undefined ? {} : { SYNKTI_OUTPUT_DIR: visibleFolders.outputFolder }),
     ...(cachedData.length === 0 ? {} : { SYNKTI_DATA_DIR: visibleFolders.dataFolder }),
+    ...(readsOutputs(spec) ? { SYNKTI_INPUTS_FILE: visibleFolders.inputsPath } : {}),
   };
 }
 
@@ -162,6 +165,9 @@ function listMounts(
       target: `${CONTAINER_FOLDERS.dataFolder}/${index}`,
       readOnly: true,
     })),
+    ...(readsOutputs(spec)
+      ? [{ source: folders.inputsPath, target: CONTAINER_FOLDERS.inputsPath, readOnly: true }]
+      : []),
     ...(shared === null ? [] : [{ source: shared, target: shared, readOnly: false }]),
   ];
 }

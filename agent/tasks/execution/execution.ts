@@ -243,7 +243,7 @@ export class Execution {
     const [folders, inputs] = [this.#folders, this.#inputs];
     const sharedVariables = await inputs.sharedVariables();
     const taskVariables = await inputs.taskVariables();
-    const cachedData = (await inputs.fetchData()).map(({ folder }) => folder);
+    const cachedData = (await inputs.fetchData(folders.inputsPath)).map(({ folder }) => folder);
     const workdirVariables = await this.#workFolder.provide(spec.workdir, sharedVariables);
     const variables = { ...sharedVariables, ...taskVariables, ...workdirVariables };
     const mount = await this.#prepareMount();
@@ -284,7 +284,7 @@ export class Execution {
     const { spec, users, suspension, restore } = options;
     const [folders, inputs] = [this.#folders, this.#inputs];
     const variables = { ...(await inputs.sharedVariables()), ...(await inputs.taskVariables()) };
-    const data = await inputs.fetchData();
+    const data = await inputs.fetchData(folders.inputsPath);
     const access = await inputs.requestAccess('host', variables);
     const visibleFolders = this.#foldersWithHome(VISIBLE_HOME);
     const cachedData = data.map(({ folder }) => folder);

@@ -39,6 +39,8 @@ interface DataListing {
   readonly version: string;
   /** What the task's log should say about the data. */
   readonly note?: string | undefined;
+  /** This is present if the data is the output of a task or an array. */
+  readonly outputs?: readonly OutputFolder[];
   listAgain(signal: AbortSignal): Promise<DataListing>;
 }
 
@@ -81,7 +83,8 @@ async function listOutputs(
   const listAgain = (next: AbortSignal): Promise<DataListing> => listOutputs(folders, transfer, next);
   const unchanged = joinUnchanged(folders.map(({ path, unchanged }) => [path, unchanged]));
   const note = unchanged && unchangedText(unchanged);
-  return { bucket: folders[0]?.bucket ?? '', region: undefined, objects, version: versionOf(objects), note, listAgain };
+  const bucket = folders[0]?.bucket ?? '';
+  return { bucket, region: undefined, objects, version: versionOf(objects), note, outputs: folders, listAgain };
 }
 
 function versionOf(objects: readonly DataObject[]): string {

@@ -3,6 +3,7 @@
 import type { QueueReader } from '../../../aws/tasks/reader.js';
 import { reusedIdText } from '../../../aws/tasks/view.js';
 import { indexesIn } from '../../../core/tasks/gates/ranges.js';
+import type { Values } from '../../../core/tasks/queue/each.js';
 import { outputPrefix } from '../../../core/tasks/queue/keys.js';
 import { memberId, splitMemberId } from '../../../core/tasks/queue/member-id.js';
 import type { OutputRef, TaskSpec } from '../../../core/tasks/queue/task.js';
@@ -11,6 +12,9 @@ import { serialQueue } from '../../base/serial-queue.js';
 import { Damaged } from '../bucket/download.js';
 
 export interface OutputFolder {
+  /** The task that has written the folder, and its values if it is part of a sweep. */
+  readonly id: string;
+  readonly values?: Values | undefined;
   readonly bucket: string;
   readonly prefix: string;
   /** Where its files go in the data folder: at the top for a task, and below the index for a member of an array. */
@@ -38,7 +42,8 @@ export function outputFinder(reader: Pick<QueueReader, 'read'>, bucket: string):
       if (lease?.output === undefined) throw new Damaged(`the task ${id} has kept no output folder`);
       const { fencingToken, files, unchanged, credentials } = lease.output;
       const path = id === name ? '' : `${splitMemberId(id)?.index}/`;
-      return { bucket, prefix: outputPrefix(lease, fencingToken), path, files, unchanged, credentials };
+      const prefix = outputPrefix(lease, fencingToken);
+      return { id, values: done.get(id)?.values, bucket, prefix, path, files, unchanged, credentials };
     });
   };
   // A reader keeps the objects of one call for the next, so calls must not overlap.
