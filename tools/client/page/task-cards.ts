@@ -13,7 +13,21 @@ export const MAX_ROWS = 500;
 export const MAX_UNFOLDED = 20;
 export const MAX_SEARCH = 200;
 
+/** The columns of every table. Those for the fields of results follow `values`. */
+export const COLUMNS = ['name', 'state', 'progress', 'values', 'duration', 'interruptions', 'cost', 'reason'] as const;
+export type Column = (typeof COLUMNS)[number];
+export const MAX_RESULT_COLUMNS = 12;
+
+export interface Sort {
+  readonly column: Column | 'result';
+  /** The field of the results. It is empty for other columns. */
+  readonly field: string;
+  readonly isDescending: boolean;
+}
+
 export interface TableQuery {
+  /** It applies to the tasks and arrays, and within each array. Null: the order of `synkti tasks`. */
+  readonly sort: Sort | null;
   /** Null: all states. */
   readonly state: TaskState | null;
   /** Each word must occur in the ID or the values of a task. */
@@ -35,6 +49,10 @@ export interface TaskRow {
   readonly bar: readonly (readonly [state: TaskState, share: number])[];
   readonly progress: string;
   readonly values: string;
+  /** The texts of the table's `fields`, in their order. */
+  readonly results: readonly string[];
+  /** The time of all executions. */
+  readonly duration: string;
   readonly interruptions: number;
   readonly cost: string;
   /** Why the task waits or has failed. */
@@ -52,6 +70,8 @@ export interface MoreRow {
 export interface TaskTable {
   /** The counts ignore the query. */
   readonly counts: StateCounts;
+  /** The fields of results that have a column. */
+  readonly fields: readonly string[];
   readonly rows: readonly (TaskRow | MoreRow)[];
   /** A sentence if rows are missing. */
   readonly note: string;

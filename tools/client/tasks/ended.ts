@@ -9,11 +9,13 @@ import type { QueueStore } from '../../../aws/tasks/store.js';
 import { moreRecent, readJournal, type TaskView } from '../../../aws/tasks/view.js';
 import { ENDED, timeDigits } from '../../../core/tasks/queue/keys.js';
 import { MIB } from '../../../core/units.js';
+import { type ResultSummary, summarizeResult } from './results.js';
 
-/** To save memory, it has no spec, and only the last lines of a failure. */
+/** To save memory, it has no spec, only the last lines of a failure, and only the fields of a result. */
 export interface EndedTask extends TaskView {
   /** The key of the journal that has the whole record. */
   readonly journal: string;
+  readonly result: ResultSummary | undefined;
 }
 
 interface EndedBounds {
@@ -45,7 +47,7 @@ const FAILURE_CHARS = 600;
 function summaryOf(view: TaskView, journal: string): EndedTask {
   // A slice would keep its whole text in memory, so this makes a copy.
   const tail = view.state === 'failed' ? Buffer.from(view.lease?.tail.slice(-FAILURE_CHARS) ?? '').toString() : '';
-  return { ...view, spec: null, lease: view.lease && { ...view.lease, tail }, journal };
+  return { ...view, spec: null, lease: view.lease && { ...view.lease, tail }, journal, result: summarizeResult(view) };
 }
 
 export class EndedTasks {

@@ -38,11 +38,19 @@ export async function readResult(store: Pick<QueueStore, 'get'>, { state, lease 
   }
 }
 
-/** Returns what the record alone says. With `isLong`, the log can have another result. */
-export function resultInRecord({ state, lease }: TaskView): { readonly result: unknown; readonly isLong: boolean } {
-  if (state !== 'done' || lease === null) return { result: null, isLong: false };
+/** What the record of a task says about its result. */
+export interface ResultSummary {
+  readonly fields: ResultFields;
+  /** If true, the last line is too long for the record, and the log decides. */
+  readonly isLong: boolean;
+}
+
+/** Returns undefined if the task certainly has no result. */
+export function summarizeResult({ state, lease }: TaskView): ResultSummary | undefined {
+  if (state !== 'done' || lease === null) return undefined;
   const { line, isCut } = lastLineInTail(lease);
-  return { result: resultIn(line), isLong: isCut };
+  const result = resultIn(line);
+  return result === null && !isCut ? undefined : { fields: resultFields(result), isLong: isCut };
 }
 
 /**

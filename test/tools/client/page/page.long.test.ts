@@ -321,7 +321,7 @@ describe.skipIf(BROWSER === null)('the live page', { tags: 'browser' }, () => {
     server = await openPageServer({ first: madeUp(9, Date.now()) });
     await page.goto(new URL(server.url).origin);
     // An earlier test may have had the same port.
-    await page.evaluate('sessionStorage.clear()');
+    await page.evaluate('localStorage.clear()');
     await page.reload();
     await expect.poll(() => page.locator('#stage').textContent()).toContain('Open the complete URL');
     expect(await page.locator('.node').count()).toBe(0);

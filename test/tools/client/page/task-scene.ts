@@ -41,7 +41,7 @@ export async function openBoard(queue: FakeQueue) {
     parts: await poll(),
     poll,
     table: (query: Partial<TableQuery> = {}) =>
-      board.table({ state: null, search: '', rows: 25, unfolded: [], ...query }, String),
+      board.table({ sort: null, state: null, search: '', rows: 25, unfolded: [], ...query }, String),
     details: (id: string, execution: number | null = null) => board.details({ id, execution }, String),
   };
 }
@@ -68,6 +68,8 @@ const saves = (progress: number, ...minutes: number[]): Pick<Attempt, 'checkpoin
 const TRACEBACK =
   'step 3, loss nan\nTraceback (most recent call last):\n  File "train.py", line 9\nValueError: loss is NaN\n';
 
+const LOSSES = new Map([[0, 10.5], [1, 9.25], [3, 2e-7], [4, 0.31234567]]);
+
 /** A task that was interrupted twice, a sweep with one failure, a task that waits, and one that is done. */
 export function researchQueue(): FakeQueue {
   const queue = new FakeQueue();
@@ -90,7 +92,11 @@ export function researchQueue(): FakeQueue {
   queue.hold(leaseOf(member(5), 'held', { progress: 0.4 }));
   archive(
     queue,
-    [0, 1, 3, 4].map((index) => ({ spec: member(index), lease: leaseOf(member(index), 'done') })),
+    [...LOSSES].map(([index, loss]) => {
+ const attempts = [attemptOf(1, { startedMs: ago(19), endedMs: ago(15 - index), end: 'done' })];
+ const tail = `step 100\n${JSON.stringify({ loss, eval: { accuracy: 0.9 + index / 100 } })}\n`;
+ return { spec: member(index), lease: leaseOf(member(index), 'done', { attempts, tail }) };
+ }),
   );
   const failure = { attempts: [attemptOf(1, { end: 'failed', endedMs: ago(4), exitCode: 1 })], tail: TRACEBACK };
   archive(queue, [{ spec: member(2), lease: leaseOf(member(2), 'failed', failure) }]);

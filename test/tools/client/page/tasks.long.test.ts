@@ -16,7 +16,7 @@ describe.skipIf(BROWSER === null)('the tasks on the live page', { tags: 'browser
   const faults: string[] = [];
   beforeAll(async () => {
     browser = await launchBrowser();
-    page = await browser.newPage();
+    page = await (await browser.newContext()).newPage();
     page.on('pageerror', (error) => faults.push(String(error)));
     page.on('console', (message) => message.type() === 'error' && faults.push(message.text()));
   });
@@ -63,6 +63,40 @@ describe.skipIf(BROWSER === null)('the tasks on the live page', { tags: 'browser
     await update();
     await page.locator('#task-rows .member', { hasText: 'run 2' }).waitFor();
     expect(await focused()).toBe('sweep-2 run 2');
+  });
+
+  it.each([1280, 360])('sorts a sweep by a field of its results at %i px', async (width) => {
+    await open(researchQueue(), width);
+    const members = async () => (await page.locator('.member b').allTextContents()).slice(0, 4).join(' ');
+    await page.getByRole('button', { name: 'sweep' }).click();
+    const heading = page.getByRole('button', { name: 'loss', exact: true });
+    await heading.click();
+    await expect.poll(members).toBe('sweep-3 sweep-4 sweep-1 sweep-0');
+    expect(await page.locator('.member').nth(1).locator('.result, .duration').allTextContents()).toEqual(['0.312346', '0.94', '8m']);
+    expect(await overflow()).toBeLessThanOrEqual(0);
+    await page.keyboard.press('Enter');
+    await expect.poll(members).toBe('sweep-0 sweep-1 sweep-4 sweep-3');
+    expect(await page.locator('[aria-sort=descending]').textContent()).toBe('loss');
+    await heading.click();
+    await expect.poll(members).toBe('sweep-2 sweep-5 sweep-6 sweep-7');
+    for (const key of ['ArrowDown', 'ArrowUp', 'ArrowRight']) await page.keyboard.press(key);
+    expect(await focused()).toBe('State');
+  });
+
+  it('gives a task a URL that works in the history, after a reload, and in another tab', async () => {
+    await open(researchQueue());
+    await page.getByRole('button', { name: 'train' }).click();
+    const url = page.url();
+    expect(new URL(url).hash).toBe('#task=train');
+    await page.goBack();
+    await page.waitForSelector('#task-table');
+    await page.goForward();
+    await page.reload();
+    await page.getByText('Log of execution 3').waitFor();
+    const tab = await page.context().newPage();
+    await tab.goto(url.replace('train', 'sweep-4'));
+    await tab.locator('#task-facts', { hasText: 'loss=0.312346 eval.accuracy=0.94' }).waitFor();
+    await tab.close();
   });
 
   it.each([1280, 360])('draws the executions of a task on one time axis at %i px', async (width) => {

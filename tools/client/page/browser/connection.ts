@@ -4,6 +4,7 @@
  */
 import type { Change, Picture } from '../picture.js';
 import type { DetailsQuery, TableQuery, TaskDetails, TaskTable } from '../task-cards.js';
+import { takeToken } from './address.js';
 import { showStatus, showToast } from './status.js';
 
 /** The events that carry data. The first event of each connection is a complete picture. */
@@ -21,7 +22,6 @@ type Action =
   | { readonly act: 'reclaim-zone' | 'give-back'; readonly zone: string }
   | { readonly act: 'heal' | 'end' };
 
-const TOKEN_KEY = 'synkti-token';
 const RETRY_STEP_MS = 300;
 const MAX_RETRY_MS = 5_000;
 const NO_RESPONSE = 'Synkti does not respond. Check that it still runs in the terminal.';
@@ -31,15 +31,6 @@ const headers = { 'x-synkti-token': takeToken() };
 /** True once the server has ended the session or rejected the token. Reconnecting would not help. */
 let hasEnded = false;
 let failedAttempts = 0;
-
-/** Moves the token from the URL to the session storage, so that it leaves the address bar but survives a reload. */
-function takeToken(): string {
-  const token = location.hash.slice(1);
-  if (token === '') return sessionStorage.getItem(TOKEN_KEY) ?? '';
-  sessionStorage.setItem(TOKEN_KEY, token);
-  history.replaceState(null, '', '/');
-  return token;
-}
 
 /** Receives updates until the session ends, and reconnects whenever the connection is lost. */
 export async function connect(onUpdate: (update: Update) => void): Promise<void> {

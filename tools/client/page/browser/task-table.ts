@@ -1,5 +1,6 @@
 /** Draws the table of tasks with its filters. The table is one tab stop, and the arrow keys move within it. */
 import {
+  COLUMNS,
   MAX_ROWS,
   type MoreRow,
   TASK_STATES,
@@ -10,6 +11,7 @@ import {
 } from '../task-cards.js';
 import { append, appendButton, element, type ItemView, KeyedList, setText } from './dom.js';
 import { numberText } from './format.js';
+import { drawHead, focusHead } from './task-head.js';
 
 interface TableActions {
   open(task: string): void;
@@ -24,6 +26,7 @@ interface Line {
   readonly row: TaskRow | MoreRow;
   /** The number of rows that the query allows in the list that this row opens or ends. Null: the array is folded. */
   readonly limit: number | null;
+  readonly fields: readonly string[];
 }
 
 const body = element('task-rows');
@@ -56,7 +59,8 @@ function handleKey(event: KeyboardEvent): void {
   const at = all.indexOf(event.target as HTMLButtonElement);
   const places: Record<string, number> = { ArrowDown: at + 1, ArrowUp: at - 1, Home: 0, End: all.length - 1 };
   const expanded = all[at]?.getAttribute('aria-expanded');
-  if (event.key in places) all[places[event.key] ?? at]?.focus();
+  if (event.key === 'ArrowUp' && at === 0) focusHead();
+  else if (event.key in places) all[places[event.key] ?? at]?.focus();
   else if (event.key === (expanded === 'true' ? 'ArrowLeft' : 'ArrowRight') && expanded !== null) all[at]?.click();
   else return;
   event.preventDefault();
@@ -68,7 +72,7 @@ export function focusRow(name: string): void {
   (all.find(({ value }) => value === name) ?? all[0] ?? element('search')).focus();
 }
 
-export function drawTable({ counts, rows, note }: TaskTable, query: TableQuery): void {
+export function drawTable({ counts, fields, rows, note }: TaskTable, query: TableQuery): void {
   const total = TASK_STATES.reduce((sum, state) => sum + counts[state], 0);
   const title = `${numberText(counts.done)} of ${numberText(total)} ${total === 1 ? 'task' : 'tasks'} done`;
   setText(element('work-title'), total === 0 ? 'No tasks yet' : title);
@@ -81,13 +85,15 @@ export function drawTable({ counts, rows, note }: TaskTable, query: TableQuery):
   for (const id of ['task-table', 'keys-tasks']) element(id).hidden = rows.length === 0;
   const hasValues = rows.some((row) => row.kind !== 'more' && row.values !== '');
   element('task-table').classList.toggle('with-values', hasValues);
+  element('task-table').classList.toggle('with-results', fields.length > 0);
+  drawHead(fields, query.sort, { sort: (sort) => actions.filter({ sort }), leave: () => buttons()[0]?.focus() });
   const empty = total === 0 ? 'The tasks of synkti submit appear here.' : 'No task matches.';
   setText(element('task-note'), rows.length === 0 ? `${empty} ${note}` : note);
 
   const focusedAt = buttons().indexOf(document.activeElement as HTMLButtonElement);
   const limitOf = (name: string): number | null =>
     name === '' ? query.rows : (query.unfolded.find(({ id }) => id === name)?.rows ?? null);
-  lines.draw(rows.map((row) => ({ id: `${row.kind} ${row.name}`, row, limit: limitOf(row.name) })));
+  lines.draw(rows.map((row) => ({ id: `${row.kind} ${row.name}`, row, limit: limitOf(row.name), fields })));
   const all = buttons();
   if (focusedAt >= 0 && !body.contains(document.activeElement)) (all[focusedAt] ?? all.at(-1))?.focus();
   setTabStop(all.find(({ tabIndex }) => tabIndex === 0) ?? all[0]);
@@ -96,13 +102,13 @@ export function drawTable({ counts, rows, note }: TaskTable, query: TableQuery):
 function createMore({ row: { name } }: Line): ItemView<Line> {
   const root = append(body, 'tr', '', name === '' ? 'more' : 'more member');
   const cell = append(root, 'td');
-  cell.colSpan = 7;
   const button = appendButton(cell);
   button.tabIndex = -1;
   button.addEventListener('click', () => actions.extend(name));
   return {
     root,
-    update({ row, limit }) {
+    update({ row, limit, fields }) {
+      cell.colSpan = COLUMNS.length + fields.length;
       const count = numberText(row.kind === 'more' ? row.hidden : 0);
       setText(
         button,
@@ -124,7 +130,9 @@ function createRow({ row: { kind, name } }: Line): ItemView<Line> {
   const progress = cell('progress');
   const bar = append(progress, 'span', '', 'bar');
   const percent = append(progress, 'span');
-  const [values, interruptions, cost] = [cell('values'), cell('interruptions'), cell('cost')];
+  const [values, duration] = [append(cell('values'), 'span'), cell('duration')];
+  const [interruptions, cost] = [cell('interruptions'), cell('cost')];
+  const results: HTMLElement[] = [];
   const reason = append(cell('reason'), 'span');
   root.addEventListener('click', ({ target }) => {
     // A click that ends the selection of a text opens nothing.
@@ -134,7 +142,7 @@ function createRow({ row: { kind, name } }: Line): ItemView<Line> {
   });
   return {
     root,
-    update({ row, limit }) {
+    update({ row, limit, fields }) {
       if (row.kind === 'more') return;
       if (kind === 'array') button.setAttribute('aria-expanded', String(limit !== null));
       setText(aside, row.aside === '' ? '' : ` ${row.aside}`);
@@ -142,6 +150,14 @@ function createRow({ row: { kind, name } }: Line): ItemView<Line> {
       drawBar(bar, row.bar);
       setText(percent, row.progress);
       setText(values, row.values);
+      for (const surplus of results.splice(fields.length)) surplus.remove();
+      for (const [at, field] of fields.entries()) {
+        const result = results[at] ?? root.insertBefore(cell('result'), duration);
+        results[at] = result;
+        result.dataset.field = field;
+        setText(result, row.results[at] ?? '');
+      }
+      setText(duration, row.duration);
       setText(interruptions, row.interruptions === 0 ? '' : numberText(row.interruptions));
       setText(cost, row.cost);
       setText(reason, row.reason);

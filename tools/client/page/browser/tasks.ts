@@ -1,12 +1,13 @@
 /** Switches between the table of tasks and the view of one task, and keeps the one that is visible current. */
 import { type DetailsQuery, MAX_ROWS, MAX_UNFOLDED, ROWS_PER_STEP, type TableQuery } from '../task-cards.js';
+import { addressOf, taskInAddress } from './address.js';
 import { queryTasks } from './connection.js';
 import { element, setText } from './dom.js';
 import { parts } from './state.js';
 import { clearTask, drawTask } from './task-details.js';
 import { drawTable, focusRow, installTable } from './task-table.js';
 
-let tableQuery: TableQuery = { state: null, search: '', rows: ROWS_PER_STEP, unfolded: [] };
+let tableQuery: TableQuery = { sort: null, state: null, search: '', rows: ROWS_PER_STEP, unfolded: [] };
 /** Null: the page shows the table. */
 let detailsQuery: DetailsQuery | null = null;
 let isLoading = false;
@@ -49,7 +50,7 @@ export function drawBoard(): void {
   // Beside a service, the tasks follow its timeline.
   const [first, second] = board.isMain ? [section, element('axis')] : [element('axis'), section];
   if (first.nextElementSibling !== second) second.before(first);
-  void refresh();
+  followAddress();
 }
 
 function show(query: DetailsQuery | null): void {
@@ -65,6 +66,18 @@ function show(query: DetailsQuery | null): void {
   void refresh();
 }
 
+/** Opens a task, or the table for null, as a step in the browser's history. */
+function go(id: string | null): void {
+  history.pushState(null, '', addressOf(id));
+  followAddress();
+}
+
+function followAddress(): void {
+  const id = taskInAddress();
+  if (id === (detailsQuery?.id ?? null)) void refresh();
+  else show(id === null ? null : { id, execution: null });
+}
+
 function changeTable(change: Partial<TableQuery>): void {
   tableQuery = { ...tableQuery, ...change };
   void refresh();
@@ -74,7 +87,7 @@ const withMore = (rows: number): number => Math.min(MAX_ROWS, rows + 4 * ROWS_PE
 
 export function installTasks(): void {
   installTable({
-    open: (id) => show({ id, execution: null }),
+    open: go,
     filter: changeTable,
     toggle(id) {
       const others = tableQuery.unfolded.filter((array) => array.id !== id);
@@ -87,10 +100,11 @@ export function installTasks(): void {
       else changeTable({ unfolded: unfolded.map((one) => (one.id === id ? { id, rows: withMore(one.rows) } : one)) });
     },
   });
-  element('back').addEventListener('click', () => show(null));
+  element('back').addEventListener('click', () => go(null));
+  addEventListener('hashchange', followAddress);
   // Escape closes the details of a node first, and this listener runs before that happens.
   const goBack = ({ key }: KeyboardEvent): void => {
-    if (key === 'Escape' && detailsQuery !== null && element('detail').hidden) show(null);
+    if (key === 'Escape' && detailsQuery !== null && element('detail').hidden) go(null);
   };
   document.addEventListener('keydown', goBack, { capture: true });
 }

@@ -27,9 +27,9 @@ export const pageHtml = (script: string): string => `<!doctype html>
 <div id="task-list">
 <div class="row"><h2 id="work-title">Tasks</h2>
 <div id="filters"><div id="states" role="group" aria-label="Show the tasks in one state"></div><input id="search" type="search" placeholder="Find an ID or a value" aria-label="Find an ID or a value" maxlength="${MAX_SEARCH}"></div></div>
-<table id="task-table" aria-labelledby="work-title"><thead><tr><th class="name">Task</th><th class="state">State</th><th class="progress">Progress</th><th class="values">Values</th><th class="interruptions">Interruptions</th><th class="cost">Cost</th><th class="reason">Reason</th></tr></thead><tbody id="task-rows"></tbody></table>
+<div id="task-scroll"><table id="task-table" aria-labelledby="work-title"><thead><tr id="task-head"></tr></thead><tbody id="task-rows"></tbody></table></div>
 <p id="task-note" class="soft"></p>
-<p id="keys-tasks" class="keys soft"><kbd>↑</kbd><kbd>↓</kbd> select <kbd>Enter</kbd> open a task, or unfold an array <kbd>Esc</kbd> back</p>
+<p id="keys-tasks" class="keys soft"><kbd>↑</kbd><kbd>↓</kbd> select <kbd>Enter</kbd> open a task, unfold an array, or sort by a heading <kbd>Esc</kbd> back</p>
 </div>
 <div id="task" hidden>
 <div class="row"><button id="back" type="button">← All tasks</button><h2 id="task-name" tabindex="-1"></h2><span id="task-state"></span></div>

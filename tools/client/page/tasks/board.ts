@@ -20,6 +20,7 @@ import type { PictureParts, TasksCard } from '../picture.js';
 import type { DetailsQuery, StateCounts, TableQuery, TaskDetails, TaskTable } from '../task-cards.js';
 import type { CachedStore } from './cached-store.js';
 import { DetailsReader, detailsOf } from './details.js';
+import { BoardResults } from './results.js';
 import { countStates, groupTasks, type RowSources, type TaskGroup, tableRows, taskRow } from './table.js';
 
 export interface BoardSource {
@@ -60,10 +61,13 @@ const EMPTY: Queue = {
   nowMs: 0,
 };
 
+const STILL_READING = 'The page is still reading the tasks that have ended.';
+
 export class TaskBoard implements TaskAnswers {
   readonly #source: BoardSource;
   readonly #reader: QueueReader;
   readonly #details: DetailsReader;
+  readonly #results = new BoardResults();
   readonly #ended = new EndedTasks();
   #queue = EMPTY;
   #view: ClusterView | null = null;
@@ -88,6 +92,7 @@ export class TaskBoard implements TaskAnswers {
     for (const task of [...open, ...this.#ended.tasks.values()]) {
       tasks.set(task.id, latestOf(tasks.get(task.id) ?? task, task));
     }
+    await this.#results.update(this.#source.store, tasks.values(), nowMs);
     const attempts = [...tasks.values()].flatMap(({ lease }) => lease?.attempts ?? []);
     const prices = await this.#source.prices(attempts, nowMs);
     const [groups, counts] = [groupTasks(tasks.values()), countStates(tasks.values())];
@@ -106,27 +111,37 @@ export class TaskBoard implements TaskAnswers {
   async table(query: TableQuery, complete: (text: string) => string): Promise<TaskTable> {
     const { groups, counts, problems } = this.#queue;
     const gap = this.#ended.more ? 'Some tasks that have ended are missing. For all of them, run: synkti tasks' : '';
-    const note = this.isBehind ? 'The page is still reading the tasks that have ended.' : complete(gap);
-    const rows = await tableRows(groups, query, this.#rowSources(complete));
-    return { counts, rows, note: [problems[0] ?? '', note].join(' ').trim() };
+    const note = this.isBehind ? STILL_READING : complete(gap);
+    const { fields, rows } = await tableRows(groups, query, this.#rowSources(complete));
+    return { counts, fields, rows, note: [problems[0] ?? '', note].join(' ').trim() };
   }
 
   /** @throws UserError if the task is unknown */
   async details({ id, execution }: DetailsQuery, complete: (text: string) => string): Promise<TaskDetails> {
     const { tasks, nowMs } = this.#queue;
     const task = tasks.get(id);
-    if (task === undefined) throw new UserError(`The cluster no longer has the task ${id}.`);
+    if (task === undefined) {
+      throw new UserError(this.isBehind ? STILL_READING : `The cluster has no task ${id}, or its record has expired.`);
+    }
     const [read, row] = await Promise.all([
       this.#details.read(task, execution, nowMs),
       taskRow(task, 'task', this.#rowSources(complete)),
     ]);
-    return detailsOf(read, row, { nowMs, nodes: this.#view?.nodes ?? [] }, complete);
+    return detailsOf(
+      read,
+      row,
+      { nowMs, nodes: this.#view?.nodes ?? [], result: this.#results.fieldsOf(task) },
+      complete,
+    );
   }
 
   #rowSources(complete: (text: string) => string): RowSources {
     const { prices, nowMs } = this.#queue;
     let explain: ((task: TaskView) => Promise<string>) | undefined;
     return {
+      nowMs,
+      resultOf: (task) => this.#results.fieldsOf(task),
+      costUsd: (tasks) => sumCosts(tasks, prices, nowMs).usd,
       costText: (tasks) => costText(tasks, prices, nowMs),
       waitText: async (task) => {
         if (task.blocked !== undefined) return complete(whyBlocked(task.blocked).text);
@@ -184,16 +199,21 @@ export function tasksCard({ waiting, running, done, failed, canceled }: StateCou
   return lacksEnded ? { ...card, atLeast: ['submitted', 'done', 'ended'] } : card;
 }
 
-/** Computes the cost like `synkti tasks show`. If a price is unknown, the sum is marked as a minimum. */
-function costText(tasks: readonly TaskView[], prices: PriceBook, nowMs: number): string {
-  let usd = 0;
-  let [priced, unpriced] = [0, 0];
+/** Computes the cost like `synkti tasks show`. `usd` is null if no execution has a known price. */
+function sumCosts(tasks: readonly TaskView[], prices: PriceBook, nowMs: number) {
+  let usd: number | null = null;
+  let isIncomplete = false;
   for (const attempt of tasks.flatMap(({ lease }) => lease?.attempts ?? [])) {
     const ofNode = costOf(attempt, attempt.startedMs, attempt.endedMs ?? nowMs, prices);
-    usd += (ofNode ?? 0) * attempt.share;
-    if (ofNode === null) unpriced++;
-    else priced++;
+    if (ofNode === null) isIncomplete = true;
+    else usd = (usd ?? 0) + ofNode * attempt.share;
   }
-  if (priced === 0) return unpriced === 0 ? '' : 'unknown';
-  return `${dollarText(usd).replace('less than ', '< ')}${unpriced === 0 ? '' : '+'}`;
+  return { usd, isIncomplete };
+}
+
+/** If a price is unknown, the sum is marked as a minimum. */
+function costText(tasks: readonly TaskView[], prices: PriceBook, nowMs: number): string {
+  const { usd, isIncomplete } = sumCosts(tasks, prices, nowMs);
+  if (usd === null) return isIncomplete ? 'unknown' : '';
+  return `${dollarText(usd).replace('less than ', '< ')}${isIncomplete ? '+' : ''}`;
 }

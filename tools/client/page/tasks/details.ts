@@ -8,6 +8,7 @@ import { countText, showBytes, showMiB, showSpan, timeText } from '../../../../c
 import { MINUTE_MS } from '../../../../core/units.js';
 import type { EndedTask } from '../../tasks/ended.js';
 import { withReportedUsage } from '../../tasks/reported-usage.js';
+import { fieldText, type ResultFields } from '../../tasks/results.js';
 import { totalUsage } from '../../tasks/total-usage.js';
 import { workText } from '../../tasks/work-text.js';
 import type { NodeRow } from '../../view/view.js';
@@ -28,6 +29,7 @@ interface ReadTask {
 interface ClusterFacts {
   readonly nowMs: number;
   readonly nodes: readonly NodeRow[];
+  readonly result: ResultFields | undefined;
 }
 
 /** Keeps the task that the user looks at, and reads it again at most once for each poll of the queue. */
@@ -92,7 +94,7 @@ function factsOf(
   task: TaskView,
   spec: TaskSpec | null,
   row: TaskRow,
-  { nowMs, nodes }: ClusterFacts,
+  { nowMs, nodes, result }: ClusterFacts,
 ): TaskDetails['facts'] {
   const { lease, state, submittedMs } = task;
   const holder = state === 'running' ? (lease?.holder ?? '') : '';
@@ -103,10 +105,12 @@ function factsOf(
   const reserved = spec === null ? '' : ` of ${showMiB(spec.memoryMiB)}`;
   const facts: TaskDetails['facts'] = [
     ['values', row.values],
+    ['result', [...(result ?? [])].map(([name, value]) => `${name}=${fieldText(value)}`).join(' ')],
     ['runs', spec === null ? '' : workText(spec.work)],
     ['node', slot === undefined ? holder : `${holder} in slot ${slot}`],
     ['submitted', `${timeText(submittedMs)} UTC`],
     ['first start', first === undefined ? '' : `${showSpan(first.startedMs - submittedMs)} later`],
+    ['duration', row.duration],
     ['progress', state === 'done' ? '' : row.progress],
     ['peak memory', usage === null ? '' : `${showMiB(usage.peakMemoryMiB)}${reserved}`],
     ['output', output === undefined ? '' : `${countText(output.files, 'file')}, ${showBytes(output.bytes)}`],

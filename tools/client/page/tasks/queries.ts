@@ -2,13 +2,28 @@
 import type { Result } from '../../../../core/result.js';
 import { type Field, orNull, read } from '../../../../core/spec/field.js';
 import { fencingToken, taskId } from '../../../../core/tasks/queue/fields.js';
-import { type DetailsQuery, MAX_ROWS, MAX_SEARCH, MAX_UNFOLDED, TASK_STATES, type TableQuery } from '../task-cards.js';
+import {
+  COLUMNS,
+  type DetailsQuery,
+  MAX_ROWS,
+  MAX_SEARCH,
+  MAX_UNFOLDED,
+  TASK_STATES,
+  type TableQuery,
+} from '../task-cards.js';
 
 const rows = (field: Field): number => field.integer(1, MAX_ROWS);
 
 export const parseTableQuery = (json: string): Result<TableQuery> =>
   read('query', json, (query) =>
     query.fields({
+      sort: orNull((sort) =>
+        sort.fields({
+          column: (field) => field.oneOf(...COLUMNS, 'result'),
+          field: (field) => field.text(/^.{0,200}$/s, 'the name of a field'),
+          isDescending: (field) => field.boolean(false),
+        }),
+      ),
       state: orNull((field) => field.oneOf(...TASK_STATES)),
       search: (field) => field.text(/^.*$/s, 'text').slice(0, MAX_SEARCH),
       rows,

@@ -2,19 +2,24 @@
 import { endedMs, isStuck, type TaskView } from '../../../../aws/tasks/view.js';
 import { valuesText } from '../../../../core/tasks/queue/each.js';
 import { splitMemberId } from '../../../../core/tasks/queue/member-id.js';
-import { compareText, countText, showPercent } from '../../../../core/text/format.js';
+import { compareText, countText, showPercent, showSpan } from '../../../../core/text/format.js';
 import { printable } from '../../../../core/text/printable.js';
 import { failureCause } from '../../tasks/failure.js';
 import { readableLog } from '../../tasks/readable-log.js';
+import { fieldNames, fieldText, type ResultFields } from '../../tasks/results.js';
 import {
+  MAX_RESULT_COLUMNS,
   type MoreRow,
+  type Sort,
   type StateCounts,
   TASK_STATES,
   type TableQuery,
   type TaskRow,
   type TaskState,
+  type TaskTable,
 } from '../task-cards.js';
-import { countInterruptions } from './timeline.js';
+import { numberOrText, type SortKey, sortedBy } from './order.js';
+import { countInterruptions, durationMs } from './timeline.js';
 
 /** A task that was submitted alone, or the tasks of an array. */
 export interface TaskGroup {
@@ -26,6 +31,10 @@ export interface TaskGroup {
 
 /** The parts of a row that need more than the task. */
 export interface RowSources {
+  readonly nowMs: number;
+  resultOf(task: TaskView): ResultFields | undefined;
+  /** Null: no price is known. */
+  costUsd(tasks: readonly TaskView[]): number | null;
   costText(tasks: readonly TaskView[]): string;
   waitText(task: TaskView): Promise<string>;
 }
@@ -82,20 +91,92 @@ export async function tableRows(
   groups: readonly TaskGroup[],
   query: TableQuery,
   sources: RowSources,
-): Promise<(TaskRow | MoreRow)[]> {
+): Promise<Pick<TaskTable, 'fields' | 'rows'>> {
   const matches = matcherOf(query);
+  const limitOf = ({ array }: TaskGroup): number | undefined => query.unfolded.find(({ id }) => id === array)?.rows;
   const found = groups.filter(({ tasks }) => tasks.some(matches));
+  const fields = resultColumns(
+    [...found.filter((group) => limitOf(group) !== undefined), ...found.filter(({ array }) => array === null)],
+    query.sort,
+    sources,
+  );
   const more = (name: string, hidden: number): MoreRow[] => (hidden > 0 ? [{ kind: 'more', name, hidden }] : []);
-  const rows = found.slice(0, query.rows).flatMap((group): (Promise<TaskRow> | MoreRow)[] => {
+  const shown = sortedGroups(found, query.sort, sources).slice(0, query.rows);
+  const rows = shown.flatMap((group): (Promise<TaskRow> | MoreRow)[] => {
     const { array, tasks } = group;
-    if (array === null) return [taskRow(tasks[0], 'task', sources)];
-    const most = query.unfolded.find(({ id }) => id === array)?.rows;
+    if (array === null) return [taskRow(tasks[0], 'task', sources, fields)];
+    const most = limitOf(group);
     if (most === undefined) return [arrayRow(array, group, sources)];
-    const members = tasks.filter(matches);
-    const shown = members.slice(0, most).map((task) => taskRow(task, 'member', sources));
-    return [arrayRow(array, group, sources), ...shown, ...more(array, members.length - most)];
+    const members = sortedTasks(tasks.filter(matches), query.sort, sources);
+    const memberRows = members.slice(0, most).map((task) => taskRow(task, 'member', sources, fields));
+    return [arrayRow(array, group, sources), ...memberRows, ...more(array, members.length - most)];
   });
-  return [...(await Promise.all(rows)), ...more('', found.length - query.rows)];
+  return { fields, rows: [...(await Promise.all(rows)), ...more('', found.length - query.rows)] };
+}
+
+/** The columns depend neither on the order nor on the number of rows, so they stay in place when the user sorts. */
+function resultColumns(groups: readonly TaskGroup[], sort: Sort | null, sources: RowSources): string[] {
+  const names = fieldNames(groups.flatMap(({ tasks }) => tasks.map(sources.resultOf))).slice(0, MAX_RESULT_COLUMNS);
+  // Without its column, the user could neither see nor end the order.
+  return sort?.column === 'result' && !names.includes(sort.field) ? [...names, sort.field] : names;
+}
+
+const sortedTasks = (tasks: readonly TaskView[], sort: Sort | null, sources: RowSources): readonly TaskView[] =>
+  sort === null ? tasks : sortedBy(tasks, (task) => sortKey(task, sort, sources), sort.isDescending);
+
+const sortedGroups = (groups: readonly TaskGroup[], sort: Sort | null, sources: RowSources): readonly TaskGroup[] =>
+  sort === null ? groups : sortedBy(groups, (group) => groupSortKey(group, sort, sources), sort.isDescending);
+
+const keyOf = (value: number | string | null | undefined): SortKey => (value == null || value === '' ? null : [value]);
+
+function sortKey(task: TaskView, { column, field }: Sort, sources: RowSources): SortKey {
+  switch (column) {
+    case 'name':
+      return [task.id];
+    case 'state':
+      return [TASK_STATES.indexOf(task.state)];
+    case 'progress':
+      return keyOf(progressOf(task));
+    case 'values':
+      return task.values === undefined ? null : Object.values(task.values).map(numberOrText);
+    case 'result':
+      return keyOf(sources.resultOf(task)?.get(field));
+    case 'duration':
+      return keyOf(durationOf([task], sources.nowMs));
+    case 'interruptions':
+      return [countInterruptions(task.lease)];
+    case 'cost':
+      return keyOf(sources.costUsd([task]));
+    case 'reason':
+      // The reason for a wait needs a request for each task, so waiting tasks only stay together.
+      return keyOf(
+        task.state === 'failed' ? failureText(task) : task.state === 'waiting' ? 'waiting' : troubleText(task),
+      );
+  }
+}
+
+/** An array counts with what its row shows. In the other columns, it counts with the task that comes first in it. */
+function groupSortKey(group: TaskGroup, sort: Sort, sources: RowSources): SortKey {
+  const { array, tasks, counts } = group;
+  if (array === null) return sortKey(tasks[0], sort, sources);
+  switch (sort.column) {
+    case 'name':
+      return [array];
+    case 'state':
+      return [TASK_STATES.indexOf(stateOf(group))];
+    case 'progress':
+      return [counts.done / tasks.length];
+    case 'duration':
+      return keyOf(durationOf(tasks, sources.nowMs));
+    case 'interruptions':
+      return [interruptionsOf(tasks)];
+    case 'cost':
+      return keyOf(sources.costUsd(tasks));
+    case 'values':
+    case 'result':
+    case 'reason':
+      return sortKey(sortedTasks(tasks, sort, sources)[0] ?? tasks[0], sort, sources);
+  }
 }
 
 function matcherOf({ state, search }: TableQuery): (task: TaskView) => boolean {
@@ -110,9 +191,32 @@ function matcherOf({ state, search }: TableQuery): (task: TaskView) => boolean {
 
 const valuesOf = ({ values }: TaskView): string => (values === undefined ? '' : printable(valuesText(values)));
 
-export async function taskRow(task: TaskView, kind: 'task' | 'member', sources: RowSources): Promise<TaskRow> {
+const progressOf = ({ state, lease }: TaskView): number | null =>
+  state === 'done' ? 1 : (lease?.progress ?? lease?.checkpoint?.progress ?? null);
+
+const interruptionsOf = (tasks: readonly TaskView[]): number =>
+  tasks.reduce((sum, { lease }) => sum + countInterruptions(lease), 0);
+
+/** Returns null if none of the tasks has started. */
+const durationOf = (tasks: readonly TaskView[], nowMs: number): number | null =>
+  tasks.some(({ lease }) => (lease?.attempts.length ?? 0) > 0)
+    ? tasks.reduce((sum, task) => sum + durationMs(task, nowMs), 0)
+    : null;
+
+function durationText(tasks: readonly TaskView[], nowMs: number): string {
+  const ms = durationOf(tasks, nowMs);
+  return ms === null ? '' : showSpan(ms);
+}
+
+/** @param fields the fields of the result that the row shows */
+export async function taskRow(
+  task: TaskView,
+  kind: 'task' | 'member',
+  sources: RowSources,
+  fields: readonly string[] = [],
+): Promise<TaskRow> {
   const { id, run, state, lease } = task;
-  const progress = state === 'done' ? 1 : (lease?.progress ?? lease?.checkpoint?.progress ?? null);
+  const progress = progressOf(task);
   return {
     kind,
     name: id,
@@ -121,6 +225,8 @@ export async function taskRow(task: TaskView, kind: 'task' | 'member', sources: 
     bar: progress === null ? [] : [[state, progress]],
     progress: progress === null ? '' : showPercent(progress),
     values: valuesOf(task),
+    results: fields.map((name) => fieldText(sources.resultOf(task)?.get(name))),
+    duration: durationText([task], sources.nowMs),
     interruptions: countInterruptions(lease),
     cost: sources.costText([task]),
     reason: await reasonOf(task, sources),
@@ -143,24 +249,28 @@ async function arrayRow(name: string, group: TaskGroup, sources: RowSources): Pr
     bar: (['done', 'failed', 'canceled', 'running'] as const).map((state) => [state, counts[state] / tasks.length]),
     progress: showPercent(counts.done / tasks.length),
     values: printable(Object.keys(first.values ?? {}).join(', ')),
-    interruptions: tasks.reduce((sum, { lease }) => sum + countInterruptions(lease), 0),
+    results: [],
+    duration: durationText(tasks, sources.nowMs),
+    interruptions: interruptionsOf(tasks),
     cost: sources.costText(tasks),
     reason: numbers === '' ? '' : `${numbers}. ${reason}`.trim(),
   };
 }
 
 async function reasonOf(task: TaskView, sources: RowSources): Promise<string> {
-  const { state, lease, overdue } = task;
-  if (state === 'failed') return failureText(task);
-  if (overdue) return 'Its node failed, and another node will run it.';
+  if (task.state === 'failed') return failureText(task);
+  if (task.overdue) return 'Its node failed, and another node will run it.';
+  return `${troubleText(task)} ${task.state === 'waiting' ? await sources.waitText(task) : ''}`.trim();
+}
+
+function troubleText({ state, lease }: TaskView): string {
   if (state !== 'running' && state !== 'waiting') return '';
   const failures = lease?.failures ?? 0;
   const parts = [
     failures === 0 ? '' : `It runs again after ${countText(failures, 'failure')}.`,
     lease?.saveProblem == null ? '' : `Its checkpoint is not saved: ${printable(lease.saveProblem)}`,
-    state === 'waiting' ? await sources.waitText(task) : '',
   ];
-  return parts.filter((part) => part !== '').join(' ');
+  return parts.join(' ').trim();
 }
 
 /** Names the cause. If the program has exited by itself, its last line usually explains why. */

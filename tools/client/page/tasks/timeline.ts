@@ -23,6 +23,20 @@ const ENDS: Readonly<Record<string, readonly [end: ExecutionCard['end'], text: s
 export const countInterruptions = (lease: Lease | null): number =>
   lease?.attempts.filter(({ end }) => end === 'interrupted' || end === 'handed-off' || end === 'lost').length ?? 0;
 
+/** Returns the time of all executions, as the timeline draws them. */
+export const durationMs = (task: TaskView, nowMs: number): number =>
+  task.lease?.attempts.reduce((sum, attempt) => sum + lengthOf(attempt, task, nowMs), 0) ?? 0;
+
+const isCurrent = (attempt: Attempt, { state, lease }: TaskView): boolean =>
+  attempt.end === null && state === 'running' && attempt === lease?.attempts.at(-1);
+
+/** Without a recorded end, an execution ends with its last sign of life. */
+function lengthOf(attempt: Attempt, task: TaskView, nowMs: number): number {
+  const { startedMs, endedMs, checkpoints } = attempt;
+  const lastMs = endedMs ?? Math.max(isCurrent(attempt, task) ? nowMs : startedMs, ...(checkpoints?.atMs ?? []));
+  return Math.max(0, lastMs - startedMs);
+}
+
 const spanText = (ms: number): string => (ms < 10 * SECOND_MS ? secondsText(ms).replace(' ', '') : showSpan(ms));
 
 /** Returns null if the task has not run yet. */
@@ -44,12 +58,10 @@ export function timelineOf(task: TaskView, nowMs: number): TimelineCard | null {
 
 function executionCard(attempt: Attempt, task: TaskView, zeroMs: number, nowMs: number): ExecutionCard {
   const { fencingToken, instanceId, instanceType, lifecycle, zone, startedMs, checkpoints, exitCode } = attempt;
-  const isRunning = attempt.end === null && task.state === 'running' && attempt === task.lease?.attempts.at(-1);
+  const isRunning = isCurrent(attempt, task);
   // The receiver of a handoff can save a checkpoint before its execution is in the lease.
   const times = (checkpoints?.atMs ?? []).map((atMs) => Math.max(atMs, startedMs));
-  // Without a recorded end, the bar ends with the last sign of life.
-  const endedMs = attempt.endedMs ?? Math.max(isRunning ? nowMs : startedMs, startedMs, ...times);
-  const lengthMs = Math.max(0, endedMs - startedMs);
+  const lengthMs = lengthOf(attempt, task, nowMs);
   const [end, verb] = isRunning ? (['running', 'Running'] as const) : endOf(attempt, task);
   const length = isRunning ? ` for ${spanText(lengthMs)}` : ` after ${spanText(lengthMs)}`;
   const code = end === 'failed' && exitCode !== null ? `, exit code ${exitCode}` : '';

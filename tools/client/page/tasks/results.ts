@@ -1,0 +1,36 @@
+/** Keeps the fields of the results that the page shows. A poll reads only a few of the logs that have long results. */
+import { inParallel } from '../../../../aws/parallel.js';
+import { isLogDue, lastLineInLog, resultIn } from '../../../../aws/tasks/result.js';
+import type { QueueStore } from '../../../../aws/tasks/store.js';
+import type { TaskView } from '../../../../aws/tasks/view.js';
+import type { EndedTask } from '../../tasks/ended.js';
+import { type ResultFields, type ResultSummary, resultFields, summarizeResult } from '../../tasks/results.js';
+
+const LOGS_PER_POLL = 8;
+
+export class BoardResults {
+  /** By `id.run`. */
+  #results = new Map<string, ResultSummary>();
+
+  fieldsOf({ key }: TaskView): ResultFields | undefined {
+    return this.#results.get(key)?.fields;
+  }
+
+  /** Forgets the results of all other tasks. Throws errors of the store. */
+  async update(store: QueueStore, tasks: Iterable<TaskView | EndedTask>, nowMs: number): Promise<void> {
+    const results = new Map<string, ResultSummary>();
+    const unread: TaskView[] = [];
+    for (const task of tasks) {
+      const result = this.#results.get(task.key) ?? ('journal' in task ? task.result : summarizeResult(task));
+      if (result !== undefined) results.set(task.key, result);
+      if (result?.isLong === true) unread.push(task);
+    }
+    this.#results = results;
+    await inParallel(unread.slice(0, LOGS_PER_POLL), async ({ key, lease }) => {
+      const line = lease && (await lastLineInLog(store, lease));
+      if (line === null && lease !== null && isLogDue(lease, nowMs)) return;
+      const fields = line === null ? results.get(key)?.fields : resultFields(resultIn(line));
+      results.set(key, { fields: fields ?? new Map(), isLong: false });
+    });
+  }
+}
