@@ -34,13 +34,14 @@ export interface SubmissionContext extends InputContext {
   /**
    * Packs one of the user's folders as a working folder. `texts` are the values in which the task can name its files,
    * and `needed` are paths that the archive must contain. With `whole`, the folder is the task's checkpoint, and
-   * must not silently lack an input outside of the output folder.
+   * must not silently lack an input outside of the output folder. `output` exists when the task starts.
    */
   pack(
     folder: string,
     texts: readonly string[],
     needed?: readonly string[],
     whole?: { readonly output: string | undefined },
+    output?: string,
   ): Result<Workdir>;
   /** The parser adds each task array to this map, with its ID and its indexes. */
   readonly arrays?: Map<string, readonly number[]>;
@@ -258,6 +259,7 @@ function packWorkdir(folder: string, input: TaskInput, ctx: SubmissionContext): 
     texts,
     setupFiles,
     input.checkpoint?.folder === '.' ? { output: input.output } : undefined,
+    input.output,
   );
   if (!packed.ok) throw new Problem(`"workdir": ${packed.error}.`);
   return { ...packed.value, ...(setup === undefined ? {} : { setup }), ...(setupFiles && { setupFiles }) };

@@ -182,6 +182,8 @@ function uploadedText(packed: PackedFolder, isNew: boolean): string {
   const lines = [isNew ? `Uploaded ${folder}: ${what}.` : `The bucket already has ${folder}: ${what}.`];
   const notes = [
     ['Sent although they are ignored, because Git tracks them (.synktiignore can exclude them)', packed.tracked],
+    ['Sent although they are ignored, because they tell Snakemake what is outdated', packed.records],
+    ['Not sent, because they have no files to send (add one, such as .keep)', packed.emptyFolders],
     ['Not sent, because the folder would be too large with them', packed.withoutRoom],
     [
       'Not sent, because ignore rules match without regard to case (!NAME in .synktiignore includes them)',

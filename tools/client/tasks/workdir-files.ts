@@ -1,6 +1,6 @@
 /**
  * Selects the files of a working folder. `.gitignore` and `.synktiignore` exclude files, and virtual environments are left
- * out unless the task uses them. A file that Git tracks is excluded only by `.synktiignore`.
+ * out unless the task uses them. A file that Git tracks, or a record of Snakemake, is excluded only by `.synktiignore`.
  */
 import { spawnSync } from 'node:child_process';
 import {
@@ -18,9 +18,13 @@ import ignore, { type Ignore } from 'ignore';
 import { MIB } from '../../../core/units.js';
 import { decodeText } from '../../files/decode.js';
 import { isEnvironment } from './environments.js';
+import { RECORDS_FOLDER, recordsIn, type SnakemakeRecord } from './snakemake.js';
 
-/** The reason for which a file is sent although it would be left out: Git tracks it, or the task uses its environment. */
-export type Exception = 'tracked' | 'environment';
+/**
+ * The reason for which a file is sent although it would be left out: Git tracks it, the task uses its environment, or it
+ * is one of Snakemake's records.
+ */
+export type Exception = 'tracked' | 'environment' | 'records';
 
 export interface Found {
   /** Relative to the folder, with `/` separators. */
@@ -43,6 +47,10 @@ export interface Selection {
   readonly otherCase: string[];
   /** Files and folders with entries that only the rules of Git exclude, other than virtual environments. */
   readonly ignoredByGit: string[];
+  /** The folders that no rule excludes, each before those in it. */
+  readonly folders: string[];
+  /** Snakemake's records about `files`, and whether `.synktiignore` excludes each. */
+  readonly records: (SnakemakeRecord & { readonly isExcluded: boolean })[];
 }
 
 interface Rules {
@@ -59,6 +67,8 @@ interface Walk extends Selection {
   /** The files that Git tracks, and the folders that contain them. */
   readonly tracked: ReadonlySet<string>;
   readonly used: readonly string[];
+  /** The folders with records of Snakemake, each with the rules that apply to it. */
+  readonly recordFolders: Map<string, readonly Rules[]>;
 }
 
 const MAX_LIST_BYTES = 256 * MIB;
@@ -76,9 +86,16 @@ export function selectFiles(root: string, used: readonly string[] = []): Selecti
     excludedEnvironments: [],
     otherCase: [],
     ignoredByGit: [],
+    folders: [],
+    records: [],
   };
-  const walk: Walk = { root, tracked: trackedIn(root), used, ...lists };
+  const walk: Walk = { root, tracked: trackedIn(root), used, recordFolders: new Map(), ...lists };
   visit(walk, root, [...rulesOf(root), ...rulesAbove(root)], null);
+  for (const [folder, rules] of walk.recordFolders) {
+    for (const record of recordsIn(root, folder, walk.files)) {
+      walk.records.push({ ...record, isExcluded: verdictOn(record.source, false, rules, 'own') === 'ignored' });
+    }
+  }
   return walk;
 }
 
@@ -91,8 +108,10 @@ function visit(walk: Walk, folder: string, rules: readonly Rules[], around: Exce
     let stats: Stats = lstatSync(source);
     const path = relative(root, source).split(sep).join('/');
     const exception = judge(walk, { source, path, isFolder: stats.isDirectory() }, rules, around);
+    if (name === RECORDS_FOLDER) walk.recordFolders.set(path, rules);
     if (exception === 'left out') continue;
     if (stats.isDirectory()) {
+      walk.folders.push(path);
       // venv and uv write a .gitignore that excludes the whole environment.
       const isWanted = exception !== 'tracked' && walk.allEnvironments.at(-1) === path;
       visit(walk, source, [...rulesOf(source, !isWanted), ...rules], exception);

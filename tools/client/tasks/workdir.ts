@@ -5,6 +5,7 @@
 
 import { createHash } from 'node:crypto';
 import { readFileSync, realpathSync, statSync } from 'node:fs';
+import { posix } from 'node:path';
 import type { S3Client } from '@aws-sdk/client-s3';
 import { inParallel } from '../../../aws/parallel.js';
 import { renewObject } from '../../../aws/renew-object.js';
@@ -22,6 +23,7 @@ import { UserError } from '../../../core/text/user-error.js';
 import { MIB } from '../../../core/units.js';
 import { usesEnvironment } from './environments.js';
 import { missingInputFinder } from './ignored-inputs.js';
+import { findSkippedRule, findStaleOutput, mentionsSnakemake, RECORDS_FOLDER, withFolders } from './snakemake.js';
 import { type Exception, type Found, type Selection, selectFiles } from './workdir-files.js';
 
 export interface PackedFolder extends Workdir {
@@ -40,13 +42,19 @@ export interface PackedFolder extends Workdir {
   readonly otherCase: readonly string[];
   /** Files that are in the archive only because Git tracks them. */
   readonly tracked: readonly string[];
-  /** Such files, and virtual environments that the task uses, with which the archive would be too large. */
+  /** Folders with records of Snakemake, which are in the archive although Git ignores them. */
+  readonly records: readonly string[];
+  /** Folders that are not in the archive, because they have no file to send. */
+  readonly emptyFolders: readonly string[];
+  /** Tracked files, records, and virtual environments that the task uses, with which the archive would be too large. */
   readonly withoutRoom: readonly string[];
   /** Files of the archive that often contain secrets. */
   readonly sensitive: readonly string[];
 }
 
 const MAX_FILES = 20_000;
+/** Programs create these folders when they need them. */
+const CACHE = /(^|\/)(__pycache__|\.snakemake)(\/|$)/;
 /** `.env` and `.env.local`, but not `.env.example`. */
 const SECRETS_FILE = /(^|\/)\.env(\.(?!example$|sample$|template$|dist$)[^/]+)?$/;
 
@@ -62,16 +70,18 @@ export function createPacker() {
       texts: readonly string[] = [],
       needed: readonly string[] = [],
       whole?: { readonly output: string | undefined },
+      output?: string,
     ): Result<Workdir> {
       const selection = plain.get(folder) ?? reading(folder, (root) => ({ ok: true, value: selectFiles(root) }));
       plain.set(folder, selection);
       if (!selection.ok) return selection;
       const used = selection.value.allEnvironments.filter((path) => usesEnvironment(texts, path));
-      const key = JSON.stringify([folder, used, whole !== undefined]);
+      const isWorkflow = whole !== undefined || (selection.value.records.length > 0 && mentionsSnakemake(texts));
+      const key = JSON.stringify([folder, used, isWorkflow]);
       const result =
         packed.get(key) ??
         reading(folder, (root) =>
-          pack(folder, used.length === 0 ? selection.value : selectFiles(root, used), used, whole !== undefined),
+          pack(folder, used.length === 0 ? selection.value : selectFiles(root, used), used, isWorkflow),
         );
       packed.set(key, result);
       if (!result.ok) return result;
@@ -86,7 +96,8 @@ export function createPacker() {
         const problem = find(texts, whole.output);
         if (problem !== null) return failure(problem);
       }
-      return { ok: true, value: { sha256, bytes } };
+      const skipped = output === undefined ? null : findSkippedRule(texts[0] ?? '', output, selection.value.files);
+      return skipped === null ? { ok: true, value: { sha256, bytes } } : failure(skipped);
     },
     get folders(): readonly PackedFolder[] {
       return [...packed.values()].flatMap((one) => (one.ok ? [one.value] : []));
@@ -106,13 +117,24 @@ function reading<T>(folder: string, read: (root: string) => Result<T>): Result<T
 }
 
 /** The exceptions to give up, one set after the other, until the folder fits. */
-const SACRIFICES: readonly (readonly Exception[])[] = [[], ['tracked'], ['environment'], ['tracked', 'environment']];
+const SACRIFICES = ([[], ['tracked'], ['environment'], ['tracked', 'environment']] satisfies Exception[][]).flatMap(
+  (gone): Exception[][] => [gone, [...gone, 'records']],
+);
 
 const bytesOf = (files: readonly Found[]): number => files.reduce((sum, { bytes }) => sum + bytes, 0);
 const pathsOf = (files: readonly Found[]): string[] => files.map(({ path }) => path);
 
-function pack(folder: string, selection: Selection, used: readonly string[], isRanked: boolean): Result<PackedFolder> {
-  const { files, skipped, environments, otherCase } = selection;
+/** @param isWorkflow the task can continue from results in the folder, so it needs to know which are outdated */
+function pack(
+  folder: string,
+  selection: Selection,
+  used: readonly string[],
+  isWorkflow: boolean,
+): Result<PackedFolder> {
+  const { skipped, environments, otherCase } = selection;
+  const records = isWorkflow ? selection.records : [];
+  const selected = new Set(pathsOf(selection.files));
+  const files = [...selection.files, ...records.filter(({ path, isExcluded }) => !isExcluded && !selected.has(path))];
   if (files.length === 0) return failure(`${folder} contains no files to send`);
   const choices = SACRIFICES.map((gone) => files.filter(({ exception }) => !gone.some((one) => one === exception)));
   const found = choices.find((one) => one.length > 0 && one.length <= MAX_FILES && bytesOf(one) <= BOUNDS.workdirBytes);
@@ -120,16 +142,20 @@ function pack(folder: string, selection: Selection, used: readonly string[], isR
     const least = choices.findLast((one) => one.length > 0) ?? files;
     return failure(tooLarge(folder, least, bytesOf(least)));
   }
-  const body = zip(readEntries(found, isRanked));
+  const stale = findStaleOutput(records, found);
+  if (stale !== null) return failure(stale);
+  const body = zip(readEntries(found, isWorkflow));
   const sha256 = createHash('sha256').update(body).digest('hex');
   const sent = new Set(found);
-  const omitted = pathsOf(files.filter((file) => !sent.has(file)));
+  const omitted = files.filter((file) => !sent.has(file)).map(shownPath);
   const notes = {
     skipped,
     environments,
     otherCase,
     excludedEnvironments: selection.excludedEnvironments.filter((path) => used.includes(path)),
     tracked: pathsOf(found.filter(({ exception }) => exception === 'tracked')),
+    records: [...new Set(found.filter(({ exception }) => exception === 'records').map(shownPath))],
+    emptyFolders: emptyFolders(selection.folders, files),
     withoutRoom: [...new Set(omitted.map((path) => used.find((one) => path.startsWith(`${one}/`)) ?? path))],
     sensitive: pathsOf(found).filter((path) => SECRETS_FILE.test(path)),
   };
@@ -137,6 +163,21 @@ function pack(folder: string, selection: Selection, used: readonly string[], isR
     ok: true,
     value: { folder, files: found.length, paths: pathsOf(found), sha256, bytes: body.length, body, ...notes },
   };
+}
+
+/** All records of a workflow have one name in a message. */
+const shownPath = ({ path, exception }: Found): string =>
+  exception === 'records' ? `${path.slice(0, path.lastIndexOf(`${RECORDS_FOLDER}/`))}${RECORDS_FOLDER}/` : path;
+
+/**
+ * Returns the topmost folders without a file. An archive has only files: entries for folders would change the digest of
+ * unchanged work, nodes before 0.6.0 would drop them, and a program that creates such a folder would fail.
+ */
+function emptyFolders(folders: readonly string[], files: readonly Found[]): string[] {
+  const filled = withFolders(files).add('.');
+  return folders
+    .filter((path) => !filled.has(path) && filled.has(posix.dirname(path)) && !CACHE.test(path))
+    .map((path) => `${path}/`);
 }
 
 /** @param isRanked keeps the order of the times, from which a workflow tells which of its results are outdated */
