@@ -94,3 +94,33 @@ describe('a cluster with nodes of 0.4.0', NEEDS_HISTORY, () => {
     expect(live.map(({ vCpus }) => vCpus)).toEqual([2, 2]);
   });
 });
+
+describe('a sick cluster with nodes of 0.5.0, which know no canary', NEEDS_HISTORY, () => {
+  const PAUSED = 'cluster nodes=3\n2m deploy template=good\n3m pause';
+
+  it('does not wait for the turn of an earlier node in a lower slot', async () => {
+    const story = `${PAUSED}
+      6m sicken all
+      30m expect serving = 3
+      30m stop`;
+    await play(story, { releases: [current, await earlierRelease(RELEASES[4])] });
+  });
+
+  it('heals the slot of its only new node, and the others when the update resumes', async () => {
+    const story = `${PAUSED} for=17m
+      6m sicken all
+      19m expect serving = 1
+      26m expect serving = 3`;
+    await play(story, { releases: [await earlierRelease(RELEASES[4]), current] });
+  });
+
+  it('keeps its old nodes while a database is down, although each additional node is of that release', async () => {
+    const story = `${PAUSED}
+      6m database-down for=2h
+      126m expect nodes since=6m <= 1
+      126m expect launches since=6m <= 8
+      126m expect launches cause=repair = 0
+      126m stop`;
+    await play(story, { releases: [current, await earlierRelease(RELEASES[4])] });
+  });
+});

@@ -124,7 +124,8 @@ export function handleStopRequest(
   const dueMs = reason === 'signal' ? after(step.nowMs, drainMs + STOP_GRACE_MS) : NEVER;
   state.stopDueMs = earliest(state.stopDueMs ?? NEVER, dueMs);
   // The reconciler stops a canary that misses its boot timeout. A replacement for it would skip the cluster's backoff.
-  if (state.drain === null) leave(state, isCanary(state) ? 'surplus' : 'stop', null, step);
+  const isFailedCanary = isCanary(state) && state.release.passingSinceMs === null;
+  if (state.drain === null) leave(state, isFailedCanary ? 'surplus' : 'stop', null, step);
 }
 
 /** Advances the drain, and ends the node afterwards. */
