@@ -10,6 +10,7 @@ import {
 } from '@aws-sdk/client-s3';
 import { MIB } from '../core/units.js';
 import type { ClientConfig } from './client.js';
+import { type Copy, copyObject } from './copy-object.js';
 import { classify } from './errors.js';
 import { type ByteRange, crc32Text, EXECUTABLE, type ObjectName, type UploadedPart } from './object-client.js';
 import { PersistentS3Client } from './persistent-s3.js';
@@ -42,6 +43,8 @@ export interface Transfer {
     signal: AbortSignal,
     onExecutable?: () => void,
   ): Promise<Buffer[]>;
+  /** Copies an object of any size within the bucket. */
+  copy(copy: Copy, signal: AbortSignal): Promise<void>;
   /** Deletes at most 1,000 keys. Missing keys are not an error. */
   remove(keys: readonly string[], signal: AbortSignal): Promise<void>;
   /** Lists at most 1,000 objects of a bucket in any Region. `token` is `next` of the previous page. */
@@ -104,7 +107,7 @@ export function transferWith(
   clientIn = (_region?: string): S3Client => client,
 ): Transfer {
   const regionByBucket = new Map<string, string>();
-  return {
+  const transfer: Transfer = {
     retryPolicy: NODE_RETRIES,
 
     async put(key, body, { signal, sha256, isExecutable, contentType = 'application/octet-stream' }) {
@@ -179,6 +182,9 @@ export function transferWith(
       return readChunks(Body, maxBytes);
     },
 
+    copy: (copy, signal) =>
+      copyObject({ client, Bucket, transfer }, copy, rangesOf(copy.bytes, partBytes(copy.bytes)), signal),
+
     async remove(keys, abortSignal) {
       const objects = keys.map((Key) => ({ Key }));
       await deleteObjects(client, Bucket, objects, { abortSignal });
@@ -203,6 +209,7 @@ export function transferWith(
 
     close: () => client.destroy(),
   };
+  return transfer;
 }
 
 /** S3 names the Region of a bucket in a header when it refuses a request that was sent to another one. */

@@ -2,7 +2,9 @@
  * Reads and writes the zip files of CDK assets: deflated or stored files below 4 GiB, without encryption. Sizes and
  * offsets follow APPNOTE.TXT 6.3.10, section 4.3.
  */
+
 import { crc32, deflateRawSync, inflateRawSync } from 'node:zlib';
+import type { Listing } from '../core/tasks/continuation/edits.js';
 import { MIB } from '../core/units.js';
 
 export interface ZipEntry {
@@ -86,11 +88,15 @@ function* directoryOf(file: Buffer, offset = 0) {
 }
 
 /**
- * Returns the size and the checksum of each file, by its path. The end of a zip file, from `offset` on, is enough.
+ * Returns the checksum and the rank of each file, by its path. The end of a zip file, from `offset` on, is enough.
  * @throws RangeError if `tail` lacks a part of the directory
  */
-export const zipChecksums = (tail: Buffer, offset = 0): ReadonlyMap<string, string> =>
-  new Map([...directoryOf(tail, offset)].map(({ path, size, crc }) => [path, `${size} ${crc}`]));
+export const zipListing = (tail: Buffer, offset = 0): Listing =>
+  new Map(
+    [...directoryOf(tail, offset)]
+      .filter(({ path }) => !path.endsWith('/'))
+      .map(({ path, size, crc, rank }) => [path, { checksum: `${size} ${crc}`, rank }]),
+  );
 
 /** Returns the files in a zip file. @throws RangeError if the file is invalid or a path leaves the target folder */
 export function unzip(file: Buffer): ZipEntry[] {

@@ -3,10 +3,12 @@
  * feeds it events and carries out its effects: requests to the queue in S3, messages to peers, and commands for
  * executions (execution.ts). Their outcomes go back to the worker as new events.
  */
+
 import type { Store } from '../../aws/store.js';
 import type { NodeView } from '../../core/cloud.js';
 import type { Address, WorkloadHealth } from '../../core/gossip/member.js';
 import type { RunningTask } from '../../core/node/port.js';
+import { sourceOf } from '../../core/tasks/queue/continuation.js';
 import { taskKey } from '../../core/tasks/queue/task.js';
 import { parseNote, writeNote } from '../../core/tasks/worker/drain/note.js';
 import type { PeerMessage, WorkerEffect, WorkerEvent } from '../../core/tasks/worker/port.js';
@@ -20,6 +22,7 @@ import { createMeters } from './bucket/bandwidth.js';
 import { createDownloader } from './bucket/download.js';
 import { createUploader } from './bucket/upload.js';
 import type { TaskController } from './controller.js';
+import { CarriedExecution } from './execution/carried-execution.js';
 import { Execution } from './execution/execution.js';
 import type { ExecutionOptions, TaskNode } from './execution/execution-options.js';
 import { dataDir } from './inputs/data.js';
@@ -30,6 +33,8 @@ import type { ProgramExit } from './program/program.js';
 type Effect<Type extends WorkerEffect['type']> = Extract<WorkerEffect, { readonly type: Type }>;
 /** An effect that is addressed to an existing execution. */
 type ExecutionEffect = Extract<WorkerEffect, { readonly task: string }>;
+
+type AnyExecution = Omit<Execution, 'taskId'>;
 
 export interface TasksHostOptions extends TaskNode {
   readonly controller: TaskController;
@@ -74,7 +79,7 @@ export class TasksHost {
     () => this.#options.controller.nextDeadlineMs() - this.#options.clock().nowMs,
   );
   /** The executions by task key and fencing token, because a stale execution can coexist with its successor. */
-  readonly #executions = new Map<string, Execution>();
+  readonly #executions = new Map<string, AnyExecution>();
   #stopTimer: NodeJS.Timeout | undefined;
   #closing: Promise<void> | null = null;
   #consecutiveListFailures = 0;
@@ -208,7 +213,10 @@ export class TasksHost {
     if (this.#executions.has(name)) return;
     if (this.#executions.size >= MAX_EXECUTIONS) throw new Error(`more than ${MAX_EXECUTIONS} tasks on this node`);
     const options = { ...this.#sharedExecutionOptions, spec, fencingToken, restore, devices };
-    this.#executions.set(name, new Execution(options));
+    const { continues } = spec;
+    const source = sourceOf(spec);
+    const isCarried = continues?.carried !== undefined && source !== null;
+    this.#executions.set(name, isCarried ? new CarriedExecution(options, continues, source) : new Execution(options));
   }
 
   #forwardToExecution(effect: ExecutionEffect): void {
@@ -264,7 +272,10 @@ export class TasksHost {
     }
   }
 
-  async #saveCheckpoint(execution: Execution, { task, fencingToken, seq, byMs }: Effect<'save-task'>): Promise<void> {
+  async #saveCheckpoint(
+    execution: AnyExecution,
+    { task, fencingToken, seq, byMs }: Effect<'save-task'>,
+  ): Promise<void> {
     const startMs = performance.now();
     const saved = await execution.save(seq, byMs);
     const tookMs = Math.round(performance.now() - startMs);

@@ -2,6 +2,7 @@
  * Builds the task worker and its host when the tasks workload starts (see bridge.ts). Before that, it cleans up the
  * executions that a previous agent left behind.
  */
+
 import type { ClientConfig } from '../../aws/client.js';
 import { PersistentS3Client } from '../../aws/persistent-s3.js';
 import { NODE_RETRIES } from '../../aws/retry.js';
@@ -29,6 +30,7 @@ import { dataDir } from './inputs/data.js';
 import { listCachedDigests } from './inputs/folder-cache.js';
 import { outputFinder } from './inputs/producers.js';
 import { pathWithPython } from './inputs/python.js';
+import { recordFinder } from './inputs/source.js';
 import { removeOrphanedContainers } from './program/container.js';
 import { createTaskUsers } from './program/task-users.js';
 import { findSuspension, type Suspension } from './suspend/self-test.js';
@@ -102,6 +104,7 @@ export async function loadTasks({ devices, ...options }: LoadOptions): Promise<T
     transfer,
     suspension,
     findOutputs: outputFinder(queueReader(queue, workload.leaseMs), spec.bucket),
+    findRecord: recordFinder(queueReader(queue, workload.leaseMs), queue),
     jobs: createTransferProcesses(clientConfig, log),
     users,
     needsImage: (image) => isServiceImage(options.node()?.spec ?? spec, image),

@@ -20,7 +20,7 @@ import type { Run } from '../../core/tasks/queue/task.js';
 import { MINUTE_MS } from '../../core/units.js';
 import { inParallel } from '../parallel.js';
 import type { QueueStore } from './store.js';
-import { openView, type TaskView, valuesField } from './view.js';
+import { memberFields, openView, type TaskView } from './view.js';
 
 /** A submission writes its gates before the tasks that they wait for, so these may be missing for a while. */
 const SUBMISSION_MS = 15 * MINUTE_MS;
@@ -139,7 +139,7 @@ export function gateViews(
         const hadDuplicate = hasIndex(batch.refused ?? [], index);
         return {
           ...openView({ ...entry, key: openKeyAt(batch, index) }, null, 0, 0),
-          ...valuesField(templateAt(batch, index), entry.id),
+          ...memberFields(templateAt(batch, index), entry.id),
           // Each member has its own copy of the variables, and the copies of a whole array can take gigabytes.
           get spec() {
             return specAt(key, batch, index);

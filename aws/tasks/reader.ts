@@ -28,11 +28,11 @@ import { type HistoryOptions, TaskHistory } from './history.js';
 import { byName } from './ids.js';
 import { etagOf, type QueueStore } from './store.js';
 import {
+  memberFields,
   moreRecent,
   openView,
   readJournal,
   type TaskView,
-  valuesField,
   withArraysOfRetries,
   withReusedIds,
 } from './view.js';
@@ -210,7 +210,7 @@ function openReader(
     const views = [...waiting].map(([key, entry]) => {
       const ageMs = held.nowMs - (current.get(key)?.modifiedMs ?? held.nowMs);
       const view = openView(entry, leases.get(key) ?? null, ageMs, leaseMs);
-      return { ...view, ...valuesField(parts.get(entry.key)?.task, entry.id) };
+      return { ...view, ...memberFields(parts.get(entry.key)?.task, entry.id) };
     });
     const batches = gates.flatMap(({ gate }) => gate.batches);
     const blockages = await explainBatches(batches, findsObstacles ? outcomesOf : null, nowMs, links);

@@ -76,6 +76,8 @@ async function taskOf(parts: StatesParts, { task, execution, state, enteredTime 
     arrays,
   });
   if (!parsed.ok) throw new UserError(parsed.error);
+  if (task.continue != null)
+    throw new UserError('A state cannot use "continue". A retry of the state continues by itself.');
   if (arrays.size > 0) throw new UserError('The task is an array, but a state runs one task. Use a Map state.');
   if (parsed.value.after !== undefined) {
     throw new UserError('The task waits for another one. Put its state after the other, and pass on the outputUri.');

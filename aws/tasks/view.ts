@@ -27,6 +27,10 @@ export interface TaskView {
   readonly array: string | null;
   /** This is present if the array is a sweep. */
   readonly values?: Values;
+  /** The number of combinations of the sweep. This is present if its submission selected only some of them. */
+  readonly combinations?: number;
+  /** The array from which `submit --continue` has carried the task over. It ran with the old files. */
+  readonly carriedFrom?: string;
   /** The holder has not renewed its lease in time, so another node can claim the task. */
   readonly overdue: boolean;
   /** This is present while the task waits for others, or for its turn in its array. */
@@ -76,15 +80,22 @@ function endedView({ spec, lease }: TaskRecord): TaskView {
     spec,
     openKey: null,
     array: parentArrayId(spec),
-    ...valuesField(spec, spec.id),
+    ...memberFields(spec, spec.id),
     overdue: false,
   };
 }
 
 /** @param spec the spec of the task, or of its array */
-export function valuesField(spec: TaskSpec | undefined, id: string): Pick<TaskView, 'values'> {
+export function memberFields(
+  spec: TaskSpec | undefined,
+  id: string,
+): Pick<TaskView, 'values' | 'combinations' | 'carriedFrom'> {
   const values = spec && taskValues(spec, id);
-  return values === undefined ? {} : { values };
+  return {
+    ...(values && { values }),
+    ...(spec?.combinations && { combinations: spec.combinations }),
+    ...(spec?.continues?.carried && { carriedFrom: spec.continues.id }),
+  };
 }
 
 /**

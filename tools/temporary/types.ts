@@ -37,6 +37,13 @@ export interface TemporaryCluster extends AsyncDisposable {
 /** A batch task, with the same fields as a line of a task file: see docs/task-reference.md. Set either `command` or `image`. */
 export interface TaskOptions {
   readonly id?: string;
+  /**
+   * The ID of a failed or canceled task, from whose last checkpoint this one starts, with its own files. For an array,
+   * the tasks that are done are carried over with their outputs.
+   */
+  readonly continue?: string;
+  /** With `continue`, the tasks that are not done start from the beginning. */
+  readonly fromStart?: boolean;
   readonly command?: readonly string[];
   readonly image?: string;
   readonly args?: readonly string[];
@@ -111,6 +118,8 @@ export interface TaskResult {
   readonly values?: Readonly<Record<string, string>>;
   /** The last line that the program printed, parsed as JSON. This is absent if it is not JSON, or the task is not done. */
   readonly result?: unknown;
+  /** The array from which `continue` has carried the task over. It ran with the old files. This is absent for all other tasks. */
+  readonly carriedFrom?: string;
 }
 
 /** A task at one moment. It has the fields of a result, which are empty until an execution has ended. */

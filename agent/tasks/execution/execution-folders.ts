@@ -16,7 +16,8 @@
 import { chmodSync, existsSync, readdirSync, statSync } from 'node:fs';
 import { lstat, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { TaskSpec } from '../../../core/tasks/queue/task.js';
+import { homeOf } from '../../../core/tasks/queue/continuation.js';
+import { type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
 import { checkpointPathOf, outputPathOf } from '../../../core/tasks/queue/task-folders.js';
 import type { DockerEngine } from '../../drivers/docker-engine.js';
 import { workloadPidFile } from '../../drivers/process-group.js';
@@ -44,6 +45,10 @@ export interface TaskFolders
 }
 
 export const executionsDir = (stateDir: string): string => join(stateDir, 'tasks');
+
+/** The name of a root ends with the name of the home if that is not the task's ID, so that a later agent finds the home. */
+export const executionName = (spec: TaskSpec, fencingToken: number): string =>
+  [taskKey(spec), fencingToken, ...(homeOf(spec) === spec.id ? [] : [homeOf(spec)])].join('.');
 
 export function executionFolders(stateDir: string, executionName: string, separateHome?: string): ExecutionFolders {
   const root = join(executionsDir(stateDir), executionName);
@@ -139,8 +144,8 @@ export async function removeOrphanedExecutions(
   const names = existsSync(parent) ? readdirSync(parent) : [];
   for (const name of names) {
     workloadPidFile(join(parent, name), 'task').killOrphans();
-    const taskId = name.replace(/\..*/, '');
-    const separateHome = existsSync(join(parent, name, 'work')) ? undefined : join(runningDir(stateDir), taskId);
+    const [taskId = '', , , home = taskId] = name.split('.');
+    const separateHome = existsSync(join(parent, name, 'work')) ? undefined : join(runningDir(stateDir), home);
     const problem = await removeFolders(executionFolders(stateDir, name, separateHome), users, engine);
     if (problem !== null) onProblem(problem);
   }

@@ -1,4 +1,5 @@
 /** Everything that an execution receives from its host. */
+
 import type { Transfer } from '../../../aws/transfer.js';
 import type { TasksWorkload } from '../../../core/spec/spec.js';
 import type { CheckpointRef, TaskSpec } from '../../../core/tasks/queue/task.js';
@@ -14,6 +15,7 @@ import type { Uploader } from '../bucket/upload.js';
 import type { FolderCache } from '../inputs/folder-cache.js';
 import type { TaskImages } from '../inputs/images.js';
 import type { FindOutputs } from '../inputs/producers.js';
+import type { FindRecord } from '../inputs/source.js';
 import type { TaskUsers } from '../program/task-users.js';
 import type { Suspension } from '../suspend/self-test.js';
 
@@ -40,6 +42,7 @@ export interface TaskNode {
   readonly engine: () => DockerEngine;
   readonly transfer: Transfer;
   readonly findOutputs?: FindOutputs;
+  readonly findRecord?: FindRecord;
   readonly log: Log['write'];
 }
 

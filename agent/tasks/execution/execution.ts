@@ -8,8 +8,10 @@
  * worker can still save the last checkpoint, the output, and the log. The worker finally drops the execution, which it
  * may also do in any earlier phase.
  */
+
 import { appendFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { homeOf } from '../../../core/tasks/queue/continuation.js';
 import { type CheckpointRef, taskKey } from '../../../core/tasks/queue/task.js';
 import { violatedRule } from '../../../core/tasks/rules.js';
 import type { KeepReason, WorkerEvent } from '../../../core/tasks/worker/port.js';
@@ -32,6 +34,7 @@ import {
   createOutputFolder,
   type ExecutionFolders,
   executionFolders,
+  executionName,
   removeFolders,
   type TaskFolders,
   withTaskFolders,
@@ -71,6 +74,8 @@ export class Execution {
   /** The shortest timeout of all stop requests, or infinity if there has been none. */
   #stopTimeoutMs = Number.POSITIVE_INFINITY;
   #freeBytesAtStart = 0;
+  /** Until this is true, the folders may be those of another task. */
+  #hasHome = false;
   #logUpload: Promise<void> | null = null;
   #outputUpload: Promise<void> | null = null;
   /** True once the program has been told of a drain, after which exit code 0 does not mean that it is done. */
@@ -88,7 +93,7 @@ export class Execution {
     this.#task = taskKey(spec);
     this.#inputs = new ExecutionInputs(this.#options, this.#abortController.signal);
     const hasOwnUser = this.#isProcess && users.isEnabled;
-    this.#folders = this.#foldersWithHome(hasOwnUser ? join(runningDir(stateDir), spec.id) : undefined);
+    this.#folders = this.#foldersWithHome(hasOwnUser ? join(runningDir(stateDir), homeOf(spec)) : undefined);
     this.#visibleFolders = this.#isProcess ? this.#folders : containerFolders(spec);
     this.#workFolder = new WorkFolder(this.#options, this.#folders, this.#inputs, this.#abortController.signal);
     this.#finished = this.#runAndReportEnd();
@@ -183,6 +188,10 @@ export class Execution {
     return this.#dropped;
   }
 
+  get taskId(): string {
+    return this.#options.spec.id;
+  }
+
   get #isProcess(): boolean {
     return this.#options.spec.work.kind === 'process';
   }
@@ -198,7 +207,7 @@ export class Execution {
     await this.#checkpoints?.close();
     await this.#notes.flush();
     await this.#containerRemoval;
-    const problem = await removeFolders(this.#folders, users, engine);
+    const problem = this.#hasHome ? await removeFolders(this.#folders, users, engine) : null;
     if (problem !== null) this.#warn('task-folders-not-deleted', problem);
     if (this.#user !== null) users.release(this.#user);
   }
@@ -227,7 +236,10 @@ export class Execution {
   async #prepareAndRun(): Promise<ProgramExit> {
     const { spec, workload, bucket } = this.#options;
     const folders = this.#folders;
-    await occupy(folders.home, this);
+    const onClaimed = (): void => {
+      this.#hasHome = true;
+    };
+    await occupy(folders.home, this, { ...this.#options, signal: this.#abortController.signal, onClaimed });
     const violation = violatedRule(spec, workload, bucket);
     if (violation !== null) throw new Error(`the task ${violation}`);
     await this.#createEmptyFolders();
@@ -335,7 +347,7 @@ export class Execution {
   async #prepareMount(): Promise<CommandWrapper | null> {
     const { spec, stateDir, rehearsal, users } = this.#options;
     if (!this.#isProcess || users.isEnabled) return null;
-    const stableHome = join(rehearsal?.mountPoints ?? runningDir(stateDir), spec.id);
+    const stableHome = join(rehearsal?.mountPoints ?? runningDir(stateDir), homeOf(spec));
     const mount = await createMountWrapper(this.#folders.home, stableHome);
     if (mount !== null) this.#visibleFolders = this.#foldersWithHome(stableHome);
     else if (spec.checkpoint !== null) this.#warn('task-path-differs', 'this machine allows no mount namespace');
@@ -374,7 +386,7 @@ export class Execution {
 
   #foldersWithHome(home: string | undefined): ExecutionFolders & TaskFolders {
     const { spec, stateDir, fencingToken } = this.#options;
-    return withTaskFolders(executionFolders(stateDir, `${this.#task}.${fencingToken}`, home), spec);
+    return withTaskFolders(executionFolders(stateDir, executionName(spec, fencingToken), home), spec);
   }
 
   #warn(code: string, reason: string): void {

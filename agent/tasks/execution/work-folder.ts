@@ -2,10 +2,12 @@
  * The contents of an execution's working folder. The workdir and the setup provide them, a checkpoint adds to them, and
  * the task changes them. This class fills the folder in that order, and knows which files are the task's own.
  */
+
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Overlay } from '../../../core/tasks/queue/checkpoint-details.js';
+import { sourceOf } from '../../../core/tasks/queue/continuation.js';
 import { discardedText } from '../../../core/tasks/queue/discarded-files.js';
 import { isAtOrBelow, toRaw } from '../../../core/tasks/queue/file-names.js';
 import { restoreNotes } from '../../../core/tasks/queue/restore-notes.js';
@@ -28,6 +30,7 @@ import { changeOwner } from '../program/task-users.js';
 import { type ExecutionFolders, rejectLinks, type TaskFolders } from './execution-folders.js';
 import type { Environment, ExecutionInputs } from './execution-inputs.js';
 import type { ExecutionContext } from './execution-options.js';
+import { inheritCheckpoint } from './inherit.js';
 
 export type InitialState = Pick<CheckpointsOptions, 'origin' | 'restored' | 'preparedMs' | 'baseline' | 'overlay'>;
 
@@ -71,14 +74,19 @@ export class WorkFolder {
 
   /** Creates the checkpoint folder, and restores the task's checkpoint into it if there is one. */
   async restore(visible: TaskFolders): Promise<void> {
-    const { spec, restore, cache, downloader, workload } = this.#options;
+    const { spec, cache, downloader, workload } = this.#options;
     const { root, workFolder, checkpointFolder } = this.#folders;
     const signal = this.#signal;
     const path = checkpointPathOf(spec);
     if (path !== undefined) await rejectLinks(workFolder, path);
+    const source = this.#options.restore === null ? sourceOf(spec) : null;
+    const restore =
+      source === null
+        ? this.#options.restore
+        : await inheritCheckpoint({ ...this.#options, workFolder, signal }, source);
     const origin = restore === null ? null : await readOrigin(downloader, taskKey(spec), restore, signal);
     const overlay = path === '.' ? this.#describeOverlay(origin?.manifest.details.overlay, visible) : null;
-    this.#baseline = await Baseline.read(workFolder, overlay?.providedUs);
+    this.#baseline = await Baseline.read(workFolder, overlay ?? undefined);
     [this.#origin, this.#overlay] = [origin, overlay];
     if (origin !== null) {
       await cache.freeUpSpace(totalBytes(origin.manifest.files));
@@ -206,6 +214,7 @@ export class WorkFolder {
     return {
       source,
       providedUs: earlier?.source === source ? earlier.providedUs : nowUs,
+      ...(earlier?.source === source && earlier.times && { times: earlier.times }),
       places: [dirname(visible.workFolder), ...this.#inputs.cachedFolders].map(toRaw),
     };
   }

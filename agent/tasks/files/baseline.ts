@@ -8,16 +8,17 @@
  *
  * All paths are raw, and relative to the working folder.
  */
+
 import { type BigIntStats, lstatSync, readdirSync } from 'node:fs';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { Overlay } from '../../../core/tasks/queue/checkpoint-details.js';
 import { joinRaw, setTime } from './open-folder.js';
 import { childPath, type FolderScan, parentOf, type Skips } from './scan.js';
 
 /** The provided entries that are known to be touched. A set never changes, so a snapshot can rely on it. */
 export type Touched = ReadonlySet<string>;
 
-/** The ranked files of a workdir have times in the year 2000, one second apart, which are the same on each node. */
-export const rankedTimeUs = (rank: number): number => (Date.UTC(2000, 0) + rank * 1_000) * 1_000;
+/** The ranked files of a workdir have earlier times: see `rankedTimeUs`. */
 const RANKED_UNTIL_MS = BigInt(Date.UTC(2001, 0));
 
 const BATCH_SIZE = 64;
@@ -38,15 +39,19 @@ export class Baseline {
 
   /**
    * Takes all entries of the folder as provided. None of the task's processes may be running.
-   * @param modifiedUs the modification time to give to each entry first, unless its time is that of a rank or earlier
+   * @param overlay has the modification times to give to the entries first. An entry with the time of a rank keeps it,
+   *   unless the overlay names the entry.
    */
-  static async read(folder: string, modifiedUs?: number): Promise<Baseline> {
+  static async read(folder: string, overlay?: Pick<Overlay, 'providedUs' | 'times'>): Promise<Baseline> {
     const baseline = new Baseline(folder);
     await baseline.#addChildren('');
-    if (modifiedUs === undefined) return baseline;
+    if (overlay === undefined) return baseline;
+    const times = new Map(overlay.times?.map(({ path, modifiedUs }) => [path, modifiedUs]));
     // A new time changes the metadata of all hard links to a file, so the times come before all stamps.
     await baseline.#forEach((rawPath) => {
-      if ((baseline.#stat(rawPath)?.mtimeMs ?? 0n) >= RANKED_UNTIL_MS) setTime(joinRaw(folder, rawPath), modifiedUs);
+      const isRanked = (baseline.#stat(rawPath)?.mtimeMs ?? 0n) < RANKED_UNTIL_MS;
+      const modifiedUs = isRanked ? times.get(rawPath) : Math.max(overlay.providedUs, times.get(rawPath) ?? 0);
+      if (modifiedUs !== undefined) setTime(joinRaw(folder, rawPath), modifiedUs);
     });
     await baseline.#stampAll();
     return baseline;

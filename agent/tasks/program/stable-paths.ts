@@ -9,23 +9,43 @@
  *   processes of that execution's user.
  * - In a rehearsal, all nodes share one file system and one user. Each execution keeps its own folders, and mounts them
  *   at the stable path in a private mount namespace.
+ *
+ * A task that continues another one gets the paths of that task. If both are on one real node, the later one waits.
  */
+
 import { accessSync, constants, statSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { delimiter, join, resolve } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { runCommand } from './task-users.js';
 
 export const runningDir = (stateDir: string): string => join(stateDir, 'running');
 
 interface Occupant {
+  readonly taskId: string;
   drop(): Promise<void>;
 }
+
+const OCCUPANT_POLL_MS = 500;
 
 /** The execution that most recently claimed each folder. */
 const occupants = new Map<string, Occupant>();
 
-/** Claims a folder for an execution, and resolves once the previous occupant has been dropped. */
-export async function occupy(folder: string, execution: Occupant): Promise<void> {
+/**
+ * Claims a folder for an execution, and resolves once an earlier execution of its task has been dropped. It first waits
+ * while another task has the folder, because that one is not stale.
+ * @param onClaimed is called once the folder is the execution's to delete
+ */
+export async function occupy(
+  folder: string,
+  execution: Occupant,
+  { signal, note, onClaimed }: { signal: AbortSignal; note(text: string): void; onClaimed(): void },
+): Promise<void> {
+  for (let other = occupants.get(folder); other && other.taskId !== execution.taskId; other = occupants.get(folder)) {
+    note(`The task waits for the end of ${other.taskId}, which has the same working directory on this node.`);
+    await sleep(OCCUPANT_POLL_MS, undefined, { signal });
+  }
+  onClaimed();
   const previous = occupants.get(folder);
   occupants.set(folder, execution);
   await previous?.drop();

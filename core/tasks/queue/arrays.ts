@@ -11,6 +11,7 @@ import { FORMAT } from '../../formats.js';
 import type { Result } from '../../result.js';
 import type { ReadBy, Readers } from '../../spec/field.js';
 import { indexesIn, rangesOf } from '../gates/ranges.js';
+import { forMember } from './continuation.js';
 import { eachOf, taskValues } from './each.js';
 import { BOUNDS, readBounded } from './fields.js';
 import { type ArrayEntry, arrayKey, type OpenEntry, parseArrayKey, parseOpenKey } from './keys.js';
@@ -61,8 +62,10 @@ export function arrayParts(task: TaskSpec, indexes: readonly number[]): Readonly
 /** Builds the spec of the member with this ID from the part's template. */
 export function arrayMemberSpec({ task }: Pick<ArrayPart, 'task'>, id: string, partKey: string): TaskSpec {
   const values = taskValues(task, id);
-  const environment = { ...task.environment, ...values, [ARRAY_INDEX_VARIABLE]: String(splitMemberId(id)?.index) };
-  return { ...task, id, environment, array: partKey, ...(values && { each: eachOf(values) }) };
+  const index = splitMemberId(id)?.index;
+  const environment = { ...task.environment, ...values, [ARRAY_INDEX_VARIABLE]: String(index) };
+  const continues = task.continues && { continues: forMember(task.continues, index ?? 0) };
+  return { ...task, id, environment, array: partKey, ...(values && { each: eachOf(values) }), ...continues };
 }
 
 /** Returns the variables of a task without those in which the members of an array differ. */

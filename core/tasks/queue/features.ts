@@ -15,6 +15,7 @@ export const FEATURES = {
   checkpointPause: '0.5.0',
   each: '0.5.0',
   wholeWorkdir: '0.5.0',
+  continue: '0.6.0',
 } as const;
 export type Feature = keyof typeof FEATURES;
 

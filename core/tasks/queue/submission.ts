@@ -16,6 +16,7 @@ import { Field, jsonOf, Problem, parsed } from '../../spec/field.js';
 import { show } from '../../text/format.js';
 import { arrayIndexes } from './array-input.js';
 import { ARRAY_INDEX_VARIABLE, MAX_ARRAY_ID_LENGTH } from './arrays.js';
+import { countCombinations } from './each.js';
 import { BOUNDS, producerOf } from './fields.js';
 import { memberId } from './member-id.js';
 import { MAX_SPEC_TEXT } from './parse.js';
@@ -45,6 +46,8 @@ export interface SubmissionContext extends InputContext {
   ): Result<Workdir>;
   /** The parser adds each task array to this map, with its ID and its indexes. */
   readonly arrays?: Map<string, readonly number[]>;
+  /** The parser adds the ID of each task with `fromStart`. The submitter then chooses the sources: see continuation.ts. */
+  readonly fromStart?: Set<string>;
 }
 
 /** Parses all tasks in a file. */
@@ -150,6 +153,7 @@ function checkKeyCombinations(has: (key: keyof TaskInput) => boolean): void {
     throw new Problem('"setup" requires a "workdir", the folder in which it runs.');
   }
   if (has('setupFiles') && !has('setup')) throw new Problem('"setupFiles" requires a "setup", which reads them.');
+  if (has('fromStart') && !has('continue')) throw new Problem('"fromStart" requires "continue".');
   if (has('suspendInterval') && !has('suspend')) throw new Problem('"suspendInterval" requires "suspend".');
   if (has('timeLimitFor') && !has('timeLimit')) throw new Problem('"timeLimitFor" requires a "timeLimit".');
   if (has('deadline') && !has('expected')) {
@@ -171,11 +175,13 @@ function toTaskSpec(input: TaskInput, ctx: SubmissionContext): TaskSpec {
     checkArrayLimits(id, input);
     ctx.arrays?.set(id, indexes);
   }
+  if (input.fromStart) ctx.fromStart?.add(id);
   checkVariableNames(input);
   if (deadline !== null && ctx.wallMs + (expectedMs ?? 0) > deadline.atMs) {
     throw new Problem('cannot meet its "deadline", because its "expected" duration is longer.');
   }
   const workdir = input.workdir === undefined ? undefined : packWorkdir(input.workdir, input, ctx);
+  const combinations = countCombinations(input.each ?? {});
   const fields = {
     id,
     run: 1,
@@ -185,6 +191,8 @@ function toTaskSpec(input: TaskInput, ctx: SubmissionContext): TaskSpec {
     ...storedOptions(input),
     ...storedFolders(input),
     ...imageCheckpoint(input),
+    continues: input.continue === undefined ? undefined : { id: input.continue, sources: [] },
+    combinations: indexes !== null && indexes.length < combinations ? combinations : undefined,
   };
   return newTaskSpec(
     new Field('', { ...fields, maxRunning: input.array?.maxRunning, requires: requiredFeatures(input) }),

@@ -7,9 +7,11 @@
  * lib/names.ts. Otherwise, older nodes would ignore it. Describe it in docs/task-reference.md, add a sample to
  * test/tools/cli/tasks/fields.test.ts, and generate docs/cli.md and API.md again.
  */
+
 import { type Field, optional, orNull, type ReadBy } from '../../spec/field.js';
 import { several, showSpan, timeText } from '../../text/format.js';
 import { readArray, readEach } from './array-input.js';
+import { carriedText, sourceOf } from './continuation.js';
 import { taskValues, valuesText } from './each.js';
 import type { Feature } from './features.js';
 import { BOUNDS, IMAGE, taskId } from './fields.js';
@@ -60,11 +62,34 @@ function checkpointText({ checkpoint, suspend }: TaskSpec): string | null {
   return `its memory and files, ${checkpoint.intervalMs === null ? '' : `${when} and `}after an interruption notice`;
 }
 
+function continuesText(spec: TaskSpec): string | null {
+  const { continues } = spec;
+  const source = sourceOf(spec);
+  if (continues === undefined) return null;
+  if (source === null) return `${continues.id}, but starts from the beginning`;
+  return continues.carried === undefined
+    ? `from the last checkpoint of ${source.id}`
+    : `${source.id}, which ${carriedText(continues)}`;
+}
+
 /** The rows are in the order of the help. */
 const OPTIONS = {
   id: {
     read: optional(taskId),
     flag: ['--id <id>', 'ID of lowercase letters, digits, and hyphens (default: generated).'],
+  },
+  continue: {
+    read: optional(taskId),
+    flag: [
+      '--continue <id>',
+      'Start from the last checkpoint of this failed or canceled task, with your new files. For an array, also keep its tasks that are done.',
+    ],
+    feature: 'continue',
+    shown: ['Continues', continuesText],
+  },
+  fromStart: {
+    read: (field) => field.boolean(false),
+    flag: ['--from-start', 'With --continue: run the tasks that are not done from the beginning.', 'switch'],
   },
   command: { read: optional(input.readCommand) },
   image: {

@@ -13,6 +13,7 @@ import { secretReferences } from '../../spec/secrets.js';
 import { after, type MonoMs } from '../../time.js';
 import { readInputArrays } from '../gates/input-arrays.js';
 import { ATTEMPT_EXTRAS, saveProblem } from './attempt-extras.js';
+import { readContinuation } from './continuation-format.js';
 import { storedEach } from './each.js';
 import { featureNames, rejectUnknownFeatures } from './features.js';
 import {
@@ -197,10 +198,14 @@ const TASK = {
   timeLimitFor: optional((field) => field.word<'all-work' | 'kept-work'>()),
   /** The checkpoint from which this run starts, or null if it starts from the beginning. */
   resume: orNull(checkpointRef),
+  /** For a task of `submit --continue`, the work that it takes over (see continuation-format.ts). */
+  continues: optional(readContinuation),
   /** For a member of an array, the key of the part that lists it (see arrays.ts). */
   array: optional((field) => field.text(ARRAY_KEY, 'the key of a task array')),
   /** The variables of a sweep. A member has only its own values, which are also in its environment (see each.ts). */
   each: optional(storedEach),
+  /** The number of combinations of a sweep. It is absent unless the array has only some of them. */
+  combinations: optional((field) => field.integer(1, BOUNDS.arrayIndex + 1)),
   /** The IDs of the tasks and arrays that must be done before this task starts. */
   after: optional((field) => field.list(1, BOUNDS.after + BOUNDS.data).map(taskId)),
   /** The members that each array in `data` had at the submission. The task reads the outputs of exactly these. */
@@ -292,6 +297,8 @@ const LEASE = {
   /** The checkpoint from which the next execution resumes, or null if there is none. */
   checkpoint: orNull(checkpointRef),
   progress,
+  /** The computing time in the checkpoint that a continued task has copied from its source. */
+  inheritedMs: optional(duration),
   /**
    * The executions, with the current one last. If there are more than {@link MAX_ATTEMPTS}, the middle ones are
    * dropped.

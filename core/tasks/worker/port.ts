@@ -42,6 +42,8 @@ export type WorkerEvent =
   | { readonly type: 'asked'; readonly connection: number; readonly from: string; readonly note: PeerMessage }
   /** A peer's response to the `ask` effect with this ID, or null if none arrived in time. */
   | { readonly type: 'answered'; readonly id: number; readonly note: PeerMessage | null }
+  /** Before its program starts, a continued task has copied the checkpoint of its source, as its own first one. */
+  | ({ readonly type: 'checkpoint-inherited'; readonly checkpoint: CheckpointRef } & ExecutionId)
   /** The task's program has started. */
   | ({ readonly type: 'task-started'; readonly origin?: CheckpointOrigin; readonly restart?: Restart } & ExecutionId)
   /**

@@ -50,7 +50,7 @@ import { handleOutputResult } from './running/ending.js';
 import { handleLeaseResponse, reconcileTask } from './running/holding.js';
 import { reconcileNodeProblem } from './running/node-problem.js';
 import { handleProgramEnded, handleProgramStarted } from './running/program.js';
-import { handleMarker, handleSaved, handleSaveFailed } from './running/saves.js';
+import { handleInherited, handleMarker, handleSaved, handleSaveFailed } from './running/saves.js';
 import { countUnwrittenReports, reconcileUsageReports } from './running/usage-reports.js';
 import type { WorkerOptions, WorkerState } from './state.js';
 import { emit, log, scheduleIfFuture } from './step.js';
@@ -286,6 +286,9 @@ function handleTaskEvent(state: WorkerState, event: TaskEvent): void {
     case 'task-not-notified':
       if (task.notification !== null) task.notification = { ...task.notification, isDelivered: false };
       break;
+    case 'checkpoint-inherited':
+      handleInherited(task, event.checkpoint);
+      return;
     case 'task-marked':
       handleMarker(state, task, event.progress);
       break;

@@ -1,10 +1,12 @@
 /** `synkti tasks retry`: runs ended tasks again. */
+
 import { inParallel } from '../../../aws/parallel.js';
 import { freshRuns } from '../../../aws/tasks/ids.js';
 import { misfit, roomOf } from '../../../aws/tasks/room.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
 import { Field, parsed } from '../../../core/spec/field.js';
 import type { Spec } from '../../../core/spec/spec.js';
+import { sourceOf } from '../../../core/tasks/queue/continuation.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { readSize } from '../../../core/tasks/queue/task-input.js';
 import { countText, several, timeText, wrap } from '../../../core/text/format.js';
@@ -12,7 +14,7 @@ import { UserError } from '../../../core/text/user-error.js';
 import { planTasks } from '../../client/tasks/after.js';
 import { findUnsupported } from '../../client/tasks/cluster-features.js';
 import { type FindOptions, findTasks, type TaskQueue } from '../../client/tasks/named-tasks.js';
-import { outdatedNote, stepNames } from '../../client/tasks/outdated.js';
+import { dataNotes, outdatedNote, stepNames } from '../../client/tasks/outdated.js';
 import { putTasks } from '../../client/tasks/put.js';
 import { earlyFollowers, nextRun, type RetrySelection, selectRetries } from '../../client/tasks/retry.js';
 import { renewFolders } from '../../client/tasks/workdir.js';
@@ -75,13 +77,18 @@ export async function retry(
   printResult(session, { cluster, tasks, outdated: outdated.map(({ id }) => id) }, () => runsText(runs));
   if (!session.json) writeError(filesNote(runs, found.snapshot.tasks) + (fromStart ? keptNote(selection) : ''));
   writeError(session.suggest(outdatedNote(outdated, selection.cause, stepNames(picked)) + earlyNote(early)));
+  // The runs are in the queue, so a failed read must not fail the command.
+  writeError(await dataNotes(place, runs).catch(() => ''));
   return 0;
 }
 
 function runsText(runs: readonly TaskSpec[]): string {
   if (runs.length === 0) return 'No task has failed or was canceled, so none is retried.\n';
-  const lines = runs.map(({ id, run, resume }) => {
-    const from = resume === null ? 'the beginning' : 'its last checkpoint';
+  const lines = runs.map((spec) => {
+    const { id, run, resume } = spec;
+    const source = sourceOf(spec);
+    const from =
+      resume !== null ? 'its last checkpoint' : source === null ? 'the beginning' : `the work of ${source.id}`;
     return `${id} is in the queue again as run ${run}, from ${from}.\n`;
   });
   return lines.join('');
@@ -97,7 +104,7 @@ function filesNote(runs: readonly TaskSpec[], known: readonly TaskView[]): strin
   if (time === undefined) return '';
   const when = otherTimes.length === 0 ? ` at ${time} UTC` : '';
   return paragraph(
-    `Note: the retry runs the files that were submitted with ${several(stepNames(withFiles), 3)}${when}. To run edited files, submit them with another ID.`,
+    `Note: the retry runs the files that were submitted with ${several(stepNames(withFiles), 3)}${when}. To run edited files, submit them with another ID. With --continue, they keep the work of a failed task.`,
   );
 }
 

@@ -9,7 +9,8 @@ import { countText, several, showBytes, wrap } from '../../../core/text/format.j
 import { shellWord } from '../../../core/text/split-command.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { completeCommands } from '../../client/suggestions.js';
-import { predecessorNotes } from '../../client/tasks/outdated.js';
+import { adviceAfterFailure } from '../../client/tasks/continue/advice.js';
+import { dataNotes, predecessorNotes } from '../../client/tasks/outdated.js';
 import type { PutEnd } from '../../client/tasks/put.js';
 import { readSubmission, type Submission } from '../../client/tasks/submission.js';
 import { checkTasks, submitTasks } from '../../client/tasks/submit.js';
@@ -38,6 +39,8 @@ Examples:
   synkti submit --workdir . --each LR=0.1,0.01 --each SEED=1,2 -- python train.py
   # Continue after interruptions, keep the model, and wait for it.
   synkti submit --workdir . --checkpoint ckpt --output model --wait -- python train.py
+  # The task fit has failed. Run the corrected files from its last checkpoint.
+  synkti submit --continue fit --workdir . --checkpoint ckpt --output model -- python train.py
 
 In a value of --each, write a comma as \\, and put the argument in quotes.
 Synkti checks all tasks first. If one is invalid, or if it cannot submit all of
@@ -127,12 +130,18 @@ async function send(
     writeError(
       `${countText(existing, 'task')} of the array already existed, and ${existing === 1 ? 'is' : 'are'} not submitted again.\n`,
     );
+  for (const note of accepted.continued ?? []) writeError(`${wrap(note, 80).join('\n')}\n`);
   writeError(deletionNote(tasks, isFile) + memoryNote(accepted.tight));
   // The tasks are in the queue, so a failed read must not fail the command.
   writeError(session.suggest(await predecessorNotes(accepted, tasks).catch(() => '')));
+  writeError(await dataNotes(accepted, tasks).catch(() => ''));
   if (flags.wait === true) {
     if (!session.json) writeError(`${queuedText(name, tasks, total)}\n`);
-    return await waitForTasks(session, accepted, flags);
+    const code = await waitForTasks(session, accepted, flags);
+    const [task] = tasks;
+    if (code === 0 || code === 130 || task === undefined || session.json) return code;
+    writeError(session.suggest(await adviceAfterFailure(accepted, task, submission).catch(() => '')));
+    return code;
   }
   writeOut(session.json ? jsonOf(name, tasks, existing) : textOf(name, tasks, total, flags));
   return 0;

@@ -2,9 +2,12 @@
  * Finds the steps of a pipeline whose results are outdated, because a task that they wait for has run again since they
  * started, or is about to. A retry that builds on such a step would mix old results with new ones.
  */
+
 import { inParallel } from '../../../aws/parallel.js';
 import { byName } from '../../../aws/tasks/ids.js';
+import { inputNotes } from '../../../aws/tasks/input-notes.js';
 import { isFinal, type TaskView } from '../../../aws/tasks/view.js';
+import { producerOf } from '../../../core/tasks/queue/fields.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { several, wrap } from '../../../core/text/format.js';
 import type { TaskQueue } from './named-tasks.js';
@@ -132,6 +135,24 @@ export function outdatedNote(
   return `${wrap(text, 80).join('\n')}\n  synkti tasks retry --from-start ${[...new Set([...steps, ...names])].join(' ')}\n`;
 }
 
+/** Returns the notes on what these tasks will read from the outputs of others, or an empty text. */
+export async function dataNotes({ reader }: Pick<TaskQueue, 'reader'>, tasks: readonly TaskSpec[]): Promise<string> {
+  const inputs = new Map(
+    tasks.flatMap(({ data, inputArrays }) =>
+      data
+        .flatMap((url) => producerOf(url) ?? [])
+        .map((name) => {
+          const read = inputArrays?.find(({ id }) => id === name)?.indexes;
+          return [JSON.stringify([name, read]), { name, read }] as const;
+        }),
+    ),
+  );
+  if (inputs.size === 0) return '';
+  const find = byName((await reader.read([...inputs.values()].map(({ name }) => name))).tasks);
+  const notes = new Set([...inputs.values()].flatMap(({ name, read }) => inputNotes(name, find(name), read)));
+  return [...notes].map((text) => `${wrap(`Note: ${text}`, 80).join('\n')}\n`).join('');
+}
+
 /** Returns the notes for new tasks that wait for a failed task or build on an outdated step, or an empty text. */
 export async function predecessorNotes(
   queue: Pick<TaskQueue, 'store' | 'reader'>,
@@ -143,7 +164,7 @@ export async function predecessorNotes(
   if (names.length === 0) return '';
   const steps = names.flatMap(byName((await queue.reader.read(names)).tasks));
   const stuck = steps.flatMap(({ id, state }) => (state === 'failed' || state === 'canceled' ? id : []));
-  const text = `Note: the new tasks cannot start until a retry of ${several(stuck, 3)} is done. A repair under another ID does not count.`;
+  const text = `Note: the new tasks cannot start until a retry of ${several(stuck, 3)} is done. A repair under another ID does not count, so name that ID instead.`;
   const waits = stuck.length === 0 ? '' : `${wrap(text, 80).join('\n')}\n`;
   const pipeline = await readPipeline(queue, steps);
   const causes = [...findOutdated(pipeline, new Set())];

@@ -2,15 +2,17 @@
  * Submits all tasks or none. If an error or Ctrl-C interrupts the submission, it withdraws the tasks that are already
  * in the queue, except those that a node has claimed.
  */
+
 import { classify, isUnknown } from '../../../aws/errors.js';
 import { inParallel } from '../../../aws/parallel.js';
 import { withdraw } from '../../../aws/tasks/end.js';
 import { catchUp } from '../../../aws/tasks/gates.js';
 import { queueReader } from '../../../aws/tasks/reader.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
-import { countBlocked, type Gate } from '../../../core/tasks/gates/gate.js';
+import { type Batch, countBlocked, type Gate } from '../../../core/tasks/gates/gate.js';
 import type { GatePlan } from '../../../core/tasks/gates/plan.js';
 import { MAX_GATES_TOLD_AT_ONCE } from '../../../core/tasks/gates/progress.js';
+import { withoutIndexes } from '../../../core/tasks/gates/ranges.js';
 import { arrayParts, coversTask } from '../../../core/tasks/queue/arrays.js';
 import {
   LEASES,
@@ -23,6 +25,7 @@ import {
 } from '../../../core/tasks/queue/keys.js';
 import { type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
 import { doublesInGates, type PutGate, putGate, withdrawGate } from './after.js';
+import type { CarriedPart } from './continue/plan.js';
 
 export type PutEnd =
   | { readonly type: 'put' }
@@ -49,6 +52,8 @@ export interface PutOptions {
   readonly arrays?: ReadonlyMap<string, readonly number[]>;
   /** Which tasks have to wait in gates. Without it, none does. */
   readonly plan?: GatePlan | undefined;
+  /** The members of `arrays` that have another spec. */
+  readonly carried?: readonly CarriedPart[] | undefined;
 }
 
 /** An open object: a task, or a part of an array. */
@@ -66,11 +71,31 @@ function objectsOf(task: TaskSpec, indexes: readonly number[] | undefined): read
   });
 }
 
-export async function putTasks(
-  store: QueueStore,
-  tasks: readonly TaskSpec[],
-  { signal, checkIds, now, onPut, arrays, plan = { open: tasks, gates: [] } }: PutOptions,
-): Promise<PutEnd> {
+/** Returns the gates and the open objects of a plan. Carried members go straight to the queue, in parts of their own. */
+function objectsIn({ open, gates }: GatePlan, { arrays, carried = [] }: PutOptions) {
+  const carriedIndexes = new Map<string, Set<number>>();
+  for (const { task, indexes } of carried) {
+    const known = carriedIndexes.get(task.id) ?? new Set();
+    for (const index of indexes) known.add(index);
+    carriedIndexes.set(task.id, known);
+  }
+  const running = (id: string) => arrays?.get(id)?.filter((index) => carriedIndexes.get(id)?.has(index) !== true);
+  const withoutCarried = (batch: Batch): Batch => ({
+    ...batch,
+    blocked: withoutIndexes(batch.blocked, [...(carriedIndexes.get(batch.task.id) ?? [])]),
+  });
+  return {
+    gates: gates.map((gate) => ({ ...gate, batches: gate.batches.map(withoutCarried) })).filter(countBlocked),
+    open: [
+      ...carried.flatMap(({ task, indexes }) => objectsOf(task, indexes)),
+      ...open.flatMap((task) => objectsOf(task, running(task.id))),
+    ],
+  };
+}
+
+export async function putTasks(store: QueueStore, tasks: readonly TaskSpec[], options: PutOptions): Promise<PutEnd> {
+  const { signal, checkIds, now, onPut, arrays } = options;
+  const plan = objectsIn(options.plan ?? { open: tasks, gates: [] }, options);
   /** Includes tasks whose write got no response, because they may exist. */
   const there: OpenObject[] = [];
   const gates: PutGate[] = [];
@@ -100,7 +125,7 @@ export async function putTasks(
     };
     await inParallel(plan.gates, putOne, { signal });
     await inParallel(
-      plan.open.flatMap((task) => objectsOf(task, arrays?.get(task.id))),
+      plan.open,
       async (object) => {
         try {
           await store.create(object.key, object.body);

@@ -5,6 +5,7 @@ import { runStoreScript } from '../../../aws/tasks/run-script.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { isFinal, type TaskView } from '../../../aws/tasks/view.js';
 import { listGates, readGates } from '../../../core/tasks/gates/advance.js';
+import { withoutContinuation } from '../../../core/tasks/queue/continuation.js';
 import { resumePoint } from '../../../core/tasks/queue/leases.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { UserError } from '../../../core/text/user-error.js';
@@ -114,11 +115,11 @@ export async function nextRun(
     }
   }
   const { deadline } = spec;
-  const { array: _, gate: __, ...alone } = spec;
+  const { array: _, gate: __, ...alone } = options.fromStart ? withoutContinuation(spec) : spec;
   return {
     ...alone,
     run: spec.run + 1,
-    memoryMiB: options.memoryMiB ?? spec.memoryMiB,
+    memoryMiB: options.memoryMiB ?? alone.memoryMiB,
     submittedMs: wallMs(options.nowMs),
     // The new run gets the same amount of time as the previous one.
     deadline:

@@ -3,12 +3,16 @@
  * and a retry repeats what was first submitted. So if the work differs, the user would take old results for those of the
  * new work. New indexes can do any work.
  */
+
 import { isDeepStrictEqual } from 'node:util';
 import { inParallel } from '../../../aws/parallel.js';
 import { specOf } from '../../../aws/tasks/end.js';
+import { byName } from '../../../aws/tasks/ids.js';
+import { laterMembers } from '../../../aws/tasks/input-notes.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
 import { sharedEnvironment } from '../../../core/tasks/queue/arrays.js';
+import { withoutContinuation } from '../../../core/tasks/queue/continuation.js';
 import { taskValues } from '../../../core/tasks/queue/each.js';
 import { memberId } from '../../../core/tasks/queue/member-id.js';
 import type { TaskSpec, Workdir } from '../../../core/tasks/queue/task.js';
@@ -33,8 +37,6 @@ export interface OtherWork {
   readonly task: TaskSpec;
   /** The latest runs of the existing tasks that do other work. */
   readonly existing: readonly TaskView[];
-  /** The submitted indexes of an array that no task has yet. */
-  readonly added: readonly number[];
   /** The names of what differs. */
   readonly differences: readonly string[];
   /** The working folder of an existing task, if it is not the submitted one. */
@@ -43,7 +45,7 @@ export interface OtherWork {
 
 /**
  * Returns the first submitted task whose ID, or the ID of one of whose members, stands for other work.
- * @param known sorted by ID and run
+ * @param known sorted by ID and run, with the arrays that the tasks read
  * @throws UserError if a single task has the ID of a member
  */
 export async function findOtherWork(
@@ -54,6 +56,7 @@ export async function findOtherWork(
 ): Promise<OtherWork | null> {
   const latest = new Map(known.map((view) => [view.id, view]));
   const readSpec = specReader(store);
+  const find = byName(known);
   const found = await inParallel(tasks, async (task): Promise<OtherWork[]> => {
     const members = arrays.get(task.id)?.flatMap((index) => latest.get(memberId(task.id, index)) ?? []);
     const stranger = members?.find((view) => view.array !== task.id);
@@ -63,17 +66,21 @@ export async function findOtherWork(
     const compared = await inParallel(members ?? [latest.get(task.id) ?? []].flat(), async (view) => {
       const spec = await readSpec(view);
       const names = Object.entries(WORK).flatMap(([name, of]) =>
-        spec === null || isDeepStrictEqual(of(spec), of(task)) ? [] : name,
+        spec === null || isDeepStrictEqual(of(withoutContinuation(spec)), of(task)) ? [] : name,
       );
       if (!isDeepStrictEqual(view.values, taskValues(task, view.id))) names.push(VALUES);
+      // A retry reads the members that an array had at the first submission. An array may get new tasks all the same.
+      const grown = (members === undefined ? spec?.inputArrays : [])?.filter(
+        ({ id, indexes }) => laterMembers(find(id), indexes).length > 0,
+      );
+      names.push(...(grown ?? []).map(({ id }) => `task:${id}, which has more tasks now`));
       return { view, names, workdir: spec?.workdir };
     });
     const others = compared.filter(({ names }) => names.length > 0);
     const differences = [...new Set(others.flatMap(({ names }) => names))];
     const oldWorkdir = others.find(({ names }) => names.includes(FILES))?.workdir;
     if (others.length === 0) return [];
-    const added = arrays.get(task.id)?.filter((index) => !latest.has(memberId(task.id, index))) ?? [];
-    return [{ task, existing: others.map(({ view }) => view), added, differences, oldWorkdir }];
+    return [{ task, existing: others.map(({ view }) => view), differences, oldWorkdir }];
   });
   return found.flat()[0] ?? null;
 }

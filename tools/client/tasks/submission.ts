@@ -19,6 +19,8 @@ export interface Submission {
   readonly tasks: readonly TaskSpec[];
   /** The indexes of the tasks that are arrays, by ID. */
   readonly arrays: ReadonlyMap<string, readonly number[]>;
+  /** The IDs of the tasks that have `fromStart`. */
+  readonly fromStart: ReadonlySet<string>;
   /** Location of a task, for error messages. */
   placeOf(index: number): string;
   /** True if the user set task IDs. Generated IDs cannot be in use. */
@@ -57,6 +59,7 @@ function collect(
   const packer = createPacker();
   const arrays = new Map<string, readonly number[]>();
   const madeUpIds = new Set<string>();
+  const fromStart = new Set<string>();
   const newId = (): string => {
     const id = madeUpId(word);
     madeUpIds.add(id);
@@ -65,8 +68,16 @@ function collect(
   const variable = (name: string): string | undefined => process.env[name];
   const notes = new Set<string>();
   const note = (text: string): void => void notes.add(text);
-  const tasks = parse({ wallMs: wallMs(nowMs), newId, variable, note, pack: packer.pack, arrays });
-  return { tasks, givenIds: madeUpIds.size < tasks.length, madeUpIds, folders: packer.folders, arrays, notes };
+  const tasks = parse({ wallMs: wallMs(nowMs), newId, variable, note, pack: packer.pack, arrays, fromStart });
+  return {
+    tasks,
+    givenIds: madeUpIds.size < tasks.length,
+    madeUpIds,
+    folders: packer.folders,
+    arrays,
+    fromStart,
+    notes,
+  };
 }
 
 /**
@@ -123,11 +134,23 @@ function fromCommand(command: readonly string[] | null, flags: TaskFlags, nowMs:
   // A value of --env can be a secret, which must not reach a build log.
   const hasEnvValues = [flags.env ?? []].flat().some((variable) => String(variable).includes('='));
   const commandWith = (changes: TaskFlags): string => {
-    if (hasEnvValues) return `Repeat your command with ${flagWords(changes).map(shellWord).join(' ')}`;
+    if (hasEnvValues) return changesText(flags, changes);
     const words = [...flagWords({ ...flags, ...changes }), ...(command === null ? [] : ['--', ...command])];
     return `synkti submit ${words.map(shellWord).join(' ')}`;
   };
   return { ...found, placeOf: () => 'The task', commandWith };
+}
+
+/** A change to undefined removes a flag. */
+function changesText(flags: TaskFlags, changes: TaskFlags): string {
+  const added = flagWords(changes).map(shellWord);
+  const removed = Object.entries(changes).filter(([name, value]) => value === undefined && flags[name] !== undefined);
+  const names = flagWords(Object.fromEntries(removed.map(([name]) => [name, true])));
+  const parts = [
+    added.length === 0 ? [] : `with ${added.join(' ')}`,
+    names.length === 0 ? [] : `without ${names.join(' ')}`,
+  ];
+  return `Repeat your command ${parts.flat().join(', and ')}`;
 }
 
 function good<T>(parsed: Result<T>): T {

@@ -7,6 +7,7 @@ import type { QueueStore } from '../../../aws/tasks/store.js';
 import { type Transfer, transferWith } from '../../../aws/transfer.js';
 import type { GatePlan } from '../../../core/tasks/gates/plan.js';
 import { mayNotFit } from '../../../core/tasks/node-types.js';
+import { producerOf } from '../../../core/tasks/queue/fields.js';
 import { memberId } from '../../../core/tasks/queue/member-id.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { UserError } from '../../../core/text/user-error.js';
@@ -14,6 +15,7 @@ import { type ClusterAccess, openCluster } from '../open.js';
 import type { Session } from '../session.js';
 import { planTasks } from './after.js';
 import { findUnsupported } from './cluster-features.js';
+import { type CarriedPart, planContinuations } from './continue/plan.js';
 import { otherWorkText } from './id-in-use.js';
 import { findTooNew } from './older-cluster.js';
 import { type PutEnd, putTasks } from './put.js';
@@ -26,6 +28,9 @@ export interface Accepted extends Pick<Submission, 'folders' | 'givenIds' | 'arr
   readonly cluster: string;
   readonly tasks: readonly TaskSpec[];
   readonly plan?: GatePlan | undefined;
+  readonly carried?: readonly CarriedPart[];
+  /** Sentences about what the tasks of `continue` take over. */
+  readonly continued?: readonly string[];
   readonly store: QueueStore;
   readonly reader: QueueReader;
   /** The number of tasks of arrays that an earlier submission has created. */
@@ -57,20 +62,24 @@ export async function checkTasks(session: Session, access: ClusterAccess, submis
   });
   const client = await session.client('s3');
   const transfer = transferWith(client, spec.bucket);
+  const place = { cluster: name, store, reader, transfer };
   let { arrays } = submission;
   if (givenIds) {
     const members = [...arrays].flatMap(([id, indexes]) => indexes.map((index) => memberId(id, index)));
-    const known = await reader.read([...tasks.map(({ id }) => id), ...members]);
+    const producers = tasks.flatMap(({ data }) => data.flatMap((url) => producerOf(url) ?? []));
+    const known = await reader.read([...tasks.map(({ id }) => id), ...members, ...producers]);
     const other = await findOtherWork(store, tasks, arrays, known.tasks);
     const asEarlier = other && packedAsEarlier(submission, other);
     if (asEarlier !== null) return checkTasks(session, access, asEarlier);
-    if (other !== null) throw new UserError(await otherWorkText({ reader, transfer }, other, submission));
+    if (other !== null) throw new UserError(await otherWorkText(place, other, submission));
     refuseUsed(tasks, known.tasks, name);
     arrays = missingMembers(arrays, known.tasks, name);
     tasks = freshRuns(tasks, known.leftovers);
   }
   const tooNew = (await findUnsupported(session, name, tasks)) ?? (await findTooNew(client, spec.bucket, tasks));
   if (tooNew !== null) throw new UserError(`${submission.placeOf(tooNew.index)} ${tooNew.problem}`);
+  const { carried, notes: continued, ...planned } = await planContinuations(place, { ...submission, tasks }, arrays);
+  tasks = planned.tasks;
   const subjectOf = (index: number): string => `${submission.placeOf(index)}: ${tasks[index]?.id}`;
   const plan = await planTasks({ store, reader }, tasks, { arrays, subjectOf });
   const existing = [...submission.arrays].reduce(
@@ -78,7 +87,21 @@ export async function checkTasks(session: Session, access: ClusterAccess, submis
     0,
   );
   const tight = tasks.filter((task) => room.allowed !== undefined && mayNotFit(task, room.allowed)).map(({ id }) => id);
-  return { cluster: name, tasks, plan, store, reader, existing, transfer, tight, folders, givenIds, arrays };
+  return {
+    cluster: name,
+    tasks,
+    plan,
+    carried,
+    continued,
+    store,
+    reader,
+    existing,
+    transfer,
+    tight,
+    folders,
+    givenIds,
+    arrays,
+  };
 }
 
 /** An array of an earlier release has the same files in another archive. Returns null if more differs than that. */
@@ -99,7 +122,7 @@ export async function submitTasks(
   accepted: Omit<Accepted, 'reader' | 'existing' | 'tight'>,
   options: SubmitOptions,
 ): Promise<PutEnd> {
-  const { tasks, store, transfer, folders, givenIds, arrays, plan } = accepted;
+  const { tasks, store, transfer, folders, givenIds, arrays, plan, carried } = accepted;
   const { signal, onSent, onUploaded } = options;
   for (const folder of folders) {
     if (signal.aborted) break;
@@ -116,6 +139,7 @@ export async function submitTasks(
     now: Date.now,
     arrays,
     plan,
+    carried,
     ...(options.onPut === undefined ? {} : { onPut: options.onPut }),
   });
 }

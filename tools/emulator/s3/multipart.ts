@@ -1,9 +1,10 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { MIB } from '../../../core/units.js';
 import type { WireResponse } from '../wire/service.js';
-import { compositeChecksum } from './checksums.js';
-import { bare, writeCondition } from './conditions.js';
-import { md5Hex } from './objects.js';
+import { readBlobs, sizeOf } from './blobs.js';
+import { checksumOf, compositeChecksum } from './checksums.js';
+import { bare, byteRange, writeCondition } from './conditions.js';
+import { copySourceOf, md5Hex } from './objects.js';
 import {
   keptHeaders,
   namedAlgorithm,
@@ -39,18 +40,34 @@ export function createUpload({ store, bucket, key, request: { headers }, now }: 
   return { ...answer, headers: { ...answer.headers, ...named } };
 }
 
+async function copiedRange(call: S3Call): Promise<Buffer> {
+  const { blobs } = copySourceOf(call).from;
+  const size = sizeOf(blobs);
+  const { first, last } = byteRange(call.request.headers['x-amz-copy-source-range'], size) ?? {
+    first: 0,
+    last: size - 1,
+  };
+  const data = readBlobs(blobs, first, last);
+  return Buffer.isBuffer(data) ? data : Buffer.concat(await data.toArray());
+}
+
+/** UploadPart and UploadPartCopy. */
 export async function uploadPart(call: S3Call): Promise<WireResponse> {
   const { store, bucket, key, request, now } = call;
-  if (request.headers['x-amz-copy-source'] !== undefined) throw notImplemented('UploadPartCopy');
   const id = idOf(call);
   const upload = store.upload(bucket, key, id);
   const number = queryInteger(request, 'partNumber', 0, 1, MAX_PARTS);
   if (number === 0) throw s3Error('InvalidArgument', 'Part number must be an integer between 1 and 10000, inclusive');
-  const checksum = verifiedChecksum(request.headers, request.body);
+  const isCopy = request.headers['x-amz-copy-source'] !== undefined;
+  const body = isCopy ? await copiedRange(call) : request.body;
+  const algorithm = upload.algorithm ?? 'crc64nvme';
+  const checksum = isCopy
+    ? { algorithm, value: checksumOf(algorithm, body).toString('base64') }
+    : verifiedChecksum(request.headers, body);
   if (upload.algorithm !== null && checksum.algorithm !== upload.algorithm) {
     throw s3Error('InvalidRequest', `Checksum Type mismatch occurred, expected checksum Type: ${upload.algorithm}`);
   }
-  const blob = await store.blobs.put(request.body);
+  const blob = await store.blobs.put(body);
   // The upload may have been completed or aborted in the meantime.
   if (bucket.uploads.get(id) !== upload) {
     store.blobs.release([blob]);
@@ -58,9 +75,13 @@ export async function uploadPart(call: S3Call): Promise<WireResponse> {
   }
   const before = upload.parts.get(number);
   if (before !== undefined) store.blobs.release([before.blob]);
-  const etag = md5Hex(request.body);
+  const etag = md5Hex(body);
   const value = upload.algorithm === null ? null : checksum.value;
   upload.parts.set(number, { number, blob, etag, modifiedMs: now(), checksum: value });
+  if (isCopy) {
+    const result = value === null ? {} : { [`Checksum${algorithm.toUpperCase()}`]: value };
+    return xmlResponse('CopyPartResult', { LastModified: new Date(now()), ETag: quoted(etag), ...result });
+  }
   const named = upload.algorithm === null ? {} : { [`x-amz-checksum-${upload.algorithm}`]: checksum.value };
   return { status: 200, headers: { etag: quoted(etag), ...named } };
 }

@@ -7,6 +7,7 @@ import {
   checksumHeaders,
   keptHeaders,
   namedAlgorithm,
+  type Place,
   parseXml,
   placeOf,
   quoted,
@@ -115,9 +116,8 @@ export function deleteObjects({ store, bucket, request, changed }: S3Call): Wire
   return xmlResponse('DeleteResult', { Deleted: quiet ? [] : deleted, Error: failed });
 }
 
-export async function copyObject({ store, bucket, key, request, now, changed }: S3Call): Promise<WireResponse> {
-  const { headers } = request;
-  refuseUnknown(headers);
+/** Returns the object that CopyObject or UploadPartCopy reads, and its place. */
+export function copySourceOf({ store, request: { headers } }: S3Call): { source: Place; from: StoredObject } {
   const source = placeOf(`/${(headers['x-amz-copy-source'] ?? '').replace(/^\//, '').replace(/\?versionId=.*$/, '')}`);
   if (source.bucket === null || source.key === null) {
     throw s3Error('InvalidArgument', 'Copy Source must mention the source bucket and key: sourcebucket/sourcekey');
@@ -126,6 +126,14 @@ export async function copyObject({ store, bucket, key, request, now, changed }: 
   if (readDecision(headers, from, 'x-amz-copy-source-') !== 'ok') {
     throw s3Error('PreconditionFailed', 'At least one of the pre-conditions you specified did not hold');
   }
+  return { source, from };
+}
+
+export async function copyObject(call: S3Call): Promise<WireResponse> {
+  const { store, bucket, key, request, now, changed } = call;
+  const { headers } = request;
+  refuseUnknown(headers);
+  const { source, from } = copySourceOf(call);
   const replace = headers['x-amz-metadata-directive'] === 'REPLACE';
   if (source.bucket === bucket.name && source.key === key && !replace) {
     throw s3Error('InvalidRequest', 'This copy request is illegal because it is trying to copy an object to itself');

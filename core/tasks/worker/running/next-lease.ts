@@ -91,7 +91,8 @@ function explainCrashes(lease: Lease): string {
 export function changedLease(state: WorkerState, lease: Lease, change: LeaseChange, end: AttemptEnd | null): Lease {
   const measured = withOwnExtras(state, lease, end);
   const attempts = end === null ? measured : closeAttempt(measured, lease.fencingToken, end, state.wallMs);
-  return { ...lease, ...change, attempts, nonce: newNonce(state) };
+  const inheritedMs = state.tasks.get(taskKey(lease))?.inheritedMs;
+  return { ...lease, ...change, ...(inheritedMs !== undefined && { inheritedMs }), attempts, nonce: newNonce(state) };
 }
 
 /** The next holder clears the lease's `saveProblem`, so an attempt that loses work keeps its own. */

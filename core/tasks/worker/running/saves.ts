@@ -12,7 +12,7 @@ import { HOUR_MS } from '../../../units.js';
 import { MAX_SAVE_PROBLEM, withCheckpoint } from '../../queue/attempt-extras.js';
 import { manifestKey } from '../../queue/keys.js';
 import { withLine } from '../../queue/leases.js';
-import type { Lease } from '../../queue/task.js';
+import type { CheckpointRef, Lease } from '../../queue/task.js';
 import type { WorkerEvent } from '../port.js';
 import type { Drain, WorkerState } from '../state.js';
 import { emit, executionId, log, scheduleIfFuture } from '../step.js';
@@ -113,6 +113,17 @@ export function handleMarker(state: WorkerState, task: OwnedTask, progress: numb
   const previousMs = saves.lastStartedMs ?? (checkpoint.intervalMs === null ? null : task.startedMs);
   const allowedMs = previousMs === null ? state.nowMs : after(previousMs, Math.round(spacingMs));
   saves.dueMs = earliest(saves.dueMs, allowedMs);
+}
+
+/** Handles the copy of the checkpoint from which a continued task starts. It is committed like the task's first save. */
+export function handleInherited(task: OwnedTask, checkpoint: CheckpointRef): void {
+  // The event is a duplicate.
+  if (task.program !== 'starting' || task.restoredFrom !== null) return;
+  task.restoredFrom = checkpoint;
+  task.inheritedMs = checkpoint.doneMs;
+  task.saves.uncommitted = checkpoint;
+  task.saves.progress = checkpoint.progress;
+  task.saves.nextSeq++;
 }
 
 /** Handles a finished upload, whose checkpoint is now ready to be committed. */

@@ -25,6 +25,8 @@ export interface OwnedTask {
   startedMs: MonoMs | null;
   /** The checkpoint that the program resumed from, or null if it started from scratch. */
   restoredFrom: CheckpointRef | null;
+  /** The computing time in that checkpoint, if this execution has copied it from the task's source. */
+  inheritedMs?: number;
   /** What the host found out about that checkpoint. It is null until the program runs, and if nothing was restored. */
   origin: CheckpointOrigin | null;
   /** Why this execution of a task with `suspend` gave up an image. Each write of the lease records it. */

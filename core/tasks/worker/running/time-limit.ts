@@ -9,11 +9,11 @@ import type { OwnedTask } from './task-state.js';
 export function reconcileTimeLimit(state: WorkerState, task: OwnedTask): void {
   const { timeLimitMs, timeLimitFor, stopTimeoutMs, resume, suspend } = task.spec;
   if (timeLimitMs === undefined || task.program !== 'running' || task.stopReason !== null) return;
-  // Work that earlier executions lost counts against the limit by default. Work from an earlier run does not, so
-  // that `synkti tasks retry` can continue a task that has reached the limit.
+  // Work that earlier executions lost counts against the limit by default. Work from an earlier run or another
+  // task does not, so that a retry or `submit --continue` can finish a task that has reached the limit.
   const lostWorkMs = (task.leaseState.lease?.attempts ?? []).reduce((sum, { redoneMs }) => sum + redoneMs, 0);
-  const usedMs =
-    workDoneMs(task, state.nowMs) - (resume?.doneMs ?? 0) + (timeLimitFor === 'kept-work' ? 0 : lostWorkMs);
+  const earlierMs = resume?.doneMs ?? task.inheritedMs ?? task.leaseState.lease?.inheritedMs ?? 0;
+  const usedMs = workDoneMs(task, state.nowMs) - earlierMs + (timeLimitFor === 'kept-work' ? 0 : lostWorkMs);
   if (scheduleIfFuture(state, after(state.nowMs, timeLimitMs - usedMs))) return;
   log(state, 'warn', 'task-time-limit', { ...executionId(task), timeLimitMs });
   stopProgram(state, task, 'time-limit', suspend === true ? MAX_STOP_MS : stopTimeoutMs);

@@ -36,7 +36,7 @@ describe('the fields of a task file', () => {
 
   it('are those of a state, which runs one task, chooses its ID, and follows other states', () => {
     expect(propertiesOf('lib/submit-task.ts', 'BatchTask')).toEqual(
-      [...without('id', 'count', 'array', 'each', 'after'), 'checkpointPause'].sort(),
+      [...without('id', 'count', 'array', 'each', 'after', 'continue', 'fromStart'), 'checkpointPause'].sort(),
     );
   });
 
@@ -70,10 +70,10 @@ describe('the fields of a task file', () => {
     const folder = { workdir: '.', setup: 'true', setupFiles: [] };
     const lines: Readonly<Record<string, unknown>>[] = [
       { command: ['a'], ...shared, ...times, checkpoint: 'ck', output: 'out', ...folder },
-      { image: 'a', args: ['b'], gpus: 1, cpus: 2, after: 'c', each: { A: ['1'] } },
+      { image: 'a', args: ['b'], gpus: 1, cpus: 2, after: 'c', each: { A: ['1'] }, continue: 'd' },
       { command: ['a'], suspend: true, suspendInterval: '1h' },
     ];
-    expect([...new Set(lines.flatMap(Object.keys))].sort()).toEqual(without('count', 'array'));
+    expect([...new Set(lines.flatMap(Object.keys))].sort()).toEqual(without('count', 'array', 'fromStart'));
     const readers = readFileSync(join(import.meta.dirname, '../../../../core/tasks/queue/task.ts'), 'utf8');
     for (const line of lines) {
       const task = taskFrom(line, 'x', context());

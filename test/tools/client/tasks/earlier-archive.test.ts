@@ -16,7 +16,7 @@ it('continues an array whose archive has no modes, unless a file has changed', (
     writeFileSync(join(workdir, 'train.py'), text);
     const submission = submissionOf([{ id: 'old', count: 2, command: ['true'], workdir }]);
     return submission.tasks.map((task) =>
-      packedAsEarlier(submission, { task, existing: [], added: [], differences: [], oldWorkdir }),
+      packedAsEarlier(submission, { task, existing: [], differences: [], oldWorkdir }),
     );
   }
   expect(submit('1')).toMatchObject([{ tasks: [{ workdir: oldWorkdir }], folders: [{ ...oldWorkdir, body }] }]);

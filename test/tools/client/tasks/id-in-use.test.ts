@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { zip, zipChecksums } from '../../../../aws/zip.js';
+import { zip, zipListing } from '../../../../aws/zip.js';
 import { splitCommand } from '../../../../core/text/split-command.js';
 import { completeCommands } from '../../../../tools/client/suggestions.js';
 import { otherWorkText } from '../../../../tools/client/tasks/id-in-use.js';
@@ -29,7 +29,7 @@ async function refusal(submission: Submission): Promise<string | null> {
   const { store, reader } = cluster;
   const other = await findOtherWork(store, submission.tasks, submission.arrays, (await reader.read()).tasks);
   const get = async () => (archive === undefined ? Promise.reject(new Error('NoSuchKey')) : [archive]);
-  return other && otherWorkText({ reader, transfer: { get } }, other, submission);
+  return other && otherWorkText({ cluster: 'training', store, reader, transfer: { get } }, other, submission);
 }
 
 it('names the files that differ, and the same command with an unused ID', async () => {
@@ -70,17 +70,19 @@ it('suggests a command that a shell reads as the same flags', async () => {
 
 it('prints no value of --env, and names the flags to change instead', async () => {
   await cluster.submit({ id: 's', count: 2 });
+  await cluster.end('s-0', 'done');
   await cluster.end('s-1', 'failed');
-  const text = await refusal(readSubmission([], ['true'], { id: 's', array: '0-1', env: ['PATH', 'TOKEN=hunter2'] }));
+  const flags = { id: 's', continue: 'r', array: '0-1', env: ['PATH', 'TOKEN=hunter2'] };
+  const text = await refusal(readSubmission([], ['true'], flags));
   expect(text).not.toContain('hunter2');
-  expect(text).toContain(`use another ID:
-  Repeat your command with --id s-v2
-To run only the tasks that have failed:
-  Repeat your command with --id s-v2 --array 1
+  expect(text).toContain(`
+  Repeat your command with --id s-v2 --continue s
+If your change makes that work wrong, start from the beginning:
+  Repeat your command with --id s-v2, and without --continue
 `);
 });
 
-it('offers to repair only the failed tasks of a sweep, unless its values have changed', async () => {
+it('offers to continue a sweep with failed tasks, unless its variables have changed', async () => {
   await cluster.submit({ id: 's', workdir, each: { A: [1, 2, 3, 4] }, array: '%4' });
   await cluster.sweep();
   for (const index of [0, 1, 2, 3]) await cluster.end(`s-${index}`, index === 1 ? 'done' : 'failed');
@@ -88,9 +90,10 @@ it('offers to repair only the failed tasks of a sweep, unless its values have ch
     refusal(readSubmission([], ['true'], { id: 's', workdir, array: '%4', each: [values] }));
   expect(await submit('A=1,2,3,4,5')).toBeNull();
   edit();
-  expect(await submit('A=1,2,3,4')).toContain('--array 0,2-3%4 --each A=1,2,3,4 -- true');
-  expect(await submit('A=1,2,3,4,5')).toMatch(/failed or are new:\n.*--array 0,2-4%4 /);
-  expect(await submit('A=2,1,3,4')).toMatch(/Different: values of the sweep\n.*\n.*--array %4 .*\nA later step.*$/);
+  for (const values of ['A=1,2,3,4', 'A=1,2,3,4,5', 'A=2,1,3,4']) {
+    expect(await submit(values)).toMatch(/--id s-v2 --continue s .*--array %4 .*\n.*\n.*--id s-v2 --workdir/);
+  }
+  expect(await submit('B=1,2,3,4')).not.toContain('--continue');
 });
 
 it('says that the new ID still reads the old step before it, and names its newer version', async () => {
@@ -112,10 +115,10 @@ it('finds the edited task of a file behind an unchanged one', async () => {
 
 it('reads the checksums from the end of an archive', () => {
   const whole = zip(['a', 'b'].map((path) => ({ path, bytes: Buffer.from(path) })));
-  expect(zipChecksums(whole.subarray(40), 40)).toEqual(
+  expect(zipListing(whole.subarray(40), 40)).toEqual(
     new Map([
-      ['a', '1 3904355907'],
-      ['b', '1 1908338681'],
+      ['a', { checksum: '1 3904355907', rank: 0 }],
+      ['b', { checksum: '1 1908338681', rank: 0 }],
     ]),
   );
 });

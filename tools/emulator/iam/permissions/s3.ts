@@ -50,7 +50,7 @@ export function s3Permissions(host: PermissionHost, operation: string, request: 
   }
   const context = contextOf(WRITE_KEYS, (name) => request.headers[name]);
   const permissions = [needs(action, `${ofBucket}/${key}`, context)];
-  if (operation === 'CopyObject') {
+  if (request.headers['x-amz-copy-source'] !== undefined) {
     const source = (request.headers['x-amz-copy-source'] ?? '').replace(/^\//, '').replace(/\?.*$/, '');
     permissions.unshift(needs('s3:GetObject', `arn:aws:s3:::${decodeURIComponent(source)}`));
   }

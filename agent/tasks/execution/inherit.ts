@@ -1,0 +1,167 @@
+/**
+ * Gives a continued task the checkpoint of its source, with the user's edits, as its own first checkpoint. From then on,
+ * the task is like any other, and the source can be deleted.
+ */
+import { createHash } from 'node:crypto';
+import { createReadStream } from 'node:fs';
+import { lstat } from 'node:fs/promises';
+import { join, posix } from 'node:path';
+import { listWorkdir } from '../../../aws/tasks/workdir-listing.js';
+import {
+  type Edit,
+  editsBelow,
+  findEdits,
+  type Listing,
+  rebaseOverlay,
+  type SavedState,
+  withoutEdited,
+} from '../../../core/tasks/continuation/edits.js';
+import { detailsKey, writeDetails } from '../../../core/tasks/queue/checkpoint-details.js';
+import { isQuietState, quietSeq, statesKey, writeManifest } from '../../../core/tasks/queue/checkpoint-states.js';
+import type { Source } from '../../../core/tasks/queue/continuation.js';
+import { contentKey, manifestKey } from '../../../core/tasks/queue/keys.js';
+import { resumePoint } from '../../../core/tasks/queue/leases.js';
+import { type CheckpointRef, taskKey } from '../../../core/tasks/queue/task.js';
+import { checkpointPathOf } from '../../../core/tasks/queue/task-folders.js';
+import { several } from '../../../core/text/format.js';
+import { Damaged } from '../bucket/download.js';
+import { mapConcurrently } from '../bucket/requests.js';
+import { readOrigin, type StoredCheckpoint } from '../checkpoint/origin.js';
+import { isBytecodeCache } from '../files/baseline.js';
+import { toFileInfo, totalBytes } from '../files/file-info.js';
+import { scanFolder } from '../files/scan.js';
+import { copyAll, explainSource } from '../inputs/source.js';
+import { rejectLinks } from './execution-folders.js';
+import type { ExecutionContext } from './execution-options.js';
+
+/** The number of the inherited checkpoint. The task's own saves follow it. */
+const SEQ = 1;
+
+interface Inheritance extends ExecutionContext {
+  /** It has the files of the new workdir and of its setup. */
+  readonly workFolder: string;
+  readonly signal: AbortSignal;
+}
+
+/** @throws Damaged if the checkpoint is gone, because a task that started empty would pass for a continued one */
+export function inheritCheckpoint(options: Inheritance, source: Source): Promise<CheckpointRef> {
+  return copyCheckpoint(options, source).catch((error) => {
+    options.signal.throwIfAborted();
+    throw explainSource(error, 'the checkpoint', source, options.spec);
+  });
+}
+
+async function copyCheckpoint(options: Inheritance, source: Source): Promise<CheckpointRef> {
+  const { spec, fencingToken, transfer, downloader, uploader, signal } = options;
+  const old = await options.findRecord?.(source);
+  const checkpoint = old === undefined ? null : resumePoint(old.lease, old.spec);
+  const folder = checkpointPathOf(spec);
+  if (old === undefined || checkpoint === null) throw new Damaged('it has none');
+  if (folder === undefined || folder !== checkpointPathOf(old.spec) || old.spec.suspend === true) {
+    throw new Damaged('it belongs to another folder');
+  }
+  const origin = await readOrigin(downloader, taskKey(source), checkpoint, signal);
+  const before = await listWorkdir(transfer, old.spec.workdir, signal);
+  const after = await listWorkdir(transfer, spec.workdir, signal);
+  const edits = await withoutEqual(options, folder, origin.manifest, editsBelow(folder, findEdits(before, after)));
+  const keyFor = (sha256: string): string => contentKey(spec, fencingToken, SEQ, sha256);
+  const nowUs = Date.now() * 1_000;
+  const added = folder === '.' ? [] : await uploadEdited(options, folder, edits, keyFor);
+  const withEdits = (state: SavedState): SavedState => {
+    if (folder === '.')
+      return rebaseOverlay(state, { before, after, edits, source: spec.workdir?.sha256 ?? null, nowUs });
+    // The restore of a subfolder replaces it, so the checkpoint itself must have the edited files.
+    const { files, emptyFolders, details } = withoutEdited(state, edits);
+    const times = added.map(({ path }) => ({ path, modifiedUs: nowUs }));
+    return { files: [...files, ...added], emptyFolders, details: { ...details, files: [...details.files, ...times] } };
+  };
+
+  const stored = new Set(added.map(({ key }) => key));
+  const store = async ({ checkpoint: ref, manifest }: StoredCheckpoint): Promise<CheckpointRef> => {
+    const { files: originals, emptyFolders, details } = withEdits(manifest);
+    const copies = originals.flatMap(({ key, sha256, bytes }) => {
+      const to = keyFor(sha256);
+      return stored.has(to) || !stored.add(to) ? [] : [{ from: key, to, bytes }];
+    });
+    await copyAll(transfer, copies, signal);
+    const files = originals.map((file) => ({ ...file, key: keyFor(file.sha256) }));
+    const seq = isQuietState(ref) ? quietSeq(SEQ) : SEQ;
+    const key = manifestKey(spec, fencingToken, seq);
+    const text = writeManifest(
+      { format: 1, task: taskKey(spec), fencingToken, seq, files, emptyFolders },
+      origin.isConfirmed,
+    );
+    await uploader.putJson(detailsKey(key), writeDetails(details), signal);
+    await uploader.putJson(key, text, signal);
+    return { fencingToken, seq, manifest: key, bytes: totalBytes(files), progress: ref.progress, doneMs: ref.doneMs };
+  };
+  const inherited = await store(origin);
+  // A state without a marker may be incomplete, so the task keeps the other state to fall back to.
+  if (origin.otherState !== null) {
+    const other = await store(origin.otherState);
+    const states = isQuietState(other) ? { newest: inherited, quiet: other } : { newest: other, quiet: inherited };
+    await uploader.putJson(statesKey(inherited.manifest), JSON.stringify(states), signal);
+  }
+  options.onEvent({ type: 'checkpoint-inherited', task: taskKey(spec), fencingToken, checkpoint: inherited });
+  options.note(`The task continues from the last checkpoint of ${source.id}.`);
+  if (folder === '.' && spec.workdir?.setup !== undefined) await noteSetupFiles(options, after);
+  return inherited;
+}
+
+/** Returns the path of a provided file. A setup could have put a link in its place, which the agent must not follow. */
+async function providedFile({ workFolder }: Inheritance, folder: string, path: string): Promise<string> {
+  await rejectLinks(workFolder, posix.join(folder, path));
+  return join(workFolder, folder, path);
+}
+
+/** A user who has downloaded the task's version of a file has not edited it, so its results must not look outdated. */
+async function withoutEqual(
+  options: Inheritance,
+  folder: string,
+  { files }: SavedState,
+  edits: readonly Edit[],
+): Promise<Edit[]> {
+  const saved = new Map(files.map((file) => [file.path, file]));
+  const isEqual = async ({ path, kind }: Edit): Promise<boolean> => {
+    const file = saved.get(path);
+    if (file === undefined || kind === 'removed') return false;
+    const local = await providedFile(options, folder, path);
+    const stats = await lstat(local).catch(() => null);
+    if (stats?.isFile() !== true || stats.size !== file.bytes) return false;
+    const hash = createHash('sha256');
+    for await (const chunk of createReadStream(local)) hash.update(chunk);
+    return hash.digest('hex') === file.sha256;
+  };
+  const equal = await mapConcurrently(edits, isEqual);
+  return edits.filter((_, index) => !equal[index]);
+}
+
+async function uploadEdited(
+  options: Inheritance,
+  folder: string,
+  edits: readonly Edit[],
+  keyFor: (sha256: string) => string,
+): Promise<SavedState['files']> {
+  const files = await mapConcurrently(edits, async ({ path, kind }) => {
+    const source = await providedFile(options, folder, path);
+    const stats = kind === 'removed' ? null : await lstat(source, { bigint: true }).catch(() => null);
+    if (stats?.isFile() !== true) return [];
+    const info = toFileInfo(path, stats);
+    const target = { keyFor, claimUpload: () => true, signal: options.signal };
+    const sha256 = await options.uploader.uploadByDigest({ ...info, source }, target);
+    return [{ path, bytes: info.bytes, sha256, key: keyFor(sha256), mode: info.mode }];
+  });
+  return files.flat();
+}
+
+/** Nothing tells whether the setup has written the same as for the source. A new time would repeat all work after it. */
+async function noteSetupFiles({ workFolder, note }: Inheritance, workdir: Listing): Promise<void> {
+  const skips = (rawPath: string): boolean => /(^|\/)\./.test(rawPath) || isBytecodeCache(rawPath);
+  const scanned = await scanFolder(workFolder, workFolder, { followsLinks: false, skips });
+  const written = scanned.ok ? [...scanned.value.files.keys()].filter((path) => !workdir.has(path)) : [];
+  const tops = [...new Set(written.map((path) => path.replace(/\/.*/s, '/')))];
+  if (tops.length === 0) return;
+  note(
+    `The files that the setup writes count as unchanged: ${several(tops)}. If your fix changes them, results that depend on them are outdated, and the task must start from the beginning.`,
+  );
+}

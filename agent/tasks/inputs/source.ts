@@ -1,0 +1,55 @@
+/** Reads and copies what a task of `submit --continue` takes over from its source: see core/tasks/queue/continuation.ts. */
+import type { Copy } from '../../../aws/copy-object.js';
+import { classify } from '../../../aws/errors.js';
+import { inParallel } from '../../../aws/parallel.js';
+import { isTemporary } from '../../../aws/retry.js';
+import { specOf } from '../../../aws/tasks/end.js';
+import type { QueueReader } from '../../../aws/tasks/reader.js';
+import type { QueueStore } from '../../../aws/tasks/store.js';
+import type { Transfer } from '../../../aws/transfer.js';
+import { type Run, type TaskRecord, taskKey } from '../../../core/tasks/queue/task.js';
+import { messageOf } from '../../../core/text/error-message.js';
+import { serialQueue } from '../../base/serial-queue.js';
+import { Damaged, Unavailable } from '../bucket/download.js';
+
+/** @throws Damaged if the cluster has no record of the run */
+export type FindRecord = (run: Run) => Promise<TaskRecord>;
+
+export function recordFinder(reader: Pick<QueueReader, 'read'>, store: QueueStore): FindRecord {
+  const read = async (run: Run): Promise<TaskRecord | null> => {
+    const view = (await reader.read([run.id])).tasks.find(({ key }) => key === taskKey(run));
+    const spec = view === undefined ? null : await specOf(store, view);
+    return spec === null || view?.lease == null ? null : { spec, lease: view.lease };
+  };
+  // A reader keeps the objects of one call for the next, so calls must not overlap.
+  const enqueue = serialQueue();
+  return (run) =>
+    enqueue(async () => {
+      // The run may have been archived between the two requests of the first reading.
+      const record = (await read(run)) ?? (await read(run));
+      if (record === null) throw new Damaged('its record has expired');
+      return record;
+    });
+}
+
+/** The client has a limited number of connections, which the checkpoints of other tasks need too. */
+const COPIES_AT_ONCE = 8;
+
+export async function copyAll(transfer: Transfer, copies: readonly Copy[], signal: AbortSignal): Promise<void> {
+  await inParallel(copies, (copy) => transfer.copy(copy, signal), { atOnce: COPIES_AT_ONCE });
+}
+
+/**
+ * Explains why a task cannot take over its source, with the way out. An error that may pass is the node's problem, and
+ * costs the task no retry.
+ * @param what `the checkpoint`, or `the results`
+ */
+export function explainSource(error: unknown, what: string, source: Run, task: Run): Damaged | Unavailable {
+  const subject = `cannot copy ${what} of ${source.id}`;
+  const isMissing = classify(error).kind === 'not-found';
+  if (!(error instanceof Damaged) && !isMissing && (error instanceof Unavailable || isTemporary(error))) {
+    return new Unavailable(`${subject}: ${messageOf(error)}`);
+  }
+  const reason = isMissing ? 'its files were deleted, or have expired' : messageOf(error);
+  return new Damaged(`${subject}: ${reason}. To start from the beginning: synkti tasks retry ${task.id} --from-start`);
+}

@@ -1,0 +1,183 @@
+/** A researcher's desk: the real command line, and one node with the real worker and host, on a bucket of the emulator. */
+import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { PutParameterCommand, SSMClient } from '@aws-sdk/client-ssm';
+import { vi } from 'vitest';
+import { TasksHost } from '../../agent/tasks/host.js';
+import { outputFinder } from '../../agent/tasks/inputs/producers.js';
+import { recordFinder } from '../../agent/tasks/inputs/source.js';
+import { createTaskUsers } from '../../agent/tasks/program/task-users.js';
+import { systemClock } from '../../aws/clock.js';
+import { createStore } from '../../aws/store.js';
+import { queueReader } from '../../aws/tasks/reader.js';
+import { isFinal, isStuck, type TaskView } from '../../aws/tasks/view.js';
+import { createTransfer } from '../../aws/transfer.js';
+import type { TasksWorkload } from '../../core/spec/spec.js';
+import { DEFAULT_TASKS } from '../../core/spec/workloads.js';
+import { FEATURES } from '../../core/tasks/queue/features.js';
+import { summarizeWorker } from '../../core/tasks/worker/summary.js';
+import { countUnsettledTasks, createWorker, stepWorker } from '../../core/tasks/worker/worker.js';
+import { splitCommand } from '../../core/text/split-command.js';
+import { main } from '../../tools/cli/main.js';
+import { environmentOf, startCluster } from '../tools/client/tasks/idle-cluster.js';
+import { clientConfig, TEST_KEYS } from '../tools/emulator/endpoint.js';
+
+export type Lab = Awaited<ReturnType<typeof openLab>>;
+export type Files = Readonly<Record<string, string | null>>;
+
+export interface Ran {
+  readonly code: number;
+  readonly out: string;
+  readonly err: string;
+  /** All that it has printed, without line breaks. */
+  readonly said: string;
+  /** The commands that it has printed in lines of their own, without `synkti`. */
+  readonly advice: readonly (readonly string[])[];
+}
+
+/** A node that looks at the queue and archives its tasks at once. */
+const QUICK = { pollMs: 100, minPollMs: 50, startupDelayMs: 0, flushMs: 10, backoffMs: 10, stealDelayMs: 10 };
+const LEASE_MS = 600_000;
+
+export async function openLab() {
+  const bucket = await startCluster();
+  const { store, directory, url } = bucket;
+  const ssm = new SSMClient(clientConfig(url));
+  const Value = `bucket=${store.bucket},features=${Object.keys(FEATURES).join(' ')}`;
+  await ssm.send(new PutParameterCommand({ Name: '/synkti/training/attributes', Type: 'String', Value }));
+  ssm.destroy();
+  const client = { region: 'us-east-1', endpoint: url, bucket: store.bucket, credentials: async () => TEST_KEYS };
+  const transfer = createTransfer(client);
+  const reader = queueReader(store, LEASE_MS);
+  let host: TasksHost | null = null;
+  let count = 0;
+
+  function startNode(): TasksHost {
+    const clock = systemClock();
+    const id = `i-${++count}`;
+    const settings = { kind: 'tasks', name: 'tasks', environment: {}, leaseMs: LEASE_MS, maxTasks: 64 };
+    const workload = { ...DEFAULT_TASKS, ...settings } as unknown as TasksWorkload;
+    const identity = { id, instanceType: 'm7g.large', zone: 'us-east-1a', lifecycle: 'spot' } as const;
+    const capacity = { memoryMiB: 65_536, gpuMemoryMiB: 0 };
+    const created = createWorker({ identity, workload, capacity, preset: 'local' }, clock());
+    const state = Object.assign(created, { timings: { ...created.timings, ...QUICK } });
+    host = new TasksHost({
+      controller: {
+        step: (event, context) => stepWorker(state, event, context).effects,
+        nextDeadlineMs: () => state.wakeMs,
+        countUnfinished: () => countUnsettledTasks(state),
+        view: () => summarizeWorker(state),
+      },
+      nodeId: id,
+      clock,
+      stateDir: join(directory, 'node'),
+      workload,
+      bucket: store.bucket,
+      environment: { LAB: directory },
+      store: createStore(client),
+      transfer,
+      findOutputs: outputFinder(queueReader(store, LEASE_MS), store.bucket),
+      findRecord: recordFinder(queueReader(store, LEASE_MS), store),
+      users: createTaskUsers([]),
+      sendRequest: async () => null,
+      sendResponse() {},
+      readSecret: async () => ({ ok: false, error: 'no secrets in this test' }),
+      engine() {
+        throw new Error('no Docker in this test');
+      },
+      needsImage: () => false,
+      onPublish() {},
+      onHealth() {},
+      log() {},
+    });
+    host.push({ type: 'start' });
+    return host;
+  }
+
+  async function synkti(...words: readonly string[]): Promise<Ran> {
+    const printed = { stdout: '', stderr: '' };
+    const spies = (['stdout', 'stderr'] as const).map((name) =>
+      vi.spyOn(process[name], 'write').mockImplementation((chunk) => {
+        printed[name] += Buffer.from(chunk).toString();
+        return true;
+      }),
+    );
+    const { argv, env, exitCode } = process;
+    const [folder, listeners] = [process.cwd(), process.stdout.listeners('error')];
+    try {
+      Object.assign(process, { argv: ['node', 'synkti', ...words], env: { ...env, ...environmentOf(bucket) } });
+      process.exitCode = 0;
+      process.chdir(directory);
+      await main(words);
+      const all = printed.stdout + printed.stderr;
+      const advice = [...all.matchAll(/^ +synkti (.*)$/gm)].map(([, text = '']) => splitCommand(text, 'The advice'));
+      const said = all.replace(/\s+/g, ' ');
+      return { code: Number(process.exitCode), out: printed.stdout, err: printed.stderr, said, advice };
+    } finally {
+      for (const spy of spies) spy.mockRestore();
+      Object.assign(process, { argv, env, exitCode });
+      process.chdir(folder);
+      for (const listener of process.stdout.listeners('error')) {
+        if (!listeners.includes(listener)) process.stdout.off('error', listener as () => void);
+      }
+    }
+  }
+
+  /** Waits until each task has been archived, waits in vain, or meets the condition. Returns the latest runs by ID. */
+  async function settle(isSettled = (_: TaskView): boolean => false): Promise<Map<string, TaskView>> {
+    for (; ; await sleep(30)) {
+      const { tasks } = await reader.read();
+      const hasEnded = (task: TaskView): boolean => isFinal(task.state) && task.spec !== null;
+      if (tasks.every((task) => hasEnded(task) || isStuck(task) || isSettled(task))) {
+        return new Map(tasks.map((task) => [task.id, task]));
+      }
+    }
+  }
+
+  return {
+    bucket,
+    directory,
+    startNode,
+    synkti,
+    settle,
+
+    /** Writes files below the directory of the lab, and deletes those whose content is null. */
+    write(files: Files, folder = 'job'): void {
+      for (const [name, content] of Object.entries(files)) {
+        const path = join(directory, folder, name);
+        mkdirSync(dirname(path), { recursive: true });
+        if (content === null) rmSync(path, { force: true, recursive: true });
+        else writeFileSync(path, content);
+      }
+    },
+
+    /** Runs `tasks get`, and adds the files that it has downloaded. */
+    async get(id: string, ...flags: readonly string[]): Promise<Ran & { files: Record<string, string> }> {
+      const folder = join(directory, `got-${++count}`);
+      mkdirSync(folder);
+      return { ...(await synkti('tasks', 'get', id, folder, ...flags)), files: filesIn(folder) };
+    },
+
+    async stopNode(): Promise<void> {
+      await host?.close();
+    },
+
+    async close(): Promise<void> {
+      await host?.close();
+      transfer.close();
+      await bucket.close();
+    },
+  };
+}
+
+export const filesIn = (folder: string): Record<string, string> =>
+  Object.fromEntries(
+    readdirSync(folder, { recursive: true, encoding: 'utf8' })
+      .filter((path) => statSync(join(folder, path)).isFile() && !path.startsWith('synkti-'))
+      .map((path) => [path, readFileSync(join(folder, path), 'latin1')]),
+  );
+
+/** A line of a shell script that replaces the checkpoint marker. */
+export const MARK =
+  '[ -z "$SYNKTI_CHECKPOINT_MARKER" ] || { : > "$SYNKTI_CHECKPOINT_MARKER.new"; mv "$SYNKTI_CHECKPOINT_MARKER.new" "$SYNKTI_CHECKPOINT_MARKER"; }';

@@ -1,0 +1,50 @@
+/** Chooses the ID and the command with which a user can run a fix. */
+import { byName } from '../../../../aws/tasks/ids.js';
+import type { TaskView } from '../../../../aws/tasks/view.js';
+import { MAX_ARRAY_ID_LENGTH } from '../../../../core/tasks/queue/arrays.js';
+import { resumePoint } from '../../../../core/tasks/queue/leases.js';
+import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
+import type { TaskQueue } from '../named-tasks.js';
+import type { Submission } from '../submission.js';
+
+const CANDIDATES = 10;
+
+/**
+ * Returns the first unused ID of `train-v2`, `train-v3`, and so on, and the used one before it, if that is newer than
+ * `id`. `train-2` would be the ID of a member of the array `train`.
+ */
+export async function findVersions(
+  { reader }: Pick<TaskQueue, 'reader'>,
+  id: string,
+): Promise<{ free: string; newest: string | null }> {
+  let newest: string | null = null;
+  const [, base = id, version = '1'] = /^(.+)-v([1-9]\d{0,3})$/.exec(id) ?? [];
+  for (let from = Number(version) + 1; ; from += CANDIDATES) {
+    const suffixes = Array.from({ length: CANDIDATES }, (_, n) => `-v${from + n}`);
+    const candidates = suffixes.map((suffix) => `${base.slice(0, MAX_ARRAY_ID_LENGTH - suffix.length)}${suffix}`);
+    const find = byName((await reader.read(candidates)).tasks);
+    for (const name of candidates) {
+      if (find(name).length === 0) return { free: name, newest };
+      newest = name;
+    }
+  }
+}
+
+export const isUnfinished = ({ state }: TaskView): boolean => state === 'failed' || state === 'canceled';
+
+/** Returns how to continue a submission of one command that has failed, or an empty text if no work could be kept. */
+export async function adviceAfterFailure(
+  queue: Pick<TaskQueue, 'reader'>,
+  task: TaskSpec,
+  { commandWith, givenIds }: Pick<Submission, 'commandWith' | 'givenIds'>,
+): Promise<string> {
+  if (commandWith === undefined) return '';
+  const views = byName((await queue.reader.read([task.id])).tasks)(task.id);
+  const hasSource = (task.continues?.sources.length ?? 0) > 0;
+  const hasCheckpoint = task.suspend !== true && views.some(({ lease }) => resumePoint(lease, task) !== null);
+  const hasWork = hasSource || hasCheckpoint || views.some(({ state }) => state === 'done');
+  if (!hasWork || !views.some(isUnfinished)) return '';
+  const id = givenIds ? (await findVersions(queue, task.id)).free : undefined;
+  const command = commandWith({ id, continue: task.id, fromStart: task.suspend });
+  return `To keep the finished work, correct your files, and run:\n  ${command}\n`;
+}

@@ -1,0 +1,44 @@
+/** Finds the run that has the work of a task. That is an earlier task if this one ended before it had copied its source. */
+import { inParallel } from '../../../../aws/parallel.js';
+import { specOf } from '../../../../aws/tasks/end.js';
+import type { TaskView } from '../../../../aws/tasks/view.js';
+import { homeOf, type Source, sourceOf } from '../../../../core/tasks/queue/continuation.js';
+import { resumePoint } from '../../../../core/tasks/queue/leases.js';
+import { withoutIndex } from '../../../../core/tasks/queue/member-id.js';
+import { type CheckpointRef, type TaskSpec, taskKey } from '../../../../core/tasks/queue/task.js';
+import type { TaskQueue } from '../named-tasks.js';
+
+export interface Origin {
+  readonly view: TaskView;
+  readonly spec: TaskSpec;
+  /** It is null if the run is done, or has saved none. */
+  readonly checkpoint: CheckpointRef | null;
+}
+
+export const asSource = ({ spec }: Origin): Source => ({ id: spec.id, run: spec.run, home: homeOf(spec) });
+
+type Queue = Pick<TaskQueue, 'store' | 'reader'>;
+
+async function originOf({ store, reader }: Queue, view: TaskView): Promise<Origin> {
+  // A node archives a task shortly after its end, and only its record then has the spec.
+  const spec =
+    (await specOf(store, view)) ?? (await reader.read([view.id])).tasks.find(({ key }) => key === view.key)?.spec;
+  if (spec == null) throw new Error(`The task ${view.key} has neither an open object nor a record.`);
+  return { view, spec, checkpoint: view.state === 'done' ? null : resumePoint(view.lease, spec) };
+}
+
+/** A submission names the run that has the work, so one step back is enough. @param views tasks that have ended */
+export async function findOrigins(queue: Queue, views: readonly TaskView[]): Promise<Origin[]> {
+  const own = await inParallel(views, (view) => originOf(queue, view));
+  const sources = own.map(({ view, spec, checkpoint }) =>
+    view.state === 'done' || checkpoint !== null ? null : sourceOf(spec),
+  );
+  const names = new Set(sources.flatMap((source) => (source === null ? [] : withoutIndex(source.id))));
+  if (names.size === 0) return own;
+  const known = new Map((await queue.reader.read([...names])).tasks.map((view) => [view.key, view]));
+  return inParallel(own, async (origin, index) => {
+    const source = sources[index];
+    const earlier = source == null ? undefined : known.get(taskKey(source));
+    return earlier === undefined ? origin : originOf(queue, earlier);
+  });
+}

@@ -1,0 +1,133 @@
+/** Refuses what `--continue` cannot do, each time with a way out. */
+import { inParallel } from '../../../../aws/parallel.js';
+import { isFinal, stateText, type TaskView } from '../../../../aws/tasks/view.js';
+import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
+import { checkpointPathOf } from '../../../../core/tasks/queue/task-folders.js';
+import { several, wrap } from '../../../../core/text/format.js';
+import { printable } from '../../../../core/text/printable.js';
+import { shellWord } from '../../../../core/text/split-command.js';
+import { UserError } from '../../../../core/text/user-error.js';
+import type { Submission } from '../submission.js';
+import { conflictFinder } from './conflicts.js';
+import type { Origin } from './origins.js';
+
+/** One task or array of a submission that has `continue`. */
+export interface Request extends Pick<Submission, 'commandWith' | 'folders'> {
+  readonly task: TaskSpec;
+  /** The task or array to continue. */
+  readonly name: string;
+  /** The submitted indexes, if the task is an array. */
+  readonly indexes: readonly number[] | undefined;
+  readonly fromStart: boolean;
+}
+
+/** The command line puts its name before the first line. */
+const WIDTH = 72;
+
+export const refusal = (problem: string, ...ways: readonly string[]): UserError =>
+  new UserError([...wrap(problem, WIDTH), ...ways].join('\n'));
+
+export const freshStart = ({ commandWith }: Request): string =>
+  commandWith === undefined
+    ? 'To start from the beginning, leave out "continue".'
+    : `To start from the beginning:\n  ${commandWith({ continue: undefined, fromStart: undefined })}`;
+
+/** An array can give up its checkpoints, and still keep the members that are done. */
+function withoutCheckpoints(request: Request): string {
+  const { commandWith, indexes } = request;
+  if (indexes === undefined) return freshStart(request);
+  const start = 'To run the tasks that are not done from the beginning';
+  return commandWith === undefined
+    ? `${start}, add "fromStart": true.`
+    : `${start}:\n  ${commandWith({ fromStart: true })}`;
+}
+
+/** @param old the latest runs that the name stands for */
+export function refuseUnsuitable(request: Request, old: readonly TaskView[]): void {
+  const { task, name, indexes } = request;
+  const isOldArray = old.some(({ id }) => id !== name);
+  const open = old.filter(({ state }) => !isFinal(state));
+  const [first] = open;
+  if (first !== undefined) {
+    const what = isOldArray
+      ? `${several(
+          open.map(({ id }) => id),
+          3,
+        )} of "${name}" ${open.length === 1 ? 'has' : 'have'} not ended`
+      : `"${name}" ${stateText(first.state)}`;
+    throw refusal(
+      `Cannot continue, because ${what}.`,
+      `To wait for the end:\n  synkti tasks follow ${name}`,
+      `To stop the old work, and keep its last checkpoint:\n  synkti tasks cancel ${name}`,
+      'Then repeat your command.',
+    );
+  }
+  if (isOldArray && indexes === undefined) {
+    const member = old.find(({ state }) => state !== 'done') ?? old[0];
+    throw refusal(
+      `"${name}" is an array, but the new task is not. Repeat its "each" or "array", or continue one of its tasks, such as ${member?.id}.`,
+    );
+  }
+  if (!isOldArray && indexes !== undefined) {
+    throw refusal(`"${name}" is a single task, so an array cannot continue it.`, freshStart(request));
+  }
+  if (!isOldArray && old[0]?.state === 'done') {
+    throw refusal(`"${name}" is done, and only a failed or canceled task can continue.`, freshStart(request));
+  }
+  const variables = Object.keys(task.each ?? {}).sort();
+  const oldVariables = old.map(({ values = {} }) => Object.keys(values).sort());
+  if (isOldArray && !oldVariables.some((names) => names.join() === variables.join())) {
+    const list = (names: readonly string[] = []): string => (names.length === 0 ? 'no variables' : several(names));
+    throw refusal(
+      `No task matches one of "${name}", which has ${list(oldVariables[0])} in "each". The new array has ${list(variables)}.`,
+      freshStart(request),
+    );
+  }
+}
+
+/** @param origins the runs whose checkpoints the new tasks would start from */
+export async function refuseUnusable(
+  bucket: Parameters<typeof conflictFinder>[0],
+  request: Request,
+  origins: readonly Origin[],
+): Promise<void> {
+  const { task, commandWith, folders } = request;
+  const folder = task.suspend === true ? undefined : checkpointPathOf(task);
+  for (const { spec } of origins) {
+    if (spec.suspend === true) {
+      throw refusal(
+        `"${spec.id}" has saved an image of "suspend". It holds the old program in its memory, so it cannot take new files.`,
+        `To continue the old program:\n  synkti tasks retry ${request.name}`,
+        withoutCheckpoints(request),
+      );
+    }
+    const old = checkpointPathOf(spec) ?? '';
+    if (old === folder) continue;
+    const same = { checkpoint: old, suspend: undefined, suspendInterval: undefined };
+    throw refusal(
+      `The checkpoint of "${spec.id}" is the folder ${shellWord(old)}, but the new task has ${folder === undefined ? 'no checkpoint folder' : shellWord(folder)}.`,
+      commandWith === undefined
+        ? `To continue, set "checkpoint" to ${JSON.stringify(old)}.`
+        : `To continue:\n  ${commandWith(same)}`,
+      withoutCheckpoints(request),
+    );
+  }
+  if (folder === undefined || origins.length === 0) return;
+  const findConflicts = conflictFinder(
+    bucket,
+    folder,
+    folders.find(({ sha256 }) => sha256 === task.workdir?.sha256)?.body,
+  );
+  await inParallel(origins, async ({ spec: { id, run, workdir }, checkpoint }) => {
+    const conflicts = checkpoint === null ? [] : await findConflicts(checkpoint, workdir);
+    if (conflicts === null) throw refusal(`The last checkpoint of "${id}" was deleted.`, withoutCheckpoints(request));
+    if (conflicts.length === 0) return;
+    throw refusal(
+      `Both you and the task "${id}" have changed ${printable(several(conflicts, 10))}.`,
+      ...wrap("To continue, undo your change, or put the task's version in its place. To download that version:", 80),
+      `  synkti tasks get ${run === 1 ? id : `${id}.${run}`} ${id}-checkpoint --checkpoint`,
+      'Your version needs a new start.',
+      withoutCheckpoints(request),
+    );
+  });
+}
