@@ -7,7 +7,7 @@ import type { NodeView } from '../cloud.js';
 import { longestStopMs } from '../drain/stop-order.js';
 import { invariant } from '../invariant.js';
 import { NODE_TIMINGS } from '../node/timings.js';
-import { generationOf, isBootOverdue, isLiveNode, reportsFailure } from '../slots/nodes.js';
+import { generationOf, isBesideSharedFailure, isBootOverdue, isLiveNode, reportsFailure } from '../slots/nodes.js';
 import type { SlotLaunch } from '../slots/slot-generation.js';
 import { yieldsTo } from '../slots/surplus.js';
 import { isPaused, runsTasks, type Spec, slotsOf } from '../spec/spec.js';
@@ -41,7 +41,7 @@ type Defect = Extract<TerminationReason, 'impaired' | 'never-served' | 'no-slot'
 
 /** Finds the live nodes that do not work, by instance ID. They do not count as filling their slots. */
 export function findBrokenNodes(facts: ClusterState & HealthFacts): ReadonlyMap<string, Defect> {
-  const { nodes, targets, spec, wallMs } = facts;
+  const { nodes, targets, wallMs } = facts;
   const impaired = new Set(facts.impaired.map(({ instanceId }) => instanceId));
   const healthyTargets = new Set((targets ?? []).filter(({ healthy }) => healthy).map(({ instanceId }) => instanceId));
   const broken = new Map<string, Defect>();
@@ -54,7 +54,7 @@ export function findBrokenNodes(facts: ClusterState & HealthFacts): ReadonlyMap<
     } else if (
       isUnresponsive &&
       !isKeptForTasks(node, facts) &&
-      isBootOverdue(node, { bootTimeoutMs: bootTimeoutMs(node, spec) }, wallMs)
+      isBootOverdue(node, { bootTimeoutMs: bootTimeoutMs(node, facts) }, wallMs)
     ) {
       broken.set(node.instanceId, node.slotLaunch === null ? 'no-slot' : 'never-served');
     }
@@ -74,9 +74,13 @@ function isKeptForTasks(
   return !facts.nodes.some((other) => isLiveNode(other) && isHealthy(other, facts));
 }
 
-/** A node that tries a new version gets extra time, in which it proves the version or records why it fails. */
-function bootTimeoutMs({ trial = null }: NodeView, { policy, gossip }: Spec): number {
-  return policy.bootTimeoutMs + (trial === null ? 0 : 3 * NODE_TIMINGS[gossip.preset].provingMs);
+/**
+ * A node that tries a new version gets extra time, in which it proves the version or records why it fails. So does a
+ * canary, which would otherwise look like a node that its zone has kept from booting.
+ */
+function bootTimeoutMs(node: NodeView, { spec: { policy, gossip }, nodes }: ClusterState): number {
+  const judgesItself = node.trial != null || isBesideSharedFailure(node, nodes);
+  return policy.bootTimeoutMs + (judgesItself ? 3 * NODE_TIMINGS[gossip.preset].provingMs : 0);
 }
 
 /** The cluster, along with what the reconciler has already worked out about its nodes. */

@@ -32,6 +32,12 @@ export const needsRepair = ({ repair }: NodeView): boolean => repair != null && 
 export const reportsFailure = (node: NodeView): boolean =>
   node.failedCheck != null || node.crashLoop != null || needsRepair(node);
 
+/** True if an older node of this one's slot is sick like most nodes: see node/health/shared-failure.ts. */
+export const isBesideSharedFailure = (node: NodeView, nodes: readonly NodeView[]): boolean =>
+  holdersOfSameSlot(node, nodes).some(
+    (other) => other.repair?.action === 'shared' && generationOf(other) < generationOf(node),
+  );
+
 /** Returns the node's generation, or 0 if it has no valid slot tags. */
 export const generationOf = (node: NodeView): number => node.slotLaunch?.generation ?? 0;
 

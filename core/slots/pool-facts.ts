@@ -10,6 +10,7 @@ import {
   bySlot,
   generationOf,
   hasFailedToBoot,
+  isBesideSharedFailure,
   isBootOverdue,
   isHolder,
   isInterrupted,
@@ -58,13 +59,14 @@ export function findFailedZones(nodes: readonly NodeView[], spec: Spec, wallMs: 
     node.templateVersion === spec.launch.templateVersion &&
     !isServing(node) &&
     !isInterrupted(node);
-  const isCanary = ({ slotLaunch }: NodeView): boolean =>
-    serving.some((node) => node.repair?.action === 'shared' && node.slotLaunch?.slot === slotLaunch?.slot);
   const hasFailed = (node: NodeView): boolean =>
     hasFailedTrial(node) ||
     hasFailedToBoot(node) ||
     isUnhealthy(node) ||
-    (isLiveNode(node) && (node.phase ?? null) === null && isBootOverdue(node, spec.policy, wallMs) && !isCanary(node));
+    (isLiveNode(node) &&
+      (node.phase ?? null) === null &&
+      isBootOverdue(node, spec.policy, wallMs) &&
+      !isBesideSharedFailure(node, nodes));
   // A node that served and has left since, for example in a scale-in, speaks for its zone too.
   const worked = [...serving, ...nodes.filter((node) => node.drain?.hasServed === true && !hasFailed(node))];
   const hasRecovered = ({ zone, launchTimeMs }: NodeView): boolean =>
