@@ -1,10 +1,12 @@
 import { chmodSync, existsSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { afterEach, beforeAll, beforeEach, describe, it } from 'vitest';
+import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { createEngine, type DockerEngine } from '../../../../agent/drivers/docker-engine.js';
+import { identityOf, toFileInfo } from '../../../../agent/tasks/files/file-info.js';
 import { startContainer } from '../../../../agent/tasks/program/container.js';
 import { BUSYBOX } from '../../../programs.js';
 import { buildImage } from '../../drivers/engine.js';
+import { eventually } from '../../wait.js';
 import { newRoot } from '../world.js';
 import { expectSave, installSaver, SHELL_CASES, type Started } from './shell-cases.js';
 
@@ -58,6 +60,15 @@ describe.skipIf(BUSYBOX === null || process.platform !== 'linux')('shells in a c
   it.each(SHELL_CASES)('let the program save with $name', async (one) =>
     expectSave(await start(one.script, `${process.getuid?.()}`), one),
   );
+
+  it('names the files that were open for writing at a stop', async () => {
+    const { program, isReady } = await start('exec 3> /case/half; touch $READY; sleep 600; true', '4321');
+    await eventually(isReady, Boolean);
+    program.stop(600_000);
+    await program.ended;
+    const half = toFileInfo('half', statSync(join(folder, 'half'), { bigint: true }));
+    expect(program.writers.openFiles?.()).toContain(identityOf(half));
+  });
 
   const twoCases = SHELL_CASES.filter(({ name }) => ['three shells', 'an exit after SIGUSR1'].includes(name));
   it.for(twoCases)('let the program of another user save with $name', async (one, { skip }) => {
