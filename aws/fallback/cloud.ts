@@ -61,7 +61,7 @@ export function createFallbackCloud(config: ClientConfig) {
           instanceId,
           port,
           healthy: state === 'healthy',
-          ...(state !== 'healthy' && state !== 'unhealthy' && { isUnchecked: true as const }),
+          ...((state === 'unused' || state === 'unavailable') && { isUnchecked: true as const }),
         }));
     },
 

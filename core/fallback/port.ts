@@ -115,7 +115,7 @@ export interface RegisteredTarget {
   readonly instanceId: string;
   readonly port: number;
   readonly healthy: boolean;
-  /** True if the load balancer has no verdict: its first check is pending, or it does not check this target. */
+  /** True if the load balancer does not check this target: no listener uses its group, or the checks are off. */
   readonly isUnchecked?: true;
 }
 

@@ -202,7 +202,7 @@ describe('targets and reports', () => {
       ok: true,
       value: [
         { instanceId: 'i-1', port: 80, healthy: true },
-        { instanceId: 'i-3', port: 80, healthy: false },
+        { instanceId: 'i-3', port: 80, healthy: false, isUnchecked: true },
       ],
     });
   });

@@ -52,6 +52,15 @@ describe('status checks', () => {
 });
 
 describe('the reconciler', () => {
+  it('counts a slot as serving unless its agent or the load balancer finds the node unhealthy', () => {
+    const targets = [
+      { instanceId: 'i-1-1', port: 80, healthy: false },
+      { instanceId: 'i-2-1', port: 80, healthy: false, isUnchecked: true },
+    ] as const;
+    const nodes = [node(0, 1, { failedCheck: 'status 500' }), node(1), node(2)];
+    expect(planReconciliation(sweepFacts(nodes, { targets })).counts).toMatchObject({ serving: 1, empty: 0 });
+  });
+
   it('waits before it fills a slot whose nodes cannot boot, and still counts the slot as empty', () => {
     const failed = (generation: number, agoMs: number) =>
       node(0, generation, {
