@@ -60,8 +60,8 @@ export function targetsOf(
     const { key, checkpoint, line, lowestProgress, checkpoints } = task;
     const lengthMs = lengthOf(task) ?? 0;
     if (line === undefined || lengthMs < MIN_LENGTH_MS) return [];
-    // A node lets a task finish if it knows that the task will end within the notice.
-    const mayFinish = line.hasExpectedTime || lowestProgress.size > 0;
+    // A node lets a task finish if it knows that the task will end within the notice. Each task ends with a progress of 1.
+    const mayFinish = line.hasExpectedTime || [...lowestProgress.values()].some((share) => share < 1);
     const wantedS = Math.floor((NOTICE_SHARE[mayFinish ? 'mayFinish' : 'other'] * lengthMs) / SECOND_MS);
     const noticeMs = Math.max(notice.minMs, Math.min(notice.maxMs, wantedS * SECOND_MS));
     const marginMs = fault === 'crash' ? 0 : mayFinish ? noticeMs : NOTICE_DELAY_MS;

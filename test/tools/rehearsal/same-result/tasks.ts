@@ -18,7 +18,7 @@ export function undisturbed(lengthMs: number, changes: Partial<OwnTask> = {}): O
     ...interrupted(),
     lease: lease('one', 'done', 1, { attempts }),
     checkpoints: [],
-    lowestProgress: new Map(),
+    lowestProgress: new Map([[1, 1]]),
     events: [event(0, 1, 'task-started')],
     ...changes,
   };
