@@ -333,6 +333,10 @@ describe('as text', () => {
     ...change,
   });
 
+  it('says first if its prices are emulated', () => {
+    expect(savingsText(whole(), 'web', { ...TEXT, emulatedPrices: true })).toMatch(/^web, at emulated prices, 2026/);
+  });
+
   it('says the sum first, and every line fits', () => {
     const text = savingsText(whole(), 'web', TEXT);
     expect(text.split('\n\n')[0]).toBe(
