@@ -31,6 +31,7 @@ from .refusals import (
     check_params,
     check_settings,
     explain_storage_errors,
+    note_needed_software,
     refuse,
 )
 from .sources import Sources
@@ -130,7 +131,8 @@ class Executor(RemoteExecutor):
 
     def send_workflow(self, jobs, options):
         setup = options.get("setup") or ""
-        check_settings(self.workflow, jobs, setup)
+        check_settings(self.workflow, jobs)
+        note_needed_software(self.workflow, jobs, setup)
         self.sources = Sources(self.workflow)
         if self.uses_conda:
             self.sources.add(environment_files(self.workflow))
@@ -148,7 +150,7 @@ class Executor(RemoteExecutor):
                 refuse(cause, fix)
             self.logger.warning(f"{cause}\nThe jobs will fail, unless your setup creates these files. {fix}")
         check_empty_globs(self.workflow, self.sources.seen.get("globs", {}))
-        check_params(jobs, self.sources.seen)
+        check_params(self.sources.changing_params, self.sources.seen)
         self.sources.upload()
 
     @property

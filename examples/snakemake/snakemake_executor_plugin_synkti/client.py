@@ -1,6 +1,7 @@
 """Calls the `synkti` command. A start takes most of a second, so each call is for many tasks."""
 
 import json
+import re
 import signal
 import subprocess
 
@@ -45,16 +46,23 @@ class Client:
             return False
 
     def logs(self, ids):
-        """Returns the lines of each task's log by ID."""
+        """Returns the lines of each task's log by ID, followed by the notes of its node."""
         logs = {task_id: [] for task_id in ids}
         for part in parts(ids):
+            output, errors = self.call(["tasks", "logs", *part])
             # Other line breaks of Unicode can be inside a line of JSON.
-            for line in filter(None, self.run(["tasks", "logs", *part]).split("\n")):
+            for line in filter(None, output.split("\n")):
                 entry = json.loads(line)
                 logs[entry["id"]].append(entry["text"])
+            for task_id, note in re.findall(r"^synkti: ([a-z0-9-]+): (.*)", errors, re.MULTILINE):
+                logs.get(task_id, []).append(f"synkti: {note}")
         return logs
 
     def run(self, words, text="", output_suffices=False):
+        return self.call(words, text, output_suffices)[0]
+
+    def call(self, words, text="", output_suffices=False):
+        """Returns the command's stdout and stderr."""
         pipes = dict(stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
         try:
             # Ctrl-C in the terminal must not reach the command, because it would also end a cancellation.
@@ -74,7 +82,7 @@ class Client:
                 process.wait()
             raise
         if process.returncode == 0 or (output_suffices and '"tasks"' in output):
-            return output
+            return output, errors
         raise Failure(errors.strip() or output.strip() or f"exit code {process.returncode}", process.returncode == 2)
 
 

@@ -16,7 +16,6 @@ from snakemake.rules import Rule
 from snakemake.settings.types import DeploymentMethod
 from snakemake_interface_common.exceptions import WorkflowError
 
-from .node.inputs import constant_params
 from .node.storage import FIRST_WAY
 
 # Snakemake imports its plugins before it evaluates the Snakefile.
@@ -27,6 +26,10 @@ OR_FIRST_WAY = f"Or r{FIRST_WAY[1:]}"
 def refuse(cause, other_fix=None):
     fix = FIRST_WAY if other_fix is None else f"{other_fix}\n{OR_FIRST_WAY}"
     raise WorkflowError(f"{cause}\n{fix}")
+
+
+def note(text):
+    logger.info(f"Note: {text}")
 
 
 @functools.cache
@@ -45,7 +48,7 @@ def explain_storage_errors():
     SnakemakeApi.print_exception = print_with_fix
 
 
-def check_settings(workflow, jobs, setup):
+def check_settings(workflow, jobs):
     if workflow.remote_execution_settings.immediate_submit:
         refuse("--immediate-submit would start jobs before their inputs exist.", "Leave out the flag.")
     if os.path.relpath(workflow.main_snakefile).startswith(".."):
@@ -53,20 +56,26 @@ def check_settings(workflow, jobs, setup):
             "Nodes get only the files in the working directory, and the Snakefile is outside it.",
             "Leave out `workdir:` and --directory, and start Snakemake in or above the folder of the Snakefile.",
         )
-    methods = workflow.deployment_settings.deployment_method
     for job in jobs:
-        has_apptainer = "apptainer" in setup or "singularity" in setup
-        if DeploymentMethod.APPTAINER in methods and job.container_img_url and not has_apptainer:
-            refuse(
-                f"The rule {job.rule.name} needs Apptainer, which nodes do not have.",
-                "Use --sdm conda. If your machine image has Apptainer, add --synkti-setup 'apptainer --version'.",
-            )
         if any(file.is_storage and is_flagged(file, "update") and file.storage_object.exists() for file in job.output):
             refuse(f"The rule {job.rule.name} has an update() output, whose old version Snakemake does not download.")
-        if DeploymentMethod.CONDA in methods and job.conda_env_spec and not job.conda_env_spec.is_file and not setup:
-            refuse(
-                f"The rule {job.rule.name} names a conda environment that exists only on this machine.",
-                "Give `conda:` a YAML file, or create the environment in --synkti-setup.",
+
+
+def note_needed_software(workflow, jobs, setup):
+    """Only a node knows what its machine image has. A job that lacks its software fails, so no result is wrong."""
+    methods = workflow.deployment_settings.deployment_method
+
+    def rules_with(needs):
+        return ", ".join(sorted({job.rule.name for job in jobs if needs(job)}))
+
+    if DeploymentMethod.APPTAINER in methods and not re.search("apptainer|singularity", setup):
+        if rules := rules_with(lambda job: job.container_img_url):
+            note(f"Apptainer must be in the machine image for: {rules}.\nThe default image lacks it. There, use --sdm conda.")
+    if DeploymentMethod.CONDA in methods and not setup:
+        if rules := rules_with(lambda job: job.conda_env_spec and not job.conda_env_spec.is_file):
+            note(
+                f"A named conda environment must be in the machine image for: {rules}.\n"
+                "Otherwise, give `conda:` a YAML file, or create it in --synkti-setup."
             )
 
 
@@ -92,15 +101,18 @@ def check_empty_globs(workflow, globs):
                 )
 
 
-def check_params(jobs, seen):
+def check_params(changing, seen):
     if hidden := seen.get("variables"):
         logger.warning(f"Warning: the Snakefile reads {', '.join(hidden)}, which jobs get only through `envvars:`.")
-    params = seen.get("params", {})
-    rules = {job.rule for job in jobs if job.rule.name in params}
-    if names := sorted(rule.name for rule in rules if params[rule.name] != constant_params(rule)):
+    if changing.by_place:
         refuse(
-            f"Nodes would compute other `params` than this machine for: {', '.join(names)}.",
-            "Pass variables, times, random numbers, and the values of local files with --config.",
+            f"Nodes would compute other `params` than this machine for: {', '.join(changing.by_place)}.",
+            "Pass variables and the values of local files with --config.",
+        )
+    if changing.by_time:
+        note(
+            f"`params` has a time or a random value in: {', '.join(changing.by_time)}.\n"
+            "Each job computes its own value. To give all jobs one value, use --config."
         )
 
 

@@ -11,6 +11,7 @@ from pathlib import Path
 from snakemake.io import is_flagged
 
 from .node.inputs import input_names
+from .params import ChangingParams, distant_zone, find_changing_params
 
 NODE_PROGRAMS = Path(__file__).parent / "node"
 # Snakemake leaves out larger files.
@@ -28,6 +29,7 @@ class Sources:
             shutil.copyfile(NODE_PROGRAMS / name, self.folder / name)
         # What the trial has seen: the results of `glob_wildcards`, each rule's `params`, and the hidden variables.
         self.seen = {}
+        self.changing_params = ChangingParams([], [])
         self.files = {*workflow.dag.get_sources(), *map(str, self.folder.iterdir())}
 
     def program(self, inputs, python="python"):
@@ -59,24 +61,38 @@ class Sources:
                     shutil.copytree(path, copy / path, dirs_exist_ok=True)
                 elif os.path.getsize(path) <= MAX_SOURCE_BYTES:
                     shutil.copyfile(path, copy / path)
-            Path(temporary, "command").write_text(command)
-            variables = {name: value for name, value in os.environ.items() if name != "SNAKEMAKE_PROFILE"}
-            variable_names = [*sent_variables, *NODE_VARIABLES]
-            ended = subprocess.run(
-                ["sh", Path(temporary, "command")],
-                input=json.dumps({"folder": os.getcwd(), "jobs": known, "variables": variable_names}),
-                cwd=copy,
-                env=variables,
-                stdout=subprocess.DEVNULL,
-                stderr=subprocess.PIPE,
-                text=True,
-            )
+            script = Path(temporary, "command")
+            script.write_text(command)
+            trial = {"folder": os.getcwd(), "jobs": known, "variables": [*sent_variables, *NODE_VARIABLES]}
+            error, self.seen = self.evaluate(script, copy, trial)
             if (globs := copy / self.folder / "globs.json").exists():
                 self.add([shutil.copy(globs, self.folder)])
                 self.seen["globs"] = json.loads(globs.read_text())
-            if (seen := copy / self.folder / "seen.json").exists():
-                self.seen.update(json.loads(seen.read_text()))
-            return None if ended.returncode == 0 else ended.stderr.replace(f"{copy}/", "").strip()
+            again = {**trial, "jobs": [], "is_seeded": True}
+            self.changing_params = find_changing_params(
+                {job.rule for job in jobs},
+                self.seen,
+                later=lambda: self.evaluate(script, copy, again, TZ=distant_zone())[1],
+                local=lambda: self.evaluate(script, Path.cwd(), {**again, "variables": None})[1],
+            )
+            return error and error.replace(f"{copy}/", "")
+
+    def evaluate(self, script, folder, trial, **more_variables):
+        """Runs one trial in a folder. Returns Snakemake's error or None, and what the trial has seen."""
+        variables = {name: value for name, value in os.environ.items() if name != "SNAKEMAKE_PROFILE"}
+        seen = folder / self.folder / "seen.json"
+        seen.unlink(missing_ok=True)
+        ended = subprocess.run(
+            ["sh", script],
+            input=json.dumps(trial),
+            cwd=folder,
+            env={**variables, **more_variables},
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.PIPE,
+            text=True,
+        )
+        error = None if ended.returncode == 0 else ended.stderr.strip()
+        return error, json.loads(seen.read_text()) if seen.exists() else {}
 
     def upload(self):
         # With --job-deploy-sources, Snakemake has uploaded an archive without the added files.

@@ -51,6 +51,28 @@ const DIFFERING = `rule one:
     shell: "touch {output}"
 `;
 
+/** The rule "mixed" has both a time and a value that only this machine has. */
+const CHANGING = `import datetime, random, time, uuid
+rule all:
+    input: "stamp", "day", "coin", "name", "steady"
+${Object.entries({
+  stamp: 'time.strftime("%H:%M:%S")',
+  day: 'datetime.date.today()',
+  coin: 'random.random() + random.randint(0, 1)',
+  name: 'uuid.uuid4().hex',
+  steady: '7',
+  mixed: `f"{time.time()}-{os.path.exists('reads/a.txt')}"`,
+})
+  .map(
+    ([name, value]) =>
+      `rule ${name}:\n    output: "${name}"\n    params: ${value}\n    shell: "echo {params} > {output}"`,
+  )
+  .join('\n')}
+`;
+
+/** The job needs no Apptainer before its node starts it, and that node has none. */
+const IN_CONTAINER = 'rule one:\n    output: "out"\n    container: "tools.sif"\n    shell: "touch {output}"\n';
+
 const GATED = `envvars: "GATE"
 rule value:
     output: "value"
@@ -98,6 +120,7 @@ const REFUSED = [
   ['absolute', `NAMES = os.path.abspath("reads/a.txt")\n${ONE_RULE}`, '', /Each path is in S3/, false],
   ['remote', `NAMES = glob_wildcards("only/{n}").n\n${ONE_RULE}`, '', /finds nothing, but S3 has only\/a/, false],
   ['differing', DIFFERING, '', /reads GATE,.*other `params`.*: one/s, false],
+  ['mixed', CHANGING, 'mixed', /other `params`.*: mixed/, false],
   ['literal', LITERAL, '', /lists pieces, but the files of the checkpoint cut/, true],
 ] as const;
 
@@ -139,7 +162,19 @@ function keepBucket(user: User): void {
   check(left.trim() === '0', 'the bucket outlives its last object', left);
 }
 
+export function checkNotes(user: User): void {
+  let output = user.shell(command('changing', ''), { cwd: prepare(user, 'changing', CHANGING) });
+  const isNamed = /random value in: coin, day, name, stamp\.\nEach job computes its own value/.test(output);
+  check(isNamed && /^\d\d:\d\d:\d\d$/.test(read(user, 'changing/stamp')), 'times and random values get a note', output);
+
+  const cwd = prepare(user, 'container', IN_CONTAINER);
+  output = user.shell(command('container', '--sdm apptainer'), { cwd, codes: [1] });
+  const isTried = /Apptainer must be in the machine image for: one/.test(output) && taskIds(output).length === 1;
+  check(isTried, 'only the node decides whether it has Apptainer', output);
+}
+
 export async function runDifficultJobs(user: User): Promise<void> {
+  checkNotes(user);
   let output = user.shell(command('difficult', ''), { cwd: prepare(user, 'difficult', DIFFICULT) });
   const result = read(user, 'difficult/result');
   check(result === 'a b 7 600 1.txt 2.txt empty', 'listings, directories, pipes, and retries are right', result);

@@ -1,8 +1,10 @@
 """Describes the inputs of jobs, so that a node can compare its view of the workflow with that of the submitter."""
 
+import datetime
 import hashlib
 import json
 import os
+import uuid
 
 from snakemake.io import get_flag_value
 
@@ -20,14 +22,19 @@ def input_names(files):
     return sorted(map(name, files))
 
 
-def constant_params(rule):
-    """Returns the `params` that are the same for all jobs of a local run. Paths differ by machine, so all count as equal."""
+def constant_params(rule, is_detailed=False):
+    """Returns the `params` that are the same for all jobs of a local run. Paths differ by machine, so all count as equal.
+
+    With `is_detailed`, the result also has dates, UUIDs, and relative paths. It can be compared only within one folder.
+    """
 
     def plain(value):
         if isinstance(value, dict):
             return plain(list(value.items()))
         if isinstance(value, (list, tuple, set, frozenset)):
             return str(sorted(map(plain, value)))
+        if is_detailed and isinstance(value, (str, os.PathLike, datetime.date, datetime.time, uuid.UUID)):
+            return "/" if os.path.isabs(str(value)) else str(value)
         if isinstance(value, os.PathLike) or (isinstance(value, str) and "/" in value):
             return "/"
         return str(value) if isinstance(value, (str, int, float)) else ""

@@ -9,6 +9,7 @@ submitter, in a copy of the files that a node gets, and only evaluates the Snake
 import contextlib
 import json
 import os
+import random
 import shlex
 import sys
 from collections import deque
@@ -72,11 +73,12 @@ def hide_variables(sent):
 
 
 def compare_instead_of_running(jobs, sent_variables):
-    variables = hide_variables(sent_variables)
+    variables = set() if sent_variables is None else hide_variables(sent_variables)
 
     def compare(workflow, *_args, **_kwargs):
         params = {rule.name: constant_params(rule) for rule in workflow.rules}
-        (HERE / "seen.json").write_text(json.dumps({"params": params, "variables": sorted(variables)}))
+        details = {rule.name: constant_params(rule, is_detailed=True) for rule in workflow.rules}
+        (HERE / "seen.json").write_text(json.dumps({"params": params, "details": details, "variables": sorted(variables)}))
         for rule, wildcards, expected in jobs:
             found = input_names(workflow.get_rule(rule).expand_input(wildcards)[0])
             if found != expected:
@@ -87,6 +89,12 @@ def compare_instead_of_running(jobs, sent_variables):
                 )
 
     snakemake.workflow.Workflow.execute = compare
+
+
+def repeat_random_numbers():
+    """Makes two trials draw the same numbers. `secrets` and NumPy take their entropy from `random._urandom`."""
+    random.seed(0)
+    random._urandom = random.Random(0).randbytes
 
 
 def check_inputs(expected):
@@ -133,6 +141,8 @@ def run(inputs, arguments):
     if inputs == "trial":
         trial = json.load(sys.stdin)
         share_globs(trial["folder"])
+        if trial.get("is_seeded"):
+            repeat_random_numbers()
         compare_instead_of_running(trial["jobs"], trial["variables"])
     else:
         share_globs()
