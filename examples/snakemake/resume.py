@@ -7,6 +7,9 @@ All arguments go to Snakemake. The script first removes what unfinished jobs hav
 any moment of an earlier run. Snakemake's --rerun-incomplete is not enough for that: it overlooks the jobs behind a
 `checkpoint` rule, and Snakemake marks an output only after its job has started, and unmarks it before it deletes the
 output of a failed job. So the script keeps its own list of unfinished jobs.
+
+If the workflow fails, the script replaces the checkpoint marker, so that a retry and `synkti submit --continue` start
+with all finished jobs.
 """
 
 import base64
@@ -18,6 +21,8 @@ import shutil
 import signal
 import sys
 import tempfile
+import threading
+import time
 from pathlib import Path
 
 try:
@@ -34,12 +39,22 @@ except ImportError as error:
 
 TOP = Path.cwd()
 TASK = os.environ.get("SYNKTI_TASK_ID")
+MARKER = os.environ.get("SYNKTI_CHECKPOINT_MARKER")
+OUTPUT = os.environ.get("SYNKTI_OUTPUT_DIR")
 STATE = TOP / ".snakemake/resume"
 GLOBS = STATE / f"globs-{TASK}.json"
 # This file exists from the start of the first job until the `onsuccess` handler has ended.
 HANDLER_DUE = STATE / "handler-due"
 # Each unfinished job has a folder here, with the list of its files, and a copy of each file that it changes in place.
 UNFINISHED = STATE / "unfinished"
+# This file exists once an execution has used the marker. From then on, Synkti saves only marked states.
+USES_MARKER = STATE / "uses-marker"
+MARKER_SECONDS = 5
+# This file has the ID of the task that started the work in this directory.
+FIRST_TASK = STATE / "first-task"
+
+# The outputs of the jobs that this process has started and not finished, by each job's folder.
+started_outputs = {}
 
 
 def remove(path):
@@ -74,6 +89,7 @@ def record_start(job):
     files = [file for member in members for file in member.products() if file.is_directory or not os.path.isdir(file)]
     files = [file for file in files if not os.path.abspath(file).startswith(("/dev/", "/proc/"))]
     folder = folder_of(job)
+    started_outputs[folder] = [os.path.abspath(file) for member in members for file in member.output]
     if (folder / "files").exists():
         # Snakemake repeats a failed job, and the copies are still those from before the first attempt.
         return
@@ -88,6 +104,15 @@ def forget(folder):
     # The list goes first, because a list without its copies would make the next run delete the originals.
     (folder / "files").unlink(missing_ok=True)
     remove(folder)
+    started_outputs.pop(folder, None)
+
+
+def forget_failed_jobs():
+    """Snakemake has deleted their outputs. If the user's fix supplies such a file, the next run must not discard it."""
+    for folder, outputs in list(started_outputs.items()):
+        has_copies = any(path.name != "files" for path in folder.iterdir())
+        if not has_copies and not any(map(os.path.lexists, outputs)):
+            forget(folder)
 
 
 def undo_unfinished_jobs():
@@ -118,11 +143,30 @@ def undo_marked_outputs():
                     copy(backup, TOP / name)
 
 
+def mark():
+    """The state of any moment may be marked, because the next run undoes the unfinished jobs."""
+    if MARKER is None or not USES_MARKER.exists():
+        return
+    # A signal handler and a thread can mark at the same time.
+    draft = Path(f"{MARKER}.{threading.get_ident()}")
+    with contextlib.suppress(OSError):
+        draft.touch()
+        draft.replace(MARKER)
+
+
+def mark_regularly():
+    """Without this, an execution after a failure would get no checkpoints, and an interruption would cost all its jobs."""
+    while True:
+        mark()
+        time.sleep(MARKER_SECONDS)
+
+
 def stop(number, _frame):
     """Snakemake would wait for its jobs. A job that got the signal could exit with 0 and leave half of its output."""
     for process in psutil.Process().children(recursive=True):
         with contextlib.suppress(psutil.Error):
             process.kill()
+    mark()
     os._exit(128 + number)
 
 
@@ -148,6 +192,26 @@ def track_jobs():
     Executor.run_job, Executor.handle_job_success = start, finish
 
 
+def remove_empty_output(workflow):
+    """Synkti creates the output directory of a task, and Snakemake would take it for the result of a directory() rule."""
+    if OUTPUT is None:
+        return
+    patterns = [file for rule in workflow.rules for file in rule.output if file.is_directory]
+    output = Path(OUTPUT).resolve()
+    folders = [folder for folder in (output, *output.parents) if TOP in folder.parents]
+
+    def is_product(folder):
+        starts = (str(folder), os.path.relpath(folder), f"./{os.path.relpath(folder)}")
+        return any(pattern.match(start + end) for pattern in patterns for start in starts for end in ("", "/"))
+
+    # A finished directory() is never empty, because Snakemake puts a timestamp into it.
+    while folders and any(map(is_product, folders)):
+        try:
+            folders.pop(0).rmdir()
+        except OSError:
+            return
+
+
 def track_workflow():
     """Snakemake evaluates the Snakefile again among its own outputs, and skips `onsuccess` if no job is left."""
     glob, execute = snakemake.io.glob_wildcards, snakemake.workflow.Workflow.execute
@@ -167,6 +231,7 @@ def track_workflow():
         nonlocal is_reading_snakefile
         is_reading_snakefile = False
         write_whole(GLOBS, globs)
+        remove_empty_output(workflow)
         handler = workflow._onsuccess
 
         def handle_success(log):
@@ -205,8 +270,11 @@ def software_outside_checkpoint():
     if TASK is None:
         yield
         return
-    # The path is the same on each node, because Snakemake repeats the jobs of an environment that has moved.
-    digest = hashlib.sha256(f"{TASK} {TOP}".encode()).hexdigest()[:16]
+    # Snakemake repeats the jobs of an environment that has moved. So the path is the same on each node, and in a task
+    # that continues this one.
+    if not FIRST_TASK.exists():
+        write_whole(FIRST_TASK, TASK)
+    digest = hashlib.sha256(f"{json.loads(FIRST_TASK.read_text())} {TOP}".encode()).hexdigest()[:16]
     folder = Path(tempfile.gettempdir(), f"snakemake-{digest}")
     folder.mkdir(mode=0o700, exist_ok=True)
     if folder.lstat().st_uid != os.getuid():
@@ -219,6 +287,19 @@ def software_outside_checkpoint():
         shutil.rmtree(folder, ignore_errors=True)
 
 
+def wrap_up(has_failed):
+    if TASK is None:
+        # Outside a task, the user may add samples before the next run.
+        GLOBS.unlink(missing_ok=True)
+    if OUTPUT is not None and not os.path.lexists(OUTPUT):
+        os.makedirs(OUTPUT)
+    if has_failed:
+        forget_failed_jobs()
+        if MARKER is not None:
+            USES_MARKER.touch()
+    mark()
+
+
 if __name__ == "__main__":
     handle_signals()
     # After a run of this script, Snakemake's markers can name files that are whole again.
@@ -229,10 +310,11 @@ if __name__ == "__main__":
     track_jobs()
     track_workflow()
     prepare_scheduler()
+    if USES_MARKER.exists():
+        threading.Thread(target=mark_regularly, daemon=True).start()
     try:
         with software_outside_checkpoint():
             snakemake.cli.main(["--rerun-incomplete", "--nolock", *sys.argv[1:]])
     finally:
-        if TASK is None:
-            # Outside a task, the user may add samples before the next run.
-            GLOBS.unlink(missing_ok=True)
+        # Snakemake always ends with SystemExit.
+        wrap_up(has_failed=getattr(sys.exception(), "code", 1) not in (0, None))

@@ -192,7 +192,9 @@ await journey(async (user) => {
   user.shell(`micromamba create --yes --quiet --prefix ./programs --channel conda-forge ${PROGRAMS}`);
   user.shell('touch gate && PATH=$PATH:$PWD/programs/bin snakemake --cores 2 -s local/Snakefile -d local && rm gate*');
 
-  if (process.argv[2] === 'all') say(user.shell('npx tsx test/integ/journeys/snakemake-kills.ts', { cwd: ROOT }));
+  for (const name of process.argv[2] === 'all' ? ['kills', 'edits'] : []) {
+    say(user.shell(`npx tsx test/integ/journeys/snakemake-${name}.ts`, { cwd: ROOT }));
+  }
 
   const rehearsal = user.start(`synkti rehearse --app 'node app.mjs' --run '${JOB}' --run-limit 2h`);
   try {
