@@ -10,6 +10,7 @@ import { provenSpec, specToRun } from '../../core/release/versions.js';
 import { launchRequest } from '../../core/slots/launch.js';
 import { parseSpec } from '../../core/spec/parse.js';
 import { parseHead, parseShard, writeHead, writeShard } from '../../core/tasks/queue/journal-index.js';
+import { parseKeptFiles, writeKeptFiles } from '../../core/tasks/queue/kept-files.js';
 import { contentKey, journalKey } from '../../core/tasks/queue/keys.js';
 import { liveLogHeader, parseLiveLogHeader } from '../../core/tasks/queue/live-log.js';
 import type { Manifest } from '../../core/tasks/queue/manifest.js';
@@ -109,6 +110,7 @@ const PARSERS = [
   parseHead,
   parseShard,
   parseLiveLogHeader,
+  parseKeptFiles,
   parseImageFacts,
 ];
 const INDEXED = { id: 'a-1', run: 1, state: 'done', fencingToken: 1, array: 'a' } as const;
@@ -116,6 +118,13 @@ const INDEX_AND_LOG = [
   writeHead({ untilMs: NOW, checkedMs: NOW, shards: [3], latest: ['a'] }),
   writeShard(new Map([[journalKey(NOW, 'cli', 1), { runs: [INDEXED], shards: 1 }]])),
   liveLogHeader({ part: 0, endByte: 5 }),
+  writeKeptFiles({
+    files: 1,
+    bytes: 5,
+    emptyFolders: ['logs'],
+    links: [{ path: 'latest', target: 'step-9' }],
+    leftOut: [{ files: 1, paths: ['model'], reason: 'the limit is 10 GiB' }],
+  }),
 ].map((text) => Buffer.from(text));
 const IMAGE_FACTS = writeImageFacts({
   clocks: { monotonic: 5, boottime: 6 },

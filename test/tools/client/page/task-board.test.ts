@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { queueReader } from '../../../../aws/tasks/reader.js';
-import { journalKey, leaseKey, liveLogKey, logKey } from '../../../../core/tasks/queue/keys.js';
+import { journalKey, leaseKey, liveLogKey, logKey, notesKey } from '../../../../core/tasks/queue/keys.js';
 import { serializeLease } from '../../../../core/tasks/queue/leases.js';
 import { liveLogHeader } from '../../../../core/tasks/queue/live-log.js';
 import type { Attempt, Lease } from '../../../../core/tasks/queue/task.js';
@@ -211,6 +211,15 @@ describe('the view of a task', () => {
       summary: 'Its node does not respond. Another node will run it.',
       executions: [{ startMs: 0, endMs: 0, endText: 'Node does not respond' }],
     });
+  });
+
+  it('shows the notes of an execution beside its log', async () => {
+    const [queue, spec] = [new FakeQueue(), specOf('a')];
+    queue.submit(spec);
+    queue.hold(leaseOf(spec, 'done', { tail: '42\n' }));
+    queue.put(notesKey(spec, 1), 'One note.\nAnother.\n');
+    const { log } = await (await openBoard(queue)).details('a');
+    expect(log).toEqual({ execution: 1, text: '42', note: 'One note. Another.' });
   });
 
   it('shows the log of each execution, and only the end of a long one', async () => {
