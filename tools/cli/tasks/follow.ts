@@ -136,7 +136,8 @@ export function change(before: TaskView | undefined, now: TaskView, nowMs: numbe
   }
   if (now.state === 'waiting' && before?.state === 'running') {
     if (!now.overdue && last?.end === 'failed') return `${name} waits again: its execution failed`;
-    return `${name} waits again: its node ${now.overdue ? 'failed' : `released it (${last?.end ?? 'no reason'})`}`;
+    const hasFailed = now.overdue || last?.lossCause !== undefined;
+    return `${name} waits again: its node ${hasFailed ? 'failed' : `released it (${last?.end ?? 'no reason'})`}`;
   }
   const tenth = (view: TaskView | undefined): number => Math.floor((view?.lease?.progress ?? 0) * 10);
   if (now.state === 'running' && tenth(now) > tenth(before))

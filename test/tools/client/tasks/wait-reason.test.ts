@@ -123,3 +123,26 @@ describe('why a task waits', () => {
     expect(why({ slots: null, spec: queue({ totalVCpuMax: 16 }) }, LARGE_TASK).needsAction).toBe(true);
   });
 });
+
+describe('a task that may crash its node', () => {
+  it('waits for a node of its own, and the reason names a limit', () => {
+    expect(why({}, { isSuspect: true })).toMatchObject({
+      kind: 'suspect',
+      text: expect.stringMatching(/take turns\.$/),
+    });
+    const { kind, text } = why({ spec: queue({ max: 2 }) }, { isSuspect: true });
+    expect(kind).toBe('suspect');
+    expect(text).toMatch(/a node that runs no other task.*limit of 2 nodes/);
+  });
+
+  it('has the reason of any task if EC2 refuses its node', () => {
+    const reason = why({ slots: [SMALL, refused('quota', 'VcpuLimitExceeded')] }, { isSuspect: true });
+    expect(reason).toMatchObject({ kind: 'quota', needsAction: true, text: expect.stringContaining('no other task') });
+  });
+
+  it('is named in the reason of the tasks that wait for its node', () => {
+    expect(why({ running: 2, runningAlone: 1 }).text).toContain(
+      '2 tasks run (1 alone on a node, after nodes have failed)',
+    );
+  });
+});

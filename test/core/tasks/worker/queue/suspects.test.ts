@@ -5,6 +5,7 @@ import { MAX_LOST, serializeLease, unclaimedLease } from '../../../../../core/ta
 import type { Attempt, Lease, TaskSpec } from '../../../../../core/tasks/queue/task.js';
 import { freeResources } from '../../../../../core/tasks/worker/resources.js';
 import { wallMs } from '../../../../../core/time.js';
+import { failureCause } from '../../../../../tools/client/tasks/failure.js';
 import { EPOCH, task } from '../bench.js';
 import { Scene } from '../scene.js';
 
@@ -101,6 +102,7 @@ describe('the loss of a node', () => {
     const lease = scene().find([CRASH, CRASH, LONE_CRASH, { isAlone: true }], null);
     expect(lease).toMatchObject({ state: 'failed', failures: 0 });
     expect(lease.tail).toMatch(/4 nodes were lost without a notice.*i-lost3 and i-lost4 ran no other task/);
+    expect(failureCause(lease)).toBe('crashes its node');
   });
 
   it.each([
