@@ -32,7 +32,7 @@ export interface Ran {
   readonly err: string;
   /** All that it has printed, without line breaks. */
   readonly said: string;
-  /** The commands that it has printed in lines of their own, without `synkti`. */
+  /** The commands that it has printed at the end of a line, without `synkti`. */
   readonly advice: readonly (readonly string[])[];
 }
 
@@ -111,7 +111,9 @@ export async function openLab() {
       process.chdir(directory);
       await main(words);
       const all = printed.stdout + printed.stderr;
-      const advice = [...all.matchAll(/^ +synkti (.*)$/gm)].map(([, text = '']) => splitCommand(text, 'The advice'));
+      const advice = [...all.matchAll(/(?:^ +|: )synkti ((?:submit|tasks) .*)$/gm)].map(([, text = '']) =>
+        splitCommand(text, 'The advice'),
+      );
       const said = all.replace(/\s+/g, ' ');
       return { code: Number(process.exitCode), out: printed.stdout, err: printed.stderr, said, advice };
     } finally {

@@ -50,7 +50,10 @@ export const getTaskLogs = (ids: readonly string[], options: TaskQueryOptions = 
 export const statusesOf = async (store: QueueStore, tasks: readonly TaskView[]): Promise<TaskStatus[]> =>
   (await withResults(store, tasks)).map((task) => statusOf(task, store.bucket));
 
-const statusOf = ({ id, run, state, lease, blocked, values, result }: TaskWithResult, bucket: string): TaskStatus => ({
+const statusOf = (
+  { id, run, state, lease, blocked, values, result, carriedFrom }: TaskWithResult,
+  bucket: string,
+): TaskStatus => ({
   id,
   run,
   state,
@@ -59,6 +62,7 @@ const statusOf = ({ id, run, state, lease, blocked, values, result }: TaskWithRe
   outputUri: outputUriOf(bucket, lease),
   ...(values && { values }),
   ...(result !== null && { result }),
+  ...(carriedFrom !== undefined && { carriedFrom }),
   ...(blocked === undefined ? {} : { blocked: { after: blocked.after, by: blocked.obstacle?.id ?? null } }),
 });
 

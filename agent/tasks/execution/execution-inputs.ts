@@ -49,7 +49,7 @@ export class ExecutionInputs {
   /** Downloads the task's input data unless it is cached, and returns one folder for each URL. It also writes `inputsPath`. */
   async fetchData(inputsPath: string): Promise<{ readonly folder: string; readonly version: string }[]> {
     const { spec, transfer, downloader, findOutputs } = this.#options;
-    const findInputs = findOutputs && ((name: string) => findOutputs(name, spec));
+    const findInputs = findOutputs && ((name: string) => findOutputs(name, spec, this.#options.note));
     const data = [];
     const outputs = [];
     for (const url of spec.data) {

@@ -1,5 +1,7 @@
 /** Finds the output folders that a task names as `task:ID` in its `data`. Their addresses depend on who completed them. */
 
+import { byName } from '../../../aws/tasks/ids.js';
+import { inputNotes } from '../../../aws/tasks/input-notes.js';
 import type { QueueReader } from '../../../aws/tasks/reader.js';
 import { reusedIdText } from '../../../aws/tasks/view.js';
 import { indexesIn } from '../../../core/tasks/gates/ranges.js';
@@ -25,15 +27,20 @@ export interface OutputFolder {
 }
 
 /** @throws Damaged if the task or array has no complete output */
-export type FindOutputs = (name: string, consumer: Pick<TaskSpec, 'inputArrays'>) => Promise<readonly OutputFolder[]>;
+export type FindOutputs = (
+  name: string,
+  consumer: Pick<TaskSpec, 'inputArrays'>,
+  note?: (text: string) => void,
+) => Promise<readonly OutputFolder[]>;
 
 export function outputFinder(reader: Pick<QueueReader, 'read'>, bucket: string): FindOutputs {
-  const find: FindOutputs = async (name, { inputArrays }) => {
+  const find: FindOutputs = async (name, { inputArrays }, note) => {
     const { tasks } = await reader.read([name]);
     // The runs are in ascending order, so the latest one that is done remains.
     const done = new Map(tasks.flatMap((task) => (task.state === 'done' ? [[task.id, task] as const] : [])));
     const array = inputArrays?.find(({ id }) => id === name);
     const ids = array === undefined ? [name] : indexesIn(array.indexes).map((index) => memberId(name, index));
+    for (const text of inputNotes(name, byName(tasks)(name), array?.indexes)) note?.(text);
     const reused = new Set(tasks.flatMap(({ id, isIdReused }) => (isIdReused ? id : [])));
     return ids.map((id) => {
       if (reused.has(id)) throw new Damaged(reusedIdText(id));
@@ -48,5 +55,5 @@ export function outputFinder(reader: Pick<QueueReader, 'read'>, bucket: string):
   };
   // A reader keeps the objects of one call for the next, so calls must not overlap.
   const enqueue = serialQueue();
-  return (name, consumer) => enqueue(() => find(name, consumer));
+  return (...request) => enqueue(() => find(...request));
 }

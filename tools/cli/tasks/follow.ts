@@ -1,11 +1,13 @@
 /** Watches tasks until all have ended or wait for one that has failed, and prints changes. */
+
 import { setTimeout as wait } from 'node:timers/promises';
 import { AwsFailure } from '../../../aws/explain.js';
 import { pick } from '../../../aws/tasks/ids.js';
+import { carriedNote } from '../../../aws/tasks/input-notes.js';
 import type { QueueReader } from '../../../aws/tasks/reader.js';
 import { isFinal, isStuck, nodeOf, stateText, type TaskView } from '../../../aws/tasks/view.js';
 import { blockageNote, obstacleAdvice } from '../../../core/tasks/gates/blockage.js';
-import { countText, several, showPercent, showSpan } from '../../../core/text/format.js';
+import { countText, several, showPercent, showSpan, wrap } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { failureCause } from '../../client/tasks/failure.js';
 import { countsOf, countsText } from './list.js';
@@ -93,6 +95,12 @@ export function notDoneText({ tasks, deleted }: Followed): string {
   return `synkti: ${bad.length} of ${all} not done: ${several(bad)}\n${why}${stuckText(tasks)}`;
 }
 
+/** Names the tasks that are carried over, in lines for stderr. Empty: none is. */
+export function carriedLines(tasks: readonly TaskView[]): string {
+  const note = carriedNote(tasks);
+  return note === null ? '' : `${wrap(`Note: ${note}`, 80).join('\n')}\n`;
+}
+
 /** The last lines about a single task that was followed. */
 export const endText = (task: TaskView): string =>
   isStuck(task) ? stuckText([task]) : `${change(undefined, task, Date.now())}\n`;
@@ -115,6 +123,9 @@ export function change(before: TaskView | undefined, now: TaskView, nowMs: numbe
   const attempts = now.lease?.attempts.length ?? 0;
   if (isFinal(now.state)) {
     if (before !== undefined && before.state === now.state) return null;
+    if (now.state === 'done' && now.carriedFrom !== undefined) {
+      return `${name} is carried over from ${now.carriedFrom}, and ran with the old files`;
+    }
     const runs = attempts > 1 ? ` in ${attempts} executions` : '';
     const code =
       last?.exitCode === null || last === undefined || now.state !== 'failed' ? '' : ` with exit code ${last.exitCode}`;

@@ -10,6 +10,7 @@ import { sampleKept } from '../../client/tasks/kept-files.js';
 import { type CommandSession, printResult } from '../session.js';
 import { stoppable } from '../signals.js';
 import { writeError } from '../terminal.js';
+import { carriedLines } from './follow.js';
 import { byIndex } from './list.js';
 import { startProgress } from './progress.js';
 import { credentialsNote, keptAdvice, leftOutNote } from './stored-files.js';
@@ -43,7 +44,7 @@ export async function get(place: Place, operands: readonly string[], flags: GetF
     return 130;
   }
   const { files, bytes, unchanged, unchangedOutput, missing, kept, exposures } = got;
-  const tasks = got.tasks.map(({ id, run, values }) => ({ id, run, values }));
+  const tasks = got.tasks.map(({ id, run, values, carriedFrom }) => ({ id, run, values, carriedFrom }));
   const result = { cluster, folder: resolve(folder), files, bytes, unchanged, unchangedOutput, tasks, missing };
   const leftOut = kept.flatMap(({ task, leftOut }) => leftOut.map((one) => ({ id: task.id, ...one })));
   const credentials = exposures.map(({ task, credentials }) => ({ id: task.id, ...credentials }));
@@ -57,7 +58,8 @@ export async function get(place: Place, operands: readonly string[], flags: GetF
   // An output that has only files of the workdir counts as empty too.
   const others = what === 'output' ? await sampleKept(place.store, got.tasks) : [];
   writeError(
-    leftOutNote(kept, isOneOfMany) +
+    carriedLines(got.tasks) +
+      leftOutNote(kept, isOneOfMany) +
       keptAdvice(others, isOneOfMany, session.suggest) +
       credentialsNote(exposures, place.store.bucket, session.suggest),
   );

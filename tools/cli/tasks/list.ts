@@ -112,6 +112,7 @@ export function listText(
       );
     });
   if (some.length < listed.length) lines.push(`... and ${listed.length - some.length} more (show with --all)`);
+  if (some.flat().some(isCarried)) lines.push('* Carried over by --continue: it ran with the old files.');
   if (omitted.length > 0) lines.push(...wrap(`More fields (show with --json): ${several(omitted)}`, width));
   return `${lines.join('\n')}\n`;
 }
@@ -157,12 +158,15 @@ const stateOf = (tasks: readonly TaskView[]): State | undefined =>
     tasks.some((task) => task.state === state),
   );
 
+const isCarried = ({ carriedFrom }: TaskView): boolean => carriedFrom !== undefined;
+
 function row(tasks: readonly TaskView[], nowMs: number): string[] {
   const [task] = tasks;
   if (task === undefined) return [];
   if (tasks.length > 1) {
     const { done, failed, running } = countsOf(tasks);
     const notes = [running > 0 ? `${running} running` : '', failed > 0 ? `${failed} failed` : ''];
+    if (tasks.some(isCarried)) notes.push(`${tasks.filter(isCarried).length} carried over*`);
     const blocked = (tasks.find(isStuck) ?? tasks.find((one) => one.blocked !== undefined))?.blocked;
     if (blocked !== undefined) notes.push(blockageNote(blocked));
     return [
@@ -180,7 +184,9 @@ function row(tasks: readonly TaskView[], nowMs: number): string[] {
   const cause = task.blocked === undefined ? failureCause(lease) : blockageNote(task.blocked);
   return [
     name,
-    task.overdue ? 'waiting (its node failed)' : `${task.state}${cause === null ? '' : ` (${cause})`}`,
+    task.overdue
+      ? 'waiting (its node failed)'
+      : `${task.state}${isCarried(task) ? '*' : ''}${cause === null ? '' : ` (${cause})`}`,
     task.state === 'done' ? '100%' : showPercent(lease?.progress ?? lease?.checkpoint?.progress ?? null),
     attempts === 0 ? '-' : String(attempts),
     showSpan(nowMs - task.submittedMs),
@@ -198,6 +204,7 @@ const listJson = (task: TaskWithResult, bucket: string): object => ({
   state: task.state,
   overdue: task.overdue,
   ...(task.values && { values: task.values }),
+  ...(isCarried(task) && { carriedFrom: task.carriedFrom }),
   result: task.result,
   ...(task.blocked === undefined ? {} : { blocked: task.blocked }),
   priority: task.priority,

@@ -1,6 +1,9 @@
 /** Shows the sums of an array, and its failed tasks. */
+
+import { carriedNote } from '../../../aws/tasks/input-notes.js';
 import { unchangedIn } from '../../../aws/tasks/output.js';
 import { STATES, type State, type TaskView } from '../../../aws/tasks/view.js';
+import { withoutContinuation } from '../../../core/tasks/queue/continuation.js';
 import { valuesText } from '../../../core/tasks/queue/each.js';
 import type { Attempt, TaskSpec } from '../../../core/tasks/queue/task.js';
 import { countText } from '../../../core/text/format.js';
@@ -77,10 +80,12 @@ export function arrayText(array: ShownArray, colors: Colors, options: ShowOption
   const facts: Fact[] = [
     ['State', states.join(', ')],
     ...waitFacts(waiting),
-    ...(spec === null ? [] : needsFacts(spec)),
+    ...(spec === null ? [] : needsFacts(withoutContinuation(spec))),
     ...usageFacts(attempts, spec, nowMs),
     ...unchangedFacts(unchangedIn(tasks)),
   ];
+  const carried = carriedNote(tasks);
+  if (carried !== null) facts.push(['Old files', carried]);
   if (attempts.length > 0) facts.push(['Cost', costText(cost)]);
   const failures = failuresIn(tasks);
   if (tasks.some(({ values }) => values !== undefined)) facts.push(['Values', `synkti tasks list ${id}`]);
@@ -99,6 +104,7 @@ export const arrayJson = ({ id, tasks, attempts, cost, waiting, nowMs }: ShownAr
   array: id,
   states: Object.fromEntries(countsOf(tasks)),
   failed: failuresIn(tasks),
+  carried: tasks.flatMap(({ id, carriedFrom }) => (carriedFrom === undefined ? [] : id)),
   costUsd: cost.usd,
   costWithout: cost.without,
   usage: totalUsage(attempts, nowMs),

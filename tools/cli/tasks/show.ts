@@ -3,6 +3,7 @@
 import { isOutputLost, OUTPUT_LOST, outputUriOf } from '../../../aws/tasks/output.js';
 import { endedMs, isFinal, reusedIdText, type TaskView } from '../../../aws/tasks/view.js';
 import { isQuietState } from '../../../core/tasks/queue/checkpoint-states.js';
+import { withoutContinuation } from '../../../core/tasks/queue/continuation.js';
 import { leftOutText } from '../../../core/tasks/queue/kept-files.js';
 import { keepsCheckpoints, resumePoint } from '../../../core/tasks/queue/leases.js';
 import type { Attempt, TaskSpec } from '../../../core/tasks/queue/task.js';
@@ -58,7 +59,11 @@ export function showText(
   ];
   if (task.isIdReused) facts.push(['Conflict', `${reusedIdText(task.id)}.`]);
   if (until !== null) facts.push(['Ended', `${timeText(until)} UTC, ${showSpan(until - task.submittedMs)} after`]);
-  if (spec !== null) facts.push(['Runs', workText(spec.work), 'literal'], ...needsFacts(spec));
+  if (spec !== null)
+    facts.push(
+      [task.carriedFrom === undefined ? 'Runs' : 'Did not run', workText(spec.work), 'literal'],
+      ...needsFacts(withoutContinuation(spec)),
+    );
   facts.push(...usageFacts(attempts, spec, nowMs));
   if (spec !== null) facts.push(...settingFacts(spec, nowMs));
   if (failureCause(lease) === 'out of memory') facts.push(['Fix', `synkti tasks retry ${task.id} --memory SIZE`]);

@@ -28,7 +28,7 @@ import { terminalWidth } from '../table.js';
 import { writeError, writeOut, writeWhole } from '../terminal.js';
 import { cancel } from './cancel.js';
 import { EXAMPLES } from './examples.js';
-import { endText, follow, notDoneText } from './follow.js';
+import { carriedLines, endText, follow, notDoneText } from './follow.js';
 import { followLog } from './follow-log.js';
 import { type GetFlags, get } from './get.js';
 import { jsonLines } from './json-lines.js';
@@ -313,7 +313,7 @@ async function followTasks(place: Place, ids: readonly string[], flags: Flags): 
   const { tasks, deleted } = end;
   if (session.json) writeJson({ cluster, tasks: await tasksJson(store, tasks), deleted });
   const notDone = notDoneText(end);
-  writeError(session.suggest(notDone));
+  writeError(carriedLines(tasks) + session.suggest(notDone));
   return notDone === '' ? 0 : 1;
 }
 

@@ -106,7 +106,7 @@ function factsOf(
   const facts: TaskDetails['facts'] = [
     ['values', row.values],
     ['result', [...(result ?? [])].map(([name, value]) => `${name}=${fieldText(value)}`).join(' ')],
-    ['runs', spec === null ? '' : workText(spec.work)],
+    [task.carriedFrom === undefined ? 'runs' : 'did not run', spec === null ? '' : workText(spec.work)],
     ['node', slot === undefined ? holder : `${holder} in slot ${slot}`],
     ['submitted', `${timeText(submittedMs)} UTC`],
     ['first start', first === undefined ? '' : `${showSpan(first.startedMs - submittedMs)} later`],

@@ -263,7 +263,8 @@ async function reasonOf(task: TaskView, sources: RowSources): Promise<string> {
   return `${troubleText(task)} ${task.state === 'waiting' ? await sources.waitText(task) : ''}`.trim();
 }
 
-function troubleText({ state, lease }: TaskView): string {
+function troubleText({ state, lease, carriedFrom }: TaskView): string {
+  if (carriedFrom !== undefined) return `It is carried over from ${carriedFrom}, and ran with the old files.`;
   if (state !== 'running' && state !== 'waiting') return '';
   const failures = lease?.failures ?? 0;
   const parts = [

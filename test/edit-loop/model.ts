@@ -1,0 +1,92 @@
+/** What a researcher's commands must give. It knows the program of the player and the manual, and no code of Synkti. */
+
+export interface Files {
+  readonly version: number;
+  /** The values of X for which the program has a bug. */
+  readonly broken: readonly string[];
+}
+
+export interface Member {
+  /** The values of X and Y. */
+  readonly values: string;
+  readonly files: Files;
+  /** The version that began the saved work, or null if there is none. */
+  first: number | null;
+  /** It is null unless the member is done. */
+  result: string | null;
+  readonly isCarried: boolean;
+}
+
+export interface Sweep {
+  /** The number of combinations that the user has named. */
+  size: number;
+  readonly members: Map<number, Member>;
+}
+
+const flagValues = (words: readonly string[], flag: string): string[] =>
+  words.filter((_, index) => words[index - 1] === flag);
+
+export class Model {
+  files: Files = { version: 1, broken: [] };
+  /** The values of X that fail at the moment, whatever the files are. */
+  unlucky: readonly string[] = [];
+  /** While this is true, programs wait after their checkpoint, until the user cancels them. */
+  isHolding = false;
+  readonly sweeps = new Map<string, Sweep>();
+  /** The sweep that each successor reads, and the indexes that it had at the successor's submission. */
+  readonly successors = new Map<string, { readonly sweep: string; readonly indexes: readonly number[] }>();
+
+  /** Takes a command that Synkti has accepted. */
+  apply(words: readonly string[]): void {
+    const [id = ''] = flagValues(words, '--id');
+    const [data] = flagValues(words, '--data');
+    if (words[0] === 'submit' && data !== undefined) {
+      const sweep = data.replace('task:', '');
+      this.successors.set(id, { sweep, indexes: [...(this.sweeps.get(sweep)?.members.keys() ?? [])] });
+    } else if (words[0] === 'submit') this.#submit(id, words);
+    else if (words[1] === 'retry') for (const name of words.slice(2)) this.#retry(name, words.includes('--from-start'));
+  }
+
+  #submit(id: string, words: readonly string[]): void {
+    const [xs = [], ys = []] = flagValues(words, '--each').map((text) => text.slice(2).split(','));
+    const combinations = xs.flatMap((x) => ys.map((y) => `${x} ${y}`));
+    const ranges = flagValues(words, '--array')[0]
+      ?.split(',')
+      .map((range) => range.split('-').map(Number));
+    const old = this.sweeps.get(flagValues(words, '--continue')[0] ?? '');
+    const sweep = this.sweeps.get(id) ?? { size: 0, members: new Map() };
+    sweep.size = Math.max(sweep.size, combinations.length);
+    this.sweeps.set(id, sweep);
+    for (const [index, values] of combinations.entries()) {
+      const isSelected = ranges?.some(([from = 0, to = from]) => from <= index && index <= to) ?? true;
+      if (!isSelected || sweep.members.has(index)) continue;
+      const source = [...(old?.members.values() ?? [])].find((member) => member.values === values);
+      const first = words.includes('--from-start') ? null : (source?.first ?? null);
+      const member = {
+        values,
+        files: this.files,
+        first,
+        result: source?.result ?? null,
+        isCarried: source?.result != null,
+      };
+      sweep.members.set(index, member);
+      if (member.result === null) this.#run(member);
+    }
+  }
+
+  #retry(name: string, fromStart: boolean): void {
+    const [, id = '', index] = /^(.*?)(?:-(\d+))?$/.exec(name) ?? [];
+    for (const [own, member] of this.sweeps.get(id)?.members ?? []) {
+      if (member.result !== null || (index !== undefined && Number(index) !== own)) continue;
+      if (fromStart) member.first = null;
+      this.#run(member);
+    }
+  }
+
+  #run(member: Member): void {
+    const { version, broken } = member.files;
+    member.first ??= version;
+    const fails = this.isHolding || [...broken, ...this.unlucky].some((x) => member.values.startsWith(`${x} `));
+    member.result = fails ? null : `${member.values} ${member.first} ${version}\n`;
+  }
+}
