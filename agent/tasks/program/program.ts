@@ -11,6 +11,7 @@ import { type LogFile, openLogFile } from '../../drivers/log-file.js';
 import { type Environment, type Invocation, loginVariables, withoutPrivileges } from '../../drivers/privileges.js';
 import { isGroupRunning, workloadPidFile } from '../../drivers/process-group.js';
 import { ProgramSignals, processGroupTarget, type SignalTarget } from '../../drivers/program-signals.js';
+import { lineEndProblem } from './line-ends.js';
 import { MemoryWatch } from './out-of-memory.js';
 import { type Writers, withPauses } from './pause.js';
 import { findResumingSessions } from './r-sessions.js';
@@ -123,6 +124,8 @@ const WITHOUT_UNIT_VARIABLES = Object.fromEntries(
 /** Starts a program in its own process group, without a shell. Resolves once it is running or has failed to start. */
 export async function startProcess(options: ProcessOptions): Promise<StartResult> {
   const { user } = options;
+  const problem = await lineEndProblem(options.command[0] ?? '', options.cwd, user);
+  if (problem !== null) return failure({ reason: problem, isNodeProblem: false });
   const { command, environment } = buildInvocation(options);
   const [executable = '', ...args] = command;
   const logFile = openTaskLog(options.logPath, user);

@@ -7,6 +7,7 @@ import { posix } from 'node:path';
 import { isAtOrBelow } from '../../../core/tasks/queue/file-names.js';
 import { several } from '../../../core/text/format.js';
 import { MIB } from '../../../core/units.js';
+import { nameFinder } from './mentions.js';
 import type { Selection } from './workdir-files.js';
 
 /** Caches and settings of tools. */
@@ -15,27 +16,29 @@ const NO_INPUT = /(^|\/)(\.[^/]+|__pycache__|node_modules|[^/]+\.(pyc|egg-info))
 const NO_PROGRAM = /(\.(md|rst)|(^|\/)\.\w+ignore)$/;
 const MAX_PROGRAM_BYTES = MIB;
 
-const literal = (text: string): string => text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&');
-const word = (name: string): string => `(?<![\\w.-])${literal(name)}(?![\\w-])`;
-
-/** Matches the name of an entry or of its folder, and a pattern with its ending, such as `{sample}.fastq`. */
-function mentionsOf(path: string): string[] {
-  const { base, dir, ext } = posix.parse(path);
-  // Thousands of files can share the first two, so the own name comes last.
-  return [
-    ...(dir === '' ? [] : [word(posix.basename(dir))]),
-    ...(ext === '' ? [] : [`[*}][\\w.-]{0,40}${literal(ext)}(?!\\w)`]),
-    word(base),
-  ];
-}
-
-function namedIn(text: string, paths: readonly string[]): string[] {
-  const known = new Map<string, boolean>();
-  function occurs(pattern: string): boolean {
-    if (!known.has(pattern)) known.set(pattern, new RegExp(pattern).test(text));
-    return known.get(pattern) === true;
+/**
+ * Returns a function that finds the entries which some texts name: by their own name, by that of their folder, or by a
+ * pattern with their ending, such as `{sample}.fastq`. It returns one list for each name, so many tasks can share them.
+ */
+function mentionFinder(paths: readonly string[]): (texts: readonly string[]) => (readonly string[])[] {
+  const [byName, byEnding] = [new Map<string, string[]>(), new Map<string, string[]>()];
+  function add(index: Map<string, string[]>, key: string, path: string): void {
+    if (key !== '') (index.get(key) ?? index.set(key, []).get(key))?.push(path);
   }
-  return paths.filter((path) => mentionsOf(path).some(occurs));
+  for (const path of paths) {
+    const { base, dir, ext } = posix.parse(path);
+    add(byName, posix.basename(dir), path);
+    add(byName, base, path);
+    add(byEnding, ext, path);
+  }
+  const searches = [
+    [byName, nameFinder(new Set(byName.keys()), '(?<![\\w.-])', /[\w-]/)],
+    [byEnding, nameFinder(new Set(byEnding.keys()), '(?<=[*}][\\w.-]{0,40})', /\w/)],
+  ] as const;
+  return (texts) =>
+    searches.flatMap(([index, find]) =>
+      [...new Set(texts.flatMap((text) => [...find(text)]))].map((name) => index.get(name) ?? []),
+    );
 }
 
 /**
@@ -48,13 +51,21 @@ export function missingInputFinder({ files, ignoredByGit, skipped }: Selection) 
     .filter(({ path, bytes }) => bytes <= MAX_PROGRAM_BYTES && !NO_PROGRAM.test(path))
     .map(({ source }) => readFileSync(source))
     .filter((content) => !content.includes(0));
-  const namedInFiles = namedIn(programs.join('\n'), omitted);
+  const find = mentionFinder(omitted);
+  const namedInFiles = [...new Set(find(programs.map(String)).flat())];
+  /** For each output folder, the lists that are known to lie in it. */
+  const harmless = new Map<string | undefined, Set<readonly string[]>>();
   return (texts: readonly string[], output: string | undefined): string | null => {
-    const named = [...new Set([...namedInFiles, ...namedIn(texts.join('\n'), omitted)])].filter(
-      (path) => output === undefined || !isAtOrBelow(path, output),
-    );
-    const [first] = named;
-    if (first === undefined) return null;
+    const known = harmless.get(output) ?? new Set();
+    const lists = [namedInFiles, ...find(texts)].filter((list) => !known.has(list));
+    const inputs = new Set(lists.flat().filter((path) => output === undefined || !isAtOrBelow(path, output)));
+    if (inputs.size === 0) {
+      for (const list of lists) known.add(list);
+      harmless.set(output, known);
+      return null;
+    }
+    const named = omitted.filter((path) => inputs.has(path));
+    const [first = ''] = named;
     const fix = skipped.includes(first)
       ? `It links to another place. Replace the link with a copy, or confirm with the line "${first}" in .synktiignore`
       : `Git ignores it. Add a line to .synktiignore: "!${first}" sends it, and "${first}" leaves it out`;

@@ -15,9 +15,11 @@ import {
 } from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
 import ignore, { type Ignore } from 'ignore';
+import { fromRaw, storedName } from '../../../core/tasks/queue/file-names.js';
 import { MIB } from '../../../core/units.js';
 import { decodeText } from '../../files/decode.js';
 import { isEnvironment } from './environments.js';
+import { nameProblem } from './odd-files.js';
 import { RECORDS_FOLDER, recordsIn, type SnakemakeRecord } from './snakemake.js';
 
 /**
@@ -102,7 +104,7 @@ export function selectFiles(root: string, used: readonly string[] = []): Selecti
 /** @param around the exception that applies to this folder. With `tracked`, its other files are left out */
 function visit(walk: Walk, folder: string, rules: readonly Rules[], around: Exception | null): void {
   const { root } = walk;
-  for (const name of readdirSync(folder).sort()) {
+  for (const name of namesIn(walk, folder, rules, around)) {
     if (name === '.git') continue;
     const source = join(folder, name);
     let stats: Stats = lstatSync(source);
@@ -127,6 +129,20 @@ function visit(walk: Walk, folder: string, rules: readonly Rules[], around: Exce
     }
     if (stats.isFile()) walk.files.push({ path, source, bytes: stats.size, exception });
   }
+}
+
+/** @throws Error for a name that is not UTF-8, unless a rule excludes it. Its text would not lead to the file. */
+function namesIn(walk: Walk, folder: string, rules: readonly Rules[], around: Exception | null): string[] {
+  const names = readdirSync(folder, 'buffer').flatMap((bytes) => {
+    const raw = bytes.toString('latin1');
+    if (fromRaw(raw) !== null) return bytes.toString();
+    const pathOf = (name: string): string => relative(walk.root, join(folder, name)).split(sep).join('/');
+    const isFolder = lstatSync(Buffer.concat([Buffer.from(folder + sep), bytes])).isDirectory();
+    const entry = { source: join(folder, bytes.toString()), path: pathOf(bytes.toString()), isFolder };
+    if (judge(walk, entry, rules, around) === 'left out') return [];
+    throw new Error(nameProblem(pathOf(storedName(raw)), 'is not UTF-8'));
+  });
+  return names.sort();
 }
 
 interface Entry {

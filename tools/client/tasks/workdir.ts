@@ -23,6 +23,7 @@ import { UserError } from '../../../core/text/user-error.js';
 import { MIB } from '../../../core/units.js';
 import { usesEnvironment } from './environments.js';
 import { missingInputFinder } from './ignored-inputs.js';
+import { nameProblem, scriptsWithCrlf } from './odd-files.js';
 import { findSkippedRule, findStaleOutput, mentionsSnakemake, RECORDS_FOLDER, withFolders } from './snakemake.js';
 import { type Exception, type Found, type Selection, selectFiles } from './workdir-files.js';
 
@@ -50,6 +51,8 @@ export interface PackedFolder extends Workdir {
   readonly withoutRoom: readonly string[];
   /** Files of the archive that often contain secrets. */
   readonly sensitive: readonly string[];
+  /** Shell scripts of the archive that have Windows line ends. */
+  readonly crlfScripts: readonly string[];
 }
 
 const MAX_FILES = 20_000;
@@ -111,7 +114,9 @@ function reading<T>(folder: string, read: (root: string) => Result<T>): Result<T
     const root = realpathSync(folder);
     return statSync(root).isDirectory() ? read(root) : failure(`${folder} is not a folder`);
   } catch (error) {
-    const { code } = error as NodeJS.ErrnoException;
+    const { code, path = '' } = error as NodeJS.ErrnoException;
+    // Node.js decodes each invalid byte of a path as this character, and then finds no such file.
+    if (code === 'ENOENT' && path.includes('\ufffd')) return failure(`the name of ${path} is not UTF-8. Rename it`);
     return failure(code === 'ENOENT' ? `${folder} does not exist` : `cannot read ${folder}: ${messageOf(error)}`);
   }
 }
@@ -144,7 +149,10 @@ function pack(
   }
   const stale = findStaleOutput(records, found);
   if (stale !== null) return failure(stale);
-  const body = zip(readEntries(found, isWorkflow));
+  const unnamable = found.find(({ path }) => path.includes('\\'));
+  if (unnamable !== undefined) return failure(nameProblem(unnamable.path, 'has a backslash'));
+  const entries = readEntries(found, isWorkflow);
+  const body = zip(entries);
   const sha256 = createHash('sha256').update(body).digest('hex');
   const sent = new Set(found);
   const omitted = files.filter((file) => !sent.has(file)).map(shownPath);
@@ -158,6 +166,7 @@ function pack(
     emptyFolders: emptyFolders(selection.folders, files),
     withoutRoom: [...new Set(omitted.map((path) => used.find((one) => path.startsWith(`${one}/`)) ?? path))],
     sensitive: pathsOf(found).filter((path) => SECRETS_FILE.test(path)),
+    crlfScripts: scriptsWithCrlf(entries),
   };
   return {
     ok: true,
