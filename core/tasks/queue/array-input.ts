@@ -1,9 +1,8 @@
 /** Reads the options that make a task an array: its indexes in the syntax of Slurm, and the variables of a sweep. */
 import { Field, Problem } from '../../spec/field.js';
-import { show } from '../../text/format.js';
 import { countCombinations, type Each } from './each.js';
 import { BOUNDS } from './fields.js';
-import { type InputContext, readText, readVariableNames } from './task-input.js';
+import { readText, readVariableNames } from './task-input.js';
 
 export interface ArrayInput {
   /** The indexes in ascending order. They are null for a limit alone, such as `%5`. */
@@ -37,28 +36,13 @@ function readIndexes(field: Field, list: string): readonly number[] {
 }
 
 /** An object without variables is the same as none. */
-export function readEach(field: Field, ctx: Pick<InputContext, 'note'>): Each | undefined {
+export function readEach(field: Field): Each | undefined {
   const names = readVariableNames(field);
   const each = Object.fromEntries(names.map((name) => [name, readValues(field.at(name))]));
   if (countCombinations(each) > MAX_TASKS) {
     throw new Problem(`${field.name} has more than ${MAX_TASKS} combinations. Split the sweep.`);
   }
-  for (const [name, values] of Object.entries(each)) {
-    const slip = findSlip(values);
-    if (slip !== null) ctx.note?.(`the sweep's variable ${name} has ${slip}.`);
-  }
   return names.length === 0 ? undefined : each;
-}
-
-/** Describes values that are valid, but probably not what the user has meant. */
-function findSlip(values: readonly string[]): string | null {
-  const [first = ''] = values;
-  if (values.includes('')) return 'an empty value';
-  const padded = values.find((value) => value !== value.trim());
-  if (padded !== undefined) return `the value ${show(padded)}, with its spaces`;
-  if (new Set(values).size < values.length) return 'a value twice, so some tasks are equal';
-  const isRange = values.length === 1 && /^(\d+-\d+|\{?\d+\.\.\d+\}?)$/.test(first);
-  return isRange ? `only the value ${show(first)}. A sweep takes no ranges, so list each value` : null;
 }
 
 function readValues(field: Field): readonly string[] {

@@ -20,9 +20,11 @@ import { countCombinations } from './each.js';
 import { BOUNDS, producerOf } from './fields.js';
 import { memberId } from './member-id.js';
 import { MAX_SPEC_TEXT } from './parse.js';
+import { spellingNotes } from './spellings.js';
 import { type CheckpointSpec, newTaskSpec, type TaskSpec, type TaskWork, type Workdir } from './task.js';
 import { storedFolder } from './task-folders.js';
 import { type InputContext, rejectUnknownKeys } from './task-input.js';
+import { withSpellings } from './task-json.js';
 import { requiredFeatures, storedOptions, type TaskInput, taskInputReaders } from './task-options.js';
 import { taskTexts } from './task-texts.js';
 
@@ -57,7 +59,7 @@ export const parseSubmissions = (text: string, fileName: string, ctx: Submission
     const tasks = taskTexts(text).map(({ line, text: json }) => {
       const location = `${fileName}, line ${line}`;
       if (json.length > MAX_SPEC_TEXT) throw new Problem(`${location} is longer than ${MAX_SPEC_TEXT} characters.`);
-      const task = readTask(jsonOf(location, json, line), location, ctx);
+      const task = readTask(withSpellings(jsonOf(location, json, line), json, ctx.note), location, ctx);
       checkAgainstEarlier(task, location, `line ${line}`);
       return task;
     });
@@ -116,7 +118,9 @@ function readTask(value: unknown, location: string, ctx: SubmissionContext): Tas
     const readers = taskInputReaders(ctx);
     rejectUnknownKeys(input, readers);
     checkKeyCombinations((key) => !input.at(key).absent);
-    const task = toTaskSpec(withProducers(input.fields(readers)), ctx);
+    const options = input.fields(readers);
+    for (const note of spellingNotes(input, options)) ctx.note?.(note);
+    const task = toTaskSpec(withProducers(options), ctx);
     // The values of a sweep count twice, because a member repeats its own in its environment.
     const length = JSON.stringify(task).length + (JSON.stringify(task.each)?.length ?? 0);
     if (length > MAX_SPEC_TEXT) {

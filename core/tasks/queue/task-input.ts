@@ -173,6 +173,10 @@ export function readAfter(field: Field): readonly string[] | undefined {
   return ids.length === 0 ? undefined : ids;
 }
 
+/** Flags, templates, and spreadsheets give numbers as text. The reader of the option reports other values. */
+export const asNumber = (field: Field): Field =>
+  typeof field.json === 'string' && /^\d{1,15}$/.test(field.json) ? new Field(field.name, Number(field.json)) : field;
+
 /** Docker writes whole CPUs as `2.0`. */
 export function readCpus(field: Field): number {
   const { name, json } = field;

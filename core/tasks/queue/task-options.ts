@@ -254,7 +254,7 @@ const OPTIONS = {
     shown: ['Array', ({ maxRunning }) => (maxRunning === undefined ? null : `runs at most ${maxRunning} at once`)],
   },
   each: {
-    read: (field, ctx) => (field.absent ? undefined : readEach(field, ctx)),
+    read: optional(readEach),
     flag: [
       '--each <name=values>',
       'Submit an array with one task for each value of a variable, such as LR=0.1,0.01. If repeated: for each combination. --array then selects some, or limits them with %5.',
@@ -285,7 +285,10 @@ export const TASK_OPTIONS = Object.entries(OPTIONS) as readonly (readonly [name:
 /** Returns a reader for each key of a task. */
 export const taskInputReaders = (ctx: InputContext): OptionReaders =>
   Object.fromEntries(
-    TASK_OPTIONS.map(([name, { read }]) => [name, (field: Field) => read(field, ctx)]),
+    TASK_OPTIONS.map(([name, { read, flag }]) => [
+      name,
+      (field: Field) => read(flag?.[2] === 'number' || name === 'count' ? input.asNumber(field) : field, ctx),
+    ]),
   ) as OptionReaders;
 
 /** Returns the fields of the spec that take the value of an option as it is. */

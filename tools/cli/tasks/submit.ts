@@ -10,11 +10,12 @@ import { shellWord } from '../../../core/text/split-command.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { completeCommands } from '../../client/suggestions.js';
 import { adviceAfterFailure } from '../../client/tasks/continue/advice.js';
+import { crlfNote } from '../../client/tasks/odd-files.js';
 import { dataNotes, predecessorNotes } from '../../client/tasks/outdated.js';
 import type { PutEnd } from '../../client/tasks/put.js';
 import { readSubmission, type Submission } from '../../client/tasks/submission.js';
 import { checkTasks, submitTasks } from '../../client/tasks/submit.js';
-import { isRepeatable, TASK_FLAGS, type TaskFlags } from '../../client/tasks/task-flags.js';
+import { isRepeatable, repeatedFlagNotes, TASK_FLAGS, type TaskFlags } from '../../client/tasks/task-flags.js';
 import type { PackedFolder } from '../../client/tasks/workdir.js';
 import { addClusterOptions, type ClusterFlags, collect, splitOperands } from '../flags.js';
 import { type CommandSession, withSession } from '../session.js';
@@ -76,7 +77,7 @@ export function register(program: Command): void {
 }
 
 /** A file can have a note for each of its lines. */
-const MAX_NOTES = 3;
+const MAX_NOTES = 6;
 
 /** @returns the exit code. @throws UserError, AwsFailure */
 async function submit(operands: readonly string[], argv: readonly string[], flags: SubmitFlags): Promise<number> {
@@ -86,8 +87,14 @@ async function submit(operands: readonly string[], argv: readonly string[], flag
   if (file !== undefined && flags.workdir === undefined && flags.image === undefined) {
     writeError(`Tasks start in an empty folder, without your ${file}. To send this folder, add --workdir .\n`);
   }
-  const notes = [...submission.notes, ...submission.tasks.flatMap((task) => sweepNotes(task, submission))];
-  for (const note of [...new Set(notes)].slice(0, MAX_NOTES)) writeError(`${wrap(`Note: ${note}`, 80).join('\n')}\n`);
+  const notes = new Set([
+    ...submission.folders.flatMap(({ crlfScripts }) => (crlfScripts.length === 0 ? [] : crlfNote(crlfScripts))),
+    ...repeatedFlagNotes(argv),
+    ...submission.notes,
+    ...submission.tasks.flatMap((task) => sweepNotes(task, submission)),
+  ]);
+  for (const note of [...notes].slice(0, MAX_NOTES)) writeError(`${wrap(`Note: ${note}`, 80).join('\n')}\n`);
+  if (notes.size > MAX_NOTES) writeError(`... and ${countText(notes.size - MAX_NOTES, 'more note')}\n`);
   return await withSession(flags, (session) => send(session, submission, flags, words.length > 0));
 }
 

@@ -45,6 +45,16 @@ export const flagWords = (flags: TaskFlags): string[] =>
       .flatMap((value) => (typeof value === 'string' ? [flagName(flag), value] : flagName(flag))),
   );
 
+/** Most flags keep only their last value, but users who know `--data` expect `--output a --output b` to keep both. */
+export function repeatedFlagNotes(argv: readonly string[]): string[] {
+  const end = argv.indexOf('--');
+  const given = (end < 0 ? argv : argv.slice(0, end)).map((word) => word.split('=')[0]);
+  return TASK_FLAGS.filter((flag) => !isRepeatable(flag) && flag[2] !== 'switch')
+    .map(flagName)
+    .filter((name) => given.indexOf(name) !== given.lastIndexOf(name))
+    .map((name) => `${name} takes one value, so only the last one counts.`);
+}
+
 /** @throws UserError */
 export function lineOfFlags(flags: TaskFlags): Record<string, unknown> {
   const line: Record<string, unknown> = {};
@@ -68,9 +78,6 @@ function readFlag(flag: TaskFlag, flags: TaskFlags): unknown {
   if (value === undefined) return undefined;
   const list = typeof value === 'string' ? [value] : value;
   switch (flag[2]) {
-    case 'number':
-      // The parser of the line reports other values.
-      return typeof value === 'string' && /^\d{1,15}$/.test(value) ? Number(value) : value;
     case 'list':
       return list;
     case 'variables':
@@ -79,6 +86,7 @@ function readFlag(flag: TaskFlag, flags: TaskFlags): unknown {
       return Object.fromEntries(list.map(readSecret));
     case 'sweep':
       return readSweep(list);
+    case 'number':
     case 'switch':
     case undefined:
       return value;
