@@ -117,6 +117,8 @@ export interface LogCard {
   readonly text: string;
   /** Why the text is empty or incomplete. */
   readonly note: string;
+  /** What the node says about the execution. */
+  readonly notes: readonly string[];
 }
 
 export interface TaskDetails {

@@ -233,7 +233,12 @@ describe('the view of a task', () => {
     expect(log).toMatchObject({ execution: 1, note: 'These are the last 256 KiB.' });
     expect([log?.text.slice(0, 14), log?.text.slice(-6)]).toEqual(['an early line\n', '\n100%?']);
     expect(log?.text.length).toBeLessThan(256 * 1_024);
-    expect((await details('a')).log).toEqual({ execution: 2, text: '', note: 'The node has sent no output yet.' });
+    expect((await details('a')).log).toEqual({
+      execution: 2,
+      text: '',
+      note: 'The node has sent no output yet.',
+      notes: [],
+    });
     queue.put(liveLogKey(spec, 2), `${liveLogHeader({ part: 0, endByte: 7 })}second\n`);
     for (const reads of [1, 0]) {
       queue.nowMs += 10_000;

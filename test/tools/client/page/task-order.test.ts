@@ -1,6 +1,6 @@
 /** The results in the page's table, and the order of its rows. */
 import { expect, it } from 'vitest';
-import { logKey } from '../../../../core/tasks/queue/keys.js';
+import { logKey, notesKey } from '../../../../core/tasks/queue/keys.js';
 import { MAX_TAIL } from '../../../../core/tasks/queue/task.js';
 import type { Sort, TaskTable } from '../../../../tools/client/page/task-cards.js';
 import { numberOrText, sortedBy } from '../../../../tools/client/page/tasks/order.js';
@@ -8,7 +8,8 @@ import { attemptOf, FakeQueue, leaseOf } from '../tasks/fake-queue.js';
 import { ago, archive, openBoard, pythonTask, researchQueue } from './task-scene.js';
 
 const unfolded = [{ id: 'sweep', rows: 3 }];
-const names = ({ rows }: TaskTable): string => rows.flatMap(({ kind, name }) => (kind === 'more' ? [] : name)).join(' ');
+const names = ({ rows }: TaskTable): string =>
+  rows.flatMap(({ kind, name }) => (kind === 'more' ? [] : name)).join(' ');
 
 it.each([
   ['name', '', false, 'evaluate prepare sweep sweep-0 sweep-1 sweep-2 train'],
@@ -60,6 +61,18 @@ it('reads a long result from the log when it has arrived, and only once', async 
   queue.put(logKey(spec, 1), '{"other": 1}');
   await poll();
   expect(await table()).toMatchObject({ fields: ['loss', 'curve'], rows: [{ results: { 0: '0.25' } }] });
+});
+
+it('says that a result is carried over, and shows the notes of its execution', async () => {
+  const queue = new FakeQueue();
+  const carried = { lacks: [], needs: { memoryMiB: 1, gpuMemoryMiB: 0 } };
+  const spec = pythonTask('fit', { continues: { id: 'old', sources: [], carried } });
+  archive(queue, [{ spec, lease: leaseOf(spec, 'done', { tail: '1\n' }) }]);
+  queue.put(notesKey(spec, 1), 'One.\nTwo.\n');
+  expect(await (await openBoard(queue)).details('fit')).toMatchObject({
+    row: { reason: 'Carried over from old. It ran with the old files.' },
+    log: { text: '1', notes: ['One.', 'Two.'] },
+  });
 });
 
 it.each([

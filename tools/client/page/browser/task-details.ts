@@ -50,6 +50,7 @@ function drawLog(log: LogCard | null): void {
   const isAtEnd = box.scrollHeight - box.scrollTop - box.clientHeight < box.clientHeight / 10;
   setText(element('output-title'), log === null ? 'Log' : `Log of execution ${log.execution}`);
   setText(element('output-note'), log?.note ?? 'The task has not run yet.');
+  setText(element('output-notes'), log?.notes.join('\n') ?? '');
   setText(box, log?.text ?? '');
   box.hidden = box.textContent === '';
   if (isAtEnd || log?.execution !== drawnExecution) box.scrollTop = box.scrollHeight;

@@ -41,7 +41,7 @@ export const pageHtml = (script: string): string => `<!doctype html>
 <ul id="task-notes" class="soft"></ul>
 </figure>
 <div id="task-parts">
-<div id="output"><h3 id="output-title"></h3><p id="output-note" class="soft"></p><pre id="output-text" tabindex="0" role="region" aria-labelledby="output-title"></pre></div>
+<div id="output"><h3 id="output-title"></h3><p id="output-note" class="soft"></p><pre id="output-text" tabindex="0" role="region" aria-labelledby="output-title"></pre><p id="output-notes" class="soft"></p></div>
 <div><h3>Details</h3><dl id="task-facts"></dl><ul id="task-commands" aria-label="Commands for this task"></ul></div>
 </div>
 </div>

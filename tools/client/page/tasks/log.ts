@@ -4,9 +4,9 @@ import type { QueueStore } from '../../../../aws/tasks/store.js';
 import type { TaskView } from '../../../../aws/tasks/view.js';
 import { LOGS, logKey, notesKey } from '../../../../core/tasks/queue/keys.js';
 import { LIVE_LOG_BYTES } from '../../../../core/tasks/queue/live-log.js';
+import { parseNotes } from '../../../../core/tasks/queue/notes.js';
 import { showBytes } from '../../../../core/text/format.js';
 import { copyLog } from '../../tasks/logs.js';
-import { readNotes } from '../../tasks/notes.js';
 import { readableLog } from '../../tasks/readable-log.js';
 import type { LogCard } from '../task-cards.js';
 
@@ -52,7 +52,7 @@ export async function readLogEnd(
   const text = readableLog(bytes.toString('utf8', firstByte)).trimEnd();
   const empty = end === null ? 'The node has sent no output yet.' : 'The bucket has no log of this execution.';
   const note = isCut ? `These are the last ${showBytes(LIVE_LOG_BYTES)}.` : text === '' ? empty : '';
-  const hasNotes = own.some(({ key }) => key === notesKey(task, execution));
-  const notes = hasNotes ? await readNotes(store, task, execution) : [];
-  return { card: { execution, text, note: [note, ...notes].join(' ').trim() }, version };
+  const stored = own.find(({ key }) => key === notesKey(task, execution));
+  const notes = parseNotes((stored && (await store.get(stored.key)))?.body ?? '');
+  return { card: { execution, text, note, notes }, version };
 }

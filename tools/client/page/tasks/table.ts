@@ -259,6 +259,7 @@ async function arrayRow(name: string, group: TaskGroup, sources: RowSources): Pr
 
 async function reasonOf(task: TaskView, sources: RowSources): Promise<string> {
   if (task.state === 'failed') return failureText(task);
+  if (task.carriedFrom !== undefined) return `Carried over from ${task.carriedFrom}. It ran with the old files.`;
   if (task.overdue) return 'Its node failed, and another node will run it.';
   return `${troubleText(task)} ${task.state === 'waiting' ? await sources.waitText(task) : ''}`.trim();
 }
