@@ -12,11 +12,17 @@
 import { lstatSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { MIB } from '../../../core/units.js';
-import type { Found } from './workdir-files.js';
 
 export const RECORDS_FOLDER = '.snakemake';
 
-export interface SnakemakeRecord extends Found {
+interface LocalFile {
+  /** This is relative to the working folder, with `/` separators. */
+  readonly path: string;
+  readonly source: string;
+  readonly bytes: number;
+}
+
+export interface SnakemakeRecord extends LocalFile {
   /** The output that the record describes, relative to the working folder. It is null for a database or a backup. */
   readonly output: string | null;
 }
@@ -34,7 +40,7 @@ export const mentionsSnakemake = (texts: readonly string[]): boolean =>
  * count too, because a change of a temp() file's rule repeats the jobs that have read it.
  * @param folder the path of a `.snakemake` folder, relative to `root`
  */
-export function recordsIn(root: string, folder: string, sent: readonly Found[]): SnakemakeRecord[] {
+export function recordsIn(root: string, folder: string, sent: readonly LocalFile[]): SnakemakeRecord[] {
   const records = RECORDS.flatMap((name) =>
     filesAt(root, `${folder}/${name}`).map((file) => ({ ...file, output: outputOf(folder, file.path) })),
   );
@@ -44,11 +50,11 @@ export function recordsIn(root: string, folder: string, sent: readonly Found[]):
 }
 
 /** Follows no link. Records that the user cannot read are of no use to a plain run either. */
-function filesAt(root: string, path: string): Found[] {
+function filesAt(root: string, path: string): LocalFile[] {
   const source = join(root, path);
   try {
     const stats = lstatSync(source);
-    if (!stats.isDirectory()) return stats.isFile() ? [{ path, source, bytes: stats.size, exception: 'records' }] : [];
+    if (!stats.isDirectory()) return stats.isFile() ? [{ path, source, bytes: stats.size }] : [];
     return readdirSync(source)
       .sort()
       .flatMap((name) => filesAt(root, `${path}/${name}`));
@@ -67,7 +73,7 @@ function outputOf(folder: string, record: string): string | null {
 }
 
 /** Returns the paths of the files, and those of the folders above them, which can be directory() outputs. */
-export function withFolders(files: readonly Pick<Found, 'path'>[]): Set<string> {
+export function withFolders(files: readonly Pick<LocalFile, 'path'>[]): Set<string> {
   const paths = new Set<string>();
   for (const { path } of files) {
     for (let end = path.length; end > 0; end = path.lastIndexOf('/', end - 1)) paths.add(path.slice(0, end));
@@ -79,11 +85,11 @@ export function withFolders(files: readonly Pick<Found, 'path'>[]): Set<string> 
  * Returns the end of a sentence if an output is sent without its record, and is incomplete or older than the workflow's
  * definition. Otherwise, it returns null.
  */
-export function findStaleOutput(records: readonly SnakemakeRecord[], sent: readonly Found[]): string | null {
+export function findStaleOutput(records: readonly SnakemakeRecord[], sent: readonly LocalFile[]): string | null {
   const paths = withFolders(sent);
   const lacking = records.filter(({ path, output }) => !paths.has(path) && output !== null && paths.has(output));
   if (lacking.length === 0) return null;
-  const timeOf = ({ source }: Found): number => statSync(source).mtimeMs;
+  const timeOf = ({ source }: LocalFile): number => statSync(source).mtimeMs;
   const outputs = new Set(records.map(({ output }) => output));
   const [edited] = sent
     .filter(({ path }) => DEFINITION.test(path) && !outputs.has(path))
@@ -100,7 +106,7 @@ export function findStaleOutput(records: readonly SnakemakeRecord[], sent: reado
  * A task starts with an empty output folder. If a rule has that folder as its output, Snakemake finds nothing to do.
  * Returns the end of a sentence if the command would end like that, and otherwise null. resume.py has no such problem.
  */
-export function findSkippedRule(command: string, output: string, sent: readonly Found[]): string | null {
+export function findSkippedRule(command: string, output: string, sent: readonly LocalFile[]): string | null {
   const isDirect = /^((ba)?sh -\w*c )?(exec )?(\S*python[\d.]* -m |\S*\/)?snakemake(\s|$)/.test(command);
   const isForced = /\s(-[a-zA-Z]*[fFR]\b|--force|--delete-all-output|-d\b|--directory)/.test(command);
   if (!isDirect || isForced) return null;

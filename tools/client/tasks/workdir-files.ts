@@ -52,7 +52,7 @@ export interface Selection {
   /** The folders that no rule excludes, each before those in it. */
   readonly folders: string[];
   /** Snakemake's records about `files`, and whether `.synktiignore` excludes each. */
-  readonly records: (SnakemakeRecord & { readonly isExcluded: boolean })[];
+  readonly records: (Found & SnakemakeRecord & { readonly isExcluded: boolean })[];
 }
 
 interface Rules {
@@ -95,7 +95,8 @@ export function selectFiles(root: string, used: readonly string[] = []): Selecti
   visit(walk, root, [...rulesOf(root), ...rulesAbove(root)], null);
   for (const [folder, rules] of walk.recordFolders) {
     for (const record of recordsIn(root, folder, walk.files)) {
-      walk.records.push({ ...record, isExcluded: verdictOn(record.source, false, rules, 'own') === 'ignored' });
+      const isExcluded = verdictOn(record.source, false, rules, 'own') === 'ignored';
+      walk.records.push({ ...record, exception: 'records', isExcluded });
     }
   }
   return walk;
