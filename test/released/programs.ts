@@ -47,7 +47,11 @@ export async function loadRelease(commit: string, folder: string): Promise<Relea
     programs.set([path, ...args].join(' '), (app, synkti) => void run({ app, synkti, argv: ['', '', ...args] }));
   }
   for (const [name, source] of appsInPages(folder)) {
-    const run = await load('app.ts', source);
+    // The tutorials use the files that `synkti init` puts beside their apps.
+    const inProject = source.replace(/(?<=FileSource\.asset\()'(\w+)'/g, (_, path) =>
+      JSON.stringify(join(folder, 'examples/init', path)),
+    );
+    const run = await load('app.ts', inProject);
     programs.set(name, (app, synkti) => void run({ app, synkti }));
   }
   const files = readdirSync(join(folder, 'examples/cdk'), { recursive: true, encoding: 'utf8' });
