@@ -264,8 +264,7 @@ async function reasonOf(task: TaskView, sources: RowSources): Promise<string> {
   return `${troubleText(task)} ${task.state === 'waiting' ? await sources.waitText(task) : ''}`.trim();
 }
 
-function troubleText({ state, lease, carriedFrom }: TaskView): string {
-  if (carriedFrom !== undefined) return `It is carried over from ${carriedFrom}, and ran with the old files.`;
+function troubleText({ state, lease }: TaskView): string {
   if (state !== 'running' && state !== 'waiting') return '';
   const failures = lease?.failures ?? 0;
   const parts = [
