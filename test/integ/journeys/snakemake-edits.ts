@@ -79,7 +79,7 @@ rule edited:
 rule killed:
     input: "work/kept"
     output: "work/killed"
-    shell: START + "echo half > {output}; while [ -e $NOTES.kill ]; do ls .snakemake/incomplete/* && kill -KILL 0; done; echo whole > {output}"
+    shell: START + "echo half > {output}; while [ -e $NOTES.kill ]; do ls .snakemake/incomplete/* && kill -KILL $PPID $$; done; echo whole > {output}"
 
 rule kept:
     output: "work/kept"
@@ -132,12 +132,8 @@ class Twins {
   }
 
   checkResults(id: string): void {
-    const different = this.shell(
-      'plain',
-      `synkti tasks get ${id} ../got > ../got.log 2>&1; diff -r results ../got`,
-      null,
-    );
-    check(different === '', `the results of ${id} equal those of the plain run`, different);
+    const output = this.shell('plain', `synkti tasks get ${id} ../got && diff -r results ../got && echo equal`, null);
+    check(/^equal$/m.test(output), `the results of ${id} equal those of the plain run`, output);
   }
 }
 
@@ -178,10 +174,7 @@ async function interrupt(user: User, flow: Twins, id: string, flags: string): Pr
 function continueLocalRun(user: User): void {
   const flow = new Twins(user, 'stale', STALE);
   for (const twin of ['task', 'plain']) {
-    flow.shell(
-      twin,
-      'snakemake --cores 1 work/edited; touch $NOTES.kill; setsid -w snakemake --cores 1; rm $NOTES.kill',
-    );
+    flow.shell(twin, 'snakemake --cores 1 work/edited; touch $NOTES.kill; snakemake --cores 1; rm $NOTES.kill');
     flow.takeJobs(twin);
   }
   flow.edit('config.yaml', '3', '5');
