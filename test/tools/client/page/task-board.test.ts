@@ -219,7 +219,7 @@ describe('the view of a task', () => {
     queue.hold(leaseOf(spec, 'done', { tail: '42\n' }));
     queue.put(notesKey(spec, 1), 'One note.\nAnother.\n');
     const { log } = await (await openBoard(queue)).details('a');
-    expect(log).toEqual({ execution: 1, text: '42', note: 'One note. Another.' });
+    expect(log).toEqual({ execution: 1, text: '42', note: '', notes: ['One note.', 'Another.'] });
   });
 
   it('shows the log of each execution, and only the end of a long one', async () => {
