@@ -52,6 +52,8 @@ export async function openLab() {
   const reader = queueReader(store, LEASE_MS);
   let host: TasksHost | null = null;
   let count = 0;
+  /** A test that has timed out must not go on to capture the output of the next one. */
+  const closed = new AbortController();
 
   function startNode(): TasksHost {
     const clock = systemClock();
@@ -96,6 +98,7 @@ export async function openLab() {
   }
 
   async function synkti(...words: readonly string[]): Promise<Ran> {
+    closed.signal.throwIfAborted();
     const printed = { stdout: '', stderr: '' };
     const spies = (['stdout', 'stderr'] as const).map((name) =>
       vi.spyOn(process[name], 'write').mockImplementation((chunk) => {
@@ -128,7 +131,7 @@ export async function openLab() {
 
   /** Waits until each task has been archived, waits in vain, or meets the condition. Returns the latest runs by ID. */
   async function settle(isSettled = (_: TaskView): boolean => false): Promise<Map<string, TaskView>> {
-    for (; ; await sleep(30)) {
+    for (; ; await sleep(30, undefined, { signal: closed.signal })) {
       const { tasks } = await reader.read();
       const hasEnded = (task: TaskView): boolean => isFinal(task.state) && task.spec !== null;
       if (tasks.every((task) => hasEnded(task) || isStuck(task) || isSettled(task))) {
@@ -166,6 +169,7 @@ export async function openLab() {
     },
 
     async close(): Promise<void> {
+      closed.abort();
       await host?.close();
       transfer.close();
       await bucket.close();

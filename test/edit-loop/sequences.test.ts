@@ -1,5 +1,5 @@
 /** Random sequences of a researcher's commands: see player.ts. SYNKTI_TEST_SEEDS=7,8 plays other seeds. */
-import { it } from 'vitest';
+import { it, onTestFinished } from 'vitest';
 import { runs } from '../campaign.js';
 import { openLab } from './lab.js';
 import { Player } from './player.js';
@@ -9,13 +9,12 @@ const SEEDS =
 
 it.each(SEEDS)('gives the results of the model, or says why not, with the seed %i', async (seed) => {
   const lab = await openLab();
+  onTestFinished(() => lab.close());
   const player = new Player(lab, seed);
   try {
     await player.play(runs(4, 8));
   } catch (error) {
     if (error instanceof Error) error.message += `\n\nSeed ${seed}:\n${player.commands.join('\n')}`;
     throw error;
-  } finally {
-    await lab.close();
   }
 });

@@ -47,8 +47,7 @@ export class GrowingFiles {
     if (earlier !== undefined && hasSameMetadata(earlier.file, file)) return earlier;
     const isLonger =
       earlier !== undefined && identityOf(earlier.file) === identityOf(file) && earlier.file.bytes < file.bytes;
-    const hasGrown =
-      isLonger && earlier.digest !== null && earlier.digest === this.#digestAt(earlier.file.bytes, file);
+    const hasGrown = isLonger && earlier.digest !== null && earlier.digest === this.#digestAt(earlier.file.bytes, file);
     return { file, digest: this.#digestAt(file.bytes, file), sinceNs: hasGrown ? earlier.sinceNs : file.changedNs };
   }
 

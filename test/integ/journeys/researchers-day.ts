@@ -1,6 +1,6 @@
 /**
  * A researcher edits and resubmits a script, sweeps eight values, finds the one that failed, repairs it, and downloads
- * all results. Each command comes from docs/tasks.md, or from the output of the command before it. This journey runs on
+ * all results. A second sweep has a successor. Each command comes from docs/tasks.md, or from the output of the command before it. This journey runs on
  * the cluster of training.ts.
  */
 import { readFileSync } from 'node:fs';
@@ -54,9 +54,9 @@ export function researchersDay(user: User): void {
   check(/^sweep-7 +done .* LR=0.0001 SEED=2$/m.test(list), 'tasks list shows the values of each index', list);
 
   user.edit(SCRIPT, [['raise ValueError', 'print']]);
-  const repair = run(fromOutput(run(sweep, 2), '--array'));
-  check(/^1 task in the queue/m.test(repair), 'the repair runs only the failed task', repair);
-  const tables = run(fromManual('get sweep results'), 1) + run(fromManual('get sweep-v2 results'));
+  const repair = run(fromOutput(run(sweep, 2), '--continue'));
+  check(/carried over .*\(7\)/.test(repair), 'the repair keeps the seven results', repair);
+  const tables = run(fromManual('get sweep-v2 results'));
   const combinations = ['0.1', '0.01', '0.001', '0.0001'].flatMap((rate) => ['1', '2'].map((seed) => [rate, seed]));
   const isComplete = combinations.every(
     ([rate, seed], index) =>
@@ -64,4 +64,33 @@ export function researchersDay(user: User): void {
       tables.includes(`results/${index}  LR=${rate} SEED=${seed}\n`),
   );
   check(isComplete, 'each of the eight folders has the result of the values that tasks get names', tables);
+  pickBest(user, run);
+}
+
+/** The best of the nine values is among the three that fail at first. */
+const SCORE = `import json, os
+
+depth, width = int(os.environ["DEPTH"]), int(os.environ["WIDTH"])
+assert depth != 2
+result = json.dumps({"loss": abs(depth - 2) + abs(width - 3)})
+open("out/result.json", "w").write(result)
+print(result)
+`;
+
+const BEST = `import json, os
+
+inputs = json.load(open(os.environ["SYNKTI_INPUTS_FILE"]))
+loss = lambda one: json.load(open(f"{os.environ['SYNKTI_DATA_DIR']}/{one['path']}/result.json"))["loss"]
+print("best of", len(inputs), *min(inputs, key=loss)["values"].values())
+`;
+
+function pickBest(user: User, run: (command: string, code?: number) => string): void {
+  user.write(`${FOLDER}/grid/score.py`, SCORE);
+  user.write(`${FOLDER}/grid/best.py`, BEST);
+  const flags = '--each DEPTH=1,2,3 --each WIDTH=1,2,3 --workdir grid --output out --retries 0 --wait';
+  const failed = run(`synkti submit --id grid ${flags} -- python3 score.py`, 1);
+  user.edit(`${FOLDER}/grid/score.py`, [['assert depth != 2', '']]);
+  run(fromOutput(failed, '--continue'));
+  const best = run('synkti submit --data task:grid-v2 --workdir grid --wait -- python3 best.py');
+  check(/^best of 9 2 3$/m.test(best), 'the successor of a repaired sweep picks the best of all nine', best);
 }

@@ -84,7 +84,9 @@ describe.concurrent('a task that is done', () => {
   });
 
   it('has credentials in its output, whose deletion leaves the rest complete', async (context) => {
-    const { cluster, store, lease, get, files } = await run(context, 'echo secret > .netrc; echo w > model', { output: '.' });
+    const { cluster, store, lease, get, files } = await run(context, 'echo secret > .netrc; echo w > model', {
+      output: '.',
+    });
     const credentials = { files: 1, paths: ['.netrc'] };
     context.expect(lease?.output).toMatchObject({ files: 2, credentials });
     context.expect((await get('output')).exposures).toMatchObject([{ credentials, isWhole: false }]);

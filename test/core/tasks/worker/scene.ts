@@ -1,7 +1,7 @@
 /** One worker with the times of a real node, and a bucket that responds immediately. The test plays the host. */
 
 import { leaseKey, manifestKey, openKey } from '../../../../core/tasks/queue/keys.js';
-import type { Lease, TaskSpec } from '../../../../core/tasks/queue/task.js';
+import type { CheckpointRef, Lease, TaskSpec } from '../../../../core/tasks/queue/task.js';
 import { executionKey, joinExtras, parseUsageReport, usagePrefix } from '../../../../core/tasks/queue/usage-report.js';
 import type { CheckpointOrigin, Restart, WorkerEffect, WorkerEvent } from '../../../../core/tasks/worker/port.js';
 import type { Capacity } from '../../../../core/tasks/worker/state.js';
@@ -23,6 +23,8 @@ export class Scene {
   origin: CheckpointOrigin | undefined;
   /** What it reports about an image that it could not continue. */
   restart: Restart | undefined;
+  /** The checkpoint that the host copies for the next execution that starts without one. */
+  inherited: CheckpointRef | undefined;
   /** If false, the test sends `files-kept` itself. */
   keepsFilesAtOnce = true;
   #seen = 0;
@@ -80,6 +82,10 @@ export class Scene {
         this.bench.send({ type: 'files-kept', task: effect.task, fencingToken: effect.fencingToken });
       } else if (effect?.type === 'run-task') {
         const { spec, fencingToken } = effect;
+        if (effect.restore === null && this.inherited !== undefined) {
+          const task = `${spec.id}.${spec.run}`;
+          this.bench.send({ type: 'checkpoint-inherited', task, fencingToken, checkpoint: this.inherited });
+        }
         const origin = this.origin === undefined ? {} : { origin: this.origin };
         this.bench.send({
           type: 'task-started',

@@ -68,7 +68,12 @@ const saves = (progress: number, ...minutes: number[]): Pick<Attempt, 'checkpoin
 const TRACEBACK =
   'step 3, loss nan\nTraceback (most recent call last):\n  File "train.py", line 9\nValueError: loss is NaN\n';
 
-const LOSSES = new Map([[0, 10.5], [1, 9.25], [3, 2e-7], [4, 0.31234567]]);
+const LOSSES = new Map([
+  [0, 10.5],
+  [1, 9.25],
+  [3, 2e-7],
+  [4, 0.31234567],
+]);
 
 /** A task that was interrupted twice, a sweep with one failure, a task that waits, and one that is done. */
 export function researchQueue(): FakeQueue {
@@ -93,10 +98,10 @@ export function researchQueue(): FakeQueue {
   archive(
     queue,
     [...LOSSES].map(([index, loss]) => {
- const attempts = [attemptOf(1, { startedMs: ago(19), endedMs: ago(15 - index), end: 'done' })];
- const tail = `step 100\n${JSON.stringify({ loss, eval: { accuracy: 0.9 + index / 100 } })}\n`;
- return { spec: member(index), lease: leaseOf(member(index), 'done', { attempts, tail }) };
- }),
+      const attempts = [attemptOf(1, { startedMs: ago(19), endedMs: ago(15 - index), end: 'done' })];
+      const tail = `step 100\n${JSON.stringify({ loss, eval: { accuracy: 0.9 + index / 100 } })}\n`;
+      return { spec: member(index), lease: leaseOf(member(index), 'done', { attempts, tail }) };
+    }),
   );
   const failure = { attempts: [attemptOf(1, { end: 'failed', endedMs: ago(4), exitCode: 1 })], tail: TRACEBACK };
   archive(queue, [{ spec: member(2), lease: leaseOf(member(2), 'failed', failure) }]);

@@ -72,7 +72,11 @@ describe.skipIf(BROWSER === null)('the tasks on the live page', { tags: 'browser
     const heading = page.getByRole('button', { name: 'loss', exact: true });
     await heading.click();
     await expect.poll(members).toBe('sweep-3 sweep-4 sweep-1 sweep-0');
-    expect(await page.locator('.member').nth(1).locator('.result, .duration').allTextContents()).toEqual(['0.312346', '0.94', '8m']);
+    expect(await page.locator('.member').nth(1).locator('.result, .duration').allTextContents()).toEqual([
+      '0.312346',
+      '0.94',
+      '8m',
+    ]);
     expect(await overflow()).toBeLessThanOrEqual(0);
     await page.keyboard.press('Enter');
     await expect.poll(members).toBe('sweep-0 sweep-1 sweep-4 sweep-3');

@@ -115,6 +115,23 @@ describe('a time limit', () => {
 });
 
 describe('a checkpoint', () => {
+  it('that a continued task has copied is its first save, and does not count against its time limit', () => {
+    const scene = new Scene({ id: 'other' });
+    const inherited = refOf(1, 500_000);
+    scene.inherited = inherited;
+    const spec = { ...scene.spec, id: 'a', timeLimitMs: 300_000 };
+    Object.assign(scene, { spec });
+    scene.submit(spec);
+    scene.pass(100_000);
+    expect(scene.lease).toMatchObject({ checkpoint: inherited, inheritedMs: 500_000 });
+    scene.exit(1);
+    scene.pass(100_000);
+    expect(scene.effects('run-task').at(-1)).toMatchObject({ fencingToken: 2, restore: inherited });
+    expect(scene.effects('stop-task')).toEqual([]);
+    scene.pass(200_000);
+    expect(scene.effects('stop-task')).toMatchObject([{ task: 'a.1', fencingToken: 2 }]);
+  });
+
   it('that the task confirmed is never replaced by a folder without a marker', () => {
     const scene = new Scene(RETRY, { isConfirmed: true, otherState: null });
     scene.pass(1_300_000);

@@ -3,7 +3,6 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { OUTPUTS } from '../../core/tasks/queue/keys.js';
-import { LONG } from '../campaign.js';
 import { type Lab, MARK, openLab } from './lab.js';
 
 let lab: Lab;
@@ -82,9 +81,7 @@ it('gives a whole sweep, whose members are matched by their values, and says whi
   expect((await lab.get('t-1')).files).toEqual({ v: 'a1 2 2\n' });
 });
 
-it('continues an array of a file by its indexes, behind a gate, and starts over on request', {
-  skip: !LONG,
-}, async () => {
+it('continues an array of a file by its indexes, behind a gate, and starts over on request', async () => {
   lab.write({ broken: '1\n3\n' });
   await submit('--id s --array 0-3');
   lab.write(FIX);
@@ -101,7 +98,7 @@ it('continues an array of a file by its indexes, behind a gate, and starts over 
   expect(await results('u')).toEqual(['0/v 0 1 1', '1/v 1 2 2', '2/v 2 1 1', '3/v 3 2 2', '4/v 4 2 2']);
 });
 
-it('remembers the changes that a member has missed in an earlier round', { skip: !LONG }, async () => {
+it('remembers the changes that a member has missed in an earlier round', async () => {
   await submit('--id s --each X=a,b');
   await submit('--id t --continue s --each X=a,b --env A=1');
   lab.write(FIX);
@@ -109,9 +106,7 @@ it('remembers the changes that a member has missed in an earlier round', { skip:
   expect(await results('u')).toEqual(['0/v a 1 1', '1/v b 1 2']);
 });
 
-it('runs a member again whose output had another name, and refuses what would run nothing', {
-  skip: !LONG,
-}, async () => {
+it('runs a member again whose output had another name, and refuses what would run nothing', async () => {
   await submit('--id s --each X=a,c');
   lab.write(FIX);
   expect((await submit('--id t --continue s --each X=a,c')).said).toContain(
@@ -127,7 +122,7 @@ it('runs a member again whose output had another name, and refuses what would ru
   expect(await results('t')).toEqual(['0/v a 2 2', '1/v c 2 2']);
 });
 
-it('fails a carried member whose output is gone', { skip: !LONG }, async () => {
+it('fails a carried member whose output is gone', async () => {
   await submit('--id s --each X=a,b');
   await lab.bucket.store.remove([`${OUTPUTS}s-0.1/1/v`]);
   lab.write(FIX);
@@ -138,7 +133,7 @@ it('fails a carried member whose output is gone', { skip: !LONG }, async () => {
   });
 });
 
-it('copies a large output in parts, with its checksum and its mode', { skip: !LONG }, async () => {
+it('copies a large output in parts, with its checksum and its mode', async () => {
   lab.write({ 'run.sh': `${PROGRAM}\nhead -c 17000000 /dev/urandom > "out/a b+%"; chmod +x out/a*` });
   await submit('--id s --each X=a,b');
   await submit('--id t --continue s --each X=a,b');

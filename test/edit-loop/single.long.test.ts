@@ -1,11 +1,15 @@
 /** `submit --continue` of one task. The truth is the plain run: edit the files in the old directory, and run it again. */
+
 import { spawnSync } from 'node:child_process';
 import { readFileSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { CHECKPOINTS } from '../../core/tasks/queue/keys.js';
+import type { TaskSpec } from '../../core/tasks/queue/task.js';
 import { wallMs } from '../../core/time.js';
+import { submissionOf } from '../../tools/client/tasks/submission.js';
+import { checkpointOf, leaseOf } from '../tools/client/tasks/fake-queue.js';
 import { type Files, filesIn, type Lab, MARK, openLab } from './lab.js';
 
 let lab: Lab;
@@ -133,6 +137,14 @@ describe('with --checkpoint .', () => {
     await lab.settle();
     expect((await lab.get('new')).files.ran).toBe('in/a\nin/b\nin/c\n');
   });
+});
+
+it('refuses an image of suspend', async () => {
+  const spec = submissionOf([{ id: 'old', command: ['true'], suspend: true }]).tasks[0] as TaskSpec;
+  await lab.bucket.archive(spec, leaseOf(spec, 'failed', { checkpoint: checkpointOf(spec) }));
+  const { code, said, advice } = await lab.synkti('submit', '--continue', 'old', '--', 'true');
+  expect([code, advice.map(([verb]) => verb)]).toEqual([2, ['tasks', 'submit']]);
+  expect(said).toContain('"old" has saved an image of "suspend".');
 });
 
 describe('with a checkpoint folder', () => {
