@@ -146,7 +146,9 @@ function writePhase(state: Writable<'phaseTag' | 'calls'>, step: Step): void {
   if (isNewDrain && !omitsOtherTags) {
     const wasWarned =
       leaving.cause === 'superseded' && spec.policy.rebalance === 'replace' && interruption.risk?.cause === 'rebalance';
-    tags[TAG.drain] = drainTag({ ...leaving, hasServed: phaseTag.hasServed, wasWarned });
+    // A node that served before its agent restarted has shown that its zone works.
+    const hasServed = phaseTag.hasServed || state.repair.hasServedBefore;
+    tags[TAG.drain] = drainTag({ ...leaving, hasServed, wasWarned });
   }
   const onResponse = (node: Writable<'phaseTag'>, outcome: Outcome, { nowMs }: Step): void => {
     const { phaseTag } = node;
