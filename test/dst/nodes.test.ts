@@ -113,9 +113,21 @@ describe('the checks report', () => {
       /No silence: slot \d does not serve/,
     ],
     [
+      'a slot that stays empty during a fault that hits no node',
+      `${ALONE}25s cut-off slot=99 for=4h\n25s shortage zone=c for=4h\n30s crash`,
+      without((e) => isCall(e, 'launch')),
+      /At 1\dm.*Progress: slot \d does not serve/,
+    ],
+    [
+      'a node that leaves a slot that the cluster has got back long ago',
+      'cluster nodes=2\n1m scale nodes=1\n3m scale nodes=2\n10m drain slot=1',
+      (e) => (e.type === 'log' && e.code === 'leaving' ? [{ ...e, fields: { cause: 'scale-in' } }] : [e]),
+      /At 10m.*leaves a slot that the cluster requires/,
+    ],
+    [
       'a replica that never starts',
-      REPLICAS,
-      without((e) => e.type === 'start-workload' && e.name === 'beta'),
+      `${REPLICAS}3m deploy replicas=2,3`,
+      (e, _, { queue }) => (e.type === 'start-workload' && queue.nowMs > 180_000 ? [] : [e]),
       /replicas serve instead of/,
     ],
     [
@@ -159,12 +171,12 @@ describe('the checks report', () => {
     ],
     [
       'a replacement that asks for all pools, as earlier releases do',
-      'aws functions=requests\n90s interrupt zone=a\nend expect launches-into-reclaimed-pools since=90s = 0',
+      'aws functions=requests\n90s interrupt zone=a',
       (e, _, { spec }) =>
         e.type === 'call' && e.call.op === 'launch'
           ? [{ ...e, call: { op: 'launch', request: { ...e.call.request, overrides: spec.launch.pools } } }]
           : [e],
-      /launches-into-reclaimed-pools/,
+      /starts in the pool that EC2 is reclaiming/,
     ],
   ];
   it.each(LONG ? cases : cases.slice(0, 5))('%s', (_, story, tamper, problem) =>

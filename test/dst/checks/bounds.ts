@@ -1,5 +1,5 @@
 /**
- * How long each kind of trouble may last after the last command or passing fault. Each bound is the sum of the documented
+ * How long each kind of trouble may last after the last change of the world. Each bound is the sum of the documented
  * timeouts on the slowest way out. None is fitted to what runs have shown.
  */
 import { NODE_TIMINGS } from '../../../core/node/timings.js';
@@ -44,12 +44,23 @@ export function boundsOf(setup: Setup) {
     /** Agents give up a node that hangs, and then a replacement that never joins. */
     lossMs: unresponsiveTimeoutMs + bootTimeoutMs + setup.launchDelayMs,
     fillMs,
+    /** The same if faults have hit only so many nodes of the slot. Launches pause after the second failure. */
+    refillMs: (illNodes: number): number =>
+      Math.min(
+        fillMs,
+        node.specPollMs + reconcileMs + startMs + illNodes * failedNodeMs + (illNodes > 1 ? bootTimeoutMs : 0),
+      ),
+    /** If several nodes are sick, the next one waits for its canary and for the test. After a failed one, they all pause. */
+    canaryMs: (hasFailed: boolean): number =>
+      bootTimeoutMs / 2 + node.recheckMs + 3 * node.provingMs + drainMs + (hasFailed ? 5 * bootTimeoutMs : 0),
+    /** A task worker fails to read the queue five times, and its node writes that into a tag. */
+    reportMs: (5 * (worker.maxQueueAgeMs + RETRY_MS)) / 2 + node.tagIntervalMs + setup.describeLagMs,
     /** Two nodes share a slot until the newer one has served or failed, and one of them has drained. */
     handoverMs,
     /** From the end of one voluntary replacement to the end of the next. */
     replacementMs: node.specPollMs + reconcileMs + handoverMs + startMs,
     /** The size follows the spec, the schedule, or the load. */
-    resizeMs: node.specPollMs + reconcileMs + cooldownMs + node.queueKnownMs,
+    resizeMs: node.specPollMs + reconcileMs + cooldownMs + setup.scaleOutMs + node.queueKnownMs,
     /** An idle node outlasts the cooldown, perhaps again under another deciding node, and then drains. */
     idleMs: longestIdleMs + cooldownMs + node.queueKnownMs + reconcileMs + AGENT_GRACE_MS + idleDrainMs,
     /** In a drain that can wait, a task gets its stop timeout after the notification, and again after SIGTERM. */
@@ -57,15 +68,13 @@ export function boundsOf(setup: Setup) {
     /** No node makes way for a size that EC2 has refused within this time. */
     distrustMs: 30 * MINUTE_MS,
     /** A lease expires, the task backs off and waits for its turn, an idle node makes way, and a new one serves. */
-    taskStartMs: leaseMs + worker.maxBackoffMs + worker.starvationMs + cooldownMs + drainMs + fillMs,
+    taskStartMs: leaseMs + worker.maxBackoffMs + worker.starvationMs + cooldownMs + setup.scaleOutMs + drainMs + fillMs,
     /** In addition to the work itself: a restore, the uploads, and their retries. */
     taskEndMs: drainMs + worker.maxBackoffMs + 5 * RETRY_MS,
     /** A task that has ended is archived by its holder, or by another node after the lease has expired. */
     archiveMs: leaseMs + 2 * orphanGraceMs(worker) + worker.maxQueueAgeMs + reconcileMs + 5 * RETRY_MS,
     /** A node that has been given up runs beside the one that takes its place. */
     overLimitMs: 2 * MINUTE_MS,
-    /** A zone counts as broken while EC2 lists its failed node. Then the reconciler moves one node per run. */
-    balanceMs: setup.visibleMs + 4 * reconcileMs + failedNodeMs,
   };
 }
 

@@ -3,13 +3,16 @@
  *
  *     Progress     Tasks start, slots serve, and what a user has asked for completes, if EC2 and a version allow it.
  *     No waste     No node stays idle, cordoned, or double. Launches and calls are bounded, and the limits hold.
- *     No harm      Synkti never ends a healthy node in favor of one that is not.
- *     No silence   If work waits or a service is degraded for good, `synkti status` names a cause.
+ *                  On-Demand nodes start only without Spot capacity, and return to Spot.
+ *     No harm      Synkti never takes a service below its healthy size, and accepts no defective version.
+ *     Redundancy   Nodes spread over zones and pools, and the On-Demand base stays.
+ *     No silence   If work waits or a service is degraded for good, `synkti status` names the true cause.
  *
- * Every ten seconds, they list what is not as it should be. A run ends when that list is empty, or explained by the status.
+ * Every ten seconds, they list what is not as it should be. A run ends when each entry of that list has a cause in the
+ * world (causes.ts) that the status names.
  */
 import type { SizeRecord } from '../../../core/scaling/size.js';
-import { type Spec, slotsOf } from '../../../core/spec/spec.js';
+import { slotsOf } from '../../../core/spec/spec.js';
 import { HOUR_MS, MINUTE_MS } from '../../../core/units.js';
 import type { Issue } from '../../../tools/client/view/view.js';
 import { timeText } from '../story/words.js';
@@ -19,12 +22,16 @@ import type { Node } from '../world/node.js';
 import type { World } from '../world/world.js';
 import { type Bounds, boundsOf, callsPerMinute, launchesPerSlotAndHour } from './bounds.js';
 import type { Concern } from './concern.js';
+import { Disturbances } from './disturbances.js';
 import { healingConcerns } from './healing.js';
+import { LaunchChecks } from './launches.js';
 import { LeaseChecks } from './leases.js';
 import { NodeChecks } from './nodes.js';
 import { serviceConcerns } from './service-concerns.js';
+import { checkClaims, illnessConcerns } from './status.js';
 import { workingPools } from './supply.js';
 import { taskConcerns } from './task-concerns.js';
+import { VersionChecks } from './versions.js';
 import { Violation } from './violation.js';
 
 const INTERVAL_MS = 10_000;
@@ -48,6 +55,9 @@ function hasLongTask(machine: Machine): boolean {
 export class Checks {
   readonly nodes: NodeChecks;
   readonly leases: LeaseChecks;
+  readonly launches: LaunchChecks;
+  readonly versions: VersionChecks;
+  readonly disturbances: Disturbances;
   /** False after any fault but a lost node, message, or call, or a brief shortage. Recovery from those has tighter bounds. */
   hasOnlyLosses = true;
   /** False after someone has deleted the records, so that a writer may not know the last size. */
@@ -65,7 +75,6 @@ export class Checks {
   #starts = 0;
   #statusMs = 0;
   #issues: readonly Issue[] = [];
-  #proven: Spec | null = null;
   #nextMs = INTERVAL_MS;
   #window = { startMs: 0, calls: 0, allowed: 0 };
 
@@ -74,6 +83,20 @@ export class Checks {
     this.#bounds = boundsOf(world.setup);
     this.nodes = new NodeChecks(world);
     this.leases = new LeaseChecks(world);
+    this.versions = new VersionChecks(world);
+    this.disturbances = new Disturbances(world.queue);
+    this.launches = new LaunchChecks(world);
+  }
+
+  /** A fault or a command has begun or ended. */
+  onChange(hit?: readonly Node[]): void {
+    this.disturbances.onChange(hit);
+    this.launches.observe();
+  }
+
+  /** True if a fault can explain why this node has not done its job. */
+  wasHarmed({ lastIllMs, wasHit, launchedMs }: Node): boolean {
+    return lastIllMs !== null || wasHit || this.disturbances.lastBlindMs >= launchedMs;
   }
 
   async runUntil(untilMs: number): Promise<void> {
@@ -106,7 +129,9 @@ export class Checks {
     this.#checkOscillation();
   }
 
-  onLaunch({ slot, launchedMs, launchedBy }: Node): void {
+  onLaunch(launched: Node): void {
+    const { slot, launchedMs, launchedBy } = launched;
+    this.launches.onLaunch(launched);
     const { nodes, setup, machines } = this.#world;
     for (const machine of machines.filter(({ node }) => node.slot === slot)) {
       const isOptional = launchedBy === 'reconciler' || machine.node.record.rebalanceNoticeMs !== null;
@@ -162,42 +187,49 @@ export class Checks {
   async #checkConcerns(): Promise<void> {
     const world = this.#world;
     const { nowMs } = world.queue;
-    if (world.verdict === 'proven') this.#proven = world.spec;
-    // Nothing knows the last version that worked if its record is deleted while no agent runs.
-    else if (!this.hasKeptRecords && world.releaseRecord === null && world.machines.length === 0) this.#proven = null;
+    this.versions.check();
+    this.launches.observe();
     this.largestMax = Math.max(this.largestMax, world.spec.scaling?.max ?? 0);
     if (this.leases.starts > this.#starts) [this.#starts, this.#lastStartMs] = [this.leases.starts, nowMs];
     const situation = {
       world,
       bounds: this.#bounds,
-      pools: workingPools(world, this.#proven),
+      pools: workingPools(world),
       hasOnlyLosses: this.hasOnlyLosses,
     };
-    const concerns = [...serviceConcerns(situation), ...taskConcerns(situation), ...healingConcerns(situation)];
+    const concerns = [
+      ...serviceConcerns(situation),
+      ...taskConcerns(situation),
+      ...healingConcerns(situation),
+      ...illnessConcerns(situation),
+    ];
     const keyOf = ({ check, text, progress }: Concern): string => `${check}: ${text} ${progress ?? ''}`;
     const sinceMs = new Map(concerns.map((one) => [keyOf(one), this.#sinceMs.get(keyOf(one)) ?? nowMs]));
     this.#sinceMs = sinceMs;
-    const ageOf = (concern: Concern): number => nowMs - Math.max(sinceMs.get(keyOf(concern)) ?? 0, world.calmFromMs);
+    const { lastMs } = this.disturbances;
+    const ageOf = (concern: Concern): number => nowMs - Math.max(sinceMs.get(keyOf(concern)) ?? 0, lastMs);
     const isStale = nowMs - this.#statusMs >= STATUS_INTERVAL_MS;
     const needsStatus = (one: Concern): boolean =>
-      one.isExplainedBy !== undefined && ageOf(one) > (isStale ? MINUTE_MS : one.boundMs);
-    if (world.cloud.parameter !== null && concerns.some(needsStatus)) {
+      (one.causes?.length ?? 0) > 0 && ageOf(one) > (isStale ? MINUTE_MS : one.boundMs);
+    if (world.cloud.parameter !== null && (concerns.some(needsStatus) || nowMs - this.#statusMs >= WINDOW_MS / 2)) {
       this.#issues = (await readStatus(world)).issues;
       this.#statusMs = nowMs;
+      checkClaims(world, this.#issues);
     }
     for (const concern of concerns) {
       const key = keyOf(concern);
       // An explanation counts only if it was read during this concern, and after the last command.
       const isKnown = this.#statusMs >= nowMs - ageOf(concern);
-      if (isKnown && concern.isExplainedBy !== undefined && this.#issues.some(concern.isExplainedBy)) {
+      if (isKnown && concern.causes?.some(({ isNamedBy }) => this.#issues.some(isNamedBy))) {
         sinceMs.set(key, this.#statusMs);
         continue;
       }
       this.#lastTroubleMs = nowMs;
       if (ageOf(concern) <= concern.boundMs) continue;
       const { issues } = await readStatus(world);
-      const status = issues.map(({ text }) => text).join(' ') || 'No issues found.';
-      const facts = [`for over ${timeText(concern.boundMs)}`, concern.detail ?? [], `status: ${status}`].flat();
+      const status = issues.map(({ kind, text }) => `${kind}: ${text}`).join(' ') || 'No issues found.';
+      const causes = [...new Set(concern.causes?.map(({ text }) => `the status does not say that ${text}`))];
+      const facts = [`for over ${timeText(concern.boundMs)}`, concern.detail ?? [], causes, `status: ${status}`].flat();
       throw new Violation(concern.check, `${concern.text} (${facts.join('; ')})`);
     }
   }

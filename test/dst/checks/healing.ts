@@ -4,9 +4,10 @@
  */
 import { isCurrent } from '../../../core/spec/revision.js';
 import { MINUTE_MS } from '../../../core/units.js';
+import { names } from '../world/node.js';
 import type { World } from '../world/world.js';
-import type { Concern } from './concern.js';
-import { names, type Situation, serviceConcerns } from './service-concerns.js';
+import type { Concern, Situation } from './concern.js';
+import { serviceConcerns } from './service-concerns.js';
 import { isPausedNow } from './supply.js';
 
 /** For all nodes together. A handover needs a launch and a drain, and only the first one needs a proof. */

@@ -13,7 +13,6 @@ import {
   parseLeaseKey,
   parseOpenKey,
 } from '../../../core/tasks/queue/keys.js';
-import { countConsecutiveLosses, MAX_LOST } from '../../../core/tasks/queue/leases.js';
 import { parseLease, parseRecordLine } from '../../../core/tasks/queue/parse.js';
 import { type Lease, parseTaskKey, type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
 import { freeResources } from '../../../core/tasks/worker/resources.js';
@@ -101,10 +100,7 @@ export class LeaseChecks {
     const spec = all.get(lease.id)?.spec;
     if (spec === undefined) return true;
     const { exit, deadly, reaction } = behaviorOf(spec);
-    // The manual says that a task fails after so many lost nodes, also if another task has crashed them.
-    const hasLostTooOften = countConsecutiveLosses(lease) >= MAX_LOST;
-    const isBystander = hasLostTooOften && [...all.values()].some((other) => behaviorOf(other.spec).deadly);
-    return exit > 0 || deadly || reaction !== undefined || isBystander || this.#seemsDeadly(lease);
+    return exit > 0 || deadly || reaction !== undefined || this.#seemsDeadly(lease);
   }
 
   /**

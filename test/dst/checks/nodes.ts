@@ -3,14 +3,15 @@ import { planDrain } from '../../../core/drain/plan.js';
 import { GOSSIP_PRESETS } from '../../../core/gossip/config.js';
 import type { NodeEffect } from '../../../core/node/port.js';
 import { NODE_TIMINGS } from '../../../core/node/timings.js';
-import { slotsOf } from '../../../core/spec/spec.js';
+import { isPaused, type Spec, slotsOf } from '../../../core/spec/spec.js';
 import { MAX_STOP_MS } from '../../../core/tasks/worker/drain/stop-times.js';
-import { MINUTE_MS } from '../../../core/units.js';
+import { MINUTE_MS, SECOND_MS } from '../../../core/units.js';
 import { COARSE_MS, type Machine } from '../world/machine.js';
-import type { Node } from '../world/node.js';
+import { type Node, names } from '../world/node.js';
 import { MEMORY_MIB, targetGroupArn, WORKER_STOP_MS } from '../world/setup.js';
 import type { World } from '../world/world.js';
-import { names } from './service-concerns.js';
+import { immovableTasks } from './causes.js';
+import { isPausedNow } from './supply.js';
 import { Violation } from './violation.js';
 
 /**
@@ -21,6 +22,9 @@ import { Violation } from './violation.js';
 const SURPLUS_WINDOW_MS = GOSSIP_PRESETS.lan.exchangeIntervalMs + NODE_TIMINGS.lan.replacementSettleMs + 2 * COARSE_MS;
 /** How long after the end or the illness of a node its peers may still believe that it serves. */
 const STALE_VIEW_MS = 90_000;
+/** How long after a change of the slots a node may still follow the earlier ones. */
+const STALE_SIZE_MS = NODE_TIMINGS.lan.specPollMs + STALE_VIEW_MS;
+const CANARY_TEST_MS = 3 * NODE_TIMINGS.lan.provingMs;
 /** The causes of a drain that do not depend on another node of the slot. */
 const OUTSIDE_CAUSES = ['interruption', 'stop', 'scale-in'];
 
@@ -32,10 +36,9 @@ function holdsSlot(machine: Machine | null): boolean {
   // The service of a node still works when its task worker has lost S3, but no node makes way for such a one.
   if (machine.bridge?.health === 'unhealthy') return false;
   // Older releases lack some of these fields.
-  const { release, repair, standby, targets, blockedDisruption, replicas, meta, taskWait, spec } = machine.controller;
-  // A node on trial runs beside the older node until its version has proved itself. So does a standby node, on purpose,
-  // and a canary until the recovered node of its slot has released it.
-  if (release?.isOnTrial || repair?.canary?.isUnderTest || standby !== 'none') return false;
+  const { release, standby, targets, blockedDisruption, replicas, meta, taskWait, spec } = machine.controller;
+  // A node on trial runs beside the older node until its version has proved itself. So does a standby node, on purpose.
+  if (release?.isOnTrial || standby !== 'none') return false;
   // A node serves until its replacement is a target, which takes long if AWS loses the calls.
   if (targets.some(({ state }) => state !== 'registered')) return false;
   // A node stays during an on-demand request, and for its tasks. The bound of a handover applies to the latter.
@@ -49,6 +52,9 @@ function holdsSlot(machine: Machine | null): boolean {
   return !(hasSingleton && meta.workload === 'starting');
 }
 
+/** A slot of a larger size is there for its tasks, so the service does not need it. */
+const isForTasks = ({ sizes }: World, slot: number): boolean => sizes.at(-1)?.sizes?.[slot] !== undefined;
+
 /** A newer node replaces an older one. An older node takes its slot back only if it is still there. */
 const mayReplace = ({ slotLaunch, endedMs }: Node, node: Node): boolean =>
   slotLaunch.generation > node.slotLaunch.generation || endedMs === null;
@@ -57,7 +63,9 @@ export class NodeChecks {
   readonly #world: World;
   /** When each slot began to have more than one holder. */
   readonly #doubledSince = new Map<number, number>();
-  readonly #onceRemoved = new Set<number>();
+  /** The last second in which each slot was not one of the cluster. */
+  readonly #absentMs = new Map<number, number>();
+  #lastSlots: readonly number[] | null = null;
   readonly #leftWithoutDeadline = new Set<Node>();
 
   constructor(world: World) {
@@ -65,13 +73,13 @@ export class NodeChecks {
   }
 
   everySecond(): void {
-    const { live, slots, queue, spec, setup } = this.#world;
+    const { live, queue, spec, setup } = this.#world;
+    this.#noteSlots();
     // The `TimeoutStopSec` of the agent's systemd unit.
     const stopTimeoutMs = spec.policy.drainMs + MINUTE_MS + (setup.maxTasks > 0 ? MAX_STOP_MS : 0);
     let hasSharedSlot = false;
     for (const node of live) {
       const { machine, slot } = node;
-      if (!slots.has(slot)) this.#onceRemoved.add(slot);
       hasSharedSlot ||= live.some((other) => other !== node && other.slot === slot);
       if (machine?.isResponsive && queue.nowMs - (machine.stopRequestedMs ?? queue.nowMs) > stopTimeoutMs) {
         throw unsafe(`systemd kills the agent of ${node.name}, which stays in phase ${machine.controller.phase}`);
@@ -85,6 +93,8 @@ export class NodeChecks {
     const { node } = machine;
     if (effect.type === 'log' && effect.code === 'leaving' && effect.fields.deadlineMs === null)
       this.#leftWithoutDeadline.add(node);
+    if (effect.type === 'restart-workload' && !this.#world.spec.policy.repair)
+      throw new Violation('No harm', `${node.name} restarts its workload although repairs are off`);
     if (effect.type === 'start-workload') this.#onStart(machine, effect.name);
     else if (effect.type === 'stop-workload') {
       if (effect.name === 'worker') this.#onWorkerStop(machine, effect.timeoutMs);
@@ -113,6 +123,9 @@ export class NodeChecks {
     const holders = isParted || cloud.outages.size > 0 ? [] : live.filter(({ machine }) => holdsSlot(machine));
     for (const slot of new Set([...this.#doubledSince.keys(), ...holders.map((node) => node.slot)])) {
       const inSlot = holders.filter((node) => node.slot === slot);
+      // A node that has recovered shares its slot with its canary, until it has released that or the test is over.
+      if (inSlot.some(({ lastIllMs }) => lastIllMs !== null && queue.nowMs - lastIllMs < CANARY_TEST_MS))
+        inSlot.length = 0;
       const sinceMs = this.#doubledSince.get(slot) ?? queue.nowMs;
       if (inSlot.length < 2) this.#doubledSince.delete(slot);
       else if (queue.nowMs - sinceMs <= SURPLUS_WINDOW_MS + setup.describeLagMs) this.#doubledSince.set(slot, sinceMs);
@@ -127,7 +140,8 @@ export class NodeChecks {
     const other = isLocked ? machines.find(({ services }) => services.runs('solo')) : undefined;
     if (other !== undefined) throw unsafe(`${machine.node.name} starts the singleton while ${other.node.name} runs it`);
     const replicas = ['alpha', 'beta'].filter((one) => one === name || machine.services.runs(one));
-    if (replicas.length * setup.replicaMiB > MEMORY_MIB) throw unsafe(`${machine.node.name} has no memory for ${name}`);
+    if (replicas.length * Math.max(setup.replicaMiB, setup.replicaGpuMiB ?? 0) > MEMORY_MIB)
+      throw unsafe(`${machine.node.name} has no memory for ${name}`);
   }
 
   #onWorkerStop(machine: Machine, timeoutMs: number): void {
@@ -159,35 +173,81 @@ export class NodeChecks {
     // A size record that is deleted before a node has read it leaves that node only the size of the spec.
     const isSizeLost = !this.#world.checks.hasKeptRecords && node.machine?.controller.scaling.record === null;
     if (cause === 'scale-in' && !this.#wasRemoved(node.slot) && !isSizeLost) {
-      throw unsafe(`${node.name} leaves a slot that the spec always required`);
+      throw unsafe(`${node.name} leaves a slot that the cluster requires`);
     }
+    if (cause === 'scale-in' && !isSizeLost) this.#checkHarm(node, 'a scale-in drains');
     const isHeld = this.#othersInSlot(node).some(({ endedMs }) => nowMs - (endedMs ?? nowMs) < STALE_VIEW_MS);
     if ((cause === 'surplus' || cause === 'superseded') && !isHeld) {
       throw unsafe(`${node.name} leaves its slot as ${cause}, but no other node holds it`);
     }
+    if (cause === 'scale-in' || cause === 'superseded') this.#checkWait(node, cause);
     if (!OUTSIDE_CAUSES.includes(cause)) this.#checkHarm(node, `the cause ${cause} drains`);
   }
 
-  #checkHarm(node: Node, action: string): void {
-    const { slots, queue } = this.#world;
-    const { machine } = node;
-    if (!machine?.isServing || !machine.isResponsive || !slots.has(node.slot) || node.record.interruption !== null)
-      return;
-    const others = this.#othersInSlot(node);
-    // A successor that has just been launched, or a duplicate, has not shown yet that it is unhealthy.
-    const isTrusted = ({ machine, lastServedMs, runningMs, endedMs }: Node): boolean =>
-      // The time of the last service is updated only once per second.
-      machine?.isServing === true ||
-      queue.nowMs - (lastServedMs ?? runningMs ?? endedMs ?? queue.nowMs) < STALE_VIEW_MS;
-    if (others.some(isTrusted) || (this.#wasRemoved(node.slot) && others.every(({ endedMs }) => endedMs !== null)))
-      return;
-    throw new Violation('No harm', `${action} the healthy ${node.name}, and no other node of its slot is healthy`);
+  /** A voluntary drain waits for tasks that would start over, and a scale-in for the end of a pause. */
+  #checkWait(node: Node, cause: string): void {
+    const { spec, slots, tasks, queue } = this.#world;
+    const known = node.machine?.controller.spec ?? spec;
+    const isPausedFor = ({ policy, desired }: Spec): boolean =>
+      desired > 0 && isPaused(policy, this.#world.context().wallMs);
+    if (
+      cause === 'scale-in' &&
+      slots.size > 0 &&
+      isPausedFor(known) &&
+      isPausedNow(this.#world) &&
+      Math.abs(node.machine?.skewMs ?? 0) < SECOND_MS
+    )
+      throw new Violation('No harm', `${node.name} leaves in a scale-in during a pause`);
+    const startedMs = (id: string): number => tasks.all.get(id)?.starts.at(-1)?.atMs ?? queue.nowMs;
+    // A node learns of a new task from its worker, which takes a moment.
+    const lost = immovableTasks(node).find(({ id }) => queue.nowMs - startedMs(id) > STALE_VIEW_MS);
+    if (lost !== undefined && queue.nowMs - node.launchedMs < spec.policy.taskWaitMs)
+      throw new Violation('No harm', `${node.name} drains as ${cause}, and does not wait for task ${lost.id}`);
   }
 
-  #wasRemoved(slot: number): boolean {
+  /** Synkti ends a node that serves only if the service keeps its size without it. */
+  #checkHarm(node: Node, action: string): void {
+    const { slots, queue, nodes, setup } = this.#world;
+    const { machine } = node;
+    if (!machine?.isServing || !machine.isResponsive || node.record.interruption !== null) return;
+    // The time of the last service is updated only once per second.
+    const seemsToServe = ({ machine, lastServedMs }: Node): boolean =>
+      machine?.isServing === true || (lastServedMs !== null && queue.nowMs - lastServedMs < STALE_VIEW_MS);
+    if (this.#othersInSlot(node).some(seemsToServe)) return;
+    if (!this.#wasRemoved(node.slot))
+      throw new Violation('No harm', `${action} the healthy ${node.name}, and no other node of its slot is healthy`);
+    const required = [...slots].filter((slot) => !this.#wasRemoved(slot) && !isForTasks(this.#world, slot)).length;
+    const left = new Set(
+      [...nodes.values()].filter((one) => one !== node && seemsToServe(one)).map(({ slot }) => slot),
+    );
+    if (setup.hasWeb && left.size < required)
+      throw new Violation(
+        'No harm',
+        `${action} the healthy ${node.name}, which leaves ${left.size} of ${required} nodes`,
+      );
+  }
+
+  /** A node that has not read a higher minimum yet follows the size record alone. */
+  #requiredSlots(): number[] {
     const { slots, sizes } = this.#world;
-    // A node that has not read a higher minimum yet follows the size record alone.
-    return this.#onceRemoved.has(slot) || !slots.has(slot) || sizes.some((size) => !slotsOf(size).has(slot));
+    const size = sizes.at(-1);
+    return [...slots].filter((slot) => size === undefined || slotsOf(size).has(slot));
+  }
+
+  #noteSlots(): void {
+    const slots = this.#requiredSlots();
+    for (const slot of slots)
+      if (this.#lastSlots?.includes(slot) === false) this.#absentMs.set(slot, this.#world.queue.nowMs);
+    this.#lastSlots = slots;
+  }
+
+  /** True if the slot is gone, or was so lately that a node may not know better. */
+  #wasRemoved(slot: number): boolean {
+    const { queue, checks } = this.#world;
+    this.#noteSlots();
+    if (!this.#lastSlots?.includes(slot)) return true;
+    const absentMs = this.#absentMs.get(slot);
+    return absentMs !== undefined && queue.nowMs - Math.max(absentMs, checks.disturbances.lastBlindMs) < STALE_SIZE_MS;
   }
 
   #othersInSlot(node: Node): Node[] {

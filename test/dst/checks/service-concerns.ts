@@ -1,43 +1,26 @@
 /** Progress, waste, and silence of slots: each one serves, with the version and in the place that the user has asked for. */
 import { hasWorked } from '../../../core/release/versions.js';
-import { typesOfSlot } from '../../../core/scaling/node-sizes.js';
 import { slotRange } from '../../../core/scaling/scaler.js';
-import { sizedSpec } from '../../../core/scaling/size.js';
-import { ofTypes } from '../../../core/slots/pools.js';
 import { isCurrent } from '../../../core/spec/revision.js';
-import type { PoolSpec } from '../../../core/spec/spec.js';
-import type { Issue } from '../../../tools/client/view/view.js';
-import { roomIn } from '../../../tools/emulator/ec2/model/pools.js';
 import type { Machine } from '../world/machine.js';
-import type { Node } from '../world/node.js';
+import { type Node, names } from '../world/node.js';
 import { IN_FLIGHT_PER_NODE, MEMORY_MIB, targetGroupArn } from '../world/setup.js';
 import type { World } from '../world/world.js';
-import type { Bounds } from './bounds.js';
-import { type Concern, lackingSlots, namesCauseIn } from './concern.js';
-import { isPausedNow, wouldLaunch } from './supply.js';
-
-export interface Situation {
-  readonly world: World;
-  readonly bounds: Bounds;
-  /** See `workingPools`. */
-  readonly pools: readonly PoolSpec[];
-  /** True if the only faults so far were lost nodes, messages, and calls. */
-  readonly hasOnlyLosses: boolean;
-}
-
-export const names = (nodes: readonly Node[]): string => nodes.map(({ name }) => name).join(' and ');
+import { causeIf, hasImmovableTask, lackingSlots, listedNodes, pause, troubleIn, waitForTasks } from './causes.js';
+import type { Cause, Concern, Situation } from './concern.js';
+import { replacementConcerns } from './replacement-concerns.js';
+import { isPausedNow, poolsOfSlot, wouldLaunch } from './supply.js';
 
 /**
- * True if a user has asked for the replacement of a node that waits for its tasks: with `synkti replace`, a deployment, or
+ * A node may wait for its tasks beside its replacement if a user has asked for that replacement: with `synkti replace`, a deployment, or
  * `synkti avoid-zone`. A repair counts too, because the service needs the new node and the tasks need the old one. So does an
  * optional replacement that could not foresee a long task. That wait is documented, up to `taskWaitTime`, and the
  * status must name it.
  */
-export function isAskedFor(inSlot: readonly Node[]): boolean {
-  const isWaiting = inSlot.some(({ machine }) => machine?.isRunning && machine.controller.taskWait !== null);
-  const isRepaired = inSlot.some(({ machine }) => machine?.controller.repair?.isReplacing);
-  const hasReason = (node: Node): boolean => node.launchedBy === 'operator' || node.wasUnwanted || node.seemedFree;
-  return isWaiting && (isRepaired || inSlot.some(hasReason));
+export function askedForWait(world: World, inSlot: readonly Node[]): Cause[] {
+  const hasReason = (node: Node): boolean =>
+    node.launchedBy === 'operator' || node.wasUnwanted || node.seemedFree || node.lastIllMs !== null;
+  return inSlot.length > 1 && inSlot.some(hasReason) ? waitForTasks(world, inSlot) : [];
 }
 
 /** Only the reconciler ends a node that hangs. */
@@ -50,25 +33,26 @@ export function* serviceConcerns(situation: Situation): Iterable<Concern> {
   if (world.setup.functions !== 'all' && nodesOf(world).length === 0) return;
   if (world.setup.hasWeb || world.setup.scale !== 'tasks') yield* emptySlots(situation);
   yield* extraNodes(situation);
-  yield* replacements(situation);
+  yield* replacementConcerns(situation);
   yield* size(situation);
   if (world.setup.hasWeb && world.servingSlots === world.slots.size && world.slots.size > 0)
     yield* placement(situation);
 }
 
-function* emptySlots({ world, bounds, pools, hasOnlyLosses }: Situation): Iterable<Concern> {
+function* emptySlots(situation: Situation): Iterable<Concern> {
+  const { world, bounds, pools, hasOnlyLosses } = situation;
   const serving = world.live.filter(({ machine }) => machine?.isServing);
   // Beyond the minimum, a slot of a larger size is there for its tasks, and the checks of tasks cover it.
   const isForTasks = (slot: number): boolean =>
     world.sizes.at(-1)?.sizes?.[slot] !== undefined && serving.length >= Math.max(1, world.spec.scaling?.min ?? 0);
   const empty = [...world.slots].filter((slot) => !serving.some((node) => node.slot === slot) && !isForTasks(slot));
   if (empty.length === 0) return;
-  const available = world.isDatabaseDown ? [] : pools.filter((pool) => wouldLaunch(world, pool, world.live));
-  // A slot gets another size only if its node is given up, and a paused cluster gives up no node.
-  const fixedTypes = (slot: number): readonly string[] | undefined =>
-    isPausedNow(world) && world.live.some((node) => node.slot === slot)
-      ? typesOfSlot(sizedSpec(world.spec, world.sizes.at(-1) ?? null), slot)?.at(-1)
-      : undefined;
+  const isPossible = (slot: number): boolean => {
+    // A slot gets another size only if its node is given up, and a paused cluster gives up no node.
+    const isFixed = isPausedNow(world) && world.live.some((node) => node.slot === slot);
+    const usable = world.isDatabaseDown ? [] : isFixed ? poolsOfSlot(world, slot, pools) : pools;
+    return usable.some((pool) => wouldLaunch(world, pool, world.live, slot));
+  };
   const lossMs = bounds.lossMs + (serving.length === 0 ? world.setup.reconcileMs : 0);
   // Only an update replaces a node whose version has never worked, and a pause stops updates.
   const awaitsUpdate = ({ controller: { revision } }: Machine): boolean =>
@@ -77,110 +61,120 @@ function* emptySlots({ world, bounds, pools, hasOnlyLosses }: Situation): Iterab
     world.machines.some((one) => one.node.slot === slot && awaitsUpdate(one));
   // A task can crash 20 nodes in a row before it fails. Each of these is a new loss.
   const progress = [...world.nodes.values()].filter((node) => node.hasRunTask && node.failedMs !== null).length;
+  const listed = listedNodes(world);
+  const hasStarted = ({ machine }: Node): boolean => machine !== null && machine.services.served.size > 0;
+  // Sick nodes are replaced one at a time if there are several.
+  const sick = listed.filter((node) => node.lastIllMs !== null && node.failedMs === null && hasStarted(node));
+  const hasFailedCanary = listed.some(
+    (node) =>
+      node.lastIllMs !== null &&
+      sick.some(({ slot, launchedMs }) => slot === node.slot && launchedMs < node.launchedMs),
+  );
+  const canaryMs = sick.length > 1 ? bounds.canaryMs(hasFailedCanary) : 0;
+  const cured = sick.filter(({ endedMs, cause }) => endedMs !== null && cause === 'repair').length;
   for (const slot of empty) {
-    const isPossible = ofTypes(available, fixedTypes(slot)).length > 0;
+    const inSlot = listed.filter((node) => node.slot === slot);
+    const lastServedMs = Math.max(0, ...inSlot.map((node) => node.lastServedMs ?? 0));
+    const ill = inSlot.filter(({ lastIllMs }) => (lastIllMs ?? -1) >= lastServedMs);
+    // The reconciler replaces only nodes that have never served.
+    const isKept = !world.spec.policy.repair && ill.some((node) => node.machine?.isRunning && hasStarted(node));
+    const isStuck = isKept || !isPossible(slot);
     yield {
-      check: isPossible ? 'Progress' : 'No silence',
+      check: isStuck ? 'No silence' : 'Progress',
       text: `slot ${slot} does not serve`,
-      progress,
-      boundMs: hasOnlyLosses ? lossMs : bounds.fillMs,
-      // If most nodes are sick, new ones would probably be sick too, so Synkti only reports that.
-      isExplainedBy: isPossible
-        ? ({ kind, slots }) =>
-            (kind === 'shared-failure' && slots.includes(slot)) || (kind === 'paused' && isHeldBack(slot))
-        : namesCauseIn([slot]),
+      progress: progress + cured,
+      boundMs: hasOnlyLosses ? lossMs : bounds.refillMs(ill.length) + (ill.some(hasStarted) ? canaryMs : 0),
+      causes: isStuck ? troubleIn(situation, [slot]) : isHeldBack(slot) ? pause(world) : [],
     };
   }
 }
 
-function* extraNodes({ world, bounds }: Situation): Iterable<Concern> {
+function* extraNodes(situation: Situation): Iterable<Concern> {
+  const { world, bounds } = situation;
   const nodes = nodesOf(world);
   const boundMs = bounds.handoverMs;
+  // An on-demand node for a task with a deadline stays on purpose.
+  const isPressed = world.queue.nowMs < world.checks.disturbances.pressedUntilMs;
   for (const slot of new Set(nodes.map((node) => node.slot))) {
     const inSlot = nodes.filter((node) => node.slot === slot);
-    const states = inSlot.flatMap(({ machine }) => (machine?.isRunning ? machine.controller : []));
-    if (isPausedNow(world) && states.length === inSlot.length && !world.slots.has(slot)) continue;
-    // An on-demand node for a task with a deadline stays on purpose.
-    if (states.some((one) => one.blockedDisruption?.cause === 'on-demand-request')) continue;
+    if (isPausedNow(world) && inSlot.every(({ machine }) => machine?.isRunning) && !world.slots.has(slot)) continue;
+    if (isPressed && inSlot.some(({ record }) => record.lifecycle === 'on-demand')) continue;
     if (inSlot.length > 1) {
       const serves = inSlot.some(({ machine }) => machine?.isServing);
       const text = `${names(inSlot)} share a slot`;
-      const explained = (!serves || isAskedFor(inSlot)) && { isExplainedBy: namesCauseIn([slot]) };
+      const causes = [...(serves ? [] : troubleIn(situation, [slot])), ...askedForWait(world, inSlot)];
       // A standby node stays for `atRiskMs`, and that period can be extended once.
-      const standbyMs = states.some(({ standby }) => standby === 'keep') ? 2 * world.spec.policy.atRiskMs : 0;
-      yield { check: 'No waste', text, progress: standbyMs, boundMs: boundMs + standbyMs, ...explained };
-    } else if (!world.slots.has(slot) && !states.some(({ immovableTasks }) => immovableTasks > 0)) {
-      // A node may stay in place of one that another slot lacks.
-      const lacking = lackingSlots(world);
-      const text = `${names(inSlot)} has no slot`;
-      yield { check: 'No waste', text, boundMs, ...(lacking.length > 0 && { isExplainedBy: namesCauseIn(lacking) }) };
+      const isWarned = inSlot.some(({ record }) => record.rebalanceNoticeMs !== null);
+      const standbyMs = isWarned && world.spec.policy.rebalance === 'standby' ? 2 * world.spec.policy.atRiskMs : 0;
+      yield { check: 'No waste', text, progress: standbyMs, boundMs: boundMs + standbyMs, causes };
+    } else if (!world.slots.has(slot)) {
+      const causes = [...standsIn(situation), ...waitForTasks(world, inSlot)];
+      yield { check: 'No waste', text: `${names(inSlot)} has no slot`, boundMs, causes };
     }
   }
 }
 
-/** The reconciler starts no voluntary replacement while any agent holds back a disruption. */
-const blockedSlots = ({ machines }: World): number[] =>
-  machines.flatMap(({ node, controller }) => (controller.blockedDisruption === null ? [] : node.slot));
+/** A node without a slot may stay in place of one that another slot lacks. */
+export const standsIn = (situation: Situation): Cause[] => troubleIn(situation, lackingSlots(situation.world));
 
-/** An update, a renewal, or the move out of a zone completes, or is reported as stuck. */
-function* replacements({ world, bounds }: Situation): Iterable<Concern> {
-  const { spec, setup, releaseRecord, machines } = world;
-  const isOutdated = ({ machine }: Node): boolean => !isCurrent(machine?.controller.revision ?? '', spec);
-  const isAvoided = ({ record }: Node): boolean => releaseRecord?.avoidedZones?.includes(record.zone) ?? false;
-  for (const { node } of machines) node.wasUnwanted ||= isOutdated(node) || isAvoided(node);
-  // A replacement waits for the tasks that would lose their work.
-  if (machines.some(({ controller }) => controller.immovableTasks > 0)) return;
-  const nodes = machines.filter(({ node }) => world.slots.has(node.slot)).map(({ node }) => node);
-  const avoided = releaseRecord?.avoidedZones ?? [];
-  const hasOtherZone = spec.launch.pools.some(({ zone }) => !avoided.includes(zone));
-  const isPaused = isPausedNow(world);
-  // Nodes keep reaching their age, so only those count that have done so by the last command.
-  const oldestLaunchMs =
-    Math.min(world.calmFromMs, world.queue.nowMs) - (setup.maxNodeAgeMs ?? Number.POSITIVE_INFINITY);
-  const due = {
-    'the update does not replace': nodes.filter((node) => !isPaused && isOutdated(node)),
-    'the avoided zone keeps': nodes.filter((node) => hasOtherZone && isAvoided(node)),
-    'no renewal replaces': nodes.filter(({ launchedMs }) => !isPaused && launchedMs <= oldestLaunchMs),
-  };
-  // One replacement can wait for those of another kind.
-  const progress = Object.values(due).flat().length;
-  const dueSlots = Object.values(due).flatMap((waiting) => waiting.map(({ slot }) => slot));
-  const isExplainedBy = namesCauseIn([...dueSlots, ...lackingSlots(world), ...blockedSlots(world)]);
-  for (const [what, waiting] of Object.entries(due)) {
-    if (waiting.length === 0) continue;
-    const text = `${what} ${names(waiting)}`;
-    yield { check: 'Progress', text, progress, boundMs: bounds.replacementMs, isExplainedBy };
-  }
-}
-
-function* size({ world, bounds }: Situation): Iterable<Concern> {
+function* size(situation: Situation): Iterable<Concern> {
+  const { world, bounds } = situation;
   const { spec, slots, setup } = world;
   if (spec.scaling === undefined) return;
   const { min, max } = slotRange(spec.scaling, world.context().wallMs);
   const boundMs = bounds.resizeMs;
   // A higher minimum waits for the tasks of nodes that use up the limit of vCPUs. Only a serving node adds slots.
-  const isExplainedBy = (issue: Issue): boolean =>
-    issue.kind === 'below-minimum' || (world.servingSlots === 0 && namesCauseIn([...slots])(issue));
-  if (slots.size < min)
-    yield { check: 'Progress', text: `the cluster has fewer slots than ${min}`, boundMs, isExplainedBy };
+  if (slots.size < min) {
+    const isLimited = setup.totalVCpuMax !== undefined && world.live.some(hasImmovableTask);
+    const causes = [
+      ...causeIf(
+        isLimited || (setup.totalVCpuMax !== undefined && isPausedNow(world)),
+        'the vCPUs are used up',
+        ({ kind }) => kind === 'below-minimum',
+      ),
+      ...(world.servingSlots === 0 ? troubleIn(situation, [...slots]) : []),
+    ];
+    yield { check: 'Progress', text: `the cluster has fewer slots than ${min}`, boundMs, causes };
+  }
+  yield* onDemandBase(situation, min);
   // If no node works, the reconciler turns the cluster off. A restarted agent reports its failure after the boot timeout.
   if (max === 0 && slots.size > 0 && setup.functions === 'all' && !isPausedNow(world))
     yield { check: 'No waste', text: 'the cluster is not turned off', boundMs: boundMs + bounds.fillMs };
   // Without a node, nothing measures the load.
   if (setup.scale !== 'load' || world.servingSlots < Math.max(1, slots.size)) return;
-  const needed =
-    world.machines.reduce((sum, { services }) => sum + services.otherInFlight, world.load) / IN_FLIGHT_PER_NODE;
+  const countsRequests = setup.metric === 'concurrency' || setup.metric === 'requests';
+  const others = world.machines.reduce((sum, { services }) => sum + (countsRequests ? services.otherInFlight : 0), 0);
+  const needed = (world.load + others) / IN_FLIGHT_PER_NODE;
+  // A cluster keeps spare nodes for an hour after it has lost a Spot node.
+  const isLost = ({ record, failedMs, wasHit }: Node): boolean =>
+    record.interruption !== null || failedMs !== null || wasHit;
+  const spare = listedNodes(world).some(isLost) ? spec.scaling.overprovision : 0;
   // A node reports whole requests, so the sum can differ from the load.
   const [least, most] = [Math.floor(needed / 1.2), needed === 0 ? 0 : Math.ceil(1.3 * needed) + 1];
   const text = `the cluster has ${slots.size} slots for the load of ${needed.toFixed(1)} nodes`;
   if (slots.size < Math.min(least, max)) yield { check: 'Progress', text, boundMs };
-  if (slots.size > Math.max(Math.min(most, max), min) && !isPausedNow(world))
+  if (slots.size > Math.max(Math.min(most + spare, max), min) && !isPausedNow(world))
     yield { check: 'No waste', text, boundMs };
 }
 
-/** Where the replicas, the singleton, and the nodes are, once every slot serves. */
-function* placement({ world, bounds, pools, hasOnlyLosses }: Situation): Iterable<Concern> {
-  const { spec, setup, machines, slots } = world;
+/** The slots of the base go last. A cluster for tasks keeps only those within its minimum. */
+function* onDemandBase({ world, bounds }: Situation, min: number): Iterable<Concern> {
+  const { spec, slots, setup, tasks } = world;
+  const base = Math.min(spec.launch.onDemandBase ?? 0, slots.size, setup.scale === 'tasks' ? min : slots.size);
+  if ([...slots].filter((slot) => slot < (spec.launch.onDemandBase ?? 0)).length >= base) return;
+  // The base makes way for a task that could never start beside it.
+  const mayYield =
+    setup.scale === 'tasks' &&
+    (setup.totalVCpuMax !== undefined || (spec.scaling?.max ?? 0) <= (spec.launch.onDemandBase ?? 0));
+  if (mayYield && tasks.open.size > 0) return;
+  const boundMs = mayYield ? bounds.idleMs + bounds.handoverMs : bounds.resizeMs;
+  yield { check: 'Redundancy', text: 'the On-Demand base lacks a slot', boundMs };
+}
+
+/** Where the replicas and the singleton are, once every slot serves. */
+function* placement(situation: Situation): Iterable<Concern> {
+  const { world, bounds, hasOnlyLosses } = situation;
+  const { setup, machines, slots } = world;
   const boundMs = hasOnlyLosses ? bounds.lossMs + bounds.overLimitMs : bounds.fillMs;
   // The lock of a node that hangs is free only when EC2 has ended that node.
   const mayBeLocked = nodesOf(world).length < world.live.length;
@@ -190,30 +184,12 @@ function* placement({ world, bounds, pools, hasOnlyLosses }: Situation): Iterabl
       check: 'Progress',
       text: 'no node runs the singleton',
       boundMs: bounds.fillMs,
-      isExplainedBy: namesCauseIn(hosts),
+      causes: troubleIn(situation, hosts),
     };
   }
   if (nodesOf(world).length !== slots.size) return;
   const problem = setup.replicas.length === 0 ? null : replicaProblem(world);
   if (problem !== null) yield { check: 'Progress', text: problem, boundMs };
-
-  const zones = [...new Set(spec.launch.pools.map(({ zone }) => zone))];
-  const counts = zones.map((zone) => world.live.filter(({ record }) => record.zone === zone).length);
-  const isFree = pools.length === spec.launch.pools.length && pools.every((one) => wouldLaunch(world, one, world.live));
-  // A move between zones is not worth an on-demand node.
-  const { ec2 } = world.cloud;
-  const hasAllSpot = [...ec2.pools.values()].every((pool) => roomIn(ec2, pool, 'spot').count > 0);
-  const mayMove = isFree && hasAllSpot && setup.functions === 'all' && !isPausedNow(world);
-  if (
-    mayMove &&
-    Math.max(...counts) - Math.min(...counts) > 1 &&
-    !machines.some((m) => m.controller.immovableTasks > 0)
-  ) {
-    const text = `the zones have ${counts} nodes`;
-    const isExplainedBy = (issue: Issue): boolean =>
-      issue.kind === 'broken-zone' || namesCauseIn(blockedSlots(world))(issue);
-    yield { check: 'Progress', text, boundMs: bounds.balanceMs, isExplainedBy };
-  }
 }
 
 /** Each workload has its number of replicas as far as they fit, and exactly these are targets. */
@@ -232,6 +208,9 @@ function replicaProblem({ spec, machines, cloud, slots, setup }: World): string 
     total += serving.length;
     wanted += Math.min(replicas, slots.size);
   }
-  const fitting = Math.min(wanted, slots.size * Math.floor(MEMORY_MIB / setup.replicaMiB));
+  const fitting = Math.min(
+    wanted,
+    slots.size * Math.floor(MEMORY_MIB / Math.max(setup.replicaMiB, setup.replicaGpuMiB ?? 0)),
+  );
   return total === fitting ? null : `${total} replicas serve instead of ${fitting}`;
 }

@@ -1,4 +1,7 @@
 /** What a cluster could get from EC2 if it asked in the right way. It follows from the faults, not from Synkti's view. */
+import { typesOfSlot } from '../../../core/scaling/node-sizes.js';
+import { sizedSpec } from '../../../core/scaling/size.js';
+import { ofTypes } from '../../../core/slots/pools.js';
 import { isPaused, type PoolSpec, type Spec } from '../../../core/spec/spec.js';
 import { poolKey } from '../../../tools/emulator/ec2/model/state.js';
 import type { Node } from '../world/node.js';
@@ -8,12 +11,12 @@ import type { World } from '../world/world.js';
 export const isPausedNow = (world: World): boolean => isPaused(world.spec.policy, world.context().wallMs);
 
 /** The pools in which a new node would work, with the newest version or with the last one that has proved itself. */
-export function workingPools(world: World, lastProven: Spec | null): PoolSpec[] {
+export function workingPools(world: World): PoolSpec[] {
   const { spec, releaseRecord, cloud } = world;
   // A cluster without a service forgets its version when it has no nodes, and then reports a bad one.
-  const proven = world.setup.hasWeb || releaseRecord?.proven != null ? lastProven : null;
+  const proven = world.setup.hasWeb || releaseRecord?.proven != null ? world.checks.versions.proven : null;
   const avoided = releaseRecord?.avoidedZones ?? [];
-  // A version that has failed stays failed, and a pause holds back the trial of a new one.
+  // A version that has failed stays failed (versions.ts checks that verdict), and a pause holds back the trial of a new one.
   const mayTry = world.verdict !== 'failed' && (proven === null || !isPausedNow(world));
   const versions = [mayTry ? spec : null, proven].flatMap((one) => (one !== null && world.isSound(one) ? one : []));
   const works = ({ launch }: Spec, { zone, instanceType }: PoolSpec): boolean =>
@@ -23,17 +26,32 @@ export function workingPools(world: World, lastProven: Spec | null): PoolSpec[] 
   return spec.launch.pools.filter((pool) => !avoided.includes(pool.zone) && versions.some((one) => works(one, pool)));
 }
 
-/** True if EC2 would launch a node in the pool while these nodes keep running. */
-export function wouldLaunch(world: World, { instanceType, zone }: PoolSpec, beside: readonly Node[]): boolean {
-  const { ec2 } = world.cloud;
-  const { onDemandAfter } = world.spec.launch;
+/** Those of the pools that have the size of the slot. */
+export const poolsOfSlot = (world: World, slot: number, pools: readonly PoolSpec[]): readonly PoolSpec[] =>
+  ofTypes(pools, typesOfSlot(sizedSpec(world.spec, world.sizes.at(-1) ?? null), slot)?.at(-1));
+
+/** True if EC2 would launch such a node in the pool while these nodes keep running. */
+export function hasCapacity(
+  { cloud: { ec2 } }: World,
+  { instanceType, zone }: PoolSpec,
+  lifecycle: 'spot' | 'on-demand',
+  beside: readonly Node[],
+): boolean {
   const groupOf = (type: string) => (/^(g|p|hpc)/.test(type) ? 'other' : 'standard');
-  return (['spot', 'on-demand'] as const).some((lifecycle) => {
-    if (onDemandAfter === (lifecycle === 'spot' ? 0 : null)) return false;
-    const used = beside
-      .filter(({ record }) => record.lifecycle === lifecycle && groupOf(record.instanceType) === groupOf(instanceType))
-      .reduce((sum, { vCpus }) => sum + vCpus, sizeOf(instanceType).vCpus);
-    const hasCapacity = ec2.pools.get(poolKey(instanceType, zone))?.capacity[lifecycle] !== 0;
-    return hasCapacity && used <= (ec2.quotas[lifecycle][groupOf(instanceType)] ?? used);
-  });
+  const isOffered = ec2.lock == null && !ec2.lackingFamilies.has(instanceType.split('.')[0] ?? '');
+  if (!isOffered || ec2.pools.get(poolKey(instanceType, zone))?.capacity[lifecycle] === 0) return false;
+  const quota = ec2.quotas[lifecycle][groupOf(instanceType)];
+  if (quota == null) return true;
+  const used = beside
+    .filter(({ record }) => record.lifecycle === lifecycle && groupOf(record.instanceType) === groupOf(instanceType))
+    .reduce((sum, { vCpus }) => sum + vCpus, sizeOf(instanceType).vCpus);
+  return used <= quota;
+}
+
+/** The same for any kind of capacity that the spec allows. Without a `slot`, the node is not one of the On-Demand base. */
+export function wouldLaunch(world: World, pool: PoolSpec, beside: readonly Node[], slot?: number): boolean {
+  const { onDemandAfter, onDemandBase = 0 } = world.spec.launch;
+  const isOnDemandOnly = onDemandAfter === 0 || (slot ?? onDemandBase) < onDemandBase;
+  if (!isOnDemandOnly && hasCapacity(world, pool, 'spot', beside)) return true;
+  return (isOnDemandOnly || onDemandAfter !== null) && hasCapacity(world, pool, 'on-demand', beside);
 }

@@ -11,14 +11,15 @@ import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { SAVE_WAIT_MS } from '../../../core/tasks/worker/drain/stop-times.js';
 import type { Issue } from '../../../tools/client/view/view.js';
 import { poolKey } from '../../../tools/emulator/ec2/model/state.js';
-import type { Node } from '../world/node.js';
+import { type Node, names } from '../world/node.js';
 import { behaviorOf } from '../world/program.js';
 import { priceOf, sizeOf } from '../world/setup.js';
 import { hasEnded, type Task } from '../world/tasks.js';
 import { capacityOf } from '../world/worker.js';
 import type { World } from '../world/world.js';
-import { type Concern, explainsWait, lackingSlots, namesCauseIn } from './concern.js';
-import { isAskedFor, names, type Situation } from './service-concerns.js';
+import { causeIf, lackingSlots, pause, troubleIn } from './causes.js';
+import type { Cause, Concern, Situation } from './concern.js';
+import { askedForWait, standsIn } from './service-concerns.js';
 import { isPausedNow, wouldLaunch } from './supply.js';
 
 const isBusy = ({ machine }: Node): boolean => (machine?.bridge?.worker.state.tasks.size ?? 0) > 0;
@@ -86,6 +87,39 @@ function hasRoom(spec: TaskSpec, busy: readonly Node[], { world, pools }: Situat
   );
 }
 
+/** Why no node could run the task, even if no other task ran. */
+function whyNoRoom({ spec, group }: Task, situation: Situation): Cause[] {
+  const { world } = situation;
+  const { pools } = world.spec.launch;
+  // An issue lists only its first three tasks. It speaks for the others if it lists one that needs the same.
+  const alike = [...world.tasks.open].filter((other) =>
+    pools.every(({ instanceType }) => fits(other.spec, instanceType, world) === fits(spec, instanceType, world)),
+  );
+  const lists = (text: string, name: string): boolean => new RegExp(`[( ]${name}\\b`).test(text);
+  const says =
+    (...reasons: readonly Issue['reason'][]) =>
+    ({ reason, text }: Issue): boolean =>
+      reasons.includes(reason) &&
+      (lists(text, group) || (/\d+ more\)/.test(text) && alike.some((other) => lists(text, other.group))));
+  const fitting = pools.filter(({ instanceType }) => fits(spec, instanceType, world));
+  const isRefused = fitting.some(
+    (pool) => !wouldLaunch(world, pool, world.live, 0) || !wouldLaunch(world, pool, world.live),
+  );
+  const isLimited = fitting.length > 0 && !hasRoom(spec, [], { ...situation, pools }, () => true);
+  // Only a cluster that scales with its tasks chooses the sizes of its nodes.
+  const isTooLarge =
+    world.setup.scale !== 'tasks' && !world.live.some(({ record }) => fits(spec, record.instanceType, world));
+  const lacking = lackingSlots(world);
+  // Only a node that runs can find out that CRIU does not work.
+  const isUnknown = spec.suspend === true && lacking.length > 0;
+  return [
+    ...causeIf(fitting.length === 0 || isTooLarge, 'no node can run it', says('cannot-run')),
+    ...causeIf(isRefused, 'EC2 refuses its nodes', says('quota', 'no-capacity', 'launch-failed')),
+    ...causeIf(isLimited, 'the limits leave no room for it', says('limit')),
+    ...(fitting.length === 0 && !isUnknown ? [] : [...pause(world), ...troubleIn(situation, lacking)]),
+  ];
+}
+
 /** A blocked task whose cancellation was interrupted is listed as waiting, until a node or the user completes that. */
 const isHalfCanceled = ({ lease }: Task, { s3, live }: World): boolean =>
   lease?.state === 'canceled' &&
@@ -119,7 +153,7 @@ function* openTasks(situation: Situation): Iterable<Concern> {
       check: 'No silence',
       text,
       boundMs: bounds.archiveMs,
-      isExplainedBy: ({ kind, reason }) => kind === 'tasks-blocked' && reason === 'after',
+      causes: causeIf(true, text, ({ kind, reason }) => kind === 'tasks-blocked' && reason === 'after'),
     };
   }
   if (ready.length === 0) return;
@@ -140,8 +174,7 @@ function* openTasks(situation: Situation): Iterable<Concern> {
   for (const task of ready.filter(({ spec }) => !isHeldBack || hasFreeNode(spec, busy, world))) {
     const text = `task ${task.group} does not start`;
     if (canStart(task, busy)) yield { check: 'Progress', text, ...lasting };
-    else if (busy.length === 0)
-      yield { check: 'No silence', text, ...lasting, isExplainedBy: explainsWait(task.group, world) };
+    else if (busy.length === 0) yield { check: 'No silence', text, ...lasting, causes: whyNoRoom(task, situation) };
   }
 }
 
@@ -160,7 +193,8 @@ function* leftovers({ world, bounds }: Situation): Iterable<Concern> {
 }
 
 /** Two nodes in one slot count once here, because the checks of a handover and of idle nodes apply to them. */
-function* limits({ world, bounds }: Situation): Iterable<Concern> {
+function* limits(situation: Situation): Iterable<Concern> {
+  const { world, bounds } = situation;
   const { totalVCpuMax = Number.POSITIVE_INFINITY } = world.setup;
   const max = world.checks.largestMax;
   const excessOf = (nodes: readonly Node[]): string | null => {
@@ -175,12 +209,13 @@ function* limits({ world, bounds }: Situation): Iterable<Concern> {
   const lacking = lackingSlots(world);
   const groups = [true, false].map((isKept) => staying.filter(({ slot }) => world.slots.has(slot) === isKept));
   if ((lacking.length > 0 || isPausedNow(world)) && groups.every((nodes) => excessOf(nodes) === null)) {
-    const isExplainedBy = (issue: Issue): boolean => issue.kind === 'paused' || namesCauseIn(lacking)(issue);
-    yield { check: 'No waste', text: `${text} in an exchange`, boundMs: bounds.handoverMs, isExplainedBy };
+    const causes = [...pause(world), ...troubleIn(situation, lacking)];
+    yield { check: 'No waste', text: `${text} in an exchange`, boundMs: bounds.handoverMs, causes };
   } else yield { check: 'No waste', text, boundMs: bounds.overLimitMs };
 }
 
-function* idleNodes({ world, bounds, pools, hasOnlyLosses }: Situation): Iterable<Concern> {
+function* idleNodes(situation: Situation): Iterable<Concern> {
+  const { world, bounds, pools, hasOnlyLosses } = situation;
   const { spec, slots, tasks, live, setup } = world;
   if (spec.scaling === undefined) return;
   const { min } = slotRange(spec.scaling, world.context().wallMs);
@@ -197,9 +232,9 @@ function* idleNodes({ world, bounds, pools, hasOnlyLosses }: Situation): Iterabl
     // A service may keep a node that was given up in place of one that another slot lacks.
     const isGivenUp = !slots.has(node.slot) || waitingSlots.includes(node.slot);
     const isNeeded = setup.hasWeb && world.servingSlots < slots.size && isGivenUp;
-    const mayStay = isNeeded || (setup.hasWeb && isAskedFor(live.filter(({ slot }) => slot === node.slot)));
-    const isExplainedBy = namesCauseIn(isNeeded ? [node.slot, ...lackingSlots(world)] : [node.slot]);
-    const lasting = { check: 'No waste', progress, boundMs, ...(mayStay && { isExplainedBy }) } as const;
+    const inSlot = live.filter(({ slot }) => slot === node.slot);
+    const causes = [...(isNeeded ? standsIn(situation) : []), ...(setup.hasWeb ? askedForWait(world, inSlot) : [])];
+    const lasting = { check: 'No waste', progress, boundMs, causes } as const;
     if (isAboveMinimum && live.some(isStoppingSlowly)) {
       yield { ...lasting, text: `${node.name} is idle during a drain`, boundMs: boundMs + bounds.slowStopMs };
     } else if (isAboveMinimum) yield { text: `${node.name} is idle`, ...lasting };

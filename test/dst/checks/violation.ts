@@ -1,4 +1,4 @@
-export type CheckName = 'Safety' | 'Progress' | 'No waste' | 'No harm' | 'No silence' | 'Expectation';
+export type CheckName = 'Safety' | 'Progress' | 'No waste' | 'No harm' | 'Redundancy' | 'No silence' | 'Expectation';
 
 export class Violation extends Error {
   override readonly name = 'Violation';

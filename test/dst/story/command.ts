@@ -12,6 +12,8 @@ export interface Call {
   readonly rng: Rng;
   /** The node of the moment for which the line has waited. */
   readonly it?: Node | undefined;
+  /** The nodes that {@link targets} has chosen. Absent: the command concerns the whole cluster. */
+  hit?: readonly Node[];
 }
 
 export type Commands = Readonly<Record<string, (call: Call) => void>>;
@@ -22,14 +24,21 @@ export function zoneIn(words: Words): string | undefined {
 }
 
 /** Ends a fault after the time in `for=`. Without that, the fault lasts forever. */
-export function endLater({ world, words }: Call, end: () => void): void {
+export function endLater(call: Call, end: () => void): void {
+  const { world, words } = call;
   const forMs = words.time('for');
   if (forMs === undefined) return;
   world.calmFromMs = Math.max(world.calmFromMs, world.queue.nowMs + forMs);
   world.queue.after(forMs, () => {
     world.note('(a fault or a pause ends)');
     end();
+    world.checks.onChange(call.hit);
   });
+}
+
+/** Makes the bounds of the checks wait for the end of this fault: see checks/disturbances.ts. */
+export function blind({ world, words, hit }: Call): void {
+  world.checks.disturbances.blind(words.time('for') ?? 0, hit);
 }
 
 /** Keeps the nodes that match all given words. */
@@ -62,7 +71,8 @@ export function matching(nodes: readonly Node[], words: Words, it?: Node): Node[
 }
 
 /** One random node of those that match, or `count=` of them, or `all`, or all in the `pool` of one. */
-export function targets({ world, words, rng, it }: Call): Node[] {
+export function targets(call: Call): Node[] {
+  const { world, words, rng, it } = call;
   const running = world.live.filter(({ failedMs, runningMs }) => failedMs === null && runningMs !== null);
   const found = shuffled(rng, matching(it === undefined ? running : world.live, words, it));
   const [count, isAll, isPool] = [words.number('count') ?? 1, words.has('all'), words.has('pool')];
@@ -73,5 +83,7 @@ export function targets({ world, words, rng, it }: Call): Node[] {
       ? found
       : found.slice(0, count);
   world.note(`(that is ${chosen.map(({ name }) => name).join(' and ') || 'no node'})`);
+  call.hit = chosen;
+  for (const node of chosen) node.wasHit = true;
   return chosen;
 }

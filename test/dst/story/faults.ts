@@ -1,4 +1,5 @@
 /** The faults of a story. Those with `for=` end after that time, and last forever without it. */
+import { MINUTE_MS } from '../../../core/units.js';
 import { fail, interrupt, recommendRebalance } from '../../../tools/emulator/ec2/model/life.js';
 import { setCapacity } from '../../../tools/emulator/ec2/model/pools.js';
 import { NEW_ACCOUNT, setQuota } from '../../../tools/emulator/ec2/model/quotas.js';
@@ -6,7 +7,7 @@ import type { Machine } from '../world/machine.js';
 import { CLEAR_WEATHER } from '../world/network.js';
 import type { Defect } from '../world/services.js';
 import type { World } from '../world/world.js';
-import { type Call, type Commands, endLater, targets, zoneIn } from './command.js';
+import { blind, type Call, type Commands, endLater, targets, zoneIn } from './command.js';
 
 const machinesOf = (call: Call): Machine[] =>
   targets(call).flatMap(({ machine }) => (machine?.isRunning ? machine : []));
@@ -48,6 +49,7 @@ export const LOSSES: Commands = {
   freeze(call) {
     const forMs = lastsFor(call);
     for (const machine of machinesOf(call)) machine.freeze(forMs);
+    blind(call);
   },
   restart(call) {
     for (const machine of machinesOf(call)) machine.restart();
@@ -59,8 +61,10 @@ export const LOSSES: Commands = {
   /** The node asks for on-demand capacity, as it does for a task that would miss its deadline. */
   press(call) {
     const forMs = lastsFor(call);
+    const { disturbances } = call.world.checks;
     const report = { freeMemoryMiB: 1_024, freeGpuMemoryMiB: 0, cachedData: [], work: 0 };
     for (const machine of machinesOf(call)) {
+      disturbances.pressedUntilMs = Math.max(disturbances.pressedUntilMs, call.world.queue.nowMs + forMs);
       machine.deliver({ type: 'publish', ...report, onDemandRequested: true });
       machine.after(forMs, () => machine.deliver({ type: 'publish', ...report, onDemandRequested: false }));
     }
@@ -69,6 +73,7 @@ export const LOSSES: Commands = {
   partition(call) {
     const { network } = call.world;
     network.partition(new Map(machinesOf(call).map(({ host }) => [host, 1])));
+    blind(call);
     endLater(call, () => network.partition(null));
   },
   /** See `CLEAR_WEATHER`. `lost-calls=0.1` sets `lostCalls`, and `slowest=40s` sets `slowMs`. */
@@ -78,6 +83,7 @@ export const LOSSES: Commands = {
       const word = name.replace(/[A-Z]/, (letter) => `-${letter.toLowerCase()}`);
       world.weather[name] = (name === 'slowMs' ? words.time('slowest') : words.number(word)) ?? 0;
     }
+    blind(call);
     world.queue.after(lastsFor(call), () => Object.assign(world.weather, CLEAR_WEATHER));
   },
 };
@@ -160,6 +166,7 @@ export const DEFECTS: Commands = {
     const { outages } = call.world.cloud;
     const service = call.words.choice('of', 's3', 'ssm', 'ec2', 'elb');
     outages.add(service);
+    if (service !== 'elb' || call.world.setup.hasWeb) blind(call);
     call.world.queue.after(lastsFor(call), () => outages.delete(service));
   },
   /** The task workers of the chosen nodes cannot reach S3. */
@@ -174,6 +181,7 @@ export const DEFECTS: Commands = {
   skew(call) {
     const [machines, byMs] = [machinesOf(call), call.words.time('by') ?? 0];
     for (const machine of machines) machine.skewMs = byMs;
+    if (Math.abs(byMs) > MINUTE_MS) blind(call);
     endLater(call, () => {
       for (const machine of machines) machine.skewMs = 0;
     });
@@ -188,6 +196,7 @@ export const DEFECTS: Commands = {
     const { world } = call;
     const forMs = lastsFor(call);
     world.cloud.parameter = null;
+    blind(call);
     world.queue.after(forMs, () => world.publish({}));
   },
 };

@@ -31,11 +31,36 @@ export function rareLines(seed: number, shape: Shape): string[] {
     ),
     // Rehearsals use these timings. Their minutes cost several times as much.
     ...sometimes('local', scale === 'never' && stormMs <= 3 * MINUTE_MS ? 0.15 : 0, (dice) => [
-      words('cluster preset=local', hasTasks ? `lease=${dice.pick(3, 5, 9)}s` : 'timeouts=short'),
+      words(
+        'cluster preset=local',
+        dice.chance(0.5) && 'pace=50',
+        hasTasks ? `lease=${dice.pick(3, 5, 9)}s` : 'timeouts=short',
+      ),
     ]),
     ...sometimes('harsh task', hasTasks ? 0.03 : 0, (dice, at) => [
       `${at()} submit id=harsh cpus=1 ${dice.pick('deadly', 'work=4m checkpoint=20s stop-timeout=0s')}`,
     ]),
+    // A failed release stays until someone deploys again, and the cluster must go on meanwhile.
+    ...sometimes('after a failed release', hasWeb && !hasTasks ? 0.08 : 0, (dice) => [
+      `${timeText(stormMs)} deploy web=exits`,
+      ...dice.pick<string[]>(
+        [`${timeText(stormMs + 9 * MINUTE_MS)} shortage spot for=2m`],
+        [`${timeText(stormMs + 7 * MINUTE_MS)} rollback`],
+        [],
+      ),
+      `${timeText(stormMs + 10 * MINUTE_MS)} ${dice.pick('interrupt', 'drain', 'crash')}`,
+    ]),
+    // A long task meets a change that wants its node.
+    ...sometimes('long task', hasTasks ? 0.05 : 0, (dice, at) => [
+      `cluster task-wait=${dice.pick('2m', '5m')}`,
+      '1s submit id=long cpus=1 work=90m abrupt',
+      `${at()} deploy tasks=good`,
+    ]),
+    ...sometimes('update', 0.03, (_, at) => {
+      const time = at();
+      return [`${time} deploy image=good`, `${time} update`];
+    }),
+    ...sometimes('expiring pause', 0.03, (dice, at) => [`${at()} pause expires for=${timeText(dice.ms(1, 600))}`]),
     ...sometimes('one node', followsTasks ? 0.03 : 0, () => ['cluster max=1']),
     ...sometimes('tutorial', followsTasks && types === 'mixed' ? 0.05 : 0, (dice) => [
       'cluster min=0 max=20 vcpus=128 tasks=32',

@@ -6,6 +6,7 @@ import { UNVERIFIED_BEHAVIOR } from '../../../aws/behavior.js';
 import { MINUTE_MS } from '../../../core/units.js';
 import { Dice, words } from './dice.js';
 import { narrowStory } from './generate-narrow.js';
+import { optionsLine } from './generate-options.js';
 import { rareLines } from './generate-rare.js';
 import { taskLines } from './generate-tasks.js';
 import { isSetupLine, type Story } from './play.js';
@@ -55,7 +56,9 @@ export function generate(seed: number): Story {
     hasCriu: hasTasks && dice.chance(0.15),
     stormMs: (hasSchedule ? 25 : dice.pick(3, 5, 8, 8, 15)) * MINUTE_MS,
   };
-  const setup = [clusterLine(dice, shape), awsLine(dice, shape)];
+  const setup = [clusterLine(dice, shape), optionsLine(seed, shape), awsLine(dice, shape)].filter(
+    (line) => line !== 'cluster',
+  );
   const events = eventsOf(dice, shape);
   // Most faults lie between two or three features. So a seed takes a few kinds from one or two groups, and rarely others.
   const groups = [dice.pick(...GROUPS), dice.pick(...GROUPS)];

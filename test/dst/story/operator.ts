@@ -6,7 +6,7 @@ import { EMPTY_RECORD, RELEASE_KEY, releaseText } from '../../../core/release/re
 import { pick } from '../../../core/rng.js';
 import { nextSlotLaunch } from '../../../core/slots/nodes.js';
 import { type Spec, specParameterName } from '../../../core/spec/spec.js';
-import { after } from '../../../core/time.js';
+import { after, type WallMs } from '../../../core/time.js';
 import { MINUTE_MS } from '../../../core/units.js';
 import { type Behavior, commandOf } from '../world/program.js';
 import { CLUSTER, poolsOf, typesIn, zonesIn } from '../world/setup.js';
@@ -23,13 +23,14 @@ function deploy(
   hasNewTemplate: boolean,
 ): void {
   const templateVersion = hasNewTemplate ? world.cloud.newTemplateVersion() : world.spec.launch.templateVersion;
-  world.publish({ workloads, launch: { ...launch, templateVersion } });
+  const { exactVersion: _, ...deployed } = launch;
+  world.publish({ workloads, launch: { ...deployed, templateVersion } });
   world.deployments.push(world.spec);
   if (!world.isSound(world.spec)) world.checks.hasOnlyLosses = false;
 }
 
-function setPause(world: World, paused: boolean): void {
-  world.publish({ policy: { ...world.spec.policy, paused } });
+function setPause(world: World, paused: boolean, pausedUntilMs: WallMs | null = null): void {
+  world.publish({ policy: { ...world.spec.policy, paused, pausedUntilMs } });
 }
 
 export const OPERATOR: Commands = {
@@ -82,9 +83,16 @@ export const OPERATOR: Commands = {
     world.publish({ scaling: { ...scaling, min, max, ...pin } });
     endLater(call, () => {});
   },
+  /** With `expires`, the spec has the end of the pause, and nobody resumes the cluster. */
   pause(call) {
-    setPause(call.world, true);
-    endLater(call, () => setPause(call.world, false));
+    const { world, words } = call;
+    const expires = words.has('expires');
+    setPause(world, true, expires ? after(world.context().wallMs, words.time('for') ?? 0) : null);
+    endLater(call, () => expires || setPause(world, false));
+  },
+  /** Like `synkti update`, it replaces the nodes of other template versions, even if only their machine image differs. */
+  update({ world }) {
+    world.publish({ launch: { ...world.spec.launch, exactVersion: true } });
   },
   /** Like the command, it writes the release record and then the same spec, and refuses to avoid the last zone. */
   'avoid-zone'(call) {

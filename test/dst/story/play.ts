@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { seededRng } from '../../../core/rng.js';
+import type { Spec } from '../../../core/spec/spec.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import { SECOND_MS } from '../../../core/units.js';
 import { Violation } from '../checks/violation.js';
@@ -9,6 +10,7 @@ import type { NodeRights } from '../permissions.js';
 import type { Node } from '../world/node.js';
 import { readSetup, TWO_TYPES, typesIn } from '../world/setup.js';
 import { World, type WorldOptions } from '../world/world.js';
+import type { Call } from './command.js';
 import { FACTS } from './facts.js';
 import { DEFECTS, LOSSES } from './faults.js';
 import { OPERATOR } from './operator.js';
@@ -79,15 +81,32 @@ const synthesizeRights = async (): Promise<NodeRights> =>
     team: 'search',
   });
 
-/** Returns the world at the end of the story. @throws StoryFailure */
-export async function play(source: Story | string, options: PlayOptions = {}): Promise<World> {
-  const story = typeof source === 'string' ? (storiesIn(source)[0] as Story) : source;
-  const wordsOf = (line: string): string[] => line.split(/\s+/).slice(1);
+const wordsOf = (line: string): string[] => line.split(/\s+/).slice(1);
+
+function worldOf(story: Story, options: PlayOptions): World {
   const seed = options.seed === undefined ? [] : [`seed=${options.seed}`];
   const setup = readSetup(new Words([...story.lines.filter(isSetupLine).flatMap(wordsOf), ...seed]));
   const laterTypes = story.lines.flatMap((line) => typesIn(new Words(wordsOf(line))) ?? []);
-  const world = new World(setup, [...new Set([...setup.types, ...laterTypes])], options);
-  if (setup.checksPermissions) {
+  return new World(setup, [...new Set([...setup.types, ...laterTypes])], options);
+}
+
+/** The specs that a story deploys. This carries out only the commands that change the spec, and lets no time pass. */
+export function specsOf(story: Story): Spec[] {
+  const world = worldOf(story, {});
+  const first = world.spec;
+  const later = story.lines.map(wordsOf).flatMap(([name = '', ...rest]) => {
+    if (!['deploy', 'scale', 'pause', 'update'].includes(name)) return [];
+    OPERATOR[name]?.({ world, words: new Words(rest), rng: world.rng });
+    return world.spec;
+  });
+  return [first, ...later];
+}
+
+/** Returns the world at the end of the story. @throws StoryFailure */
+export async function play(source: Story | string, options: PlayOptions = {}): Promise<World> {
+  const story = typeof source === 'string' ? (storiesIn(source)[0] as Story) : source;
+  const world = worldOf(story, options);
+  if (world.setup.checksPermissions) {
     rights ??= synthesizeRights();
     world.cloud.rights = await rights;
   }
@@ -169,7 +188,9 @@ class Player {
     // The size of a node for tasks depends on earlier shortages, but a service only has to launch again.
     const isBriefShortage = name === 'shortage' && words.has('for') && world.setup.scale !== 'tasks';
     if (name in DEFECTS && !isBriefShortage) world.checks.hasOnlyLosses = false;
-    command({ world, words, it, rng: seededRng(`${world.setup.seed} ${line} ${world.queue.nowMs}`) });
+    const call: Call = { world, words, it, rng: seededRng(`${world.setup.seed} ${line} ${world.queue.nowMs}`) };
+    command(call);
+    world.checks.onChange(call.hit);
     words.rejectUnread();
   }
 

@@ -191,6 +191,8 @@ export class Cloud {
       case 'publish':
         world.functions.published.push(...call.events.map(({ id }) => id));
         return success(null);
+      case 'countMessages':
+        return success(world.load);
       case 'findOrphans':
       case 'findSpotPrices':
         return success([]);

@@ -192,6 +192,15 @@ export class Machine {
     this.#pollImds();
     this.services.report();
     this.bridge?.report();
+    this.#reportUsage();
+  }
+
+  /** Each request in flight uses a percent of the CPU and of the GPU. With a queue, the load is its messages. */
+  #reportUsage(): void {
+    const { setup, load } = this.#world;
+    if (setup.metric === 'concurrency' || setup.metric === 'requests') return;
+    const percent = this.isTarget ? this.#world.inFlightPerNode() : 0;
+    this.deliver({ type: 'usage', cpuPercent: percent, gpuPercent: percent, openTasks: null, messages: load });
   }
 
   reportWorkload(name: string, status: WorkloadStatus): void {
@@ -232,7 +241,7 @@ export class Machine {
       instanceType,
       lifecycle,
       freeMemoryMiB: MEMORY_MIB,
-      freeGpuMemoryMiB: 0,
+      freeGpuMemoryMiB: world.setup.replicaGpuMiB === undefined ? 0 : MEMORY_MIB,
     };
     return this.release.createNode({ identity, spec, keepInstance: false, release }, this.context());
   }

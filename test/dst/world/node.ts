@@ -1,9 +1,12 @@
 import { chargedMs } from '../../../core/billing.js';
 import type { SlotLaunch } from '../../../core/slots/slot-generation.js';
-import { HOUR_MS } from '../../../core/units.js';
+import { HOUR_MS, MINUTE_MS } from '../../../core/units.js';
 import type { Instance, InstanceRecord } from '../../../tools/emulator/ec2/model/types.js';
 import type { Machine } from './machine.js';
 import { priceOf, sizeOf } from './setup.js';
+import type { World } from './world.js';
+
+export const names = (nodes: readonly Node[]): string => nodes.map(({ name }) => name).join(' and ');
 
 /** The life of an instance, which the world remembers after EC2 has forgotten it. All times are virtual. */
 export class Node {
@@ -24,6 +27,16 @@ export class Node {
   lastServedMs: number | null = null;
   /** The last second in which it was staying. */
   lastStayedMs: number;
+  /** The last second in which it was ill. */
+  lastIllMs: number | null = null;
+  /** Since when its slot has been gone, or has had a newer node that serves. */
+  dispensableMs: number | null = null;
+  /** True once a fault or a command has chosen it. */
+  wasHit = false;
+  /** True while its task worker cannot reach S3, or its workloads cannot start or pass their checks, or it hangs. */
+  isIll = false;
+  /** True once it has served without a fault for long enough to say so in its tags. */
+  hasBeenWell = false;
   /** Why it drained, in the words of its log. */
   cause: string | null = null;
   hasRunTask = false;
@@ -59,6 +72,25 @@ export class Node {
   /** True unless the node drains, has failed, or has been chosen for an interruption. */
   get isStaying(): boolean {
     return this.failedMs === null && this.record.interruption === null && this.machine?.isLeaving !== true;
+  }
+
+  /** Notes the truth about this node, once per second. */
+  observe(world: World): void {
+    const { machine, slot } = this;
+    const { nowMs } = world.queue;
+    const hasDefect = machine?.workloads.some(({ name }) => machine.defectOf(name) !== undefined);
+    const isCutOff = world.setup.maxTasks > 0 && world.isCutOffFromS3(this.id);
+    const fails =
+      machine === null ? this.runningMs !== null : hasDefect || isCutOff || (world.setup.hasWeb && machine.isSick);
+    this.isIll = fails || this.failedMs !== null;
+    if (this.isIll) this.lastIllMs = nowMs;
+    this.hasBeenWell ||= this.lastIllMs === null && nowMs - (this.firstServedMs ?? nowMs) > MINUTE_MS;
+    if (this.isStaying) this.lastStayedMs = nowMs;
+    if (machine?.isServing) this.lastServedMs = nowMs;
+    const isSuccessor = (other: Node): boolean =>
+      other.slot === slot && other.launchedMs > this.launchedMs && other.machine?.isServing === true;
+    const isDispensable = !world.slots.has(slot) || world.live.some(isSuccessor);
+    this.dispensableMs = isDispensable ? (this.dispensableMs ?? nowMs) : null;
   }
 
   /** What EC2 charges for the instance, in dollars. */

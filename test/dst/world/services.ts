@@ -93,7 +93,15 @@ export class Services {
     const isWeb = name === 'web';
     const isTarget = isWeb ? machine.isTarget : this.#world.cloud.targetsIn(targetGroupArn(name)).has(machine.id);
     const inFlight = !isTarget ? 0 : isWeb ? this.#world.inFlightPerNode() : OTHER_IN_FLIGHT;
-    return { health: exits > 0 || (isWeb && machine.isSick) ? 'unhealthy' : 'healthy', inFlight, exits };
+    const { health, metric } = this.#world.setup;
+    const fails = exits > 0 || (isWeb && machine.isSick && health !== 'none');
+    // Each request takes a second.
+    return {
+      health: fails ? 'unhealthy' : 'healthy',
+      inFlight,
+      exits,
+      ...(metric === 'requests' && { requestsPerSecond: inFlight }),
+    };
   }
 }
 

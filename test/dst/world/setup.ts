@@ -2,7 +2,7 @@
 import { type AwsBehavior, DEFAULT_BEHAVIOR, UNVERIFIED_BEHAVIOR } from '../../../aws/behavior.js';
 import { estimatedPrice, type InstanceSize, instanceSize } from '../../../core/scaling/instance-sizes.js';
 import { DEFAULT_POLICY } from '../../../core/spec/policy.js';
-import type { PoolSpec } from '../../../core/spec/spec.js';
+import { DEFAULT_SCALING, type PoolSpec } from '../../../core/spec/spec.js';
 import { HOUR_MS, MINUTE_MS, SECOND_MS } from '../../../core/units.js';
 import { vCpusOf } from '../../../tools/emulator/ec2/model/quotas.js';
 import { timeIn, type Words } from '../story/words.js';
@@ -12,7 +12,7 @@ export const CLUSTER = 'dst';
 export const REGION = 'us-east-1';
 export const ZONES = ['a', 'b', 'c'].map((letter) => REGION + letter);
 export const TWO_TYPES = ['m7g.large', 'c7g.large'];
-/** The memory that a node has for replicas. */
+/** The memory that a node has for replicas, and its GPU memory if they ask for some. */
 export const MEMORY_MIB = 1024;
 /** The requests in flight that a node should have, if the cluster scales with its load. */
 export const IN_FLIGHT_PER_NODE = 10;
@@ -61,6 +61,7 @@ export function readSetup(words: Words) {
   const min = words.number('min') ?? 0;
   const idleMs = words.time('idle');
   const maxTasks = words.number('tasks') ?? (scale === 'tasks' ? 32 : 0);
+  const onDemandAfter = words.number('on-demand-after') ?? 3;
   const hasShortTimeouts = words.choice('timeouts', 'default', 'short') === 'short';
   const policy = { ...DEFAULT_POLICY, ...(hasShortTimeouts && SHORT_TIMEOUTS) };
   const behavior = Object.entries(UNVERIFIED_BEHAVIOR).flatMap(([name, [first, ...others]]) =>
@@ -75,38 +76,60 @@ export function readSetup(words: Words) {
     max: words.number('max') ?? 10,
     totalVCpuMax: words.number('vcpus'),
     cooldownMs: idleMs ?? 5 * MINUTE_MS,
+    scaleOutMs: words.time('scale-out') ?? DEFAULT_SCALING.scaleOutCooldownMs,
+    /** How a cluster that scales with its load measures that. */
+    metric: words.choice('metric', 'concurrency', 'requests', 'cpu', 'gpu', 'sqs'),
+    overprovision: words.number('overprovision'),
     hasDefaultCooldown: idleMs === undefined,
-    /** `schedule=0m-10m:2,25m-10h:2` asks for two nodes in these times after midnight. */
+    /** `schedule=0m-10m:2,25m-10h:2` asks for two nodes in these times after midnight. Stories start on day 4, a Thursday. */
     schedule: (words.list('schedule') ?? []).map((entry) => {
       const [from = '', to = '', nodes] = entry.split(/[-:]/);
-      return { fromMinute: timeIn(from) / MINUTE_MS, toMinute: timeIn(to) / MINUTE_MS, min: Number(nodes) };
+      const calendar = { days: words.list('days')?.map(Number), timeZone: words.text('time-zone') };
+      return {
+        fromMinute: timeIn(from) / MINUTE_MS,
+        toMinute: timeIn(to) / MINUTE_MS,
+        min: Number(nodes),
+        ...calendar,
+      };
     }),
     /** The time of day at which the story starts. */
     startMs: words.time('start') ?? 0,
     types: typesIn(words) ?? TWO_TYPES,
     zones: zonesIn(words) ?? ZONES,
     maxNodeAgeMs: words.time('age'),
-    onDemandAfter: words.has('spot-only') ? null : (words.number('on-demand-after') ?? 3),
+    onDemandAfter: words.has('spot-only') ? null : onDemandAfter,
     onDemandBase: words.number('base'),
+    balanceZones: words.has('unbalanced') ? false : undefined,
     policy: {
       ...policy,
       rebalance: words.choice('rebalance', 'standby', 'ignore', 'replace'),
       bootTimeoutMs: words.time('boot-timeout') ?? policy.bootTimeoutMs,
+      taskWaitMs: words.time('task-wait') ?? policy.taskWaitMs,
+      deregistrationDelayMs: words.time('deregistration') ?? null,
+      repair: !words.has('no-repair'),
+      admission: words.choice('admission', 'finish', 'evacuate'),
     },
     preset: words.choice('preset', 'lan', 'local'),
+    pacePercent: words.number('pace'),
 
     /** A cluster with tasks has the service `web` only on request. */
     hasWeb: words.has('web') || maxTasks === 0,
+    /** With `none`, only the load balancer checks `web`. */
+    health: words.choice('health', 'path', 'command', 'none'),
     singleton: words.has('singleton') ? words.choice('singleton', 'plain', 'served') : null,
     /** A workload that stops when its replacement is ready. */
     hasWorker: words.has('worker'),
+    /** A workload that stops when a drain starts. */
+    hasConsumer: words.has('consumer'),
     /** The numbers of replicas of the workloads `alpha` and `beta`. */
     replicas: (words.list('replicas') ?? []).map(Number),
     replicaMiB: words.number('replica-memory') ?? 300,
+    replicaGpuMiB: words.number('replica-gpu-memory'),
     maxTasks,
     taskMiB: words.number('task-memory'),
     leaseMs: words.time('lease') ?? MINUTE_MS,
     criu: words.has('criu') ? words.choice('criu', 'works', 'fails') : null,
+    cpuWaitMs: words.time('cpu-wait'),
 
     /** From a launch to the start of the agent. */
     launchDelayMs: words.time('boot') ?? 16 * SECOND_MS,
@@ -145,16 +168,29 @@ function workloadsOf(setup: Setup): object[] {
   const program = (name: string, more: object): object => ({ name, kind: 'process', command: [name], ...more });
   const served = (name: string, port: number): object => ({ port, targetGroupArns: [targetGroupArn(name)] });
   const gpuMemoryMiB = Math.max(...setup.types.map((type) => sizeOf(type).gpuMemoryMiB));
-  const tasks = { maxTasks, leaseMs, gpuMemoryMiB, memoryMiB: taskMiB, ...(criu !== null && { suspend: {} }) };
+  const tasks = {
+    maxTasks,
+    leaseMs,
+    gpuMemoryMiB,
+    memoryMiB: taskMiB,
+    ...(criu !== null && { suspend: { cpuWaitMs: setup.cpuWaitMs } }),
+  };
   const solo = { replicas: 1, singleton: true, ...(singleton === 'served' && served('solo', 8090)) };
+  const check = { path: { health: { path: '/health' } }, command: { healthCommand: { command: ['check'] } }, none: {} };
   return [
-    setup.hasWeb && program('web', { ...served('web', 8080), health: { path: '/health' }, inFlightPath: '/in-flight' }),
+    setup.hasWeb && program('web', { ...served('web', 8080), ...check[setup.health], inFlightPath: '/in-flight' }),
     maxTasks > 0 && { name: 'tasks', kind: 'tasks', ...tasks },
     singleton !== null && program('solo', solo),
     setup.hasWorker && program('worker', { stopWhen: 'replacement-is-ready', stopTimeoutMs: WORKER_STOP_MS }),
+    setup.hasConsumer && program('consumer', { stopWhen: 'drain-starts' }),
     ...setup.replicas.map((replicas, i) => {
       const name = i === 0 ? 'alpha' : 'beta';
-      return program(name, { ...served(name, 8081 + i), replicas, memoryMiB: setup.replicaMiB });
+      return program(name, {
+        ...served(name, 8081 + i),
+        replicas,
+        memoryMiB: setup.replicaMiB,
+        gpuMemoryMiB: setup.replicaGpuMiB,
+      });
     }),
   ].filter((workload) => workload !== false);
 }
@@ -165,13 +201,16 @@ export function firstSpec(setup: Setup, templateId: string): object {
   const target =
     scale === 'tasks'
       ? { metric: 'tasks', perNode: setup.maxTasks }
-      : { metric: 'concurrency', perNode: IN_FLIGHT_PER_NODE };
+      : { metric: setup.metric, perNode: IN_FLIGHT_PER_NODE };
   const scaling = {
     min,
     max,
     totalVCpuMax,
     schedule,
     targets: [target],
+    ...(target.metric === 'sqs' && { sqs: { queueUrl: 'https://sqs.invalid/work', perNode: target.perNode } }),
+    scaleOutCooldownMs: setup.scaleOutMs,
+    overprovision: setup.overprovision,
     ...(!setup.hasDefaultCooldown && { scaleInCooldownMs: setup.cooldownMs }),
   };
   const pools = poolsOf(setup.types, setup.zones);
@@ -189,11 +228,12 @@ export function firstSpec(setup: Setup, templateId: string): object {
       pools,
       onDemandAfter,
       onDemandBase,
+      balanceZones: setup.balanceZones,
       maxNodeAgeMs,
     },
     workloads: workloadsOf(setup),
     policy: setup.policy,
-    gossip: { preset: setup.preset, port: 7946, secretId: 'synkti/dst' },
+    gossip: { preset: setup.preset, pacePercent: setup.pacePercent, port: 7946, secretId: 'synkti/dst' },
     bucket: BUCKET,
   };
 }

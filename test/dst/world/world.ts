@@ -101,7 +101,7 @@ export class World {
   isDatabaseDown = false;
   /** The requests in flight in the whole cluster. */
   load = 0;
-  /** The time of the last command, or the end of the last fault that ends. The bounds of the checks count from it. */
+  /** The time of the last command, or the end of the last fault that ends. A story lasts at least until then. */
   calmFromMs = 0;
 
   readonly #options: WorldOptions;
@@ -195,7 +195,7 @@ export class World {
   }
 
   /** True if neither the workloads nor the template of a deployment have a defect. */
-  isSound({ workloads, launch }: Spec): boolean {
+  isSound({ workloads, launch }: Pick<Spec, 'workloads'> & { launch: { templateDigest?: string } }): boolean {
     const hasBadTemplate = [...this.breakages].some(({ templateDigest }) => templateDigest === launch.templateDigest);
     return !hasBadTemplate && workloads.every((workload) => defectIn(workload) === undefined);
   }
@@ -322,6 +322,7 @@ export class World {
     } else if (change === 'running') this.#boot(node);
     else if (change === 'failed') {
       node.failedMs ??= nowMs;
+      node.observe(this);
       node.machine?.end();
     } else if (change === 'reclaimed' || change === 'shutting-down') {
       node.endedMs ??= nowMs;
@@ -366,10 +367,9 @@ export class World {
     let serving = 0;
     for (const node of this.live) {
       node.machine?.poll();
-      if (node.isStaying) node.lastStayedMs = nowMs;
+      node.observe(this);
       if (!node.machine?.isServing) continue;
       serving++;
-      node.lastServedMs = nowMs;
       if (node.firstServedMs === null) this.announce('serving', node);
       node.firstServedMs ??= nowMs;
     }

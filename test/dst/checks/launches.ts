@@ -1,0 +1,125 @@
+/** What each launch costs, and where it puts its node: the rules of "Capacity pools" and "Zones" in docs/concepts.md. */
+import { poolName } from '../../../core/safety/check.js';
+import { TAG } from '../../../core/slots/tags.js';
+import type { PoolSpec } from '../../../core/spec/spec.js';
+import { MINUTE_MS } from '../../../core/units.js';
+import * as current from '../../formats/core.js';
+import type { Node } from '../world/node.js';
+import type { World } from '../world/world.js';
+import { listedNodes } from './causes.js';
+import { hasCapacity, poolsOfSlot, workingPools } from './supply.js';
+import { hasSoundVersion } from './versions.js';
+import { Violation } from './violation.js';
+
+/** The attempts of one launch, and what its caller knows of other nodes and of EC2, are no older than this. */
+const RECENT_MS = 3 * MINUTE_MS;
+/** Launches avoid a pool for five minutes after the launch that follows its interruption. */
+const RECLAIMED_MS = 5 * MINUTE_MS + RECENT_MS;
+
+export class LaunchChecks {
+  /** True once any pool has lacked On-Demand capacity or quota. */
+  hasRefusedOnDemand = false;
+  readonly #world: World;
+  /** The last time at which a working Spot node could not have started in each pool. */
+  readonly #closedMs = new Map<string, number>();
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  /** Runs after each command, and every ten seconds. */
+  observe(): void {
+    const world = this.#world;
+    const open = workingPools(world).filter((pool) => hasCapacity(world, pool, 'spot', world.live));
+    for (const pool of world.spec.launch.pools) {
+      this.hasRefusedOnDemand ||= !hasCapacity(world, pool, 'on-demand', world.live);
+      // A deployment that adds a pool must prove it first.
+      const isNew = world.deployments.some(
+        ({ launch }) => !launch.pools.some((one) => poolName(one) === poolName(pool)),
+      );
+      if (isNew || !open.includes(pool)) this.#closedMs.set(poolName(pool), world.queue.nowMs);
+    }
+  }
+
+  onLaunch(node: Node): void {
+    if (node.launchedBy === 'deployment') return;
+    this.observe();
+    this.#checkPrice(node);
+    if (node.record.lifecycle === 'spot' && this.#world.setup.hasWeb) this.#checkPlace(node);
+  }
+
+  #checkPrice({ name, slot, record }: Node): void {
+    const world = this.#world;
+    const { onDemandBase = 0, onDemandAfter } = world.spec.launch;
+    const mustBeOnDemand = slot < onDemandBase || onDemandAfter === 0;
+    if (mustBeOnDemand && record.lifecycle === 'spot')
+      throw new Violation('Redundancy', `${name} is a Spot node, but its slot must be On-Demand`);
+    const isPressed = world.queue.nowMs - world.checks.disturbances.pressedUntilMs < RECENT_MS;
+    if (mustBeOnDemand || isPressed || record.lifecycle === 'spot') return;
+    if (onDemandAfter === null)
+      throw new Violation('No waste', `${name} is On-Demand in a cluster without that fallback`);
+    const [pool] = poolsOfSlot(world, slot, this.#openPools()).filter(
+      (one) => one.instanceType === record.instanceType,
+    );
+    if (pool !== undefined)
+      throw new Violation('No waste', `${name} is On-Demand although Spot has capacity (${poolName(pool)})`);
+  }
+
+  #checkPlace(node: Node): void {
+    const world = this.#world;
+    const { spec, slots, queue } = world;
+    const pools = this.#openPools();
+    // The second trial of a version goes to another zone than the first.
+    if (pools.length < spec.launch.pools.length || TAG.trial in node.record.tags) return;
+    const earlier = [...world.nodes.values()].filter((other) => other !== node);
+    const isReclaimed = ({ record, endedMs }: Node): boolean =>
+      (record.interruption !== null || record.rebalanceNoticeMs !== null) &&
+      queue.nowMs - (endedMs ?? queue.nowMs) < RECLAIMED_MS;
+    const reclaimed = earlier.filter(isReclaimed).map(({ record }) => poolName(record));
+    const calm = poolsOfSlot(world, node.slot, pools).filter((pool) => !reclaimed.includes(poolName(pool)));
+    const last = earlier.findLast(({ slot, firstServedMs }) => slot === node.slot && firstServedMs !== null);
+    const isInLastPool = last !== undefined && poolName(last.record) === poolName(node.record);
+    if (isInLastPool && last.cause === 'interruption' && node.launchedBy === last.id && calm.length > 0)
+      throw new Violation('Redundancy', `${node.name} starts in the pool that EC2 is reclaiming`);
+
+    // Callers that launch at the same time cannot see each other's nodes.
+    const others = earlier.filter(
+      ({ slot, endedMs }) => slot !== node.slot && (endedMs ?? queue.nowMs) > queue.nowMs - RECENT_MS,
+    );
+    const isSteady = (other: Node): boolean =>
+      other.endedMs === null && other.isStaying && !isReclaimed(other) && queue.nowMs - other.launchedMs > RECENT_MS;
+    const isOnlyChange =
+      others.every(isSteady) &&
+      [...slots].every((slot) => slot === node.slot || others.some((other) => other.slot === slot));
+    if (spec.launch.balanceZones === false || !isOnlyChange || others.length !== slots.size - 1) return;
+    const { zone } = node.record;
+    const inZone = (name: string): number => others.filter(({ record }) => record.zone === name).length;
+    // A node that launches its own replacement keeps its zone. The reconciler restores the balance later.
+    const staysInZone = earlier.some(
+      ({ id, slot, record }) => id === node.launchedBy && slot === node.slot && record.zone === zone,
+    );
+    if (!staysInZone && calm.some((pool) => inZone(pool.zone) < inZone(zone)))
+      throw new Violation('Redundancy', `${node.name} does not start in the emptiest zone`);
+    const inPool = (pool: Pick<PoolSpec, 'zone' | 'instanceType'>): number =>
+      others.filter(({ record }) => record.lifecycle === 'spot' && poolName(record) === poolName(pool)).length;
+    const rivals = calm.filter((pool) => pool.zone === zone && poolName(pool) !== poolName(node.record));
+    if (!isInLastPool && rivals.length > 0 && rivals.every((pool) => inPool(pool) < inPool(node.record)))
+      throw new Violation('Redundancy', `${node.name} joins the fullest pool of its zone`);
+  }
+
+  /** The pools that Synkti has no reason to pass over. */
+  #openPools(): PoolSpec[] {
+    const world = this.#world;
+    const { nowMs } = world.queue;
+    // Releases before 0.4.0 ask for all pools at once.
+    const hasEarlierRelease = listedNodes(world).some(({ machine }) => (machine?.release ?? current) !== current);
+    if (hasEarlierRelease || nowMs - world.checks.disturbances.lastBlindMs < RECENT_MS) return [];
+    // A version that works nowhere says nothing about a zone.
+    const failed = listedNodes(world).filter((node) => node.lastIllMs !== null && hasSoundVersion(node, world));
+    return world.spec.launch.pools.filter(
+      (pool) =>
+        nowMs - (this.#closedMs.get(poolName(pool)) ?? Number.NEGATIVE_INFINITY) > RECENT_MS &&
+        !failed.some(({ record }) => record.zone === pool.zone),
+    );
+  }
+}

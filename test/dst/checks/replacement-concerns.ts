@@ -1,0 +1,135 @@
+/** The replacements of healthy nodes: an update, a renewal, a return to Spot, and a move to another zone all complete. */
+import { isCurrent } from '../../../core/spec/revision.js';
+import type { PoolSpec } from '../../../core/spec/spec.js';
+import { MINUTE_MS } from '../../../core/units.js';
+import { type Node, names } from '../world/node.js';
+import type { World } from '../world/world.js';
+import {
+  brokenZones,
+  failedRelease,
+  failedReplacements,
+  lackingSlots,
+  listedNodes,
+  troubleIn,
+  waitForTasks,
+} from './causes.js';
+import type { Cause, Concern, Situation } from './concern.js';
+import { hasCapacity, isPausedNow, poolsOfSlot, wouldLaunch } from './supply.js';
+import { hasSoundVersion } from './versions.js';
+
+/** The manual lets a node stay On-Demand for this long before the first try. */
+const ON_DEMAND_MS = 30 * MINUTE_MS;
+
+export function* replacementConcerns(situation: Situation): Iterable<Concern> {
+  const { world, bounds } = situation;
+  const { outdated, avoided, aged, onDemand, crowded } = dueNodes(situation);
+  const all = [...outdated, ...avoided, ...aged, ...onDemand, ...crowded];
+  if (all.length === 0) return;
+  const causesOf = (due: readonly Node[]): Cause[] => obstacles(situation, due, all);
+  const ofUpdate = outdated.length === 0 ? [] : [...causesOf(outdated), ...failedRelease(world)];
+  // These come first. An update that has failed is over, and holds nothing back.
+  const earlier = [...causesOf(avoided), ...(world.verdict === 'failed' ? [] : ofUpdate)];
+  // One replacement can wait for those of another kind.
+  const lasting = { progress: all.length, boundMs: bounds.replacementMs };
+  if (avoided.length > 0)
+    yield {
+      check: 'Progress',
+      text: `the avoided zone keeps ${names(avoided)}`,
+      ...lasting,
+      causes: causesOf(avoided),
+    };
+  if (outdated.length > 0) {
+    const causes = [...ofUpdate, ...causesOf(avoided)];
+    yield { check: 'Progress', text: `the update does not replace ${names(outdated)}`, ...lasting, causes };
+  }
+  if (aged.length > 0) {
+    const causes = [...causesOf(aged), ...earlier];
+    yield { check: 'Progress', text: `no renewal replaces ${names(aged)}`, ...lasting, causes };
+  }
+  if (onDemand.length > 0) {
+    const youngMs = Math.max(0, ...onDemand.map(({ launchedMs }) => launchedMs + ON_DEMAND_MS - world.queue.nowMs));
+    const causes = [...causesOf(onDemand), ...causesOf(avoided)];
+    const text = `no Spot node replaces ${names(onDemand)}`;
+    // The bound starts again until the youngest of them is due.
+    yield { check: 'No waste', text, ...lasting, progress: all.length + youngMs, causes };
+  }
+  if (crowded.length > 0) {
+    // A version that works nowhere says nothing about a zone.
+    const ill = listedNodes(world).filter((node) => node.lastIllMs !== null && hasSoundVersion(node, world));
+    const causes = [...causesOf(crowded), ...brokenZones(ill), ...earlier];
+    const boundMs = lasting.boundMs + world.spec.policy.atRiskMs;
+    yield {
+      check: 'Redundancy',
+      text: `the zones have ${nodesByZone(world).map((n) => n.length)} nodes`,
+      ...lasting,
+      boundMs,
+      causes,
+    };
+  }
+}
+
+/** What keeps these nodes from being replaced. Replacements run one at a time, so `all` that are due can hold them up. */
+function obstacles(situation: Situation, due: readonly Node[], all: readonly Node[]): Cause[] {
+  if (due.length === 0) return [];
+  const { world, pools } = situation;
+  const canLaunch = ({ slot }: Node): boolean =>
+    !world.isDatabaseDown && poolsOfSlot(world, slot, pools).some((pool) => wouldLaunch(world, pool, world.live, slot));
+  const slots = [
+    ...lackingSlots(world),
+    ...world.live.filter(({ isIll }) => isIll).map(({ slot }) => slot),
+    ...due.filter((node) => !canLaunch(node)).map(({ slot }) => slot),
+  ];
+  return [
+    ...troubleIn(situation, slots),
+    ...failedReplacements(situation, due),
+    ...waitForTasks(
+      world,
+      world.live.filter((node) => all.includes(node) || node.dispensableMs !== null),
+    ),
+  ];
+}
+
+function dueNodes(situation: Situation) {
+  const { world, pools } = situation;
+  const { spec, setup, releaseRecord, machines } = world;
+  const avoidedZones = releaseRecord?.avoidedZones ?? [];
+  const isOutdated = ({ machine }: Node): boolean => !isCurrent(machine?.controller.revision ?? '', spec);
+  const isAvoided = ({ record }: Node): boolean => avoidedZones.includes(record.zone);
+  for (const { node } of machines) node.wasUnwanted ||= isOutdated(node) || isAvoided(node);
+  const nodes = machines.filter(({ node }) => world.slots.has(node.slot)).map(({ node }) => node);
+  const hasOtherZone = spec.launch.pools.some(({ zone }) => !avoidedZones.includes(zone));
+  const unpaused = isPausedNow(world) ? [] : nodes;
+  const reconciled = setup.functions === 'all' ? unpaused : [];
+  // Nodes keep reaching their age, so only those count that have done so by the last command.
+  const oldestLaunchMs = world.checks.disturbances.lastMs - (setup.maxNodeAgeMs ?? Number.POSITIVE_INFINITY);
+  const hasSpot = (pool: PoolSpec): boolean => hasCapacity(world, pool, 'spot', world.live);
+  const mayReturn = ({ slot, record }: Node): boolean =>
+    record.lifecycle === 'on-demand' &&
+    slot >= (spec.launch.onDemandBase ?? 0) &&
+    spec.launch.onDemandAfter !== 0 &&
+    world.queue.nowMs > world.checks.disturbances.pressedUntilMs &&
+    poolsOfSlot(world, slot, pools).some(hasSpot);
+  // A move between zones is not worth an On-Demand node.
+  const mayMove =
+    setup.hasWeb &&
+    spec.launch.balanceZones !== false &&
+    world.live.length === world.slots.size &&
+    pools.length === spec.launch.pools.length &&
+    pools.every((pool) => hasSpot(pool) && hasCapacity(world, pool, 'on-demand', world.live));
+  const zones = mayMove ? nodesByZone(world) : [];
+  const fewest = Math.min(...zones.map(({ length }) => length));
+  return {
+    outdated: unpaused.filter(isOutdated),
+    avoided: hasOtherZone ? nodes.filter(isAvoided) : [],
+    aged: unpaused.filter(({ launchedMs }) => launchedMs <= oldestLaunchMs),
+    onDemand: reconciled.filter(mayReturn),
+    crowded: zones
+      .flatMap((inZone) => (inZone.length > fewest + 1 ? inZone : []))
+      .filter((n) => reconciled.includes(n)),
+  };
+}
+
+const nodesByZone = ({ spec, live }: World): Node[][] =>
+  [...new Set(spec.launch.pools.map(({ zone }) => zone))].map((zone) =>
+    live.filter(({ record }) => record.zone === zone),
+  );

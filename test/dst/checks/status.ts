@@ -1,0 +1,48 @@
+/** `synkti status` blames only what has happened, and names each node that has fallen ill. */
+import type { Issue } from '../../../tools/client/view/view.js';
+import type { World } from '../world/world.js';
+import { causeIf, ILLNESSES, listedNodes } from './causes.js';
+import type { Concern, Situation } from './concern.js';
+import { Violation } from './violation.js';
+
+export function checkClaims(world: World, issues: readonly Issue[]): void {
+  const lie = issues.find((issue) => !isTrue(issue, world));
+  if (lie !== undefined) throw new Violation('No silence', `the status reports a false ${lie.kind} (${lie.text})`);
+}
+
+function isTrue({ kind, text, nodes }: Issue, world: World): boolean {
+  const { checks, spec } = world;
+  switch (kind) {
+    case 'broken-zone': {
+      // One node that has served and fallen ill says nothing about its zone.
+      const harmed = listedNodes(world).filter((node) => text.includes(node.record.zone) && checks.wasHarmed(node));
+      return (
+        harmed.length > 1 || harmed.some(({ hasBeenWell }) => !hasBeenWell) || checks.disturbances.lastBlindMs >= 0
+      );
+    }
+    case 'replacement-refused':
+      return (
+        spec.launch.onDemandAfter === null ||
+        checks.launches.hasRefusedOnDemand ||
+        !/has no capacity(?! for a spot node)/.test(text)
+      );
+    case 'shared-failure':
+      return [...world.nodes.values()].filter((node) => checks.wasHarmed(node)).length > 1;
+    case 'crash-loop':
+    case 'repair':
+      return nodes.every((id) => world.nodes.get(id)?.lastIllMs != null || checks.disturbances.lastBlindMs >= 0);
+    default:
+      return true;
+  }
+}
+
+export function* illnessConcerns({ world, bounds }: Situation): Iterable<Concern> {
+  for (const node of world.live) {
+    // A replica that hangs in its start is only starting until the boot timeout.
+    const isIll = node.isIll && (node.machine?.isSick === true || world.cutOff.has(node.id));
+    if (!isIll || !node.isStaying || !node.hasBeenWell || !node.machine?.isRunning) continue;
+    const isNamedBy = ({ kind, nodes }: Issue): boolean => ILLNESSES.includes(kind) && nodes.includes(node.id);
+    const text = `${node.name} is ill`;
+    yield { check: 'No silence', text, boundMs: bounds.reportMs, causes: causeIf(true, text, isNamedBy) };
+  }
+}

@@ -1,0 +1,46 @@
+/** Compares the verdicts in the release record with the truth, so that other checks can rely on them. */
+import { TAG } from '../../../core/slots/tags.js';
+import { workloadsDigest } from '../../../core/spec/revision.js';
+import type { Spec } from '../../../core/spec/spec.js';
+import type { Node } from '../world/node.js';
+import type { World } from '../world/world.js';
+import { Violation } from './violation.js';
+
+/** A node that has not booted has only its template. */
+export const hasVersion = ({ record, machine }: Node, spec: Spec): boolean =>
+  record.tags[TAG.templateDigest] === spec.launch.templateDigest &&
+  (machine === null || workloadsDigest(machine) === workloadsDigest(spec));
+
+export function hasSoundVersion({ machine, record }: Node, world: World): boolean {
+  const launch = { templateDigest: record.tags[TAG.templateDigest] ?? '' };
+  return world.isSound({ workloads: machine?.workloads ?? [], launch });
+}
+
+export class VersionChecks {
+  /** The last spec that has proved itself. */
+  proven: Spec | null = null;
+  readonly #world: World;
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  /** The nodes with the spec's version that a fault has hit. */
+  harmedNodes(): Node[] {
+    const { nodes, spec, checks } = this.#world;
+    return [...nodes.values()].filter((node) => hasVersion(node, spec) && checks.wasHarmed(node));
+  }
+
+  check(): void {
+    const world = this.#world;
+    const { spec, verdict } = world;
+    if (verdict === 'proven') this.proven = spec;
+    // Nothing knows the last version that worked if its record is deleted while no agent runs.
+    else if (!world.checks.hasKeptRecords && world.releaseRecord === null && world.machines.length === 0)
+      this.proven = null;
+    if (verdict === 'proven' && !world.isSound(spec)) throw new Violation('No harm', 'a defective version is accepted');
+    if (verdict === 'failed' && world.isSound(spec) && this.harmedNodes().length === 0) {
+      throw new Violation('Progress', 'a sound version is called failed, although no fault has hit its nodes');
+    }
+  }
+}
