@@ -27,7 +27,9 @@ function isTrue({ kind, text, nodes }: Issue, world: World): boolean {
         !/has no capacity(?! for a spot node)/.test(text)
       );
     case 'shared-failure':
-      return [...world.nodes.values()].filter((node) => checks.wasHarmed(node)).length > 1;
+      // Task workers also fail their checks if their calls get lost.
+      if (world.setup.maxTasks > 0 && checks.disturbances.lastBlindMs >= 0) return true;
+      return [...world.nodes.values()].filter(({ lastIllMs }) => lastIllMs !== null).length > 1;
     case 'crash-loop':
     case 'repair':
       return nodes.every((id) => world.nodes.get(id)?.lastIllMs != null || checks.disturbances.lastBlindMs >= 0);

@@ -161,11 +161,11 @@ export const SABOTAGES: readonly Sabotage[] = [
     to: 'if (true ||',
   },
   {
-    name: 'a standby node stays for good',
-    breaks: 'concepts.md: if no notice comes, the standby node is terminated',
-    file: 'core/node/drain/interruption.ts',
-    from: "if (state.standby === 'keep') state.standby = 'release';",
-    to: '',
+    name: 'a stateful worker stops at once',
+    breaks: 'concepts.md: a stateful worker works until its replacement is healthy',
+    file: 'core/drain/stop-order.ts',
+    from: "workload.stopWhen !== 'replacement-is-ready' || workload.isReplaced",
+    to: 'true',
   },
   {
     name: 'a cluster does not shrink',
@@ -203,11 +203,11 @@ export const SABOTAGES: readonly Sabotage[] = [
     to: 'const why = false',
   },
   {
-    name: 'the status blames the capacity for a task that fits no node',
+    name: 'the status blames a quota for each task that waits',
     breaks: 'task-reference.md: the status says why a task waits',
-    file: 'tools/client/tasks/wait-reason.ts',
-    from: "if (task.unfit !== null) return reason('cannot-run',",
-    to: "if (task.unfit !== null) return reason('no-capacity',",
+    file: 'tools/client/view/waiting-tasks.ts',
+    from: 'reason: reason.kind }',
+    to: "reason: 'quota' }",
   },
   {
     name: 'a pause holds nothing back',

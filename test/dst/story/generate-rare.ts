@@ -15,6 +15,7 @@ export function rareLines(seed: number, shape: Shape): string[] {
     const dice = new Dice(seed, name);
     return dice.chance(probability) ? lines(dice, () => timeText(dice.ms(20, stormMs / 1_000))) : [];
   };
+  const isPlainService = scale === 'never' && !hasTasks;
   const followsTasks = scale === 'tasks' && !hasWeb && !hasSchedule;
   return [
     ...sometimes('delete-records', 0.02, (_, at) => [`${at()} delete-records`]),
@@ -49,6 +50,26 @@ export function rareLines(seed: number, shape: Shape): string[] {
         [],
       ),
       `${timeText(stormMs + 10 * MINUTE_MS)} ${dice.pick('interrupt', 'drain', 'crash')}`,
+    ]),
+    ...sometimes('sick cluster', isPlainService ? 0.12 : 0, (dice, at) => [
+      words('cluster', `nodes=${dice.pick(2, 2, 3)}`, dice.chance(0.3) && 'no-repair'),
+      `${at()} sicken ${dice.pick('all', 'all disk', 'count=2', 'slot=1')}`,
+    ]),
+    // A short shortage leaves the zones uneven.
+    ...sometimes('uneven zones', isPlainService ? 0.05 : 0, (dice) => [
+      `cluster nodes=${dice.pick(3, 4)}`,
+      `${timeText(stormMs)} shortage zone=a for=3m`,
+      `${timeText(stormMs + 1_000)} ${dice.pick('interrupt', 'drain')} zone=a all`,
+    ]),
+    // The safety check holds this scale-in back.
+    ...sometimes('unsafe scale-in', isPlainService ? 0.15 : 0, (dice) => [
+      'cluster nodes=2',
+      `${timeText(stormMs)} ${dice.pick('sicken slot=0', 'pause expires for=6m')}`,
+      `${timeText(stormMs + 2 * MINUTE_MS)} scale nodes=1`,
+    ]),
+    ...sometimes('base in a scale-in', scale === 'load' && !hasSchedule ? 0.25 : 0, () => [
+      'cluster base=1 nodes=2',
+      `${timeText(stormMs + 1_000)} load requests=5`,
     ]),
     // A long task meets a change that wants its node.
     ...sometimes('long task', hasTasks ? 0.05 : 0, (dice, at) => [
