@@ -14,7 +14,7 @@ import { hasVersion } from './versions.js';
 type Kinds = readonly Issue['kind'][];
 
 export const ILLNESSES: Kinds = [
-  ...(['unhealthy', 'crash-loop', 'repair', 'shared-failure'] as const),
+  ...(['unhealthy', 'crash-loop', 'repair', 'shared-failure', 'full-disk'] as const),
   ...(['starting', 'stuck-boot', 'boot-failure', 'launch-loop'] as const),
 ];
 const REFUSALS: Kinds = ['empty-slot', 'replacement-refused'];

@@ -201,7 +201,11 @@ export class NodeChecks {
     const startedMs = (id: string): number => tasks.all.get(id)?.starts.at(-1)?.atMs ?? queue.nowMs;
     // A node learns of a new task from its worker, which takes a moment.
     const lost = immovableTasks(node).find(({ id }) => queue.nowMs - startedMs(id) > STALE_VIEW_MS);
-    if (lost !== undefined && queue.nowMs - node.launchedMs < spec.policy.taskWaitMs)
+    // The wait for a replacement cannot have begun before the launch of one.
+    const next = this.#othersInSlot(node).find(({ launchedMs }) => launchedMs > node.launchedMs);
+    const hasKeptSlot = slots.has(node.slot) && (this.#absentMs.get(node.slot) ?? 0) <= node.launchedMs + SECOND_MS;
+    const earliestMs = (hasKeptSlot ? next?.launchedMs : undefined) ?? node.launchedMs;
+    if (lost !== undefined && queue.nowMs - earliestMs < spec.policy.taskWaitMs)
       throw new Violation('No harm', `${node.name} drains as ${cause}, and does not wait for task ${lost.id}`);
   }
 
