@@ -210,7 +210,8 @@ function watchUnreachableReplacement(state: Writable<'provisionings'>, step: Ste
  */
 function needsReplacement(state: ReadonlyState): boolean {
   if (!slotsOf(state.spec).has(state.identity.slotLaunch.slot) || isFailedMove(state)) return false;
-  if (state.leaving?.cause === 'stop' && !state.phaseTag.hasServed && state.failedStartsBefore > 0) return false;
+  const hasServed = state.phaseTag.hasServed || state.repair.hasServedBefore;
+  if (state.leaving?.cause === 'stop' && !hasServed && state.failedStartsBefore > 0) return false;
   return state.leaving === null || CAUSES[state.leaving.cause].replacement !== 'never';
 }
 
