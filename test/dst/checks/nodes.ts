@@ -3,7 +3,7 @@ import { planDrain } from '../../../core/drain/plan.js';
 import { GOSSIP_PRESETS } from '../../../core/gossip/config.js';
 import type { NodeEffect } from '../../../core/node/port.js';
 import { NODE_TIMINGS } from '../../../core/node/timings.js';
-import { isPaused, type Spec, slotsOf } from '../../../core/spec/spec.js';
+import { isPaused, slotsOf } from '../../../core/spec/spec.js';
 import { MAX_STOP_MS } from '../../../core/tasks/worker/drain/stop-times.js';
 import { MINUTE_MS, SECOND_MS } from '../../../core/units.js';
 import { COARSE_MS, type Machine } from '../world/machine.js';
@@ -187,16 +187,10 @@ export class NodeChecks {
   /** A voluntary drain waits for tasks that would start over, and a scale-in for the end of a pause. */
   #checkWait(node: Node, cause: string): void {
     const { spec, slots, tasks, queue } = this.#world;
-    const known = node.machine?.controller.spec ?? spec;
-    const isPausedFor = ({ policy, desired }: Spec): boolean =>
-      desired > 0 && isPaused(policy, this.#world.context().wallMs);
-    if (
-      cause === 'scale-in' &&
-      slots.size > 0 &&
-      isPausedFor(known) &&
-      isPausedNow(this.#world) &&
-      Math.abs(node.machine?.skewMs ?? 0) < SECOND_MS
-    )
+    // A node can obey only a pause that it has read, and goes by its own clock.
+    const { policy, desired } = node.machine?.controller.spec ?? spec;
+    const knowsPause = desired > 0 && isPaused(policy, (node.machine ?? this.#world).context().wallMs);
+    if (cause === 'scale-in' && slots.size > 0 && knowsPause && isPausedNow(this.#world))
       throw new Violation('No harm', `${node.name} leaves in a scale-in during a pause`);
     const startedMs = (id: string): number => tasks.all.get(id)?.starts.at(-1)?.atMs ?? queue.nowMs;
     // A node learns of a new task from its worker, which takes a moment.
