@@ -205,6 +205,17 @@ describe('with a checkpoint folder', () => {
     expect((await lab.get('new')).files).toEqual({ n: '1\n' });
   });
 
+  it('names the results that the old task has left outside its checkpoint', async () => {
+    await fail({ 'run.sh': `[ -e ckpt/n ] || echo 1 > out/part; ${COUNTER}` });
+    const { said } = await submit('new', 'ckpt', '--continue', 'old');
+    expect(said).toContain('ckpt is restored, but not the files that were written to out.');
+    await lab.settle();
+    const log = await lab.synkti('tasks', 'logs', 'new');
+    expect(log.said).toContain('which this task does not get, because they are not in the checkpoint: out/part.');
+    expect(await lab.synkti(...(log.advice[0] ?? []))).toMatchObject({ code: 0 });
+    expect(filesIn(join(lab.directory, 'old'))['out/part']).toBe('1\n');
+  });
+
   it('refuses what it cannot do, with a way out that works', async () => {
     await fail();
     const other = await submit('new', 'state', '--continue', 'old');

@@ -19,10 +19,11 @@ import {
 import { detailsKey, writeDetails } from '../../../core/tasks/queue/checkpoint-details.js';
 import { isQuietState, quietSeq, statesKey, writeManifest } from '../../../core/tasks/queue/checkpoint-states.js';
 import type { Source } from '../../../core/tasks/queue/continuation.js';
-import { contentKey, manifestKey } from '../../../core/tasks/queue/keys.js';
+import { isAtOrBelow } from '../../../core/tasks/queue/file-names.js';
+import { contentKey, keptPrefix, manifestKey } from '../../../core/tasks/queue/keys.js';
 import { resumePoint } from '../../../core/tasks/queue/leases.js';
-import { type CheckpointRef, taskKey } from '../../../core/tasks/queue/task.js';
-import { checkpointPathOf } from '../../../core/tasks/queue/task-folders.js';
+import { type CheckpointRef, type TaskRecord, taskKey } from '../../../core/tasks/queue/task.js';
+import { checkpointPathOf, unsavedOutputOf } from '../../../core/tasks/queue/task-folders.js';
 import { several } from '../../../core/text/format.js';
 import { Damaged } from '../bucket/download.js';
 import { mapConcurrently } from '../bucket/requests.js';
@@ -104,6 +105,7 @@ async function copyCheckpoint(options: Inheritance, source: Source): Promise<Che
   }
   options.onEvent({ type: 'checkpoint-inherited', task: taskKey(spec), fencingToken, checkpoint: inherited });
   options.note(`The task continues from the last checkpoint of ${source.id}.`);
+  await noteLeftOutputs(options, old, folder);
   if (folder === '.' && spec.workdir?.setup !== undefined) await noteSetupFiles(options, after);
   return inherited;
 }
@@ -152,6 +154,22 @@ async function uploadEdited(
     return [{ path, bytes: info.bytes, sha256, key: keyFor(sha256), mode: info.mode }];
   });
   return files.flat();
+}
+
+/**
+ * A program can write results beside its checkpoint, and skip them when it resumes. They cannot be restored, because they
+ * are not from the checkpoint's moment, so the new output may lack them.
+ */
+async function noteLeftOutputs(options: Inheritance, { spec, lease }: TaskRecord, folder: string): Promise<void> {
+  const output = unsavedOutputOf(spec);
+  if (output === undefined) return;
+  const prefix = keptPrefix(spec, lease.fencingToken);
+  const { objects } = await options.transfer.list(options.bucket ?? '', `${prefix}${output}/`, null, options.signal);
+  const paths = objects.map(({ key }) => key.slice(prefix.length)).filter((path) => !isAtOrBelow(path, folder));
+  if (paths.length === 0) return;
+  options.note(
+    `${spec.id} has left files in its output folder, which this task does not get, because they are not in the checkpoint: ${several(paths, 3)}. Unless your program writes them again, the output lacks them. To download them: synkti tasks get ${spec.run === 1 ? spec.id : taskKey(spec)} --failed`,
+  );
 }
 
 /** Nothing tells whether the setup has written the same as for the source. A new time would repeat all work after it. */

@@ -4,6 +4,7 @@
  * Releases before 0.5 reject the path `.`, also in the record of an ended task that other tasks wait for. So a spec has
  * an ordinary name in its place, and requires the feature `wholeWorkdir`.
  */
+import { isAtOrBelow } from './file-names.js';
 import type { TaskSpec } from './task.js';
 
 /** What a spec stores in place of `.`. */
@@ -17,6 +18,14 @@ const pathOf = (folder: string | undefined, { requires }: Pick<TaskSpec, 'requir
 /** Returns the path in the working folder, or undefined if the task has no checkpoints. */
 export const checkpointPathOf = (spec: Pick<TaskSpec, 'checkpoint' | 'requires'>): string | undefined =>
   pathOf(spec.checkpoint?.folder, spec);
+
+/** Returns the output folder if a checkpoint does not contain it, and otherwise undefined. */
+export function unsavedOutputOf(spec: Pick<TaskSpec, 'checkpoint' | 'output' | 'requires'>): string | undefined {
+  const [checkpoint, output] = [checkpointPathOf(spec), outputPathOf(spec)];
+  const isSaved =
+    checkpoint === '.' || (checkpoint !== undefined && output !== undefined && isAtOrBelow(output, checkpoint));
+  return isSaved ? undefined : output;
+}
 
 /** Returns the path in the working folder, or undefined if the task keeps no output. */
 export const outputPathOf = (spec: Pick<TaskSpec, 'output' | 'requires'>): string | undefined =>

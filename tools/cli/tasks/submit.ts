@@ -145,9 +145,8 @@ async function send(
   if (flags.wait === true) {
     if (!session.json) writeError(`${queuedText(name, tasks, total)}\n`);
     const code = await waitForTasks(session, accepted, flags);
-    const [task] = tasks;
-    if (code === 0 || code === 130 || task === undefined || session.json) return code;
-    writeError(session.suggest(await adviceAfterFailure(accepted, task, submission).catch(() => '')));
+    if (code === 0 || code === 130 || session.json) return code;
+    writeError(session.suggest(await adviceAfterFailure(accepted, tasks, submission).catch(() => '')));
     return code;
   }
   writeOut(session.json ? jsonOf(name, tasks, existing) : textOf(name, tasks, total, flags));

@@ -8,12 +8,12 @@ import { findEdits } from '../../../core/tasks/continuation/edits.js';
 import type { Workdir } from '../../../core/tasks/queue/task.js';
 import { several, wrap } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
-import { findVersions, isUnfinished } from './continue/advice.js';
+import { adviceForLines, findVersions, isUnfinished } from './continue/advice.js';
 import { type Place, planContinuations } from './continue/plan.js';
 import { FILES, type OtherWork, VALUES } from './same-work.js';
 import type { Submission } from './submission.js';
 
-type Submitted = Pick<Submission, 'folders' | 'commandWith' | 'arrays'>;
+type Submitted = Pick<Submission, 'tasks' | 'folders' | 'commandWith' | 'arrays'>;
 
 /** The command line puts its name before the first line. */
 const WIDTH = 72;
@@ -42,7 +42,11 @@ export async function otherWorkText(place: Place, other: OtherWork, submission: 
         ? ''
         : ` To keep ${kept.text}, add "continue": "${old}"${kept.fromStart ? ' and "fromStart": true' : ''}.`;
     const advice = `A retry would run the old ${what}. Submit the new ${what} with another "id", such as "${id}".${more} Tasks that wait for "${task.id}" need new IDs too, and must name "${id}" in "after" and "data".`;
-    lines.push(...wrap(advice, WIDTH));
+    const others = await adviceForLines(
+      place,
+      submission.tasks.filter((one) => one !== task),
+    );
+    lines.push(...wrap(others === null ? advice : `${advice} ${others}`, WIDTH));
   } else {
     const fresh = `  ${commandWith({ id, continue: undefined, fromStart: undefined })}`;
     if (kept === null) lines.push(`A retry would run the old ${what}. To run the new ${what}, use another ID:`, fresh);

@@ -113,6 +113,14 @@ it('finds the edited task of a file behind an unchanged one', async () => {
   expect(await refusal(submissionOf(lines))).toMatch(/^Task "second" .*Changed: run.sh.*such as\s"second-v2"/s);
 });
 
+it('advises to continue the failed array of a file, also if an earlier line is refused first', async () => {
+  const lines = [{ id: 'prep' }, { id: 'fits', count: 2 }].map((line) => ({ ...line, workdir, command: ['true'] }));
+  await cluster.submit(...lines);
+  for (const id of ['prep', 'fits-0', 'fits-1']) await cluster.end(id, id === 'fits-1' ? 'failed' : 'done');
+  edit();
+  expect((await refusal(submissionOf(lines)))?.replaceAll('\n', ' ')).toContain('with "continue": "fits".');
+});
+
 it('reads the checksums from the end of an archive', () => {
   const whole = zip(['a', 'b'].map((path) => ({ path, bytes: Buffer.from(path) })));
   expect(zipListing(whole.subarray(40), 40)).toEqual(

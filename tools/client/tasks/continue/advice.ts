@@ -1,9 +1,11 @@
 /** Chooses the ID and the command with which a user can run a fix. */
+
 import { byName } from '../../../../aws/tasks/ids.js';
 import type { TaskView } from '../../../../aws/tasks/view.js';
 import { MAX_ARRAY_ID_LENGTH } from '../../../../core/tasks/queue/arrays.js';
 import { resumePoint } from '../../../../core/tasks/queue/leases.js';
 import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
+import { several, wrap } from '../../../../core/text/format.js';
 import type { TaskQueue } from '../named-tasks.js';
 import type { Submission } from '../submission.js';
 
@@ -32,18 +34,38 @@ export async function findVersions(
 
 export const isUnfinished = ({ state }: TaskView): boolean => state === 'failed' || state === 'canceled';
 
-/** Returns how to continue a submission of one command that has failed, or an empty text if no work could be kept. */
-export async function adviceAfterFailure(
-  queue: Pick<TaskQueue, 'reader'>,
-  task: TaskSpec,
-  { commandWith, givenIds }: Pick<Submission, 'commandWith' | 'givenIds'>,
-): Promise<string> {
-  if (commandWith === undefined) return '';
-  const views = byName((await queue.reader.read([task.id])).tasks)(task.id);
+const MAX_LOOKED_UP = 100;
+
+/** Returns a sentence on the lines of a file whose tasks have failed, or null if none has. */
+export async function adviceForLines(
+  { reader }: Pick<TaskQueue, 'reader'>,
+  tasks: readonly TaskSpec[],
+): Promise<string | null> {
+  const ids = tasks.slice(0, MAX_LOOKED_UP).map(({ id }) => id);
+  const find = byName(ids.length === 0 ? [] : (await reader.read(ids)).tasks);
+  const failed = tasks.filter((task) => hasWorkToKeep(task, find(task.id))).map(({ id }) => id);
+  if (failed.length === 0) return null;
+  return `To run a fix and keep the finished work of ${several(failed, 3)}, submit ${failed.length === 1 ? 'it' : 'each'} with a new "id", and with "continue": "${failed[0]}"${failed.length === 1 ? '' : ' and so on'}.`;
+}
+
+function hasWorkToKeep(task: TaskSpec, views: readonly TaskView[]): boolean {
   const hasSource = (task.continues?.sources.length ?? 0) > 0;
   const hasCheckpoint = task.suspend !== true && views.some(({ lease }) => resumePoint(lease, task) !== null);
-  const hasWork = hasSource || hasCheckpoint || views.some(({ state }) => state === 'done');
-  if (!hasWork || !views.some(isUnfinished)) return '';
+  return views.some(isUnfinished) && (hasSource || hasCheckpoint || views.some(({ state }) => state === 'done'));
+}
+
+/** Returns how to continue a submission that has failed, or an empty text if no work could be kept. */
+export async function adviceAfterFailure(
+  queue: Pick<TaskQueue, 'reader'>,
+  tasks: readonly TaskSpec[],
+  { commandWith, givenIds }: Pick<Submission, 'commandWith' | 'givenIds'>,
+): Promise<string> {
+  const [task] = tasks;
+  if (commandWith === undefined || task === undefined) {
+    const advice = await adviceForLines(queue, tasks);
+    return advice === null ? '' : `${wrap(advice, 80).join('\n')}\n`;
+  }
+  if (!hasWorkToKeep(task, byName((await queue.reader.read([task.id])).tasks)(task.id))) return '';
   const id = givenIds ? (await findVersions(queue, task.id)).free : undefined;
   const command = commandWith({ id, continue: task.id, fromStart: task.suspend });
   return `To keep the finished work, correct your files, and run:\n  ${command}\n`;

@@ -1,4 +1,5 @@
 /** Decides what each task of `submit --continue` takes over: see core/tasks/queue/continuation-format.ts. It changes nothing. */
+
 import { byName, pick } from '../../../../aws/tasks/ids.js';
 import type { TaskView } from '../../../../aws/tasks/view.js';
 import type { Transfer } from '../../../../aws/transfer.js';
@@ -11,6 +12,7 @@ import { taskValues, valuesText } from '../../../../core/tasks/queue/each.js';
 import { memberId, splitMemberId } from '../../../../core/tasks/queue/member-id.js';
 import { MAX_SPEC_TEXT } from '../../../../core/tasks/queue/parse.js';
 import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
+import { checkpointPathOf, unsavedOutputOf } from '../../../../core/tasks/queue/task-folders.js';
 import { countText, several } from '../../../../core/text/format.js';
 import { printable } from '../../../../core/text/printable.js';
 import { wallMs } from '../../../../core/time.js';
@@ -97,8 +99,17 @@ async function planSingle(place: Place, request: Request, old: readonly TaskView
   return {
     tasks: [{ ...task, continues: { id: name, sources } }],
     carried: [],
-    notes: [`${task.id} ${start}.`, ...values],
+    notes: [`${task.id} ${start}.`, ...values, ...outputNote(origins)],
   };
+}
+
+/** A program that writes results outside its checkpoint, and skips them when it resumes, would give a partial output. */
+function outputNote([first]: readonly Origin[]): string[] {
+  const output = first && unsavedOutputOf(first.spec);
+  if (first === undefined || output === undefined) return [];
+  return [
+    `As after an interruption, ${checkpointPathOf(first.spec)} is restored, but not the files that were written to ${output}.`,
+  ];
 }
 
 /** A member of the new array, and the member of the old one that had its work. */
@@ -191,6 +202,7 @@ async function planArray(
     ...groups.flatMap(([what, ids]) =>
       ids.length === 0 ? [] : `${what} (${ids.length}): ${several(ids, MAX_NAMED)}.`,
     ),
+    ...outputNote(continued.map(({ origin }) => origin)),
     ...lacks.map((change) => `The ${countText(carried.length, 'carried task')} did not get ${change}.`),
   ];
   return { tasks: [template], carried: parts, notes };
