@@ -126,7 +126,7 @@ async function findFiles(
 async function outputOf(task: TaskView, { store }: GetOptions): Promise<TaskFiles | string> {
   const { id, state, lease } = task;
   const orCheckpoint =
-    (lease?.checkpoint ?? null) === null ? null : ' To download its last checkpoint, add --checkpoint.';
+    (lease?.checkpoint?.bytes ?? 0) === 0 ? null : ' To download its last checkpoint, add --checkpoint.';
   const output = state === 'done' ? lease?.output : undefined;
   if (output !== undefined && output.files > 0) {
     const files = await listOutput(store, task, output);

@@ -97,7 +97,10 @@ async function findKeptWork(
 const MAX_LOOKED_UP = 10;
 
 /** A new ID changes nothing about the steps that the task waits for, although the user's edit may belong to one of them. */
-async function oldInputLines(place: Place, after: readonly string[]): Promise<string[]> {
+async function oldInputLines(place: Place, names: readonly string[]): Promise<string[]> {
+  const find = byName(names.length === 0 ? [] : (await place.reader.read(names)).tasks);
+  // The other steps are new in this submission.
+  const after = names.filter((name) => find(name).length > 0);
   if (after.length === 0) return [];
   const found = await inParallel(after.slice(0, MAX_LOOKED_UP), (name) => findVersions(place, name));
   const newer = found.flatMap(({ newest }) => newest ?? []);

@@ -121,7 +121,9 @@ describe('a submission', () => {
     [{ ...C, memori: 5 }, '"memori" is not a valid key; did you mean "memory"?'],
     [
       { ...C, xyzzyq: 5 },
-      expect.stringMatching(/^"xyzzyq" is not a valid key; valid keys are id, command, /) as unknown as string,
+      expect.stringMatching(
+        /^"xyzzyq" is not a valid key; valid keys are id, continue, fromStart, command, /,
+      ) as unknown as string,
     ],
     [
       { ...C, checkpoint: { folder: 's', intervall: '5m' } },

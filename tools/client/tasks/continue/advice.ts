@@ -68,5 +68,5 @@ export async function adviceAfterFailure(
   if (!hasWorkToKeep(task, byName((await queue.reader.read([task.id])).tasks)(task.id))) return '';
   const id = givenIds ? (await findVersions(queue, task.id)).free : undefined;
   const command = commandWith({ id, continue: task.id, fromStart: task.suspend });
-  return `To keep the finished work, correct your files, and run:\n  ${command}\n`;
+  return `To run your fix, and keep the finished work:\n  ${command}\n`;
 }

@@ -42,6 +42,16 @@ function withoutCheckpoints(request: Request): string {
     : `${start}:\n  ${commandWith({ fromStart: true })}`;
 }
 
+/** A marker only brings the next save forward, so a user may believe that more is saved than is. */
+function cancelCost(open: readonly TaskView[]): string {
+  const unsaved = open
+    .filter(({ state, lease }) => state === 'running' && lease?.checkpoint === null)
+    .map(({ id }) => id);
+  const none =
+    unsaved.length === 0 ? '' : `, and ${several(unsaved, 3)} ${unsaved.length === 1 ? 'has' : 'have'} saved none yet`;
+  return `Canceling loses the work since the last saved checkpoint${none}.`;
+}
+
 /** @param old the latest runs that the name stands for */
 export function refuseUnsuitable(request: Request, old: readonly TaskView[]): void {
   const { task, name, indexes } = request;
@@ -58,7 +68,8 @@ export function refuseUnsuitable(request: Request, old: readonly TaskView[]): vo
     throw refusal(
       `Cannot continue, because ${what}.`,
       `To wait for the end:\n  synkti tasks follow ${name}`,
-      `To stop the old work, and keep its last checkpoint:\n  synkti tasks cancel ${name}`,
+      ...wrap(`${cancelCost(open)} To cancel:`, 80),
+      `  synkti tasks cancel ${name}`,
       'Then repeat your command.',
     );
   }
