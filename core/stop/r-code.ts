@@ -18,9 +18,23 @@ const SAVES_OR_RESUMES = [
 const EXTENSION = /\bpaste0?\((?:[^()\n]|\([^()\n]{0,200}\)){0,200},\s*["']\.RData["']/g;
 /** A script can tell only in these ways that R has restored its variables. */
 const LOOKS_FOR_VARIABLES = /(?<![\w.])(exists|get0|mget|ls|objects|try|tryCatch)\s*\(/;
+const LOOP = /(?<![\w.])for\s*\(\s*[\w.]+\s+in\s/;
+/** A loop that begins at its first step, however far an earlier execution has come. */
+const LOOP_FROM_START = new RegExp(`${LOOP.source}\\s*([01]L?\\s*:|seq_len\\b|seq_along\\b)`, 'g');
 const NO_RESTORE: ReadonlySet<string> = new Set(['--no-restore', '--no-restore-data', '--vanilla']);
 
 const withoutComments = (code: string): string => code.replace(/(^|\s)#.*/g, '$1');
+
+/**
+ * Checks if the loops of a script do all their steps again. With restored variables, it would count the finished steps
+ * twice, whereas a start from nothing gives the right result and takes no longer.
+ */
+function repeatsAllSteps(code: string): boolean {
+  const start = code.search(LOOP);
+  if (start < 0 || /(?<![\w.])(while|repeat)(?![\w.])/.test(code)) return false;
+  const rest = code.slice(start).replace(LOOP_FROM_START, '');
+  return !LOOP.test(rest) && !/(?<![\w.])if\s*\(/.test(rest);
+}
 
 /** The start script of R encodes the spaces in its arguments. */
 export const decodeArguments = (command: readonly string[]): string[] =>
@@ -46,7 +60,7 @@ export const mentionedScripts = (code: string): string[] =>
  */
 export function expectsSignal(command: readonly string[], code: readonly string[]): boolean {
   const restores = command.findLast((word) => word === '--restore' || NO_RESTORE.has(word)) ?? '--restore';
-  const patterns = restores === '--restore' ? [...SAVES_OR_RESUMES, LOOKS_FOR_VARIABLES] : SAVES_OR_RESUMES;
   const texts = code.map((text) => withoutComments(text).replace(EXTENSION, ''));
-  return texts.some((text) => patterns.some((pattern) => pattern.test(text)));
+  if (texts.some((text) => SAVES_OR_RESUMES.some((pattern) => pattern.test(text)))) return true;
+  return restores === '--restore' && texts.some((text) => LOOKS_FOR_VARIABLES.test(text) && !repeatsAllSteps(text));
 }

@@ -59,6 +59,16 @@ it('signals an R that restores its workspace only if the code looks for variable
   }
 });
 
+it.each([
+  [false, 'for (i in 1:50) { total <- total + i }'],
+  [false, 'for (i in seq_along(files)) for (j in seq_len(n)) total <- total + j'],
+  [true, 'for (i in step:50) total <- total + i'],
+  [true, 'for (i in 1:50) { if (i <= step) next; total <- total + i }'],
+  [true, 'while (step < 50) for (j in 1:3) total <- total + j'],
+])('says %s to a signal for an R that restores its variables before %s', (expected, loop) => {
+  expect(expectsSignal(['R', '--save'], [`if (!exists("total")) total <- step <- 0\n${loop}`])).toBe(expected);
+});
+
 it('finds the scripts of R', () => {
   const commands = ['R --file=my~+~main.R', 'R -f a.R', 'R --file=-', 'R -e 1 --args -f a.csv', 'R --file=/dev/stdin'];
   const scripts = commands.map((command) => mainScript(decodeArguments(command.split(' '))));
