@@ -2,13 +2,24 @@
 import { compareText } from '../../../core/text/format.js';
 import { executionsOf, isEmpty, wasInterrupted } from '../tasks/own/executions.js';
 import type { OwnTask } from '../tasks/own/facts.js';
+import type { EarlyFiles } from './early-files.js';
 import { type Files, LAST_LINE, LOG, type Results, type Stored } from './results.js';
+import { compareFields } from './stable-fields.js';
 
 export interface Difference {
   readonly path: string;
   /** Null: that run has no such file. */
   readonly expected: Stored | null;
   readonly actual: Stored | null;
+  /** For a file that was compared by its fields, the first one that differs. */
+  readonly field?: string;
+  /** For such a file, the fields that could not be compared. */
+  readonly unknown?: readonly string[];
+}
+
+export interface Reader {
+  readonly isExcluded: (path: string) => boolean;
+  readonly textOf: (file: Stored) => string | null;
 }
 
 export interface TaskComparison {
@@ -23,6 +34,10 @@ export interface TaskComparison {
   /** The files that also differ between the two undisturbed runs. */
   readonly notComparable: readonly Difference[];
   readonly excluded: readonly string[];
+  /** The files that are equal except for their times. */
+  readonly withoutTimes: readonly string[];
+  /** The equal files that show nothing, because they were finished before the fault. */
+  readonly early: readonly string[];
 }
 
 /** @param repeated the second undisturbed run. Null: there is none, so each difference counts. */
@@ -30,20 +45,30 @@ export function compareResults(
   disturbed: Results,
   undisturbed: Results,
   repeated: Results | null,
-  isExcluded: (path: string) => boolean,
+  reader: Reader,
 ): TaskComparison[] {
   const references = new Map(undisturbed.tasks.map((task) => [task.key, task]));
   return disturbed.tasks.map((task) => {
     const reference = references.get(task.key);
     const [expected, actual] = [endText(reference), endText(task)];
     const [first, second, files] = [undisturbed, repeated, disturbed].map((run) => run?.files.get(task.key));
+    const lengthMs = (reference && executionsOf(reference, []).at(-1)?.workedMs) ?? 0;
     const compared =
       first === undefined || files === undefined
-        ? { same: [], different: [], notComparable: [], excluded: [] }
-        : compareFiles(files, first, second ?? first, isExcluded);
+        ? { same: [], different: [], notComparable: [], excluded: [], withoutTimes: [], early: [] }
+        : compareFiles({ files, first, second, atFault: disturbed.early?.get(task.key), lengthMs }, reader);
     const { same, ...others } = compared;
+    const { paths: submitted = [] } = reference?.lease?.output?.unchanged ?? {};
+    const early = others.early.filter((path) => !submitted.includes(path));
     const end = expected === actual ? null : { expected, actual };
-    return { task, isTested: isTested(task), end, equal: countWritten(same, reference), ...others };
+    return {
+      task,
+      isTested: isTested(task),
+      end,
+      equal: countWritten(same, early.length, reference),
+      ...others,
+      early,
+    };
   });
 }
 
@@ -63,7 +88,21 @@ function endText(task: OwnTask | undefined): string {
   return `exited with code ${exitCode}`;
 }
 
-function compareFiles(files: Files, first: Files, second: Files, isExcluded: (path: string) => boolean) {
+interface Versions {
+  readonly files: Files;
+  readonly first: Files;
+  readonly second: Files | undefined;
+  readonly atFault: EarlyFiles | undefined;
+  readonly lengthMs: number;
+}
+
+/** A log rightly tells of the restart, so its stable lines are no result. */
+const LOG_FILE = /\.log$|(^|\/)logs?(\/|\.txt$)/;
+
+function compareFiles(versions: Versions, { isExcluded, textOf }: Reader) {
+  const { files, first, second = first, atFault, lengthMs } = versions;
+  const withoutTimes: string[] = [];
+  const early: string[] = [];
   const same: [path: string, file: Stored][] = [];
   const different: Difference[] = [];
   const notComparable: Difference[] = [];
@@ -73,15 +112,34 @@ function compareFiles(files: Files, first: Files, second: Files, isExcluded: (pa
   for (const path of [...new Set([...first.keys(), ...second.keys(), ...files.keys()])].sort(inOrder)) {
     const [expected = null, again = null, actual = null] = [first, second, files].map((run) => run.get(path));
     const difference = { path, expected, actual };
+    const isEqual = expected?.sha256 === again?.sha256 && expected?.sha256 === actual?.sha256;
+    const hasFields = !isEqual && versions.second !== undefined && !LOG_FILE.test(path) && !isExcluded(path);
+    const [is = null, was = null, wasAgain = null] = hasFields
+      ? [actual, expected, again].map((file) => file && textOf(file))
+      : [];
     if (isExcluded(path)) excluded.push(path);
     // Whatever a file contains, it must exist if both undisturbed runs have it.
     else if (expected !== null && again !== null && actual === null) different.push(difference);
-    else if (expected?.sha256 !== again?.sha256) notComparable.push(difference);
+    else if (expected !== null && is !== null && was !== null && wasAgain !== null) {
+      const { difference: field, unknown, roundedTimes, hasNumber } = compareFields(is, was, wasAgain, lengthMs);
+      const before = atFault?.get(path)?.text ?? null;
+      if (field !== null) different.push({ ...difference, field });
+      // No time explains this difference, so it is one of spaces or of order.
+      else if (was === wasAgain && roundedTimes.length === 0) different.push(difference);
+      else if (unknown.length > 0 || !hasNumber) notComparable.push({ ...difference, unknown });
+      else if (before !== null && compareFields(before, was, wasAgain, lengthMs).difference === null) early.push(path);
+      else {
+        same.push([path, expected]);
+        withoutTimes.push(path);
+        if (roundedTimes.length > 0) notComparable.push({ ...difference, unknown: roundedTimes });
+      }
+    } else if (expected?.sha256 !== again?.sha256) notComparable.push(difference);
     else if (expected === null && changingNames.has(withoutNumbers(path))) notComparable.push(difference);
-    else if (expected !== null && expected.sha256 === actual?.sha256) same.push([path, expected]);
-    else different.push(difference);
+    else if (expected === null || !isEqual) different.push(difference);
+    else if (atFault?.get(path)?.sha256 === expected.sha256) early.push(path);
+    else same.push([path, expected]);
   }
-  return { same, different, notComparable, excluded };
+  return { same, different, notComparable, excluded, withoutTimes, early };
 }
 
 const withoutNumbers = (path: string): string => path.replace(/[a-z0-9]+/gi, (word) => (/\d/.test(word) ? '#' : word));
@@ -94,10 +152,15 @@ const inOrder = (a: string, b: string): number =>
  * With `"output": "."`, the output has the program itself, which is equal in every run. A lease names only the first of
  * the files that the task did not write, so any equal file may be one of the others.
  */
-function countWritten(same: readonly (readonly [string, Stored])[], reference: OwnTask | undefined): number {
+function countWritten(
+  same: readonly (readonly [string, Stored])[],
+  early: number,
+  reference: OwnTask | undefined,
+): number {
   const { files = 0, paths = [] } = reference?.lease?.output?.unchanged ?? {};
   const written = same.filter(([path, { bytes }]) => bytes > 0 && !paths.includes(path));
-  return Math.max(0, written.length - (files - paths.length));
+  // The submitted files that the lease does not name were there before the fault too, and must not be subtracted twice.
+  return Math.max(0, written.length - Math.max(0, files - paths.length - early));
 }
 
 export const hasDifference = ({ end, different }: TaskComparison): boolean => end !== null || different.length > 0;

@@ -1,10 +1,12 @@
 /** Interrupts or crashes the node of a task when the task has reached its moment. */
+import { join } from 'node:path';
 import { targetOf } from '../answers.js';
 import type { Session } from '../report/session.js';
 import { readAgentEvents } from '../tasks/own/agent-events.js';
 import { isEmpty } from '../tasks/own/executions.js';
 import { type AgentEvent, executionKey } from '../tasks/own/facts.js';
 import type { TaskRun } from '../tasks/task-run.js';
+import { type EarlyFiles, readEarlyFiles } from './early-files.js';
 import { CLOSE_SHARE, type Fault, isDue, type Running, remainingTargets, type Target } from './moments.js';
 
 interface Seen extends Running {
@@ -16,6 +18,8 @@ interface Seen extends Running {
 export class FaultPlayer {
   /** The executions at which a fault was aimed. Others only shared their node. */
   readonly aimedAt = new Set<string>();
+  /** What each task with a checkpoint had in its output folder at its first fault. */
+  readonly early = new Map<string, EarlyFiles>();
   /** Null: there was no notice. */
   longestNoticeMs: number | null = null;
   readonly #session: Pick<Session, 'cloud' | 'look' | 'player'>;
@@ -55,6 +59,7 @@ export class FaultPlayer {
       this.#targets = remainingTargets(this.#targets, targets, this.#hit);
       this.#hit.push(...targets);
       for (const { execution } of hit) this.aimedAt.add(execution);
+      this.#readOutputs(instanceId);
       this.#faultMs.set(instanceId, Date.now());
       if (this.#fault === 'notice') this.longestNoticeMs = Math.max(this.longestNoticeMs ?? 0, noticeMs);
       const slots = [slot];
@@ -62,6 +67,16 @@ export class FaultPlayer {
         this.#fault === 'crash' ? { type: 'kill', slots } : { type: 'interrupt', slots, announced: true, noticeMs },
       );
       return;
+    }
+  }
+
+  #readOutputs(instanceId: string): void {
+    for (const { key, checkpoint, output } of this.#tasks.ownSpecs) {
+      const lease = this.#tasks.stored(key)?.lease;
+      if (checkpoint === null || output === null || lease?.holder !== instanceId || this.early.has(key)) continue;
+      // agent/tasks/execution/execution-folders.ts defines this path.
+      const root = join(this.#session.cloud.runDir, instanceId, 'state/tasks', executionKey(key, lease.fencingToken));
+      this.early.set(key, readEarlyFiles(join(root, 'work', output)));
     }
   }
 

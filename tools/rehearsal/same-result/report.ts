@@ -115,6 +115,10 @@ function mergedChecks(reports: readonly (Report & { readonly kind: RunKind })[])
 const tasksOf = (run: PlayedRun | undefined): readonly OwnTask[] => run?.timeline.tasks?.own?.tasks ?? [];
 const keysOf = (all: readonly TaskComparison[]): string => several(all.map(({ task }) => task.key));
 const pathsOf = (all: readonly Difference[]): string => several(all.map(({ path }) => printable(path)));
+const gapName = ({ path, unknown = [] }: Difference): string =>
+  printable(unknown.length === 0 ? path : `${path} (${several(unknown, 3)})`);
+
+const VARYING_ADVICE = 'Set the random seeds, and write the result to a file without times and IDs.';
 
 function findingOf(fault: Fault, { runs, comparisons }: SameResultFacts): Finding {
   const all = comparisons[fault];
@@ -150,15 +154,17 @@ function whyNotTested(fault: Fault, all: readonly TaskComparison[]): string {
     : `No notice stopped a task. A node lets a task finish that needs less time than the notice, and an On-Demand node gets none. ${longer}, or with a shorter --notice.`;
 }
 
-function whyNothing({ task, notComparable, excluded }: TaskComparison): string {
+function whyNothing({ task, notComparable, excluded, early }: TaskComparison): string {
   const reason =
     notComparable.length > 0
-      ? `what it writes also differs without a fault: ${pathsOf(notComparable)}. Set its random seeds, and keep times out of the result.`
+      ? `what it writes also differs without a fault: ${several(notComparable.map(gapName))}. ${VARYING_ADVICE}`
       : excluded.length > 0
         ? '--exclude leaves none of its results. Exclude less.'
-        : task.output === null
-          ? 'it prints nothing and has no output folder. Add "output" to its line.'
-          : 'it writes nothing into its output folder. Write the results to $SYNKTI_OUTPUT_DIR.';
+        : early.length > 0
+          ? `it had finished ${several(early.map(printable))} before the fault. Write its final result to $SYNKTI_OUTPUT_DIR too.`
+          : task.output === null
+            ? 'it prints nothing and has no output folder. Add "output" to its line.'
+            : 'it writes nothing into its output folder. Write the results to $SYNKTI_OUTPUT_DIR.';
   return `${task.key}: only its exit code is known, because ${reason}`;
 }
 
@@ -233,6 +239,10 @@ function untestedLines(all: readonly TaskComparison[]): string[] {
 const notComparableIn = ({ comparisons }: SameResultFacts): Difference[] =>
   [...comparisons.notice, ...comparisons.crash].flatMap(({ notComparable }) => notComparable);
 
+const partlyCompared = ({ comparisons: { notice, crash } }: SameResultFacts): string[] => [
+  ...new Set([...notice, ...crash].flatMap(({ task, notComparable }) => (notComparable.length > 0 ? task.key : []))),
+];
+
 /** Says what the comparison has left out. */
 function gapTexts(facts: SameResultFacts): string[] {
   const { notice, crash } = facts.comparisons;
@@ -242,13 +252,17 @@ function gapTexts(facts: SameResultFacts): string[] {
   const excluded = [...notice, ...crash].flatMap((one) => one.excluded);
   const different = [...notice, ...crash].flatMap((one) => one.different);
   const unproven = [...withoutEvidence(notice), ...withoutEvidence(crash)].map(({ task }) => task.key);
+  const withoutTimes = [...notice, ...crash].flatMap((one) => one.withoutTimes);
   const slow = startingOver(facts);
   const texts = [
     slow.length > 0 &&
       `With a checkpoint, these took as long as from their start: ${several(slow)}. Unless the start takes most of their time, they lose their work. Check that they load their state from $SYNKTI_CHECKPOINT_DIR.`,
+    withoutTimes.length > 0 && `Equal except for times: ${names(withoutTimes)}.`,
     varying.length > 0 &&
-      `Not comparable, because they also differ between two runs without a fault: ${names(varying.map(({ path }) => path))}.`,
+      `Not comparable, because they are times or also differ without a fault: ${several([...new Set(varying.map(gapName))])}.`,
     shorter.length > 0 && `Of these, check ${names(shorter.map(({ path }) => path))}: a fault left fewer lines there.`,
+    varying.length > 0 &&
+      `If the result of ${several(partlyCompared(facts))} is among them, it may be wrong. ${VARYING_ADVICE}`,
     excluded.length > 0 && `Excluded: ${names(excluded)}.`,
     unproven.length > 0 && `Only the exit code was compared: ${names(unproven)}.`,
     ...FAULTS.map((fault) => {
@@ -272,7 +286,9 @@ function caveatOf(facts: SameResultFacts): string | null {
   const slow = startingOver(facts);
   const parts = [
     ...(slow.length === 0 ? [] : [`${several(slow, 2)} may not continue from a checkpoint`]),
-    ...(varying === 0 ? [] : [`${countText(varying, 'output')} could not be compared`]),
+    ...(varying === 0
+      ? []
+      : [`${countText(varying, 'output')} of ${several(partlyCompared(facts), 2)} could not be compared`]),
     ...(untested.length === 0
       ? []
       : [`${several(untested, 2)} ${untested.length === 1 ? 'was' : 'were'} not tested with both faults`]),
@@ -290,6 +306,8 @@ function jsonOf({ runs, comparisons }: SameResultFacts): object {
     different,
     notComparable,
     excluded,
+    withoutTimes,
+    early,
     firstDifference,
   }: Compared) => ({
     key: task.key,
@@ -300,6 +318,8 @@ function jsonOf({ runs, comparisons }: SameResultFacts): object {
     firstDifference,
     notComparable: paths(notComparable),
     excluded,
+    withoutTimes,
+    finishedBeforeFault: early,
   });
   return {
     runs: runs.map((run) => ({

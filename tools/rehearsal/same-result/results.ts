@@ -1,5 +1,7 @@
 /** Fetches the results of a run from its bucket, before the emulator stops. */
+import { isUtf8 } from 'node:buffer';
 import { createHash, randomUUID } from 'node:crypto';
+import { readFileSync } from 'node:fs';
 import { constants, copyFile, mkdir, open, rename, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { inParallel } from '../../../aws/parallel.js';
@@ -7,8 +9,10 @@ import { lastLineOf, resultIn } from '../../../aws/tasks/result.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { logKey } from '../../../core/tasks/queue/keys.js';
 import type { Lease } from '../../../core/tasks/queue/task.js';
+import { MIB } from '../../../core/units.js';
 import { listOutput } from '../../client/tasks/remote-files.js';
 import type { OwnTask } from '../tasks/own/facts.js';
+import type { EarlyFiles } from './early-files.js';
 
 /** The contents are in a local file whose name is the digest, so equal results of several runs take no more space. */
 export interface Stored {
@@ -25,12 +29,15 @@ export interface Results {
   readonly tasks: readonly OwnTask[];
   /** By the key of each task that is done. */
   readonly files: ReadonlyMap<string, Files>;
+  /** By the key of each task that a fault has hit. */
+  readonly early?: ReadonlyMap<string, EarlyFiles> | undefined;
 }
 
 export const LOG = '(log)';
 export const LAST_LINE = '(last line)';
 
 const NEWLINE = 0x0a;
+const MAX_TEXT_BYTES = MIB;
 /** Python writes the time of the source and its absolute path into these files, and checkpoints leave them out. */
 const BYTECODE = /(^|\/)__pycache__\//;
 
@@ -44,6 +51,13 @@ export class ResultStore {
   }
 
   readonly pathOf = ({ sha256 }: Stored): string => join(this.#folder, sha256);
+
+  /** Null: the file is binary, or too large for a comparison of its fields. */
+  readonly textOf = (file: Stored): string | null => {
+    if (file.bytes > MAX_TEXT_BYTES) return null;
+    const contents = readFileSync(this.pathOf(file));
+    return isUtf8(contents) && !contents.includes(0) ? contents.toString() : null;
+  };
 
   /**
    * Returns the files of each task that is done. The first call must be for the undisturbed run.

@@ -120,6 +120,7 @@ class Runs {
         await tasks.withStore(async (store) => {
           const results = {
             tasks: own,
+            early: faults?.early,
             files: await this.#store.fetch(store, own, (key) => endings.bytesBeforeEnd(key)),
           };
           this.#results.set(kind, results);
@@ -164,7 +165,10 @@ class Runs {
     const [disturbed, undisturbed] = [this.#results.get(fault), this.#results.get('undisturbed')];
     if (disturbed === undefined || undisturbed === undefined) return [];
     const isExcluded = (path: string): boolean => this.#options.settings.sameResult?.isExcluded(path) === true;
-    return compareResults(disturbed, undisturbed, this.#results.get('repeated') ?? null, isExcluded);
+    return compareResults(disturbed, undisturbed, this.#results.get('repeated') ?? null, {
+      isExcluded,
+      textOf: this.#store.textOf,
+    });
   }
 
   #report(): SameResultReport {
@@ -173,7 +177,7 @@ class Runs {
       this.#compare(fault).map((comparison) => {
         const changed = comparison.different.find(({ expected, actual }) => expected !== null && actual !== null);
         if (changed?.expected == null || changed.actual === null) return { ...comparison, firstDifference: null };
-        const text = firstDifference(pathOf(changed.expected), pathOf(changed.actual));
+        const text = changed.field ?? firstDifference(pathOf(changed.expected), pathOf(changed.actual));
         return { ...comparison, firstDifference: { path: changed.path, text } };
       });
     return sameResultReport({

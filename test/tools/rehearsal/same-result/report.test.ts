@@ -28,10 +28,12 @@ const resultsOf = (...tasks: readonly (readonly [OwnTask, Texts])[]): Results =>
 function judge(first: Results, disturbed: Results, second: Results | null = null, exclude: readonly string[] = []) {
   const isExcluded =
     readSameResult({ sameResult: true, taskFile: 'tasks.jsonl', exclude })?.isExcluded ?? (() => false);
-  const compared = compareResults(disturbed, first, second, isExcluded).map((one) => ({
-    ...one,
-    firstDifference: null,
-  }));
+  const compared = compareResults(disturbed, first, second, { isExcluded, textOf: ({ sha256 }) => sha256 }).map(
+    (one) => ({
+      ...one,
+      firstDifference: null,
+    }),
+  );
   const runOf = (kind: RunKind, { tasks }: Results) => ({
     kind,
     timeline: { ...timelineOf(goodEvents()), tasks: { ...goodFacts(), own: { ...factsWith(), tasks } } },
@@ -88,8 +90,9 @@ describe('the comparison of results', () => {
   it('leaves out files whose contents or names also change without a fault, and says so in the verdict', () => {
     const files = (time: string) => ({ a: '1', log: time, [`events.${time}`]: 'x' });
     const result = judgeFiles(files('100'), files('3'), files('200'));
-    expect(result).toMatchObject({ state: 'pass', caveat: '2 outputs could not be compared' });
-    expect(result.text).toMatch(/Not comparable, .*: events.100, events.200, events.3, log\. Of these, check log:/);
+    expect(result).toMatchObject({ state: 'pass', caveat: '2 outputs of one.1 could not be compared' });
+    expect(result.text).toMatch(/Not comparable, .*: events.100, events.200, events.3, log .*\. Of these, check log:/);
+    expect(result.text).toContain('If the result of one.1 is among them, it may be wrong. Set the random seeds');
   });
 
   it('fails if a file that is not comparable is missing', () => {
@@ -106,6 +109,74 @@ describe('the comparison of results', () => {
     const failed = interrupted({ lease: { state: 'failed', attempts } });
     expect(judge(resultsOf([usual, { a: '1' }]), resultsOf([failed, {}])).why).toMatch(/^one.1 exited with code 3\./);
   });
+});
+
+describe('a result with a time in it', () => {
+  const judgeTexts = (first: string, disturbed: string, second: string) =>
+    judgeFiles({ r: first }, { r: disturbed }, { r: second });
+
+  describe.each<[string, (x: number, s: number) => string]>([
+    ['JSON', (x, s) => JSON.stringify({ x, seconds: s }, null, 2)],
+    ['nested JSON', (x, s) => JSON.stringify({ x: [x], timing: { fit: s / 100 } })],
+    ['JSON lines', (x, s) => `{"loss": NaN, "stepTime": ${s / 100}}\n{"loss": ${x}, "stepTime": 1}\n`],
+    ['CSV', (x, s) => `step,x,elapsed\n1,5,0.1\n2,${x},${s / 100}\n`],
+    ['a sentence', (x, s) => `result ${x} in ${s / 100} s\ndone\n`],
+    ['bare numbers', (x, s) => `${x} ${s} ${1_800_000_000 + s}\n`],
+    ['dated lines', (x, s) => `2026-01-02 10:00:${Math.round(s)},123 sum=${x}\n`],
+  ])('as %s', (_, write) => {
+    it('passes if it is right', () =>
+      expect(judgeTexts(write(7, 15.1), write(7, 11.2), write(7, 16.3))).toMatchObject({
+        state: 'pass',
+        caveat: null,
+        text: expect.stringContaining('Equal except for times: r.'),
+      }));
+
+    it('fails if it is wrong', () =>
+      expect(judgeTexts(write(7, 15.1), write(8, 11.2), write(7, 16.3)).why).toBe('one.1: Different: r.'));
+  });
+
+  it('passes with a rounded duration that is equal without a fault, and names it', () => {
+    const result = judgeTexts('{"x":1,"seconds":15}', '{"x":1,"seconds":9}', '{"x":1,"seconds":15}');
+    expect(result).toMatchObject({ state: 'pass', caveat: '1 output of one.1 could not be compared' });
+    expect(result.text).toContain('r (seconds)');
+  });
+
+  it.each([
+    ['a computed time', '{"n":1,"waitTime":3.14159}', '{"n":1,"waitTime":3.2}', '{"n":1,"waitTime":3.14159}'],
+    ['a long integer', '[9007199254740993, "1s"]', '[9007199254740992, "2s"]', '[9007199254740993, "3s"]'],
+    ['a lost row', 'n,time\n1,0.1\n2,0.2\n', 'n,time\n1,0.3\n', 'n,time\n1,0.4\n2,0.5\n'],
+    ['a field beside a random one', '{"x":1,"id":"a"}', '{"x":2,"id":"b"}', '{"x":1,"id":"c"}'],
+    ['other spaces', '1 2', '1  2', '1 2'],
+  ])('fails for %s', (_, first, disturbed, second) =>
+    expect(judgeTexts(first, disturbed, second).why).toBe('one.1: Different: r.'),
+  );
+
+  it.each([
+    ['settings beside a random result', '{"lr":1,"x":0.1}', '{"lr":1,"x":0.2}', '{"lr":1,"x":0.3}'],
+    ['random values that are equal by chance', '[1,2]', '[3,4]', '[1,5]'],
+    ['lines in a random order', 'a 1\nb 2\nc 3', 'c 3\na 1\nb 2', 'b 2\na 1\nc 3'],
+    ['words alone', 'done in 15 s', 'done in 9 s', 'done in 16 s'],
+  ])('finds neither a proof nor a difference in %s', (_, first, disturbed, second) =>
+    expect(judgeTexts(first, disturbed, second).why).toContain('only its exit code'),
+  );
+
+  it('accepts that a log with times tells of the restart', () => {
+    const files = (log: string) => ({ a: '1', 'train.log': log });
+    expect(judgeFiles(files('10:00 at 0'), files('10:01 at 8'), files('10:02 at 0')).state).toBe('pass');
+  });
+});
+
+it.each([
+  ['', (_: number) => '{"lr":1}'],
+  [', also with a time', (time: number) => `{"lr":1,"time":${time}}`],
+])('takes no file for a proof that was finished before the fault%s', (_, config) => {
+  const judgeWith = (text: string) => {
+    const early = new Map([['one.1', new Map([['c', { sha256: text, text }]])]]);
+    const disturbed = { ...resultsOf([interrupted(), { c: config(3) }]), early };
+    return judge(resultsOf([usual, { c: config(1) }]), disturbed, resultsOf([usual, { c: config(4) }]));
+  };
+  expect(judgeWith(config(2)).why).toContain('it had finished c before the fault');
+  expect(judgeWith('{"lr":0}').state).toBe('pass');
 });
 
 describe('a comparison that shows nothing does not pass', () => {
