@@ -20,7 +20,16 @@ const EXTENSION = /\bpaste0?\((?:[^()\n]|\([^()\n]{0,200}\)){0,200},\s*["']\.RDa
 const LOOKS_FOR_VARIABLES = /(?<![\w.])(exists|get0|mget|ls|objects|try|tryCatch)\s*\(/;
 const LOOP = /(?<![\w.])for\s*\(\s*[\w.]+\s+in\s/;
 /** A loop that begins at its first step, however far an earlier execution has come. */
-const LOOP_FROM_START = new RegExp(`${LOOP.source}\\s*([01]L?\\s*:|seq_len\\b|seq_along\\b)`, 'g');
+const LOOP_FROM_START = new RegExp(
+  String.raw`${LOOP.source}\s*([01]L?\s*:|(seq_len|seq_along|list\.files|dir|Sys\.glob|c)\(|[\w.]+\s*\))`,
+  'g',
+);
+const MAY_SKIP_STEPS = /(?<![\w.])(while|repeat|next|setdiff)(?![\w.])|%in%/;
+/** A test such as `if (!exists("total"))`, and the code that gives variables their first values. */
+const GUARD = /\bif\s*\(\s*!?exists\(\s*["'][\w.]+["']\s*\)\s*\)/g;
+const FIRST_VALUES = new RegExp(String.raw`${GUARD.source}\s*(\{[^}]{0,2000}|.{0,200})`, 'g');
+const ASSIGNED = /(?<![\w.])[\w.]+(?=\s*(<-|=))/g;
+const CONDITION = /(?<![\w.])if\s*\(.{0,200}/g;
 const NO_RESTORE: ReadonlySet<string> = new Set(['--no-restore', '--no-restore-data', '--vanilla']);
 
 const withoutComments = (code: string): string => code.replace(/(^|\s)#.*/g, '$1');
@@ -31,9 +40,12 @@ const withoutComments = (code: string): string => code.replace(/(^|\s)#.*/g, '$1
  */
 function repeatsAllSteps(code: string): boolean {
   const start = code.search(LOOP);
-  if (start < 0 || /(?<![\w.])(while|repeat)(?![\w.])/.test(code)) return false;
-  const rest = code.slice(start).replace(LOOP_FROM_START, '');
-  return !LOOP.test(rest) && !/(?<![\w.])if\s*\(/.test(rest);
+  if (start < 0 || MAY_SKIP_STEPS.test(code)) return false;
+  const loops = code.slice(start);
+  if (LOOP.test(loops.replace(LOOP_FROM_START, ''))) return false;
+  const restored = new Set((code.match(FIRST_VALUES) ?? []).flatMap((text) => text.match(ASSIGNED) ?? []));
+  const conditions = loops.replace(GUARD, '').match(CONDITION) ?? [];
+  return !conditions.some((text) => restored.size === 0 || text.split(/[^\w.]+/).some((word) => restored.has(word)));
 }
 
 /** The start script of R encodes the spaces in its arguments. */

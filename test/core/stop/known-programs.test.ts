@@ -62,6 +62,10 @@ it('signals an R that restores its workspace only if the code looks for variable
 it.each([
   [false, 'for (i in 1:50) { total <- total + i }'],
   [false, 'for (i in seq_along(files)) for (j in seq_len(n)) total <- total + j'],
+  [false, 'for (f in list.files()) {\n  if (!exists("rows")) rows <- read(f) else rows <- rbind(rows, read(f))\n}'],
+  [false, 'for (f in files) {\n  if (verbose) print(f)\n  total <- total + 1\n}'],
+  [true, 'for (f in setdiff(files, done)) total <- total + 1'],
+  [true, 'for (i in 1:50) if (i > step) work(i)'],
   [true, 'for (i in step:50) total <- total + i'],
   [true, 'for (i in 1:50) { if (i <= step) next; total <- total + i }'],
   [true, 'while (step < 50) for (j in 1:3) total <- total + j'],
