@@ -60,12 +60,16 @@ export function compareResults(
     const { same, ...others } = compared;
     const { paths: submitted = [] } = reference?.lease?.output?.unchanged ?? {};
     const early = others.early.filter((path) => !submitted.includes(path));
+    // A resumed program prints "Training finished" whatever it has computed.
+    const isMessage = (path: string, file: Stored): boolean =>
+      task.checkpoint !== null && (path === LOG || path === LAST_LINE) && !/\d/.test(reader.textOf(file) ?? '0');
+    const results = same.filter(([path, file]) => !isMessage(path, file));
     const end = expected === actual ? null : { expected, actual };
     return {
       task,
       isTested: isTested(task),
       end,
-      equal: countWritten(same, early.length, reference),
+      equal: countWritten(results, early.length, reference),
       ...others,
       early,
     };

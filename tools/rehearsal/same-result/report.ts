@@ -163,7 +163,7 @@ function whyNothing({ task, notComparable, excluded, early }: TaskComparison): s
         : early.length > 0
           ? `it had finished ${several(early.map(printable))} before the fault. Write its final result to $SYNKTI_OUTPUT_DIR too.`
           : task.output === null
-            ? 'it prints nothing and has no output folder. Add "output" to its line.'
+            ? 'it prints no result and has no output folder. Add "output" to its line.'
             : 'it writes nothing into its output folder. Write the results to $SYNKTI_OUTPUT_DIR.';
   return `${task.key}: only its exit code is known, because ${reason}`;
 }
@@ -243,6 +243,15 @@ const partlyCompared = ({ comparisons: { notice, crash } }: SameResultFacts): st
   ...new Set([...notice, ...crash].flatMap(({ task, notComparable }) => (notComparable.length > 0 ? task.key : []))),
 ];
 
+/** The real result of such a task may be a file, and its last lines only a summary that any run prints. */
+const onlyPrinting = ({ comparisons: { notice, crash } }: SameResultFacts): string[] => [
+  ...new Set(
+    [...notice, ...crash].flatMap(({ task, isTested, equal }) =>
+      isTested && equal > 0 && task.checkpoint !== null && task.output === null ? task.key : [],
+    ),
+  ),
+];
+
 /** Says what the comparison has left out. */
 function gapTexts(facts: SameResultFacts): string[] {
   const { notice, crash } = facts.comparisons;
@@ -253,6 +262,7 @@ function gapTexts(facts: SameResultFacts): string[] {
   const different = [...notice, ...crash].flatMap((one) => one.different);
   const unproven = [...withoutEvidence(notice), ...withoutEvidence(crash)].map(({ task }) => task.key);
   const withoutTimes = [...notice, ...crash].flatMap((one) => one.withoutTimes);
+  const printing = onlyPrinting(facts);
   const slow = startingOver(facts);
   const texts = [
     slow.length > 0 &&
@@ -263,6 +273,8 @@ function gapTexts(facts: SameResultFacts): string[] {
     shorter.length > 0 && `Of these, check ${names(shorter.map(({ path }) => path))}: a fault left fewer lines there.`,
     varying.length > 0 &&
       `If the result of ${several(partlyCompared(facts))} is among them, it may be wrong. ${VARYING_ADVICE}`,
+    printing.length > 0 &&
+      `Only the last printed lines were compared: ${several(printing)}. If the result is a file, add "output" to the task.`,
     excluded.length > 0 && `Excluded: ${names(excluded)}.`,
     unproven.length > 0 && `Only the exit code was compared: ${names(unproven)}.`,
     ...FAULTS.map((fault) => {
@@ -284,11 +296,13 @@ function caveatOf(facts: SameResultFacts): string | null {
   const untested = [...new Set([...untestedLines(notice), ...untestedLines(crash)])];
   const varying = new Set(notComparableIn(facts).flatMap(({ path, expected }) => (expected === null ? [] : path))).size;
   const slow = startingOver(facts);
+  const printing = onlyPrinting(facts);
   const parts = [
     ...(slow.length === 0 ? [] : [`${several(slow, 2)} may not continue from a checkpoint`]),
     ...(varying === 0
       ? []
       : [`${countText(varying, 'output')} of ${several(partlyCompared(facts), 2)} could not be compared`]),
+    ...(printing.length === 0 ? [] : [`only the last printed lines of ${several(printing, 2)} were compared`]),
     ...(untested.length === 0
       ? []
       : [`${several(untested, 2)} ${untested.length === 1 ? 'was' : 'were'} not tested with both faults`]),

@@ -3,7 +3,7 @@ import type { Attempt } from '../../../../core/tasks/queue/task.js';
 import type { RunFigures } from '../../../../tools/rehearsal/report/figures.js';
 import { compareResults } from '../../../../tools/rehearsal/same-result/compare.js';
 import { type RunKind, sameResultReport } from '../../../../tools/rehearsal/same-result/report.js';
-import type { Results } from '../../../../tools/rehearsal/same-result/results.js';
+import { LAST_LINE, type Results } from '../../../../tools/rehearsal/same-result/results.js';
 import { readSameResult } from '../../../../tools/rehearsal/same-result/settings.js';
 import type { OwnTask } from '../../../../tools/rehearsal/tasks/own/facts.js';
 import { goodEvents, timelineOf } from '../story.js';
@@ -59,6 +59,11 @@ const usual = undisturbed(15_000);
 const judgeFiles = (first: Texts, disturbed: Texts, second = first, exclude: readonly string[] = []) =>
   judge(resultsOf([usual, first]), resultsOf([interrupted(), disturbed]), resultsOf([usual, second]), exclude);
 
+function judgePrinted(line: string) {
+  const texts = { [LAST_LINE]: line };
+  return judge(resultsOf([{ ...usual, output: null }, texts]), resultsOf([{ ...interrupted(), output: null }, texts]));
+}
+
 describe('the comparison of results', () => {
   it('passes equal files, and measures the repeated work', () => {
     expect(judgeFiles({ a: '1' }, { a: '1' })).toMatchObject({
@@ -102,6 +107,14 @@ describe('the comparison of results', () => {
   it.each(['*.log', 'logs', 'logs/', './logs/run.log'])('leaves out what --exclude %s matches', (pattern) => {
     const result = judgeFiles({ a: '1', 'logs/run.log': '1' }, { a: '1', 'logs/run.log': '2' }, undefined, [pattern]);
     expect(result).toMatchObject({ state: 'pass', text: expect.stringContaining('Excluded: logs/run.log.') });
+  });
+
+  it('says in the verdict if only printed lines were compared', () => {
+    expect(judgePrinted('20 steps')).toMatchObject({
+      state: 'pass',
+      caveat: 'only the last printed lines of one.1 were compared',
+      text: expect.stringContaining('add "output"'),
+    });
   });
 
   it('fails for another exit code', () => {
@@ -187,7 +200,9 @@ describe('a comparison that shows nothing does not pass', () => {
   const resumed = resultsOf([interrupted(), { 'main.py': 'x' }]);
 
   it.each([
-    ['no files', judgeFiles({}, {}), 'Add "output"'],
+    ['no files', judgeFiles({}, {}), 'writes nothing'],
+    ['neither files nor lines', judgePrinted(''), 'Add "output"'],
+    ['only a last message', judgePrinted('Training finished'), 'prints no result'],
     ['only empty files', judgeFiles({ done: '' }, { done: '' }), 'only its exit code'],
     ['only random files', judgeFiles({ a: '1' }, { a: '2' }, { a: '3' }), 'random seeds'],
     ['only excluded files', judgeFiles({ a: '1' }, { a: '1' }, undefined, ['*']), 'Exclude less'],

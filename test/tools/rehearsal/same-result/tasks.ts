@@ -7,16 +7,18 @@ export const lineOf = (id: string, ...after: readonly string[]) => ({ id, after,
 
 /** A task that runs for 10 s, saves in 2 s, and ends after 5 s on another node. */
 export function interrupted(changes: Changes = {}): OwnTask {
-  const [task] = factsWith(changes).tasks;
+  const outputFiles = { files: 1, bytes: 1 };
+  const output = { fencingToken: 2, ...outputFiles };
+  const [task] = factsWith({ ...changes, lease: { output, ...changes.lease } }).tasks;
   if (task === undefined) throw new Error('The facts have no task.');
-  return { line: lineOf('one'), ...task };
+  return { line: lineOf('one'), ...task, output: 'out', outputFiles };
 }
 
 export function undisturbed(lengthMs: number, changes: Partial<OwnTask> = {}): OwnTask {
   const attempts = [{ ...attempt(1, 'i-a', 'done'), startedMs: 0, endedMs: lengthMs }] as Attempt[];
   return {
     ...interrupted(),
-    lease: lease('one', 'done', 1, { attempts }),
+    lease: lease('one', 'done', 1, { attempts, output: { fencingToken: 1, files: 1, bytes: 1 } }),
     checkpoints: [],
     lowestProgress: new Map([[1, 1]]),
     events: [event(0, 1, 'task-started')],
