@@ -55,6 +55,11 @@ export function rareLines(seed: number, shape: Shape): string[] {
       words('cluster', `nodes=${dice.pick(2, 2, 3)}`, dice.chance(0.3) && 'no-repair'),
       `${at()} sicken ${dice.pick('all', 'all disk', 'count=2', 'slot=1')}`,
     ]),
+    // The version has proved itself by then, and no other fault hides that new nodes would work.
+    ...sometimes('late full disks', isPlainService ? 0.15 : 0, () => [
+      'cluster nodes=2',
+      `${timeText(stormMs + 3 * MINUTE_MS)} sicken disk all`,
+    ]),
     // A short shortage leaves the zones uneven.
     ...sometimes('uneven zones', isPlainService ? 0.05 : 0, (dice) => [
       `cluster nodes=${dice.pick(3, 4)}`,
