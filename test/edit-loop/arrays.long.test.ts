@@ -122,6 +122,12 @@ it('runs a member again whose output had another name, and refuses what would ru
   expect(await results('t')).toEqual(['0/v a 2 2', '1/v c 2 2']);
 });
 
+it('names the members that are carried over with an empty output', async () => {
+  lab.write({ 'run.sh': `[ $X != c ] || exit 0; ${PROGRAM}` });
+  await submit('--id s --each X=a,b,c');
+  expect((await submit('--id t --continue s --each X=a,b,c')).said).toContain('with an empty output (1): t-2.');
+});
+
 it('fails a carried member whose output is gone', async () => {
   await submit('--id s --each X=a,b');
   await lab.bucket.store.remove([`${OUTPUTS}s-0.1/1/v`]);

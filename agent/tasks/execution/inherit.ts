@@ -11,6 +11,7 @@ import {
   type Edit,
   editsBelow,
   findEdits,
+  findOlderAdditions,
   type Listing,
   rebaseOverlay,
   type SavedState,
@@ -105,6 +106,12 @@ async function copyCheckpoint(options: Inheritance, source: Source): Promise<Che
   }
   options.onEvent({ type: 'checkpoint-inherited', task: taskKey(spec), fencingToken, checkpoint: inherited });
   options.note(`The task continues from the last checkpoint of ${source.id}.`);
+  const older = folder === '.' ? findOlderAdditions(after, edits) : [];
+  if (older.length > 0) {
+    options.note(
+      `These new files count as newer than all others, although they are older in your folder: ${several(older)}. If one is an outdated result of a local run, delete it, and continue ${source.id} again.`,
+    );
+  }
   await noteLeftOutputs(options, old, folder);
   if (folder === '.' && spec.workdir?.setup !== undefined) await noteSetupFiles(options, after);
   return inherited;

@@ -30,6 +30,16 @@ export function findEdits(before: Listing, after: Listing): Edit[] {
   return [...written, ...removed.map((path): Edit => ({ path, kind: 'removed' }))];
 }
 
+/**
+ * Returns the added files that are older than an unchanged one in the new workdir. They count as the newest files all the
+ * same, because an input that looked old would be ignored. So an outdated result of a local run would pass for a fresh one.
+ */
+export function findOlderAdditions(after: Listing, edits: readonly Edit[]): string[] {
+  const edited = new Set(edits.map(({ path }) => path));
+  const newest = [...after].reduce((most, [path, { rank }]) => (edited.has(path) ? most : Math.max(most, rank)), 0);
+  return edits.flatMap(({ path, kind }) => (kind === 'added' && (after.get(path)?.rank ?? 0) < newest ? path : []));
+}
+
 /** Returns the edits in the checkpoint folder, with paths that are relative to it. */
 export const editsBelow = (folder: string, edits: readonly Edit[]): readonly Edit[] =>
   folder === '.'

@@ -5,6 +5,7 @@ import {
   editsBelow,
   findCollisions,
   findEdits,
+  findOlderAdditions,
   rankedTimeUs,
   rebaseOverlay,
   withoutEdited,
@@ -55,6 +56,11 @@ describe('edits', () => {
     expect(edits.map(({ path }) => path)).toEqual(['d', 'e/f', 'gone']);
     const state = { ...stateOf(['d/x', 'e', 'gone', 'kept']), emptyFolders: ['d/y', 'e', 'z'] };
     expect(withoutEdited(state, edits)).toMatchObject({ files: [{ path: 'kept' }], emptyFolders: ['z'] });
+  });
+
+  it('are named if they add a file that is older than an unchanged one', () => {
+    const after = listing('y.o=1 x.in=2 y.in=1 new.in=1');
+    expect(findOlderAdditions(after, findEdits(listing('x.in=1 y.in=1'), after))).toEqual(['y.o']);
   });
 
   it('are the newest files, in their order, and all others keep their times', () => {

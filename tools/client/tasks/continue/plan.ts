@@ -9,6 +9,7 @@ import { MAX_TASKS_PER_PART } from '../../../../core/tasks/queue/arrays.js';
 import { carriedSpec, groupSources } from '../../../../core/tasks/queue/continuation.js';
 import { MAX_LACKS, MAX_SOURCE_GROUPS } from '../../../../core/tasks/queue/continuation-format.js';
 import { taskValues, valuesText } from '../../../../core/tasks/queue/each.js';
+import { isEmptyOutput } from '../../../../core/tasks/queue/leases.js';
 import { memberId, splitMemberId } from '../../../../core/tasks/queue/member-id.js';
 import { MAX_SPEC_TEXT } from '../../../../core/tasks/queue/parse.js';
 import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
@@ -202,10 +203,21 @@ async function planArray(
     ...groups.flatMap(([what, ids]) =>
       ids.length === 0 ? [] : `${what} (${ids.length}): ${several(ids, MAX_NAMED)}.`,
     ),
+    ...emptyNote(task, carried),
     ...outputNote(continued.map(({ origin }) => origin)),
     ...lacks.map((change) => `The ${countText(carried.length, 'carried task')} did not get ${change}.`),
   ];
   return { tasks: [template], carried: parts, notes };
+}
+
+/** An empty output can be a result, or the very mistake that the user has corrected. */
+function emptyNote({ id, output }: TaskSpec, carried: readonly Match[]): string[] {
+  const empty = carried.filter(({ origin }) => output !== undefined && isEmptyOutput(origin.view.lease?.output));
+  const ids = empty.map(({ index }) => memberId(id, index));
+  if (ids.length === 0) return [];
+  return [
+    `Carried over with an empty output (${ids.length}): ${several(ids, MAX_NAMED)}. Once such a task is done, a retry with --from-start runs it with the new files.`,
+  ];
 }
 
 /** The room that a spec needs for the keys of its gate and its part, and for the members that it reads. */

@@ -133,6 +133,7 @@ export async function refuseUnusable(
     const conflicts = checkpoint === null ? [] : await findConflicts(checkpoint, workdir);
     if (conflicts === null) throw refusal(`The last checkpoint of "${id}" was deleted.`, withoutCheckpoints(request));
     if (conflicts.length === 0) return;
+    if (task.workdir === undefined) throw refusal(`"${id}" had a "workdir", but the new task has none. Add it.`);
     throw refusal(
       `Both you and the task "${id}" have changed ${printable(several(conflicts, 10))}.`,
       ...wrap("To continue, undo your change, or put the task's version in its place. To download that version:", 80),
