@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { inParallel } from '../../../aws/parallel.js';
 import { lastLineOf, resultIn } from '../../../aws/tasks/result.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
-import { logKey } from '../../../core/tasks/queue/keys.js';
+import { logKey, notesKey } from '../../../core/tasks/queue/keys.js';
 import type { Lease } from '../../../core/tasks/queue/task.js';
 import { MIB } from '../../../core/units.js';
 import { listOutput } from '../../client/tasks/remote-files.js';
@@ -89,11 +89,13 @@ export class ResultStore {
     return results;
   }
 
-  /** Writes the log and the output of each task into a folder of the user. */
+  /** Writes the log, the notes, and the output of each task into a folder of the user. */
   async export(store: QueueStore, { tasks, files }: Results, folder: string): Promise<void> {
     await mkdir(folder, { recursive: true });
     for (const { key, lease } of tasks) {
       if (lease !== null) await writeFile(join(folder, `${key}.log`), await readLog(store, lease), 'latin1');
+      const notes = lease === null ? null : await store.get(notesKey(lease, lease.fencingToken));
+      if (notes !== null) await writeFile(join(folder, `${key}.notes`), notes.body);
       for (const [path, file] of files.get(key) ?? []) {
         if (path === LOG || path === LAST_LINE) continue;
         await mkdir(dirname(join(folder, key, path)), { recursive: true });

@@ -1,0 +1,33 @@
+import { createHash } from 'node:crypto';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import type { QueueStore } from '../../../../aws/tasks/store.js';
+import { notesKey } from '../../../../core/tasks/queue/keys.js';
+import { readEarlyFiles } from '../../../../tools/rehearsal/same-result/early-files.js';
+import { ResultStore } from '../../../../tools/rehearsal/same-result/results.js';
+import { interrupted } from './tasks.js';
+
+function newFolder(): string {
+  const folder = mkdtempSync(join(tmpdir(), 'synkti-results-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  return folder;
+}
+
+it('keeps the notes of the last execution beside its log', async () => {
+  const [folder, note] = [newFolder(), 'part was open for writing.\n'];
+  const get = async (key: string) => (key === notesKey({ id: 'one', run: 1 }, 2) ? { body: note } : null);
+  const store = { get, copy: async () => false } as unknown as QueueStore;
+  await new ResultStore(folder).export(store, { tasks: [interrupted()], files: new Map() }, folder);
+  expect(readFileSync(join(folder, 'one.1.notes'), 'utf8')).toBe(note);
+});
+
+it('reads the files that an output folder has at a fault, if it exists', () => {
+  const folder = newFolder();
+  mkdirSync(join(folder, 'a'));
+  writeFileSync(join(folder, 'a/b'), '1');
+  const sha256 = createHash('sha256').update('1').digest('hex');
+  expect([...readEarlyFiles(folder)]).toEqual([['a/b', { sha256, text: '1' }]]);
+  expect(readEarlyFiles(join(folder, 'missing')).size).toBe(0);
+});
