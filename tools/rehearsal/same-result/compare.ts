@@ -127,9 +127,9 @@ function compareFiles(versions: Versions, { isExcluded, textOf }: Reader) {
     else if (expected !== null && is !== null && was !== null && wasAgain !== null) {
       const { difference: field, unknown, roundedTimes, hasNumber } = compareFields(is, was, wasAgain, lengthMs);
       const before = atFault?.get(path)?.text ?? null;
-      if (field !== null) different.push({ ...difference, field });
-      // No time explains this difference, so it is one of spaces or of order.
-      else if (was === wasAgain && roundedTimes.length === 0) different.push(difference);
+      // Without any time in the file, each byte counts, and the first difference shows the whole line.
+      if (was === wasAgain && roundedTimes.length === 0) different.push(difference);
+      else if (field !== null) different.push({ ...difference, field });
       else if (unknown.length > 0 || !hasNumber) notComparable.push({ ...difference, unknown });
       else if (before !== null && compareFields(before, was, wasAgain, lengthMs).difference === null) early.push(path);
       else {
