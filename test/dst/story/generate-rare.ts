@@ -60,6 +60,11 @@ export function rareLines(seed: number, shape: Shape): string[] {
       'cluster nodes=2',
       `${timeText(stormMs + 3 * MINUTE_MS)} sicken disk all`,
     ]),
+    // The replacement is On-Demand, and Spot capacity comes back.
+    ...sometimes('return to Spot', isPlainService ? 0.08 : 0, () => [
+      `${timeText(stormMs)} shortage spot for=4m`,
+      `${timeText(stormMs + 1_000)} interrupt spot`,
+    ]),
     // A short shortage leaves the zones uneven.
     ...sometimes('uneven zones', isPlainService ? 0.05 : 0, (dice) => [
       `cluster nodes=${dice.pick(3, 4)}`,
