@@ -92,17 +92,31 @@ export const MAX_TAG_LENGTH = 256;
 /** The `failedCheck` tag of a node whose task worker is unhealthy. */
 export const FAILED_WORKER = 'the task worker cannot read the queue, or cannot start tasks';
 
-/** The `failedCheck` tag ends with a full disk, if there is one. Earlier releases show that as part of the text. */
-export function failedCheckTag(check: string, fullDisk: string | null): string {
-  if (fullDisk === null) return check.slice(0, MAX_TAG_LENGTH);
-  const disk = `the disk of ${fullDisk} is full`;
-  return check === '' ? disk : `${check.slice(0, MAX_TAG_LENGTH - disk.length - 2)}; ${disk}`;
+/** What the `failedCheck` tag says. */
+export interface FailedCheck {
+  readonly check: string | null;
+  readonly fullDisk: string | null;
+  /** True if a canary for this node has failed since the node fell ill. EC2 also lists those of earlier outages. */
+  readonly hasCanaryFailed: boolean;
 }
 
-/** Returns the parts of that tag. Each is null if the tag lacks it. */
-export function splitFailedCheck(text: string | null | undefined): { check: string | null; fullDisk: string | null } {
-  const [suffix = '', fullDisk = null] = /(?:^|; )the disk of (\/[\w/.-]*) is full$/.exec(text ?? '') ?? [];
-  return { check: text?.slice(0, text.length - suffix.length) || null, fullDisk };
+const FAILED_CANARY = 'a new node has failed too';
+
+/** The other facts follow the check. Earlier releases show them as part of its text. */
+export function failedCheckTag({ check, fullDisk, hasCanaryFailed }: FailedCheck): string {
+  const disk = fullDisk === null ? '' : `; the disk of ${fullDisk} is full`;
+  const suffix = hasCanaryFailed ? `${disk}; ${FAILED_CANARY}` : disk;
+  return check ? check.slice(0, MAX_TAG_LENGTH - suffix.length) + suffix : suffix.slice('; '.length);
+}
+
+const FAILED_CHECK_PARTS = new RegExp(
+  `^(.*?)(?:(?:^|; )the disk of (/[\\w/.-]*) is full)?((?:^|; )${FAILED_CANARY})?$`,
+  's',
+);
+
+export function splitFailedCheck(text: string | null | undefined): FailedCheck {
+  const [, check, fullDisk = null, canary] = FAILED_CHECK_PARTS.exec(text ?? '') ?? [];
+  return { check: check || null, fullDisk, hasCanaryFailed: canary !== undefined };
 }
 
 /** The prefix of the `blockedDisruption` tag on a node whose rolling update has stopped. */

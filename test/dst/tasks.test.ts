@@ -30,7 +30,9 @@ describe('a task', () => {
   it('fails with a reason if it crashes its nodes', { skip: !LONG }, async () => {
     const { s3 } = await play(`${TASK} deadly\nend expect failed = 1`);
     const [key = ''] = s3.under('tasks/failed/');
-    expect(s3.objects.get(key)?.body).toMatch(/it crashes its node: 4 nodes were lost .* ran no other task/);
+    expect(s3.objects.get(key)?.body).toMatch(
+      /it crashes its node: a node or its agent failed 4 times .* ran no other task/,
+    );
   });
 
   it('fails after its retries', async () => {

@@ -43,6 +43,7 @@ export class SharedFailureState {
   attempt: { readonly startedMs: MonoMs; readonly hasLaunched: boolean } | null = null;
   /** See {@link Turn}. */
   failures = 0;
+  /** The end of the pause after this node's last failed canary, or `LONG_AGO` if none has failed in this illness. */
   pauseEndMs = LONG_AGO;
   /** True if this node has recently passed as a canary. If it falls ill too, its test was too short to tell. */
   isOnProbation = false;

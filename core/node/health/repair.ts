@@ -47,7 +47,7 @@ const REPORT_RETENTION_MS = 15 * MINUTE_MS;
 /** What a workload needs beyond restarts: a new node, a canary because the cause may be shared, or the older node. */
 type Verdict = 'replacing' | 'shared' | 'yielding';
 
-export function reconcileRepair(state: Writable<'repair' | LeaveFields>, step: Step): void {
+export function reconcileRepair(state: Writable<'repair' | 'failedReplacements' | LeaveFields>, step: Step): void {
   if (state.phase !== 'serving') return;
   if (hasLostWorker(state, step)) {
     leave(state, 'repair', null, step);

@@ -5,7 +5,7 @@
  *
  *     the canary passes its test  -> it replaces the sick node of its slot, and the next sick node tries one
  *     it fails                    -> it leaves, and all nodes wait for one, two, and then four boot timeouts
- *     the sick node recovers      -> that node releases the canary like a standby node
+ *     the sick node recovers      -> that node releases the canary like a standby node, and the backoff ends
  *
  * The sick nodes take turns through their gossip records. A node whose canary has failed goes last, so that a slot that
  * cannot be filled does not hold up the others.
@@ -28,6 +28,8 @@ const MAX_PAUSE_FACTOR = 4;
 /** A node forgets the failed canaries once it has been healthy for this multiple of `provingMs`. */
 const MEMORY_FACTOR = 30;
 
+type Fields = 'repair' | 'standby' | 'failedReplacements';
+
 export interface Symptoms {
   /** A workload that has stayed unhealthy here while most nodes were, or null if there is none now. */
   readonly workload: string | null;
@@ -36,12 +38,12 @@ export interface Symptoms {
 }
 
 /** Updates this node's turn. While `repair.shared.attempt` is set, the caller launches the canary. */
-export function reconcileSharedFailure(state: Writable<'repair' | 'standby'>, symptoms: Symptoms, step: Step): void {
+export function reconcileSharedFailure(state: Writable<Fields>, symptoms: Symptoms, step: Step): void {
   const { shared } = state.repair;
   trackIllness(state, symptoms.workload, step);
   if (shared.attempt !== null) superviseAttempt(state, step);
   // Once most nodes are healthy, new nodes are known to work.
-  const isPausing = step.scheduleIfFuture(shared.pauseEndMs) && (symptoms.isWidespread || shared.illness === null);
+  const isPausing = step.scheduleIfFuture(shared.pauseEndMs) && symptoms.isWidespread;
   const isWaiting = shared.attempt === null && !isPausing && needsCanary(state, step);
   shared.waitingSinceMs = isWaiting ? (shared.waitingSinceMs ?? step.nowMs) : null;
   if (isWaiting && symptoms.workload !== null && isOwnTurn(state, symptoms.isWidespread, step)) {
@@ -56,7 +58,7 @@ export function reconcileSharedFailure(state: Writable<'repair' | 'standby'>, sy
 export const isQueued = ({ repair: { shared } }: ReadonlyState): boolean =>
   shared.illness !== null && shared.turn !== null;
 
-function trackIllness(state: Writable<'repair'>, workload: string | null, step: Step): void {
+function trackIllness(state: Writable<Fields>, workload: string | null, step: Step): void {
   const { timings, repair } = state;
   const { shared } = repair;
   if (workload !== null) {
@@ -77,13 +79,14 @@ function trackIllness(state: Writable<'repair'>, workload: string | null, step: 
   // A sick workload often looks healthy for a moment after a restart.
   if (shared.healthySinceMs === null || step.scheduleIfFuture(after(shared.healthySinceMs, timings.restartAfterMs)))
     return;
+  if (shared.illness !== null) endBackoff(state);
   shared.illness = null;
   if (step.scheduleIfFuture(after(shared.healthySinceMs, MEMORY_FACTOR * timings.provingMs))) return;
-  Object.assign(shared, { failures: 0, pauseEndMs: LONG_AGO, isOnProbation: false, healthySinceMs: null });
+  Object.assign(shared, { failures: 0, isOnProbation: false, healthySinceMs: null });
 }
 
 /** Ends the attempt once the canary has passed, has failed, or is no longer needed. */
-function superviseAttempt(state: Writable<'repair' | 'standby'>, step: Step): void {
+function superviseAttempt(state: Writable<Fields>, step: Step): void {
   const { repair, spec, identity } = state;
   const { shared } = repair;
   if (shared.attempt === null) return;
@@ -98,7 +101,8 @@ function superviseAttempt(state: Writable<'repair' | 'standby'>, step: Step): vo
   };
   shared.attempt = { startedMs, hasLaunched };
   if (state.failedReplacements.atMs > startedMs || (hasLaunched && provisioning?.event === 'ended')) {
-    recordFailure(state, shared.illness === null ? 'the node has recovered' : 'it did not pass', step);
+    if (shared.illness === null) endBackoff(state);
+    else recordFailure(state, 'it did not pass', step);
     end();
   } else if (!step.scheduleIfFuture(replacementSettledMs(state))) {
     // The node may still wait for its tasks, which is no reason for the other slots to stay down.
@@ -112,6 +116,16 @@ function superviseAttempt(state: Writable<'repair' | 'standby'>, step: Step): vo
     shared.failures = Math.min(MAX_FAILURES, failuresInCluster(state) + 1);
     end();
   }
+}
+
+/**
+ * The node has recovered, so its canaries were not needed, or failed for a cause that has passed. They must neither delay
+ * the canary of the next outage, nor keep it out of their zones. Only their number stays, so that the pauses keep
+ * growing if a dependency fails again and again.
+ */
+function endBackoff(state: Writable<Fields>): void {
+  state.repair.shared.pauseEndMs = LONG_AGO;
+  state.failedReplacements = { ...state.failedReplacements, count: 0, zones: {} };
 }
 
 function recordFailure(state: Writable<'repair'>, why: string, step: Step): void {

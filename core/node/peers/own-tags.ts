@@ -24,7 +24,7 @@ import { isCallPending, sendCall } from '../calls.js';
 import { isInLaunchLoop, longTasksTag } from '../drain/long-tasks.js';
 import { isCanary } from '../health/canary-state.js';
 import { workloadHealth } from '../health/workload-health.js';
-import type { Step } from '../step.js';
+import { LONG_AGO, type Step } from '../step.js';
 import type { OwnTag } from './tag-state.js';
 
 /** If EC2 denies the write of a tag, the node retries after this time. */
@@ -193,11 +193,13 @@ function crashLoopingWorkloads({ workloads }: ReadonlyState): string {
   return names.slice(1, 200);
 }
 
-/** Readers take this tag as a failure of the node, so it names a full disk only while a workload fails. */
+/** Readers take this tag as a failure of the node, so it names a full disk or a failed canary only while a workload fails. */
 function describeFailure(state: ReadonlyState, step: Step): string {
   const check = firstFailedCheck(state, step);
-  const isFailing = state.fullDisk !== null && (check !== '' || workloadHealth(state) === 'unhealthy');
-  return failedCheckTag(check, isFailing ? state.fullDisk : null);
+  const { fullDisk } = state;
+  const hasCanaryFailed = state.repair.shared.pauseEndMs !== LONG_AGO;
+  if (check === '' && ((fullDisk === null && !hasCanaryFailed) || workloadHealth(state) !== 'unhealthy')) return '';
+  return failedCheckTag({ check, fullDisk, hasCanaryFailed });
 }
 
 /** A node registers with the load balancer only when it is healthy, so only its agent knows why it is not. */

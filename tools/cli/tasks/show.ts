@@ -120,7 +120,8 @@ function endOf({ state, lease }: TaskView): string {
   if (state !== 'failed' || last === undefined) return '';
   const reasons = [failureCause(lease) ?? [], last.exitCode === null ? [] : `exit code ${last.exitCode}`].flat();
   const code = reasons.length === 0 ? '' : ` (${reasons.join(', ')})`;
-  return `${code} after ${countText(lease?.failures ?? 0, 'failure')}`;
+  // A crash of the node uses no retry, so a task can fail without any counted failure.
+  return lease?.failures ? `${code} after ${countText(lease.failures, 'failure')}` : code;
 }
 
 export function factLines(facts: readonly Fact[], { width = 80, suggest = (text) => text }: ShowOptions): string[] {

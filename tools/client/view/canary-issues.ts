@@ -1,6 +1,7 @@
 /** Says what a cluster does about a failure of most of its nodes: see core/node/health/shared-failure.ts. */
 import { hasSharedFailure } from '../../../core/fallback/cluster-events.js';
 import { isHolder, isInterrupted } from '../../../core/slots/nodes.js';
+import { splitFailedCheck } from '../../../core/slots/tags.js';
 import type { OpsNode } from './answers.js';
 import { type Issue, isReplacement, issueOf, type Observed } from './view.js';
 
@@ -17,7 +18,14 @@ export function findCanaryIssues({ nodes: rows, ended, spec }: Observed): Issue[
     const text = `The cluster tries the additional node ${running.node.instanceId}. If that stays healthy, the unhealthy nodes are replaced one at a time.`;
     return [issueOf('canary', text, [running])];
   }
-  const failed = [...rows.map(({ node }) => node), ...ended].find((node) => isCanary(node) && !isInterrupted(node));
+  // Only a sick node knows whether its canary was of this outage, and whether it has failed or was not needed.
+  const hasFailed = ({ slotLaunch }: OpsNode): boolean =>
+    sick.some(
+      ({ node }) => splitFailedCheck(node.failedCheck).hasCanaryFailed && isReplacement(slotLaunch, node.slotLaunch),
+    );
+  const [failed] = [...rows.map(({ node }) => node), ...ended]
+    .filter((node) => isCanary(node) && hasFailed(node) && !isInterrupted(node))
+    .sort((a, b) => b.launchTimeMs - a.launchTimeMs);
   if (failed === undefined) return [];
   const text = `The additional node ${failed.instanceId} did not take over, so the old nodes stay, and the next try backs off. Look for what all nodes need, such as a database.`;
   return [{ ...issueOf('canary', text), command: `synkti logs ${failed.instanceId}` }];

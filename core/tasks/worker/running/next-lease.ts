@@ -79,8 +79,8 @@ const TOO_MANY_LOSSES =
 function explainCrashes(lease: Lease): string {
   const lone = loneCrashesOf(lease).map(({ instanceId }) => instanceId);
   return (
-    `The task failed because it crashes its node: ${crashesOf(lease).length} nodes were lost without a notice while it ran, ` +
-    `and ${lone.join(' and ')} ran no other task. Check whether it exhausts the node's memory, processes, or disk.`
+    `The task failed because it crashes its node: a node or its agent failed ${crashesOf(lease).length} times without a notice while it ran, ` +
+    `and ${[...new Set(lone)].join(' and ')} ran no other task. Check whether it exhausts the node's memory, processes, or disk.`
   );
 }
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { splitFailedCheck } from '../../../../core/slots/tags.js';
+import { failedCheckTag, splitFailedCheck } from '../../../../core/slots/tags.js';
 import { Host } from '../host.js';
 
 it('a node that cannot pull its image says so in the same tag', () => {
@@ -35,5 +35,18 @@ it('names a full disk only while a workload fails, and within the length of a ta
   host.step({ type: 'workload', name: 'api', status: { health: 'starting', inFlight: 0, failedCheck } });
   const [tag] = host.tagValues('synkti:failed-check');
   expect(tag).toHaveLength(256);
-  expect(splitFailedCheck(tag)).toEqual({ check: 'x'.repeat(219), fullDisk: '/var/lib/docker' });
+  expect(splitFailedCheck(tag)).toEqual({
+    check: 'x'.repeat(219),
+    fullDisk: '/var/lib/docker',
+    hasCanaryFailed: false,
+  });
+});
+
+it('reads back each combination of a check, a full disk, and a failed canary', () => {
+  for (const check of [null, 'GET /: 503; no database'])
+    for (const fullDisk of [null, '/'])
+      for (const hasCanaryFailed of [false, true]) {
+        const parts = { check, fullDisk, hasCanaryFailed };
+        expect(splitFailedCheck(failedCheckTag(parts))).toEqual(parts);
+      }
 });

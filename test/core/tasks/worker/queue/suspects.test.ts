@@ -101,7 +101,7 @@ describe('the loss of a node', () => {
   it('fails a task that has crashed twice alone, and names those nodes', () => {
     const lease = scene().find([CRASH, CRASH, LONE_CRASH, { isAlone: true }], null);
     expect(lease).toMatchObject({ state: 'failed', failures: 0 });
-    expect(lease.tail).toMatch(/4 nodes were lost without a notice.*i-lost3 and i-lost4 ran no other task/);
+    expect(lease.tail).toMatch(/failed 4 times without a notice.*i-lost3 and i-lost4 ran no other task/);
     expect(failureCause(lease)).toBe('crashes its node');
   });
 
