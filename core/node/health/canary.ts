@@ -9,13 +9,16 @@
  * The canary judges itself, because only it learns the load balancer's verdict. A workload without a health check of the
  * agent counts as healthy from its start, even if its database is down.
  */
+import { liveMembers } from '../../gossip/gossip.js';
 import { wantedRevision } from '../../spec/revision.js';
 import { after } from '../../time.js';
-import type { Writable } from '../access.js';
+import type { ReadonlyState, Writable } from '../access.js';
 import { type LeaveFields, leave } from '../drain/draining.js';
+import { isInLaunchLoop } from '../drain/long-tasks.js';
 import { predecessors } from '../peers/membership.js';
 import type { Step } from '../step.js';
 import { turnOf } from './canary-state.js';
+import { areMostNodesUnhealthy } from './repair.js';
 import { failuresInCluster } from './shared-failure.js';
 
 /**
@@ -29,7 +32,9 @@ export function reconcileCanary(state: Writable<'repair' | LeaveFields>, step: S
   const { repair, release, spec, timings } = state;
   if (repair.canary === null) {
     // A node that tries a new version has a test of its own.
-    if (release.isOnTrial || !predecessors(state).some(({ meta }) => turnOf(meta)?.phase === 'try')) return;
+    if (release.isOnTrial) return;
+    const isRequested = predecessors(state).some(({ meta }) => turnOf(meta)?.phase === 'try');
+    if (!isRequested && !failsLikeOldNodes(state, step)) return;
     repair.canary = { isUnderTest: true, wantedRevision: wantedRevision(spec) };
     step.log('info', 'canary-started', {});
   }
@@ -52,4 +57,23 @@ export function reconcileCanary(state: Writable<'repair' | LeaveFields>, step: S
     step.log('warn', 'canary-leaving', { isCutShort });
     leave(state, 'surplus', null, step);
   }
+}
+
+/**
+ * True if this node was launched for another reason, such as `synkti replace` in an outage, and has not become healthy
+ * either. It then leaves as a failed canary. If the reconciler ended it, its zone would get the blame, and it would launch
+ * a replacement in spite of the cluster's backoff.
+ */
+function failsLikeOldNodes(state: ReadonlyState, step: Step): boolean {
+  if (state.phaseTag.hasServed || state.repair.hasServedBefore || state.meta.workload === 'healthy') return false;
+  const { slot } = state.identity.slotLaunch;
+  return (
+    predecessors(state).some(({ meta }) => meta.workload === 'unhealthy' && meta.revision === state.revision) &&
+    // The nodes of one slot may share a broken zone.
+    liveMembers(state.gossip).some(({ meta }) => meta.workload === 'unhealthy' && meta.slotLaunch.slot !== slot) &&
+    areMostNodesUnhealthy(state) &&
+    // In a launch loop, a node stays for its long tasks.
+    !isInLaunchLoop(state) &&
+    !step.scheduleIfFuture(after(state.startedMs, state.spec.policy.bootTimeoutMs))
+  );
 }

@@ -269,7 +269,7 @@ function mayLaunchReplacement(state: ReadonlyState, unhealthySinceMs: MonoMs, st
 }
 
 /** True if several nodes are unhealthy, and they outnumber the healthy ones. This node counts as unhealthy. */
-function areMostNodesUnhealthy(state: ReadonlyState): boolean {
+export function areMostNodesUnhealthy(state: ReadonlyState): boolean {
   const slots = slotsOf(state.spec);
   let healthy = 0;
   let unhealthy = 1;
