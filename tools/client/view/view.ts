@@ -156,6 +156,7 @@ const ISSUE_LEVELS = {
   'below-minimum': 'risk',
   'tasks-blocked': 'risk',
   'criu-fails': 'risk',
+  'crashing-task': 'risk',
   'tasks-waiting': 'waiting',
   starting: 'waiting',
   standby: 'waiting',

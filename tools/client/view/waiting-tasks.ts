@@ -36,6 +36,7 @@ import { printable } from '../../../core/text/printable.js';
 import type { Session } from '../session.js';
 import { type WaitReason, whyBlocked } from '../tasks/wait-reason.js';
 import { explainWait, slotFacts, whyUnsupported } from '../tasks/waiting.js';
+import { crashingTaskIssues, type HeldLease } from './crashing-tasks.js';
 import { criuIssues } from './criu-issues.js';
 import { optional } from './read.js';
 import { type ClusterView, type Issue, issueOf, LEVELS } from './view.js';
@@ -66,14 +67,14 @@ async function readIssues(session: Session, view: ClusterView): Promise<Issue[]>
   const store = queueStore(await session.client('s3'), spec.bucket);
   const { leaseMs, suspend } = tasksOf(spec);
   const withoutCriu = suspend ? await criuIssues(store, view.nodes) : [];
-  const others = [...(await blockedIssues(store, leaseMs)), ...withoutCriu];
+  const blocked = await blockedIssues(store, leaseMs);
   const queue = await readWaiting(store, leaseMs);
+  const others = [...blocked, ...withoutCriu, ...(await crashingTaskIssues(store, queue.held, queue.nowMs))];
   if (queue.groups.length === 0) return others;
   const room = await roomOf(session, spec);
   const nodes = view.nodes.map(({ node }) => node);
   const slots = slotFacts(spec, nodes, view.refusals);
-  const { running, nowMs } = queue;
-  const facts = { spec, slots, running, busyNodes: null, nowMs };
+  const facts = { spec, slots, running: queue.held.length, busyNodes: null, nowMs: queue.nowMs };
   // Many tasks require the same features, so a few requests are enough.
   const featuresOf = ({ spec: task }: WaitingGroup): string => task?.requires?.join() ?? '';
   const examples = new Map(queue.groups.map((group) => [featuresOf(group), group.spec]));
@@ -123,7 +124,8 @@ interface WaitingQueue {
   readonly groups: readonly WaitingGroup[];
   /** True if more tasks may wait than the groups contain. */
   readonly hasMore: boolean;
-  readonly running: number;
+  /** The leases of the running tasks. */
+  readonly held: readonly HeldLease[];
   readonly nowMs: number;
 }
 
@@ -131,13 +133,12 @@ interface WaitingQueue {
 export async function readWaiting(store: QueueStore, leaseMs: number): Promise<WaitingQueue> {
   const open = await store.listSome(OPEN, { pages: MAX_PAGES });
   const { nowMs } = open;
-  if (open.entries.length === 0) return { groups: [], hasMore: false, running: 0, nowMs };
+  if (open.entries.length === 0) return { groups: [], hasMore: false, held: [], nowMs };
   const leases = await store.listSome(LEASES, { pages: MAX_PAGES });
-  const held = new Set(
-    leases.entries
-      .filter(({ bytes, modifiedMs }) => !isApparentlyFree(bytes) && leases.nowMs - modifiedMs <= leaseMs)
-      .map(({ key }) => key),
+  const renewed = leases.entries.filter(
+    ({ bytes, modifiedMs }) => !isApparentlyFree(bytes) && leases.nowMs - modifiedMs <= leaseMs,
   );
+  const held = new Set(renewed.map(({ key }) => key));
   const openKeys = new Set(open.entries.flatMap(({ key }) => expandOpenKey(key).map(leaseKey)));
   // The range of a part with gaps can be longer than what `expandOpenKey` returns without the part's body.
   const sparse = open.entries
@@ -183,7 +184,7 @@ export async function readWaiting(store: QueueStore, leaseMs: number): Promise<W
   const unread = candidates.slice(MAX_READS);
   const singles = unread.filter(({ key }) => countInOpenKey(key) === 1);
   const groups = [...read.flat(), ...singles.flatMap((entry) => groupOf([entry], null))];
-  return { groups, hasMore: open.more || singles.length < unread.length, running: held.size, nowMs };
+  return { groups, hasMore: open.more || singles.length < unread.length, held: renewed, nowMs };
 }
 
 /**
