@@ -29,13 +29,13 @@ export function repairFromTag(text: string | undefined): Repair | null {
 }
 
 /** One sentence about the node. */
-export function repairText({ action, workload, restarts }: Repair): string {
+export function repairText({ action, workload, restarts }: Repair, isRepairOn = true): string {
   switch (action) {
     case 'restarted':
       return `The workload ${workload} stayed unhealthy, so the agent restarted it (${countText(restarts, 'restart')} so far).`;
     case 'replacing':
       return `Restarts of the workload ${workload} did not help, so the node is being replaced.`;
     case 'shared':
-      return `The workload ${workload} is unhealthy, like those of most nodes. The cause may be shared, so the node stays until a new one has proved to work.`;
+      return `The workload ${workload} is unhealthy, like those of most nodes. The cause may be shared${isRepairOn ? ', so the node stays until a new one has proved to work' : ''}.`;
   }
 }

@@ -19,7 +19,7 @@ import { UserError } from '../../../core/text/user-error.js';
 import { after, wallMs } from '../../../core/time.js';
 import type { Cluster } from '../open.js';
 import type { Session } from '../session.js';
-import { type ClusterView, isReplacement, type NodeRow } from '../view/view.js';
+import { type ClusterView, isLeaving, isReplacement, type NodeRow } from '../view/view.js';
 import { nodeText, pickOutgoing } from './pick.js';
 import { type ActionPlan, type Progress, servingProgress } from './plan.js';
 import { findDrainDocument, runOnNode, shellCommand } from './run-command.js';
@@ -43,7 +43,7 @@ export async function drainPlan(text: string, cluster: Cluster, view: ClusterVie
       `Start the drain on the node with ${via}.`,
       outside
         ? 'The node gets no replacement, because the spec no longer includes its slot.'
-        : `The agent launches the replacement in the same slot, as node ${row.node.slotLaunch === null ? '' : slotLabel(nextGeneration(row.node.slotLaunch))}.`,
+        : `The agent launches the replacement in the same slot, as node ${nextLabel(row, view)}.`,
       leavingText(view),
     ],
     safety: checkDrainSafety(row, view),
@@ -232,4 +232,13 @@ export function handedOver(old: NodeRow, view: ClusterView, outside: boolean): P
   const after =
     next === undefined ? `no replacement yet.${why}` : `its replacement ${next.node.instanceId} is ${next.condition}.`;
   return servingProgress(mine === 'gone' && next?.condition === 'serving', `${gone}, ${after}`, view);
+}
+
+/** Earlier replacements may have failed, and their generations are not used again. */
+function nextLabel({ node: { slotLaunch } }: NodeRow, { nodes, ended }: ClusterView): string {
+  if (slotLaunch === null) return '';
+  const gone = [...ended, ...nodes.filter(isLeaving).map(({ node }) => node)];
+  const used = gone.flatMap((node) => (isReplacement(node.slotLaunch, slotLaunch) ? (node.slotLaunch ?? []) : []));
+  const [last = slotLaunch] = used.sort((a, b) => b.generation - a.generation);
+  return slotLabel(nextGeneration(last));
 }

@@ -4,7 +4,7 @@ import { isMachineCurrent } from '../../../core/release/drift.js';
 import { releaseState } from '../../../core/release/record.js';
 import { addedSubnets } from '../../../core/release/subnets.js';
 import { measuredLoad } from '../../../core/scaling/measured.js';
-import { inSlot, isHolder, isLiveNode } from '../../../core/slots/nodes.js';
+import { inSlot, isHolder, isLiveNode, reportsFailure } from '../../../core/slots/nodes.js';
 import { findFailedZones } from '../../../core/slots/pool-facts.js';
 import { workloadsDigest } from '../../../core/spec/revision.js';
 import { type Spec, slotsOf } from '../../../core/spec/spec.js';
@@ -111,6 +111,8 @@ function conditionOf(node: OpsNode, health: NodeRow['health']): NodeCondition {
   if (!isLiveNode(node)) return 'ending';
   if (node.phase === 'draining' || node.phase === 'drained') return node.phase;
   if (node.state === 'pending' || (node.phase ?? null) === null) return 'booting';
+  // Without a load balancer, only the agent can tell that a workload has failed.
+  if (health.length === 0 && reportsFailure(node)) return 'unhealthy';
   const bad = health.flatMap(({ isHealthy, state }) => (isHealthy ? [] : [state]));
   if (bad.length === 0) return 'serving';
   return bad.includes('initial') && !bad.includes('unhealthy') ? 'booting' : 'unhealthy';

@@ -23,7 +23,7 @@ export function findNodeIssues(row: NodeRow, spec: Spec): Issue[] {
     workload === undefined ? logs : `${logs} --workload ${workload}`;
   const add = (kind: Issue['kind'], text: string, cause: string, command: string): void =>
     void found.push({ ...issueOf(kind, text, [row]), cause, command });
-  if (condition === 'unhealthy') {
+  if (condition === 'unhealthy' && bad.length > 0) {
     const reason = bad.map((one) => one.failedCheck ?? one.reason ?? one.state ?? 'not registered').join('; ');
     const text = `${place(row)} runs but is not healthy: ${reason}.`;
     if (bad.some((one) => one.reason === 'Target.NotInUse')) {
@@ -37,7 +37,7 @@ export function findNodeIssues(row: NodeRow, spec: Spec): Issue[] {
     // The issue of a repair says the same.
     if (node.repair == null)
       add('unhealthy', `${place(row)} is not healthy: ${check}.`, `Not healthy: ${check}.`, logs);
-  } else if (check && condition === 'serving') {
+  } else if (check && (condition === 'serving' || condition === 'unhealthy')) {
     const text = `${place(row)} fails the health check of its agent: ${check}.`;
     add('unhealthy', text, `Not healthy: ${check}.`, output());
   } else if (check && condition === 'booting') {
@@ -58,7 +58,7 @@ export function findNodeIssues(row: NodeRow, spec: Spec): Issue[] {
   if (repair !== null) {
     const isWorker = spec.workloads.some(({ kind, name }) => kind === 'tasks' && name === repair.workload);
     const command = isWorker ? logs : output(repair.workload);
-    const cause = `${isWorker ? 'The task worker cannot read the queue, or cannot start tasks. ' : ''}${repairText(repair)}`;
+    const cause = `${isWorker ? 'The task worker cannot read the queue, or cannot start tasks. ' : ''}${repairText(repair, spec.policy.repair)}`;
     const text = `${place(row).replace(/,$/, '')}: ${cause} For its output: ${command}`;
     add(repair.action === 'shared' ? 'shared-failure' : 'repair', text, cause, command);
   }

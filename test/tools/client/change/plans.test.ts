@@ -181,6 +181,12 @@ describe('a repeated command with a slot', () => {
     expect((await drainPlan(idOf(1, 2), ...opened(again, session))).nothing).toBeNull();
   });
 
+  it('names the generation after that of a failed replacement', async () => {
+    const session = { client: async () => ({ send: async () => ({}) }) } as never;
+    const now = view([...three, opsNode(1, 2, { state: 'terminated' })], {}, { desired: 3 });
+    expect((await drainPlan('1', ...opened(now, session))).steps[1]).toContain('as node 1.3.');
+  });
+
   it('does not launch another replacement', () => {
     const during = opened(view([...three, opsNode(1, 2, { phase: null })], {}, { desired: 3 }));
     expect(replacePlan('1', ...during).nothing).toContain(`${idOf(1)} in slot 1 already has a replacement`);
