@@ -1,5 +1,5 @@
 /** Recovers what `JSON.parse` loses of a task in a file: how its numbers are spelled, and which keys it repeats. */
-import { show } from '../../text/format.js';
+import { several, show } from '../../text/format.js';
 import { isObject } from '../../text/json.js';
 
 type Note = (text: string) => void;
@@ -30,13 +30,15 @@ function readNumbers(name: string, values: readonly unknown[], spellings: readon
       ? spellings[at]
       : value,
   );
-  const at = values.findIndex((value, index) => typeof value === 'number' && String(value) !== spellings[index]);
-  if (at >= 0) {
-    const text = show(String(read[at]));
+  const readings = values.flatMap((value, at) =>
+    typeof value === 'number' && String(value) !== spellings[at]
+      ? `${spellings[at]?.slice(0, 40)} as ${show(String(read[at]))}`
+      : [],
+  );
+  if (readings.length > 0)
     note(
-      `the sweep's variable ${name} gets the number ${spellings[at]?.slice(0, 40)} as ${text}. To choose the spelling, put numbers in quotes.`,
+      `the sweep's variable ${name} gets the number ${several(readings)}. To choose the spelling, put numbers in quotes.`,
     );
-  }
   return read;
 }
 

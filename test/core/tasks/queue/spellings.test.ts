@@ -134,7 +134,7 @@ function readLine(fields: string) {
 
 it.each([
   ['3.9, 3.10', ['3.9', '3.10'], 'gets the number 3.10 as "3.10"'],
-  ['10.0, 1e3', ['10', '1000'], 'gets the number 10.0 as "10"'],
+  ['10.0, 1e3', ['10', '1000'], 'gets the number 10.0 as "10", 1e3 as "1000".'],
   ['1e-3, 1.0e-10', ['0.001', '1e-10'], 'gets the number 1e-3 as "0.001"'],
   ['-0.5, 100, "1.0"', ['-0.5', '100', '1.0'], null],
 ])('reads the numbers %s of a sweep in a file as %j', (numbers, values, note) => {
