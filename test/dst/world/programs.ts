@@ -1,5 +1,6 @@
 /** The programs of one machine and the work of their host, in virtual time: starts, checkpoints, uploads, and exits. */
 import { chance, randomInt } from '../../../core/rng.js';
+import { usesChunks } from '../../../core/tasks/chunks/feature.js';
 import { keptKey } from '../../../core/tasks/queue/keys.js';
 import { type CheckpointRef, type TaskSpec, taskKey, type Usage } from '../../../core/tasks/queue/task.js';
 import type { WorkerEffect, WorkerEvent } from '../../../core/tasks/worker/port.js';
@@ -157,7 +158,7 @@ export class Programs {
     const { s3, setup, rng } = this.#host.world;
     const task = taskKey(spec);
     const behavior = behaviorOf(spec);
-    const openBooks = setup.hasChunks ? chunks : wholeFiles;
+    const openBooks = usesChunks(spec) ? chunks : wholeFiles;
     const program: Program = {
       spec,
       fencingToken,

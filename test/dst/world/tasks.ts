@@ -6,6 +6,7 @@ import { cancelTasks } from '../../../aws/tasks/end.js';
 import { queueReader } from '../../../aws/tasks/reader.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { isFinal } from '../../../aws/tasks/view.js';
+import { withChunks } from '../../../core/tasks/chunks/feature.js';
 import { openKey } from '../../../core/tasks/queue/keys.js';
 import { memberId } from '../../../core/tasks/queue/member-id.js';
 import { tasksFrom } from '../../../core/tasks/queue/submission.js';
@@ -142,7 +143,7 @@ export class Tasks {
     const { wallMs } = this.#world.context();
     const specs = tasksFrom(lines, { wallMs, arrays, newId: unused, variable: unused, pack: unused });
     if (!specs.ok) throw new Error(specs.error);
-    return specs.value;
+    return specs.value.map((spec) => withChunks(spec, this.#world.setup.hasChunks));
   }
 
   #reader(store: QueueStore) {
