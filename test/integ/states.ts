@@ -170,14 +170,27 @@ async function run(user: User, outside: Outside, folder: string): Promise<void> 
   check(tasks().match(/^train-\S+ +done/gm)?.length === 20, 'each variant was trained once');
 
   /** The first state of the example with another task. */
-  const single = (command: readonly string[]): string => {
+  const single = (command: readonly string[], fields: Json = {}, more: Json = {}): string => {
     const { OutputPath: _, ...state }: State = JSON.parse(definition).States.Prepare;
-    const Parameters = { ...state.Parameters, Payload: { ...state.Parameters.Payload, task: { command, retries: 0 } } };
-    return JSON.stringify({ StartAt: 'Only', States: { Only: { ...state, Parameters, Next: undefined, End: true } } });
+    const task = { command, retries: 0, ...fields };
+    const Parameters = { ...state.Parameters, Payload: { ...state.Parameters.Payload, task } };
+    return JSON.stringify({
+      StartAt: 'Only',
+      States: { Only: { ...state, ...more, Parameters, Next: undefined, End: true } },
+    });
   };
   const failed = await ended(await start('failing', single(['sh', '-c', 'echo no data; exit 3'])));
   const why = `${failed.error} ${failed.cause}`;
   check(/^Synkti\.TaskFailed .* exit code 3\.[\s\S]*no data/.test(why), 'a failed task fails its state', why);
+
+  // The first run saves a large file and fails. The second one succeeds only if it gets the same bytes.
+  const resuming = `[ ! -e ck/sum ] || exec sha256sum --check ck/sum
+    head -c 6000000 /dev/urandom > ck/large; sha256sum ck/large > ck/sum; touch "$SYNKTI_CHECKPOINT_MARKER"; sleep 2; exit 1`;
+  const Retry = [{ ErrorEquals: ['Synkti.TaskFailed'], MaxAttempts: 1, IntervalSeconds: 1 }];
+  const resumed = await ended(await start('resumed', single(['sh', '-c', resuming], { checkpoint: 'ck' }, { Retry })));
+  check(resumed.status === 'SUCCEEDED', 'the retry of a state gets its checkpoint', JSON.stringify(resumed));
+  const stored = user.shell(`${cli} tasks show ${/^(only-\S+) +done/m.exec(tasks())?.[1]} --cluster pipeline --json`);
+  check(/"requires":\s*\[[^\]]*"chunks"/.test(stored), 'that task uses chunks', stored);
 
   const executionArn = await start('stopped', single(['sleep', '3600']));
   await until('the task runs', async () => (/^only-\S+ +running/m.test(tasks()) ? true : null));

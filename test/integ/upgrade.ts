@@ -6,7 +6,7 @@
  * history.
  */
 
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { RELEASES, type Version } from '../released/releases.js';
 import { checkCommandLine, storeNewData } from './command-lines.js';
@@ -73,6 +73,7 @@ await journey(async (user) => {
     const output = user.shell(command, REHEARSED);
     for (const text of SHOWN) check(text.test(output), `${version}: ${text.source}`, output);
   }
+  if (selection !== 'newest') rollBackChunks(user, beside);
   const installed = releases.map(({ version }) => join(user.folder, version, 'app/node_modules/synkti'));
   for (const old of installed) user.shell(`jsii-diff ${old} node_modules/synkti --error-on=all`);
   await user.during('synkti rehearse --nodes 2 --tasks 2 --task-length 1s --interrupt 0@1s', async () => {
@@ -84,6 +85,30 @@ await journey(async (user) => {
     }
   });
 });
+
+/**
+ * A cluster with chunks goes back to 0.5.0, which cannot read them, and is upgraded again. The program itself records
+ * each start with the step that it found, and the digest of its large file.
+ */
+function rollBackChunks(user: User, beside: readonly string[]): void {
+  if (!existsSync(join(user.folder, '0.5.0'))) synthesize(user, RELEASES[4], beside);
+  user.write('chunks.mjs', APP.replace('Workload.tasks()', 'Workload.tasks({ chunkedCheckpoints: true })'));
+  user.shell('CDK_OUTDIR=chunks.out node chunks.mjs');
+  const log = join(user.folder, 'starts');
+  const program = `[ -e ck/step ] || { head -c 6000000 /dev/urandom > ck/large; echo 0 > ck/step; }
+    step=$(cat ck/step); echo "$step $(sha256sum < ck/large)" >> ${log}
+    while [ $step -lt 90 ]; do
+      sleep 1; step=$((step + 1)); echo $step > step; mv step ck/step; touch "$SYNKTI_CHECKPOINT_MARKER"
+    done`;
+  user.write('chunks.jsonl', JSON.stringify({ id: 'long', command: ['sh', '-c', program], checkpoint: 'ck' }));
+  const apps = '--upgrade-from chunks.out --app 0.5.0/app/cdk.out --roll-back';
+  const output = user.shell(`synkti rehearse ${apps} --task-file chunks.jsonl --wait 4m --verbose`, REHEARSED);
+  for (const text of SHOWN.slice(-2)) check(text.test(output), `chunks: ${text.source}`, output);
+  check(/^PASS {2}Every task completes exactly once/m.test(output), 'chunks: the task completes', output);
+  const [first, ...later] = readFileSync(log, 'utf8').trim().split('\n');
+  const isContinued = (line: string): boolean => line.replace(/^[1-9]\d*/, '0') === first;
+  check(later.length > 0 && later.every(isContinued), 'chunks: each later start has the saved state', later.join('\n'));
+}
 
 /** A rehearsal adds two fields that no deployed spec has. The command of 0.1.0 refuses a spec with unknown fields. */
 function removeRehearsalFields(user: User): void {
