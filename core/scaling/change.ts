@@ -6,7 +6,7 @@ import { type Allowance, Bin, type Item, largestFirst, type Packer, vCpusFor } f
 import type { SizeLimit } from './size.js';
 
 /** Checks whether none of these slots could hold the task, even without its other tasks. */
-export const isHomeless = ({ need }: Item, slots: readonly SlotBin[]): boolean =>
+export const fitsNoSlot = ({ need }: Item, slots: readonly SlotBin[]): boolean =>
   !slots.some(({ bin }) => holds(bin.size.capacity, need));
 
 /** The packers of one step. They differ in the sizes that they may plan: see refused-sizes.ts. */
@@ -42,34 +42,36 @@ export class Change {
   /** The kept slots whose nodes take no new tasks. */
   readonly closed = new Set<SlotBin>();
   readonly added: Bin[] = [];
+  /** The slots that are closed or removed although they may be needed, because the limits leave no other way. */
+  readonly evicted = new Set<SlotBin>();
   /** The tasks without a place, from large to small. */
   unplaced: readonly Item[];
   /** True while a task waits for closed slots to empty. Only the minimum may use up the limits then. */
   isMakingWay = false;
-  readonly #lingering: Set<SlotBin>;
+  readonly #outgoing: Set<SlotBin>;
   readonly #limits: Limits;
   readonly #packers: Packers;
   readonly #isRemovable: (slot: SlotBin) => boolean;
 
   /** @param isRemovable returns false for a slot that must be closed instead of removed */
   constructor(
-    { slots, lingering, unplaced }: Layout,
+    { slots, lingering: outgoing, unplaced }: Layout,
     limits: Limits,
     packers: Packers,
     isRemovable: (slot: SlotBin) => boolean,
   ) {
     this.#isRemovable = isRemovable;
     this.kept = new Set(slots);
-    this.#lingering = new Set(lingering);
+    this.#outgoing = new Set(outgoing);
     this.unplaced = unplaced;
     this.#limits = limits;
     this.#packers = packers;
   }
 
   /** What the limits allow beside these slots and the added ones. It is negative if they exceed the limits. */
-  #allowanceBeside(slots: readonly SlotBin[], lingering: Iterable<SlotBin> = []): Allowance {
+  #allowanceBeside(slots: readonly SlotBin[], outgoing: Iterable<SlotBin> = []): Allowance {
     const { min, max, vCpus } = this.#limits;
-    const sizes = [...slots, ...lingering].map(vCpusOfSlot).concat(this.added.map(({ size }) => size.instance.vCpus));
+    const sizes = [...slots, ...outgoing].map(vCpusOfSlot).concat(this.added.map(({ size }) => size.instance.vCpus));
     const missing = {
       nodes: min - slots.length - this.added.length,
       vCpusEach: fewestVCpus(this.#packers.all.catalog),
@@ -79,23 +81,27 @@ export class Change {
 
   /** What the limits still allow. The nodes of removed slots count until they drain. */
   get #allowance(): Allowance {
-    return this.#allowanceBeside([...this.kept], this.#lingering);
+    return this.#allowanceBeside([...this.kept], this.#outgoing);
   }
 
   /** What the limits would allow in place of this slot. */
   allowanceWithout(slot: SlotBin): Allowance {
-    return this.#allowanceBeside(this.#keptWithout([slot]), this.#lingering);
+    return this.#allowanceBeside(this.#keptWithout([slot]), this.#outgoing);
   }
 
-  /** True if the slots exceed a limit. */
-  get isOver(): boolean {
-    const { nodes, vCpus } = this.#allowanceBeside([...this.kept]);
-    return nodes < 0 || vCpus < 0;
+  /** Removes the first of these slots until the others keep the limits. */
+  shrinkToLimits(order: readonly SlotBin[]): void {
+    for (const slot of order) {
+      const { nodes, vCpus } = this.#allowanceBeside([...this.kept]);
+      if (nodes >= 0 && vCpus >= 0) return;
+      this.evicted.add(slot);
+      this.remove(slot);
+    }
   }
 
-  /** True if they exceed one together with the removed nodes that finish tasks. One may have been taken for lost. */
+  /** True if the slots exceed a limit together with the removed nodes that finish tasks. One may have been taken for lost. */
   get isCrowded(): boolean {
-    const busy = [...this.#lingering].filter(({ running }) => running > 0);
+    const busy = [...this.#outgoing].filter(({ running }) => running > 0);
     const { nodes, vCpus } = this.#allowanceBeside([...this.kept], busy);
     return busy.length > 0 && (nodes < 0 || vCpus < 0);
   }
@@ -110,7 +116,7 @@ export class Change {
 
   /** The removed slots that the cluster may take back with their nodes. */
   get #returnable(): SlotBin[] {
-    return hasRoom(this.#allowanceBeside([...this.kept, ...this.#lingering]), null) ? [...this.#lingering] : [];
+    return hasRoom(this.#allowanceBeside([...this.kept, ...this.#outgoing]), null) ? [...this.#outgoing] : [];
   }
 
   giveUp(slot: SlotBin): void {
@@ -128,13 +134,18 @@ export class Change {
     this.#replan(slot.bin.items.slice(0, wasClosed ? slot.running : undefined).filter(({ isMovable }) => isMovable));
   }
 
+  restore(slot: SlotBin): void {
+    this.kept.add(slot);
+    this.closed.delete(slot);
+  }
+
   /** Removes an idle slot if a removed one can take its place, whose node has to stay for its tasks anyway. */
   swapForBusy(idle: SlotBin): void {
     const fits = (slot: SlotBin): boolean => hasRoom(this.#allowanceBeside([...this.#keptWithout([idle]), slot]), null);
-    const busy = [...this.#lingering].find((slot) => slot.running > 0 && fits(slot));
+    const busy = [...this.#outgoing].find((slot) => slot.running > 0 && fits(slot));
     if (busy === undefined) return;
     this.remove(idle);
-    this.#lingering.delete(busy);
+    this.#outgoing.delete(busy);
     this.kept.add(busy);
   }
 
@@ -159,7 +170,7 @@ export class Change {
       const unplaced = new Set(this.unplaced);
       const index = inQueueOrder.findIndex((item) => unplaced.has(item) && trusted.ownSizes(item).length > 0);
       const first = inQueueOrder[index];
-      if (first !== undefined && isHomeless(first, [...this.kept, ...this.#returnable])) {
+      if (first !== undefined && fitsNoSlot(first, [...this.kept, ...this.#returnable])) {
         const older = new Set(inQueueOrder.slice(0, index));
         const kept = order.filter((slot) => this.kept.has(slot));
         this.#makeWayFor(first, kept, (slot) => !slot.bin.items.some((item) => older.has(item)));
@@ -169,7 +180,7 @@ export class Change {
       for (const slot of [...this.closed, ...this.#returnable]) {
         if (!this.unplaced.some((item) => slot.bin.hasRoomFor(item))) continue;
         this.closed.delete(slot);
-        if (this.#lingering.delete(slot)) this.kept.add(slot);
+        if (this.#outgoing.delete(slot)) this.kept.add(slot);
       }
     }
     for (const { bin } of this.#open) this.unplaced = bin.fill(this.unplaced);
@@ -186,7 +197,7 @@ export class Change {
    * node gets another slot, so a node of the on-demand base would be exchanged for a spot node.
    */
   #enlargeSmallest(order: readonly SlotBin[]): void {
-    if (this.#allowance.nodes !== 0 || this.#lingering.size > 0) return;
+    if (this.#allowance.nodes !== 0 || this.#outgoing.size > 0) return;
     const [slot] = order
       .filter((one) => one.hasNode && this.kept.has(one) && !this.isBase(one))
       .sort((a, b) => vCpusOfSlot(a) - vCpusOfSlot(b));
@@ -221,8 +232,9 @@ export class Change {
     const candidates = this.#findVictims(size, aboveBase) === null ? slots : aboveBase;
     const victims = this.#findVictims(size, candidates.filter(mayYield));
     if (victims === null) return;
-    const awaitsDrain = !hasRoom(this.#allowanceBeside(this.#keptWithout(victims), this.#lingering), size);
+    const awaitsDrain = !hasRoom(this.#allowanceBeside(this.#keptWithout(victims), this.#outgoing), size);
     if (awaitsDrain && victims.length === 0) return;
+    for (const slot of victims) this.evicted.add(slot);
     const bin = this.#newBin(size);
     bin.add(item);
     // No task is stopped for another. It finishes where it is, unless it can continue elsewhere at once.
@@ -241,6 +253,7 @@ export class Change {
   /** Lets large nodes make way if they leave too few vCPUs for the minimum, which a user or a schedule has raised. */
   makeWayForMinimum(order: readonly SlotBin[]): void {
     const victims = this.#findVictims(null, order) ?? [];
+    for (const slot of victims) this.evicted.add(slot);
     for (const slot of victims) if (slot.running === 0 && this.#isRemovable(slot)) this.remove(slot);
     const busy = victims.filter((slot) => this.kept.has(slot));
     if (busy.length > 0) this.#awaitVictims(busy);

@@ -7,7 +7,7 @@ import { holds } from '../tasks/fit.js';
 import type { WallMs } from '../time.js';
 import { type Catalog, catalogOf } from './node-sizes.js';
 import { slotRange } from './scaler.js';
-import type { SizerView } from './sizer.js';
+import type { SizerView } from './sizer-draft.js';
 
 export type SizerTerms = Pick<SizerView, 'catalog' | 'slotRange' | 'isPaused'>;
 

@@ -1,9 +1,13 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { throwOnBrokenInvariants } from '../../../core/invariant.js';
 import { NO_RESOURCES } from '../../../core/resources.js';
 import type { PlacedTask } from '../../../core/scaling/demand.js';
-import { type Catalog, catalogOf, sizeOfSlot, typesOfSlot } from '../../../core/scaling/node-sizes.js';
+import { type Catalog, catalogOf, cheapestSize, sizeOfSlot, typesOfSlot } from '../../../core/scaling/node-sizes.js';
+import { Bin } from '../../../core/scaling/packing.js';
 import { parseSize, sizedSpec, sizeText } from '../../../core/scaling/size.js';
 import { createSizer, stepSizer } from '../../../core/scaling/sizer.js';
+import { checkDraft } from '../../../core/scaling/sizer-check.js';
+import { type Draft, startDraft } from '../../../core/scaling/sizer-draft.js';
 import { launchRequest } from '../../../core/slots/launch.js';
 import { parseSpec } from '../../../core/spec/parse.js';
 import { type Spec, slotsOf } from '../../../core/spec/spec.js';
@@ -258,6 +262,39 @@ describe('a node', () => {
     cluster.nodes[0] = 'r5.large';
     expect(cluster.after(0)).toEqual(['any']);
     expect(cluster.run(0, need(0, 12)).after(0)).toEqual(['r5.large']);
+  });
+});
+
+describe('the check of a plan', () => {
+  /** Slot 0 is the On-Demand base, and each slot has 2 vCPUs. */
+  function draftOf(scaling: object): Draft {
+    const sized = new Cluster(MIXED, scaling).with('c6i.large', 'c6i.large').spec;
+    const spec = { ...sized, launch: { ...sized.launch, onDemandBase: 1 } };
+    const terms = { catalog: catalogOf(spec) as Catalog, slotRange: { min: 2, max: spec.scaling?.max ?? 0 } };
+    const facts = { nodes: [], demand: { waiting: [], running: [] }, demandSeenMs: monoMs(0) };
+    return startDraft(createSizer(), { spec, ...terms, ...facts, scalerSlots: 0, removable: [] }, monoMs(0));
+  }
+  const add = ({ change, view }: Draft) => change.added.push(new Bin(cheapestSize(view.catalog), 1));
+  const remove = (index: number) => (draft: Draft) => draft.change.remove(draft.slots[index] as never);
+  const close = ({ change, slots }: Draft) => change.closed.add(slots[0] as never);
+
+  it.each([
+    ['a node too many', { max: 2 }, add, 'keeps the limits', [0, 1]],
+    ['too many vCPUs', { totalVCpuMax: 5 }, add, 'keeps the limits', [0, 1]],
+    ['a gap in the minimum', { totalVCpuMax: 4 }, remove(1), 'fills the minimum', [0, 'new']],
+    ['a removed base', {}, remove(0), 'On-Demand base', [1, 0]],
+    ['a closed base', {}, close, 'On-Demand base', [0, 1]],
+  ])('finds and corrects %s', (_, scaling, spoil, statement, slots) => {
+    const draft = draftOf(scaling);
+    checkDraft(draft);
+    spoil(draft);
+    expect(() => checkDraft(draft)).toThrow(statement);
+    onTestFinished(() => throwOnBrokenInvariants());
+    throwOnBrokenInvariants(false);
+    checkDraft(draft);
+    const { kept, added, closed } = draft.change;
+    expect([...[...kept].map(({ slot }) => slot), ...added.map(() => 'new')]).toEqual(slots);
+    expect(closed.size).toBe(0);
   });
 });
 
