@@ -1,7 +1,10 @@
 /**
- * Tells the reconciler about long tasks that cannot move. A replacement would run beside this node until they end, so the
- * reconciler postpones voluntary replacements (fallback/voluntary.ts). Nobody knows how long a task will take. A task
- * counts as long, unless both it and the last task that ended have run for less than the boot timeout.
+ * Avoids paying for two nodes while one of them waits for tasks that cannot move (tasks/queue/movable.ts). This node tells
+ * the reconciler about long ones, which then does not start an optional replacement (fallback/voluntary.ts). An update or
+ * an operator cannot wait like that, so their replacement starts, and leaves if it stays idle (postponed-replacement.ts).
+ *
+ * Nobody knows how long a task will take. A task counts as long, unless both it and the last task that ended have run
+ * for less than the boot timeout. Otherwise a node with a series of short tasks would look busy for hours.
  */
 import { balancesZones } from '../../slots/pools.js';
 import { after, type Context, type WallMs } from '../../time.js';

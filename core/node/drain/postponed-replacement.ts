@@ -1,7 +1,7 @@
 /**
- * Saves the cost of a replacement that is idle while this node waits for tasks without checkpoints. The sizer finds such
- * slots (scaling/sizer.ts). This node then releases the replacement like a standby node, and stays cordoned. It launches
- * another one when its wait ends, when the sizer finds a task for it, or when a new version needs a trial.
+ * Saves the cost of a replacement that is idle while this node waits for tasks that cannot move. The sizer finds such
+ * slots (scaling/sizer-placement.ts). This node then releases the replacement like a standby node, and stays cordoned. It
+ * launches another one when its wait ends, when the sizer finds a task for it, or when a new version needs a trial.
  */
 import { liveMembers } from '../../gossip/gossip.js';
 import { hasEarlierRules } from '../../gossip/rules.js';

@@ -241,9 +241,9 @@ export type WorkerEffect =
       readonly work: number;
       /** True if a task would miss its deadline on spot, so empty slots should use on-demand capacity for now. */
       readonly onDemandRequested: boolean;
-      /** The number of tasks that would lose their work in a drain, because they have no checkpoint folder, or may lose it. */
+      /** The number of tasks that would lose their work in a drain: see queue/movable.ts. */
       readonly immovableTasks: number;
-      /** The keys of those tasks, and of those that have a checkpoint folder but fail to save it. */
+      /** The keys of those tasks. */
       readonly immovableKeys: readonly string[];
     }
   /** Reports a change in whether this node can run tasks: see node-problem.ts. */

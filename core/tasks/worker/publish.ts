@@ -1,15 +1,10 @@
 /** Publishes the worker's part of this node's gossip record. Peers use it to steal tasks and to plan handoffs. */
 import { after } from '../../time.js';
-import { MINUTE_MS, SECOND_MS } from '../../units.js';
-import { committedWorkMs } from '../queue/leases.js';
-import { isMovable } from '../queue/task.js';
+import { SECOND_MS } from '../../units.js';
+import { isMovable } from '../queue/movable.js';
 import { acceptsTasks, freeResources } from './resources.js';
-import type { OwnedTask } from './running/task-state.js';
 import type { Capacity, WorkerState } from './state.js';
 import { emit, scheduleIfFuture } from './step.js';
-
-/** A task that has lost this much work without ever saving any would probably lose its work again. */
-const LOST_WORK_MS = 10 * MINUTE_MS;
 
 /** Publishes the record if it has changed, but at most once per `publishMs`. */
 export function reconcilePublish(state: WorkerState): void {
@@ -18,26 +13,21 @@ export function reconcilePublish(state: WorkerState): void {
   const free = freeResources(state);
   // Free memory is of no use to peers if this node would refuse their tasks anyway.
   const canTakeTask = acceptsTasks(state) && free.slots > 0;
-  const tasks = [...state.tasks.values()];
+  const immovable = [...state.tasks.values()].filter(({ spec, leaseState }) => !isMovable(spec, leaseState.lease));
   const record = {
     freeMemoryMiB: canTakeTask ? Math.max(0, free.memoryMiB) : 0,
     freeGpuMemoryMiB: canTakeTask ? Math.max(0, usableGpuMemoryMiB(free)) : 0,
     cachedData: state.cachedData,
     work: state.newestTaskAt,
     onDemandRequested: state.onDemand.isRequested,
-    immovableTasks: tasks.filter(({ spec }) => !isMovable(spec)).length,
-    immovableKeys: tasks.filter((task) => !isMovable(task.spec) || failsToSave(task)).map(({ key }) => key),
+    immovableTasks: immovable.length,
+    immovableKeys: immovable.map(({ key }) => key),
   };
   const json = JSON.stringify(record);
   if (lastPublished?.json === json) return;
   state.lastPublished = { json, atMs: state.nowMs };
   emit(state, { type: 'publish', ...record });
 }
-
-const failsToSave = ({ leaseState: { lease }, spec }: OwnedTask): boolean =>
-  lease !== null &&
-  committedWorkMs(lease, spec) === 0 &&
-  lease.attempts.reduce((sum, { redoneMs }) => sum + redoneMs, 0) >= LOST_WORK_MS;
 
 /**
  * Makes the peers poll the queue, by announcing a task in gossip as if it had just been submitted. The announced time

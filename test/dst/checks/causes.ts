@@ -100,7 +100,13 @@ export const immovableTasks = ({ machine }: Node): TaskSpec[] =>
     .map(({ spec }) => spec)
     .filter(({ checkpoint, suspend }) => checkpoint === null || suspend === true);
 
-export const hasImmovableTask = (node: Node): boolean => immovableTasks(node).length > 0;
+/** By the rule of the manual, that includes a task that has lost ten minutes of work, and has never saved any. */
+export const hasImmovableTask = (node: Node): boolean =>
+  immovableTasks(node).length > 0 ||
+  [...(node.machine?.bridge?.worker.state.tasks.values() ?? [])].some(({ leaseState: { lease } }) => {
+    const lostMs = lease?.attempts.reduce((sum, { redoneMs }) => sum + redoneMs, 0) ?? 0;
+    return (lease?.checkpoint?.doneMs ?? 0) === 0 && lostMs >= 10 * MINUTE_MS;
+  });
 
 /**
  * These nodes should go, but run tasks that cannot move. Once a node could drain, because its slot is gone or has another

@@ -155,12 +155,19 @@ interface ObservedPart {
   readonly part: ArrayPart | null;
 }
 
+/** Where a task runs, and what its lease says about sharing and leaving that node. */
+export interface Place {
+  readonly node: string;
+  readonly isAlone: boolean;
+  readonly isMovable: boolean;
+}
+
 /** What this node has found out about the needs of all tasks: see survey.ts. */
 export interface Survey {
   /** The result for the poll that started at `seenMs`, or null before the first one. */
   result: { readonly demand: TaskDemand; readonly seenMs: MonoMs } | null;
   /** The node that held each task's lease when it was last read, by task key. */
-  holders: Map<string, { readonly node: string; readonly isAlone: boolean; readonly readMs: MonoMs }>;
+  holders: Map<string, Place & { readonly readMs: MonoMs }>;
   /** The longest time of a finished member of each array, as far as this node has seen: see oversized.ts. */
   readonly arrayRunMs: Map<string, number>;
   /** When the oldest and the newest task that this node has seen were submitted, and the last poll that this includes. */

@@ -9,7 +9,8 @@ import { after, earliest } from '../../../time.js';
 import { MINUTE_MS, SECOND_MS } from '../../../units.js';
 import { isSuspect, runsAlone } from '../../queue/crashes.js';
 import type { OpenEntry } from '../../queue/keys.js';
-import { isMovable, taskKey } from '../../queue/task.js';
+import { isMovable } from '../../queue/movable.js';
+import { taskKey } from '../../queue/task.js';
 import { acceptsTasks, couldRun, isAloneHere, totalResources } from '../resources.js';
 import { canSuspend } from '../running/suspend.js';
 import type { WorkerState } from '../state.js';
@@ -17,6 +18,7 @@ import { scheduleIfFuture } from '../step.js';
 import { readLease, readSpec } from './choose.js';
 import { claimStatus, findSpec } from './observed.js';
 import { needOf } from './oversized.js';
+import type { Place } from './queue-state.js';
 
 /** A lease is read again after this many times `pollMs`, in case its task has moved between two polls. */
 const POLLS_PER_READ = 10;
@@ -90,7 +92,7 @@ function collectDemand(state: WorkerState): TaskDemand | null {
         id: spec.id,
         need: withRoom(needOf(state, spec), place.isAlone),
         node: place.node,
-        isMovable: isMovable(spec),
+        isMovable: place.isMovable,
       });
       hasCriuElsewhere ||= spec.suspend === true;
     } else if (!canSuspend(state, spec)) {
@@ -136,11 +138,14 @@ function findPlace(
   state: WorkerState,
   entry: OpenEntry,
   staying: ReadonlySet<string>,
-): { readonly node: string; readonly isAlone: boolean } | 'waiting' | 'nowhere' | 'unknown' {
+): Place | 'waiting' | 'nowhere' | 'unknown' {
   const { queue, survey, timings, nowMs } = state;
   const key = taskKey(entry);
   const own = state.tasks.get(key);
-  if (own !== undefined) return { node: state.options.identity.id, isAlone: isAloneHere(own) };
+  if (own !== undefined) {
+    const node = state.options.identity.id;
+    return { node, isAlone: isAloneHere(own), isMovable: isMovable(own.spec, own.leaseState.lease) };
+  }
   const observed = queue.leases.get(key);
   if (observed === undefined) return 'waiting';
   const { lease, looksFree } = observed;
@@ -154,7 +159,9 @@ function findPlace(
   survey.holders.delete(key);
   if (lease.state === 'free' || claimStatus(state, key).type === 'reclaimable') return 'waiting';
   if (lease.holder === null) return 'nowhere';
-  const place = { node: lease.holder, isAlone: runsAlone(lease) };
-  survey.holders.set(key, { ...place, readMs: nowMs });
+  const spec = findSpec(queue, entry)?.spec;
+  const place = { node: lease.holder, isAlone: runsAlone(lease), isMovable: spec != null && isMovable(spec, lease) };
+  // Without its spec, the task would count as unable to move until the next read of its lease.
+  if (spec != null) survey.holders.set(key, { ...place, readMs: nowMs });
   return place;
 }
