@@ -1,8 +1,9 @@
 /** Checks the links of the documents, and parses each `synkti` command in them as the command line does. */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
 import type { Command } from 'commander';
 import { describe, expect, it } from 'vitest';
+import { missingToolAdvice } from '../core/tasks/missing-tool.js';
 import { splitCommand } from '../core/text/split-command.js';
 import { programFor } from '../tools/cli/main.js';
 import { commandsIn } from './commands.js';
@@ -46,7 +47,7 @@ it('lists every page in docs/README.md', () => {
   expect(names.filter((name) => !index.includes(`](${name})`))).toEqual([]);
 });
 
-/** Deployed alarms and the messages of releases 0.1.0 to 0.3.0 name these places, so they must stay. */
+/** Deployed alarms and the messages of releases 0.1.0 to 0.5.0 name these places, so they must stay. */
 const RELEASED_LINKS = [
   'runbook.md#empty-slots',
   'runbook.md#too-few-healthy-nodes',
@@ -55,22 +56,53 @@ const RELEASED_LINKS = [
   'runbook.md#node-launches-denied',
   'runbook.md#fallback-active',
   'runbook.md#excess-cost',
+  'runbook.md#the-spec-is-missing',
+  'troubleshooting.md#locks-of-new-accounts',
   'construct.md#encrypt-volumes-with-your-own-key',
   'recipes.md#migrate-a-database',
   'permissions.md#imported-volume-keys',
+  'conda-and-mpi.md',
   'cost.md',
   'events.md',
+  'llm.md',
   'network.md',
   'simulation.md',
+  'snakemake.md',
+  'task-reference.md',
   'tasks.md',
   'web-service.md',
 ];
 
-it.each(RELEASED_LINKS)('keeps docs/%s, which a release names', (link) => {
+/** @param link a page below docs/, with or without an anchor */
+function exists(link: string): boolean {
   const [file = '', anchor] = link.split('#');
   const page = pages.find(({ path }) => path === `docs/${file}`);
-  expect(page).toBeDefined();
-  if (anchor !== undefined) expect(anchorsOf(page?.text ?? '')).toContain(anchor);
+  return page !== undefined && (anchor === undefined || anchorsOf(page.text).includes(anchor));
+}
+
+it.each(RELEASED_LINKS)('keeps docs/%s, which a release names', (link) => {
+  expect(exists(link)).toBe(true);
+});
+
+it('has each page and section that a message, a comment, or an example names', () => {
+  const examples = readdirSync(join(ROOT, 'examples'), { recursive: true, encoding: 'utf8' })
+    .filter((name) => /\.(py|mjs|yaml|sh)$/.test(name))
+    .map((name) => ({ path: `examples/${name}`, text: readFileSync(join(ROOT, 'examples', name), 'utf8') }));
+  // A section is an anchor, or a heading in quotes. The folder docs/research belongs to a project that a fact cites.
+  const mention = /(?:"([^"]+)" in )?\bdocs\/(?!research)([a-z/-]+\.md)(#[a-z0-9-]+)?/g;
+  const named = [...sources(), ...examples].flatMap(({ path, text }) =>
+    [...text.matchAll(mention)].map(([, heading, file, anchor = '']) => ({
+      path,
+      link: heading === undefined ? `${file}${anchor}` : `${file}#${headingAnchorsOf(`# ${heading}`)[0]}`,
+    })),
+  );
+  expect(named.length).toBeGreaterThan(100);
+  expect(named.filter(({ link }) => !exists(link))).toEqual([]);
+});
+
+it.each(['uv', 'poetry', 'conda'])('has the recipe to which a task without %s points', (tool) => {
+  const [, link = ''] = /docs\/(\S+#[a-z]+)/.exec(missingToolAdvice(`sh: 1: ${tool}: not found`) ?? '') ?? [];
+  expect(exists(link), link).toBe(true);
 });
 
 it('leads from docs/tasks.md to the fields and the permissions, which releases look for there', () => {
@@ -104,7 +136,7 @@ it('names no repository of Synkti, because whoever owns that address could run c
 });
 
 /** These pages explain the design, or the flags that disturb it. */
-const ABOUT_THE_PROTOCOL = ['docs/concepts.md', 'docs/cli.md'];
+const ABOUT_THE_PROTOCOL = /^docs\/(design\/|cli\.md)/;
 
 it("needs none of the inner terms on users' pages", () => {
   const forUsers = pages.filter(({ path }) => /^(README|docs\/)/.test(path) && path !== 'docs/architecture.md');
@@ -112,7 +144,7 @@ it("needs none of the inner terms on users' pages", () => {
     // Names in code cannot change. Instance types and models have generations of their own.
     const prose = text.replace(/```[\s\S]*?```|`[^`]*`|current generation|generation config/g, '');
     expect(prose.match(/\b(generation|fenc(e|ing)|proof|prove[ds]? itself)\b/gi), path).toBeNull();
-    if (!ABOUT_THE_PROTOCOL.includes(path)) expect(prose.match(/\b(gossip|claims?|revisions?)\b/gi), path).toBeNull();
+    if (!ABOUT_THE_PROTOCOL.test(path)) expect(prose.match(/\b(gossip|claims?|revisions?)\b/gi), path).toBeNull();
   }
 });
 

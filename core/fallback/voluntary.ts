@@ -3,7 +3,7 @@
  * old node leaves by itself once its replacement serves. Each row of {@link REPLACEMENTS} names the nodes that it
  * wants to replace, and {@link planVoluntaryReplacement} applies the same checks to all rows.
  *
- * To add a kind, add a row here, its name in slots/replacement-reasons.ts, and a line in docs/fallback-functions.md.
+ * To add a kind, add a row here, its name in slots/replacement-reasons.ts, and a line in docs/design/failover.md.
  */
 import type { NodeView } from '../cloud.js';
 import { releaseState } from '../release/record.js';

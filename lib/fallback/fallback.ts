@@ -1,5 +1,5 @@
 /**
- * The fallback functions, with their triggers and permissions. docs/fallback-functions.md describes what they do.
+ * The fallback functions, with their triggers and permissions. docs/design/failover.md describes what they do.
  *
  *     spot interruption notice, rebalance recommendation,
  *     scheduled change                                    -> queue (30 s) -> interruption

@@ -1,13 +1,15 @@
 /**
  * Tests the package like a new user. It installs the result of `npm pack` into a new folder with the CDK and cdk-nag,
  * and uses the first example of docs/construct.md. It compiles all examples of the package, its pages, and its doc
- * comments. It synthesizes the apps of the pages. Run it with `npx tsx test/integ/newcomer.ts`. It requires a package
+ * comments, also the fragments. It synthesizes the apps of the pages. Run it with `npx tsx test/integ/newcomer.ts`. It requires a package
  * registry, and is skipped without one.
  */
 import { spawnSync } from 'node:child_process';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
+import { documents } from '../sources.js';
+import { programOf } from './fragments.js';
 
 const ROOT = join(import.meta.dirname, '../..');
 const NO_REGISTRY = /ENOTFOUND|ECONNREFUSED|ECONNRESET|ETIMEDOUT|EAI_AGAIN|ENETUNREACH|ERR_SOCKET_TIMEOUT/;
@@ -28,18 +30,24 @@ function documentedApp(): string {
   return example + NAGGED;
 }
 
-/** The complete programs in the pages of the package: those that start with an import. */
+/**
+ * The TypeScript in the pages, as programs. It reads each page of the project from the installed package, so that it fails
+ * if the package lacks one.
+ */
 function programsInPages(installed: string): ReadonlyMap<string, string> {
   const found = new Map<string, string>();
-  const docs = readdirSync(join(installed, 'docs')).filter((name) => name.endsWith('.md'));
-  for (const page of ['README.md', ...docs.map((name) => `docs/${name}`)]) {
+  const pages = documents().map(({ path }) => path);
+  for (const page of pages.filter((path) => /^(README|docs\/)/.test(path))) {
     const blocks = readFileSync(join(installed, page), 'utf8').matchAll(/^( *)```ts\n([\s\S]*?)^\1```/gm);
     for (const [, indent = '', block = ''] of blocks) {
       const source = block.replaceAll(new RegExp(`^${indent}`, 'gm'), '');
-      if (source.startsWith('import ')) found.set(`page-${found.size + 1}-${basename(page, '.md')}.ts`, source);
+      const name = `page-${found.size + 1}-${basename(page, '.md')}.ts`;
+      if (source.startsWith('import ')) found.set(name, source);
+      // The policy of docs/simulation.md is a module without types, which journeys/manual.ts runs.
+      else if (!source.includes('export default')) found.set(name, programOf(source));
     }
   }
-  if (found.size < 8) throw new Error(`Only ${found.size} pages have a complete program.`);
+  if (found.size < 50) throw new Error(`The pages have only ${found.size} examples.`);
   return found;
 }
 

@@ -60,7 +60,9 @@ export async function loadRelease(commit: string, folder: string): Promise<Relea
 }
 
 function* appsInPages(folder: string): Generator<readonly [name: string, source: string]> {
-  const docs = readdirSync(join(folder, 'docs')).filter((name) => name.endsWith('.md'));
+  const docs = readdirSync(join(folder, 'docs'), { recursive: true, encoding: 'utf8' }).filter((name) =>
+    name.endsWith('.md'),
+  );
   for (const page of ['README.md', ...docs.map((name) => `docs/${name}`)]) {
     const blocks = [...readFileSync(join(folder, page), 'utf8').matchAll(/^( *)```ts\n([\s\S]*?)^\1```/gm)];
     for (const [index, [, , source = '']] of blocks.entries()) {

@@ -1,4 +1,4 @@
-/** What each launch costs, and where it puts its node: the rules of "Capacity pools" and "Zones" in docs/concepts.md. */
+/** What each launch costs, and where it puts its node: docs/concepts.md#when-spot-has-no-capacity and docs/design/zones.md. */
 import { poolName } from '../../../core/safety/check.js';
 import { TAG } from '../../../core/slots/tags.js';
 import type { PoolSpec } from '../../../core/spec/spec.js';

@@ -57,7 +57,7 @@ export const SABOTAGES: readonly Sabotage[] = [
   },
   {
     name: 'lost nodes get the version on trial',
-    breaks: 'updates.md: until a version is accepted, a lost node is replaced with the previous one',
+    breaks: 'design/rollouts.md: until a version is accepted, a lost node is replaced with the previous one',
     file: 'core/release/versions.ts',
     from: 'if (former === null) return withoutAvoidedZones(spec, record);',
     to: 'return newestSpec(spec, record);',
@@ -78,7 +78,7 @@ export const SABOTAGES: readonly Sabotage[] = [
   },
   {
     name: 'old nodes are not renewed',
-    breaks: 'updates.md: the reconciler replaces nodes above maxNodeAge',
+    breaks: 'design/rollouts.md: the reconciler replaces nodes above maxNodeAge',
     file: 'core/fallback/candidates.ts',
     from: 'return maxNodeAgeMs === undefined ? [] :',
     to: 'return true ? [] :',
@@ -92,7 +92,7 @@ export const SABOTAGES: readonly Sabotage[] = [
   },
   {
     name: 'a failed release blocks the reconciler',
-    breaks: 'updates.md: renewals and returns to Spot go on after a failed release',
+    breaks: 'design/rollouts.md: renewals and returns to Spot go on after a failed release',
     file: 'core/fallback/voluntary.ts',
     from: "text.startsWith(STOPPED_UPDATE) && reason !== 'update'",
     to: 'false',
@@ -113,7 +113,7 @@ export const SABOTAGES: readonly Sabotage[] = [
   },
   {
     name: 'launches try On-Demand first',
-    breaks: 'concepts.md: no node is On-Demand while a working zone has Spot capacity',
+    breaks: 'design/zones.md: no node is On-Demand while a working zone has Spot capacity',
     file: 'core/slots/launch.ts',
     from: 'attempt % (onDemandAfter + 1) === onDemandAfter ?',
     to: 'attempt % (onDemandAfter + 1) === 0 ?',
@@ -127,21 +127,21 @@ export const SABOTAGES: readonly Sabotage[] = [
   },
   {
     name: 'launches do not spread',
-    breaks: 'concepts.md: a launch asks for the zone with the fewest nodes first',
+    breaks: 'design/zones.md: a launch asks for the zone with the fewest nodes first',
     file: 'core/slots/pools.ts',
     from: 'balancesZones(spec) ? spread(spec, wanted, facts, calm) :',
     to: 'balancesZones(spec) ? [] :',
   },
   {
     name: 'a replacement joins the reclaimed pool',
-    breaks: 'concepts.md: a replacement avoids the pool that was just reclaimed',
+    breaks: 'design/zones.md: a replacement avoids the pool that was just reclaimed',
     file: 'core/slots/pools.ts',
     from: ' && !reclaimedPools.has(poolName(pool))',
     to: '',
   },
   {
     name: 'the balance never returns',
-    breaks: 'concepts.md: the reconciler moves nodes from the fullest zone to the emptiest',
+    breaks: 'design/zones.md: the reconciler moves nodes from the fullest zone to the emptiest',
     file: 'core/fallback/candidates.ts',
     from: 'if (!balancesZones(spec)) return [];',
     to: 'return [];',
@@ -155,7 +155,7 @@ export const SABOTAGES: readonly Sabotage[] = [
   },
   {
     name: 'a scale-in does not wait for the other slots',
-    breaks: 'concepts.md: a voluntary disruption waits if a slot would lack a healthy node',
+    breaks: 'design/failover.md: a voluntary disruption waits if a slot would lack a healthy node',
     file: 'core/node/drain/interruption.ts',
     from: 'if (isIdle && !isPaused(state.spec.policy, step.wallMs)) return true;',
     to: 'if (!isPaused(state.spec.policy, step.wallMs)) return true;',
@@ -197,14 +197,14 @@ export const SABOTAGES: readonly Sabotage[] = [
   },
   {
     name: 'a singleton needs no lock',
-    breaks: 'construct.md: a singleton never runs twice',
+    breaks: 'workers.md: a singleton never runs twice',
     file: 'core/node/replicas/singletons.ts',
     from: 'return singleton.holdsLock;',
     to: 'return true;',
   },
   {
     name: 'a lease is taken before it expires',
-    breaks: 'concepts.md: the lease of a task lets one node run it',
+    breaks: 'design/tasks.md: the lease of a task lets one node run it',
     file: 'core/tasks/worker/queue/observed.ts',
     from: 'state.options.workload.leaseMs + S3_CLOCK_RESOLUTION_MS',
     to: 'state.options.workload.leaseMs / 5',

@@ -1,6 +1,6 @@
 /**
  * A real program changes its checkpoint folder at random, while the agent saves it and kills it at random moments. Each
- * restored folder must be a state from the program's diary that the guarantee in docs/checkpoints.md allows.
+ * restored folder must be a state from the program's diary that docs/design/checkpoints.md allows.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, rmSync, watch } from 'node:fs';
