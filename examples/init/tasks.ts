@@ -2,13 +2,18 @@ import { App, aws_ec2 as ec2, Size, Stack } from 'aws-cdk-lib';
 import { Scaling, SynktiCluster, Workload } from 'synkti';
 
 const name = 'training';
-// The stack goes to the account and the Region of your AWS settings.
-const stack = new Stack(new App(), `synkti-${name}`);
+// The stack goes to the account and the Region of your AWS settings. Without env, it would get only two zones.
+const env = { account: process.env.CDK_DEFAULT_ACCOUNT, region: process.env.CDK_DEFAULT_REGION };
+const stack = new Stack(new App(), `synkti-${name}`, { env });
+// Each zone adds Spot capacity. The filter leaves out Local Zones, such as us-east-1-bos-1a.
+const availabilityZones = stack.availabilityZones.filter((zone) => !/\d-/.test(zone));
 // Public subnets need no NAT gateway. The nodes accept connections only from each other.
 const subnets = { subnetType: ec2.SubnetType.PUBLIC };
+// With a fixed size, the subnets keep their addresses if the Region gets another zone.
+const subnetConfiguration = [{ name: 'Public', cidrMask: 20, ...subnets }];
 new SynktiCluster(stack, 'Tasks', {
   clusterName: name,
-  vpc: new ec2.Vpc(stack, 'Vpc', { subnetConfiguration: [{ name: 'Public', ...subnets }] }),
+  vpc: new ec2.Vpc(stack, 'Vpc', { availabilityZones, subnetConfiguration }),
   subnets,
   capacity: {
     min: 0, // Without tasks, the cluster has no nodes.

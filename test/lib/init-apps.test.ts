@@ -12,10 +12,25 @@ const APPS = join(import.meta.dirname, '../../examples/init');
 const source = (name: string): string => readFileSync(join(APPS, name), 'utf8');
 const page = (name: string): string => readFileSync(join(import.meta.dirname, '../../docs', name), 'utf8');
 
+const ENV = { CDK_DEFAULT_ACCOUNT: '111122223333', CDK_DEFAULT_REGION: 'us-east-1' };
+/** No Region has more zones than this one. */
+const ZONES = [...'abcdef'].map((letter) => `us-east-1${letter}`);
+/** The CDK's lookup also returns the Local Zones and Wavelength Zones that an account has enabled. */
+const LOOKED_UP = [...ZONES, 'us-east-1-bos-1a', 'us-east-1-wl1-bos-wlz-1'];
+
 const stacks = new Map<string, Stack>();
 
 function stackOf(name: string): Stack {
-  const cdk = { newApp, CfnOutput, Duration, Size, Stack, ec2: aws_ec2 };
+  const context = { 'availability-zones:account=111122223333:region=us-east-1': LOOKED_UP };
+  const cdk = {
+    newApp: () => newApp({ context }),
+    process: { env: ENV },
+    CfnOutput,
+    Duration,
+    Size,
+    Stack,
+    ec2: aws_ec2,
+  };
   const names = { ...cdk, FileSource, LoadBalancing, Scaling, SynktiCluster, Workload };
   const body = source(name)
     .replaceAll(/^import .*$/gm, '')
@@ -53,6 +68,22 @@ it.each(['tasks.ts', 'gpu-tasks.ts'])('has no message for %s, whose cluster scal
   expect(spec).toMatch(/"scaling":\{[^{}]*"min":0\b/);
   template.resourceCountIs('AWS::EC2::NatGateway', 0);
 });
+
+it.each(['tasks.ts', 'gpu-tasks.ts', 'service.ts'])(
+  'gives %s a subnet in each zone, but not in Local Zones',
+  (name) => {
+    const template = Template.fromStack(stackOf(name));
+    const subnets = Object.values(template.findResources('AWS::EC2::Subnet')).map(({ Properties }) => Properties);
+    // The addresses depend only on a zone's position, so an additional zone replaces no subnet.
+    expect(subnets).toMatchObject(
+      ZONES.map((zone, i) => ({ AvailabilityZone: zone, CidrBlock: `10.0.${16 * i}.0/20` })),
+    );
+    const spec = JSON.stringify(template.findResources('AWS::SSM::Parameter'));
+    expect([...new Set(spec.match(/us-east-1[a-z]\b/g))]).toEqual(ZONES);
+    // With too many pools, the construct would leave out this size first.
+    if (name === 'tasks.ts') expect(spec).toContain('m7i.xlarge');
+  },
+);
 
 it('warns only of plain HTTP for service.ts', () => {
   expect(messages(stackOf('service.ts'))).toEqual([expect.stringContaining('HTTP')]);

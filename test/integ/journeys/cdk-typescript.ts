@@ -12,7 +12,7 @@ const sample = (path: string): string => readFileSync(join(ROOT, 'examples/init'
 
 /** The cluster of docs/web-service.md, in the class that `cdk init` writes. */
 const STACK = sample('service.ts').replace(
-  /^const stack = .*\n([\s\S]*)/m,
+  /^const env = .*\nconst stack = .*\n([\s\S]*)/m,
   `export class ShopStack extends Stack {
   constructor(scope: App, id: string, props?: object) {
     super(scope, id, props);

@@ -11,7 +11,7 @@ import { elapsedText, showSpan } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { readJson } from '../../client/files.js';
 import { signal } from '../../emulator/index.js';
-import { answerTo, type Lookup } from './lookups.js';
+import { answerTo, type Lookup, zonesOf } from './lookups.js';
 import { ACCOUNT_ID } from './places.js';
 
 export interface Synthesized {
@@ -20,6 +20,13 @@ export interface Synthesized {
   /** Warnings of the app, and lookups that the emulator answered. */
   readonly remarks: readonly string[];
   readonly remove: () => void;
+}
+
+export interface Surroundings {
+  /** The values of SSM parameters. */
+  readonly ssm?: Readonly<Record<string, string>>;
+  /** The account of the user's credentials, if the command has asked AWS for it. */
+  readonly account?: string | undefined;
 }
 
 const TIMEOUT_MS = 300_000;
@@ -34,14 +41,13 @@ const MAX_RUNS = 10;
 /**
  * @param command null: use the app in cdk.json of this folder
  * @param region of stacks that do not set one
- * @param ssm values of SSM parameters
  * @throws UserError
  */
 export async function synthesize(
   command: string | null,
   folder: string,
   region: string,
-  ssm: Readonly<Record<string, string>> = {},
+  { ssm = {}, account: known }: Surroundings = {},
 ): Promise<Synthesized> {
   const project = objectIn(join(folder, 'cdk.json'));
   const app = command ?? project.app;
@@ -56,17 +62,21 @@ export async function synthesize(
   const directory = mkdtempSync(join(tmpdir(), 'synkti-app-'));
   const remove = (): void => rmSync(directory, { recursive: true, force: true });
   const cached = objectIn(join(folder, 'cdk.context.json'));
+  const account = known ?? accountIn(cached) ?? process.env.CDK_DEFAULT_ACCOUNT ?? ACCOUNT_ID;
+  // Nearly each app with an account looks up its zones. Without this answer, it would have to run twice.
+  const zones = { [`availability-zones:account=${account}:region=${region}`]: zonesOf(region) };
+  const given = { ...DEFAULT_CONTEXT, ...zones, ...membersOf(project.context), ...cached };
   const answers: Record<string, unknown> = {};
   try {
     for (let run = 1; run <= MAX_RUNS; run++) {
-      const context = JSON.stringify({ ...DEFAULT_CONTEXT, ...membersOf(project.context), ...cached, ...answers });
+      const context = JSON.stringify({ ...given, ...answers });
       const overflow = join(directory, 'context.json');
       if (context.length > MAX_CONTEXT) writeFileSync(overflow, context);
       const errors = await runApp(app, folder, {
         CDK_OUTDIR: directory,
         ...(context.length > MAX_CONTEXT ? { CONTEXT_OVERFLOW_LOCATION_ENV: overflow } : { CDK_CONTEXT_JSON: context }),
         CDK_DEFAULT_REGION: region,
-        CDK_DEFAULT_ACCOUNT: accountIn(cached) ?? process.env.CDK_DEFAULT_ACCOUNT ?? ACCOUNT_ID,
+        CDK_DEFAULT_ACCOUNT: account,
       });
       const unknown = missingIn(directory, app).filter(({ key }) => !Object.hasOwn(answers, key));
       if (unknown.length > 0) {
@@ -93,12 +103,12 @@ export async function synthesizeWithProgress(
   command: string | null,
   region: string,
   report: (text: string) => void,
-  ssm: Readonly<Record<string, string>> = {},
+  surroundings: Surroundings = {},
 ): Promise<Synthesized> {
   report(`Synthesizing ${command ?? 'the app of cdk.json'}`);
   const startedMs = Date.now();
   const progress = setInterval(() => report(`Still synthesizing, ${showSpan(Date.now() - startedMs)}`), 10_000);
-  const made = await synthesize(command, process.cwd(), region, ssm).finally(() => clearInterval(progress));
+  const made = await synthesize(command, process.cwd(), region, surroundings).finally(() => clearInterval(progress));
   report(`Synthesized in ${elapsedText(Date.now() - startedMs)}`);
   return made;
 }

@@ -11,7 +11,7 @@ import { synthesizeWithProgress } from './app.js';
 import { type Choice, type FoundStack, placesOfAll, stackOfAssembly, stackOfTemplate } from './assembly.js';
 import type { QueueSketch } from './places.js';
 import { protocolRemarks } from './protocols.js';
-import { formerStack, type Upgrade } from './upgrade.js';
+import { formerRegion, formerStack, type Upgrade } from './upgrade.js';
 
 /** Validated settings for a rehearsal of a stack. */
 export interface StackSettings extends FoundStack {
@@ -95,7 +95,8 @@ export async function readStack(
   }
   const parameters = readPairs('--parameter Name=value', flags.parameter ?? []);
   const ssm = readPairs('--ssm /name=value', flags.ssm ?? []);
-  const region = process.env.CDK_DEFAULT_REGION ?? process.env.AWS_REGION ?? 'us-east-1';
+  const region =
+    process.env.CDK_DEFAULT_REGION ?? process.env.AWS_REGION ?? formerRegion(flags.upgradeFrom) ?? 'us-east-1';
   const choice: Choice = { stack: flags.stack ?? null, cluster: flags.cluster ?? null, parameters, ssm, region };
   let remove = (): void => {};
   let found: FoundStack;
@@ -105,7 +106,7 @@ export async function readStack(
     if (!existsSync(path)) throw new UserError(`--template ${template}: the file does not exist.`);
     found = stackOfTemplate(path, choice);
   } else {
-    const made = await synthesizeWithProgress(typeof app === 'string' ? app : null, region, report, ssm);
+    const made = await synthesizeWithProgress(typeof app === 'string' ? app : null, region, report, { ssm });
     remove = made.remove;
     for (const remark of made.remarks) report(remark);
     printed = made.remarks.join('\n');

@@ -8,7 +8,7 @@ import { readText } from '../../client/files.js';
 import type { ClusterView, NodeRow } from '../../client/view/view.js';
 import { CATALOGUE } from '../../emulator/index.js';
 import type { DeployedApp } from '../scenario/plan.js';
-import { type Choice, type FoundStack, stackOfAssembly, stackOfTemplate } from './assembly.js';
+import { type Choice, type FoundStack, stackOfAssembly, stackOfTemplate, stacksIn } from './assembly.js';
 
 export type AppSource = Pick<FoundStack, 'template' | 'assetsDir' | 'before'>;
 
@@ -46,11 +46,24 @@ export function formerStack(folder: string, current: FoundStack, choice: Choice)
   return former;
 }
 
+const assemblyIn = (folder: string): string | undefined =>
+  [folder, join(folder, 'cdk.out')].find((one) => existsSync(join(one, 'manifest.json')));
+
+/**
+ * Returns the Region of the version in production, if all of its stacks have the same. An app that takes its Region from
+ * the user's settings must be synthesized for that one, or it would count as a second stack in another Region.
+ */
+export function formerRegion(folder: string | undefined): string | undefined {
+  const directory = folder === undefined ? undefined : assemblyIn(folder);
+  const regions = new Set(directory === undefined ? [] : stacksIn(directory).map(({ region }) => region));
+  return regions.size === 1 ? [...regions][0] : undefined;
+}
+
 const EXPECTED = 'Use the cdk.out folder of the version that runs in production.';
 
 function read(folder: string, flag: string, { name }: FoundStack, choice: Choice): FoundStack {
   if (statSync(folder).isFile()) return stackOfTemplate(folder, choice);
-  const directory = [folder, join(folder, 'cdk.out')].find((one) => existsSync(join(one, 'manifest.json')));
+  const directory = assemblyIn(folder);
   if (directory === undefined) throw new UserError(`${flag}: the folder has no manifest.json. ${EXPECTED}`);
   if (filesOf(directory, /\.template\.json$/).some((text) => NEWER.test(text))) {
     throw new UserError(

@@ -190,7 +190,11 @@ describe('CDK app', () => {
     try {
       const { readFileSync } = await import('node:fs');
       const [context] = JSON.parse(readFileSync(join(made.directory, 'environment.json'), 'utf8')) as [string];
-      expect(JSON.parse(context)).toMatchObject({ color: 'blue', zone: 'a' });
+      expect(JSON.parse(context)).toMatchObject({
+        color: 'blue',
+        zone: 'a',
+        'availability-zones:account=123456789012:region=eu-west-1': ['eu-west-1a', 'eu-west-1b', 'eu-west-1c'],
+      });
     } finally {
       made.remove();
     }

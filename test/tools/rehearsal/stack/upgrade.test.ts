@@ -4,7 +4,12 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { MIB } from '../../../../core/units.js';
 import { stackOfAssembly } from '../../../../tools/rehearsal/stack/assembly.js';
-import { changesToCheck, checkContainers, formerStack } from '../../../../tools/rehearsal/stack/upgrade.js';
+import {
+  changesToCheck,
+  checkContainers,
+  formerRegion,
+  formerStack,
+} from '../../../../tools/rehearsal/stack/upgrade.js';
 
 let folder = '';
 beforeEach(() => {
@@ -62,6 +67,12 @@ describe('the stack in production', () => {
     const reason = `${template}: it has 300 MiB, and the limit is 256 MiB.`;
     expect(() => formerStack(directory, current(), CHOICE)).toThrow(`Cannot read --upgrade-from ${reason}`);
     expect(() => formerStack(template, current(), CHOICE)).toThrow(reason);
+  });
+
+  it('gives its Region to an app that names none', () => {
+    synth('production/cdk.out');
+    const folders = [join(folder, 'production'), join(folder, 'none'), undefined];
+    expect(folders.map(formerRegion)).toEqual(['eu-west-1', undefined, undefined]);
   });
 
   it('needs a folder with an assembly', () => {
