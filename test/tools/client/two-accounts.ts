@@ -25,31 +25,52 @@ source_profile = default
 mfa_serial = arn:aws:iam::${HOME}:mfa/someone
 `;
 
-/** @param stacks `account/region/name` of each stack that exists */
+/** The role of the CDK. It trusts the account HOME, and requires the external ID and the session's name that the CDK sends. */
+const DEPLOY_ROLE = /^arn:aws:iam::(\d{12}):role\/cdk-deploy-\1-([\w-]+)$/;
+
+/**
+ * @param stacks `account/region/name` of each stack that exists. With `account/denied`, only the CDK's role may read stacks.
+ * That role exists with `account/region/CDKToolkit`.
+ */
 export async function accounts(stacks: Set<string> = new Set(), credentials = '') {
   let isCodeUsed = false;
   const error = (status: number, code: string, message: string): [number, string] => [
     status,
     `<ErrorResponse><Error><Code>${code}</Code><Message>${message}</Message></Error></ErrorResponse>`,
   ];
-  const answer = (form: URLSearchParams, account: string, region: string): [number, string] => {
+  const answer = (form: URLSearchParams, key: string, region: string): [number, string] => {
+    const account = key.replace('role', '');
     const [action, name] = [form.get('Action'), form.get('StackName')];
     const result = (xml: string): [number, string] => [
       200,
       `<${action}Response><${action}Result>${xml}</${action}Result></${action}Response>`,
     ];
-    if (action === 'GetCallerIdentity') return result(`<Account>${account}</Account>`);
+    if (action === 'GetCallerIdentity')
+      return result(`<Account>${account}</Account><Arn>arn:aws:iam::${account}:user/me</Arn>`);
+    const end = new Date(Date.now() + 3_600_000).toISOString();
+    const keysOf = (id: string): [number, string] =>
+      result(
+        `<Credentials><AccessKeyId>${id}</AccessKeyId><SecretAccessKey>s</SecretAccessKey><SessionToken>t</SessionToken><Expiration>${end}</Expiration></Credentials>`,
+      );
+    const [, owner, bootstrapped] = DEPLOY_ROLE.exec(form.get('RoleArn') ?? '') ?? [];
+    if (owner !== undefined) {
+      const isTrusted =
+        account === HOME &&
+        form.get('ExternalId') === 'team' &&
+        form.get('TransitiveTagKeys.member.1') === form.get('Tags.member.1.Key') &&
+        form.get('RoleSessionName')?.startsWith('aws-cdk-');
+      return isTrusted && stacks.has(`${owner}/${bootstrapped}/CDKToolkit`)
+        ? keysOf(`role${owner}`)
+        : error(403, 'AccessDenied', 'User: me is not authorized to perform: sts:AssumeRole');
+    }
     if (action === 'AssumeRole') {
       if (isCodeUsed || form.get('TokenCode') !== CODE) {
         return error(403, 'AccessDenied', 'MultiFactorAuthentication failed with invalid MFA one time pass code. ');
       }
       isCodeUsed = true;
-      const end = new Date(Date.now() + 3_600_000).toISOString();
-      return result(
-        `<Credentials><AccessKeyId>${LAB}</AccessKeyId><SecretAccessKey>s</SecretAccessKey><SessionToken>t</SessionToken><Expiration>${end}</Expiration></Credentials>`,
-      );
+      return keysOf(LAB);
     }
-    if (stacks.has(`${account}/denied`)) {
+    if (stacks.has(`${key}/denied`)) {
       return error(403, 'AccessDenied', 'User: me is not authorized to perform: cloudformation:DescribeStacks');
     }
     return stacks.has(`${account}/${region}/${name}`)

@@ -7,7 +7,6 @@ import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { credentialsIn } from '../../../aws/client.js';
-import { deniedAction } from '../../../aws/failure.js';
 import { wrap } from '../../../core/text/format.js';
 import { isObject } from '../../../core/text/json.js';
 import { UserError } from '../../../core/text/user-error.js';
@@ -15,10 +14,10 @@ import { readIdentity } from '../../client/doctor/gather.js';
 import { readJson } from '../../client/files.js';
 import { profileOfCdk, readSettingFiles, regionOfCdk } from '../../client/region.js';
 import { type CodePrompt, openSession, type Session } from '../../client/session.js';
-import { findStack } from '../../client/stacks.js';
 import { type StackFile, stacksIn } from '../../rehearsal/stack/assembly.js';
 import { codePrompt } from '../mfa.js';
 import { writeError } from '../terminal.js';
+import { type Caller, stackExists } from './lookup.js';
 import { parseRequest, type Request, selectStacks } from './selection.js';
 
 /** Runs the CDK's command line, and returns its exit code. */
@@ -42,6 +41,7 @@ export interface Outcome {
   readonly account: string;
   readonly stacks: readonly {
     readonly name: string;
+    readonly account: string;
     readonly region: string;
     readonly state: 'deleted' | 'remains' | 'not-found';
   }[];
@@ -64,11 +64,11 @@ export async function destroy(words: readonly string[], cdk: Cdk, env = process.
     });
   const session = await openSession(access, { ...env, AWS_PROFILE: profile }, { askForCode });
   try {
-    const { account } = await readIdentity(session);
+    const identity = await readIdentity(session);
     const shared = await accessOfCdk(session, request, env, usesMfa);
     const run: Run = (...own) => cdk([...own, ...shared.flags], shared.env);
     const hasKeys = request.profile === undefined && credentialsIn(env) !== null;
-    return await destroyIn({ session, account, hasKeys }, request, run);
+    return await destroyIn({ session, ...identity }, hasKeys, request, run);
   } catch (error) {
     throw session.explain(error);
   } finally {
@@ -76,16 +76,11 @@ export async function destroy(words: readonly string[], cdk: Cdk, env = process.
   }
 }
 
-interface Caller {
-  readonly session: Session;
-  readonly account: string;
-  /** True if the keys are from the environment, and not from the profile. */
-  readonly hasKeys: boolean;
-}
-
 type Run = (...words: string[]) => Promise<number>;
 
-async function destroyIn({ session, account, hasKeys }: Caller, request: Request, run: Run): Promise<Outcome> {
+/** @param hasKeys true if the keys are from the environment, and not from the profile */
+async function destroyIn(caller: Caller, hasKeys: boolean, request: Request, run: Run): Promise<Outcome> {
+  const { session, account } = caller;
   const directory = await synthesize(request, run);
   if (directory === null) throw new Error('Nothing was deleted, because the CDK could not synthesize the app.');
   const stacks = stacksIn(directory, session.region);
@@ -94,21 +89,19 @@ async function destroyIn({ session, account, hasKeys }: Caller, request: Request
     stacks.filter(({ file }) => dirname(file) === directory),
     request,
   );
-  const foreign = selected.find((stack) => (stack.account ?? account) !== account);
-  if (foreign !== undefined) {
-    throw new UserError(
-      `Nothing was deleted. The stack ${foreign.name} is for account ${foreign.account},\nbut the credentials are for ${account}. Set AWS_PROFILE to a profile of\nthat account. To delete the stack without looking for it, run: npx cdk destroy`,
-    );
-  }
-
-  const place = ({ region }: StackFile): string =>
-    `account ${account}, Region ${region}${session.profile === null || hasKeys ? '' : ` (profile "${session.profile}")`}`;
-  const found = await existing(session, selected).catch((error: unknown) => {
-    if (deniedAction(error) === null) throw error;
-    // Companies often allow only the roles of the CDK, which its own command assumes.
-    const text = `Nothing was deleted, because these credentials may not look for stacks (cloudformation:DescribeStacks) in ${[...new Set(selected.map(place))].join(', and ')}. If you deployed there, let the CDK delete the stack with its own role. It also reports success for a stack that does not exist:`;
-    throw new UserError(`${wrap(text, 72).join('\n')}\n  npx cdk destroy`, { cause: error });
-  });
+  const accountOf = (stack: StackFile): string => stack.account ?? account;
+  const place = (stack: StackFile): string =>
+    `account ${accountOf(stack)}, Region ${stack.region}${session.profile === null || hasKeys ? '' : ` (profile "${session.profile}")`}`;
+  const existing = async (candidates: readonly StackFile[], outcome: string): Promise<StackFile[]> => {
+    const present: StackFile[] = [];
+    for (const stack of candidates) {
+      const exists = await stackExists(caller, stack);
+      if (exists === null) throw noAccessError(outcome, `${stack.name} in ${place(stack)}`, account);
+      if (exists) present.push(stack);
+    }
+    return present;
+  };
+  const found = await existing(selected, 'Nothing was deleted.');
   for (const stack of found) say(`Found the stack ${stack.name} in ${place(stack)}.`);
   const paths = found.map(({ path }) => path);
   const code =
@@ -116,7 +109,7 @@ async function destroyIn({ session, account, hasKeys }: Caller, request: Request
       ? 0
       : await run('destroy', ...paths, '--exclusively', `--app=${directory}`, ...request.forDeletion);
   // Older versions of the CDK also exit with 0 if the user declines.
-  const remaining = await existing(session, found);
+  const remaining = await existing(found, 'The deletion is not confirmed.');
   for (const stack of remaining) say(`The stack ${stack.name} still exists in ${place(stack)}.`);
 
   const missing = selected.filter((stack) => !found.includes(stack));
@@ -132,6 +125,7 @@ async function destroyIn({ session, account, hasKeys }: Caller, request: Request
     account,
     stacks: selected.map((stack) => ({
       name: stack.name,
+      account: accountOf(stack),
       region: stack.region,
       state: missing.includes(stack) ? 'not-found' : remaining.includes(stack) ? 'remains' : 'deleted',
     })),
@@ -165,10 +159,8 @@ async function synthesize(request: Request, run: Run): Promise<string | null> {
   return (await run('list', ...own, `--output=${output}`, ...request.forSynthesis)) === 0 ? output : null;
 }
 
-async function existing(session: Session, stacks: readonly StackFile[]): Promise<StackFile[]> {
-  const found: StackFile[] = [];
-  for (const stack of stacks) {
-    if ((await findStack(await session.client('cloudformation', stack.region), stack.name)) !== null) found.push(stack);
-  }
-  return found;
+/** The CDK's role is also missing in a Region without a bootstrap, so the likeliest cause is a wrong profile or Region. */
+function noAccessError(outcome: string, stack: string, account: string): UserError {
+  const text = `${outcome} Your credentials, which are for account ${account}, cannot look for the stack ${stack}: neither by themselves (cloudformation:DescribeStacks), nor with the CDK's deployment role (sts:AssumeRole). Set AWS_PROFILE and AWS_REGION as for the deployment. If the CDK gets its credentials from a plugin, use its own command, which also reports success for a stack that does not exist:`;
+  return new UserError(`${wrap(text, 72).join('\n')}\n  npx cdk destroy`);
 }

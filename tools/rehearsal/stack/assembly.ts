@@ -67,6 +67,9 @@ const manifestForm = z.looseObject({
             templateFile: z.string().optional(),
             stackName: z.string().optional(),
             directoryName: z.string().optional(),
+            assumeRoleArn: z.string().optional(),
+            assumeRoleExternalId: z.string().optional(),
+            assumeRoleAdditionalOptions: z.record(z.string(), z.unknown()).optional(),
             bootstrapStackVersionSsmParameter: z.string().optional(),
             requiresBootstrapStackVersion: z.number().optional(),
           })
@@ -75,6 +78,14 @@ const manifestForm = z.looseObject({
     )
     .default({}),
 });
+
+interface DeployRole {
+  /** It can contain placeholders, such as `${AWS::Region}`. */
+  readonly arn: string;
+  readonly externalId: string | undefined;
+  /** These are further parameters of AssumeRole. */
+  readonly options: Readonly<Record<string, unknown>> | undefined;
+}
 
 export interface StackFile {
   /** Name of its artifact. */
@@ -87,6 +98,8 @@ export interface StackFile {
   readonly file: string;
   readonly needs: readonly string[];
   readonly bootstrap?: FoundStack['bootstrap'];
+  /** The role with which the CDK deploys and deletes the stack. It is absent if the CDK uses the caller's credentials. */
+  readonly deployRole?: DeployRole | undefined;
   readonly messages: z.output<typeof messages>;
 }
 
@@ -208,6 +221,7 @@ export function stacksIn(directory: string, usual = DEFAULT_REGION): StackFile[]
       if (type !== 'aws:cloudformation:stack' || templateFile === undefined) return [];
       const [, account, region] = /^aws:\/\/([^/]+)\/([^/]+)$/.exec(environment ?? '') ?? [];
       const { bootstrapStackVersionSsmParameter: parameter, requiresBootstrapStackVersion: version = 0 } = properties;
+      const { assumeRoleArn: arn, assumeRoleExternalId: externalId, assumeRoleAdditionalOptions: options } = properties;
       const more =
         additionalMetadataFile === undefined ? {} : readJson(join(directory, additionalMetadataFile), 'the metadata');
       return [
@@ -220,6 +234,7 @@ export function stacksIn(directory: string, usual = DEFAULT_REGION): StackFile[]
           file: join(directory, templateFile),
           needs: dependencies,
           bootstrap: parameter === undefined ? undefined : { parameter, version },
+          deployRole: arn === undefined ? undefined : { arn, externalId, options },
           messages: { ...metadata, ...messages.parse(more) },
         },
       ];

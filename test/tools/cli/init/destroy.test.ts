@@ -6,11 +6,18 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { type Cdk, destroy } from '../../../../tools/cli/destroy/run.js';
 import { accounts, HOME, LAB, watchStderr } from '../../client/two-accounts.js';
 
+const TEMPLATE = { templateFile: 'template.json' };
+const [PARTITION, ACCOUNT, REGION] = ['Partition', 'AccountId', 'Region'].map((name) => `\${AWS::${name}}`);
+const ROLE = {
+  assumeRoleArn: `arn:${PARTITION}:iam::${ACCOUNT}:role/cdk-deploy-${ACCOUNT}-${REGION}`,
+  assumeRoleExternalId: 'team',
+  assumeRoleAdditionalOptions: { Tags: [{ Key: 'team', Value: 'shop' }] },
+};
 const stackOf = (environment = 'unknown-account/unknown-region', dependencies: string[] = []) => ({
   type: 'aws:cloudformation:stack',
   environment: `aws://${environment}`,
   dependencies,
-  properties: { templateFile: 'template.json' },
+  properties: { ...TEMPLATE, ...ROLE },
 });
 const STAGE = { type: 'cdk:cloud-assembly', properties: { directoryName: 'stage' } };
 const SEVERAL = { net: stackOf(), shop: stackOf(undefined, ['net']), stage: STAGE };
@@ -114,8 +121,29 @@ it.each([
   expect(await run({ deployed: ALL, artifacts: SEVERAL, args })).toMatchObject({ code: 0, left: inHome(...left) });
 });
 
-it('names the place and the command of the CDK if the user may not look for stacks', async () => {
-  const message = await run({ deployed: [`${HOME}/denied`] }).catch((error: Error) => error.message);
+const ONLY_ROLES = [`${HOME}/denied`, ...inHome('CDKToolkit')];
+
+it("deletes a stack for a user who may only assume the CDK's roles, and fails if it is missing or remains", async () => {
+  const deployed = [...ONLY_ROLES, ...inHome('shop')];
+  expect(await run({ deployed })).toMatchObject({ code: 0, states: ['deleted'], left: ONLY_ROLES });
+  expect(await run({ deployed, refusal: 0 })).toMatchObject({ code: 1, states: ['remains'] });
+  expect(await run({ deployed: ONLY_ROLES })).toMatchObject({ code: 1, states: ['not-found'], calls: { length: 1 } });
+});
+
+it('looks in the account that the app names, also if the own account has a stack of that name', async () => {
+  const artifacts = { shop: stackOf(`${LAB}/eu-west-1`) };
+  const trusting = `${LAB}/eu-west-1/CDKToolkit`;
+  const missing = await run({ deployed: [trusting, ...inHome('shop')], artifacts });
+  expect(missing).toMatchObject({ code: 1, text: expect.stringContaining(`no stack shop in account ${LAB}`) });
+  expect(await run({ deployed: [trusting, `${LAB}/eu-west-1/shop`], artifacts })).toMatchObject({ code: 0 });
+});
+
+it.each<[string, Case]>([
+  ['the Region lacks the role', { deployed: [`${HOME}/denied`] }],
+  ['the role is denied too', { deployed: [...ONLY_ROLES, `role${HOME}/denied`] }],
+  ['the app has no role', { deployed: ONLY_ROLES, artifacts: { shop: { ...stackOf(), properties: TEMPLATE } } }],
+])('names the place and the command of the CDK if the user may not look for stacks, and %s', async (_, settings) => {
+  const message = await run(settings).catch((error: Error) => error.message);
   expect(message).toMatch(
     new RegExp(`^Nothing was deleted.*${HOME},\\sRegion\\seu-west-1.*\\n  npx cdk destroy$`, 's'),
   );
@@ -135,7 +163,7 @@ it('deletes the stacks that it finds, and fails for the others', async () => {
 it.each<[Omit<Case, 'deployed'>, string]>([
   [{ args: ['shopp'] }, 'The app has no stack "shopp". It has shop.'],
   [{ artifacts: SEVERAL }, 'Name the stacks to delete, or add --all. The app has net, shop, Prod/web.'],
-  [{ artifacts: { shop: stackOf(`${LAB}/eu-west-1`) } }, `is for account ${LAB}`],
+  [{ artifacts: { shop: stackOf(`${LAB}/eu-west-1`) } }, 'cannot look for the stack'],
   [{ args: ['--profile', 'admin'] }, 'needs an MFA code'],
 ])('refuses %j', async (settings, message) => {
   await expect(run({ deployed: ALL, ...settings })).rejects.toThrow(message);
