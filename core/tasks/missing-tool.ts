@@ -25,5 +25,6 @@ export function missingToolAdvice(tail: string): string | null {
   const end = tail.trimEnd().split('\n').slice(-LAST_LINES).join('\n');
   const [tool] = MESSAGES.flatMap((message) => message.exec(end)?.[1] ?? []);
   if (tool === undefined) return null;
-  return `The node has no ${tool}. For a recipe, see node_modules/synkti/docs/dependencies.md#${SECTIONS[tool]}`;
+  // A node cannot know where a reader has the package, so a path would be wrong for many of them.
+  return `The node has no ${tool}. For a recipe, see docs/dependencies.md#${SECTIONS[tool]} in Synkti's manual. To find it, run: synkti help`;
 }

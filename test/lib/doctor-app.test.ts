@@ -1,11 +1,11 @@
 /** Checks accounts of the emulator for synthesized apps, as `synkti doctor --app` does. */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ListServiceQuotasCommand } from '@aws-sdk/client-service-quotas';
 import { PutParameterCommand } from '@aws-sdk/client-ssm';
 import { aws_ec2 as ec2, aws_kms as kms, Size, type Stack } from 'aws-cdk-lib';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Scaling, SynktiCluster, type SynktiClusterProps, Workload } from '../../lib/index.js';
 import { exitCodeOf, readStack } from '../../tools/cli/doctor/app.js';
 import { examineAccount } from '../../tools/client/doctor/account-checks.js';
@@ -108,7 +108,7 @@ describe('doctor --app', () => {
     const checks = ['credentials', 'bootstrap', 'instance types', 'quotas', 'role for Spot', 'launch'];
     expect(checks.flatMap(of).map(({ level }) => level)).toEqual(Array(7).fill('fine'));
     expect(of('new account')).toMatchObject([{ level: 'unknown', text: expect.stringContaining('the Free plan') }]);
-    expect(of('new account')[0]?.fix).toContain(' node_modules/synkti/docs/troubleshooting.md');
+    expect(of('new account')[0]?.fix).toContain('docs/troubleshooting.md#locks-of-new-accounts');
     expect(cloud.instances()).toEqual([]);
   });
 
@@ -312,6 +312,15 @@ describe('doctor --app', () => {
   it('warns if the stack is for another account', async () => {
     const { of } = await (await account()).examine({ ...cpus, account: '111122223333' });
     expect(of('credentials')).toMatchObject([{ level: 'warning', fix: expect.stringContaining('111122223333') }]);
+  });
+
+  it('gives an app the account of the credentials, and not that of an earlier deployment', async () => {
+    const script = `cp -r ${app}/. $CDK_OUTDIR && sed "s/unknown-account/$CDK_DEFAULT_ACCOUNT/" ${app}/manifest.json > $CDK_OUTDIR/manifest.json`;
+    const folder = mkdtempSync(join(root, 'project-'));
+    writeFileSync(join(folder, 'cdk.context.json'), `{"availability-zones:account=111122223333:region=${region}":[]}`);
+    const cwd = vi.spyOn(process, 'cwd').mockReturnValue(folder);
+    onTestFinished(() => cwd.mockRestore());
+    expect((await readStack({ app: script }, region, undefined, '444455556666')).account).toBe('444455556666');
   });
 
   it('rejects a stack for another Region', async () => {

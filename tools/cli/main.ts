@@ -3,6 +3,7 @@ import { messageOf } from '../../core/text/error-message.js';
 import { suggestion } from '../../core/text/nearest.js';
 import { printable } from '../../core/text/printable.js';
 import { UserError } from '../../core/text/user-error.js';
+import { packagePath } from '../client/own-files.js';
 import { completeCommands, type Selection } from '../client/suggestions.js';
 import { addCommands, commandNames, wantedCommand } from './commands.js';
 import { writeError } from './terminal.js';
@@ -67,7 +68,10 @@ export async function programFor(wanted: string | null): Promise<Command> {
     .helpOption('-h, --help', 'Print this help.')
     .commandsGroup('Synkti itself:')
     .helpCommand('help [command]', 'Print the help of a command.')
-    .addHelpText('after', EXAMPLES)
+    .addHelpText(
+      'after',
+      () => `${EXAMPLES}\n\nManual: ${packagePath('docs')}\nSample projects: ${packagePath('examples')}`,
+    )
     .showSuggestionAfterError(true)
     .exitOverride()
     .configureHelp({

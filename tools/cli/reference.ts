@@ -1,5 +1,7 @@
 /** Generates docs/cli.md from the help of the commands. `npx tsx scripts/cli-docs.ts` writes it, and a test compares it. */
 import type { Command } from 'commander';
+import { shellWord } from '../../core/text/split-command.js';
+import { packagePath } from '../client/own-files.js';
 import { programFor } from './main.js';
 
 const HEAD = `# The command line
@@ -95,7 +97,9 @@ function notesOf(command: Command): { examples: string[]; notes: string[] } {
   command.configureOutput({ writeOut: (part) => (text += part), getOutHasColors: () => false });
   // A command with two levels of help has more examples in the second.
   command.setOptionValue('helpAll', true).outputHelp();
-  const [, after] = text.split('\nExamples:\n');
+  // The help has the path on this machine. The page must be the same everywhere.
+  const grid = 'examples/grid.json';
+  const [, after] = text.replace(shellWord(packagePath(grid)), `node_modules/synkti/${grid}`).split('\nExamples:\n');
   if (after === undefined) return { examples: [], notes: [] };
   const [examples = '', ...notes] = after.trimEnd().split('\n\n');
   return {

@@ -4,6 +4,7 @@ import { AwsFailure } from '../../aws/explain.js';
 import { TAG } from '../../core/slots/tags.js';
 import { CLUSTER_NAME, specParameterName } from '../../core/spec/spec.js';
 import { countText } from '../../core/text/format.js';
+import { packagePath } from './own-files.js';
 import type { Session } from './session.js';
 
 /**
@@ -23,6 +24,6 @@ export async function checkForLostSpec(session: Session, name: string | null): P
   if (lost === undefined) return;
   const nodes = countText(names.filter((one) => one === lost).length, 'node');
   throw new AwsFailure(
-    `The SSM parameter ${specParameterName(lost)} is missing in ${session.region}, but cluster "${lost}" still has ${nodes}. No new node can start without it. To restore it, see node_modules/synkti/docs/runbook.md#the-spec-is-missing`,
+    `The SSM parameter ${specParameterName(lost)} is missing in ${session.region}, but cluster "${lost}" still has ${nodes}. No new node can start without it. To restore it, see ${packagePath('docs/runbook.md#the-spec-is-missing')}`,
   );
 }

@@ -1,5 +1,7 @@
+import { existsSync } from 'node:fs';
+import { dirname } from 'node:path';
 import type { Command } from 'commander';
-import { expect, it, vi } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { main, programFor } from '../../../tools/cli/main.js';
 
 async function run(...args: string[]) {
@@ -40,6 +42,21 @@ it.each([
   ['help sweep', 0, '--each'],
 ])('points from synkti %s to the command for tasks', async (words, code, command) => {
   expect(await run(...words.split(' '))).toEqual({ code, text: expect.stringContaining(command) });
+});
+
+it.each([
+  [['help'], /^Manual: (.*)$/m],
+  [['help'], /^Sample projects: (.*)$/m],
+  [['help', 'sweep'], /synkti sweep '?(.*examples.grid\.json)/],
+  [['init', 'service', '--gpu'], /^(.*llm\.md)$/m],
+])('names for %j a path that exists, wherever the command runs', async (words, pattern) => {
+  const before = process.cwd();
+  onTestFinished(() => process.chdir(before));
+  for (const folder of [dirname(before), import.meta.dirname]) {
+    process.chdir(folder);
+    const [, path = ''] = pattern.exec((await run(...words)).text) ?? [];
+    expect(existsSync(path), `${path} in ${folder}`).toBe(true);
+  }
 });
 
 it('prints the version for -v', async () => {

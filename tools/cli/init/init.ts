@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import { UserError } from '../../../core/text/user-error.js';
+import { packagePath } from '../../client/own-files.js';
 
 const EXAMPLES = `
 Examples:
@@ -33,7 +34,7 @@ export function register(program: Command): void {
         throw new UserError(`${problem}. Run one of these commands:\n${KINDS}`);
       }
       if (kind === 'service' && gpu === true) {
-        throw new UserError('--gpu applies only to tasks. To serve an LLM, see\nnode_modules/synkti/docs/llm.md.');
+        throw new UserError(`--gpu applies only to tasks. To serve an LLM, see\n${packagePath('docs/llm.md')}`);
       }
       const { initialize } = await import('./run.js');
       await initialize(gpu === true ? 'gpu-tasks' : kind, process.cwd(), json === true);

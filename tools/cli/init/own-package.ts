@@ -1,9 +1,9 @@
 /** The package of Synkti that runs this command. */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import { UserError } from '../../../core/text/user-error.js';
+import { packageRoot } from '../../client/own-files.js';
 
 export interface OwnPackage {
   readonly root: string;
@@ -16,9 +16,7 @@ export interface OwnPackage {
 }
 
 export function ownPackage(): OwnPackage {
-  // This file is in dist/, or in tools/cli/init/ if the program runs from source.
-  const here = dirname(fileURLToPath(import.meta.url));
-  const root = join(here, existsSync(join(here, '../examples')) ? '..' : '../../..');
+  const root = packageRoot();
   const { version, peerDependencies, devDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   const programs = ['aws-cdk', 'tsx'].map((name) => [name, `^${devDependencies[name]}`]);
   const companions = { ...peerDependencies, ...Object.fromEntries(programs) };

@@ -1,7 +1,9 @@
 import { basename, join } from 'node:path';
 import type { Command } from 'commander';
 import { countText } from '../../../core/text/format.js';
+import { shellWord } from '../../../core/text/split-command.js';
 import { readText, writeWhole } from '../../client/files.js';
+import { packagePath } from '../../client/own-files.js';
 import { sweepConclusionOf } from '../../sim/report/conclusion.js';
 import { parseGrid, scenariosOf } from '../../sim/sweep/grid.js';
 import { heatMapHtml } from '../../sim/sweep/heat-map.js';
@@ -15,10 +17,10 @@ import { progressBar } from './progress.js';
 import { userErrors } from './simulate.js';
 import { openSweep } from './sweep-folder.js';
 
-const EXAMPLES = `
+const examples = (): string => `
 Examples:
   # 243 scenarios: model size, network, volatility, context, quantization.
-  synkti sweep node_modules/synkti/examples/grid.json
+  synkti sweep ${shellWord(packagePath('examples/grid.json'))}
   # After Ctrl-C, run the same command to continue.
   synkti sweep grid.json --output out --jobs 2
 
@@ -35,7 +37,7 @@ export function register(program: Command): void {
     .option('--output <folder>', 'Folder for results.json, results.csv, heat-map.html, and the progress.', 'sweep')
     .option('--jobs <n>', 'Number of worker threads (default: one per core).')
     .option('--json', 'Print JSON instead of text, in the format of results.json.')
-    .addHelpText('after', EXAMPLES)
+    .addHelpText('after', examples)
     .action((file: string, flags: Flags) => userErrors(() => run(file, flags)));
 }
 

@@ -1,7 +1,8 @@
 import { existsSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import type { Command } from 'commander';
 import { UserError } from '../../../core/text/user-error.js';
+import { packageRoot } from '../../client/own-files.js';
 import { writeOut } from '../terminal.js';
 
 const EXAMPLES = `
@@ -13,9 +14,6 @@ Examples:
 
 Exit codes: 0 the folder was printed; 2 the package lacks it.`;
 
-/** The folder as seen from the bundle in dist/, and from this source file. */
-const PLACES = ['../examples/snakemake', '../../../examples/snakemake'];
-
 /** `synkti snakemake-profile`: the package can be in a project, in npm's global folder, or in the cache of the wheel. */
 export function register(program: Command): void {
   program
@@ -24,8 +22,8 @@ export function register(program: Command): void {
     .option('--json', 'Print JSON instead of text.')
     .addHelpText('after', EXAMPLES)
     .action(({ json }: { readonly json?: boolean }) => {
-      const folder = PLACES.map((place) => fileURLToPath(new URL(place, import.meta.url))).find(existsSync);
-      if (folder === undefined) throw new UserError('The package lacks examples/snakemake. Install Synkti again.');
+      const folder = join(packageRoot(), 'examples/snakemake');
+      if (!existsSync(folder)) throw new UserError('The package lacks examples/snakemake. Install Synkti again.');
       writeOut(`${json === true ? JSON.stringify({ format: 1, folder }, null, 2) : folder}\n`);
     });
 }

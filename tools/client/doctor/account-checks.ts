@@ -1,8 +1,10 @@
 /** The checks of `doctor --app`. A finding is a problem only if the deployment would fail, or could launch no node. */
+
 import { type CloudError, isPendingVerification } from '../../../core/cloud.js';
 import { ACCOUNT_LOCKS, type AccountLock, readableMessage } from '../../../core/slots/account-locks.js';
 import { refusalSummary } from '../../../core/slots/refusal.js';
 import { countText, several } from '../../../core/text/format.js';
+import { packagePath } from '../own-files.js';
 import { quotaNeeds, quotaRequest } from './capacity-checks.js';
 import { checksOn, type Finding } from './check.js';
 import type { AccountFacts } from './gather-account.js';
@@ -133,7 +135,7 @@ const checkHiddenLocks = checkOf({ name: 'new account' }, ({ stack, launch }, ad
   const list = new Intl.ListFormat('en', { type: 'disjunction' }).format(locks);
   return add.unknown(
     `Not checked: a dry run can miss ${list}.`,
-    'See node_modules/synkti/docs/troubleshooting.md#locks-of-new-accounts.',
+    `See ${packagePath('docs/troubleshooting.md#locks-of-new-accounts')}`,
   );
 });
 

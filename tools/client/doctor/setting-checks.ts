@@ -2,14 +2,16 @@
  * The checks of `doctor --app` for an established account. They only warn, because an app can work despite each of these
  * settings, in ways that neither its template nor EC2 shows.
  */
+
 import { countText } from '../../../core/text/format.js';
+import { packagePath } from '../own-files.js';
 import { quotaRequest } from './capacity-checks.js';
 import { checksOn } from './check.js';
 import type { AccountFacts } from './gather-account.js';
 
 const checkOf = checksOn<AccountFacts>();
 
-const MANUAL = 'node_modules/synkti/docs/troubleshooting.md#company-accounts';
+const manual = (): string => packagePath('docs/troubleshooting.md#company-accounts');
 
 /** CloudFormation tags a VPC with the name of its stack. That of a nested stack starts with the name of the parent. */
 const belongsTo = (owner: string | null, stack: string): boolean =>
@@ -64,7 +66,7 @@ export const checkPublicAccess = checkOf({ name: 'public access', needs: ['publi
   const effect = internet === 'unknown' ? 'If the cluster depends on them' : 'The app uses them';
   return add.warning(
     `${text}, which cuts off ${blocked}. ${effect}${internet === 'unknown' ? ',' : ', so'} nodes cannot boot, or clients cannot connect.`,
-    `Ask the administrator for ${allowsExclusions ? 'an exclusion, or for ' : ''}a VPC with another route to the internet. See ${MANUAL}.`,
+    `Ask the administrator for ${allowsExclusions ? 'an exclusion, or for ' : ''}a VPC with another route to the internet. See ${manual()}`,
   );
 });
 
@@ -76,7 +78,7 @@ export const checkDefaultKey = checkOf(
     // After a reset of the default, EC2 can name the AWS managed key by its ARN too.
     return add.warning(
       `The default key of EBS is ${defaultKey}. If it is a customer managed key that the cluster may not use, EC2 terminates each node after its launch.`,
-      `Set machine.volumeKey to this key. See ${MANUAL}.`,
+      `Set machine.volumeKey to this key. See ${manual()}`,
     );
   },
 );
