@@ -2,10 +2,11 @@
  * AWS responses that are undocumented and that we have not verified. The emulator can return each of them, and the
  * fault schedules test all of them. The first value is the default.
  *
- * Three open questions have no setting of their own:
+ * Four open questions have no setting of their own:
  *
  * - How long EC2 remembers a client token. `fleetTokenScope=none` already hides each token from all other callers.
  * - Whether a fleet tries all pools of a request. A service asks each zone separately, and all zones in every attempt.
+ * - Whether the volume in an override is merged with the template's. The emulator replaces it, and launches send every field.
  * - When a new target gets its first health check. Agents wait for the verdict for up to the boot timeout.
  */
 export const UNVERIFIED_BEHAVIOR = {

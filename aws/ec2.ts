@@ -8,6 +8,7 @@ import {
   DescribeInstanceTypeOfferingsCommand,
   EC2Client,
   type Filter,
+  type FleetBlockDeviceMappingRequest,
   type Instance,
   type InstanceStatus,
   type Tag,
@@ -21,6 +22,7 @@ import {
   mayLackTypes,
   type NodeView,
   type PoolError,
+  type RootVolume,
 } from '../core/cloud.js';
 import { ALLOCATION_STRATEGY } from '../core/slots/launch.js';
 import { readNodeTags, TAG } from '../core/slots/tags.js';
@@ -132,7 +134,7 @@ const tagFilter = (key: string, value: string): Filter => ({ Name: `tag:${key}`,
  * Builds the CreateFleet input from the request alone. All callers must send identical parameters with the same client
  * token.
  */
-function fleetInput(request: LaunchRequest): CreateFleetCommandInput {
+export function fleetInput(request: LaunchRequest): CreateFleetCommandInput {
   const { tags, fleetTags = [] } = request;
   const toTags = (pairs: typeof tags): Tag[] => pairs.map(([Key, Value]) => ({ Key, Value }));
   return {
@@ -144,9 +146,10 @@ function fleetInput(request: LaunchRequest): CreateFleetCommandInput {
           LaunchTemplateId: request.templateId,
           Version: String(request.templateVersion),
         },
-        Overrides: request.overrides.map(({ instanceType, subnetId }) => ({
+        Overrides: request.overrides.map(({ instanceType, subnetId, volume }) => ({
           InstanceType: instanceType as _InstanceType,
           SubnetId: subnetId,
+          ...(volume && { BlockDeviceMappings: [mappingOf(volume)] }),
         })),
       },
     ],
@@ -161,6 +164,23 @@ function fleetInput(request: LaunchRequest): CreateFleetCommandInput {
     ],
   };
 }
+
+/**
+ * Has every field of the launch template's mapping. AWS does not document whether an override is merged with that one. If
+ * it replaces it, a missing field would leave the volume unencrypted, or give it another key.
+ */
+export const mappingOf = (volume: RootVolume): FleetBlockDeviceMappingRequest => ({
+  DeviceName: volume.deviceName,
+  Ebs: {
+    VolumeType: 'gp3',
+    VolumeSize: volume.sizeGiB,
+    Iops: volume.iops,
+    Throughput: volume.throughput,
+    Encrypted: true,
+    ...(volume.keyId !== undefined && { KmsKeyId: volume.keyId }),
+    DeleteOnTermination: true,
+  },
+});
 
 function poolError(error: CreateFleetError, request: LaunchRequest): PoolError {
   const override = error.LaunchTemplateAndOverrides?.Overrides;

@@ -275,6 +275,7 @@ const PLAN = {
   without: names,
   types: optional(names),
   isNarrow: (field) => field.boolean(false),
+  diskGiB: optional(count),
 } satisfies Readers;
 
 const SIZE_REFUSAL = {

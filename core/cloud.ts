@@ -9,6 +9,7 @@ import type { InstanceSize } from './scaling/instance-sizes.js';
 import type { RefusalCause } from './scaling/obstacles.js';
 import type { SlotLaunch } from './slots/slot-generation.js';
 import type { NodeTags } from './slots/tags.js';
+import type { PoolSpec, RootVolumeSpec } from './spec/spec.js';
 import type { WallMs } from './time.js';
 
 /** The calls that both nodes and fallback functions make. Each method declares a call's fields and its result. */
@@ -185,12 +186,15 @@ export interface LaunchRequest {
   readonly templateId: string;
   readonly templateVersion: number;
   /** The capacity pools that EC2 may choose from, sorted by zone, instance type, and subnet. */
-  readonly overrides: readonly { readonly instanceType: string; readonly subnetId: string; readonly zone: string }[];
+  readonly overrides: readonly (PoolSpec & { readonly volume?: RootVolume })[];
   /** The tags for the instance and the fleet, sorted by key. */
   readonly tags: readonly (readonly [key: string, value: string])[];
   /** Further tags for the fleet alone, because an instance has room for only 50. */
   readonly fleetTags?: LaunchRequest['tags'];
 }
+
+/** An encrypted gp3 volume that takes the place of the launch template's. */
+export type RootVolume = Omit<RootVolumeSpec, 'maxThroughput'>;
 
 /** A `CreateFleet` response with status 200. It can list instances, errors for single pools, both, or neither. */
 export interface LaunchResponse {
@@ -279,6 +283,8 @@ export interface LaunchPlan extends PoolChoice {
   readonly attempt: number;
   /** True if other pools remain to be tried, so that a failure does not count toward the fallback to on-demand. */
   readonly isNarrow: boolean;
+  /** The room for the disk that tasks reserve: see slots/volume.ts. If this is absent, the node has none. */
+  readonly diskGiB?: number;
 }
 
 /** An S3 object as unparsed text. */

@@ -1,4 +1,4 @@
-import { type Duration, aws_ec2 as ec2, Size } from 'aws-cdk-lib';
+import { type Duration, aws_ec2 as ec2, Size, SizeRoundingBehavior } from 'aws-cdk-lib';
 import { type InstanceRequirements, requireGpu } from './instance-requirements.js';
 import { architectureOf, type TaskSize, taskLimit, typesUpTo, vCpusFor } from './instance-sizes.js';
 import type { Workload } from './workload.js';
@@ -128,6 +128,15 @@ export interface CapacityOptions {
   readonly largestTask?: TaskSize;
 
   /**
+   * The most disk that a task may reserve with `--disk`, in whole GiB. It also limits what the tasks of one node reserve
+   * together, and so the cost. The room comes on top of `machine.rootVolumeSize`. With `Scaling.queue`, only the nodes
+   * of such tasks get a larger volume. Otherwise, every node gets this room. A change replaces the nodes.
+   *
+   * @default - tasks cannot reserve disk
+   */
+  readonly maxTaskDisk?: Size;
+
+  /**
    * Processor architecture. It applies to the default instance types, to `requirements`, to `largestTask`, and to the AMI.
    *
    * @default - the architecture of `instanceTypes`, or the `platform` of an image that the CDK builds, or x86-64
@@ -185,6 +194,8 @@ export interface Capacity {
   readonly totalVCpuMax: number | undefined;
   /** The vCPUs of the size that holds `largestTask`. Undefined without that option. */
   readonly largestVCpus: number | undefined;
+  /** It can be a fraction, which the validation reports. */
+  readonly maxTaskDiskGiB: number | undefined;
   readonly overprovision: number;
   readonly schedule: readonly ScheduledCapacity[];
   readonly onDemandBase: number;
@@ -236,6 +247,7 @@ export function resolveCapacity(options: CapacityOptions, workload: Workload, zo
     max: options.max ?? desired,
     totalVCpuMax: options.totalVCpuMax,
     largestVCpus,
+    maxTaskDiskGiB: options.maxTaskDisk?.toGibibytes({ rounding: SizeRoundingBehavior.NONE }),
     overprovision: options.overprovision ?? 0,
     schedule: options.schedule ?? [],
     onDemandBase: options.onDemandBase ?? 0,

@@ -20,7 +20,7 @@ import { Fallback } from './fallback/fallback.js';
 import type { ProofWait } from './fallback/proof.js';
 import { bucketContents, type ChosenTypes, chosenTypes, slotsResource } from './fallback/slots.js';
 import { withImageArchitecture } from './images.js';
-import { type Machine, resolveMachine } from './machine.js';
+import { type Machine, resolveMachine, volumeLimits } from './machine.js';
 import { defaultClusterName, specParameterName } from './names.js';
 import { keepNodePermissions } from './node/former-permissions.js';
 import { allowImageVolumes } from './node/image-volume.js';
@@ -131,8 +131,10 @@ export function chooseInstanceTypes(
 /** Grants the permissions that agents need regardless of their workloads. */
 export function grantAgentPermissions(cluster: OwnCluster, parts: ClusterParts, chosen: ChosenTypes | undefined): void {
   const { agent, capacity, machine, subnets, nodePolicy, fallback } = parts;
-  const typeNames = chosen?.names ?? capacity.types.map((type) => type.toString());
-  const permissions = nodePermissions(cluster, subnets, typeNames, fallback.interruption);
+  const instanceTypes = chosen?.names ?? capacity.types.map((type) => type.toString());
+  const { maxTaskDiskGiB } = capacity;
+  const volume = maxTaskDiskGiB === undefined ? undefined : volumeLimits(machine, maxTaskDiskGiB);
+  const permissions = nodePermissions(cluster, subnets, { instanceTypes, volume }, fallback.interruption);
   addPermissions(nodePolicy, ...permissions, agent.permission);
   keepNodePermissions(cluster, nodePolicy, permissions);
   const { workloadLogGroup } = cluster._props;

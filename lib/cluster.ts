@@ -12,7 +12,6 @@ import {
   type aws_ssm as ssm,
 } from 'aws-cdk-lib';
 import { Construct } from 'constructs';
-import type { Capacity } from './capacity.js';
 import {
   addLifecycleResources,
   allowVolumeKey,
@@ -144,7 +143,7 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
     const nodes = resolveNodeSettings(this, props, subnets.length);
     this.#largestVCpus = nodes.capacity.largestVCpus;
     this.launchTemplate = this.#createLaunchTemplate(nodes);
-    this.specParameter = createSpecParameter(this, () => this.#spec(nodes.capacity, subnets));
+    this.specParameter = createSpecParameter(this, () => this.#spec(nodes, subnets));
     publishAttributes(this, this);
     this.#policy = createNodePolicy(this);
     this.#deployment = new Deployment(this, this.#policy);
@@ -163,7 +162,7 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
     this.#targetPermissions = new TargetPermissions(this.#policy, launcherPolicies(fallback), this.#reconcilerPolicy);
     this.#access = new WorkloadAccess(this, this.#policy);
     this.#variables = new StoredVariables(this, this.#policy, fallback.lifecycle, () =>
-      specFits(Stack.of(this), this.#spec(nodes.capacity, subnets), nodes.capacity),
+      specFits(Stack.of(this), this.#spec(nodes, subnets), nodes.capacity),
     );
 
     // Scaling, the first workload, and the resources that start and delete the cluster.
@@ -176,22 +175,23 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
     // Monitoring and validation.
     this.#metrics = main.targetGroup === undefined ? undefined : new ClusterMetrics(main.targetGroup);
     this.#fallbackMetrics = new FallbackMetrics(this.clusterName);
-    this.#watch(nodes.capacity, subnets, fallback);
+    this.#watch(nodes, subnets, fallback);
   }
 
-  #createLaunchTemplate({ agent, machine }: NodeSettings): ec2.LaunchTemplate {
+  #createLaunchTemplate(nodes: NodeSettings): ec2.LaunchTemplate {
     return nodeLaunchTemplate(this, {
-      ...machine,
+      ...nodes.machine,
       cluster: this.clusterName,
       role: this.role,
       securityGroup: this.securityGroup,
       // This runs at synth, when the interruption function exists.
-      userData: () => this.#boot.userData(this, agent, machine, this.#interruption.handler.functionName),
+      userData: () => this.#boot.userData(this, nodes, this.#interruption.handler.functionName),
     });
   }
 
   /** Creates the alarms and the dashboard, and validates the cluster at synth. */
-  #watch(capacity: Capacity, subnets: readonly ec2.ISubnet[], functions: Fallback): void {
+  #watch(nodes: NodeSettings, subnets: readonly ec2.ISubnet[], functions: Fallback): void {
+    const { capacity, machine } = nodes;
     const props = this._props;
     const watched = {
       desired: props.scaling === undefined ? capacity.desired : undefined,
@@ -208,12 +208,13 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
     validateCluster(this, {
       props,
       capacity,
+      machine,
       subnets,
       workloads: this._workloads,
       registered: this.#registered,
       scaling: this.#scaling,
       deployment: this.#deployment,
-      spec: () => this.#spec(capacity, subnets),
+      spec: () => this.#spec(nodes, subnets),
     });
   }
 
@@ -345,10 +346,11 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
     return bound;
   }
 
-  #spec(capacity: Capacity, subnets: readonly ec2.ISubnet[]): string {
+  #spec({ capacity, machine }: NodeSettings, subnets: readonly ec2.ISubnet[]): string {
     return specJson(Stack.of(this), {
       cluster: this.clusterName,
       capacity,
+      machine,
       scaling: writtenScaling(this.#scaling, capacity, this._workloads),
       chosenTypes: this.#chosenTypes?.json,
       launchTemplate: this.launchTemplate,

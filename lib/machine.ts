@@ -1,4 +1,5 @@
 import { aws_ec2 as ec2, type aws_kms as kms, Size, SizeRoundingBehavior } from 'aws-cdk-lib';
+import type { RootVolumeSpec } from '../core/spec/spec.js';
 import type { Capacity } from './capacity.js';
 import { gpuMemoryMiB } from './validation/gpu-memory.js';
 import type { Workload } from './workload.js';
@@ -36,7 +37,7 @@ export interface MachineOptions {
    * Throughput of the root volume per second, from 125 MiB to 2,000 MiB. Raise it to unpack images and read models
    * faster at startup. AWS charges for more than 125 MiB.
    *
-   * @default - 125 MiB; with GPUs 500 MiB
+   * @default - 125 MiB; with GPUs 500 MiB; a node with room for `--disk` gets 32 MiB for each vCPU if that is more, up to 1,000 MiB
    */
   readonly rootVolumeThroughput?: Size;
   /**
@@ -100,6 +101,8 @@ export interface Machine extends Required<Omit<MachineOptions, 'volumeKey' | 'pr
   readonly proxy: ProxyOptions | undefined;
   /** Size of the second volume of `imageSnapshots`. It also holds what containers write, such as downloaded weights. */
   readonly imageVolumeSize: Size;
+  /** The most MiB/s that a node gets if its tasks reserve disk. */
+  readonly maxThroughput: number;
 }
 
 /** Operations per second that a gp3 volume needs for each MiB/s of throughput. */
@@ -139,12 +142,48 @@ function volumeSizes(
   return { rootVolumeSize, imageVolumeSize: Size.gibibytes(Math.max(needed, rootVolumeSize.toGibibytes() - system)) };
 }
 
+/** Few tasks move more data, and each further 1,000 MiB/s would cost $60 a month. */
+const MAX_DEFAULT_THROUGHPUT = 1_000;
+
+/** What the app has set applies to every node. A launch that exceeded it would cost more than the user has agreed to. */
+function maxThroughput({ rootVolumeThroughput, rootVolumeIops = Number.POSITIVE_INFINITY }: MachineOptions): number {
+  return (
+    rootVolumeThroughput?.toMebibytes() ?? Math.min(MAX_DEFAULT_THROUGHPUT, Math.floor(rootVolumeIops / IOPS_PER_MIB))
+  );
+}
+
+/** Describes the volume of the launch template, for the launches that enlarge it. */
+export const rootVolumeSpec = (machine: Machine): RootVolumeSpec => ({
+  deviceName: machine.rootDeviceName,
+  sizeGiB: machine.rootVolumeSize.toGibibytes(),
+  iops: machine.rootVolumeIops,
+  throughput: machine.rootVolumeThroughput.toMebibytes(),
+  maxThroughput: machine.maxThroughput,
+  ...(machine.volumeKey && { keyId: machine.volumeKey.keyArn }),
+});
+
+/** The most that a launch of the cluster asks for. */
+export interface VolumeLimits {
+  readonly sizeGiB: number;
+  readonly iops: number;
+  readonly throughput: number;
+}
+
+export function volumeLimits(machine: Machine, maxTaskDiskGiB: number): VolumeLimits {
+  const throughput = Math.max(machine.maxThroughput, machine.rootVolumeThroughput.toMebibytes());
+  const iops = Math.max(machine.rootVolumeIops, IOPS_PER_MIB * throughput);
+  // The file system gets 2%, as in core/slots/volume.ts. With less, IAM would deny nodes the largest launches.
+  const sizeGiB = machine.rootVolumeSize.toGibibytes() + maxTaskDiskGiB + Math.ceil((maxTaskDiskGiB * 2) / 100);
+  return { sizeGiB, iops, throughput };
+}
+
 export function resolveMachine(options: MachineOptions, capacity: Capacity, workload: Workload): Machine {
   const { architecture, gpu } = capacity;
   const throughput = options.rootVolumeThroughput ?? Size.mebibytes(gpu ? 500 : 125);
   return {
     rootVolumeThroughput: throughput,
     rootVolumeIops: options.rootVolumeIops ?? Math.max(gpu ? 4_000 : 3_000, throughput.toMebibytes() * IOPS_PER_MIB),
+    maxThroughput: maxThroughput(options),
     volumeKey: options.volumeKey,
     image: options.image ?? (gpu ? gpuImage(architecture) : plainImage(architecture)),
     ...volumeSizes(options, capacity, workload),

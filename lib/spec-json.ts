@@ -16,6 +16,7 @@ import {
 import type { DeploymentSpec, LaunchSpec, PolicySpec, PoolSpec, Spec } from '../core/spec/spec.js';
 import type { Capacity } from './capacity.js';
 import type { FailoverOptions } from './failover.js';
+import { type Machine, rootVolumeSpec } from './machine.js';
 import { GOSSIP_PORT } from './names.js';
 import type { WrittenScaling } from './scaling.js';
 import type { Open, WrittenWorkload } from './workload.js';
@@ -29,6 +30,7 @@ interface WrittenLaunch extends Omit<LaunchSpec, 'pools'> {
 export interface WrittenSpec {
   readonly cluster: string;
   readonly capacity: Capacity;
+  readonly machine: Machine;
   /** Undefined: the number of nodes is fixed. */
   readonly scaling: WrittenScaling | undefined;
   /** A token for a JSON list of types that EC2 selects at deployment. Undefined: use the types in `capacity`. */
@@ -48,6 +50,7 @@ export interface WrittenSpec {
 /** Returns the spec as JSON, with tokens for values that are known only at deployment. */
 export function specJson(stack: Stack, spec: WrittenSpec): string {
   const { capacity, failover } = spec;
+  const { maxTaskDiskGiB } = capacity;
   const policy: Open<PolicySpec> = {
     rebalance: failover.rebalance?._inSpec,
     drainMs: failover.drainTime?.toMilliseconds(),
@@ -82,6 +85,7 @@ export function specJson(stack: Stack, spec: WrittenSpec): string {
       onDemandBase: capacity.onDemandBase,
       ...(capacity.balanceZones ? {} : { balanceZones: false }),
       ...(capacity.maxNodeAge && { maxNodeAgeMs: capacity.maxNodeAge.toMilliseconds() }),
+      ...(maxTaskDiskGiB !== undefined && { maxTaskDiskGiB, rootVolume: rootVolumeSpec(spec.machine) }),
     },
     workloads: spec.workloads,
     policy,

@@ -55,6 +55,7 @@ const FIELD_LIMITS: Readonly<Record<string, number>> = {
   // The capacity tells how many instance types a token stands for.
   instanceTypes: 0,
   secretId: ATTRIBUTE.most,
+  keyId: ATTRIBUTE.most,
   roleArn: ATTRIBUTE.most,
   credentialsArn: ATTRIBUTE.most,
   image: 500,

@@ -10,7 +10,7 @@ import { FORMAT } from '../formats.js';
 import type { Result } from '../result.js';
 import { type Field, optional, orNull, read } from '../spec/field.js';
 import { hasPool, isCurrent, rememberDigest } from '../spec/revision.js';
-import { LAUNCH, POOL, type PoolSpec, type Spec } from '../spec/spec.js';
+import { LAUNCH, POOL, type PoolSpec, type RootVolumeSpec, type Spec } from '../spec/spec.js';
 import { readWorkload } from '../spec/workloads.js';
 import type { WallMs } from '../time.js';
 import { line, name, type Rollout, rolloutIn, specVersion, time } from './rollout-format.js';
@@ -25,6 +25,8 @@ export interface ProvenVersion {
   readonly templateId: string;
   readonly templateVersion: number;
   readonly templateDigest: string | null;
+  /** The root volume of its template. This is absent if its spec did not describe it. */
+  readonly rootVolume?: RootVolumeSpec;
   /** The instance types that fit its machine image. */
   readonly instanceTypes: readonly string[];
   /** The subnets of the spec at that time. Absent: unknown. */
@@ -183,8 +185,9 @@ function versionIn(field: Field): ProvenVersion {
   workloadsIn(field.at('workloads'));
   const { instanceType, zone, subnetId } = POOL;
   return {
-    ...field.rest('subnets', 'pool', 'isDormant', 'isRollback'),
+    ...field.rest('subnets', 'pool', 'isDormant', 'isRollback', 'rootVolume'),
     ...field.fields({
+      rootVolume: LAUNCH.rootVolume,
       subnets: optional((subnets) => subnets.list(1, 300).map((subnet) => subnet.fields({ zone, subnetId }))),
       isDormant: optional((flag) => flag.boolean(false)),
       isRollback: optional((flag) => flag.boolean(false)),

@@ -33,9 +33,16 @@ export function provenSpec(spec: Spec, record: ReleaseRecord | null): Spec {
   const former = formerVersion(spec, record);
   if (former === null) return withoutAvoidedZones(spec, record);
   const { templateDigest: _, ...launch } = spec.launch;
-  const { templateVersion, templateDigest } = former;
+  // The new volume may be the very change that fails, for example with a key that EC2 cannot use.
+  const { templateVersion, templateDigest, rootVolume } = former;
   const pools = poolsFor(former, spec.launch);
-  const proven = { ...launch, templateVersion, ...(templateDigest && { templateDigest }), pools };
+  const proven = {
+    ...launch,
+    templateVersion,
+    ...(templateDigest && { templateDigest }),
+    ...(rootVolume && { rootVolume }),
+    pools,
+  };
   return withoutAvoidedZones({ ...spec, launch: proven }, record);
 }
 

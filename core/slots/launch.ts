@@ -8,6 +8,7 @@ import {
   isDenied,
   isNotOffered,
   isUnfulfillable,
+  type LaunchPlan,
   type LaunchRequest,
   type LaunchResponse,
   type PoolChoice,
@@ -21,6 +22,7 @@ import { ofTypes, poolsIn } from './pools.js';
 import type { ReplacementReason } from './replacement-reasons.js';
 import { type SlotGeneration, type SlotLaunch, slotLabel } from './slot-generation.js';
 import { POOLS_TAG, TAG } from './tags.js';
+import { allowedDisk, diskOfSlot, volumeFor } from './volume.js';
 
 export type CapacityType = 'spot' | 'on-demand';
 
@@ -40,19 +42,23 @@ export const ALLOCATION_STRATEGY = {
  *
  * @param capacityType differs from the default only for an on-demand request. It is not part of the token, so if two
  *   callers disagree, the second one gets a mismatch error instead of a second node.
- * @param choice the pools to ask for, or null for all that suit the slot's size
+ * @param choice the pools and the disk to ask for, or null for all pools that suit the slot's size, and the slot's disk
  */
 export function launchRequest(
   spec: Spec,
   slotLaunch: SlotLaunch,
   capacityType: CapacityType = regularCapacityType(spec, slotLaunch),
-  choice: PoolChoice | null = null,
+  choice: (PoolChoice & Pick<LaunchPlan, 'diskGiB'>) | null = null,
 ): LaunchRequest {
   const { pools } = spec.launch;
   const chosen = choice === null ? [] : poolsIn(choice, pools);
+  const diskGiB = allowedDisk(spec.launch, choice === null ? diskOfSlot(spec, slotLaunch.slot) : (choice.diskGiB ?? 0));
   // The choice can come from a caller with another version of the spec, and match no pool of this one.
   const overrides = (chosen.length > 0 ? chosen : ofTypes(pools, typesOfSlot(spec, slotLaunch.slot)?.at(-1)))
-    .map(({ instanceType, subnetId, zone }) => ({ instanceType, subnetId, zone }))
+    .map(({ instanceType, subnetId, zone }) => {
+      const volume = volumeFor(spec.launch, instanceType, diskGiB);
+      return { instanceType, subnetId, zone, ...(volume && { volume }) };
+    })
     .sort(comparePools);
   const token = launchToken(spec.cluster, spec.clusterUid, slotLaunch);
   const tags: [string, string][] = [
@@ -67,6 +73,7 @@ export function launchRequest(
   ];
   if (spec.launch.templateDigest !== undefined) tags.push([TAG.templateDigest, spec.launch.templateDigest]);
   if (spec.launch.trial !== undefined) tags.push([TAG.trial, spec.launch.trial]);
+  if (diskGiB > 0) tags.push([TAG.disk, String(diskGiB)]);
   // EC2 need not compare the zones of two requests with one token. With this tag, they also differ in something else.
   const poolsTag = [POOLS_TAG, hash32(JSON.stringify(overrides)).toString(36)] as const;
   return {

@@ -17,6 +17,7 @@ import { choosePools, ofTypes, type PoolFacts, poolsIn, type WantedNode } from '
 import type { Provisioning } from './provisioning-state.js';
 import { currentAnswers, isAbandoned, refusalFor } from './refusal.js';
 import type { SlotLaunch } from './slot-generation.js';
+import { diskOfSlot } from './volume.js';
 
 /** A plan counts only for the attempt that it names, because release 0.3.0 copies it into later records. */
 export const planFor = (plan: LaunchPlan | null | undefined, { generation, attempt }: SlotLaunch): LaunchPlan | null =>
@@ -62,7 +63,10 @@ export function planAttempt(
   const [choice] = round.choices;
   if (choice === undefined) return { ...state, stage: 'over' };
   const isNarrow = round.choices.length > 1 || round.isMove;
-  return { ...state, round, plan: { generation, attempt, ...withoutLacking(choice, state, spec), isNarrow } };
+  // The size record can change during an attempt. Without the disk in the plan, a retry would send another request.
+  const diskGiB = diskOfSlot(spec, slot);
+  const plan = { generation, attempt, ...withoutLacking(choice, state, spec), isNarrow };
+  return { ...state, round, plan: diskGiB === 0 ? plan : { ...plan, diskGiB } };
 }
 
 /** A choice with nothing but lacking types stays as it is, and then fails like one that its zones do not offer. */

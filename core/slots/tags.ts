@@ -32,6 +32,8 @@ export const TAG = {
    * nodes run the last version that worked (see release/versions.ts).
    */
   trial: 'synkti:trial',
+  /** The GiB that tasks may reserve on the node's root volume. A node with the volume of the launch template lacks it. */
+  disk: 'synkti:disk-gib',
 
   // The node writes these tags itself. A tag that is empty or absent has nothing to report.
   /** The node's phase, which tells the fallback functions whether the node has handled an event. */
@@ -185,6 +187,11 @@ export const loadFromTag = (text: string | undefined): readonly MeasuredLoad[] =
     return metric === undefined ? [] : { metric, perNode: Number(value) };
   });
 
+function diskFromTags(tags: Tags): { readonly diskGiB?: number } {
+  const diskGiB = wholeNumber(tags[TAG.disk]);
+  return diskGiB === null ? {} : { diskGiB };
+}
+
 /** Parses all tags of a node. A field is null, or an empty list, if its tag is missing or invalid. */
 export const readNodeTags = (tags: Tags, nowMs: WallMs) => ({
   slotLaunch: launchFromTags(tags),
@@ -193,6 +200,7 @@ export const readNodeTags = (tags: Tags, nowMs: WallMs) => ({
   templateVersion: Number(tags[TAG.template]) || null,
   templateDigest: tags[TAG.templateDigest] ?? null,
   trial: tags[TAG.trial] ?? null,
+  ...diskFromTags(tags),
   phase: phaseFromTags(tags),
   progress: progressFromTags(tags),
   blockedDisruption: tags[TAG.blockedDisruption] || null,

@@ -45,10 +45,14 @@ function checkScaling({ targets }: ScalingSpec, workloads: readonly WorkloadSpec
   }
 }
 
-const launch = (field: Field): LaunchSpec => ({
-  ...field.fields(LAUNCH),
-  pools: field.at('instanceTypes').absent ? pools(field.at('pools')) : everyPool(field),
-});
+function launch(field: Field): LaunchSpec {
+  const found = field.fields(LAUNCH);
+  // No launch could make the room, so tasks that reserve disk would wait forever.
+  if (found.maxTaskDiskGiB !== undefined && found.rootVolume === undefined) {
+    throw new Problem(`${field.name} has maxTaskDiskGiB, but no rootVolume. Set both or neither.`);
+  }
+  return { ...found, pools: field.at('instanceTypes').absent ? pools(field.at('pools')) : everyPool(field) };
+}
 
 const pools = (field: Field): readonly PoolSpec[] =>
   consistent(

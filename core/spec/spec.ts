@@ -38,6 +38,24 @@ export const POOL = {
 
 export interface PoolSpec extends ReadBy<typeof POOL> {}
 
+/** The largest gp3 volume. */
+const MAX_VOLUME_GIB = 65_536;
+
+/** The encrypted gp3 volume of the launch template. A launch that enlarges it repeats every field: see slots/volume.ts. */
+const ROOT_VOLUME = {
+  deviceName: (field) => field.text(/^[\w/.-]{1,64}$/, 'a device name such as /dev/xvda'),
+  sizeGiB: (field) => field.integer(1, MAX_VOLUME_GIB),
+  iops: (field) => field.integer(3_000, 80_000),
+  /** In MiB/s. */
+  throughput: (field) => field.integer(125, 2_000),
+  /** The throughput of an enlarged volume follows the instance type, up to this limit. */
+  maxThroughput: (field) => field.integer(125, 2_000),
+  /** The ARN of the KMS key. If it is absent, the account's default key encrypts the volume. */
+  keyId: optional((field) => field.text(/^\S{1,2048}$/, 'the ARN of a KMS key')),
+} satisfies Readers;
+
+export interface RootVolumeSpec extends ReadBy<typeof ROOT_VOLUME> {}
+
 export const LAUNCH = {
   /** `lt-...`. */
   templateId: (field) => field.text(/^lt-[0-9a-f]{8,17}$/, 'the ID of a launch template (lt-...)'),
@@ -60,6 +78,10 @@ export const LAUNCH = {
   balanceZones: optional((field) => field.boolean(true)),
   /** The reconciler replaces nodes that are older. Absent: there is no limit. */
   maxNodeAgeMs: optional((field) => field.integer(1, Number.MAX_SAFE_INTEGER)),
+  /** The most disk that one task, or all tasks of a node together, may reserve. If it is absent, they may reserve none. */
+  maxTaskDiskGiB: optional((field) => field.integer(1, MAX_VOLUME_GIB)),
+  /** This is present only together with `maxTaskDiskGiB`. */
+  rootVolume: optional((field): RootVolumeSpec => field.fields(ROOT_VOLUME)),
 } satisfies Readers;
 
 export interface LaunchSpec extends ReadBy<typeof LAUNCH> {

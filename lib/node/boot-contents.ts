@@ -1,8 +1,7 @@
 import { Duration, Stack, type aws_s3 as s3 } from 'aws-cdk-lib';
 import { Construct } from 'constructs';
-import type { AgentAsset } from '../bundles.js';
+import type { NodeSettings } from '../cluster-phases.js';
 import { ecrLocation, importRepository } from '../images.js';
-import type { Machine } from '../machine.js';
 import type { OwnCluster } from '../own-cluster.js';
 import type { Permission } from '../policy.js';
 import { keepVersions } from '../storage.js';
@@ -54,7 +53,7 @@ export class BootContents {
   }
 
   /** @param interruptionFunction the name of the function that nodes ask for a replacement */
-  userData(cluster: OwnCluster, agent: AgentAsset, machine: Machine, interruptionFunction: string): string {
+  userData(cluster: OwnCluster, { agent, capacity, machine }: NodeSettings, interruptionFunction: string): string {
     const { _props: props, _workloads: workloads } = cluster;
     const stopTimeouts = workloads.map((workload) => workload._stopTimeout ?? Duration.seconds(30));
     const drain = props.failover?.drainTime ?? Duration.minutes(2);
@@ -63,6 +62,8 @@ export class BootContents {
       agent,
       region: Stack.of(cluster).region,
       needsDocker: workloads.some((workload) => workload.isContainer),
+      hasGpus: capacity.gpu,
+      maxTaskDiskGiB: capacity.maxTaskDiskGiB,
       hasRoles: workloads.some(({ _options, _access }) => _options.role !== undefined || _access.length > 0),
       taskUsers: usersOfNode(workloads.flatMap((workload) => workload._taskUsers ?? [])),
       files: this.#files,

@@ -22,15 +22,20 @@ const TYPE_LENGTH = 22;
 /** The aspects that add permissions come first, and those that only read, such as cdk-nag, come later. */
 const PRIORITY = AspectPriority.READONLY - 1;
 
+/** The former version may have other instance types, or a larger volume. */
+const LIMITS = ['LaunchInstance', 'LaunchVolume'];
+
 const statementsOf = ({ document }: iam.Policy): readonly Statement[] => document.toJSON().Statement;
 
 /**
  * Keeps the permissions for the workloads, and those that the app grants to the cluster.
  *
- * @param common the permissions in `policy` that all versions have, except for the list of instance types
+ * @param common the permissions in `policy` that all versions have, except for the limits of a launch
  */
 export function keepNodePermissions(cluster: OwnCluster, policy: iam.Policy, common: readonly Permission[]): void {
-  const constant = new Set(common.flatMap(({ statement: { sid } }) => (sid === 'LaunchInstance' ? [] : (sid ?? []))));
+  const constant = new Set(
+    common.flatMap(({ statement: { sid } }) => sid ?? []).filter((sid) => !LIMITS.includes(sid)),
+  );
   // A denial that the new version removes must not keep it from proving itself.
   const isCopied = ({ Sid = '', Effect }: Statement): boolean => Effect === 'Allow' && !constant.has(Sid);
   const sources = (): iam.Policy[] => [

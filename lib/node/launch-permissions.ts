@@ -5,22 +5,30 @@
 import { type aws_ec2 as ec2, Stack } from 'aws-cdk-lib';
 import type { Construct } from 'constructs';
 import { resolveCapacity } from '../capacity.js';
+import type { VolumeLimits } from '../machine.js';
 import { specParameterName, TAG_CLUSTER, TAG_CLUSTER_UID } from '../names.js';
 import type { OwnCluster } from '../own-cluster.js';
 import { allow, type Permission } from '../policy.js';
 import { clusterUid } from '../spec-json.js';
 
+/** What the role of the nodes may launch. */
+export interface LaunchLimits {
+  readonly instanceTypes: readonly string[];
+  /** This is undefined unless launches choose their volume. */
+  readonly volume: VolumeLimits | undefined;
+}
+
 /**
  * @param reads additional read actions of EC2
- * @param instanceTypes the only types that the role may launch; undefined: any
+ * @param limits undefined: the role may launch any type and any volume
  */
 export const launchPermissions = (
   cluster: OwnCluster,
   subnets: readonly ec2.ISubnet[],
   reads: readonly string[] = [],
-  instanceTypes?: readonly string[],
+  limits?: LaunchLimits,
 ): readonly Permission[] => [
-  ...startPermissions(cluster, subnets, instanceTypes),
+  ...startPermissions(cluster, subnets, limits),
   ...newNodePermissions(cluster),
   ...spotRolePermissions(cluster),
   allow('DescribeResources', ['ec2:DescribeInstances', 'ec2:DescribeInstanceTypeOfferings', ...reads], ['*'], {
@@ -49,7 +57,7 @@ export const snapshotArn = (cluster: OwnCluster): string =>
  * Launches with `CreateFleet`. EC2 checks its own permission for each resource, and then `ec2:RunInstances` for each
  * launch of the fleet. AWS does not document which condition keys of the template the first check has.
  *
- * @param instanceTypes nodes may launch only these types, and only with the image and the security group of the
+ * @param limits nodes may launch only within them, and only with the image and the security group of the
  *   template. Undefined: no limits. Functions have none, because no workload can use their roles, and they launch nodes
  *   if EC2 denies that to the nodes.
  * @see https://docs.aws.amazon.com/service-authorization/latest/reference/list_amazonec2.html
@@ -57,13 +65,14 @@ export const snapshotArn = (cluster: OwnCluster): string =>
 function startPermissions(
   cluster: OwnCluster,
   subnets: readonly ec2.ISubnet[],
-  instanceTypes?: readonly string[],
+  limits?: LaunchLimits,
 ): readonly Permission[] {
+  const { instanceTypes, volume: largest } = limits ?? {};
   const template = ec2Arn(cluster, 'launch-template', cluster.launchTemplate.launchTemplateId ?? '');
   const [instance, networkInterface, volume] = ['instance', 'network-interface', 'volume'].map((kind) =>
     ec2Arn(cluster, kind, '*'),
   ) as [string, string, string];
-  const places = [template, ...subnets.map(({ subnetId }) => ec2Arn(cluster, 'subnet', subnetId)), volume];
+  const places = [template, ...subnets.map(({ subnetId }) => ec2Arn(cluster, 'subnet', subnetId))];
   const groups = cluster.launchTemplate.connections.securityGroups.map(({ securityGroupId }) => securityGroupId);
   const ofTemplate = [...groups.map((id) => ec2Arn(cluster, 'security-group', id)), imageArn(cluster)];
   const tags = tagsOf(cluster, 'aws:RequestTag');
@@ -76,7 +85,7 @@ function startPermissions(
   };
   return [
     allow('CreateFleet', ['ec2:CreateFleet'], [ec2Arn(cluster, 'fleet', '*'), instance], tagged),
-    allow('UseForFleet', ['ec2:CreateFleet'], [...places, networkInterface, ...ofTemplate], { wildcards }),
+    allow('UseForFleet', ['ec2:CreateFleet'], [...places, volume, networkInterface, ...ofTemplate], { wildcards }),
     allow('LaunchInstance', ['ec2:RunInstances'], [instance], {
       wildcards,
       conditions: { StringEquals: { ...tags, ...types } },
@@ -87,11 +96,29 @@ function startPermissions(
       wildcards,
       ...(instanceTypes && { conditions: fromTemplate }),
     }),
-    allow('UseForLaunch', ['ec2:RunInstances'], [...places, ec2Arn(cluster, 'spot-instances-request', '*')], {
-      wildcards,
-    }),
+    allow(
+      'UseForLaunch',
+      ['ec2:RunInstances'],
+      [...places, ...(largest ? [] : [volume]), ec2Arn(cluster, 'spot-instances-request', '*')],
+      {
+        wildcards,
+      },
+    ),
+    ...(largest
+      ? [allow('LaunchVolume', ['ec2:RunInstances'], [volume], { wildcards, conditions: within(largest) })]
+      : []),
   ];
 }
+
+/** AWS documents these keys for `RunInstances`, but not that a fleet passes them on. Their absence must deny no launch. */
+const within = ({ sizeGiB, iops, throughput }: VolumeLimits): Record<string, unknown> => ({
+  NumericLessThanEqualsIfExists: {
+    'ec2:VolumeSize': String(sizeGiB),
+    'ec2:VolumeIops': String(iops),
+    'ec2:VolumeThroughput': String(throughput),
+  },
+  BoolIfExists: { 'ec2:Encrypted': 'true' },
+});
 
 /** Nodes and functions need the same permissions for the tags and the role of a new node. */
 const newNodePermissions = (cluster: OwnCluster): readonly Permission[] => [

@@ -8,16 +8,16 @@ import type { FallbackFunction } from '../fallback/function.js';
 import { OWN_TAGS } from '../names.js';
 import type { OwnCluster } from '../own-cluster.js';
 import { addPermissions, allow, type Permission } from '../policy.js';
-import { ec2Arn, launchPermissions } from './launch-permissions.js';
+import { ec2Arn, type LaunchLimits, launchPermissions } from './launch-permissions.js';
 
 /** Permissions of every node, for all types of workloads. */
 export const nodePermissions = (
   cluster: OwnCluster,
   subnets: readonly ec2.ISubnet[],
-  instanceTypes: readonly string[],
+  limits: LaunchLimits,
   interruption: FallbackFunction,
 ): readonly Permission[] => [
-  ...launchPermissions(cluster, subnets, ['ec2:DescribeInstanceStatus'], instanceTypes),
+  ...launchPermissions(cluster, subnets, ['ec2:DescribeInstanceStatus'], limits),
   ...ownInstancePermissions(cluster),
   ...receiveDrainPermissions(cluster),
   allow(

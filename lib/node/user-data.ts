@@ -10,6 +10,9 @@ export interface NodeSetup extends FirstSteps {
   readonly agent: AgentAsset;
   readonly region: string;
   readonly needsDocker: boolean;
+  /** Whether any of the instance types has a GPU. */
+  readonly hasGpus: boolean;
+  readonly maxTaskDiskGiB: number | undefined;
   /** Whether a workload has a role of its own. */
   readonly hasRoles: boolean;
   /** Undefined if tasks cannot be processes. */
@@ -44,6 +47,8 @@ export interface NodeFiles {
 export function nodeUserData(setup: NodeSetup): string {
   return [
     '#!/bin/bash',
+    // A change of the limit must replace the nodes. Those of a cluster of a fixed size would otherwise never get the room.
+    ...(setup.maxTaskDiskGiB === undefined ? [] : [`# maxTaskDisk: ${setup.maxTaskDiskGiB} GiB`]),
     'set -Eeuo pipefail',
     ...reportFailures(setup),
     'retry() { local s; for s in 3 6 9 12; do "$@" && return; sleep $s; done; "$@"; }',
@@ -134,6 +139,12 @@ const installAgent = (setup: NodeSetup): readonly string[] => [
   ...(setup.taskUsers === undefined ? [] : createTaskUsers(setup.taskUsers)),
 ];
 
+/**
+ * CUDA loads the module `nvidia-uvm` with a setuid program, which `NoNewPrivileges` disables for all that the agent starts.
+ * So this runs as root (`+`), also after a reboot. A node without a GPU or without that program must still start (`-`).
+ */
+const LOAD_UVM = 'ExecStartPre=-+/bin/timeout 30 nvidia-modprobe -u -c 0';
+
 /** Restarts after two seconds. After the fifth failure in five minutes, the node terminates. */
 const agentUnit = (setup: NodeSetup): readonly string[] => [
   '[Unit]',
@@ -145,6 +156,7 @@ const agentUnit = (setup: NodeSetup): readonly string[] => [
   ...(setup.keepBrokenNodes ? [] : ['OnFailure=synkti-terminate.service']),
   '[Service]',
   'User=synkti',
+  ...(setup.hasGpus ? [LOAD_UVM] : []),
   'ExecStart=/usr/local/bin/synkti-node --max-semi-space-size=1 --no-opt --expose-gc /opt/synkti/agent.mjs',
   // V8 needs 12 MB to compile the agent, in blocks of 32 KiB. glibc always returns blocks from this size on to the system,
   // and smaller ones only by chance. The agent hides the variable from workloads (agent/main.ts).
@@ -177,9 +189,8 @@ const agentUnit = (setup: NodeSetup): readonly string[] => [
   'WantedBy=multi-user.target',
 ];
 
+/** It has no description, because an app whose user data just fitted with an earlier release must still fit. */
 const terminateUnit: readonly string[] = [
-  '[Unit]',
-  'Description=Terminate this node, because the Synkti agent cannot run',
   '[Service]',
   'Type=oneshot',
   // The last line of the agent. systemd turns `$$` into `$`.

@@ -60,6 +60,7 @@ const capacity = objectOf<CapacityOptions>(
     instanceTypes,
     requirements,
     largestTask: objectOf<TaskSize>({ cpus: required(number), memory: required(size) }),
+    maxTaskDisk: size,
     totalVCpuMax: number,
     architecture: { what: 'an ec2.InstanceArchitecture', accepts: (value) => value === 'x86_64' || value === 'arm64' },
     onDemandBase: number,

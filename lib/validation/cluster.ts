@@ -16,6 +16,7 @@ import { failoverDefaults, type Scaling } from '../scaling.js';
 import { specSizeProblems } from '../spec-size.js';
 import { balancerAccessProblems } from './balancer-access.js';
 import { deploymentProblems } from './deployment.js';
+import { diskProblems, mappingProblems } from './disk.js';
 import { endpointProblems } from './endpoints.js';
 import type { Facts } from './facts.js';
 import { counted, type Finding, report } from './finding.js';
@@ -44,7 +45,7 @@ const TOKEN_LENGTH = 30;
 export function validateCluster(cluster: OwnCluster, facts: Facts): void {
   const template = cluster.launchTemplate.node.defaultChild;
   const visit = (node: IConstruct): void => {
-    if (node === template) report(cluster, templateProblems(cluster));
+    if (node === template) report(cluster, templateProblems(cluster, facts));
     if (node === cluster) report(cluster, problems(cluster, facts));
   };
   Aspects.of(cluster).add({ visit }, { priority: AspectPriority.READONLY });
@@ -55,6 +56,7 @@ function* problems(cluster: OwnCluster, facts: Facts): Generator<Finding> {
   yield* nameProblems(cluster);
   yield* capacityProblems(cluster, facts);
   yield* sizeProblems(facts);
+  yield* diskProblems(facts);
   yield* subnetProblems(cluster, facts);
   yield* endpointProblems(cluster, facts);
   yield* machineProblems(cluster, facts);
@@ -149,7 +151,7 @@ function* machineProblems(cluster: OwnCluster, { props, capacity }: Facts): Gene
 }
 
 /** Checks properties that a user can add to the launch template with an escape hatch. */
-function* templateProblems(cluster: OwnCluster): Generator<Finding> {
+function* templateProblems(cluster: OwnCluster, { capacity, machine }: Facts): Generator<Finding> {
   const resource = cluster.launchTemplate.node.defaultChild as ec2.CfnLaunchTemplate;
   const rendered = Stack.of(cluster).resolve(resource._toCloudFormation()) as {
     Resources: Record<string, { Properties: { LaunchTemplateData: TemplateData } }>;
@@ -162,6 +164,8 @@ function* templateProblems(cluster: OwnCluster): Generator<Finding> {
     ];
   }
   for (const { Ebs } of data?.BlockDeviceMappings ?? []) yield* volumeProblems(Ebs);
+  const choosesVolume = capacity.maxTaskDiskGiB !== undefined;
+  if (choosesVolume) yield* mappingProblems(Stack.of(cluster), machine, data?.BlockDeviceMappings ?? []);
   const userData = lengthOf(data?.UserData?.['Fn::Base64'] ?? '');
   if (userData > USER_DATA_LIMIT) {
     yield `The boot script of the nodes has about ${userData} bytes, but EC2 allows ${USER_DATA_LIMIT} bytes of user data. It has lines for each entry in files and for each image. Use fewer entries, for example one folder instead of many files.`;
@@ -169,8 +173,10 @@ function* templateProblems(cluster: OwnCluster): Generator<Finding> {
   const keys = (data?.TagSpecifications ?? [])
     .filter((specification) => specification.ResourceType === 'instance')
     .flatMap(({ Tags }) => Tags.map(({ Key }) => Key));
-  if (keys.length > MAX_TAGS) {
-    yield `The app adds ${keys.length} tags to each node, but EC2 allows 50, and Synkti needs ${50 - MAX_TAGS}. Use at most ${MAX_TAGS} tags, or exclude AWS::EC2::LaunchTemplate from some of them.`;
+  // A node with room for tasks has one more tag.
+  const maxTags = MAX_TAGS - Number(choosesVolume);
+  if (keys.length > maxTags) {
+    yield `The app adds ${keys.length} tags to each node, but EC2 allows 50, and Synkti needs ${50 - maxTags}. Use at most ${maxTags} tags, or exclude AWS::EC2::LaunchTemplate from some of them.`;
   } else if (keys.length > ROOMY_TAGS) {
     yield [
       'synkti:tags',

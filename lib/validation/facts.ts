@@ -2,6 +2,7 @@ import type { aws_ec2 as ec2, aws_elasticloadbalancingv2 as elbv2 } from 'aws-cd
 import type { Capacity } from '../capacity.js';
 import type { SynktiClusterProps } from '../cluster-props.js';
 import type { Deployment } from '../deployment.js';
+import type { Machine } from '../machine.js';
 import type { Scaling } from '../scaling.js';
 import type { Workload } from '../workload.js';
 
@@ -9,6 +10,7 @@ import type { Workload } from '../workload.js';
 export interface Facts {
   readonly props: SynktiClusterProps;
   readonly capacity: Capacity;
+  readonly machine: Machine;
   /** One in each Availability Zone. */
   readonly subnets: readonly ec2.ISubnet[];
   readonly workloads: readonly Workload[];

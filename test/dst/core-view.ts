@@ -1,31 +1,23 @@
 /** Translates between the core's types and those of the emulator's EC2 model, as `aws/` does for the real EC2. */
-import type { _InstanceType } from '@aws-sdk/client-ec2';
+import { fleetInput } from '../../aws/ec2.js';
 import type { LaunchRequest, LaunchResponse, NodeView } from '../../core/cloud.js';
 import { readNodeTags } from '../../core/slots/tags.js';
 import type { WallMs } from '../../core/time.js';
 import type { FleetAnswer, FleetRequest, InstanceRecord } from '../../tools/emulator/ec2/model/types.js';
 
-/** Builds the CreateFleet request as `aws/` sends it, for hosts that call the model of EC2 directly. */
+/** Builds the CreateFleet request that `aws/` sends, for hosts that call the model of EC2 directly. */
 export function fleetRequestOf(launch: LaunchRequest): FleetRequest {
-  const Tags = launch.tags.map(([Key, Value]) => ({ Key, Value }));
+  const { ClientToken, LaunchTemplateConfigs, TargetCapacitySpecification, TagSpecifications, ...rest } =
+    fleetInput(launch);
+  // The model compares repeated requests as text, so the order is that of the emulator's own parser.
+  const { SpotOptions = {}, OnDemandOptions = {} } = rest;
   return {
-    ClientToken: launch.token,
-    LaunchTemplateConfigs: [
-      {
-        LaunchTemplateSpecification: { LaunchTemplateId: launch.templateId, Version: String(launch.templateVersion) },
-        Overrides: launch.overrides.map(({ instanceType, subnetId }) => ({
-          InstanceType: instanceType as _InstanceType,
-          SubnetId: subnetId,
-        })),
-      },
-    ],
-    TargetCapacitySpecification: { TotalTargetCapacity: 1, DefaultTargetCapacityType: launch.capacityType },
-    SpotOptions: launch.capacityType === 'spot' ? { AllocationStrategy: 'price-capacity-optimized' } : {},
-    OnDemandOptions: launch.capacityType === 'on-demand' ? { AllocationStrategy: 'lowest-price' } : {},
-    TagSpecifications: [
-      { ResourceType: 'instance', Tags },
-      { ResourceType: 'fleet', Tags: [...Tags, ...(launch.fleetTags ?? []).map(([Key, Value]) => ({ Key, Value }))] },
-    ],
+    ClientToken,
+    LaunchTemplateConfigs,
+    TargetCapacitySpecification,
+    SpotOptions,
+    OnDemandOptions,
+    TagSpecifications,
   };
 }
 

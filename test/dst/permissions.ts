@@ -1,6 +1,7 @@
 /** Authorizes a node's launch as EC2 would, with the policy and the launch template of a synthesized cluster. */
 import type { RequestLaunchTemplateData } from '@aws-sdk/client-ec2';
 import { type AwsBehavior, DEFAULT_BEHAVIOR } from '../../aws/behavior.js';
+import { mappingOf } from '../../aws/ec2.js';
 import type { LaunchRequest } from '../../core/cloud.js';
 import type { Ec2Model } from '../../tools/emulator/ec2/model/types.js';
 import type { Policy } from '../../tools/emulator/iam/document.js';
@@ -43,9 +44,13 @@ function fleetQuery({ overrides, tags, capacityType }: LaunchRequest): URLSearch
   const pairs: [string, string][] = [
     [`${config}.LaunchTemplateSpecification.LaunchTemplateId`, TEMPLATE_ID],
     [`${config}.LaunchTemplateSpecification.Version`, '1'],
-    ...overrides.flatMap(({ instanceType }, i): [string, string][] => [
+    ...overrides.flatMap(({ instanceType, volume }, i): [string, string][] => [
       [`${config}.Overrides.${i + 1}.InstanceType`, instanceType],
       [`${config}.Overrides.${i + 1}.SubnetId`, 'subnet-0123456789abcdef0'],
+      ...Object.entries((volume && mappingOf(volume).Ebs) ?? {}).map(([name, value]): [string, string] => [
+        `${config}.Overrides.${i + 1}.BlockDeviceMapping.1.Ebs.${name}`,
+        String(value),
+      ]),
     ]),
     ['TargetCapacitySpecification.TotalTargetCapacity', '1'],
     ['TargetCapacitySpecification.DefaultTargetCapacityType', capacityType],

@@ -1,18 +1,28 @@
 import { rmSync } from 'node:fs';
-import type { TagSpecification } from '@aws-sdk/client-ec2';
+import type { RequestLaunchTemplateData } from '@aws-sdk/client-ec2';
 import { aws_ec2 as ec2, Tags } from 'aws-cdk-lib';
-import { SynktiCluster } from '../../lib/index.js';
+import { SynktiCluster, type SynktiClusterProps } from '../../lib/index.js';
 import { parsePolicy } from '../../tools/emulator/iam/document.js';
 import type { NodeRights } from '../dst/permissions.js';
 import { fill } from './resolve.js';
 import { newApp, newStack, WEB } from './synth.js';
 
 /** Synthesizes the cluster `web` with these instance types, in an app with these tags. */
-export function nodeRights(types: readonly string[] = [], tags: Readonly<Record<string, string>> = {}): NodeRights {
+export function nodeRights(
+  types: readonly string[] = [],
+  tags: Readonly<Record<string, string>> = {},
+  props: Partial<SynktiClusterProps> = {},
+): NodeRights {
   const app = newApp();
   const { stack, vpc } = newStack(app);
   const instanceTypes = types.map((name) => new ec2.InstanceType(name));
-  new SynktiCluster(stack, 'Web', { vpc, workload: WEB, clusterName: 'web', capacity: { instanceTypes } });
+  new SynktiCluster(stack, 'Web', {
+    vpc,
+    workload: WEB,
+    clusterName: 'web',
+    ...props,
+    capacity: { instanceTypes, ...props.capacity },
+  });
   for (const [key, value] of Object.entries(tags)) Tags.of(app).add(key, value);
   const { Resources } = app.synth().getStackByName('Test').template;
   rmSync(app.outdir, { recursive: true, force: true });
@@ -23,6 +33,8 @@ export function nodeRights(types: readonly string[] = [], tags: Readonly<Record<
       Resources,
     );
   };
+  const ofTemplate = <K extends keyof RequestLaunchTemplateData>(name: K): RequestLaunchTemplateData[K] =>
+    read('WebLaunchTemplate', 'LaunchTemplateData', name) as RequestLaunchTemplateData[K];
   return {
     policy: parsePolicy('NodePolicy', read('WebNodePolicy', 'PolicyDocument')),
     data: {
@@ -30,7 +42,8 @@ export function nodeRights(types: readonly string[] = [], tags: Readonly<Record<
       SecurityGroupIds: ['sg-0123456789abcdef0'],
       IamInstanceProfile: { Name: 'nodes' },
       MetadataOptions: { InstanceMetadataTags: 'enabled' },
-      TagSpecifications: read('WebLaunchTemplate', 'LaunchTemplateData', 'TagSpecifications') as TagSpecification[],
+      TagSpecifications: ofTemplate('TagSpecifications'),
+      BlockDeviceMappings: ofTemplate('BlockDeviceMappings'),
     },
   };
 }

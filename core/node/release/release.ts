@@ -160,7 +160,7 @@ function isSupersededWithoutProof(state: ReadonlyState): boolean {
 }
 
 function describeOwnVersion({ revision, spec, identity, release }: ReadonlyState, step: Step): ProvenVersion {
-  const { templateId, templateVersion, templateDigest = null, pools } = spec.launch;
+  const { templateId, templateVersion, templateDigest = null, rootVolume, pools } = spec.launch;
   const { instanceType, subnetId } = identity;
   // A node with an earlier machine image can stand for the spec's template: see release/drift.ts.
   const hasTemplate = (identity.templateDigest ?? null) === templateDigest;
@@ -170,6 +170,7 @@ function describeOwnVersion({ revision, spec, identity, release }: ReadonlyState
     // The identity has version 0 if the instance's launch tag is missing.
     templateVersion: (hasTemplate && identity.templateVersion) || templateVersion,
     templateDigest,
+    ...(rootVolume && { rootVolume }),
     instanceTypes: [...new Set(pools.map((pool) => pool.instanceType))],
     subnets: subnetsOf(pools),
     ...(subnetId == null ? {} : { pool: { instanceType, subnetId } }),

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { aws_ecr as ecr, aws_s3 as s3 } from 'aws-cdk-lib';
+import { aws_ec2 as ec2, aws_ecr as ecr, aws_s3 as s3 } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { POWER_OFF_EXIT_CODE } from '../../../core/node/port.js';
@@ -176,6 +176,12 @@ describe('systemd unit', () => {
     expect(text).toMatch(/Restart=on-failure\n/);
     expect(text).toMatch(/StartLimitIntervalSec=300\nStartLimitBurst=5\nOnFailure=synkti-terminate.service\n/);
     expect(text).toMatch(/ExecStart=\/usr\/bin\/systemctl poweroff\n/);
+  });
+
+  it('loads nvidia-uvm as root if the nodes have GPUs, and starts even if that fails', () => {
+    const capacity = { instanceTypes: [new ec2.InstanceType('g6.xlarge')] };
+    expect(script({ capacity })).toMatch(/\nExecStartPre=-\+\/bin\/timeout \d+ nvidia-modprobe -u -c 0\n/);
+    expect(text).not.toContain('nvidia');
   });
 
   it('powers off after the exit code for a denied termination', () => {

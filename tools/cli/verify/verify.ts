@@ -25,6 +25,7 @@ import {
 import { conditions, pools, tokens } from '../../client/verify/run/fleet.js';
 import { clock, parameters } from '../../client/verify/run/free.js';
 import { balancer, boot, lag } from '../../client/verify/run/instances.js';
+import { volumes } from '../../client/verify/run/volumes.js';
 import { cleanUp, createStack, findOwnStack, withCommand } from '../../client/verify/stack.js';
 import { type Place, STACK, TAG, templateFor } from '../../client/verify/template.js';
 import { confirm } from '../actions/confirm.js';
@@ -39,6 +40,7 @@ const WORK: Readonly<Record<ExperimentName, (lab: Lab) => Promise<Findings>>> = 
   clock,
   tokens,
   pools,
+  volumes,
   conditions,
   lag,
   boot,

@@ -49,6 +49,13 @@ export const EXPERIMENTS = {
     instanceMinutes: 12,
     minutes: 4,
   },
+  volumes: {
+    question: 'Does the volume in the override of a fleet get its size, its speed, and its encryption?',
+    proves: 'one launch with every field, as for --disk, and one with only a size',
+    leavesOpen: 'customer managed keys, and whether the file system grows with the volume',
+    instanceMinutes: 4,
+    minutes: 2,
+  },
   lag: {
     question: 'How long do Describe calls, tags and TerminateInstances not know a new instance?',
     proves: 'the time of the last wrong answer within a minute',

@@ -4,6 +4,7 @@ import {
   CreateFleetCommand,
   type CreateFleetCommandInput,
   EC2Client,
+  type FleetBlockDeviceMappingRequest,
   type Instance,
   TerminateInstancesCommand,
 } from '@aws-sdk/client-ec2';
@@ -80,6 +81,8 @@ interface LaunchOptions {
   readonly spot?: boolean;
   /** The index of the only subnet to use. Absent: all subnets. */
   readonly zone?: number;
+  /** Launches the template that has a volume, with this one in each override. */
+  readonly mapping?: FleetBlockDeviceMappingRequest;
 }
 
 export class Lab {
@@ -140,7 +143,7 @@ export class Lab {
   async launch(
     client: EC2Client,
     ClientToken: string,
-    { tooCheap = false, spot = false, zone }: LaunchOptions = {},
+    { tooCheap = false, spot = false, zone, mapping }: LaunchOptions = {},
   ): Promise<Launch> {
     const subnetIds = this.#options.subnetIds.filter((_, index) => index === (zone ?? index));
     const Overrides = TYPES.flatMap((InstanceType) =>
@@ -148,14 +151,14 @@ export class Lab {
         InstanceType: InstanceType as _InstanceType,
         SubnetId,
         ...(tooCheap ? { MaxPrice: TOO_LOW } : {}),
+        ...(mapping && { BlockDeviceMappings: [mapping] }),
       })),
     );
+    const LaunchTemplateId = this.output(mapping === undefined ? 'Template' : 'VolumeTemplate');
     const input: CreateFleetCommandInput = {
       Type: 'instant',
       ClientToken,
-      LaunchTemplateConfigs: [
-        { LaunchTemplateSpecification: { LaunchTemplateId: this.output('Template'), Version: '1' }, Overrides },
-      ],
+      LaunchTemplateConfigs: [{ LaunchTemplateSpecification: { LaunchTemplateId, Version: '1' }, Overrides }],
       TagSpecifications: (['instance', 'fleet'] as const).map((ResourceType) => ({ ResourceType, Tags: LAUNCH_TAGS })),
       TargetCapacitySpecification: {
         TotalTargetCapacity: 1,
@@ -182,10 +185,10 @@ export class Lab {
   }
 
   /** Launches one instance. It retries with new tokens until the new role and profile work. */
-  async launchOne(client: EC2Client): Promise<string> {
+  async launchOne(client: EC2Client, options: LaunchOptions = {}, limitMs = this.pace.settleMs): Promise<string> {
     let errors: readonly string[] = [];
-    const id = await this.waitFor(this.pace.settleMs, async () => {
-      const answer = await this.launch(client, this.newToken());
+    const id = await this.waitFor(limitMs, async () => {
+      const answer = await this.launch(client, this.newToken(), options);
       errors = answer.errors;
       return answer.instanceIds[0] ?? null;
     });

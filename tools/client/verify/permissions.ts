@@ -23,6 +23,7 @@ export function permissionsFor(names: readonly ExperimentName[]): object {
     allow('Bucket', actions('s3', bucket), [`arn:aws:s3:::${STACK}-*`]),
     ...(launches ? launchStatements() : []),
   ];
+  if (names.includes('volumes')) Statement.push(allow('Volumes', ['ec2:DescribeVolumes'], '*'));
   if (names.includes('balancer')) {
     const balancer = [
       'CreateLoadBalancer DeleteLoadBalancer CreateTargetGroup DeleteTargetGroup ModifyTargetGroupAttributes',

@@ -22,6 +22,8 @@ export interface Findings {
   readonly measured?: Measured;
   /** Whether EC2 allows a launch with the statements of the construct for nodes. */
   readonly nodeLaunch?: 'allowed' | 'denied';
+  /** Whether a volume has all that the override of its launch asked for. */
+  readonly volumeOverride?: 'kept' | 'lost';
   /** The responses, for readers who want to check the result. */
   readonly notes?: readonly string[];
 }
@@ -72,6 +74,7 @@ const SETTINGS: Readonly<Record<ExperimentName, readonly (keyof AwsBehavior)[]>>
     'launchTagChecks',
     'fleetLaunchDenial',
   ],
+  volumes: [],
   lag: [],
   boot: ['sourceInstanceArnKey'],
   balancer: [],
@@ -82,8 +85,17 @@ const NODE_LAUNCH = {
   denied: { result: 'differs', text: 'EC2 denies nodes the launch of replacements, so functions launch them' },
 } as const satisfies Readonly<Record<string, Line>>;
 
+const VOLUME_OVERRIDE = {
+  kept: { result: 'holds', text: 'a volume for --disk has the size, the speed, and the encryption of its launch' },
+  lost: {
+    result: 'differs',
+    text: 'a volume for --disk lacks what its launch asked for, so do not set capacity.maxTaskDisk',
+  },
+} as const satisfies Readonly<Record<string, Line>>;
+
 /** One line per setting and measurement. An assumption is the emulator's default. */
-export function linesOf({ name, behavior = {}, measured = {}, nodeLaunch, problem }: ExperimentResult): Line[] {
+export function linesOf(result: ExperimentResult): Line[] {
+  const { name, behavior = {}, measured = {}, nodeLaunch, volumeOverride, problem } = result;
   if (problem !== null) return [{ result: 'unclear', text: problem }];
   return [
     ...SETTINGS[name].map((setting): Line => {
@@ -96,6 +108,7 @@ export function linesOf({ name, behavior = {}, measured = {}, nodeLaunch, proble
       return { result: 'differs', text: `${setting} = ${value}, not ${assumed}` };
     }),
     ...(nodeLaunch === undefined ? [] : [NODE_LAUNCH[nodeLaunch]]),
+    ...(volumeOverride === undefined ? [] : [VOLUME_OVERRIDE[volumeOverride]]),
     ...Object.entries(measured).map(([what, value]): Line => ({ result: 'measured', text: `${what} = ${value}` })),
   ];
 }

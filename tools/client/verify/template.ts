@@ -49,6 +49,12 @@ export const LAUNCH_TAGS = [
 /** The SSM parameter with the AMI that nodes without GPUs have by default. A test compares it with lib/machine.ts. */
 export const IMAGE = '/aws/service/ami-amazon-linux-latest/al2023-ami-kernel-6.12-x86_64';
 
+/** The root volume of the second template. Its throughput is not the default, so it shows whether an override inherits it. */
+export const TEMPLATE_VOLUME = {
+  DeviceName: '/dev/xvda',
+  Ebs: { VolumeType: 'gp3', VolumeSize: 9, Throughput: 130, Encrypted: true, DeleteOnTermination: true },
+} as const;
+
 /** What a launch needs `ec2:RunInstances` for. */
 const LAUNCHED = ['fleet', 'instance', 'volume', 'network-interface', 'spot-instances-request'] as const;
 const USED = ['launch-template', 'subnet', 'security-group', 'image'] as const;
@@ -107,6 +113,7 @@ export function templateFor(place: Place, run: string, names: readonly Experimen
   const outputs: Record<string, Json> = {
     ...(launches ? { Template: ref('Template') } : {}),
     ...(launches ? Object.fromEntries(roles.map((name) => [name, get(name, 'Arn')])) : {}),
+    ...(names.includes('volumes') ? { VolumeTemplate: ref('VolumeTemplate') } : {}),
     ...(names.includes('clock') ? { Bucket: ref('Bucket') } : {}),
     ...(names.includes('balancer') ? { Targets: ref('Targets'), Address: get('Balancer', 'DNSName') } : {}),
   };
@@ -114,7 +121,7 @@ export function templateFor(place: Place, run: string, names: readonly Experimen
     Description: 'Temporary resources of synkti verify-aws. Remove them with: synkti verify-aws --clean-up',
     Parameters: { Image: { Type: 'AWS::SSM::Parameter::Value<AWS::EC2::Image::Id>', Default: IMAGE } },
     Resources: {
-      ...(launches ? instanceResources(place, run, roles) : {}),
+      ...(launches ? instanceResources(place, run, roles, names.includes('volumes')) : {}),
       ...(names.includes('clock') ? { Bucket: { Type: 'AWS::S3::Bucket' } } : {}),
       ...(names.includes('balancer') ? balancerResources(place) : {}),
     },
@@ -122,12 +129,31 @@ export function templateFor(place: Place, run: string, names: readonly Experimen
   };
 }
 
-function instanceResources(place: Place, run: string, roles: readonly RoleName[]): object {
+function instanceResources(place: Place, run: string, roles: readonly RoleName[], hasVolume: boolean): object {
   const { region, vpcId } = place;
   const tags = [
     { Key: TAG, Value: run },
     { Key: 'Name', Value: 'synkti verify-aws' },
   ];
+  const data = {
+    ImageId: ref('Image'),
+    IamInstanceProfile: { Arn: get('Profile', 'Arn') },
+    SecurityGroupIds: [get('Group', 'GroupId')],
+    InstanceInitiatedShutdownBehavior: 'terminate',
+    MetadataOptions: { HttpTokens: 'required' },
+    UserData: Buffer.from(instanceScript(region)).toString('base64'),
+    TagSpecifications: [
+      { ResourceType: 'instance', Tags: tags },
+      ...['volume', 'network-interface'].map((ResourceType) => ({
+        ResourceType,
+        Tags: [...tags, ...LAUNCH_TAGS],
+      })),
+    ],
+  };
+  const template = (LaunchTemplateData: Json): Json => ({
+    Type: 'AWS::EC2::LaunchTemplate',
+    Properties: { LaunchTemplateData },
+  });
   return {
     ...Object.fromEntries(roles.map((name) => [name, callerRole(place, name)])),
     InstanceRole: {
@@ -144,26 +170,9 @@ function instanceResources(place: Place, run: string, roles: readonly RoleName[]
       Type: 'AWS::EC2::SecurityGroup',
       Properties: { GroupDescription: 'Instances of synkti verify-aws', VpcId: vpcId },
     },
-    Template: {
-      Type: 'AWS::EC2::LaunchTemplate',
-      Properties: {
-        LaunchTemplateData: {
-          ImageId: ref('Image'),
-          IamInstanceProfile: { Arn: get('Profile', 'Arn') },
-          SecurityGroupIds: [get('Group', 'GroupId')],
-          InstanceInitiatedShutdownBehavior: 'terminate',
-          MetadataOptions: { HttpTokens: 'required' },
-          UserData: Buffer.from(instanceScript(region)).toString('base64'),
-          TagSpecifications: [
-            { ResourceType: 'instance', Tags: tags },
-            ...['volume', 'network-interface'].map((ResourceType) => ({
-              ResourceType,
-              Tags: [...tags, ...LAUNCH_TAGS],
-            })),
-          ],
-        },
-      },
-    },
+    Template: template(data),
+    // An account's default key can end encrypted instances, so the other experiments keep a template without a volume.
+    ...(hasVolume && { VolumeTemplate: template({ ...data, BlockDeviceMappings: [TEMPLATE_VOLUME] }) }),
   };
 }
 

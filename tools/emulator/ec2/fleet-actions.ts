@@ -102,7 +102,7 @@ function configIn(model: Ec2Model, config: FleetLaunchTemplateConfigRequest): Fl
       }
       checkPrice(one.MaxPrice);
       atLeast0('Priority', one.Priority ?? 0);
-      return pick(one, 'InstanceType', 'SubnetId', 'AvailabilityZone', 'Priority', 'MaxPrice');
+      return pick(one, 'InstanceType', 'SubnetId', 'AvailabilityZone', 'Priority', 'MaxPrice', 'BlockDeviceMappings');
     }),
   };
 }

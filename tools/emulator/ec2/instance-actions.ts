@@ -92,10 +92,11 @@ function runRequestIn(input: RunInstancesRequest): RunInstancesRequest {
   // Check them before they are copied, so that messages contain the full name of a parameter.
   checkTagSpecifications(input.TagSpecifications);
   metadataOf(input.MetadataOptions);
-  // These have no effect: machines are processes on loopback, without disks, keys, or processor options.
-  const { BlockDeviceMappings, Monitoring, CreditSpecification, EbsOptimized, DisableApiTermination } = input;
-  plain([BlockDeviceMappings, Monitoring, CreditSpecification, EbsOptimized, DisableApiTermination]);
+  // These have no effect: machines are processes on loopback, without keys or processor options.
+  const { Monitoring, CreditSpecification, EbsOptimized, DisableApiTermination } = input;
+  plain([Monitoring, CreditSpecification, EbsOptimized, DisableApiTermination]);
   return {
+    BlockDeviceMappings: plain(input.BlockDeviceMappings),
     MinCount,
     MaxCount,
     Placement: pick(Placement, 'AvailabilityZone'),

@@ -26,6 +26,8 @@ import { tagsOutput, VPC_ID } from './output.js';
 /** How long a snapshot is pending. On AWS, it takes minutes. */
 const SNAPSHOT_MS = 2_000;
 
+const OF_INSTANCE = 'attachment.instance-id';
+
 const NOT_FOUND = {
   volume: 'InvalidVolume.NotFound',
   snapshot: 'InvalidSnapshot.NotFound',
@@ -33,8 +35,8 @@ const NOT_FOUND = {
 } as const;
 
 /**
- * Volumes, snapshots, and network interfaces. Machines have no disks, so these have no data, and only separate ones and
- * those that outlived their instance exist.
+ * Volumes, snapshots, and network interfaces. Machines have no disks, so these have no data. Only separate ones and
+ * those that outlived their instance are listed, unless a call asks for the volumes of an instance.
  */
 export function volumeActions(host: Ec2Host): [string, QueryAction][] {
   const { model } = host;
@@ -97,6 +99,16 @@ export function volumeActions(host: Ec2Host): [string, QueryAction][] {
       };
     }),
     action(DescribeVolumesCommand, (input) => {
+      if (input.Filters?.some(({ Name }) => Name === OF_INSTANCE)) {
+        const fields = {
+          [OF_INSTANCE]: ({ Attachments }: Output<Volume>) =>
+            (Attachments ?? []).flatMap((one) => one.InstanceId ?? []),
+        };
+        const separate = [...model.leftovers.values()].filter(({ kind }) => kind === 'volume');
+        const all = [...launchedVolumes(model), ...separate.map((one) => volumeOutput(model, one))];
+        const { items, NextToken } = page(all, input, { fields });
+        return { Volumes: items, NextToken };
+      }
       const { items, NextToken } = list('volume', input.VolumeIds, input);
       return { Volumes: items.map((one) => volumeOutput(model, one)), NextToken };
     }),
@@ -165,6 +177,29 @@ function statusOf(model: Ec2Model, one: Leftover, nowMs: WallMs): string {
   if (one.kind === 'snapshot') return nowMs - one.createTimeMs < SNAPSHOT_MS ? 'pending' : 'completed';
   const state = model.instances.get(one.attachedTo ?? '')?.record.state ?? 'terminated';
   return state === 'terminated' ? 'available' : 'in-use';
+}
+
+function launchedVolumes({ instances, settings }: Ec2Model): Volume[] {
+  const records = [...instances.values()].map(({ record }) => record).filter(({ state }) => state !== 'terminated');
+  return records.flatMap(({ instanceId, zone, launchTimeMs, volumes }) =>
+    volumes.map((one, index): Volume => {
+      const VolumeId = `vol-${index}${instanceId.slice('i-0'.length)}`;
+      const { deviceName: Device, isDeletedOnTermination: DeleteOnTermination } = one;
+      return {
+        VolumeId,
+        State: 'in-use',
+        Size: one.sizeGiB,
+        VolumeType: one.type,
+        Iops: one.iops,
+        Throughput: one.throughput,
+        Encrypted: one.isEncrypted,
+        ...(one.isEncrypted && { KmsKeyId: one.keyId ?? settings.defaultEbsKey }),
+        AvailabilityZone: zone,
+        CreateTime: new Date(launchTimeMs),
+        Attachments: [{ VolumeId, InstanceId: instanceId, State: 'attached', Device, DeleteOnTermination }],
+      };
+    }),
+  );
 }
 
 function volumeOutput(model: Ec2Model, one: Leftover): Output<Volume> {

@@ -67,6 +67,22 @@ describe('the report', () => {
   });
 });
 
+it('shows that the volume of a launch has every field, and that an override replaces the mapping', LIMIT, async () => {
+  const cloud = await emulator({ machine: null });
+  const { code, out, err } = await verify(cloud, ['--yes', '--json', '--only', 'volumes']).ended;
+  expect(code, out + err).toBe(0);
+  expect((JSON.parse(out) as Report).experiments).toMatchObject([
+    {
+      volumeOverride: 'kept',
+      notes: [
+        'with every field: 10 GiB, 3100 IOPS, 140 MiB/s, encrypted with alias/aws/ebs',
+        'with only a size: 10 GiB, 3000 IOPS, 125 MiB/s, not encrypted. So an override replaces the mapping of the template',
+      ],
+    },
+  ]);
+  expect(await leftIn(cloud)).toEqual([]);
+});
+
 it('measures lags within those of the emulator', LIMIT, async () => {
   if (!canBoot) {
     process.stdout.write('aws, curl or python3 is not on PATH: instances cannot run their user data.\n');
@@ -187,13 +203,13 @@ describe('the printed permissions', () => {
     const sts = new STSClient(clientConfig(cloud));
     const { Credentials } = await sts.send(new AssumeRoleCommand({ RoleArn: arn, RoleSessionName: 'ada' }));
     sts.destroy();
-    return verify(cloud, ['--yes', '--only', 'parameters,clock,tokens,lag'], {
+    return verify(cloud, ['--yes', '--only', 'parameters,clock,tokens,volumes,lag'], {
       AWS_ACCESS_KEY_ID: Credentials?.AccessKeyId ?? '',
       AWS_SECRET_ACCESS_KEY: Credentials?.SecretAccessKey ?? '',
       AWS_SESSION_TOKEN: Credentials?.SessionToken ?? '',
     });
   }
-  const policy = permissionsFor(['parameters', 'clock', 'tokens', 'lag']) as Policy;
+  const policy = permissionsFor(['parameters', 'clock', 'tokens', 'volumes', 'lag']) as Policy;
 
   it('are enough for the calls of the command itself', LIMIT, async () => {
     const cloud = await emulator({ machine: null });

@@ -241,7 +241,7 @@ function fill(
           clientToken: request.ClientToken ?? '',
           fleetId,
           reservationId: newId('r', ctx.rng),
-          own: request,
+          own: { ...request, BlockDeviceMappings: best.source.Overrides.BlockDeviceMappings },
         },
         ctx,
       );

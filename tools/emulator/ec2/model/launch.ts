@@ -5,6 +5,7 @@ import { emit, newId, remember } from './state.js';
 import { checkTags, tagsFor } from './tags.js';
 import { groupsOf, metadataOf, profileOf, type ResolvedTemplate } from './templates.js';
 import type { CapacityType, Ec2Model, Instance, InstanceRecord, InterruptionAction, Tags } from './types.js';
+import { checkVolume, volumesOf } from './volumes.js';
 
 export interface Launch {
   readonly instanceType: string;
@@ -19,6 +20,7 @@ export interface Launch {
   /** The request. Its settings take precedence over the template. Its tags are added. */
   readonly own: Pick<
     RunInstancesRequest,
+    | 'BlockDeviceMappings'
     | 'ImageId'
     | 'KeyName'
     | 'UserData'
@@ -54,6 +56,8 @@ export function launch(model: Ec2Model, what: Launch, ctx: Context): InstanceRec
     throw new AwsError('InvalidAMIID.Malformed', `Invalid id: "${imageId.slice(0, 100)}" (expecting "ami-...")`);
   }
   checkProfile(data.IamInstanceProfile);
+  const volumes = volumesOf(what.template?.version.data.BlockDeviceMappings, what.own.BlockDeviceMappings);
+  volumes.forEach(checkVolume);
   const privateIp = model.options.nextAddress(what.zone);
   if (privateIp === null) {
     throw new AwsError('InsufficientFreeAddressesInSubnet', `There is no free address in subnet ${what.subnetId}`);
@@ -79,6 +83,7 @@ export function launch(model: Ec2Model, what: Launch, ctx: Context): InstanceRec
     securityGroupIds: groupsOf(data),
     instanceProfile: profileOf(data, model.options),
     metadata: metadataOf(data.MetadataOptions),
+    volumes,
     tags,
     statusOk: true,
     runningSinceMs: null,

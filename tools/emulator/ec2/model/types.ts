@@ -5,6 +5,7 @@ import type {
   InstanceMetadataOptionsResponse,
   RequestLaunchTemplateData,
   StateReason,
+  VolumeType,
 } from '@aws-sdk/client-ec2';
 import type { AwsBehavior } from '../../../../aws/behavior.js';
 import type { MonoMs, WallMs } from '../../../../core/time.js';
@@ -104,6 +105,8 @@ export interface InstanceRecord {
   /** ARN. */
   readonly instanceProfile: string | null;
   readonly metadata: InstanceMetadataOptionsResponse;
+  /** The volumes that the launch has created. */
+  readonly volumes: readonly InstanceVolume[];
   readonly tags: Tags;
   /** False when the status checks fail. */
   readonly statusOk: boolean;
@@ -111,6 +114,19 @@ export interface InstanceRecord {
   readonly interruption: Interruption | null;
   readonly rebalanceNoticeMs: WallMs | null;
   readonly maintenance: readonly MaintenanceEvent[];
+}
+
+export interface InstanceVolume {
+  readonly deviceName: string;
+  readonly type: VolumeType;
+  readonly sizeGiB: number;
+  readonly iops: number;
+  /** In MiB/s. */
+  readonly throughput: number;
+  readonly isEncrypted: boolean;
+  /** This is null if the launch named no key. */
+  readonly keyId: string | null;
+  readonly isDeletedOnTermination: boolean;
 }
 
 export interface Interruption {

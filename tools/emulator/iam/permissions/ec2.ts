@@ -21,7 +21,8 @@ import { targets } from '../../ec2/model/fleet.js';
 import type { Launch } from '../../ec2/model/launch.js';
 import { tagsFor } from '../../ec2/model/tags.js';
 import { groupsOf, profileOf, type ResolvedTemplate, resolveTemplate, templateOf } from '../../ec2/model/templates.js';
-import type { Ec2Model, Tags } from '../../ec2/model/types.js';
+import type { Ec2Model, InstanceVolume, Tags } from '../../ec2/model/types.js';
+import { volumesOf } from '../../ec2/model/volumes.js';
 import { inputOf } from '../../wire/action.js';
 import type { Params } from '../../wire/form.js';
 import type { Permission } from '../evaluate.js';
@@ -117,6 +118,9 @@ function fleetPermissions(host: PermissionHost, input: CreateFleetRequest): Perm
     ];
     const own = { subnets: all('SubnetId'), images: all('ImageId'), groups: [] };
     const instanceTypes = all('InstanceType');
+    const volumes = (Overrides.length > 0 ? Overrides : [{}]).flatMap((one) =>
+      volumesOf(data.BlockDeviceMappings, one.BlockDeviceMappings),
+    );
     const hasType = instanceTypes.length > 0 && fleetInstanceTypeKey !== 'absent';
     const ofTemplate = fleetTemplateResources === 'checked' ? data : {};
     permissions.push(
@@ -126,7 +130,16 @@ function fleetPermissions(host: PermissionHost, input: CreateFleetRequest): Perm
       ...own.subnets.map((id) => fleet(arnOf(model, 'subnet', id))),
       ...imagesOf(own.images, ofTemplate).map((id) => fleet(arnOf(model, 'image', id))),
       ...groupsOf(ofTemplate).map((id) => fleet(arnOf(model, 'security-group', id))),
-      ...launchPermissions(host, { template, data, own, instanceTypes, spot, TagSpecifications, by: 'CreateFleet' }),
+      ...launchPermissions(host, {
+        template,
+        data,
+        own,
+        instanceTypes,
+        volumes,
+        spot,
+        TagSpecifications,
+        by: 'CreateFleet',
+      }),
     );
   }
   return permissions;
@@ -141,6 +154,7 @@ function runPermissions(host: PermissionHost, input: RunInstancesRequest): Permi
     data,
     own: { subnets: [SubnetId ?? []].flat(), images: [ImageId ?? []].flat(), groups },
     instanceTypes: [data.InstanceType ?? []].flat(),
+    volumes: volumesOf(data.BlockDeviceMappings),
     spot: input.InstanceMarketOptions?.MarketType === 'spot',
     TagSpecifications,
     by: 'RunInstances',
@@ -154,6 +168,7 @@ interface LaunchScope {
   /** Resources in the request. They replace those of the template. */
   readonly own: Readonly<Record<'subnets' | 'images' | 'groups', readonly string[]>>;
   readonly instanceTypes: readonly string[];
+  readonly volumes: readonly InstanceVolume[];
   readonly spot: boolean;
   /** The tags in the request. */
   readonly TagSpecifications: TagSpecification[] | undefined;
@@ -192,13 +207,8 @@ function launchPermissions(host: PermissionHost, scope: LaunchScope): Permission
         : kind === 'network-interface' && subnetArns[0] !== undefined
           ? { 'ec2:Subnet': subnetArns[0] }
           : {};
-    // EC2 checks each pool that it tries. The emulator checks all instance types, and one denial denies the whole call.
-    const types: readonly Context[] =
-      kind === 'instance' && scope.instanceTypes.length > 0
-        ? scope.instanceTypes.map((type) => ({ 'ec2:InstanceType': type }))
-        : [{}];
-    for (const type of types)
-      permissions.push(run(arnOf(model, kind, '*'), { ...requestTags(tags), ...more, ...type }));
+    for (const variant of variantsOf(kind, scope))
+      permissions.push(run(arnOf(model, kind, '*'), { ...requestTags(tags), ...more, ...variant }));
     const isSeparate = model.options.behavior.launchTagChecks === 'separate';
     if (isSeparate) permissions.push(...tagPermissions(model, 'RunInstances', kind, ofTemplate));
     permissions.push(...tagPermissions(model, by, kind, isSeparate ? requested : tags));
@@ -219,6 +229,21 @@ function launchPermissions(host: PermissionHost, scope: LaunchScope): Permission
     );
   }
   return permissions;
+}
+
+/** EC2 checks each pool that it tries. The emulator checks all types and volumes, and one denial denies the whole call. */
+function variantsOf(kind: string, { instanceTypes, volumes }: LaunchScope): readonly Context[] {
+  if (kind === 'instance' && instanceTypes.length > 0)
+    return instanceTypes.map((type) => ({ 'ec2:InstanceType': type }));
+  if (kind !== 'volume') return [{}];
+  const distinct = new Map(volumes.map((volume) => [JSON.stringify(volume), volume]));
+  return [...distinct.values()].map(({ type, sizeGiB, iops, throughput, isEncrypted }) => ({
+    'ec2:VolumeType': type,
+    'ec2:VolumeSize': String(sizeGiB),
+    'ec2:VolumeIops': String(iops),
+    'ec2:VolumeThroughput': String(throughput),
+    'ec2:Encrypted': String(isEncrypted),
+  }));
 }
 
 /** Condition keys that connect a launch to its template. */
