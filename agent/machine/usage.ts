@@ -2,12 +2,13 @@
  * Measures the node's hardware: how busy it is, which autoscaling needs, and which GPUs it has. CPU times come from
  * /proc/stat, and everything about GPUs comes from `nvidia-smi`.
  */
-import { execFile, spawn } from 'node:child_process';
+import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { needsGpu, serviceRequest } from '../../core/gpus.js';
 import type { NodeEvent, OpenTasks } from '../../core/node/port.js';
 import type { ScalingMetric, Spec } from '../../core/spec/spec.js';
 import type { Log } from '../base/log.js';
+import { watchGpus } from './gpu-samples.js';
 
 interface UsageOptions {
   /** Returns the metrics by which the current spec scales the cluster. */
@@ -25,7 +26,7 @@ const REPORT_INTERVAL_MS = 2_000;
 /** Periodically reports the node's usage until shutdown. It only starts the measurements that the spec scales by. */
 export function startUsageReports({ metrics, openTasks, messages, report, shutdown }: UsageOptions): void {
   let previousCpu: CpuTimes | null = null;
-  let gpuMonitor: GpuMonitor | null = null;
+  let gpuPercent: (() => number | null) | null = null;
   const timer = setInterval(() => void measure(), REPORT_INTERVAL_MS);
   shutdown.addEventListener('abort', () => clearInterval(timer));
 
@@ -34,13 +35,13 @@ export function startUsageReports({ metrics, openTasks, messages, report, shutdo
     const cpu = needed.includes('cpu') ? await readCpuTimes() : null;
     const cpuPercent = previousCpu === null || cpu === null ? null : busyPercent(previousCpu, cpu);
     previousCpu = cpu;
-    if (needed.includes('gpu') && gpuMonitor?.isRunning() !== true) gpuMonitor = startGpuMonitor(shutdown);
+    if (needed.includes('gpu') && !shutdown.aborted) gpuPercent ??= meterGpus(shutdown);
     // These two metrics reach the controller in the workloads' status reports, so they need no usage report.
     if (needed.every((metric) => metric === 'requests' || metric === 'concurrency')) return;
     report({
       type: 'usage',
       cpuPercent,
-      gpuPercent: gpuMonitor?.percent() ?? null,
+      gpuPercent: gpuPercent?.() ?? null,
       openTasks: openTasks(),
       ...(needed.includes('sqs') ? { messages: messages?.() ?? null } : {}),
     });
@@ -69,39 +70,15 @@ async function readCpuTimes(): Promise<CpuTimes | null> {
 const busyPercent = (before: CpuTimes, after: CpuTimes): number | null =>
   after.total <= before.total ? null : (100 * Math.max(0, after.busy - before.busy)) / (after.total - before.total);
 
-interface GpuMonitor {
-  /** Returns false once `nvidia-smi` has exited, as it does when a GPU is reset. */
-  isRunning(): boolean;
-  /** Returns the mean utilization of all GPUs, or null if there is no measurement. */
-  percent(): number | null;
-}
-
-/** `nvidia-smi` is slow to start, so one process keeps running, and prints a line for each GPU every two seconds. */
-function startGpuMonitor(signal: AbortSignal): GpuMonitor {
-  const args = ['--query-gpu=index,utilization.gpu', '--format=csv,noheader,nounits', '-l', '2'];
-  const percentByGpu = new Map<string, number>();
-  const child = spawn('nvidia-smi', args, { stdio: ['ignore', 'pipe', 'ignore'], signal });
-  let unfinishedLine = '';
-  child.stdout.setEncoding('latin1');
-  child.stdout.on('data', (text: string) => {
-    const lines = (unfinishedLine + text).split('\n');
-    unfinishedLine = (lines.pop() ?? '').slice(0, 200);
-    for (const line of lines) {
-      const [, index = '', percent] = /^\s*(\d{1,4}),\s*(\d{1,3})\s*$/.exec(line) ?? [];
-      if (percent !== undefined) percentByGpu.set(index, Number(percent));
-    }
+/** Returns a function for the mean utilization of all GPUs, which is null while there is no measurement. */
+function meterGpus(shutdown: AbortSignal): () => number | null {
+  const percentByGpu = new Map<number, number>();
+  const stop = watchGpus((sample) => {
+    if (sample === null) percentByGpu.clear();
+    else if (sample.percent !== null) percentByGpu.set(sample.index, sample.percent);
   });
-  let isRunning = true;
-  const onEnded = (): void => {
-    isRunning = false;
-    percentByGpu.clear();
-  };
-  child.on('error', onEnded);
-  child.on('exit', onEnded);
-  return {
-    isRunning: () => isRunning,
-    percent: () => (percentByGpu.size === 0 ? null : sum([...percentByGpu.values()]) / percentByGpu.size),
-  };
+  shutdown.addEventListener('abort', stop);
+  return () => (percentByGpu.size === 0 ? null : sum([...percentByGpu.values()]) / percentByGpu.size);
 }
 
 /** A hung GPU driver must not keep the node from starting. */

@@ -7,9 +7,11 @@ import { type FSWatcher, watch } from 'node:fs';
 import type { Usage } from '../../../core/tasks/queue/task.js';
 import { SECOND_MS } from '../../../core/units.js';
 import { serialQueue } from '../../base/serial-queue.js';
+import { watchGpus } from '../../machine/gpu-samples.js';
 import { readMarker } from '../checkpoint/marker.js';
 import type { Saver } from '../checkpoint/saver.js';
 import { LiveLog } from '../output/live-log.js';
+import { GpuMeter } from '../program/gpu-usage.js';
 import type { Program } from '../program/program.js';
 import { sampleIntervalMs } from '../program/usage.js';
 import type { ExecutionFolders } from './execution-folders.js';
@@ -17,7 +19,7 @@ import type { ExecutionOptions } from './execution-options.js';
 
 interface MonitorOptions
   extends Pick<ExecutionFolders, 'markerFolder' | 'markerPath' | 'logPath'>,
-    Pick<ExecutionOptions, 'spec' | 'fencingToken' | 'log' | 'onEvent' | 'transfer'> {
+    Pick<ExecutionOptions, 'spec' | 'devices' | 'fencingToken' | 'log' | 'onEvent' | 'transfer'> {
   readonly task: string;
   readonly program: Program;
   /** The execution's checkpoints, or null if the task has no checkpoint folder. */
@@ -43,6 +45,8 @@ export class Monitor {
   readonly #startedMs = performance.now();
   #sampleTimer: NodeJS.Timeout | undefined;
   #usage: Usage | null = null;
+  readonly #gpus: GpuMeter;
+  readonly #stopWatchingGpus: (() => void) | null;
   #usageReportedMs = this.#startedMs;
   #isClosed = false;
 
@@ -50,13 +54,17 @@ export class Monitor {
     this.#options = options;
     this.#markerWatcher = options.checkpoints?.onMarkerReplaced === undefined ? null : this.#watchMarker();
     this.#liveLog = new LiveLog(options);
+    const { devices = [] } = options;
+    this.#gpus = new GpuMeter(devices);
+    this.#stopWatchingGpus = devices.length === 0 ? null : watchGpus(this.#gpus.add);
     this.#schedulePoll(0);
     this.#scheduleSample(0);
   }
 
   /** What the program has used up to the last sample, or null if there is none. */
   get usage(): Usage | null {
-    return this.#usage;
+    const gpu = this.#gpus.usage;
+    return this.#usage && { ...this.#usage, ...(gpu && { gpu }) };
   }
 
   /** Polls more often from now on, because the worker plans its last save from the folder's size. */
@@ -69,6 +77,7 @@ export class Monitor {
   /** Stops watching, after the program has ended. */
   async close(): Promise<void> {
     clearTimeout(this.#sampleTimer);
+    this.#stopWatchingGpus?.();
     this.#liveLog.close();
     this.#options.checkpoints?.onProgramEnded?.();
     // The task may have replaced its marker just before it exited.
@@ -135,8 +144,8 @@ export class Monitor {
     const { task, fencingToken, spec, program, log, onEvent } = this.#options;
     const startMs = performance.now();
     const wasWithinLimit = (this.#usage?.peakMemoryMiB ?? 0) <= spec.memoryMiB;
-    const usage = program.sampleUsage();
-    this.#usage = usage;
+    this.#usage = program.sampleUsage();
+    const { usage } = this;
     this.#scheduleSample((performance.now() - startMs) * MIN_PAUSE_FACTOR);
     if (usage === null) return;
     if (wasWithinLimit && usage.peakMemoryMiB > spec.memoryMiB) {

@@ -6,11 +6,27 @@ import { wallTime } from './fields.js';
 /** The maximum length of a lease's `saveProblem`. */
 export const MAX_SAVE_PROBLEM = 200;
 
+export const MAX_GPU_MODEL = 64;
+
+/** A figure is absent if the driver does not report it. */
+const GPU_USAGE = {
+  /** The driver's name, such as `NVIDIA L4`. */
+  model: (field) => field.text(/^[ -~]{0,64}$/, `text of at most ${MAX_GPU_MODEL} characters`),
+  /** The share of the time in which a kernel ran, on average over the task's GPUs. */
+  meanPercent: optional((field) => field.number(0, 100)),
+  /** The most memory that was in use on one of them. */
+  peakMemoryMiB: optional((field) => field.integer(0, Number.MAX_SAFE_INTEGER)),
+} satisfies Readers;
+
+export interface GpuUsage extends ReadBy<typeof GPU_USAGE> {}
+
 const USAGE = {
   /** The most memory that the program's processes held at one time. */
   peakMemoryMiB: (field) => field.integer(0, Number.MAX_SAFE_INTEGER),
   /** The CPU time of all its processes and threads together. */
   cpuMs: (field) => field.integer(0, Number.MAX_SAFE_INTEGER),
+  /** This is absent if the task has no GPU, or if its node is older than 0.6. */
+  gpu: optional((field): GpuUsage => field.kept(GPU_USAGE)),
 } satisfies Readers;
 
 /** What an execution has used, as far as the node's samples show. */

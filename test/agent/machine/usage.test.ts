@@ -20,7 +20,7 @@ afterEach(() => {
 it('measures the GPUs again after `nvidia-smi` has exited', async () => {
   const script = `#!/bin/sh
 mkdir ${folder}/first 2>/dev/null && exit 1
-echo '0, 40'; echo '1, 60'; exec sleep 60`;
+echo '0, 40, 512, NVIDIA L4'; echo '1, 60, 512, NVIDIA L4'; exec sleep 60`;
   writeFileSync(join(folder, 'nvidia-smi'), script, { mode: 0o755 });
   let percent: number | null = null;
   const end = new AbortController();

@@ -18,7 +18,7 @@ import { failureCause } from '../../client/tasks/failure.js';
 import { type Kept, keptCommand, runName } from '../../client/tasks/kept-files.js';
 import type { NoticeWarning } from '../../client/tasks/notice-warning.js';
 import { readableLog } from '../../client/tasks/readable-log.js';
-import { totalUsage } from '../../client/tasks/total-usage.js';
+import { gpuText, totalUsage } from '../../client/tasks/total-usage.js';
 import type { WaitReason } from '../../client/tasks/wait-reason.js';
 import { workText } from '../../client/tasks/work-text.js';
 import type { Colors } from '../flags.js';
@@ -154,14 +154,15 @@ export function needsFacts({ cpus, memoryMiB, gpuMemoryMiB, work: { gpus = 0 } }
 export function usageFacts(attempts: readonly Attempt[], spec: TaskSpec | null, nowMs: number): Fact[] {
   const usage = totalUsage(attempts, nowMs);
   if (usage === null) return [];
-  const { peakMemoryMiB, cpuMs, meanCpus, unmeasured } = usage;
+  const { peakMemoryMiB, cpuMs, meanCpus, unmeasured, gpu } = usage;
   const share = spec === null ? '' : ` (${Math.round((100 * peakMemoryMiB) / spec.memoryMiB)}%)`;
   const cpuTime = cpuMs < 60_000 ? `${(cpuMs / 1_000).toFixed(1)}s` : showSpan(cpuMs);
   const facts: Fact[] = [
     ['Used', `${showMiB(peakMemoryMiB)} of memory at the peak${share}`],
     ['', `${cpuTime} of CPU time, ${countText(meanCpus, 'vCPU')} on average`],
   ];
-  return unmeasured === 0 ? facts : [...facts, ['', `without ${countText(unmeasured, 'execution')} with no sample`]];
+  if (unmeasured > 0) facts.push(['', `without ${countText(unmeasured, 'execution')} with no sample`]);
+  return gpu === undefined ? facts : [...facts, ['GPU', gpuText(gpu, spec), 'literal']];
 }
 
 const settingFacts = (spec: TaskSpec, nowMs: number): Fact[] => [

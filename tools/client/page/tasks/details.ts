@@ -9,7 +9,7 @@ import { MINUTE_MS } from '../../../../core/units.js';
 import type { EndedTask } from '../../tasks/ended.js';
 import { withReportedUsage } from '../../tasks/reported-usage.js';
 import { fieldText, type ResultFields } from '../../tasks/results.js';
-import { totalUsage } from '../../tasks/total-usage.js';
+import { gpuText, totalUsage } from '../../tasks/total-usage.js';
 import { workText } from '../../tasks/work-text.js';
 import type { NodeRow } from '../../view/view.js';
 import type { TaskDetails, TaskRow } from '../task-cards.js';
@@ -113,6 +113,7 @@ function factsOf(
     ['duration', row.duration],
     ['progress', state === 'done' ? '' : row.progress],
     ['peak memory', usage === null ? '' : `${showMiB(usage.peakMemoryMiB)}${reserved}`],
+    ['GPU', usage?.gpu === undefined ? '' : gpuText(usage.gpu, spec)],
     ['output', output === undefined ? '' : `${countText(output.files, 'file')}, ${showBytes(output.bytes)}`],
     ['cost', row.cost],
   ];
