@@ -18,6 +18,7 @@ new SynktiCluster(stack, 'Tasks', {
   capacity: {
     min: 0, // Without tasks, the cluster has no nodes.
     max: 4, // This limits the bill. More tasks wait.
+    maxTaskDisk: Size.gibibytes(1000), // The most that a task may reserve with --disk.
     // Each type has one GPU, 4 vCPUs, and 16 GiB of memory.
     instanceTypes: ['g4dn.xlarge', 'g5.xlarge', 'g6.xlarge'].map((type) => new ec2.InstanceType(type)),
   },

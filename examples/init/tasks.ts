@@ -20,6 +20,7 @@ new SynktiCluster(stack, 'Tasks', {
     max: 20,
     largestTask: { cpus: 32, memory: Size.gibibytes(128) },
     totalVCpuMax: 128, // This limits the bill. More tasks wait.
+    maxTaskDisk: Size.gibibytes(1000), // The most that a task may reserve with --disk.
   },
   scaling: Scaling.queue(),
   workload: Workload.tasks({ python: '3.12', chunkedCheckpoints: true }),
