@@ -1,6 +1,10 @@
 /**
  * Reads and writes the zip files of CDK assets: deflated or stored files below 4 GiB, without encryption. Sizes and
  * offsets follow APPNOTE.TXT 6.3.10, section 4.3.
+ *
+ * A library such as fflate cannot replace this file. The digest of an archive identifies a working folder, so other bytes
+ * would make unchanged files count as an edit of a task from an earlier release. Its reader also hides modes, times, and
+ * checksums, and needs the whole archive, while a listing downloads only the end.
  */
 
 import { crc32, deflateRawSync, inflateRawSync } from 'node:zlib';

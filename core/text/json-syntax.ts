@@ -1,6 +1,9 @@
 /**
  * Reads JSON that users write. The messages of `JSON.parse` depend on the version of Node.js, often have no position, and
  * quote the text, which can contain secrets. So this file finds the mistake itself.
+ *
+ * A library such as jsonc-parser would not do. It recurses, so deeply nested input overflows the stack, and it points
+ * beside a stray comma or backslash. Nodes also read their input with this file, and core/ imports no packages.
  */
 import { UserError } from './user-error.js';
 
