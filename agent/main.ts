@@ -39,7 +39,7 @@ import { withDeadline } from './tasks/bucket/requests.js';
 const CRASH_LOOP_START_TIMEOUT_MS = MINUTE_MS;
 const TAG_TIMEOUT_MS = 5_000;
 /** How long the sockets stay open after the controller exits, so that its last datagrams are sent. */
-const LINGER_MS = 50;
+const FLUSH_MS = 50;
 /** Interval between forced full garbage collections. */
 const GC_INTERVAL_MS = 2 * MINUTE_MS;
 /** An agent with a larger heap is busy. V8 then collects garbage by itself, and with shorter pauses. */
@@ -129,7 +129,7 @@ function waitForBootScript({ config, clock, status, identity, cloud }: Agent, st
  */
 async function runController(agent: Agent, stop: AbortSignal, isCrashLooping: boolean): Promise<void> {
   const onExit = (powersOff: boolean): void =>
-    void pause(LINGER_MS, agent.shutdown).then(() => agent.exit(powersOff ? POWER_OFF_EXIT_CODE : 0));
+    void pause(FLUSH_MS, agent.shutdown).then(() => agent.exit(powersOff ? POWER_OFF_EXIT_CODE : 0));
   const start = (signal: AbortSignal) => startNode(agent, onExit, signal);
   const host = await (isCrashLooping ? withDeadline(CRASH_LOOP_START_TIMEOUT_MS, stop, start) : start(stop));
   if (host === null) return terminateWithoutDrain(agent, stop.aborted ? 'signal' : 'crash-loop');

@@ -85,8 +85,9 @@ function nextSize(scaler: Scaler, view: ScalerView, { nowMs, wallMs }: Omit<Cont
   scaler.recent = [...scaler.recent.filter(({ atMs }) => atMs >= settledMs), need];
   scaler.trend = [...scaler.trend, { atMs: nowMs, nodes: need.exact }].slice(-TREND_SAMPLES);
   notePeriod(scaler, keptNeed(view), scaling.scaleInCooldownMs, nowMs);
-  const pin = pinnedAt(scaling, wallMs);
-  if (pin !== null) return pin === desired ? null : { desired: pin, cause: 'pin', load: null, headroom: 0 };
+  const manualSize = manualSizeAt(scaling, wallMs);
+  if (manualSize !== null)
+    return manualSize === desired ? null : { desired: manualSize, cause: 'pin', load: null, headroom: 0 };
 
   const { min, max, cause } = limitsAt(scaling, wallMs);
   const within = (nodes: number): number => Math.min(max, Math.max(min, nodes));
@@ -183,20 +184,21 @@ export function limitsAt(
   return { min: highest, max: isOff ? 0 : max, cause: isOff || highest > min ? 'schedule' : 'limits' };
 }
 
-/** The number of slots that a user has set for now; null if there is none. */
-const pinnedAt = ({ min, max, pin }: ScalingSpec, wallMs: WallMs): number | null =>
+/** Returns the number of slots that a user has set with `synkti scale`, or null if there is none or its time is over. */
+const manualSizeAt = ({ min, max, pin }: ScalingSpec, wallMs: WallMs): number | null =>
   pin === undefined || pin.untilMs <= wallMs ? null : Math.min(max, Math.max(min, pin.desired));
 
 /** The fewest and the most slots that the cluster may have now. */
 export function slotRange(scaling: ScalingSpec, wallMs: WallMs): { readonly min: number; readonly max: number } {
-  const pin = pinnedAt(scaling, wallMs);
-  return pin === null ? limitsAt(scaling, wallMs) : { min: pin, max: pin };
+  const manualSize = manualSizeAt(scaling, wallMs);
+  return manualSize === null ? limitsAt(scaling, wallMs) : { min: manualSize, max: manualSize };
 }
 
 /** The first size of a cluster without nodes; null if it needs none. The fallback functions use it. */
 export function sizeFromZero(scaling: ScalingSpec, openTasks: number, wallMs: WallMs, messages = 0): Resize | null {
-  const pin = pinnedAt(scaling, wallMs);
-  if (pin !== null) return pin === 0 ? null : { desired: pin, cause: 'pin', load: null, headroom: 0 };
+  const manualSize = manualSizeAt(scaling, wallMs);
+  if (manualSize !== null)
+    return manualSize === 0 ? null : { desired: manualSize, cause: 'pin', load: null, headroom: 0 };
   const { min, max, cause } = limitsAt(scaling, wallMs);
   const needs = scaling.targets
     .filter(({ metric }) => isQueue(metric))

@@ -24,7 +24,7 @@ export function scalingText(spec: Spec, load: readonly MeasuredLoad[], nowMs: nu
   const texts = (loads: readonly MeasuredLoad[]): string =>
     loads.map(({ metric, perNode }) => amount(perNode, metric)).join(', ') || 'unknown';
   const { min, max, targets, pin } = scaling;
-  const pinned =
+  const manualSize =
     pin === undefined || pin.untilMs <= nowMs ? '' : ` Set to ${pin.desired} for ${elapsedText(pin.untilMs - nowMs)}.`;
   const last = lastChange(spec);
   const change =
@@ -36,7 +36,7 @@ export function scalingText(spec: Spec, load: readonly MeasuredLoad[], nowMs: nu
   const rule = isSized
     ? 'Nodes are sized for what the tasks need.'
     : `Target per node: ${texts(targets)}. Measured: ${texts(load)}.`;
-  return `Scales from ${min} to ${countText(max, 'slot')}: ${desired} desired. ${rule}${pinned}${change}`;
+  return `Scales from ${min} to ${countText(max, 'slot')}: ${desired} desired. ${rule}${manualSize}${change}`;
 }
 
 /** The last change of the number of slots, for logs; null: there was none. */

@@ -137,7 +137,7 @@ function scheduled(field: Field): ScheduledMinimum {
   return found;
 }
 
-const PIN = {
+const MANUAL_SIZE = {
   desired: (field) => field.integer(0, MAX_NODES),
   untilMs: (field) => wallMs(field.integer(0, MAX_DATE_MS)),
 } satisfies Readers;
@@ -162,7 +162,7 @@ const SCALING = {
   /** The most vCPUs that the nodes of all slots may have together. Absent: there is no limit. */
   totalVCpuMax: optional((field) => field.integer(1, 1_000_000)),
   /** A user has set the number of slots until this time. */
-  pin: optional((field) => field.fields(PIN)),
+  pin: optional((field) => field.fields(MANUAL_SIZE)),
 } satisfies Readers;
 
 export interface ScalingSpec extends ReadBy<typeof SCALING> {

@@ -22,7 +22,7 @@ const TIMINGS = {
    * How long a lease outlives its task's open object. A first claim needs no further check if it succeeds within this
    * time after the open object was seen: see claim.ts.
    */
-  lingerMs: [60_000, 10_000],
+  leaseRetentionMs: [60_000, 10_000],
   /**
    * How long a finished task waits for others, so that one request can archive them all. The wait is capped at half of
    * the lease's duration, because an older final lease suggests that its holder has failed.
@@ -67,4 +67,4 @@ export const failureBackoffMs = (timings: WorkerTimings, failures: number): numb
   failures === 0 ? 0 : Math.min(timings.maxBackoffMs, timings.backoffMs * 2 ** Math.min(failures - 1, 20));
 
 /** Returns how long a lease must have been orphaned before it is deleted. Its archiver needs a third of that time. */
-export const orphanGraceMs = (timings: WorkerTimings): number => 3 * timings.lingerMs;
+export const orphanGraceMs = (timings: WorkerTimings): number => 3 * timings.leaseRetentionMs;

@@ -164,13 +164,13 @@ export function limitsPlan(
   }
   const untilMs = view.atMs + (forMs ?? 0);
   const { pin, ...rest } = scaling;
-  const isPinned = pin !== undefined && pin.untilMs > view.atMs;
+  const hasManualSize = pin !== undefined && pin.untilMs > view.atMs;
   const next: ScalingSpec = {
     ...rest,
     ...limits,
     ...(desired !== null
       ? { pin: { desired, untilMs: untilMs as NonNullable<typeof pin>['untilMs'] } }
-      : isPinned && !auto
+      : hasManualSize && !auto
         ? { pin }
         : {}),
   };
@@ -180,7 +180,8 @@ export function limitsPlan(
       : auto
         ? 'a size that follows the load'
         : `${limits.min} to ${countText(limits.max, 'slot')}`;
-  const isSame = desired === null && limits.min === scaling.min && limits.max === scaling.max && !(auto && isPinned);
+  const isSame =
+    desired === null && limits.min === scaling.min && limits.max === scaling.max && !(auto && hasManualSize);
   return {
     title: `Scale cluster "${name}" to ${what}`,
     steps: [

@@ -5,7 +5,7 @@
  *     journal        Write its record to a journal.
  *     open           Wait until its gate, if any, has forgotten it (gates.ts).
  *                    Delete its open object, or remove it from its array part. From here on, it can never run again.
- *     checkpoints    Wait for `lingerMs` (claim.ts explains why), and delete the checkpoints that nobody needs.
+ *     checkpoints    Wait for `leaseRetentionMs` (claim.ts explains why), and delete the checkpoints that nobody needs.
  *     lease          Delete its lease.
  *
  * The lease goes last, because it lets other nodes find the remaining objects if this node fails halfway. Every stage
@@ -341,7 +341,7 @@ function advanceItem(state: WorkerState, item: ArchiveItem, response: unknown): 
       return;
     case 'open':
       item.stage = item.checkpointPrefixes.length > 0 ? 'checkpoints' : 'lease';
-      item.dueMs = after(state.nowMs, state.timings.lingerMs);
+      item.dueMs = after(state.nowMs, state.timings.leaseRetentionMs);
       return;
     case 'checkpoints':
       // This stage alternates between listing and deleting. A deletion has no result, and the next listing is due now.

@@ -4,14 +4,14 @@
  * The first claim of a task creates its lease, and succeeds only if there is none. However, a task that another node
  * has finished and archived has no lease either, so a node with an outdated view could claim it again. The order of
  * deletions usually rules this out without an extra request. An archiver deletes the open object first, and the lease
- * only `lingerMs` later:
+ * only `leaseRetentionMs` later:
  *
  *     this node:   sees the open object at time A ............... its claim succeeds by time B
- *     archiver:            deletes the open object at C > A ................... deletes the lease at C + lingerMs
+ *     archiver:            deletes the open object at C > A ................... deletes the lease at C + leaseRetentionMs
  *
- * If B - A is less than `lingerMs`, an old lease would still have existed, so the success proves that there was none.
- * Otherwise the node runs an "open check": it reads the open object again before it starts the task. If the object is
- * gone, the node deletes its new lease. That is always safe, because a task without an open object never runs.
+ * If B - A is less than `leaseRetentionMs`, an old lease would still have existed, so the success proves that there was
+ * none. Otherwise the node runs an "open check": it reads the open object again before it starts the task. If the object
+ * is gone, the node deletes its new lease. That is always safe, because a task without an open object never runs.
  *
  * Later claims replace a lease with a known ETag, so they cannot recreate the lease of an archived task.
  *
@@ -156,7 +156,8 @@ function previousRunMs(state: WorkerState, observed: ObservedLease | undefined, 
 /** Handles a successful claim. If it came too late to prove that the task is still open, the open check is due now. */
 export function handleClaimWon(state: WorkerState, task: OwnedTask, lease: Lease): void {
   task.saves.lastCommitted = lease.checkpoint;
-  if (task.spec.gate === undefined && state.nowMs - task.openSeenMs < state.timings.lingerMs) task.openCheck = null;
+  if (task.spec.gate === undefined && state.nowMs - task.openSeenMs < state.timings.leaseRetentionMs)
+    task.openCheck = null;
   else if (task.openCheck !== null) task.openCheck.dueMs = state.nowMs;
 }
 
