@@ -1,6 +1,14 @@
 /** The resources that tasks need and that nodes offer, with the arithmetic that every placement decision shares. */
 
-export interface Resources {
+/** What a node has only if its launch asks for it. */
+export interface Requests {
+  /** The disk that a task reserves, or that is left to reserve on a node. If this is absent, there is none. */
+  readonly diskGiB?: number | undefined;
+  /** The GPU models that a task accepts, or that a node may have. A running node has one. If this is absent, it can be any. */
+  readonly gpuModels?: readonly string[] | undefined;
+}
+
+export interface Resources extends Requests {
   /** The number of vCPUs. A task that names none needs 0, so it fits beside any other. */
   readonly cpus: number;
   readonly memoryMiB: number;
@@ -10,40 +18,42 @@ export interface Resources {
 }
 
 const RESOURCE_NAMES = ['cpus', 'memoryMiB', 'gpus', 'gpuMemoryMiB'] as const;
-export type ResourceName = (typeof RESOURCE_NAMES)[number];
+export type ResourceName = keyof Resources;
 
 export const NO_RESOURCES: Resources = { cpus: 0, memoryMiB: 0, gpus: 0, gpuMemoryMiB: 0 };
 
-/** Checks whether there is enough of everything. A resource that either side leaves out is not compared. */
+/** Checks whether there is enough of everything. Memory, vCPUs, and GPUs that either side leaves out are not compared. */
 export const fits = (need: Partial<Resources>, free: Partial<Resources>): boolean =>
   isEnough(need.memoryMiB, free.memoryMiB) &&
   isEnough(need.cpus, free.cpus) &&
   isEnough(need.gpus, free.gpus) &&
-  isEnough(need.gpuMemoryMiB, free.gpuMemoryMiB);
+  isEnough(need.gpuMemoryMiB, free.gpuMemoryMiB) &&
+  unmetRequest(need, free) === null;
 
 /** Returns the first resource of which there is not enough, or null if the need fits. */
 export const missingResource = (need: Partial<Resources>, free: Partial<Resources>): ResourceName | null =>
-  RESOURCE_NAMES.find((name) => !isEnough(need[name], free[name])) ?? null;
+  RESOURCE_NAMES.find((name) => !isEnough(need[name], free[name])) ?? unmetRequest(need, free);
+
+/** EC2 chooses among the models of a launch, so a task that rejected one of them could be left without a node. */
+export function unmetRequest({ diskGiB, gpuModels }: Requests, free: Requests): keyof Requests | null {
+  if (!isEnough(diskGiB, free.diskGiB ?? 0)) return 'diskGiB';
+  return gpuModels === undefined || free.gpuModels?.every((model) => gpuModels.includes(model)) ? null : 'gpuModels';
+}
 
 const isEnough = (need = 0, free = Number.POSITIVE_INFINITY): boolean => need === 0 || need <= free;
 
-const combine =
-  (operation: (a: number, b: number) => number) =>
-  (a: Resources, b: Resources): Resources => ({
-    cpus: operation(a.cpus, b.cpus),
-    memoryMiB: operation(a.memoryMiB, b.memoryMiB),
-    gpus: operation(a.gpus, b.gpus),
-    gpuMemoryMiB: operation(a.gpuMemoryMiB, b.gpuMemoryMiB),
-  });
-
-export const add = combine((a, b) => a + b);
-export const subtract = combine((a, b) => a - b);
-/** Returns the least resources into which each of the two fits. */
-export const largest = combine(Math.max);
+export const subtract = (free: Resources, need: Resources): Resources => ({
+  cpus: free.cpus - need.cpus,
+  memoryMiB: free.memoryMiB - need.memoryMiB,
+  gpus: free.gpus - need.gpus,
+  gpuMemoryMiB: free.gpuMemoryMiB - need.gpuMemoryMiB,
+  diskGiB: need.diskGiB === undefined ? free.diskGiB : (free.diskGiB ?? 0) - need.diskGiB,
+  gpuModels: free.gpuModels,
+});
 
 /** Returns the need's share of the resource of which it takes the most. Resources that the total lacks do not count. */
 export function dominantShare(need: Resources, total: Resources): number {
-  let share = 0;
+  let share = total.diskGiB ? (need.diskGiB ?? 0) / total.diskGiB : 0;
   for (const name of RESOURCE_NAMES) if (total[name] > 0) share = Math.max(share, need[name] / total[name]);
   return share;
 }

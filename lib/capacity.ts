@@ -206,7 +206,7 @@ export interface Capacity {
   /** Empty if EC2 selects the types at deployment. */
   readonly types: readonly ec2.InstanceType[];
   readonly requirements: InstanceRequirements | undefined;
-  /** True if every type has NVIDIA GPUs. */
+  /** True if the nodes get the AMI and the volumes for GPUs: every type has NVIDIA GPUs, or some do and the workload uses them. */
   readonly gpu: boolean;
   readonly architecture: ec2.InstanceArchitecture;
 }
@@ -256,7 +256,10 @@ export function resolveCapacity(options: CapacityOptions, workload: Workload, zo
     maxNodeAge: options.maxNodeAge,
     types,
     requirements,
-    gpu: requirements === undefined ? types.every(hasGpu) : requireGpu(requirements),
+    gpu:
+      requirements === undefined
+        ? types.every(hasGpu) || (workload.gpus > 0 && types.some(hasGpu))
+        : requireGpu(requirements),
     architecture:
       options.architecture ?? (types[0] === undefined ? ec2.InstanceArchitecture.X86_64 : architectureOf(types[0])),
   };

@@ -51,6 +51,8 @@ export const TASK_FEATURES: readonly string[] = [
   'continue',
   'localData',
   'clusterSecrets',
+  'gpuModels',
+  'disk',
 ];
 
 /**

@@ -27,6 +27,8 @@ export interface BatchTask {
   /** Number of vCPUs that the task reserves. It gets this number in SYNKTI_CPUS and OMP_NUM_THREADS. */
   readonly cpus?: number;
   readonly gpus?: number;
+  /** The task runs only on a node with one of these GPU models, such as `['A10G', 'L4']`. `gpus` then defaults to 1. */
+  readonly gpuModels?: string[];
   /** Local folder that the task gets as its working folder. It is uploaded at deployment, without the virtual environments that the task does not name. */
   readonly workdir?: string;
   readonly setup?: string;
@@ -45,6 +47,8 @@ export interface BatchTask {
   /** Such as `4GiB`. */
   readonly memory?: string;
   readonly gpuMemory?: string;
+  /** Disk that the task reserves, such as `500GiB`. The cluster needs `capacity.maxTaskDisk`. */
+  readonly disk?: string;
   /** Such as `2h`. */
   readonly expected?: string;
   /** Longest computing time over all executions, such as `10h`. Then the task fails. */
@@ -193,7 +197,7 @@ function* problems({ cluster, task }: SynktiSubmitTaskProps): Generator<string> 
     yield `The cluster ${cluster.clusterName} runs no tasks. Call cluster.addWorkload(Workload.tasks()).`;
     return;
   }
-  const { command, image, memory, gpuMemory, gpus = 0 } = task;
+  const { command, image, memory, gpuMemory, gpus = task.gpuModels === undefined ? 0 : 1 } = task;
   if ((command === undefined) === (image === undefined)) yield 'Set either command or image of the task.';
   else if (command !== undefined && tasks.processes === false) {
     yield 'The task runs a command, but the cluster runs only containers. Set image, or processes of Workload.tasks.';

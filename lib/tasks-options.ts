@@ -40,7 +40,8 @@ export interface TasksOptions {
    */
   readonly memory?: Size;
   /**
-   * GPU memory for tasks on each node. Use the GPU memory of the smallest instance type.
+   * GPU memory for tasks on each node. Use the GPU memory of the smallest instance type that has GPUs. With
+   * `Scaling.queue`, `capacity.instanceTypes` can also have types without GPUs, for the tasks that need none.
    *
    * @default - none: tasks cannot use a GPU
    */

@@ -1,5 +1,5 @@
 /**
- * Compares the sizes that core/ derives from names with EC2's own, and fails if one differs. The file is the output of
+ * Compares the sizes and the GPU models that core/ derives from names with EC2's own, and fails if one differs. The file is the output of
  * `aws ec2 describe-instance-types`, or moto's `instance_types.json`, which has the same descriptions by name.
  *
  *     npx tsx scripts/check-instance-sizes.ts FILE
@@ -8,6 +8,7 @@ import { readFileSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { gunzipSync } from 'node:zlib';
 import type { InstanceTypeInfo } from '@aws-sdk/client-ec2';
+import { gpuModelOf } from '../core/gpu-models.js';
 import { type InstanceSize, instanceSize } from '../core/scaling/instance-sizes.js';
 
 const path = process.argv[2];
@@ -37,4 +38,11 @@ for (const { name, ours, real } of wrong)
   process.stdout.write(`${name}: ${JSON.stringify(ours)}, not ${JSON.stringify(real)}\n`);
 process.stdout.write(`${known.length} of ${all.length} types are known, and ${wrong.length} of them are wrong.\n`);
 process.stdout.write(`Families with unknown types: ${[...unknown].sort().join(' ')}\n`);
-if (wrong.length > 0 || known.length === 0) process.exitCode = 1;
+
+const models = described.flatMap(({ InstanceType: name = '', GpuInfo }) =>
+  gpuModelOf(name) === undefined ? [] : { name, ours: gpuModelOf(name), real: GpuInfo?.Gpus?.[0]?.Name },
+);
+const misnamed = models.filter(({ ours, real }) => ours !== real);
+for (const { name, ours, real } of misnamed) process.stdout.write(`${name}: the GPU model ${ours}, not ${real}\n`);
+process.stdout.write(`${models.length} types have a known GPU model, and ${misnamed.length} of them are wrong.\n`);
+if (wrong.length > 0 || misnamed.length > 0 || known.length === 0) process.exitCode = 1;

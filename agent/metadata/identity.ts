@@ -29,6 +29,8 @@ export interface Identity {
   readonly templateDigest: string | null;
   /** This is only present if the node was launched to try out a new version. */
   readonly trial?: string;
+  /** The disk that tasks may reserve. This is only present if the launch has enlarged the root volume for them. */
+  readonly diskGiB?: number;
 }
 
 type MetadataReader = Pick<Imds, 'get'>;
@@ -46,7 +48,7 @@ const ATTRIBUTE_PATHS = {
 
 const TAGS_PATH = 'meta-data/tags/instance/';
 const REQUIRED_TAGS: readonly string[] = [TAG.cluster, TAG.clusterUid, TAG.slot, TAG.generation, TAG.attempt];
-const OPTIONAL_TAGS: readonly string[] = [TAG.template, TAG.templateDigest, TAG.trial];
+const OPTIONAL_TAGS: readonly string[] = [TAG.template, TAG.templateDigest, TAG.trial, TAG.disk];
 
 const MAX_ATTEMPTS_PER_VALUE = 5;
 const RETRY_DELAY_MS = 100;
@@ -126,6 +128,7 @@ export function parseIdentity(attributes: Strings, tags: Strings): Result<Identi
 
   const templateVersion = tags[TAG.template] ?? '';
   const trial = tags[TAG.trial];
+  const disk = tags[TAG.disk] ?? '';
   const { subnetId = '' } = attributes;
   return success({
     instanceId,
@@ -141,6 +144,7 @@ export function parseIdentity(attributes: Strings, tags: Strings): Result<Identi
     templateVersion: /^\d{1,9}$/.test(templateVersion) ? Number(templateVersion) : 0,
     templateDigest: tags[TAG.templateDigest] ?? null,
     ...(trial === undefined ? {} : { trial }),
+    ...(/^[1-9]\d{0,8}$/.test(disk) && { diskGiB: Number(disk) }),
   });
 }
 

@@ -98,6 +98,7 @@ export function createController(
     lifecycle: identity.lifecycle,
     freeMemoryMiB,
     freeGpuMemoryMiB,
+    diskGiB: identity.diskGiB,
   };
   return createNode({ identity: nodeIdentity, spec, keepInstance, release }, context);
 }

@@ -15,6 +15,7 @@ import type { Device } from '../../core/gpus.js';
 import { safetyView } from '../../core/node/drain/safety.js';
 import type { NodeState } from '../../core/node/state.js';
 import type { Spec, TasksWorkload } from '../../core/spec/spec.js';
+import { asLaunched } from '../../core/tasks/fit.js';
 import { CRIU_PROBLEMS } from '../../core/tasks/queue/keys.js';
 import { admitIfSafe } from '../../core/tasks/worker/queue/admission.js';
 import { messageOf } from '../../core/text/error-message.js';
@@ -77,7 +78,13 @@ export async function loadTasks({ devices, ...options }: LoadOptions): Promise<T
 
   const { cpus, freeMemoryMiB } = measureMachine(identity.instanceType, options.rehearsal);
   const memoryMiB = memoryForTasks(spec, workload, identity.instanceType, freeMemoryMiB);
-  const capacity = { cpus, memoryMiB, gpuMemoryMiB: workload.gpuMemoryMiB, devices };
+  const capacity = {
+    cpus,
+    memoryMiB,
+    gpuMemoryMiB: workload.gpuMemoryMiB,
+    devices,
+    ...asLaunched(identity, spec.launch.pools),
+  };
   const { instanceId: id, instanceType, zone, lifecycle } = identity;
   const worker = { id, instanceType, zone, lifecycle };
   const admit = admitIfSafe(worker, capacity, () => {

@@ -3,15 +3,21 @@
  * rejected.
  */
 import { DescribeInstanceTypesCommand, type EC2Client } from '@aws-sdk/client-ec2';
+import { knownGpuModel } from '../../core/gpu-models.js';
 import { assignDevices, idleDevices } from '../../core/gpus.js';
 import { taskNeed } from '../../core/scaling/demand.js';
 import type { Spec, TasksWorkload } from '../../core/spec/spec.js';
+import { requestsMetBy } from '../../core/tasks/fit.js';
 import {
   type AllowedTypes,
+  type Launchable,
   LEFT_FREE_MIB,
+  lackingModelsText,
+  launchable,
   mostMemoryMiB,
   type NodeType,
   namedTypes,
+  whyNoLaunch,
   whyNoType,
 } from '../../core/tasks/node-types.js';
 import type { TaskSpec } from '../../core/tasks/queue/task.js';
@@ -30,6 +36,8 @@ export interface Room {
   readonly devices?: readonly (readonly number[])[];
   /** The numbers above can come from different types, but one type must hold the whole task. Absent: unknown. */
   readonly allowed?: AllowedTypes | undefined;
+  /** If this is absent, no launch has a known GPU model, or disk to reserve. */
+  readonly launchable?: Launchable;
   /** False: only containers are allowed. */
   readonly processes?: boolean;
   /** Origin of the numbers, for messages. */
@@ -53,7 +61,15 @@ export async function roomOf(session: { client(name: 'ec2'): Promise<EC2Client> 
   const allow = (known: readonly NodeType[] | null): AllowedTypes | undefined =>
     known === null ? undefined : { types: known, memoryMiB, totalVCpuMax: spec.scaling?.totalVCpuMax };
   const allowed = allow(namedTypes(types));
-  const given = { memoryMiB, gpuMemoryMiB, processes, gpus: null, allowed, source: 'Workload.tasks' };
+  const given = {
+    memoryMiB,
+    gpuMemoryMiB,
+    processes,
+    gpus: null,
+    allowed,
+    launchable: launchable(spec.launch),
+    source: 'Workload.tasks',
+  };
   if (memoryMiB !== null && gpuMemoryMiB === 0 && allowed !== undefined) return given;
   try {
     const ec2 = await session.client('ec2');
@@ -65,7 +81,8 @@ export async function roomOf(session: { client(name: 'ec2'): Promise<EC2Client> 
       // Use a filter, because EC2 rejects a list with an unknown instance type.
       const Filters = [{ Name: 'instance-type', Values: types.slice(at, at + NAMES) }];
       const pages = (NextToken?: string) => ec2.send(new DescribeInstanceTypesCommand({ Filters, NextToken }));
-      for (const { VCpuInfo, MemoryInfo, GpuInfo } of await allOf(pages, ({ InstanceTypes = [] }) => InstanceTypes)) {
+      for (const info of await allOf(pages, ({ InstanceTypes = [] }) => InstanceTypes)) {
+        const { InstanceType: instanceType = '', VCpuInfo, MemoryInfo, GpuInfo } = info;
         most = Math.max(most, (MemoryInfo?.SizeInMiB ?? 0) - LEFT_FREE_MIB);
         gpus = Math.max(gpus, GpuInfo?.Gpus?.reduce((sum, { Count }) => sum + (Count ?? 0), 0) ?? 0);
         const sizes = (GpuInfo?.Gpus ?? []).flatMap((gpu) =>
@@ -74,7 +91,13 @@ export async function roomOf(session: { client(name: 'ec2'): Promise<EC2Client> 
         if (sizes.length > 0 && !sizes.includes(0)) devices.push(sizes);
         const [vCpus, totalMiB] = [VCpuInfo?.DefaultVCpus, MemoryInfo?.SizeInMiB];
         if (vCpus === undefined || totalMiB === undefined) continue;
-        described.push({ vCpus, memoryMiB: totalMiB, gpus: sizes.length, devices: sizes.includes(0) ? [] : sizes });
+        described.push({
+          vCpus,
+          memoryMiB: totalMiB,
+          gpus: sizes.length,
+          devices: sizes.includes(0) ? [] : sizes,
+          ...requestsMetBy({ instanceType }),
+        });
       }
     }
     if (most <= 0) return given;
@@ -106,6 +129,12 @@ export function misfit(task: TaskSpec, room: Room, cluster: string): string | nu
   if (work.kind === 'process' && room.processes === false) {
     return `runs a command, but "${cluster}" runs only containers. Set an image, or allow processes in Workload.tasks.`;
   }
+  const { launchable: offered = { gpuModels: [], maxDiskGiB: 0 } } = room;
+  // Beside a model that the cluster has, a misspelled one would silently leave the task fewer nodes.
+  const misspelled = task.gpuModels?.filter((name) => knownGpuModel(name) === undefined) ?? [];
+  if (misspelled.length > 0) return lackingModelsText(misspelled, offered, cluster);
+  const noLaunch = whyNoLaunch(task, offered, cluster);
+  if (noLaunch !== null) return noLaunch;
   if (room.memoryMiB !== null && memoryMiB > room.memoryMiB) {
     const certainMiB = Math.min(room.memoryMiB, room.allowed === undefined ? memoryMiB : mostMemoryMiB(room.allowed));
     const [needs, has] = distinctMiB(memoryMiB, certainMiB);

@@ -80,7 +80,7 @@ export function onDemandNodes({ spec, live, wallMs }: CandidateFacts): Candidate
  * be of some age first.
  */
 export function oversizedBaseNodes({ spec, live, wallMs }: CandidateFacts): Candidate[] {
-  const base = live.filter((node) => isInBase(node, spec) && isLargerThanAsked(spec, slotOf(node), node.instanceType));
+  const base = live.filter((node) => isInBase(node, spec) && isLargerThanAsked(spec, slotOf(node), node));
   return olderThan(DISTRUST_MS, base.sort(oldestFirst), wallMs);
 }
 

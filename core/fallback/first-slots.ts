@@ -3,7 +3,7 @@ import type { NodeView, SlotRecord } from '../cloud.js';
 import type { Resources } from '../resources.js';
 import { MAX_PLANNED_TASKS, plannedNeed, taskNeed } from '../scaling/demand.js';
 import { type EmptySlots, hasRecentLaunch } from '../scaling/empty-slots.js';
-import { catalogOf, scaledTasks, typesOfSlot } from '../scaling/node-sizes.js';
+import { catalogOf, scaledTasks, sizesHolding, typesOfSlot } from '../scaling/node-sizes.js';
 import { fitsNoSize } from '../scaling/packing.js';
 import { DISTRUST_MS, findRefusal } from '../scaling/refused-sizes.js';
 import { createSizer, stepSizer } from '../scaling/sizer.js';
@@ -13,8 +13,7 @@ import { call, callAll, now, type Script } from '../script.js';
 import { failedBoots, inSlot, isBootOverdue, isHolder, isServing } from '../slots/nodes.js';
 import { CLAIM_TIMEOUT_MS } from '../slots/provisioning-state.js';
 import { type Spec, slotsOf } from '../spec/spec.js';
-import { holds } from '../tasks/fit.js';
-import { namedTypes, whyNoType } from '../tasks/node-types.js';
+import { launchable, namedTypes, whyNoLaunch, whyNoType } from '../tasks/node-types.js';
 import { expandOpenKey, parseArrayPart } from '../tasks/queue/arrays.js';
 import { LEASES, leaseKey, OPEN, parseArrayKey } from '../tasks/queue/keys.js';
 import { isApparentlyFree } from '../tasks/queue/leases.js';
@@ -59,19 +58,21 @@ export function hopelessIn(spec: Spec, wallMs: WallMs): (task: TaskSpec) => bool
   const limits = { memoryMiB: scaledTasks(spec)?.memoryMiB ?? null, totalVCpuMax: spec.scaling?.totalVCpuMax };
   const isCriuBroken = lacksCriu(spec, wallMs);
   const isUnfit = fitsNoSize(catalogOf(spec));
+  const offered = launchable(spec.launch);
   return (task) =>
     isUnfit(taskNeed(task)) ||
+    whyNoLaunch(task, offered, spec.cluster) !== null ||
     (isCriuBroken && task.suspend === true) ||
     (types !== null && whyNoType(task, { types, ...limits }, spec.cluster) !== null);
 }
 
 /** True if EC2 has lately refused every size that holds the task. */
-const isRefused = (spec: Spec, need: Resources, wallMs: WallMs): boolean =>
-  spec.refusedSizes !== undefined &&
-  (catalogOf(spec)?.sizes ?? []).every(
-    ({ instance, capacity }) =>
-      !holds(capacity, need) || findRefusal(spec, instance, DISTRUST_MS, wallMs) !== undefined,
-  );
+function isRefused(spec: Spec, need: Resources, wallMs: WallMs): boolean {
+  if (spec.refusedSizes === undefined) return false;
+  const catalog = catalogOf(spec);
+  const sizes = catalog === null ? [] : sizesHolding(catalog, need);
+  return sizes.every(({ instance }) => findRefusal(spec, instance, DISTRUST_MS, wallMs) !== undefined);
+}
 
 /**
  * Returns null if the sizes of the cluster's types are unknown. Tasks that cannot be read count only by their number.
@@ -85,8 +86,8 @@ export function* planSlots(
 ): Script<SlotPlan | null> {
   if (catalogOf(spec) === null) return null;
   const { wallMs: startMs } = yield* now();
-  const booting = usableNodes(spec, nodes, startMs).flatMap(({ instanceId: id, slotLaunch, instanceType }) =>
-    slotLaunch === null ? [] : { id, slot: slotLaunch.slot, instanceType, isLeaving: false },
+  const booting = usableNodes(spec, nodes, startMs).flatMap(({ instanceId: id, slotLaunch, instanceType, diskGiB }) =>
+    slotLaunch === null ? [] : { id, slot: slotLaunch.slot, instanceType, diskGiB, isLeaving: false },
   );
   const held = new Set(booting.map(({ slot }) => slot));
   const unbootable = new Set([...slotsOf(spec)].filter((slot) => failsToBoot(spec, slot, nodes, startMs)));

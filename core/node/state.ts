@@ -46,6 +46,8 @@ export interface NodeIdentity {
   readonly lifecycle: 'spot' | 'on-demand';
   readonly freeMemoryMiB: number;
   readonly freeGpuMemoryMiB: number;
+  /** The disk that tasks may reserve, from the instance's launch tag. If this is absent, they may reserve none. */
+  readonly diskGiB?: number | undefined;
 }
 
 /**

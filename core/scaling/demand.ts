@@ -1,7 +1,8 @@
 /** What the open tasks need. The worker of the deciding node surveys it, and the sizer plans nodes for it. */
 import type { Resources } from '../resources.js';
 import type { Offer } from '../tasks/fit.js';
-import { isMovable, type TaskSpec } from '../tasks/queue/task.js';
+import { isMovable } from '../tasks/queue/movable.js';
+import type { TaskSpec } from '../tasks/queue/task.js';
 import { MINUTE_MS } from '../units.js';
 
 /** What a task needs, and what is known about its length: see thrift.ts. */
@@ -42,11 +43,13 @@ export const MAX_PLANNED_TASKS = 1_000;
 export const CLOSING_MS = 3_000;
 
 /** What a task asks for. tasks/fit.ts compares it with what a node offers. */
-export const taskNeed = ({ cpus = 0, memoryMiB, gpuMemoryMiB, work }: TaskSpec): Resources => ({
+export const taskNeed = ({ cpus = 0, memoryMiB, gpuMemoryMiB, diskGiB, gpuModels, work }: TaskSpec): Resources => ({
   cpus,
   memoryMiB,
   gpus: work.gpus ?? 0,
   gpuMemoryMiB,
+  diskGiB,
+  gpuModels,
 });
 
 /** A node is paid for about this long without working, while it boots and while it leaves. */
@@ -61,5 +64,5 @@ export function plannedNeed(spec: TaskSpec, measuredMs?: number): Need {
   if (spec.deadline !== null) return need;
   const runMs = Math.max(spec.expectedMs ?? measuredMs ?? Number.POSITIVE_INFINITY, measuredMs ?? 0);
   if (runMs <= PAYBACK_MS) return { ...need, shortRunMs: runMs };
-  return isMovable(spec) ? need : { ...need, mayPin: true };
+  return isMovable(spec, null) ? need : { ...need, mayPin: true };
 }

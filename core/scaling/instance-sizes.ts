@@ -1,7 +1,8 @@
 /** Derives the size of an instance type from its name, so that nodes and functions agree on it without asking EC2. */
-import type { Resources } from '../resources.js';
+import type { Requests, Resources } from '../resources.js';
 
-export interface InstanceSize {
+/** The size of a slot can also have requests, which its launch must meet. That of an instance type has none. */
+export interface InstanceSize extends Requests {
   readonly vCpus: number;
   readonly memoryMiB: number;
   readonly gpus: number;

@@ -8,6 +8,8 @@ export interface LiveNode {
   readonly id: string;
   readonly slot: number;
   readonly instanceType: string;
+  /** The disk that tasks may reserve on it. If this is absent, they may reserve none. */
+  readonly diskGiB?: number | undefined;
   readonly isLeaving: boolean;
   /** True if its workloads are known not to be healthy. */
   readonly isDown?: boolean;
@@ -52,7 +54,7 @@ export function layOut(spec: Spec, nodes: readonly LiveNode[], demand: TaskDeman
   }
   const all = [...tasksBySlot].map(([slot, tasks]): SlotBin => {
     const holder = holders.get(slot);
-    const held = holder && sizeOfNode(catalog, spec, holder.instanceType);
+    const held = holder && sizeOfNode(catalog, spec, holder.instanceType, holder.diskGiB);
     const recorded = (wanted.has(slot) ? undefined : held) ?? sizeOfSlot(catalog, spec, slot);
     const bin = new Bin(held ?? recorded, maxTasks);
     for (const task of tasks) bin.add(task);

@@ -2,11 +2,20 @@
  * Packs tasks into nodes, largest task first. Workers claim tasks in the same order (tasks/worker/by-size.ts), so the
  * nodes fill as planned without being told to.
  */
+import { needsGpu } from '../gpus.js';
 import type { Resources } from '../resources.js';
-import { holds, type Offer, shareOf, without } from '../tasks/fit.js';
+import { holds, type Offer, rarity, shareOf, without } from '../tasks/fit.js';
 import type { Need } from './demand.js';
 import { isKnown } from './instance-sizes.js';
-import type { Catalog, NodeSize } from './node-sizes.js';
+import {
+  type Catalog,
+  DISK_PRICE_PER_GIB,
+  type NodeSize,
+  plainSize,
+  sizeMeeting,
+  sizesHolding,
+  sparesGpus,
+} from './node-sizes.js';
 
 export interface Item {
   readonly need: Need;
@@ -107,10 +116,12 @@ const SURCHARGES = [1, 3, 7, 15].map((times) => times * ADDRESS_AND_VOLUME);
 /** If the number of nodes is the limit, a node may be used only this well if it takes more of the waiting work. */
 const SCARCE_GAIN = 0.75;
 
-export const largestFirst = (items: readonly Item[]): Item[] => items.toSorted((a, b) => b.value - a.value);
+/** The tasks that few nodes can run come before all others: see `rarity`. */
+export const largestFirst = (items: readonly Item[]): Item[] =>
+  items.toSorted((a, b) => rarity(b.need) - rarity(a.need) || b.value - a.value);
 
-export const needKey = ({ cpus, memoryMiB, gpus, gpuMemoryMiB }: Resources): string =>
-  `${cpus} ${memoryMiB} ${gpus} ${gpuMemoryMiB}`;
+export const needKey = ({ cpus, memoryMiB, gpus, gpuMemoryMiB, diskGiB, gpuModels }: Resources): string =>
+  `${cpus} ${memoryMiB} ${gpus} ${gpuMemoryMiB} ${diskGiB} ${gpuModels}`;
 
 export class Packer {
   readonly catalog: Catalog;
@@ -140,7 +151,7 @@ export class Packer {
     const key = needKey(item.need);
     const sizes =
       this.#ownSizes.get(key) ??
-      this.#sizesHolding(item.need).filter((size) => {
+      sizesHolding(this.catalog, item.need).filter((size) => {
         const bin = new Bin(size, this.maxTasks);
         bin.add(item);
         return this.#allows(bin);
@@ -149,18 +160,24 @@ export class Packer {
     return sizes;
   }
 
-  /** A type of unknown size is only for the tasks that no known size holds. */
-  #sizesHolding(need: Resources): readonly NodeSize[] {
-    const sizes = this.catalog.sizes.filter(({ capacity }) => holds(capacity, need));
-    const known = sizes.filter(({ instance }) => isKnown(instance));
-    return known.length > 0 ? known : sizes;
+  /** Fills a new node of this size. It gets as much disk as the tasks that it takes reserve. */
+  #fillNew(size: NodeSize, items: readonly Item[]): { readonly bin: Bin; readonly rest: readonly Item[] } {
+    const { catalog, maxTasks } = this;
+    const withDisk = (diskGiB: number): NodeSize =>
+      sizeMeeting(catalog, size, [{ diskGiB, gpuModels: size.instance.gpuModels }]) ?? size;
+    const largest = new Bin(withDisk(catalog.maxDiskGiB), maxTasks);
+    const rest = largest.fill(items);
+    if (catalog.maxDiskGiB === 0) return { bin: largest, rest };
+    const bin = new Bin(withDisk(catalog.maxDiskGiB - (largest.free.diskGiB ?? 0)), maxTasks);
+    for (const item of largest.items) bin.add(item);
+    return { bin, rest };
   }
 
   /** Returns null if no size holds the task. */
   item(need: Need, isMovable = true): Item | null {
     const value = this.#valueOf(need);
     // A task that shares its node with no other costs the whole node.
-    const ownPrice = need.isAlone ? this.#sizesHolding(need)[0]?.price : undefined;
+    const ownPrice = need.isAlone ? sizesHolding(this.catalog, need)[0]?.price : undefined;
     if (value !== null) return { need, value: ownPrice ?? value, isMovable };
     // Real nodes have a little more memory than their size promises, so such a task gets a node of its own.
     const roomiest = this.catalog.sizes.findLast(({ memoryBoundMiB }) => need.memoryMiB < memoryBoundMiB);
@@ -173,19 +190,31 @@ export class Packer {
     const key = needKey(need);
     const known = this.#values.get(key);
     if (known !== undefined) return known;
-    const costs = this.#sizesHolding(need).map(
-      ({ capacity, price }) => price * Math.max(1 / this.maxTasks, shareOf(need, capacity)),
-    );
-    const value = costs.length === 0 ? null : Math.min(...costs);
+    // The disk of a variant is this task's alone. Its share of that would make it cost a whole node, which others can use.
+    const costs = sizesHolding(this.catalog, need)
+      .map(plainSize)
+      .map(({ capacity, price }) => {
+        const share = shareOf(need, { ...capacity, diskGiB: capacity.diskGiB ?? this.catalog.maxDiskGiB });
+        return price * Math.max(1 / this.maxTasks, share);
+      });
+    const value = costs.length === 0 ? null : Math.min(...costs) + DISK_PRICE_PER_GIB * (need.diskGiB ?? 0);
     this.#values.set(key, value);
     return value;
   }
 
   /** Returns the cheapest size that holds all of the tasks at once, or null if there is none. */
   sizeFor(items: readonly Item[], maxVCpus = Number.POSITIVE_INFINITY): NodeSize | null {
-    const holdsAll = (size: NodeSize): boolean =>
-      size.instance.vCpus <= maxVCpus && new Bin(size, items.length).fill(items).length === 0;
-    return this.catalog.sizes.find(holdsAll) ?? null;
+    const { catalog } = this;
+    const needs = items.map(({ need }) => need);
+    const wantsGpus = needs.some(needsGpu);
+    let cheapest: NodeSize | null = null;
+    for (const plain of catalog.sizes) {
+      const size = plain.instance.vCpus <= maxVCpus ? sizeMeeting(catalog, plain, needs) : null;
+      if (size === null || new Bin(size, items.length).fill(items).length > 0) continue;
+      if (wantsGpus || sparesGpus(catalog, size)) return size;
+      cheapest ??= size;
+    }
+    return cheapest;
   }
 
   /** Plans new nodes for tasks that are sorted from large to small. */
@@ -216,11 +245,11 @@ export class Packer {
     let rest = items;
     for (let first = rest[0]; first !== undefined && bins.length < allowance.nodes; first = rest[0]) {
       const { need } = first;
-      const options = (homeless.has(needKey(need)) ? [] : this.#sizesHolding(need))
+      const options = (homeless.has(needKey(need)) ? [] : sizesHolding(this.catalog, need))
         .filter(({ instance }) => usedVCpus + instance.vCpus <= vCpusFor(bins.length + 1, allowance))
         .map((size) => {
-          const bin = new Bin(size, this.maxTasks);
-          return { bin, rest: bin.fill(rest), use: bin.value / (areNodesScarce ? size.price : costOf(bin)) };
+          const { bin, rest: left } = this.#fillNew(size, rest);
+          return { bin, rest: left, use: bin.value / (areNodesScarce ? bin.size.price : costOf(bin)) };
         })
         .filter(({ bin }) => this.#allows(bin));
       const bestUse = Math.max(...options.map(({ use }) => use));

@@ -4,6 +4,7 @@
  * deciding node, for the reconciler, and for `synkti status`.
  */
 
+import { unmetRequest } from '../resources.js';
 import type { Spec } from '../spec/spec.js';
 import type { WallMs } from '../time.js';
 import { MINUTE_MS } from '../units.js';
@@ -36,12 +37,13 @@ export function mergeRefusals(
 }
 
 /** EC2 has one quota for the standard families, and others for families with GPUs, which differ by their model. */
-const gpuModel = ({ gpus, gpuMemoryMiB }: InstanceSize): number => (gpus === 0 ? 0 : gpuMemoryMiB / gpus);
+const memoryPerGpu = ({ gpus, gpuMemoryMiB }: InstanceSize): number => (gpus === 0 ? 0 : gpuMemoryMiB / gpus);
 
 /**
  * Returns a refusal of the given time span that rules a size out. A shortage concerns the sizes that the launch asked
  * for. A quota that does not allow some vCPUs does not allow more, and rules of an account, such as the Free plan, tend to
- * forbid the large types too.
+ * forbid the large types too. The cause can also be a request, such as a disk beyond the quota for volumes, so a refusal
+ * must not keep tasks from a node with less disk, or with other GPU models.
  */
 export function findRefusal(
   { refusedSizes = [], scaling }: Pick<Spec, 'refusedSizes' | 'scaling'>,
@@ -52,7 +54,10 @@ export function findRefusal(
   const rulesOut = ({ kind, size: refused }: RefusedSize): boolean =>
     kind === 'capacity'
       ? mayStandIn(size, refused, scaling)
-      : size.vCpus >= refused.vCpus && gpuModel(size) === gpuModel(refused) && isKnown(size) === isKnown(refused);
+      : size.vCpus >= refused.vCpus &&
+        memoryPerGpu(size) === memoryPerGpu(refused) &&
+        isKnown(size) === isKnown(refused) &&
+        unmetRequest(refused, size) === null;
   return refusedSizes.findLast((refusal) => wallMs - refusal.atMs < withinMs && rulesOut(refusal));
 }
 
@@ -63,19 +68,19 @@ export function avoidingRefused(
   withinMs: number,
   wallMs: WallMs,
 ): Packer {
-  const refusals = new Map<NodeSize | null, RefusedSize>();
-  for (const size of packer.catalog.sizes) {
-    const refusal = findRefusal(spec, size.instance, withinMs, wallMs);
-    if (refusal !== undefined) refusals.set(size, refusal);
-  }
-  if (refusals.size === 0) return packer;
+  if (!spec.refusedSizes?.some(({ atMs }) => wallMs - atMs < withinMs)) return packer;
+  const refusals = new Map<NodeSize, RefusedSize | undefined>();
+  const refusalOf = (size: NodeSize): RefusedSize | undefined => {
+    if (!refusals.has(size)) refusals.set(size, findRefusal(spec, size.instance, withinMs, wallMs));
+    return refusals.get(size);
+  };
   return packer.restrictedTo(({ size, items }: Bin): boolean => {
-    if (refusals.has(size)) return false;
+    if (refusalOf(size) !== undefined) return false;
     // A shortage never puts tasks without GPUs on a node with GPUs, and a short one not on a much dearer node.
     const forFirst = packer.sizeFor(items.slice(0, 1));
-    if (size.instance.gpus > 0 && forFirst?.instance.gpus === 0 && refusals.has(forFirst)) return false;
+    if (size.instance.gpus > 0 && forFirst?.instance.gpus === 0 && refusalOf(forFirst) !== undefined) return false;
     const forAll = packer.sizeFor(items) ?? size;
-    const { sinceMs = -AVOID_MS } = refusals.get(forAll) ?? {};
+    const { sinceMs = -AVOID_MS } = refusalOf(forAll) ?? {};
     return size.price <= MAX_PRICE * forAll.price || wallMs - sinceMs >= AVOID_MS;
   });
 }

@@ -126,7 +126,14 @@ const slotNumbers = (field: Field): number[] => field.list(0, MAX_SLOTS).map((sl
 const amount = (field: Field): number => field.integer(0, Number.MAX_SAFE_INTEGER);
 const time = (field: Field): WallMs => wallMs(field.integer(0, 8_640_000_000_000_000));
 const word = (field: Field): string => field.text(/^.{0,200}$/s, 'a short text');
-export const INSTANCE_SIZE = { vCpus: amount, memoryMiB: amount, gpus: amount, gpuMemoryMiB: amount };
+export const INSTANCE_SIZE = {
+  vCpus: amount,
+  memoryMiB: amount,
+  gpus: amount,
+  gpuMemoryMiB: amount,
+  diskGiB: optional(amount),
+  gpuModels: optional((field) => field.list(1, 100).map(word)),
+};
 export const REFUSAL_CAUSE = {
   kind: (field: Field) => field.word<RefusalCause['kind']>(),
   code: word,

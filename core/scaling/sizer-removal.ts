@@ -1,7 +1,7 @@
 /** The passes of the sizer (sizer.ts) that give up slots. */
 import { runsOnlyTasks, slotsOf } from '../spec/spec.js';
 import { hasImmovableTasks, priceToKeep, type SlotBin } from './layout.js';
-import { fewestVCpus, typesOfSlot, WORTH_MOVING } from './node-sizes.js';
+import { fewestVCpus, isSameSize, plainSize, typesOfSlot, WORTH_MOVING } from './node-sizes.js';
 import { type Bin, billOf, billOfAll, type Item, largestFirst, type Packer } from './packing.js';
 import { DISTRUST_MS } from './refused-sizes.js';
 import { areNodesAlike, type Draft, type SizerView, since } from './sizer-draft.js';
@@ -93,6 +93,8 @@ export function giveUpUnneededSlots(draft: Draft): void {
     if (change.isBase(slot) && slot.slot < draft.minSlots) shrinkBaseSlot(slot, draft);
     else if (change.kept.size - change.closed.size > draft.minSlots) change.giveUp(slot);
     else if (!change.isBase(slot)) exchangeInMinimum(slot, draft);
+    // A slot that stays would otherwise ask for the GPU model and the disk of a past task for good.
+    if (slot.bin.items.length === 0) slot.nextSize = plainSize(slot.nextSize);
   }
 }
 
@@ -156,7 +158,10 @@ function isTooLarge(slot: SlotBin, draft: Draft): boolean {
 function patienceMs({ slot, bin, nextSize }: SlotBin, { spec, catalog }: SizerView, leastPrice: number): number {
   // The new launch would ask for a cheaper size than this slot did.
   if (nextSize.price > leastPrice) return 0;
-  const hasSize = (types: readonly string[]): boolean => types.some((type) => catalog.byType.get(type) === bin.size);
+  const hasSize = (types: readonly string[]): boolean =>
+    types
+      .flatMap((type) => catalog.byType.get(type) ?? [])
+      .some(({ instance }) => isSameSize(instance, bin.size.instance));
   const request = typesOfSlot(spec, slot)?.findIndex(hasSize) ?? 0;
   // Only a shortage leads to the later requests.
   return request === 0 ? Number.POSITIVE_INFINITY : request > 0 ? DISTRUST_MS : 0;

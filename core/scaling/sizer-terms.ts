@@ -3,9 +3,8 @@ import type { ReleaseRecord } from '../release/record.js';
 import { provenSpec } from '../release/versions.js';
 import type { Resources } from '../resources.js';
 import { isPaused, type Spec } from '../spec/spec.js';
-import { holds } from '../tasks/fit.js';
 import type { WallMs } from '../time.js';
-import { type Catalog, catalogOf } from './node-sizes.js';
+import { type Catalog, catalogOf, sizesHolding } from './node-sizes.js';
 import { slotRange } from './scaler.js';
 import type { SizerView } from './sizer-draft.js';
 
@@ -26,8 +25,7 @@ export function sizerTerms(
   const newest = catalogOf(spec);
   const proven = catalogOf(provenSpec(spec, release)) ?? newest ?? uniform;
   if (spec.scaling === undefined || proven === null) return null;
-  const fitsSome = ({ sizes }: Catalog, need: Resources): boolean =>
-    sizes.some(({ capacity }) => holds(capacity, need));
+  const fitsSome = (catalog: Catalog, need: Resources): boolean => sizesHolding(catalog, need).length > 0;
   // The proof is the rolling update of a node, so a task that waits for a new type needs one node of any size.
   const needsProof =
     newest !== null && newest !== proven && waiting.some((need) => !fitsSome(proven, need) && fitsSome(newest, need));

@@ -1,4 +1,5 @@
 /** Turns the sizer's decision into the fields of the size record. */
+import { unmetRequest } from '../resources.js';
 import { type Spec, slotsOf } from '../spec/spec.js';
 import type { Change } from './change.js';
 import type { Refusals } from './empty-slots.js';
@@ -55,8 +56,11 @@ export function numberSlots(
     if (sizeBySlot.has(slot)) return false;
     // The launch for a slot that was just removed may be in progress, with the former size.
     if (holder === undefined) return !previous.has(slot) || sizeOfSlot(catalog, spec, slot) === size;
-    const held = sizeOfNode(catalog, spec, holder.instanceType) ?? size;
-    return catalog.isMixed ? isSameSize(held.instance, size.instance) && !holder.isLeaving : held.price >= size.price;
+    const held = sizeOfNode(catalog, spec, holder.instanceType, holder.diskGiB) ?? size;
+    // The node would stay in the slot, so the tasks for which the slot is added would never get their GPU model.
+    if (unmetRequest(size.instance, held.capacity) !== null) return false;
+    const isAlike = isSameSize(held.instance, { ...size.instance, gpuModels: undefined });
+    return catalog.isMixed ? isAlike && !holder.isLeaving : held.price >= size.price;
   };
   // A refused slot that is planned again keeps its number, so that its launch continues with its backoff. So does a
   // slot whose node or launch would otherwise run beside the new one.
@@ -77,7 +81,9 @@ export function numberSlots(
   }
   const { refusedSizes: refused = [] } = refusals.spec;
   const sizes: Record<number, InstanceSize> = {};
-  for (const [slot, size] of sizeBySlot) if (size !== cheapestSize(catalog)) sizes[slot] = size.instance;
+  for (const [slot, { instance }] of sizeBySlot) {
+    if (!isSameSize(instance, cheapestSize(catalog).instance)) sizes[slot] = instance;
+  }
   return {
     ...withSlots(new Set(sizeBySlot.keys())),
     ...(Object.keys(sizes).length > 0 && { sizes }),

@@ -10,7 +10,7 @@ import type { Spec } from '../spec/spec.js';
 import type { Change, Packers } from './change.js';
 import type { EmptySlots } from './empty-slots.js';
 import type { SlotBin } from './layout.js';
-import type { NodeSize } from './node-sizes.js';
+import { type NodeSize, plainSize } from './node-sizes.js';
 import { type Allowance, billOf, billOfAll, largestFirst, type Packer, vCpusFor } from './packing.js';
 import { AVOID_MS, DISTRUST_MS, findRefusal } from './refused-sizes.js';
 
@@ -52,7 +52,7 @@ function split(change: Change, slot: SlotBin, sizes: readonly NodeSize[], all: P
     ({ instance }) => instance.vCpus < large.instance.vCpus && instance.gpus <= large.instance.gpus,
   );
   for (const vCpus of new Set(smaller.map(({ instance }) => instance.vCpus).sort((a, b) => b - a))) {
-    const packer = all.restrictedTo(({ size }) => size.instance.vCpus === vCpus && smaller.includes(size));
+    const packer = all.restrictedTo(({ size }) => size.instance.vCpus === vCpus && smaller.includes(plainSize(size)));
     if (items.length === 0 || items.some((item) => packer.ownSizes(item).length === 0)) continue;
     const { bins, rest } = packer.pack(largestFirst(items), change.allowanceWithout(slot));
     const placed = bins.reduce((sum, bin) => sum + bin.value, 0);

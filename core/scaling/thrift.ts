@@ -10,7 +10,7 @@
 
 import type { Resources } from '../resources.js';
 import type { Spec } from '../spec/spec.js';
-import { holds, type Offer, without } from '../tasks/fit.js';
+import { holds, type LaunchedNode, type Offer, without } from '../tasks/fit.js';
 import { MINUTE_MS, SECOND_MS } from '../units.js';
 import { MAX_PLANNED_TASKS, PAYBACK_MS } from './demand.js';
 import { type Catalog, catalogOf, type NodeSize, sizeOfNode, sizeOfSlot } from './node-sizes.js';
@@ -19,14 +19,24 @@ import { billOf, type Item, needKey } from './packing.js';
 /** The next smaller size of a family costs half as much, and a little more in a family with more memory. */
 const ABOUT_HALF = 0.6;
 
-/** Returns the capacities of the sizes that cost about half of this price, or less. */
-export const smallerSizes = ({ sizes }: Catalog, price: number): Offer[] =>
-  sizes.flatMap((size) => (size.price <= ABOUT_HALF * price ? size.capacity : []));
+/** Returns the capacities of the sizes that cost about half of this price, or less. A launch can ask for each model of a size. */
+export const smallerSizes = ({ sizes, gpuModels }: Catalog, price: number): Offer[] =>
+  sizes
+    .filter((size) => size.price <= ABOUT_HALF * price)
+    .flatMap((size) => {
+      const models = gpuModels.get(size) ?? [];
+      return models.length === 0 ? size.capacity : models.map((model) => ({ ...size.capacity, gpuModels: [model] }));
+    });
 
 /** The same for a running node. If EC2 chose a larger type than its slot asked for, the slot's size counts. */
-export function smallerThanNode(catalog: Catalog, spec: Spec, slot: number, instanceType: string): Offer[] {
+export function smallerThanNode(
+  catalog: Catalog,
+  spec: Spec,
+  slot: number,
+  { instanceType, diskGiB }: LaunchedNode,
+): Offer[] {
   const { price } = sizeOfSlot(catalog, spec, slot);
-  return smallerSizes(catalog, Math.min(price, sizeOfNode(catalog, spec, instanceType)?.price ?? price));
+  return smallerSizes(catalog, Math.min(price, sizeOfNode(catalog, spec, instanceType, diskGiB)?.price ?? price));
 }
 
 /** Returns the capacity of another node if that node costs about half as much as this one, or less. */

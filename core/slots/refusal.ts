@@ -107,11 +107,21 @@ export interface DescribedRefusal extends RefusalCause {
 export const refusalSummary = (refusal: DescribedRefusal): string =>
   [refusalProblem(refusal), ...lockAdvice(refusal)].join(' ');
 
+/** A user who reads only the vCPUs would wonder why other nodes of that size start. */
+export const sizeWords = ({ vCpus, gpuModels, diskGiB }: InstanceSize): string =>
+  [
+    countText(vCpus, 'vCPU'),
+    gpuModels && `the GPU model ${gpuModels.join(' or ')}`,
+    diskGiB && `${diskGiB} GiB of disk for tasks`,
+  ]
+    .filter(Boolean)
+    .join(' and ');
+
 /** Says only what EC2 has refused. */
 export function refusalProblem(refusal: DescribedRefusal): string {
   const { kind, code, sized, isRetried = true } = refusal;
   if (code === BOOT_FAILURE.code) return 'Such nodes fail to boot.';
-  const node = sized === undefined ? 'node' : `node with ${countText(sized.size.vCpus, 'vCPU')}`;
+  const node = sized === undefined ? 'node' : `node with ${sizeWords(sized.size)}`;
   if (kind === 'capacity') {
     const outlook = isRetried ? 'keeps trying' : `plans such a node again within ${elapsedText(DISTRUST_MS)}`;
     return `EC2 has no capacity for a new ${node} (${code}). The cluster ${outlook}. More instance types or zones make this rarer.`;

@@ -4,7 +4,7 @@
  */
 import type { RootVolume } from '../cloud.js';
 import { instanceSize, unknownSize } from '../scaling/instance-sizes.js';
-import { catalogOf } from '../scaling/node-sizes.js';
+import { catalogOf, sizeOfSlot } from '../scaling/node-sizes.js';
 import type { LaunchSpec, Spec } from '../spec/spec.js';
 
 /** The file system keeps up to this share of a volume for itself. Without it, a task could not write all that it reserved. */
@@ -18,8 +18,9 @@ const IOPS_PER_MIB = 4;
  * Returns the room in GiB that a slot's next node gets. If slots have no sizes, any node may have to take any task, so
  * each of them gets the most that a task may ask for.
  */
-export function diskOfSlot(spec: Spec, _slot: number): number {
-  return catalogOf(spec) === null ? (spec.launch.maxTaskDiskGiB ?? 0) : 0;
+export function diskOfSlot(spec: Spec, slot: number): number {
+  const catalog = catalogOf(spec);
+  return (catalog === null ? spec.launch.maxTaskDiskGiB : sizeOfSlot(catalog, spec, slot).instance.diskGiB) ?? 0;
 }
 
 /**

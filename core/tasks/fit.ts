@@ -2,10 +2,18 @@
  * Says whether a task fits a node, and why not. The worker, the sizer, `submit`, and `tasks show` all ask here. If the
  * sizer had another answer than the worker, it would launch nodes that stay idle, or none for a task that waits.
  */
+import { gpuModelOf, hasGpus } from '../gpu-models.js';
 import { assignDevices, assignToServices, type Device, idleDevices, needsGpu, withAssignment } from '../gpus.js';
-import { dominantShare, missingResource, type ResourceName, type Resources, subtract } from '../resources.js';
+import {
+  dominantShare,
+  missingResource,
+  type Requests,
+  type ResourceName,
+  type Resources,
+  subtract,
+} from '../resources.js';
 import { type InstanceSize, taskCapacity } from '../scaling/instance-sizes.js';
-import type { WorkloadSpec } from '../spec/spec.js';
+import type { PoolSpec, WorkloadSpec } from '../spec/spec.js';
 
 /** What a node has free for tasks. */
 export interface Offer extends Resources {
@@ -27,10 +35,40 @@ export function offerOf(size: InstanceSize, workloads: readonly WorkloadSpec[]):
   return {
     ...whole,
     memoryMiB: tasks?.memoryMiB ?? Math.max(0, whole.memoryMiB - servicesMiB),
-    gpuMemoryMiB: tasks?.gpuMemoryMiB ?? whole.gpuMemoryMiB,
+    // The workload has one figure for all nodes. A task that names only its GPU memory would fit a node without GPUs.
+    gpuMemoryMiB: size.gpus === 0 ? 0 : (tasks?.gpuMemoryMiB ?? whole.gpuMemoryMiB),
     devices: assignToServices(workloads, devicesOf(size)).rest,
+    diskGiB: size.diskGiB,
+    gpuModels: size.gpuModels,
   };
 }
+
+/** A node, with the disk that its launch has given it for tasks. */
+export interface LaunchedNode {
+  readonly instanceType: string;
+  readonly diskGiB?: number | undefined;
+}
+
+export function requestsMetBy({ instanceType, diskGiB }: LaunchedNode): Requests {
+  const model = gpuModelOf(instanceType);
+  return { ...(diskGiB !== undefined && { diskGiB }), ...(model !== undefined && { gpuModels: [model] }) };
+}
+
+/**
+ * Returns the part of a node's capacity that follows from its launch. A node that finds no GPUs trusts the workload's
+ * `gpuMemory`. So one without any would take the tasks that are meant for the GPU nodes of its cluster, unless its type counts.
+ */
+export function asLaunched(node: LaunchedNode, pools: readonly PoolSpec[]): Partial<Resources> {
+  const lacksGpus = !hasGpus(node.instanceType) && pools.some(({ instanceType }) => hasGpus(instanceType));
+  return { ...requestsMetBy(node), ...(lacksGpus && { gpus: 0, gpuMemoryMiB: 0 }) };
+}
+
+/**
+ * Ranks a task by how few nodes can run it. The sizer and the workers place the highest first. Otherwise a task that any
+ * node could run would take the node that was launched for another, which would then need a second one.
+ */
+export const rarity = (need: Resources): number =>
+  Number(needsGpu(need)) + Number(need.diskGiB !== undefined) + (need.gpuModels ? 1 / need.gpuModels.length : 0);
 
 /** A task that names its GPU memory shares its GPUs with others, so it takes no whole GPU. */
 export const exclusivePart = (need: Resources): Resources => (need.gpuMemoryMiB > 0 ? { ...need, gpus: 0 } : need);
@@ -45,10 +83,10 @@ export const holds = (offer: Offer, need: Resources): boolean => whyNot(need, of
 
 /** Returns what remains once a task runs on the given GPUs, which default to those that it would get. */
 export function without(offer: Offer, need: Resources, assigned?: readonly number[]): Offer {
-  const { cpus, memoryMiB, gpus, gpuMemoryMiB } = subtract(offer, exclusivePart(need));
+  const { cpus, memoryMiB, gpus, gpuMemoryMiB, diskGiB, gpuModels } = subtract(offer, exclusivePart(need));
   const { devices: before = [] } = offer;
   const devices = needsGpu(need) ? withAssignment(before, need, assigned ?? assignDevices(need, before) ?? []) : before;
-  return { cpus, memoryMiB, gpus, gpuMemoryMiB, devices };
+  return { cpus, memoryMiB, gpus, gpuMemoryMiB, diskGiB, gpuModels, devices };
 }
 
 /** Returns the task's share of the resource of which it takes the most. */

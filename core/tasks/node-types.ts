@@ -1,9 +1,11 @@
 /** Decides whether one of a cluster's instance types holds a whole task: its vCPUs, its memory, and its GPUs. */
+import { gpuModelsOf } from '../gpu-models.js';
 import { idleDevices } from '../gpus.js';
 import { taskNeed } from '../scaling/demand.js';
 import { type InstanceSize, instanceSize, taskCapacity } from '../scaling/instance-sizes.js';
+import type { LaunchSpec } from '../spec/spec.js';
 import { countText, showMiB } from '../text/format.js';
-import { holds } from './fit.js';
+import { holds, requestsMetBy } from './fit.js';
 import type { TaskSpec } from './queue/task.js';
 
 export interface NodeType extends Omit<InstanceSize, 'gpuMemoryMiB'> {
@@ -25,7 +27,11 @@ export const LEFT_FREE_MIB = 512;
 export function namedTypes(names: readonly string[]): readonly NodeType[] | null {
   const sizes = names.flatMap((name) => instanceSize(name) ?? []);
   if (sizes.length === 0 || sizes.length < names.length) return null;
-  return sizes.map((size) => ({ ...size, devices: Array<number>(size.gpus).fill(size.gpuMemoryMiB / size.gpus) }));
+  return sizes.map((size, at) => ({
+    ...size,
+    ...requestsMetBy({ instanceType: names[at] ?? '' }),
+    devices: Array<number>(size.gpus).fill(size.gpuMemoryMiB / size.gpus),
+  }));
 }
 
 const certainMiB = (type: NodeType): number => taskCapacity({ ...type, gpuMemoryMiB: 0 }).memoryMiB;
@@ -43,13 +49,60 @@ function typesHolding(task: TaskSpec, allowed: AllowedTypes): readonly NodeType[
   const hasGpus = allowed.types.some(({ gpus }) => gpus > 0);
   const unlimited = Number.POSITIVE_INFINITY;
   return allowed.types.filter((type) => {
-    const gpus = { gpus: hasGpus ? type.gpus : unlimited, gpuMemoryMiB: unlimited, devices: idleDevices(type.devices) };
-    return holds({ cpus: type.vCpus, memoryMiB: memoryLimitMiB(task, type, allowed), ...gpus }, taskNeed(task));
+    const gpuMemoryMiB = hasGpus && type.gpus === 0 ? 0 : unlimited;
+    const gpus = { gpus: hasGpus ? type.gpus : unlimited, gpuMemoryMiB, devices: idleDevices(type.devices) };
+    // Every type can get any disk. `whyNoLaunch` checks the limit.
+    const requests = { gpuModels: type.gpuModels, diskGiB: unlimited };
+    return holds(
+      { cpus: type.vCpus, memoryMiB: memoryLimitMiB(task, type, allowed), ...gpus, ...requests },
+      taskNeed(task),
+    );
   });
 }
 
 const withinLimit = (types: readonly NodeType[], { totalVCpuMax }: AllowedTypes): readonly NodeType[] =>
   types.filter(({ vCpus }) => totalVCpuMax === undefined || vCpus <= totalVCpuMax);
+
+/** What the launches of a cluster can give to a task. */
+export interface Launchable {
+  readonly gpuModels: readonly string[];
+  /** This is 0 without `capacity.maxTaskDisk`. */
+  readonly maxDiskGiB: number;
+}
+
+interface LaunchFacts extends Pick<LaunchSpec, 'maxTaskDiskGiB'> {
+  readonly pools: readonly { readonly instanceType: string }[];
+}
+
+export const launchable = ({ pools, maxTaskDiskGiB = 0 }: LaunchFacts): Launchable => ({
+  gpuModels: gpuModelsOf(pools.map(({ instanceType }) => instanceType)),
+  maxDiskGiB: maxTaskDiskGiB,
+});
+
+/** Explains why no launch has the task's disk or one of its GPU models, as the end of a sentence. Returns null if one has. */
+export function whyNoLaunch({ diskGiB = 0, gpuModels }: TaskSpec, offered: Launchable, cluster: string): string | null {
+  const { maxDiskGiB } = offered;
+  if (diskGiB > maxDiskGiB) {
+    return maxDiskGiB === 0
+      ? `reserves ${diskGiB} GiB of disk, but "${cluster}" has none to reserve. Deploy the cluster with capacity.maxTaskDisk, such as Size.gibibytes(${diskGiB}).`
+      : `reserves ${diskGiB} GiB of disk, but capacity.maxTaskDisk of "${cluster}" is ${maxDiskGiB} GiB. Request less, or raise that limit and deploy the cluster.`;
+  }
+  if (gpuModels === undefined || gpuModels.some((model) => offered.gpuModels.includes(model))) return null;
+  return lackingModelsText(gpuModels, offered, cluster);
+}
+
+export function lackingModelsText(lacking: readonly string[], { gpuModels }: Launchable, cluster: string): string {
+  const names = `names the GPU ${lacking.length === 1 ? 'model' : 'models'} ${lacking.join(', ')}`;
+  return gpuModels.length === 0
+    ? `${names}, but "${cluster}" has no instance type with a known GPU model. Add one to capacity.instanceTypes, such as g6.xlarge for L4.`
+    : `${names}, but "${cluster}" has only ${gpuModels.join(', ')}. Name one of these, or add a type to capacity.instanceTypes.`;
+}
+
+/** "2 GPUs of the model A10G or L4". Returns null for a task that names neither a number nor a model. */
+export function gpusText({ work: { gpus = 0 }, gpuModels }: TaskSpec): string | null {
+  if (gpuModels === undefined) return gpus === 0 ? null : countText(gpus, 'GPU');
+  return `${gpus === 0 ? 'GPUs' : countText(gpus, 'GPU')} of the model ${gpuModels.join(' or ')}`;
+}
 
 /** Explains why no type can run the task, as the end of a sentence. Returns null if one can. */
 export function whyNoType(task: TaskSpec, allowed: AllowedTypes, cluster: string): string | null {
@@ -60,7 +113,7 @@ export function whyNoType(task: TaskSpec, allowed: AllowedTypes, cluster: string
     return `needs a node with ${least} vCPUs, but capacity.totalVCpuMax of "${cluster}" is ${allowed.totalVCpuMax}. Request less, or raise that limit and deploy the cluster.`;
   }
   const wayOut = 'or deploy the cluster with larger instance types (capacity.largestTask or capacity.instanceTypes).';
-  const { cpus = 0, memoryMiB, gpuMemoryMiB, work } = task;
+  const { cpus = 0, memoryMiB, gpuMemoryMiB } = task;
   const withCpus = allowed.types.filter(({ vCpus }) => vCpus >= cpus);
   if (withCpus.length === 0) {
     const most = Math.max(...allowed.types.map(({ vCpus }) => vCpus));
@@ -69,7 +122,7 @@ export function whyNoType(task: TaskSpec, allowed: AllowedTypes, cluster: string
   const needs = [
     ...(cpus > 0 ? [countText(cpus, 'vCPU')] : []),
     `${showMiB(memoryMiB)} of memory`,
-    ...(work.gpus ? [countText(work.gpus, 'GPU')] : []),
+    ...[gpusText(task) ?? []].flat(),
     ...(gpuMemoryMiB > 0 ? [`${showMiB(gpuMemoryMiB)} of GPU memory`] : []),
   ];
   const mostMiB = mostMemoryMiB({ ...allowed, types: withCpus });

@@ -4,7 +4,6 @@
  */
 import { AspectPriority, Aspects, Duration, aws_ec2 as ec2, RemovalPolicy, Stack } from 'aws-cdk-lib';
 import type { IConstruct } from 'constructs';
-import { hasGpu } from '../capacity.js';
 import type { SynktiClusterProps } from '../cluster-props.js';
 import { isReconcileInterval, reconcileInterval } from '../failover.js';
 import { DEFAULT_MAX_TYPES } from '../instance-requirements.js';
@@ -105,10 +104,6 @@ function* capacityProblems(cluster: OwnCluster, { props, capacity, subnets, work
     if ((props.capacity?.instanceTypes ?? []).length > 0) {
       yield 'capacity has both instanceTypes and requirements. Remove one of them. To exclude types from requirements, use excludedInstanceTypes.';
     }
-  }
-  const without = types.filter((type) => !hasGpu(type)).map((type) => type.toString());
-  if (gpus > 0 && without.length > 0 && capacity.largestVCpus === undefined) {
-    yield `A workload requires GPUs, but ${without.join(', ')} ${without.length > 1 ? 'have' : 'has'} none. Set the workload's gpuMemory, or use only capacity.instanceTypes of the p and g families.`;
   }
   yield* instanceTypeProblems(types);
   yield* gpuMemoryProblems(types, workloads);

@@ -11,6 +11,7 @@ const MAX_TOTAL_VCPUS = 1_000_000;
 export function* sizeProblems(facts: Facts): Generator<Finding> {
   yield* largestTaskProblems(facts);
   yield* totalProblems(facts);
+  yield* lackingGpuProblems(facts);
   yield* mixProblems(facts);
   yield* unknownSizeProblems(facts);
 }
@@ -34,7 +35,7 @@ function* largestTaskProblems(facts: Facts): Generator<Finding> {
     yield `capacity.largestTask can have at most ${cpus} vCPUs and ${gib} GiB on ${architecture}. For larger tasks, list the types in capacity.instanceTypes instead.`;
   }
   if (facts.workloads.some(({ gpus }) => gpus > 0)) {
-    yield 'capacity.largestTask selects types without GPUs, but a workload requires GPUs. List GPU types of several sizes in capacity.instanceTypes instead, or use a second cluster for the tasks with GPUs.';
+    yield 'capacity.largestTask selects types without GPUs, but a workload requires GPUs. List types with and without GPUs in capacity.instanceTypes instead.';
   }
   if (facts.workloads.some(({ _tasks }) => _tasks?.memory !== undefined)) {
     yield 'Workload.tasks has memory, which is the same on every node, but capacity.largestTask selects nodes of several sizes. Remove memory.';
@@ -90,13 +91,27 @@ function* unknownSizeProblems(facts: Facts): Generator<Finding> {
   yield ['synkti:unknownSizes', `Synkti does not know the size of ${unknown.join(', ')}, ${effect}`];
 }
 
-/** If a workload requires GPUs, the types without any are an error already. */
+/** Only the sizer gives a task a node with GPUs. Without it, or for a service, EC2 would launch the cheaper types without any. */
+function* lackingGpuProblems(facts: Facts): Generator<Finding> {
+  const { types, gpu, largestVCpus } = facts.capacity;
+  const users = facts.workloads.filter(({ gpus }) => gpus > 0);
+  const without = types.filter((type) => !hasGpu(type)).map(String);
+  if (users.length === 0 || without.length === 0 || largestVCpus !== undefined) return;
+  const lack = `${without.join(', ')} ${without.length > 1 ? 'have' : 'has'} none`;
+  if (!gpu || users.some(({ _tasks }) => _tasks === undefined)) {
+    yield `A workload requires GPUs, but ${lack}. Set the workload's gpuMemory, or use only capacity.instanceTypes of the p and g families.`;
+  } else if (!scalesWithQueue(facts)) {
+    yield `Tasks use GPUs, but ${lack}. Set scaling: Scaling.queue(), which selects a type for each task, or use only capacity.instanceTypes of the p and g families.`;
+  }
+}
+
+/** Unless a workload uses the GPUs, the nodes get the AMI without drivers, and the GPUs only cost money. */
 function* mixProblems({ capacity, workloads }: Facts): Generator<Finding> {
   const types = capacity.types.filter((type) => !Token.isUnresolved(type.toString()));
   const withGpus = types.filter(hasGpu);
   if (withGpus.length === 0 || withGpus.length === types.length || workloads.some(({ gpus }) => gpus > 0)) return;
   yield [
     'synkti:mixedGpus',
-    `capacity.instanceTypes mixes types with GPUs (${withGpus.join(', ')}) and without. All nodes have the same AMI and settings, so a cluster has either GPU nodes or others. Remove one kind, or use two clusters.`,
+    `capacity.instanceTypes mixes types with GPUs (${withGpus.join(', ')}) and without. No workload uses the GPUs, so the AMI has no drivers. Remove one kind, or set gpuMemory of Workload.tasks, and use Scaling.queue.`,
   ];
 }

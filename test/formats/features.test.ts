@@ -30,7 +30,7 @@ function specFrom(line: object, release: typeof current = current): TaskSpec {
 }
 
 /** Runs a worker for an hour beside the task, which has begun on another node, an array of it, and a plain task. */
-function runBeside(release: typeof current, spec: TaskSpec) {
+function runBeside(release: typeof current, spec: TaskSpec, capacity = OPTIONS.capacity) {
   let nowMs = 1_000;
   const s3 = new ModelS3({ changed() {} }, () => EPOCH + nowMs);
   const objects = new Map<string, object>([
@@ -45,7 +45,7 @@ function runBeside(release: typeof current, spec: TaskSpec) {
   const rng = seededRng(1);
   const context = () => ({ nowMs: monoMs(nowMs), wallMs: wallMs(EPOCH + nowMs), rng });
   // Releases before 0.3.0 call the capacity `room`.
-  const options = { ...OPTIONS, room: OPTIONS.capacity };
+  const options = { ...OPTIONS, capacity, room: capacity };
   let state = release.createWorker(options, context());
   const effects: WorkerEffect[] = [];
   for (const events: WorkerEvent[] = [{ type: 'start' }]; nowMs < 3_600_000; nowMs += 2_000) {
@@ -106,6 +106,21 @@ it('lets release 0.5.0 read the record of a task with local data, and not run it
   const record = JSON.stringify({ spec, lease: { ...LEASE, id: 'a', run: 1 } });
   expect(earlier.parseRecordLine(record)).toMatchObject({ ok: true, value: { spec } });
 });
+
+it.each([{ gpus: 'L4:1' }, { disk: '500GiB' }])(
+  'lets release 0.5.0 read the record of %j, and not run it',
+  NEEDS_HISTORY,
+  async (line) => {
+    const earlier = await earlierRelease(RELEASES.find(({ version }) => version === '0.5.0') ?? RELEASES[0]);
+    const spec = specFrom({ command: ['true'], ...line });
+    const capacity = { ...OPTIONS.capacity, gpuMemoryMiB: 22_888, gpuModels: ['L4'], diskGiB: 2_000 };
+    expect(runBeside(earlier, spec, capacity)).toMatchObject({ ran: ['plain'], changed: [] });
+    expect(runBeside(current, spec, capacity).ran).toContain('array-0');
+    expect(runBeside(current, spec, { ...capacity, gpuModels: ['T4'], diskGiB: 499 }).ran).toEqual(['plain']);
+    const record = JSON.stringify({ spec, lease: { ...LEASE, id: 'a', run: 1 } });
+    expect(earlier.parseRecordLine(record)).toMatchObject({ ok: true, value: { spec } });
+  },
+);
 
 it('stores other tasks with the same bytes as release 0.3.0', NEEDS_HISTORY, async () => {
   const earlier = await earlierRelease(RELEASES.find(({ version }) => version === '0.3.0') ?? RELEASES[0]);

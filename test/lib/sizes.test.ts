@@ -194,4 +194,21 @@ describe('mistakes in sizes', () => {
     const stack = stackOf({ instanceTypes: named('m5.xlarge', 'g5.xlarge') });
     expect(messages(stack)).toEqual([expect.stringMatching(/^info: .*mixes types with GPUs \(g5.xlarge\)/)]);
   });
+
+  const mixed = { instanceTypes: named('m5.xlarge', 'g5.xlarge') };
+  const gpuTasks = () => Workload.tasks({ python: '3.12', gpuMemory: Size.gibibytes(22) });
+
+  it('gives such a mix the AMI for GPUs if tasks use them', () => {
+    const stack = stackOf(mixed, { workload: gpuTasks() });
+    expect(messages(stack)).toEqual([]);
+    expect(JSON.stringify(Template.fromStack(stack).toJSON().Parameters)).toContain('nvidia-driver');
+  });
+
+  it('refuses such a mix if nothing selects the GPU types, or if a service needs a GPU on each node', () => {
+    const fixed = stackOf({ ...mixed, min: 2, max: 2 }, { workload: gpuTasks(), scaling: undefined as never });
+    expect(messages(fixed)).toContainEqual(expect.stringMatching(/^error: .*m5.xlarge has none. Set scaling/));
+    const stack = stackOf(mixed, { workload: gpuTasks() });
+    (stack.node.findChild('Lab') as SynktiCluster).addWorkload(Workload.container({ image: 'x', gpus: 1 }));
+    expect(messages(stack)).toContainEqual(expect.stringMatching(/^error: .*requires GPUs, but m5.xlarge has none/));
+  });
 });

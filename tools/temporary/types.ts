@@ -50,6 +50,8 @@ export interface TaskOptions {
   /** Number of vCPUs that the task reserves. It gets this number in SYNKTI_CPUS and OMP_NUM_THREADS. */
   readonly cpus?: number;
   readonly gpus?: number;
+  /** The task runs only on a node with one of these GPU models, such as `['A10G', 'L4']`. `gpus` then defaults to 1. */
+  readonly gpuModels?: readonly string[];
   /** Folder that the task gets as its working folder. */
   readonly workdir?: string;
   /** Shell command that each node runs once in the folder. */
@@ -64,6 +66,8 @@ export interface TaskOptions {
   readonly secrets?: Readonly<Record<string, string | null>>;
   readonly memory?: string | number;
   readonly gpuMemory?: string | number;
+  /** Disk that the task reserves, such as `500GiB`. The cluster needs `capacity.maxTaskDisk`. */
+  readonly disk?: string;
   readonly expected?: string;
   /** Longest computing time over all executions, such as `10h`. Then the task fails. */
   readonly timeLimit?: string;

@@ -5,6 +5,7 @@
 
 import type { NodeView } from '../../cloud.js';
 import { isName } from '../../gossip/bytes.js';
+import { diskEntry } from '../../gossip/disk-entry.js';
 import { type GossipEvent, member, stepGossip } from '../../gossip/gossip.js';
 import { type Address, CACHED_DATA_LENGTH, MAX_CACHED_DATA, MAX_PROVISIONING, type Meta } from '../../gossip/member.js';
 import { RULES_ENTRY } from '../../gossip/rules.js';
@@ -141,6 +142,7 @@ export function buildMeta(state: ReadonlyState): Meta {
   const { turn } = state.repair.shared;
   const entries = turn === null ? [RULES_ENTRY] : [RULES_ENTRY, turnEntry(turn)];
   if (state.batch.limit !== null) entries.push(batchEntry(state.batch.limit));
+  if (identity.diskGiB !== undefined) entries.push(diskEntry(identity.diskGiB));
   return {
     slotLaunch: identity.slotLaunch,
     zone: identity.zone,

@@ -26,12 +26,12 @@ export function findKeptNodes(
   const before = scaling.oversizedSince;
   scaling.oversizedSince = new Map();
   const kept: KeptNode[] = [];
-  for (const { id: node, slot, instanceType, isLeaving } of nodes) {
+  for (const { id: node, slot, isLeaving, ...launched } of nodes) {
     const tasks = tasksByNode.get(node) ?? [];
     const task = tasks.find(({ isMovable }) => !isMovable)?.id;
     if (task === undefined || isLeaving) continue;
     const needs = tasks.map(({ need }) => need);
-    const isOversized = catalog.isMixed && fitInOne(smallerThanNode(catalog, spec, slot, instanceType), needs);
+    const isOversized = catalog.isMixed && fitInOne(smallerThanNode(catalog, spec, slot, launched), needs);
     const sinceMs = (isOversized ? before.get(node) : undefined) ?? nowMs;
     if (isOversized) scaling.oversizedSince.set(node, sinceMs);
     if (closedSlots.includes(slot) || nowMs - sinceMs >= PAYBACK_MS) kept.push({ node, task });

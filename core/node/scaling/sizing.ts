@@ -1,4 +1,5 @@
 /** Runs the sizer (scaling/sizer.ts) on the deciding node of a cluster that scales with its tasks. */
+import { diskOf } from '../../gossip/disk-entry.js';
 import type { Member } from '../../gossip/member.js';
 import { hasEarlierRules } from '../../gossip/rules.js';
 import type { TaskDemand } from '../../scaling/demand.js';
@@ -36,7 +37,7 @@ export function updateSmallerSizes({ spec, scaling, identity }: Writable<'scalin
     scaling.smallerSizes = undefined;
     return;
   }
-  const sizes = smallerThanNode(catalog, spec, slot, identity.instanceType);
+  const sizes = smallerThanNode(catalog, spec, slot, identity);
   // The worker is told only about a new list.
   if (JSON.stringify(sizes) !== JSON.stringify(scaling.smallerSizes)) scaling.smallerSizes = sizes;
 }
@@ -68,6 +69,7 @@ export function planForTasks(
     id,
     slot: meta.slotLaunch.slot,
     instanceType: meta.instanceType,
+    diskGiB: diskOf(meta),
     isLeaving: meta.leaving !== null,
     isDown: meta.workload !== 'healthy',
     isReplacement: meta.slotLaunch.generation > (oldest.get(meta.slotLaunch.slot) ?? meta.slotLaunch.generation),

@@ -10,6 +10,7 @@
  */
 import { type Field, optional, type ReadBy, type Readers } from '../../spec/field.js';
 import { BOUNDS, duration, TASK_KEY, taskId } from './fields.js';
+import { REQUEST_FIELDS } from './request-fields.js';
 
 /** The most groups of sources in one spec. They take up to half of its room. */
 export const MAX_SOURCE_GROUPS = 3_000;
@@ -38,6 +39,7 @@ const NEEDS = {
   gpus: optional((field) => field.integer(0, BOUNDS.gpus)),
   memoryMiB: (field) => field.integer(1, BOUNDS.memoryMiB),
   gpuMemoryMiB: (field) => field.integer(0, BOUNDS.memoryMiB),
+  ...REQUEST_FIELDS,
   expectedMs: optional(duration),
   maxRunning: optional((field) => field.integer(1, BOUNDS.maxRunning)),
 } satisfies Readers;

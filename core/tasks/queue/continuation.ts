@@ -64,12 +64,14 @@ function withGpus(work: TaskSpec['work'], gpus: number | undefined): TaskSpec['w
 
 /** Returns the template of the members that are carried over from these sources. */
 export function carriedSpec(task: TaskSpec, { id, sources }: Continuation, lacks: readonly string[]): TaskSpec {
-  const { cpus, maxRunning, ...rest } = task;
+  const { cpus, gpuModels, diskGiB, maxRunning, ...rest } = task;
   const { memoryMiB, gpuMemoryMiB, expectedMs, work } = task;
   const needs = {
     memoryMiB,
     gpuMemoryMiB,
     ...(cpus !== undefined && { cpus }),
+    ...(gpuModels !== undefined && { gpuModels }),
+    ...(diskGiB !== undefined && { diskGiB }),
     ...(maxRunning !== undefined && { maxRunning }),
     ...(expectedMs !== null && { expectedMs }),
     ...(work.gpus !== undefined && { gpus: work.gpus }),

@@ -19,6 +19,8 @@ export const FEATURES = {
   continue: '0.6.0',
   localData: '0.6.0',
   clusterSecrets: '0.6.0',
+  gpuModels: '0.6.0',
+  disk: '0.6.0',
 } as const;
 export type Feature = keyof typeof FEATURES;
 

@@ -21,6 +21,7 @@ import { countCombinations } from './each.js';
 import { BOUNDS, producerOf } from './fields.js';
 import { memberId } from './member-id.js';
 import { MAX_SPEC_TEXT } from './parse.js';
+import { withGpuModels } from './request-fields.js';
 import { spellingNotes } from './spellings.js';
 import { type CheckpointSpec, newTaskSpec, type TaskSpec, type TaskWork, type Workdir } from './task.js';
 import { storedFolder } from './task-folders.js';
@@ -119,7 +120,7 @@ function readTask(value: unknown, location: string, ctx: SubmissionContext): Tas
     if (typeof value !== 'object' || value === null || Array.isArray(value)) {
       throw new Problem(`must be an object such as {"command": ["true"]}, not ${show(value)}.`);
     }
-    const input = new Field('', value);
+    const input = new Field('', withGpuModels(value));
     const readers = taskInputReaders(ctx);
     rejectUnknownKeys(input, readers);
     checkKeyCombinations((key) => !input.at(key).absent);
@@ -179,7 +180,7 @@ function withProducers(input: TaskInput): TaskInput {
 /** Checks the rules that involve several values. */
 function toTaskSpec(written: TaskInput, ctx: SubmissionContext): TaskSpec {
   const { data, dataLinks } = resolveData(written, ctx.addData);
-  const input = { ...written, data };
+  const input = { ...written, data, ...gpusForModels(written) };
   const { id = ctx.newId(), expected: expectedMs, deadline } = input;
   const indexes = arrayIndexes(input);
   if (indexes !== null) {
@@ -208,6 +209,13 @@ function toTaskSpec(written: TaskInput, ctx: SubmissionContext): TaskSpec {
   return newTaskSpec(
     new Field('', { ...fields, maxRunning: input.array?.maxRunning, requires: requiredFeatures(input) }),
   );
+}
+
+/** A task that only names models would otherwise get such a node, but none of its GPUs. */
+function gpusForModels({ gpuModels, gpus, gpuMemory }: TaskInput): Pick<TaskInput, 'gpus'> {
+  if (gpuModels === undefined || gpuMemory > 0) return {};
+  if (gpus === 0) throw new Problem('names GPU models, but "gpus" is 0. Request at least one GPU, or no models.');
+  return { gpus: gpus ?? 1 };
 }
 
 function storedFolders({ checkpoint, output, image, workdir }: TaskInput): Pick<TaskSpec, 'checkpoint' | 'output'> {

@@ -17,6 +17,7 @@ import { dataText, localDataOf } from './data-urls.js';
 import { taskValues, valuesText } from './each.js';
 import type { Feature } from './features.js';
 import { BOUNDS, IMAGE, taskId } from './fields.js';
+import { readDiskGiB, readGpuModels } from './request-fields.js';
 import type { TaskSpec } from './task.js';
 import * as input from './task-input.js';
 import { type InputContext, TASK_DEFAULTS } from './task-input.js';
@@ -107,8 +108,13 @@ const OPTIONS = {
   },
   gpus: {
     read: optional((field) => field.integer(0, BOUNDS.gpus)),
-    flag: ['--gpus <number>', 'Number of GPUs (default: 0).', 'number'],
+    flag: [
+      '--gpus <number>',
+      'Number of GPUs, or models and a number, such as L4:1 or A10G,L4:2 (default: 0).',
+      'number',
+    ],
   },
+  gpuModels: { read: optional(readGpuModels), stored: 'gpuModels', feature: 'gpuModels' },
   memory: {
     read: (field, ctx) => (field.absent ? TASK_DEFAULTS.memoryMiB : input.readPositiveSize(field, ctx)),
     flag: ['--memory <size>', 'Memory on the node, for example 4GiB or 4G (default: 512MiB).', 'number'],
@@ -118,6 +124,15 @@ const OPTIONS = {
     read: (field, ctx) => (field.absent ? 0 : input.readSize(field, ctx)),
     flag: ['--gpu-memory <size>', 'GPU memory on the node (default: none).', 'number'],
     stored: 'gpuMemoryMiB',
+  },
+  disk: {
+    read: optional(readDiskGiB),
+    flag: [
+      '--disk <size>',
+      'Disk to reserve on the node, for example 500GiB; needs capacity.maxTaskDisk (default: none).',
+    ],
+    stored: 'diskGiB',
+    feature: 'disk',
   },
   expected: {
     read: orNull(input.readPositiveDuration),

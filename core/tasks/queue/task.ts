@@ -36,6 +36,7 @@ import {
 } from './fields.js';
 import { readSaveCost } from './last-upload.js';
 import { readPathList } from './path-list.js';
+import { REQUEST_FIELDS } from './request-fields.js';
 
 export type { Usage } from './attempt-extras.js';
 
@@ -185,6 +186,7 @@ const TASK = {
   /** The memory that the task needs on a node. */
   memoryMiB: (field) => field.integer(1, BOUNDS.memoryMiB),
   gpuMemoryMiB: (field) => field.integer(0, BOUNDS.memoryMiB),
+  ...REQUEST_FIELDS,
   /** The computing time that the user expects, or null if it is unknown. */
   expectedMs: orNull(duration),
   deadline: orNull((field): TaskDeadline => field.kept(DEADLINE)),
@@ -361,6 +363,3 @@ export function parseTaskKey(key: string): Run {
  * its last renewal was sent, because S3 cannot have stored the renewal any earlier.
  */
 export const leaseEndMs = (renewalSentMs: MonoMs, leaseMs: number): MonoMs => after(renewalSentMs, leaseMs);
-
-/** True if a drain that can wait need not wait for the task. An image is lost if the next node has other libraries. */
-export const isMovable = ({ checkpoint, suspend }: TaskSpec): boolean => checkpoint !== null && suspend !== true;

@@ -26,7 +26,9 @@ export interface WorkerIdentity {
 }
 
 /** The resources that are available to tasks. */
-export interface Capacity extends Pick<Resources, 'memoryMiB' | 'gpuMemoryMiB'> {
+export interface Capacity extends Omit<Resources, 'cpus' | 'gpus'> {
+  /** The number of GPUs. If this is absent, the devices decide. */
+  readonly gpus?: number;
   /** The number of vCPUs. If this is absent, there is no limit. */
   readonly cpus?: number;
   /** The GPUs and their free memory. The list is absent or empty if the node has no GPUs or cannot detect them. */

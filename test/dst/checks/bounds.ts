@@ -38,7 +38,9 @@ export function boundsOf(setup: Setup) {
     reconcileMs +
     startMs;
   const handoverMs = failedNodeMs + AGENT_GRACE_MS + drainMs;
-  const hasSizes = setup.scale === 'tasks' && new Set(setup.types.map((type) => sizeOf(type).vCpus)).size > 1;
+  const hasSizes =
+    setup.scale === 'tasks' &&
+    (new Set(setup.types.map((type) => sizeOf(type).vCpus)).size > 1 || setup.maxDiskGiB !== undefined);
   const longestIdleMs = hasSizes && setup.hasDefaultCooldown && !setup.hasWeb ? LONGEST_IDLE_MS : cooldownMs;
   return {
     /** Agents give up a node that hangs, and then a replacement that never joins. */

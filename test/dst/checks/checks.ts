@@ -27,6 +27,7 @@ import { healingConcerns } from './healing.js';
 import { LaunchChecks } from './launches.js';
 import { LeaseChecks } from './leases.js';
 import { NodeChecks } from './nodes.js';
+import { checkRequestsOnLaunch } from './requests.js';
 import { RolloutChecks } from './rollouts.js';
 import { serviceConcerns } from './service-concerns.js';
 import { checkClaims, illnessConcerns } from './status.js';
@@ -138,6 +139,7 @@ export class Checks {
 
   onLaunch(launched: Node): void {
     const { slot, launchedMs, launchedBy } = launched;
+    checkRequestsOnLaunch(launched, this.#world);
     this.launches.onLaunch(launched);
     this.surge.onLaunch(launched);
     const { nodes, setup, machines } = this.#world;

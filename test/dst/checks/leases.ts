@@ -21,6 +21,7 @@ import { behaviorOf, restoredSteps } from '../world/program.js';
 import type { StoredObject } from '../world/s3.js';
 import { hasEnded } from '../world/tasks.js';
 import type { World } from '../world/world.js';
+import { checkRequestsOnStart } from './requests.js';
 import { Violation } from './violation.js';
 
 function membersIn(entry: ArrayEntry, body: string): string[] {
@@ -90,6 +91,7 @@ export class LeaseChecks {
     const task = tasks.all.get(spec.id);
     const early = task && tasks.predecessorsOf(task).find(({ doneMs }) => doneMs === null);
     if (early !== undefined) throw unsafe(`${spec.id} starts before ${early.id} is done`);
+    checkRequestsOnStart(node, spec);
     const free = state === undefined ? [] : Object.values(freeResources(state));
     if (free.some((amount) => amount < 0)) throw unsafe(`${node.name} has no room for ${key}`);
   }

@@ -19,6 +19,7 @@ import { capacityOf } from '../world/worker.js';
 import type { World } from '../world/world.js';
 import { causeIf, lackingSlots, pause, troubleIn } from './causes.js';
 import type { Cause, Concern, Situation } from './concern.js';
+import { acceptsModel } from './requests.js';
 import { askedForWait, standsIn } from './service-concerns.js';
 import { isPausedNow, wouldLaunch } from './supply.js';
 
@@ -39,12 +40,23 @@ export function* taskConcerns(situation: Situation): Iterable<Concern> {
   if (!isPausedNow(situation.world)) yield* idleNodes(situation);
 }
 
-function fits(spec: TaskSpec, instanceType: string, { setup }: World): boolean {
+/** @param diskGiB that of a running node. A new one can have up to the limit. */
+function fits(spec: TaskSpec, instanceType: string, { setup }: World, diskGiB = setup.maxDiskGiB ?? 0): boolean {
   const { cpus, memoryMiB, devices } = capacityOf(instanceType, setup);
   const request = taskNeed(spec);
   const hasGpus = !needsGpu(request) || (devices.length > 0 && assignDevices(request, devices) !== null);
   const canSuspend = spec.suspend !== true || setup.criu === 'works';
-  return (spec.cpus ?? 0) <= cpus && spec.memoryMiB <= memoryMiB && hasGpus && canSuspend;
+  const meetsRequests = acceptsModel(spec, instanceType) && (spec.diskGiB ?? 0) <= diskGiB;
+  return (spec.cpus ?? 0) <= cpus && spec.memoryMiB <= memoryMiB && hasGpus && canSuspend && meetsRequests;
+}
+
+/** The manual promises that a task without GPUs causes no GPU node, unless no other type holds it. */
+function mayLaunchFor(spec: TaskSpec, { instanceType }: PoolSpec, world: World): boolean {
+  const isOther = ({ instanceType: type }: PoolSpec): boolean =>
+    sizeOf(type).gpus === 0 &&
+    sizeOf(type).vCpus <= (world.setup.totalVCpuMax ?? Number.POSITIVE_INFINITY) &&
+    fits(spec, type, world);
+  return fits(spec, instanceType, world) && (sizeOf(instanceType).gpus === 0 || !world.spec.launch.pools.some(isOther));
 }
 
 /** True if the task could start on a running node that is not in `busy`. */
@@ -52,13 +64,16 @@ function hasFreeNode(spec: TaskSpec, busy: readonly Node[], world: World): boole
   const isTaking = (node: Node): boolean =>
     node.machine?.isWorking === true && node.isStaying && world.slots.has(node.slot) && !busy.includes(node);
   const isOpen = ({ machine }: Node): boolean => machine !== null && !isCordoned(machine.controller);
-  return world.live.some((node) => isTaking(node) && isOpen(node) && fits(spec, node.record.instanceType, world));
+  return world.live.some(
+    (node) => isTaking(node) && isOpen(node) && fits(spec, node.record.instanceType, world, node.diskGiB),
+  );
 }
 
 /** Synkti learns of a quota or a shortage only from a launch, and forgets it after a while. */
-function seemsAvailable(world: World, { instanceType }: PoolSpec): boolean {
+function seemsAvailable({ diskGiB, gpuModels }: TaskSpec, world: World, { instanceType }: PoolSpec): boolean {
   const known = sizedSpec(world.spec, world.sizes.at(-1) ?? null);
-  return findRefusal(known, sizeOf(instanceType), DISTRUST_MS, world.context().wallMs) === undefined;
+  const size = { ...sizeOf(instanceType), diskGiB, gpuModels };
+  return findRefusal(known, size, DISTRUST_MS, world.context().wallMs) === undefined;
 }
 
 /** True if the task could start while the nodes in `busy` keep their tasks. */
@@ -82,7 +97,7 @@ function hasRoom(spec: TaskSpec, busy: readonly Node[], { world, pools }: Situat
     (pool) =>
       keptSlots < max &&
       keptVCpus + sizeOf(pool.instanceType).vCpus <= (scaling.totalVCpuMax ?? Number.POSITIVE_INFINITY) &&
-      fits(spec, pool.instanceType, world) &&
+      mayLaunchFor(spec, pool, world) &&
       launches(world, pool, inQuota),
   );
 }
@@ -101,7 +116,7 @@ function whyNoRoom({ spec, group }: Task, situation: Situation): Cause[] {
     ({ reason, text }: Issue): boolean =>
       reasons.includes(reason) &&
       (lists(text, group) || (/\d+ more\)/.test(text) && alike.some((other) => lists(text, other.group))));
-  const fitting = pools.filter(({ instanceType }) => fits(spec, instanceType, world));
+  const fitting = pools.filter((pool) => mayLaunchFor(spec, pool, world));
   const isRefused = fitting.some(
     (pool) => !wouldLaunch(world, pool, world.live, 0) || !wouldLaunch(world, pool, world.live),
   );
@@ -161,13 +176,14 @@ function* openTasks(situation: Situation): Iterable<Concern> {
   const busy = world.live.filter(isBusy);
   const rooms = new Map<string, boolean>();
   const canStart = ({ spec }: Task, beside: readonly Node[]): boolean => {
-    const need = [spec.cpus, spec.memoryMiB, spec.gpuMemoryMiB, spec.work.gpus, spec.suspend, beside.length].join();
+    const need = JSON.stringify([taskNeed(spec), spec.suspend, beside.length]);
     if (!rooms.has(need)) rooms.set(need, hasRoom(spec, beside, situation));
     return rooms.get(need) === true;
   };
   // Small tasks may get no new node, so that a large one gets the room that running tasks leave.
   const isUntried = ({ spec }: Task): boolean =>
-    !hasRoom(spec, busy, situation, () => true) && hasRoom(spec, [], situation, seemsAvailable);
+    !hasRoom(spec, busy, situation, () => true) &&
+    hasRoom(spec, [], situation, (_, pool) => seemsAvailable(spec, world, pool));
   const needsRoom = (task: Task): boolean => !canStart(task, busy) && (canStart(task, []) || isUntried(task));
   const isHeldBack = busy.length > 0 && ready.some(needsRoom);
   const lasting = { progress: world.checks.leases.starts, boundMs: bounds.taskStartMs };
@@ -253,8 +269,12 @@ function* idleNodes(situation: Situation): Iterable<Concern> {
   const isDear = (price: number): boolean => leastPrice <= 0.75 * price && prices.filter((p) => p < price).length >= 3;
   // With prices by name, all types cost the same on demand.
   const couldSave = (node: Node): boolean => !isBase(node) || setup.prices === 'by-size';
+  const hasDearDisk = (node: Node): boolean =>
+    leastPrice <= 0.75 * (priceOf(node.record.instanceType, 'spot') + (node.diskGiB * 0.08) / 730) && node.diskGiB > 0;
   const large = working.filter(
-    (node) => node.vCpus > leastVCpus(world) && isDear(priceOf(node.record.instanceType, 'spot')) && couldSave(node),
+    (node) =>
+      ((node.vCpus > leastVCpus(world) && isDear(priceOf(node.record.instanceType, 'spot'))) || hasDearDisk(node)) &&
+      couldSave(node),
   );
   // A node of the base is replaced in its slot, like one that has reached `maxNodeAge`.
   const baseMs = large.some(isBase) ? bounds.distrustMs + large.length * bounds.replacementMs : 0;

@@ -2,7 +2,7 @@ import { shuffled } from '../../../core/rng.js';
 import type { Rng } from '../../../core/time.js';
 import type { Node } from '../world/node.js';
 import { flawIn } from '../world/services.js';
-import { REGION } from '../world/setup.js';
+import { REGION, sizeOf } from '../world/setup.js';
 import type { World } from '../world/world.js';
 import type { Words } from './words.js';
 
@@ -52,6 +52,8 @@ export function matching(nodes: readonly Node[], words: Words, it?: Node): Node[
     'on-demand': ({ record }) => record.lifecycle === 'on-demand',
     serving: ({ machine }) => machine?.isServing,
     draining: ({ machine }) => machine?.isLeaving,
+    'with-gpu': ({ record }) => sizeOf(record.instanceType).gpus,
+    'with-disk': ({ diskGiB }) => diskGiB,
     staying: ({ isStaying }) => isStaying,
     busy: ({ machine }) => machine?.bridge?.worker.state.tasks.size,
     singleton: ({ machine }) => machine?.services.runs('solo'),

@@ -46,6 +46,12 @@ export const FACTS: Readonly<Record<string, Fact>> = {
     return machines.filter(({ services }) => services.serves(name)).length;
   },
   vcpus: (world, words) => sum(matching(world.live, words).map(({ vCpus }) => vCpus)),
+  /** The GiB that the volumes of all instances so far had for tasks, in ascending order. */
+  disks: (world, words) =>
+    everyNode(world, words)
+      .map(({ diskGiB }) => diskGiB)
+      .sort((a, b) => a - b)
+      .join(' '),
   /** All instances so far, including those of the deployment. `since=` leaves out the earlier ones. */
   launches: (world, words) => everyNode(world, words).length,
   /** The launches beyond the first of each generation of a slot. */

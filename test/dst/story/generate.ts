@@ -9,6 +9,7 @@ import { calmStory } from './generate-calm.js';
 import { narrowStory } from './generate-narrow.js';
 import { optionsLine } from './generate-options.js';
 import { rareLines } from './generate-rare.js';
+import { withRequests } from './generate-requests.js';
 import { taskLines } from './generate-tasks.js';
 import { isSetupLine, type Story } from './play.js';
 import { timeIn, timeText } from './words.js';
@@ -98,8 +99,9 @@ export function generate(seed: number): Story {
     if (isSetupLine(line)) setup.push(line);
     else timed.push([timeIn(time), command.join(' ')]);
   }
-  const lines = timed.sort(([a], [b]) => a - b).map(([atMs, line]) => `${timeText(atMs)} ${line}`);
-  return { title: `seed ${seed}`, lines: [...setup, ...lines] };
+  const lines = withRequests(seed, shape, [...setup, ...timed.map(([atMs, line]) => `${timeText(atMs)} ${line}`)]);
+  const timeOf = (line: string): number => (isSetupLine(line) ? -1 : timeIn(line.slice(0, line.indexOf(' '))));
+  return { title: `seed ${seed}`, lines: lines.sort((a, b) => timeOf(a) - timeOf(b)) };
 }
 
 function clusterLine(dice: Dice, shape: Shape): string {

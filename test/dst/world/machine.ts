@@ -20,7 +20,7 @@ import type { Release } from '../../formats/release.js';
 import { Bridge } from './bridge.js';
 import type { Node } from './node.js';
 import { type Defect, defectIn, Services } from './services.js';
-import { MEMORY_MIB, targetGroupArn } from './setup.js';
+import { diskInTags, MEMORY_MIB, targetGroupArn } from './setup.js';
 import { readExchange, readMessages } from './wire.js';
 import type { World } from './world.js';
 
@@ -242,6 +242,7 @@ export class Machine {
       lifecycle,
       freeMemoryMiB: MEMORY_MIB,
       freeGpuMemoryMiB: world.setup.replicaGpuMiB === undefined ? 0 : MEMORY_MIB,
+      diskGiB: diskInTags(tags),
     };
     return this.release.createNode({ identity, spec, keepInstance: false, release }, this.context());
   }

@@ -3,7 +3,7 @@ import type { SlotLaunch } from '../../../core/slots/slot-generation.js';
 import { HOUR_MS, MINUTE_MS } from '../../../core/units.js';
 import type { Instance, InstanceRecord } from '../../../tools/emulator/ec2/model/types.js';
 import type { Machine } from './machine.js';
-import { priceOf, sizeOf } from './setup.js';
+import { priceOf, ROOT_VOLUME, sizeOf } from './setup.js';
 import type { World } from './world.js';
 
 export const names = (nodes: readonly Node[]): string => nodes.map(({ name }) => name).join(' and ');
@@ -58,6 +58,12 @@ export class Node {
 
   get record(): InstanceRecord {
     return this.#instance.record;
+  }
+
+  /** What its volume has beyond the usual one, without the 2% that a file system keeps for itself. */
+  get diskGiB(): number {
+    const [{ sizeGiB = 0 } = {}] = this.record.volumes;
+    return Math.max(0, Math.floor(((sizeGiB - ROOT_VOLUME.sizeGiB) * 100) / 102));
   }
 
   get slot(): number {

@@ -1,6 +1,7 @@
 /** The `cluster` and `aws` lines of a story: what is deployed, and how AWS behaves. The defaults are a deployment's. */
 import { type AwsBehavior, DEFAULT_BEHAVIOR, UNVERIFIED_BEHAVIOR } from '../../../aws/behavior.js';
 import { estimatedPrice, type InstanceSize, instanceSize } from '../../../core/scaling/instance-sizes.js';
+import { TAG } from '../../../core/slots/tags.js';
 import { DEFAULT_POLICY } from '../../../core/spec/policy.js';
 import { DEFAULT_SCALING, type PoolSpec } from '../../../core/spec/spec.js';
 import { HOUR_MS, MINUTE_MS, SECOND_MS } from '../../../core/units.js';
@@ -23,7 +24,26 @@ const TYPE_LISTS: Readonly<Record<string, readonly string[]>> = {
     ['large', 'xlarge', '2xlarge', '4xlarge', '8xlarge'].map((size) => `${family}.${size}`),
   ),
   gpus: ['g5.xlarge', 'g5.2xlarge', 'g5.12xlarge'],
+  /** These count as alike, because they differ only in their GPUs' model and memory. */
+  models: ['g4dn.xlarge', 'g5.xlarge', 'g6.xlarge'],
+  both: [
+    'c7i.large',
+    'm7i.xlarge',
+    'r7i.4xlarge',
+    'g4dn.xlarge',
+    'g4dn.4xlarge',
+    'g5.xlarge',
+    'g6.xlarge',
+    'g6.12xlarge',
+    'g6e.xlarge',
+  ],
 };
+
+/** The checks do not ask the product's own table. */
+const GPU_MODELS: Readonly<Record<string, string>> = { g4dn: 'T4', g5: 'A10G', g6: 'L4', g6e: 'L40S' };
+export const modelOf = (type: string): string | undefined => GPU_MODELS[type.split('.')[0] ?? ''];
+
+export const ROOT_VOLUME = { deviceName: '/dev/xvda', sizeGiB: 20, iops: 3_000, throughput: 125, maxThroughput: 1_000 };
 
 /** With these, a loss heals in a few minutes. The boot timeout is still longer than the lag of Describe calls. */
 const SHORT_TIMEOUTS = {
@@ -50,6 +70,10 @@ export const sizeOf = (type: string): InstanceSize =>
 /** In dollars per hour. Spot costs 40% of On-Demand. */
 export const priceOf = (type: string, lifecycle: string): number =>
   estimatedPrice(sizeOf(type)) * (lifecycle === 'spot' ? 0.4 : 1);
+
+/** As an agent reads it from the metadata service. */
+export const diskInTags = (tags: Readonly<Record<string, string>>): number | undefined =>
+  Number(tags[TAG.disk]) || undefined;
 
 export const targetGroupArn = (workload: string): string =>
   `arn:aws:elasticloadbalancing:${REGION}:123456789012:targetgroup/${workload}/0123456789abcdef`;
@@ -131,6 +155,7 @@ export function readSetup(words: Words) {
     replicaGpuMiB: words.number('replica-gpu-memory'),
     maxTasks,
     taskMiB: words.number('task-memory'),
+    maxDiskGiB: words.number('max-disk'),
     leaseMs: words.time('lease') ?? MINUTE_MS,
     criu: words.has('criu') ? words.choice('criu', 'works', 'fails') : null,
     cpuWaitMs: words.time('cpu-wait'),
@@ -239,6 +264,7 @@ export function firstSpec(setup: Setup, templateId: string): object {
       onDemandBase,
       balanceZones: setup.balanceZones,
       maxNodeAgeMs,
+      ...(setup.maxDiskGiB !== undefined && { maxTaskDiskGiB: setup.maxDiskGiB, rootVolume: ROOT_VOLUME }),
     },
     workloads: workloadsOf(setup),
     policy: setup.policy,

@@ -4,6 +4,7 @@ import { idleDevices } from '../../../core/gpus.js';
 import { chance, randomInt } from '../../../core/rng.js';
 import { taskCapacity } from '../../../core/scaling/instance-sizes.js';
 import type { TasksWorkload } from '../../../core/spec/spec.js';
+import { asLaunched } from '../../../core/tasks/fit.js';
 import { CRIU_PROBLEMS, LEASES } from '../../../core/tasks/queue/keys.js';
 import { parseNote, writeNote } from '../../../core/tasks/worker/drain/note.js';
 import type { PeerMessage, StoreOutcome, WorkerEffect, WorkerEvent } from '../../../core/tasks/worker/port.js';
@@ -13,7 +14,7 @@ import type { Bridge } from './bridge.js';
 import type { Machine } from './machine.js';
 import { Programs } from './programs.js';
 import { failure } from './s3.js';
-import { type Setup, sizeOf } from './setup.js';
+import { diskInTags, type Setup, sizeOf } from './setup.js';
 import type { World } from './world.js';
 
 type Effect<Type> = Extract<WorkerEffect, { readonly type: Type }>;
@@ -44,7 +45,7 @@ export class Worker {
 
   constructor(world: World, machine: Machine, bridge: Bridge) {
     const { id } = machine;
-    const { instanceType, zone, lifecycle } = machine.node.record;
+    const { instanceType, zone, lifecycle, tags } = machine.node.record;
     const { preset, criu } = world.setup;
     this.#world = world;
     this.#machine = machine;
@@ -58,10 +59,15 @@ export class Worker {
       isDraining: () => machine.isLeaving,
       deadly: () => world.changeEc2((ec2, ctx) => fail(ec2, id, 5_000, ctx)),
     });
+    const workload = machine.workloads.find(({ kind }) => kind === 'tasks') as TasksWorkload;
+    const measured = capacityOf(instanceType, world.setup);
+    // An agent without GPUs takes the GPU memory from the workload all the same.
+    const gpuMemoryMiB = measured.gpuMemoryMiB || (workload.gpuMemoryMiB ?? 0);
+    const launched = asLaunched({ instanceType, diskGiB: diskInTags(tags) }, world.spec.launch.pools);
     const options = {
       identity: { id, instanceType, zone, lifecycle },
-      workload: machine.workloads.find(({ kind }) => kind === 'tasks') as TasksWorkload,
-      capacity: capacityOf(instanceType, world.setup),
+      workload,
+      capacity: { ...measured, gpuMemoryMiB, ...launched },
       preset,
       cpu: criu === 'works' ? 'graviton3' : undefined,
     };

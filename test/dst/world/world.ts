@@ -10,6 +10,7 @@ import { parseSize, SIZE_KEY, type SizeRecord, sizedSpec } from '../../../core/s
 import { launchRequest, regularCapacityType } from '../../../core/slots/launch.js';
 import { choosePools } from '../../../core/slots/pools.js';
 import { launchFromTags, TAG } from '../../../core/slots/tags.js';
+import { diskOfSlot } from '../../../core/slots/volume.js';
 import { parseSpec } from '../../../core/spec/parse.js';
 import { type Spec, slotsOf } from '../../../core/spec/spec.js';
 import { LEASES, OPEN } from '../../../core/tasks/queue/keys.js';
@@ -293,7 +294,12 @@ export class World {
     const capacityType = regularCapacityType(spec, slotLaunch);
     const wanted = { slot, capacityType, isLastResort: false };
     const [choice] = choosePools(spec, wanted, { nodes: [], failedZones: [], purpose: 'fill' });
-    const request = launchRequest(spec, slotLaunch, capacityType, choice);
+    const request = launchRequest(
+      spec,
+      slotLaunch,
+      capacityType,
+      choice && { ...choice, diskGiB: diskOfSlot(spec, slot) },
+    );
     const outcome = cloud.carryOut({ op: 'launch', request }, 'deployment') as Outcome<'launch'>;
     const launched = { instanceId: (outcome.ok && outcome.value.instanceIds[0]) || '', atMs: this.context().wallMs };
     cloud.carryOut({ op: 'writeSlotRecord', bucket: BUCKET, slot, slotLaunch, etag: null, launched }, 'deployment');

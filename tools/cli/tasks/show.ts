@@ -2,6 +2,7 @@
 
 import { isOutputLost, OUTPUT_LOST, outputUriOf } from '../../../aws/tasks/output.js';
 import { endedMs, isFinal, reusedIdText, type TaskView } from '../../../aws/tasks/view.js';
+import { gpusText } from '../../../core/tasks/node-types.js';
 import { isQuietState } from '../../../core/tasks/queue/checkpoint-states.js';
 import { withoutContinuation } from '../../../core/tasks/queue/continuation.js';
 import { leftOutText } from '../../../core/tasks/queue/kept-files.js';
@@ -141,12 +142,14 @@ export function factLines(facts: readonly Fact[], { width = 80, suggest = (text)
 
 export const waitFacts = (reason: WaitReason | null): Fact[] => (reason === null ? [] : [['Reason', reason.text]]);
 
-export function needsFacts({ cpus, memoryMiB, gpuMemoryMiB, work: { gpus = 0 } }: TaskSpec): Fact[] {
+export function needsFacts(spec: TaskSpec): Fact[] {
+  const { cpus, memoryMiB, gpuMemoryMiB, diskGiB } = spec;
   const needs = [
     `${showMiB(memoryMiB)} of memory`,
     cpus === undefined ? [] : countText(cpus, 'vCPU'),
-    gpus === 0 ? [] : countText(gpus, 'GPU'),
+    gpusText(spec) ?? [],
     gpuMemoryMiB === 0 ? [] : `${showMiB(gpuMemoryMiB)} of GPU memory`,
+    diskGiB === undefined ? [] : `${diskGiB} GiB of disk`,
   ];
   return [['Needs', needs.flat().join(', ')]];
 }

@@ -14,6 +14,7 @@ const OPTION_TEXTS: Readonly<Record<string, string>> = {
   checkpointPause: '"checkpoint.pause"',
   localData: 'a local folder in "data"',
   clusterSecrets: 'a secret without an ARN',
+  gpuModels: 'a GPU model',
   wholeWorkdir: '"." as a folder',
 };
 

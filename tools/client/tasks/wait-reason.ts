@@ -4,17 +4,24 @@
  * the node must have room.
  */
 import { isPendingVerification, type LaunchRefusal } from '../../../core/cloud.js';
+import { hasGpus } from '../../../core/gpu-models.js';
 import type { Resources } from '../../../core/resources.js';
 import type { Need } from '../../../core/scaling/demand.js';
 import { type InstanceSize, instanceSize, isKnown, unknownSize } from '../../../core/scaling/instance-sizes.js';
-import { catalogOf, isSameSize, mostVCpusOfNode } from '../../../core/scaling/node-sizes.js';
+import {
+  catalogOf,
+  isSameSize,
+  mostVCpusOfNode,
+  sizesHolding,
+  withoutRequests,
+} from '../../../core/scaling/node-sizes.js';
 import type { RefusalCause } from '../../../core/scaling/obstacles.js';
 import { DISTRUST_MS, findRefusal } from '../../../core/scaling/refused-sizes.js';
 import { slotRange } from '../../../core/scaling/scaler.js';
 import { fitInOne, smallerSizes } from '../../../core/scaling/thrift.js';
-import { describeRefusedSize, refusalText } from '../../../core/slots/refusal.js';
+import { describeRefusedSize, refusalText, sizeWords } from '../../../core/slots/refusal.js';
 import type { Spec } from '../../../core/spec/spec.js';
-import { offerOf, whyNot } from '../../../core/tasks/fit.js';
+import { offerOf, requestsMetBy, whyNot } from '../../../core/tasks/fit.js';
 import { type Blockage, blockageText } from '../../../core/tasks/gates/blockage.js';
 import { lacksCriu } from '../../../core/tasks/suspend/failure.js';
 import { WORKER_TIMINGS } from '../../../core/tasks/worker/timings.js';
@@ -136,7 +143,7 @@ function whyWaitingForNode(task: WaitingTask, facts: WaitFacts): WaitReason {
   const limit = limitText(facts, slots.length);
   // The sizer drops a slot that EC2 refuses, so the reason can outlive all slots of that size.
   const hasNode = suitable.some(({ state }) => state !== 'empty');
-  const refused = hasNode ? null : refusedSizeReason(facts, holds, suitable.length > 0);
+  const refused = hasNode ? null : refusedSizeReason(facts, task.need, suitable.length > 0);
   if (refused !== null) return refused;
   const launch = launchReason(suitable);
   // A limit is not what holds back a node that EC2 refuses.
@@ -145,8 +152,8 @@ function whyWaitingForNode(task: WaitingTask, facts: WaitFacts): WaitReason {
   if (serving === 0) {
     return (
       withoutSuitableType(spec, holds) ??
-      smallerNodeRefused(facts, holds) ??
-      withoutSuitableNode(spec, slots.length, limit)
+      smallerNodeRefused(facts, task.need) ??
+      withoutSuitableNode(spec, slots.length, limit, task.need)
     );
   }
   const saving = savingReason(task, facts, suitable);
@@ -175,7 +182,7 @@ function savingReason(
   }
   const hasOversized = catalog.sizes.some(
     ({ instance, price }) =>
-      suitable.some(({ size }) => size !== null && isSameSize(size, instance)) &&
+      suitable.some(({ size }) => size !== null && isSameSize(withoutRequests(size), instance)) &&
       fitInOne(smallerSizes(catalog, price), [need]),
   );
   const text =
@@ -183,39 +190,43 @@ function savingReason(
   return need.mayPin && hasOversized ? reason('no-room', text) : null;
 }
 
-/** Unknown memory counts as enough. Whether a type without GPUs may run a task is for a submission to say. */
-function canHold({ workloads }: Spec, size: InstanceSize | null, need: Resources | null): boolean {
+/** Unknown memory counts as enough. Whether a cluster without GPU types may run a task is for a submission to say. */
+function canHold({ workloads, launch }: Spec, size: InstanceSize | null, need: Resources | null): boolean {
   if (size === null || need === null) return true;
   if (!isKnown(size)) return need.cpus <= size.vCpus;
   const missing = whyNot(need, offerOf(size, workloads));
-  return missing === null || (size.gpus === 0 && missing.startsWith('gpu'));
+  return missing === null || (missing.startsWith('gpu') && !launch.pools.some((pool) => hasGpus(pool.instanceType)));
+}
+
+/** Returns the size of a new node of this type with the largest disk, or null if it is unknown. */
+function largestOfType({ launch }: Spec, instanceType: string): InstanceSize | null {
+  const size = instanceSize(instanceType);
+  return size && { ...size, ...requestsMetBy({ instanceType, diskGiB: launch.maxTaskDiskGiB }) };
 }
 
 /**
  * Returns the reason if EC2 has lately refused every size that holds the task.
  * @param isRetried true if a slot asks for such a size
  */
-function refusedSizeReason(
-  { spec, nowMs }: WaitFacts,
-  holds: (size: InstanceSize | null) => boolean,
-  isRetried: boolean,
-): WaitReason | null {
-  const sizes = (catalogOf(spec)?.sizes ?? []).map(({ instance }) => instance).filter(holds);
+function refusedSizeReason({ spec, nowMs }: WaitFacts, need: Resources | null, isRetried: boolean): WaitReason | null {
+  const catalog = catalogOf(spec);
+  if (catalog === null) return null;
+  const sizes = (need === null ? catalog.sizes : sizesHolding(catalog, need)).map(({ instance }) => instance);
   const refusals = sizes.map((size) => findRefusal(spec, size, DISTRUST_MS, nowMs));
   const [refusal] = refusals;
   if (refusal === undefined || refusals.includes(undefined)) return null;
-  const least = countText(Math.min(...sizes.map(({ vCpus }) => vCpus)), 'vCPU');
+  const least = sizeWords(sizes.reduce((a, b) => (b.vCpus < a.vCpus ? b : a)));
   const text = refusalText({ ...describeRefusedSize(spec, refusal), isRetried });
   return refusalReason(refusal, `It needs a node with at least ${least}. ${text}`);
 }
 
 /** A quota that refuses the node of a slot also refuses larger ones, even if the sizer has not asked for them yet. */
-function smallerNodeRefused(facts: WaitFacts, holds: (size: InstanceSize | null) => boolean): WaitReason | null {
+function smallerNodeRefused(facts: WaitFacts, need: Resources | null): WaitReason | null {
   const atMs = wallMs(facts.nowMs);
   const refusedSizes = (facts.slots ?? []).flatMap(({ size, refusal }) =>
     size !== null && refusal?.kind === 'quota' ? { ...refusal, size, sinceMs: atMs, atMs } : [],
   );
-  return refusedSizeReason({ ...facts, spec: { ...facts.spec, refusedSizes } }, holds, false);
+  return refusedSizeReason({ ...facts, spec: { ...facts.spec, refusedSizes } }, need, false);
 }
 
 function refusalReason(cause: RefusalCause, text: string): WaitReason {
@@ -226,7 +237,7 @@ function refusalReason(cause: RefusalCause, text: string): WaitReason {
 
 function beyondVCpuLimit({ spec, nowMs }: WaitFacts, holds: (size: InstanceSize | null) => boolean): string | null {
   const { scaling, launch } = spec;
-  const sizes = launch.pools.map(({ instanceType }) => instanceSize(instanceType)).filter(holds);
+  const sizes = launch.pools.map(({ instanceType }) => largestOfType(spec, instanceType)).filter(holds);
   if (scaling?.totalVCpuMax === undefined || sizes.length === 0) return null;
   const limit = scaling.totalVCpuMax;
   const least = Math.min(...sizes.map((size) => size?.vCpus ?? 0));
@@ -272,15 +283,17 @@ function limitText({ spec: { scaling, sizeLimit }, nowMs }: WaitFacts, nodes: nu
 function withoutSuitableType(spec: Spec, holds: (size: InstanceSize | null) => boolean): WaitReason | null {
   // The sizer gives an unknown type the vCPUs that its name suggests.
   const sizeOf = (type: string): InstanceSize | null =>
-    instanceSize(type) ?? (catalogOf(spec) === null ? null : unknownSize(type));
+    largestOfType(spec, type) ?? (catalogOf(spec) === null ? null : unknownSize(type));
   if (spec.launch.pools.some(({ instanceType }) => holds(sizeOf(instanceType)))) return null;
   const text =
     'No instance type of the cluster is certain to have room for it. Request less, or deploy the cluster with larger types.';
   return reason('cannot-run', text, true);
 }
 
-function withoutSuitableNode(spec: Spec, nodes: number, limit: string | null): WaitReason {
-  const lack = nodes === 0 ? 'The cluster has no nodes.' : 'No node of the cluster is large enough for it.';
+function withoutSuitableNode(spec: Spec, nodes: number, limit: string | null, need?: Resources | null): WaitReason {
+  const requests = [need?.gpuModels && 'its GPU model', need?.diskGiB && 'its disk'].filter(Boolean).join(' and ');
+  const unsuitable = `No node of the cluster is large enough for it${requests && `, and has ${requests}`}.`;
+  const lack = nodes === 0 ? 'The cluster has no nodes.' : unsuitable;
   if (limit !== null) return reason('limit', `${lack} ${limit}`, nodes === 0);
   if (followsQueue(spec)) {
     // S3 sends the events of a new bucket only after some minutes. Until then, the reconciler's schedule starts the cluster.

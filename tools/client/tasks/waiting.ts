@@ -11,9 +11,10 @@ import type { QueueStore } from '../../../aws/tasks/store.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
 import { plannedNeed } from '../../../core/scaling/demand.js';
 import { instanceSize } from '../../../core/scaling/instance-sizes.js';
-import { catalogOf, cheapestSize } from '../../../core/scaling/node-sizes.js';
+import { catalogOf, sizeOfSlot } from '../../../core/scaling/node-sizes.js';
 import { inSlot, isHolder } from '../../../core/slots/nodes.js';
 import { type Spec, slotsOf } from '../../../core/spec/spec.js';
+import { requestsMetBy } from '../../../core/tasks/fit.js';
 import { isSuspect, runsAlone } from '../../../core/tasks/queue/crashes.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { findCluster, withSize } from '../open.js';
@@ -38,16 +39,16 @@ export function slotFacts(spec: Spec, nodes: readonly OpsNode[], refusals: Answe
     const node = holders.find(({ phase }) => phase === 'serving') ?? holders[0];
     if (node !== undefined) {
       const state = node.phase === 'serving' ? 'serving' : 'starting';
-      return { state, size: instanceSize(node.instanceType), refusal: null };
+      const size = instanceSize(node.instanceType);
+      return { state, size: size && { ...size, ...requestsMetBy(node) }, refusal: null };
     }
     const refused = refusals?.get(slot);
     // EC2 lists a new node some seconds after the slot record names it.
     const refusal = refused === undefined || refused.hasLaunched ? null : refused.refusal;
-    return {
-      state: 'empty',
-      size: spec.slotSizes?.[slot] ?? (catalog === null ? null : cheapestSize(catalog).instance),
-      refusal,
-    };
+    if (catalog === null) return { state: 'empty', size: spec.slotSizes?.[slot] ?? null, refusal };
+    const { instance, capacity } = sizeOfSlot(catalog, spec, slot);
+    const { gpuModels } = capacity;
+    return { state: 'empty', size: { ...instance, ...(gpuModels && { gpuModels }) }, refusal };
   });
 }
 

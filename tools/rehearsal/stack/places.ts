@@ -46,6 +46,7 @@ export interface ClusterSketch {
   readonly onDemandBase: number;
   /** As in the spec. */
   readonly onDemandAfter?: number | null;
+  readonly maxTaskDiskGiB?: number;
   /** The JSON of the requirements, if the deployment selects the instance types. */
   readonly requirements?: string;
   /** Empty if the deployment selects the instance types. */
@@ -151,9 +152,12 @@ export const uniquePools = (pools: readonly PoolSketch[]): PoolSketch[] =>
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([, pool]) => pool);
 
-const sketchLaunch = (launch: Members): Pick<ClusterSketch, 'onDemandBase' | 'onDemandAfter' | 'pools'> => ({
+const sketchLaunch = (
+  launch: Members,
+): Pick<ClusterSketch, 'onDemandBase' | 'onDemandAfter' | 'maxTaskDiskGiB' | 'pools'> => ({
   onDemandBase: Number(launch.onDemandBase ?? 0),
   onDemandAfter: numberOrNull.parse(launch.onDemandAfter),
+  ...(typeof launch.maxTaskDiskGiB === 'number' && { maxTaskDiskGiB: launch.maxTaskDiskGiB }),
   pools: (isList(launch.instanceTypes) || isList(launch.pools) ? poolsOf(launch) : []).flatMap(
     ({ instanceType, zone }) =>
       typeof instanceType === 'string' && typeof zone === 'string' ? [{ instanceType, zone }] : [],

@@ -4,7 +4,7 @@ import { runsOnlyTasks } from '../../../core/spec/spec.js';
 import { DEFAULT_TASKS } from '../../../core/spec/workloads.js';
 import { withChunks } from '../../../core/tasks/chunks/feature.js';
 import { planGates } from '../../../core/tasks/gates/plan.js';
-import { namedTypes } from '../../../core/tasks/node-types.js';
+import { launchable, namedTypes } from '../../../core/tasks/node-types.js';
 import { memberId, splitMemberId } from '../../../core/tasks/queue/member-id.js';
 import { parseSubmissions, type SubmissionContext, taskFrom } from '../../../core/tasks/queue/submission.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
@@ -142,7 +142,14 @@ function queueOfStack(flags: Flags, { queue, cluster }: Pick<StackSettings, 'que
   const limits = { memoryMiB: queue.memoryMiB, totalVCpuMax: cluster.scaling?.totalVCpuMax };
   const allowed = known === null ? undefined : { types: known, ...limits };
   const source = queue.memoryMiB === null ? 'its largest instance type' : 'Workload.tasks';
-  const room: Room = { memoryMiB, gpuMemoryMiB: queue.gpuMemoryMiB, gpus: null, allowed, source };
+  const room: Room = {
+    memoryMiB,
+    gpuMemoryMiB: queue.gpuMemoryMiB,
+    gpus: null,
+    allowed,
+    launchable: launchable(cluster),
+    source,
+  };
   return { perNode: queue.maxTasks, memoryMiB, leaseMs: queue.leaseMs, room };
 }
 

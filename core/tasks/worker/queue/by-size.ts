@@ -8,7 +8,7 @@
 import { hash32, mix32 } from '../../../rng.js';
 import { taskNeed } from '../../../scaling/demand.js';
 import { NEVER } from '../../../time.js';
-import { shareOf } from '../../fit.js';
+import { rarity, shareOf } from '../../fit.js';
 import { type TaskSpec, taskKey } from '../../queue/task.js';
 import { totalResources } from '../resources.js';
 import type { WorkerState } from '../state.js';
@@ -57,6 +57,7 @@ export function orderBySize(state: WorkerState): { ordered: ClaimCandidate[]; un
   const ownHash = hash32(state.options.identity.id);
   const ranked = known.map(({ candidate, spec, isStarving }) => ({
     candidate: { ...candidate, isStarving },
+    rarity: rarity(taskNeed(spec)),
     sizeClass: Math.round(2 * Math.log2(shareOf(taskNeed(spec), total))),
     lot: candidate.expiresMs === NEVER ? -1 : mix32(hash32(taskKey(candidate.entry)) ^ ownHash) >>> 0,
   }));
@@ -64,6 +65,7 @@ export function orderBySize(state: WorkerState): { ordered: ClaimCandidate[]; un
     (a, b) =>
       b.candidate.entry.priority - a.candidate.entry.priority ||
       Number(b.candidate.isStarving) - Number(a.candidate.isStarving) ||
+      b.rarity - a.rarity ||
       b.sizeClass - a.sizeClass ||
       a.lot - b.lot,
   );

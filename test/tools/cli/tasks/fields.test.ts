@@ -47,7 +47,7 @@ describe('the fields of a task file', () => {
     const flags = options.map((one) => one.attributeName());
     const parts = ['checkpointInterval', 'checkpointPause', 'notify', 'secret', 'setupFile'];
     expect([...flags].sort()).toEqual(
-      [...without('command', 'args', 'count', 'secrets', 'setupFiles'), ...parts].sort(),
+      [...without('command', 'args', 'count', 'gpuModels', 'secrets', 'setupFiles'), ...parts].sort(),
     );
     for (const flag of flags) {
       expect(() => readSubmission(['tasks.jsonl'], null, { [flag]: '1' }), flag).toThrow('applies only to a command');
@@ -71,10 +71,13 @@ describe('the fields of a task file', () => {
     const lines: Readonly<Record<string, unknown>>[] = [
       { command: ['a'], ...shared, ...times, checkpoint: 'ck', output: 'out', ...folder },
       { image: 'a', args: ['b'], gpus: 1, cpus: 2, after: 'c', each: { A: ['1'] }, continue: 'd' },
+      { command: ['a'], gpuModels: ['L4'], disk: '1GiB' },
       { command: ['a'], suspend: true, suspendInterval: '1h' },
     ];
     expect([...new Set(lines.flatMap(Object.keys))].sort()).toEqual(without('count', 'array', 'fromStart'));
-    const readers = readFileSync(join(import.meta.dirname, '../../../../core/tasks/queue/task.ts'), 'utf8');
+    const readers = ['task.ts', 'request-fields.ts']
+      .map((file) => readFileSync(join(import.meta.dirname, '../../../../core/tasks/queue', file), 'utf8'))
+      .join('');
     for (const line of lines) {
       const task = taskFrom(line, 'x', context());
       if (!task.ok) throw new Error(task.error);

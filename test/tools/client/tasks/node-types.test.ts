@@ -11,14 +11,18 @@ interface Cluster {
   readonly types: readonly string[];
   readonly tasks?: object;
   readonly totalVCpuMax?: number;
+  readonly maxTaskDiskGiB?: number;
   /** What EC2 describes. Without it, the call is denied. */
   readonly described?: readonly object[];
 }
 
-async function verdict(line: object, { types, tasks, totalVCpuMax, described }: Cluster): Promise<string> {
+async function verdict(
+  line: object,
+  { types, tasks, totalVCpuMax, maxTaskDiskGiB, described }: Cluster,
+): Promise<string> {
   const spec = {
     workloads: [{ kind: 'tasks', memoryMiB: null, gpuMemoryMiB: 0, ...tasks }],
-    launch: { pools: types.map((instanceType) => ({ instanceType })) },
+    launch: { pools: types.map((instanceType) => ({ instanceType })), maxTaskDiskGiB },
     scaling: { totalVCpuMax },
   } as unknown as Spec;
   const send = async () => {
@@ -36,10 +40,23 @@ const MIXED = { types: ['c7g.4xlarge', 'r7g.2xlarge'] };
 const SMALL = { types: ['m7g.large'] };
 const LAB = { types: ['m7g.large', 'r7g.8xlarge'] };
 const GPUS = { types: ['g5.12xlarge', 'g5.16xlarge'], tasks: { gpuMemoryMiB: 90_000 } };
+const MODELS = { types: ['r7i.8xlarge', 'g5.12xlarge', 'g6.xlarge'], tasks: { gpuMemoryMiB: 20_000 } };
+const DISK = { ...SMALL, maxTaskDiskGiB: 500 };
 const UNKNOWN = { types: ['m7g.large', 'future.huge'] };
 const size = (DefaultVCpus: number, SizeInMiB = 8_192) => ({ VCpuInfo: { DefaultVCpus }, MemoryInfo: { SizeInMiB } });
 
 it.each<[object, Cluster, string]>([
+  [{ gpus: 'l4:1' }, MODELS, 'it fits'],
+  [{ gpus: 'L4,L40S:1' }, MODELS, 'it fits'],
+  [{ gpus: 'L40S:1' }, MODELS, 'names the GPU model L40S, but "lab" has only A10G, L4. Name one of these'],
+  [{ gpus: 'L4,L44:1' }, MODELS, 'names the GPU model L44, but "lab" has only A10G, L4.'],
+  [{ gpus: 'L4:1' }, SMALL, 'names the GPU model L4, but "lab" has no instance type with a known GPU model'],
+  [{ gpus: 'L4:2' }, MODELS, 'needs 512 MiB of memory and 2 GPUs of the model L4, but no instance type'],
+  [{ gpus: 'A10G,L4:2' }, MODELS, 'it fits'],
+  [{ gpuMemory: '1GiB', memory: '200GiB' }, MODELS, 'needs 200 GiB of memory and 1 GiB of GPU memory, but no'],
+  [{ disk: '500GiB' }, DISK, 'it fits'],
+  [{ disk: '501GiB' }, DISK, 'reserves 501 GiB of disk, but capacity.maxTaskDisk of "lab" is 500 GiB.'],
+  [{ disk: '1GiB' }, SMALL, 'reserves 1 GiB of disk, but "lab" has none to reserve. Deploy the cluster with'],
   [{ cpus: 16 }, MIXED, 'it fits'],
   [{ cpus: 8, memory: '50GiB' }, MIXED, 'it fits'],
   [{ cpus: 17 }, MIXED, 'needs 17 vCPUs, but a node of "lab" has at most 16. Request fewer, or deploy'],
