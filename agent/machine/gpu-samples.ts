@@ -39,10 +39,13 @@ let restartTimer: NodeJS.Timeout | undefined;
 /** Returns the function that ends the subscription. */
 export function watchGpus(listener: GpuListener): () => void {
   listeners.add(listener);
-  if (listeners.size === 1) start();
+  if (listeners.size === 1) {
+    start();
+    restartTimer = setInterval(() => running === null && start(), RESTART_MS).unref();
+  }
   return () => {
     if (!listeners.delete(listener) || listeners.size > 0) return;
-    clearTimeout(restartTimer);
+    clearInterval(restartTimer);
     running?.kill();
     running = null;
   };
@@ -62,7 +65,6 @@ function start(): void {
   const onEnded = (): void => {
     if (running !== child) return;
     running = null;
-    restartTimer = setTimeout(start, RESTART_MS).unref();
     for (const listener of listeners) listener(null);
   };
   child.on('error', onEnded).on('close', onEnded);
