@@ -35,6 +35,11 @@ describe('a task', () => {
     );
   });
 
+  it('fails at once if its data can never fit', async () => {
+    const { tasks } = await play(`${TASK} retries=2 fails=1 oversized`);
+    expect(tasks.all.get('long')?.lease).toMatchObject({ state: 'failed', failures: 1 });
+  });
+
   it('fails after its retries', async () => {
     const { tasks } = await play(`${TASK} retries=2 fails=99`);
     expect(tasks.all.get('long')?.lease).toMatchObject({ state: 'failed', failures: 3 });

@@ -6,19 +6,35 @@ import type { TaskSpec, Workdir } from '../../../core/tasks/queue/task.js';
 import { withConsistentRegion } from '../../base/region.js';
 import { readSecrets } from '../../base/secrets.js';
 import { type Access, NO_ACCESS, type WorkloadAccess } from '../../roles/access.js';
+import { totalBytes } from '../files/file-info.js';
 import { quote } from '../files/scan.js';
 import { fillWithData, listData } from '../inputs/data.js';
 import { cacheName, type Fill, markIncomplete } from '../inputs/folder-cache.js';
 import { readsOutputs, writeInputsFile } from '../inputs/inputs-file.js';
-import { fillWithLocalData } from '../inputs/local-data.js';
+import { fillWithLocalData, localDataBytes } from '../inputs/local-data.js';
+import type { OutputFolder } from '../inputs/producers.js';
 import { prepareWorkdir } from '../inputs/workdir.js';
 import type { ProgramExit } from '../program/program.js';
 import { stampData } from './data-links.js';
 import type { ExecutionContext } from './execution-options.js';
+import { refuseOversizedData } from './full-disk.js';
 
 export type Environment = Readonly<Record<string, string>>;
 
+/** One URL of a task's data, before its download. */
+interface DataSource {
+  readonly url: string;
+  readonly bytes: number;
+  readonly version: string;
+  readonly fill: Fill;
+  /** This is present for local data. */
+  readonly localName?: string;
+  readonly outputs?: readonly OutputFolder[];
+}
+
 export class ExecutionInputs {
+  /** The size of all data of the task, once it has been listed. */
+  dataBytes = 0;
   /** Stays true as long as every folder that the task needs was already in the cache. */
   isWarm = true;
   /** The paths of the cached folders in use: first the data, then the workdir and its setup. */
@@ -56,28 +72,41 @@ export class ExecutionInputs {
 
   /** Downloads the task's input data unless it is cached, and returns one folder for each URL. It also writes `inputsPath`. */
   async fetchData(inputsPath: string): Promise<{ readonly folder: string; readonly version: string }[]> {
-    const { spec, transfer, downloader, findOutputs } = this.#options;
-    const findInputs = findOutputs && ((name: string) => findOutputs(name, spec, this.#options.note));
+    const { spec, users } = this.#options;
+    const sources: DataSource[] = [];
+    for (const url of spec.data) sources.push(await this.#findData(url));
+    // A URL that the task names twice has only one folder.
+    this.dataBytes = totalBytes([...new Map(sources.map((source) => [source.url, source])).values()]);
+    await refuseOversizedData(this.dataBytes, this.#options);
     const data = [];
-    const outputs = [];
-    for (const url of spec.data) {
-      const local = localDataOf(url);
-      if (local !== null) {
-        const folder = await this.#acquireCachedFolder(url, fillWithLocalData(local, downloader));
-        data.push({ folder, version: local.listing });
-        const canWrite = spec.work.kind === 'process' && !this.#options.users.isEnabled;
-        if (canWrite) this.#writableData.push({ folder, name: local.name, stamps: await stampData(folder) });
-        outputs.push([]);
-        continue;
+    for (const { url, fill, version, localName } of sources) {
+      // The URL of local data contains its version already.
+      const folder = await this.#acquireCachedFolder(url, fill, localName === undefined ? version : '');
+      data.push({ folder, version });
+      if (localName !== undefined && spec.work.kind === 'process' && !users.isEnabled) {
+        this.#writableData.push({ folder, name: localName, stamps: await stampData(folder) });
       }
-      const listing = await listData(url, transfer, this.#signal, findInputs);
-      const { version } = listing;
-      outputs.push(listing.outputs ?? []);
-      if (listing.note !== undefined) this.#options.note(`${url}: ${listing.note}`);
-      data.push({ folder: await this.#acquireCachedFolder(url, fillWithData(listing, downloader), version), version });
     }
-    if (readsOutputs(spec)) await writeInputsFile(inputsPath, outputs);
+    if (readsOutputs(spec))
+      await writeInputsFile(
+        inputsPath,
+        sources.map(({ outputs = [] }) => outputs),
+      );
     return data;
+  }
+
+  async #findData(url: string): Promise<DataSource> {
+    const { spec, transfer, downloader, findOutputs, note } = this.#options;
+    const local = localDataOf(url);
+    if (local !== null) {
+      const bytes = await localDataBytes(local, downloader, this.#signal);
+      return { url, bytes, version: local.listing, fill: fillWithLocalData(local, downloader), localName: local.name };
+    }
+    const findInputs = findOutputs && ((name: string) => findOutputs(name, spec, note));
+    const listing = await listData(url, transfer, this.#signal, findInputs);
+    if (listing.note !== undefined) note(`${url}: ${listing.note}`);
+    const { version, objects, outputs = [] } = listing;
+    return { url, bytes: totalBytes(objects), version, fill: fillWithData(listing, downloader), outputs };
   }
 
   /** Copies the user's working folder to `target`, and returns the variables that the copy needs. */

@@ -23,7 +23,7 @@ import { Unavailable } from '../bucket/download.js';
 import { withDeadline } from '../bucket/requests.js';
 import { blocked, Checkpoints, type SaveResult } from '../checkpoint/checkpoint.js';
 import type { Saver } from '../checkpoint/saver.js';
-import { isDiskFullError, readDiskSpace } from '../files/disk-space.js';
+import { readDiskSpace } from '../files/disk-space.js';
 import { appendSetupOutput } from '../inputs/workdir.js';
 import { Notes } from '../output/notes.js';
 import type { Program, ProgramExit } from '../program/program.js';
@@ -42,7 +42,7 @@ import {
 import { ExecutionInputs } from './execution-inputs.js';
 import type { ExecutionContext, ExecutionOptions } from './execution-options.js';
 import { buildEnvironment, containerFolders, startProgram } from './execution-program.js';
-import { withDiskProblem } from './full-disk.js';
+import { failedStart, withDiskProblem } from './full-disk.js';
 import { Monitor } from './monitor.js';
 import { callHook } from './notify-hook.js';
 import { startSuspendable } from './suspendable.js';
@@ -216,8 +216,7 @@ export class Execution {
     const { fencingToken, onEvent } = this.#options;
     const exit = await this.#prepareAndRun().catch(async (error): Promise<ProgramExit> => {
       await appendSetupOutput(error, this.#folders.logPath);
-      const isNodeProblem = this.#isNodeProblem || isDiskFullError(error);
-      return { exitCode: null, signal: null, problem: messageOf(error), isNodeProblem };
+      return failedStart(error, this.#isNodeProblem);
     });
     this.#program = null;
     await this.#monitor?.close();
@@ -244,7 +243,8 @@ export class Execution {
     if (violation !== null) throw new Error(`the task ${violation}`);
     await this.#createEmptyFolders();
     const program = await (spec.suspend === true ? this.#startSuspendable() : this.#startOrdinary());
-    const use = { ...this.#options, folders, user: this.#user, freeBytesAtStart: this.#freeBytesAtStart };
+    const { dataBytes } = this.#inputs;
+    const use = { ...this.#options, folders, user: this.#user, dataBytes, freeBytesAtStart: this.#freeBytesAtStart };
     this.#containerRemoval = program.removed;
     return withDiskProblem(await this.#inputs.withDataProblem(await program.ended), use, program.removed);
   }

@@ -1,17 +1,19 @@
-/** Explains a task's failure on a disk that filled up while it ran, and decides who is to blame. */
+/** Explains a task's failure on a disk that is too small for it or has filled up, and decides who is to blame. */
 import { execFile } from 'node:child_process';
+import { messageOf } from '../../../core/text/error-message.js';
 import { showBytes } from '../../../core/text/format.js';
 import { MIB, MINUTE_MS } from '../../../core/units.js';
-import { readDiskSpace } from '../files/disk-space.js';
+import { isDiskFullError, readDiskSpace } from '../files/disk-space.js';
 import { type Program, type ProgramExit, TEMPORARY_FOLDER } from '../program/program.js';
 import { runningDir } from '../program/stable-paths.js';
 import { type ExecutionFolders, executionsDir } from './execution-folders.js';
+import type { ExecutionContext } from './execution-options.js';
 
-interface DiskUse {
-  readonly stateDir: string;
+interface DiskUse extends Pick<ExecutionContext, 'stateDir' | 'spec' | 'note'> {
   readonly folders: Pick<ExecutionFolders, 'root' | 'home'>;
   /** The task's own user, or null if it has none. */
   readonly user: number | null;
+  readonly dataBytes: number;
   /** The free space when the program started. */
   readonly freeBytesAtStart: number;
 }
@@ -19,6 +21,47 @@ interface DiskUse {
 /** A file system refuses writes a little before its last block is used. */
 const FULL_BYTES = 16 * MIB;
 const FULL_FRACTION = 0.01;
+
+const GIB = 1_024 * MIB;
+
+class OversizedData extends Error {}
+
+/**
+ * Throws if data would not fit even if its task had the node to itself. Otherwise, the full disk would count as a problem
+ * of the node, and one node after the other would download the data again.
+ */
+export async function refuseOversizedData(
+  bytes: number,
+  { stateDir, cache, spec }: Pick<ExecutionContext, 'stateDir' | 'cache' | 'spec'>,
+): Promise<void> {
+  if (bytes <= cache.mostFreeBytes()) return;
+  // An agent that has restarted never saw the empty disk. So it deletes unused images, and counts the files of all tasks
+  // as free. An estimate that was too low would fail a task that only has to wait.
+  if (bytes <= (await readDiskSpace(stateDir)).bytes) await cache.freeUpSpace(bytes);
+  const usedBytes = await diskUsage([stateDir]);
+  const space = await readDiskSpace(stateDir);
+  const room = Math.max(cache.mostFreeBytes(), Math.min(space.bytes, space.freeBytes + usedBytes));
+  if (bytes <= room) return;
+  const neededGiB = Math.ceil(bytes / GIB);
+  const fix =
+    (spec.diskGiB ?? 0) < neededGiB
+      ? `Submit the task with --disk ${neededGiB}GiB, or with more if it writes large files`
+      : 'That is less than --disk has reserved. Make sure that the AMI grows its file system to the size of the volume';
+  throw new OversizedData(
+    `the data has ${showBytes(bytes)}, but the disk of the node has room for ${showBytes(room)}. ${fix}`,
+  );
+}
+
+/** Describes an execution whose program never started. */
+export function failedStart(error: unknown, isNodeProblem: boolean): ProgramExit {
+  const exit = { exitCode: null, signal: null, problem: messageOf(error) };
+  if (error instanceof OversizedData) return { ...exit, isPermanent: true };
+  return { ...exit, isNodeProblem: isNodeProblem || isDiskFullError(error) };
+}
+
+/** Many programs ignore a failed write. The result stands, because the program may as well have written nothing. */
+const FULL_AT_SUCCESS =
+  'The disk of the node was full when the program exited with code 0, so its files may be incomplete. Check them, and reserve room with --disk.';
 
 async function isFull(folder: string): Promise<boolean> {
   const space = await readDiskSpace(folder).catch(() => null);
@@ -28,25 +71,32 @@ async function isFull(folder: string): Promise<boolean> {
 /**
  * Names a full disk as the cause of a failure, because the program could not write that into its log. The task is to
  * blame if its files account for most of the space that was used up while it ran, and outweigh those of other tasks.
+ * It is never to blame for room that it has reserved, or a neighbor without a reservation could use up its retries.
  */
 export async function withDiskProblem(
   exit: ProgramExit,
   use: DiskUse,
   removed?: Program['removed'],
 ): Promise<ProgramExit> {
-  if (exit.exitCode === 0 || exit.problem !== null) return exit;
-  const { stateDir, folders, user } = use;
-  if (!(await isFull(stateDir))) return exit;
+  const { stateDir, folders, user, spec, dataBytes } = use;
+  if (exit.problem !== null || !(await isFull(stateDir))) return exit;
+  if (exit.exitCode === 0) {
+    use.note(FULL_AT_SUCCESS);
+    return exit;
+  }
   // The files of the task's own container are in none of the folders below, so they would count against the node.
   await removed;
   if (!(await isFull(stateDir))) return exit;
   const folderBytes = await diskUsage([...new Set([folders.root, folders.home])]);
   const otherBytes = (await diskUsage([executionsDir(stateDir), runningDir(stateDir)])) - folderBytes;
   const ownBytes = folderBytes + (user === null ? 0 : await diskUsage([TEMPORARY_FOLDER], ['-user', String(user)]));
-  const isOwnFault = ownBytes >= otherBytes && 2 * ownBytes >= use.freeBytesAtStart;
+  const reservedBytes = (spec.diskGiB ?? 0) * GIB;
+  // The disk of a rehearsal can be smaller than the reservation.
+  const isReserved = ownBytes + dataBytes < reservedBytes && reservedBytes <= (await readDiskSpace(stateDir)).bytes;
+  const isOwnFault = !isReserved && ownBytes >= otherBytes && 2 * ownBytes >= use.freeBytesAtStart;
   const problem = isOwnFault
-    ? `the task filled the disk of the node with ${showBytes(ownBytes)}. Raise machine.rootVolumeSize`
-    : `the disk of the node is full, although this task uses only ${showBytes(ownBytes)} of it`;
+    ? `the task filled the disk of the node with ${showBytes(ownBytes)}. Submit it with a --disk of more than ${Math.ceil((ownBytes + dataBytes) / GIB)}GiB`
+    : `the disk of the node is full, although this task uses only ${showBytes(ownBytes)} of it. Tasks that write much should reserve room with --disk`;
   return { ...exit, problem, isNodeProblem: !isOwnFault };
 }
 

@@ -43,6 +43,7 @@ export type FolderCache = ReturnType<typeof createFolderCache>;
 
 export function createFolderCache(options: FolderCacheOptions) {
   const { root, onEvicted, freeUpOtherSpace = async () => {}, space = () => readDiskSpace(root) } = options;
+  let mostFreeBytes = 0;
   /** The number of tasks that use or wait for each folder. A folder that is listed here is not evicted. */
   const referenceCounts = new Map<string, number>();
   const pendingFills = new Map<string, PendingFill>();
@@ -136,10 +137,15 @@ export function createFolderCache(options: FolderCacheOptions) {
     /** Returns false if the disk is nearly full even after an eviction, in which case no task can run. */
     async hasSpace(): Promise<boolean> {
       await createRoot();
-      if (!isNearlyFull(await space())) return true;
+      const before = await space();
+      mostFreeBytes = Math.max(mostFreeBytes, before.freeBytes);
+      if (!isNearlyFull(before)) return true;
       await evict(0);
       return !isNearlyFull(await space());
     },
+
+    /** The most room that any task has found at its start. The first one finds the disk as the boot has left it. */
+    mostFreeBytes: (): number => mostFreeBytes,
   };
 }
 

@@ -37,6 +37,26 @@ export const fillWithLocalData =
       );
     });
 
+/** A listing never changes, and can have many MiB. Without this cache, each task of an array would read it again. */
+const sizes = new Map<string, number>();
+const MAX_SIZES = 1_000;
+
+/** Returns the size of local data. It is 0 if the listing cannot be read, which the download then explains. */
+export async function localDataBytes(
+  { listing }: LocalData,
+  downloader: Downloader,
+  signal: AbortSignal,
+): Promise<number> {
+  const known = sizes.get(listing);
+  if (known !== undefined) return known;
+  const read = await readListing(listing, downloader, signal).catch(() => null);
+  if (read === null) return 0;
+  if (sizes.size >= MAX_SIZES) sizes.clear();
+  const bytes = totalBytes(read.files);
+  sizes.set(listing, bytes);
+  return bytes;
+}
+
 async function download(data: LocalData, downloader: Downloader, target: FillTarget): Promise<void> {
   const { folder, scratch, signal, freeUpSpace } = target;
   const { files, emptyFolders } = await readListing(data.listing, downloader, signal);

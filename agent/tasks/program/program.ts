@@ -59,6 +59,8 @@ export interface ProgramExit {
   readonly problem: string | null;
   /** True if the node caused the problem. By default, the task is to blame. */
   readonly isNodeProblem?: boolean;
+  /** True if every further execution would fail in the same way. */
+  readonly isPermanent?: boolean;
   /** True if the program is known to have ended without a signal of the agent, even if a stop had been requested. */
   readonly endedByItself?: boolean;
 }

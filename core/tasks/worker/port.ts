@@ -58,6 +58,8 @@ export type WorkerEvent =
       readonly problem: string | null;
       /** True if the node caused the problem, for example with a full disk. By default, the task is blamed. */
       readonly isNodeProblem?: boolean;
+      /** True if every further execution would fail in the same way, so that the task gets none. */
+      readonly isPermanent?: boolean;
       /** True if the program is known to have ended without a signal of the agent, even if a stop had been requested. */
       readonly endedByItself?: boolean;
       readonly tail: string;

@@ -13,6 +13,7 @@ export function taskLines(dice: Dice, { types, hasCriu, stormMs }: Shape): [atMs
   const lines: [number, string][] = [];
   const earlier: string[] = [];
   const fans = new Dice(dice.seed, 'fans');
+  const data = new Dice(dice.seed, 'data');
   let atMs = 1_000;
   for (let i = 0, total = dice.integer(1, 7); i < total; i++) {
     if (i > 0 && dice.chance(0.6)) atMs += dice.ms(0, (2 * stormMs) / 1_000 / total);
@@ -43,7 +44,8 @@ export function taskLines(dice: Dice, { types, hasCriu, stormMs }: Shape): [atMs
           )
         : !isSuspended && dice.chance(0.4) && 'abrupt',
       dice.chance(0.2) && 'output',
-      failures(0.4) && `fails=${dice.integer(1, 2)} retries=${dice.integer(0, 2)}`,
+      failures(0.4) &&
+        `fails=${dice.integer(1, 2)} retries=${dice.integer(0, 2)}${data.chance(0.25) ? ' oversized' : ''}`,
       // An estimate is often wrong.
       estimates(0.7) && `expected=${dice.pick('1s', '10s', '1m', '1h')}`,
       priorities(0.7) && `priority=${dice.integer(0, 9)}`,

@@ -163,6 +163,7 @@ function taskLine(words: Words): object {
     markerMs: words.time('marker') ?? 0,
     exit: words.number('fails') ?? 0,
     deadly: words.has('deadly'),
+    ...(words.has('oversized') && { oversized: true }),
     graceful: !words.has('abrupt'),
     ...(reaction && { reaction }),
   };

@@ -20,6 +20,8 @@ export interface Behavior {
   readonly markerMs: number;
   /** The number of executions that fail at the start. The program counts its attempts. */
   readonly exit: number;
+  /** The task's data fits on no node, so the program never starts. */
+  readonly oversized?: boolean;
   /** The program crashes the agent when it starts. */
   readonly deadly: boolean;
   /** If true, the program saves its state and exits with 0 on SIGTERM. Otherwise it is killed. */

@@ -175,6 +175,13 @@ export class Programs {
     this.#programs.set(task, program);
     this.#host.after(restore === null ? 20 : 20 + setup.uploadMs + randomInt(rng, 500), () => {
       if (this.#program(task, fencingToken) !== program || program.stopped) return;
+      if (behavior.oversized === true) {
+        const { failures = 0, state } = this.#host.world.tasks.all.get(spec.id)?.lease ?? {};
+        if (failures > 0 && state !== 'failed')
+          throw new Violation('Safety', `${task} is retried, although its data can never fit`);
+        this.#ended(program, null, null, 'the data does not fit');
+        return;
+      }
       if (restore !== null) {
         const steps = restoredSteps(s3, restore);
         if (typeof steps === 'string') {
@@ -268,6 +275,7 @@ export class Programs {
       exitCode,
       signal,
       problem,
+      ...(program.behavior.oversized === true && problem !== null && { isPermanent: true }),
       tail: `${exitCode}\n`,
       longLog: false,
       ...(usage && { usage }),

@@ -1,12 +1,14 @@
 /** Names the cause of a failure that the exit code does not explain. A lease has it only as a line of its tail. */
 import type { Lease } from '../../../core/tasks/queue/task.js';
 
-/** The lines of core/tasks/worker/running/{ending,next-lease}.ts and agent/tasks/program/{out-of-memory,container}.ts. */
+/** The lines of core/tasks/worker/running/{ending,next-lease}.ts agent/tasks/program/{out-of-memory,container}.ts, and agent/tasks/execution/full-disk.ts. */
 const CAUSES: readonly (readonly [line: RegExp, name: string])[] = [
   [/^The task reached its time limit of .*/, 'time limit'],
   [/^The task failed because it crashes its node: .*/, 'crashes its node'],
   [/.*the node ran out of memory, and the kernel ended the task.*/, 'out of memory'],
   [/.*the task used more than its memory of \d+ MiB$/, 'out of memory'],
+  [/.*the task filled the disk of the node with .*/, 'out of disk'],
+  [/^the data has .*, but the disk of the node has room for .*/, 'out of disk'],
   [/^The task was ended by the signal (SIG\w+)\.$/, '$1'],
   [/^Exit code \d+ usually means that the signal (SIG\w+) ended the task\.$/, 'probably $1'],
 ];

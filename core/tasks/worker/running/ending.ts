@@ -135,8 +135,9 @@ function judgeFailure(task: OwnedTask, lease: Lease, exit: ProgramExit) {
   const isRestart = startsOver(task, lease, exit);
   const isFree = exit.isNodeProblem || (isRestart && hasFreeRestart(lease));
   const failures = lease.failures + (isFree ? 0 : 1);
-  // Another execution would produce the same output, which could not be uploaded either.
-  const isPointless = task.stopReason === 'time-limit' || (task.output === 'failed' && !exit.isNodeProblem);
+  // Another execution would produce the same output, which could not be uploaded either, or have the same data.
+  const isPointless =
+    exit.isPermanent === true || task.stopReason === 'time-limit' || (task.output === 'failed' && !exit.isNodeProblem);
   return { isRestart, isFree, failures, isLast: failures > task.spec.retries || isPointless };
 }
 

@@ -126,6 +126,7 @@ export function handleProgramEnded(
   task.program = 'ended';
   if (event.usage !== undefined) task.usage = event.usage;
   task.exit = { atMs: state.nowMs, exitCode, signal, problem, isNodeProblem, tail, hasLongLog: event.longLog };
+  if (event.isPermanent === true) task.exit = { ...task.exit, isPermanent: true };
   // A program that succeeds while its stop waits for an image has done all of its work.
   if (event.endedByItself === true && exitCode === 0 && stopsWithImage(task)) task.stopReason = null;
   // Many programs react to a notification by saving and exiting, some with code 0. That does not mean they are done.

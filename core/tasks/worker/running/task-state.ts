@@ -136,6 +136,8 @@ export interface ProgramExit {
   readonly problem: string | null;
   /** True if this node caused the problem. It then does not count against the task's retries. */
   readonly isNodeProblem: boolean;
+  /** True if every further execution would fail in the same way. */
+  readonly isPermanent?: boolean;
   /** The end of the program's output. */
   readonly tail: string;
   /** True if the output is longer than the tail. */

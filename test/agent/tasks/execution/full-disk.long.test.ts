@@ -1,10 +1,12 @@
 /** Tasks on a node whose disk is a small file system in memory. Only root can mount one. */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { TransferProcesses } from '../../../../agent/transfer/processes.js';
+import { notesKey } from '../../../../core/tasks/queue/keys.js';
 import { transferProgram } from '../../../../scripts/transfer-program.js';
+import { failureCause } from '../../../../tools/client/tasks/failure.js';
 import { type LiveCluster, openCluster } from '../live-cluster.js';
 import { BUCKET, newRoot, openPlace, saved } from '../world.js';
 
@@ -53,9 +55,48 @@ describe.skipIf(!canMount)('a disk of 40 MiB', () => {
     await expect.poll(cluster.lease).toMatchObject({ state: 'done', tail: `${15 * MIB}\n` });
   });
 
+  it('fails a task at once if all of its data together can never fit, and downloads none of it', async () => {
+    writeFileSync(join(disk, 'other tasks'), Buffer.alloc(20 * MIB));
+    for (const key of ['a/rows', 'b/rows']) {
+      await cluster.bucket.transfer.put(key, Buffer.alloc(21 * MIB), { signal: AbortSignal.timeout(60_000) });
+    }
+    await cluster.submit({ command: ['true'], data: [`s3://${BUCKET}/a`, `s3://${BUCKET}/b`], retries: 3 });
+    cluster.start(disk, { jobs });
+    await expect.poll(cluster.lease).toMatchObject({ state: 'failed', attempts: [{ end: 'failed' }] });
+    const lease = await cluster.lease();
+    expect(lease?.tail).toMatch(/^the data has 42 MiB, but .* room for 40 MiB\. Submit the task with --disk 1GiB,/);
+    expect(failureCause(lease)).toBe('out of disk');
+    expect(readdirSync(join(disk, 'data'))).toEqual([]);
+  });
+
+  it('holds data that a task names twice', async () => {
+    await cluster.bucket.transfer.put('a/rows', Buffer.alloc(21 * MIB), { signal: AbortSignal.timeout(60_000) });
+    await cluster.submit({ command: ['true'] }, { data: [`s3://${BUCKET}/a`, `s3://${BUCKET}/a`] });
+    cluster.start(disk, { jobs });
+    await expect.poll(cluster.lease).toMatchObject({ state: 'done' });
+  });
+
+  it('that a task has filled leaves it its retries', async () => {
+    const script = 'test -e $DIARY || { touch $DIARY; cat /dev/zero > result; }';
+    await cluster.submit({ command: ['sh', '-c', script], retries: 1 });
+    cluster.start(disk, { jobs });
+    await expect.poll(cluster.lease).toMatchObject({ state: 'done', attempts: [{ end: 'failed' }, { end: 'done' }] });
+  });
+
+  it.each([
+    ['cat /dev/zero > result', true],
+    ['echo little > result', false],
+  ])('gets a note if it is full at an exit with 0: %s', async (writer, hasNote) => {
+    await cluster.submit({ command: ['sh', '-c', `${writer}; exit 0`] });
+    cluster.start(disk, { jobs });
+    await expect.poll(cluster.lease).toMatchObject({ state: 'done', failures: 0 });
+    const notes = await cluster.bucket.text(notesKey({ id: 'job', run: 1 }, 1));
+    expect(/was full when the program exited with code 0.*--disk/.test(notes)).toBe(hasNote);
+  });
+
   it.each([
     ['another task', 'head -c 100000 /dev/zero', { state: 'free', failures: 0 }, 'the disk of the node is full'],
-    ['the task', 'cat /dev/zero', { state: 'failed', failures: 1 }, 'the task filled the disk of the node with'],
+    ['the task', 'cat /dev/zero', { state: 'failed', failures: 1 }, 'Submit it with a --disk of more than 1GiB'],
   ])('that %s fills is named as the cause of a failure', async (who, writer, lease, cause) => {
     const script = `echo started >> $DIARY; until [ -e $DIARY.go ]; do sleep 0.1; done; ${writer} > result`;
     await cluster.submit({ command: ['sh', '-c', script], retries: 0 });

@@ -19,6 +19,17 @@ const checkpointsAfterArchive = (scene: Scene): string[] => {
 };
 
 describe('a task that fails', () => {
+  it.each([
+    [true, 'failed'],
+    [false, 'free'],
+  ])('gets no retry if the cause is permanent: %s', (isPermanent, state) => {
+    const scene = new Scene({ retries: 3 });
+    const end = { exitCode: null, signal: null, problem: 'too much data', tail: '', longLog: false, isPermanent };
+    scene.send({ type: 'task-ended', ...scene.execution, ...end });
+    scene.pass(1);
+    expect(scene.lease).toMatchObject({ state, failures: 1 });
+  });
+
   it('keeps the checkpoint that it marked just before', () => {
     const scene = new Scene({ retries: 0 });
     scene.mark();
