@@ -24,3 +24,18 @@ export function chargedMs(life: Lifetime): number {
 export function isForgiven(life: Lifetime): boolean {
   return life.spot && life.interruptedByAws && life.runningMs < FREE_INTERRUPTED_MS;
 }
+
+/** The list prices of gp3 in us-east-1, in dollars a month. Spot Instances get no discount on them. */
+const GP3 = { gib: 0.08, iops: 0.005, throughput: 0.04, freeIops: 3_000, freeThroughput: 125 };
+const MONTH_HOURS = 730;
+
+interface Gp3Volume {
+  readonly sizeGiB: number;
+  readonly iops: number;
+  /** In MiB/s. */
+  readonly throughput: number;
+}
+
+export const volumeUsdPerHour = ({ sizeGiB, iops, throughput }: Gp3Volume): number =>
+  (GP3.gib * sizeGiB + GP3.iops * (iops - GP3.freeIops) + GP3.throughput * (throughput - GP3.freeThroughput)) /
+  MONTH_HOURS;

@@ -11,9 +11,11 @@ import { createStore } from '../../aws/store.js';
 import { queueReader } from '../../aws/tasks/reader.js';
 import { queueStore } from '../../aws/tasks/store.js';
 import { createTransfer, type Transfer } from '../../aws/transfer.js';
+import { volumeUsdPerHour } from '../../core/billing.js';
 import type { Device } from '../../core/gpus.js';
 import { safetyView } from '../../core/node/drain/safety.js';
 import type { NodeState } from '../../core/node/state.js';
+import { volumeFor } from '../../core/slots/volume.js';
 import type { Spec, TasksWorkload } from '../../core/spec/spec.js';
 import { asLaunched } from '../../core/tasks/fit.js';
 import { CRIU_PROBLEMS } from '../../core/tasks/queue/keys.js';
@@ -86,7 +88,8 @@ export async function loadTasks({ devices, ...options }: LoadOptions): Promise<T
     ...asLaunched(identity, spec.launch.pools),
   };
   const { instanceId: id, instanceType, zone, lifecycle } = identity;
-  const worker = { id, instanceType, zone, lifecycle };
+  const volume = volumeFor(spec.launch, instanceType, identity.diskGiB ?? 0);
+  const worker = { id, instanceType, zone, lifecycle, ...(volume && { volumeUsdPerHour: volumeUsdPerHour(volume) }) };
   const admit = admitIfSafe(worker, capacity, () => {
     const node = options.node();
     return node === null ? null : safetyView(node);

@@ -265,6 +265,8 @@ const ATTEMPT = {
   exitCode: orNull((field) => field.integer(-(2 ** 31), 2 ** 32)),
   /** The share of the node that the task reserved, from 0 to 1, by the resource of which it reserved the most. */
   share: (field) => field.number(0, 1),
+  /** The price of the task's share of the node's volume. It is present only if the task has reserved disk. */
+  volumeUsdPerHour: optional((field) => field.number(0, 1_000)),
   /** The computing time that a later execution had to repeat. */
   redoneMs: duration,
   /** For a task with `suspend`, why this execution gave up an image, at its start or at its end. */

@@ -23,6 +23,8 @@ export interface WorkerIdentity {
   readonly instanceType: string;
   readonly zone: string;
   readonly lifecycle: 'spot' | 'on-demand';
+  /** The price of the root volume. It is present only if that has room for tasks to reserve. */
+  readonly volumeUsdPerHour?: number;
 }
 
 /** The resources that are available to tasks. */

@@ -7,7 +7,7 @@ import type { Attempt } from '../../../core/tasks/queue/task.js';
 import { readOnDemand } from '../savings/read.js';
 import type { Session } from '../session.js';
 import type { Unseen } from '../view/answers.js';
-import { costOf as costOfNode, NO_PRICES, type PriceBook, readSpotHistory } from '../view/prices.js';
+import { executionCost, NO_PRICES, type PriceBook, readSpotHistory } from '../view/prices.js';
 
 export interface Cost {
   /** Cost of the executions with a known price. */
@@ -50,9 +50,9 @@ export async function costOf(
   let usd = 0;
   const unpriced = { spot: 0, onDemand: 0 };
   for (const attempt of attempts) {
-    const cost = costOfNode(attempt, attempt.startedMs, endOf(attempt), book);
+    const cost = executionCost(attempt, nowMs, book);
     if (cost === null) unpriced[attempt.lifecycle === 'spot' ? 'spot' : 'onDemand'] += 1;
-    else usd += cost * attempt.share;
+    else usd += cost;
   }
   const missing: string[] = [];
   const listProblem = unseen[0]?.why.replace(/\.$/, '') ?? 'set the price with --on-demand-price';

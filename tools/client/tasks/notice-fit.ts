@@ -6,6 +6,7 @@ import {
 } from '@aws-sdk/client-ec2';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
+import { volumeFor } from '../../../core/slots/volume.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import { lastUploadKey, parseLastUpload, type SaveCost } from '../../../core/tasks/queue/last-upload.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
@@ -25,13 +26,13 @@ const VOLUME = { plain: 125, withGpus: 500 };
 export async function readNoticeWarning(
   place: Place,
   { state, lease }: Pick<TaskView, 'state' | 'lease'>,
-  task: Pick<TaskSpec, 'resume'> | null,
+  task: Pick<TaskSpec, 'resume' | 'diskGiB'> | null,
   lastSave: SaveCost | null,
 ): Promise<NoticeWarning | null> {
   const checkpoint = lease?.checkpoint ?? task?.resume ?? null;
   if (checkpoint === null || state === 'done') return null;
   const instanceType = lease?.attempts.at(-1)?.instanceType ?? place.spec.launch.pools[0]?.instanceType ?? '';
-  const node = checkpoint.bytes < SMALL_BYTES ? null : await readLimits(place, instanceType);
+  const node = checkpoint.bytes < SMALL_BYTES ? null : await readLimits(place, instanceType, task?.diskGiB);
   return noticeWarning(checkpoint.bytes, node, lastSave);
 }
 
@@ -50,7 +51,7 @@ export async function readLastSave(
   return { readBytes, sentBytes: bytes, durationMs };
 }
 
-async function readLimits({ session, spec }: Place, instanceType: string): Promise<NodeLimits> {
+async function readLimits({ session, spec }: Place, instanceType: string, diskGiB = 0): Promise<NodeLimits> {
   const ec2 = await session.client('ec2');
   const version = { LaunchTemplateId: spec.launch.templateId, Versions: [String(spec.launch.templateVersion)] };
   const [templates, types] = await Promise.all([
@@ -63,9 +64,11 @@ async function readLimits({ session, spec }: Place, instanceType: string): Promi
   const { EbsInfo, NetworkInfo, VCpuInfo, GpuInfo } = types?.InstanceTypes?.[0] ?? {};
   const assumed = template === undefined && GpuInfo !== undefined ? VOLUME.withGpus : VOLUME.plain;
   const times = (value: number | undefined, factor: number) => (value === undefined ? undefined : value * factor);
+  // The volume of a task that reserves disk can be faster than the template's, and the warning would then be false.
+  const own = volumeFor(spec.launch, instanceType, diskGiB);
   return {
-    volumeMiBPerSecond: template?.BlockDeviceMappings?.[0]?.Ebs?.Throughput ?? assumed,
-    isVolumeKnown: template !== undefined,
+    volumeMiBPerSecond: own?.throughput ?? template?.BlockDeviceMappings?.[0]?.Ebs?.Throughput ?? assumed,
+    isVolumeKnown: own !== null || template !== undefined,
     instanceType,
     ebsBytesPerSecond: times(EbsInfo?.EbsOptimizedInfo?.MaximumThroughputInMBps, 1e6),
     networkBytesPerSecond: times(NetworkInfo?.NetworkCards?.[0]?.PeakBandwidthInGbps, 1e9 / 8),

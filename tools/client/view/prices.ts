@@ -3,6 +3,7 @@
  * without it, results that need them are omitted.
  */
 import { describeSpotPrices, type SpotPrice } from '../../../aws/describe.js';
+import type { Attempt } from '../../../core/tasks/queue/task.js';
 import { isObject } from '../../../core/text/json.js';
 import { numberIn } from '../../../core/text/json-syntax.js';
 import { UserError } from '../../../core/text/user-error.js';
@@ -81,6 +82,14 @@ export function costOf(node: Runs, fromMs: number, toMs: number, book: PriceBook
   if (toMs <= fromMs) return 0;
   if (node.lifecycle === 'spot') return spentOn(book.spot.get(poolName(node.instanceType, node.zone)), fromMs, toMs);
   return onDemandCost(node, fromMs, toMs, book);
+}
+
+/** The cost of an execution in USD: its share of the instance, and of the volume if it has reserved disk. Null: no price is known. */
+export function executionCost(attempt: Attempt, nowMs: number, book: PriceBook): number | null {
+  const { startedMs, endedMs, share, volumeUsdPerHour = 0 } = attempt;
+  const toMs = endedMs ?? nowMs;
+  const ofNode = costOf(attempt, startedMs, toMs, book);
+  return ofNode === null ? null : ofNode * share + (volumeUsdPerHour * Math.max(0, toMs - startedMs)) / HOUR_MS;
 }
 
 export function onDemandCost(node: Runs, fromMs: number, toMs: number, book: PriceBook): number | null {

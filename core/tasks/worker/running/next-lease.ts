@@ -133,8 +133,19 @@ function newAttempt({ options, wallMs }: WorkerState, spec: TaskSpec, fencingTok
     end: null,
     exitCode: null,
     share: Math.round(shareOfNode(spec, options) * 10_000) / 10_000,
+    ...shareOfVolume(spec, options),
     redoneMs: 0,
   };
+}
+
+/** A large volume can cost more than its instance. The tasks that have reserved its room are why it exists, so they pay. */
+function shareOfVolume(
+  { diskGiB }: TaskSpec,
+  { capacity, identity }: WorkerOptions,
+): Pick<Attempt, 'volumeUsdPerHour'> {
+  if (diskGiB === undefined || identity.volumeUsdPerHour === undefined) return {};
+  const share = diskGiB / Math.max(diskGiB, capacity.diskGiB ?? 0);
+  return { volumeUsdPerHour: Math.round(share * identity.volumeUsdPerHour * 1e6) / 1e6 };
 }
 
 /** A task pays for the resource that it makes scarcest, because other tasks cannot use the rest without that one. */

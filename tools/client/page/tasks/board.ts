@@ -14,7 +14,7 @@ import { dollarText } from '../../tasks/cost.js';
 import { EndedTasks } from '../../tasks/ended.js';
 import { type WaitFacts, whyBlocked, whyWaiting } from '../../tasks/wait-reason.js';
 import { isAhead, slotFacts, suspendFacts } from '../../tasks/waiting.js';
-import { costOf, NO_PRICES, type PriceBook } from '../../view/prices.js';
+import { executionCost, NO_PRICES, type PriceBook } from '../../view/prices.js';
 import type { ClusterView } from '../../view/view.js';
 import type { PictureParts, TasksCard } from '../picture.js';
 import type { DetailsQuery, StateCounts, TableQuery, TaskDetails, TaskTable } from '../task-cards.js';
@@ -204,9 +204,9 @@ function sumCosts(tasks: readonly TaskView[], prices: PriceBook, nowMs: number) 
   let usd: number | null = null;
   let isIncomplete = false;
   for (const attempt of tasks.flatMap(({ lease }) => lease?.attempts ?? [])) {
-    const ofNode = costOf(attempt, attempt.startedMs, attempt.endedMs ?? nowMs, prices);
-    if (ofNode === null) isIncomplete = true;
-    else usd = (usd ?? 0) + ofNode * attempt.share;
+    const cost = executionCost(attempt, nowMs, prices);
+    if (cost === null) isIncomplete = true;
+    else usd = (usd ?? 0) + cost;
   }
   return { usd, isIncomplete };
 }
