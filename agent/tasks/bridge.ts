@@ -14,7 +14,7 @@ import type { Member, WorkloadHealth } from '../../core/gossip/member.js';
 import { isCordoned, taskDeadlineMs } from '../../core/node/drain/tasks.js';
 import { workerRole } from '../../core/node/scaling/sizing.js';
 import type { NodeState } from '../../core/node/state.js';
-import { capacityIfSmaller } from '../../core/scaling/thrift.js';
+import { capacityIfSmaller } from '../../core/scaling/oversized.js';
 import type { PeerView, WorkerEvent, WorkerRole } from '../../core/tasks/worker/port.js';
 import type { WallMs } from '../../core/time.js';
 import type { Driver } from '../drivers/driver.js';

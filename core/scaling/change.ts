@@ -55,7 +55,7 @@ export class Change {
 
   /** @param isRemovable returns false for a slot that must be closed instead of removed */
   constructor(
-    { slots, lingering: outgoing, unplaced }: Layout,
+    { slots, outgoing, unplaced }: Layout,
     limits: Limits,
     packers: Packers,
     isRemovable: (slot: SlotBin) => boolean,

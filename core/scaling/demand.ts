@@ -5,12 +5,12 @@ import { isMovable } from '../tasks/queue/movable.js';
 import type { TaskSpec } from '../tasks/queue/task.js';
 import { MINUTE_MS } from '../units.js';
 
-/** What a task needs, and what is known about its length: see thrift.ts. */
+/** What a task needs, and what is known about its length: see short-tasks.ts and oversized.ts. */
 export interface Need extends Resources {
   /** The time of a task that is known to end within {@link PAYBACK_MS}. */
   readonly shortRunMs?: number;
   /** True if the task cannot move and may be long, so that its node has to stay for it. */
-  readonly mayPin?: true;
+  readonly mayBlockScaleIn?: true;
   /** True if the task shares its node with no other, because it may be what crashes nodes: see tasks/queue/crashes.ts. */
   readonly isAlone?: true;
 }
@@ -64,5 +64,5 @@ export function plannedNeed(spec: TaskSpec, measuredMs?: number): Need {
   if (spec.deadline !== null) return need;
   const runMs = Math.max(spec.expectedMs ?? measuredMs ?? Number.POSITIVE_INFINITY, measuredMs ?? 0);
   if (runMs <= PAYBACK_MS) return { ...need, shortRunMs: runMs };
-  return isMovable(spec, null) ? need : { ...need, mayPin: true };
+  return isMovable(spec, null) ? need : { ...need, mayBlockScaleIn: true };
 }

@@ -33,7 +33,7 @@ export interface Layout {
   /** The tasks that need a place: those that must leave a removed slot, and then the waiting ones in queue order. */
   readonly unplaced: readonly Item[];
   /** The removed slots whose nodes do not drain yet: they wait for their tasks, for a new node, or during a pause. */
-  readonly lingering: readonly SlotBin[];
+  readonly outgoing: readonly SlotBin[];
 }
 
 export function layOut(spec: Spec, nodes: readonly LiveNode[], demand: TaskDemand, packer: Packer): Layout {
@@ -67,7 +67,7 @@ export function layOut(spec: Spec, nodes: readonly LiveNode[], demand: TaskDeman
   return {
     slots: all.filter(({ slot }) => wanted.has(slot)),
     unplaced: [...displaced, ...waiting],
-    lingering: all.filter(({ slot }) => !wanted.has(slot)),
+    outgoing: all.filter(({ slot }) => !wanted.has(slot)),
   };
 }
 

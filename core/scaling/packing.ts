@@ -32,7 +32,7 @@ export class Bin {
   freeSlots: number;
   /** The sum of the values of its tasks. */
   value = 0;
-  /** True if the node takes no further task that could pin it: see thrift.ts. */
+  /** True if the node takes no further task that could block its scale-in: see oversized.ts. */
   isOversized = false;
 
   constructor(size: NodeSize, maxTasks: number) {
@@ -43,7 +43,7 @@ export class Bin {
 
   hasRoomFor({ need }: Item): boolean {
     if (need.isAlone && this.items.length > 0) return false;
-    return this.freeSlots > 0 && !(this.isOversized && need.mayPin) && holds(this.free, need);
+    return this.freeSlots > 0 && !(this.isOversized && need.mayBlockScaleIn) && holds(this.free, need);
   }
 
   add(item: Item): void {
@@ -107,7 +107,7 @@ const ADDRESS_AND_VOLUME = 0.035;
 /** The hourly cost of a node, on the scale of the estimated prices. */
 export const billOf = ({ price }: Pick<NodeSize, 'price'>): number => price + ADDRESS_AND_VOLUME;
 
-const countPinning = (items: readonly Item[]): number => items.filter(({ need }) => need.mayPin).length;
+const countBlocking = (items: readonly Item[]): number => items.filter(({ need }) => need.mayBlockScaleIn).length;
 
 /** A plan should take at most this share of the nodes that `max` still allows, because later tasks need the rest. */
 const USUAL_SHARE = 2 / 3;
@@ -237,15 +237,15 @@ export class Packer {
     const areNodesScarce = surcharge === null;
     const bins: Bin[] = [];
     const skipped: Item[] = [];
-    const homeless = new Set<string>();
-    const pinning = Math.max(1, countPinning(items));
+    const unplannable = new Set<string>();
+    const blocking = Math.max(1, countBlocking(items));
     const costOf = (bin: Bin): number =>
-      billOf(bin.size) + (surcharge ?? 0) + (STRAGGLER * bin.size.price * countPinning(bin.items)) / pinning;
+      billOf(bin.size) + (surcharge ?? 0) + (STRAGGLER * bin.size.price * countBlocking(bin.items)) / blocking;
     let usedVCpus = 0;
     let rest = items;
     for (let first = rest[0]; first !== undefined && bins.length < allowance.nodes; first = rest[0]) {
       const { need } = first;
-      const options = (homeless.has(needKey(need)) ? [] : sizesHolding(this.catalog, need))
+      const options = (unplannable.has(needKey(need)) ? [] : sizesHolding(this.catalog, need))
         .filter(({ instance }) => usedVCpus + instance.vCpus <= vCpusFor(bins.length + 1, allowance))
         .map((size) => {
           const { bin, rest: left } = this.#fillNew(size, rest);
@@ -257,7 +257,7 @@ export class Packer {
         ? options.filter(({ use }) => use >= SCARCE_GAIN * bestUse).sort((a, b) => b.bin.value - a.bin.value)
         : options.filter(({ use }) => use * LARGER_GAIN >= bestUse);
       if (chosen === undefined) {
-        homeless.add(needKey(need));
+        unplannable.add(needKey(need));
         skipped.push(first);
         rest = rest.slice(1);
         continue;

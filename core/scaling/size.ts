@@ -37,7 +37,7 @@ export interface SizeRecord {
   readonly closedSlots?: readonly number[];
   /** The slots whose replacement would be idle until their tasks without checkpoints end. */
   readonly postponedSlots?: readonly number[];
-  /** The slots whose nodes take all tasks, even if they are oversized for them: see thrift.ts. */
+  /** The slots whose nodes take all tasks, even if they are oversized for them: see oversized.ts. */
   readonly waivedSlots?: readonly number[];
   /** The nodes that stay only for a task, so that `synkti status` can name it. */
   readonly keptNodes?: readonly KeptNode[];

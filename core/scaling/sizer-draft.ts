@@ -90,7 +90,7 @@ export function startDraft(sizer: Sizer, view: SizerView, nowMs: MonoMs): Draft 
     available: avoidingRefused(all, spec, AVOID_MS, emptySlots.wallMs),
     trusted: avoidingRefused(all, spec, DISTRUST_MS, emptySlots.wallMs),
   };
-  const { slots, unplaced, lingering: outgoing } = layOut(spec, view.nodes, demand, all);
+  const { slots, unplaced, outgoing } = layOut(spec, view.nodes, demand, all);
   // A refused slot of the On-Demand base stays, but a task that was planned for it would never start.
   for (const { slot, bin } of slots) if (refusals.slots.has(slot)) bin.freeSlots = 0;
   const vCpus = spec.scaling?.totalVCpuMax ?? Number.POSITIVE_INFINITY;
@@ -102,7 +102,7 @@ export function startDraft(sizer: Sizer, view: SizerView, nowMs: MonoMs): Draft 
   const wanted = withoutBacklog(waiting, demand.running.length, maxTasks / perNode, slots);
   const closed = slots.filter(({ slot }) => !view.isPaused && spec.closedSlots?.includes(slot));
   sizer.closedSince = since(sizer.closedSince, closed, nowMs);
-  const layout = { slots, lingering: outgoing, unplaced: largestFirst(wanted) };
+  const layout = { slots, outgoing, unplaced: largestFirst(wanted) };
   const change = new Change(layout, limits, packers, (slot) => isRemovable(slot, draft));
   const facts = {
     sizer,

@@ -2,10 +2,11 @@
 import { runsOnlyTasks } from '../spec/spec.js';
 import { hasImmovableTasks, type LiveNode, priceToKeep, type SlotBin } from './layout.js';
 import type { Catalog } from './node-sizes.js';
+import { fitInOne, smallerSizes } from './oversized.js';
 import { billOf, billOfAll, type Item, largestFirst } from './packing.js';
+import { withoutFollowers } from './short-tasks.js';
 import { type Draft, since } from './sizer-draft.js';
 import { isCheaperElsewhere } from './sizer-removal.js';
-import { fitInOne, smallerSizes, withoutFollowers } from './thrift.js';
 
 /**
  * Finds the slots whose replacement has been idle for the cooldown, while the old node waits for tasks that cannot move.
@@ -62,7 +63,7 @@ function isOversizedFor(slot: SlotBin, items: readonly Item[], { sizer, view, ch
   // A node that stays in any case may as well work.
   if (view.isPaused || change.isBase(slot)) return false;
   // If an exemption ended before its tasks have started, the worker and the sizer would pass them back and forth.
-  if (view.spec.waivedSlots?.includes(slot.slot) || !items.some(({ need }) => need.mayPin)) return false;
+  if (view.spec.waivedSlots?.includes(slot.slot) || !items.some(({ need }) => need.mayBlockScaleIn)) return false;
   const bin = slot.bin.copy();
   bin.fill(items);
   const planned = largestFirst(bin.items);
@@ -73,7 +74,8 @@ function isOversizedFor(slot: SlotBin, items: readonly Item[], { sizer, view, ch
 export function needsExemption(slot: SlotBin, catalog: Catalog): boolean {
   const needs = slot.bin.items.map(({ need }) => need);
   return (
-    needs.slice(slot.running).some(({ mayPin }) => mayPin) && fitInOne(smallerSizes(catalog, priceToKeep(slot)), needs)
+    needs.slice(slot.running).some(({ mayBlockScaleIn }) => mayBlockScaleIn) &&
+    fitInOne(smallerSizes(catalog, priceToKeep(slot)), needs)
   );
 }
 

@@ -1,12 +1,12 @@
 /** The passes of the sizer (sizer.ts) that give up slots. */
 import { runsOnlyTasks, slotsOf } from '../spec/spec.js';
+import { defaultIdleMs } from './idle-time.js';
 import { hasImmovableTasks, priceToKeep, type SlotBin } from './layout.js';
 import { fewestVCpus, isSameSize, plainSize, typesOfSlot, WORTH_MOVING } from './node-sizes.js';
 import { type Bin, billOf, billOfAll, type Item, largestFirst, type Packer } from './packing.js';
 import { DISTRUST_MS } from './refused-sizes.js';
 import { areNodesAlike, type Draft, type SizerView, since } from './sizer-draft.js';
 import { vacantBaseSlots } from './slot-plan.js';
-import { defaultIdleMs } from './thrift.js';
 
 /** A slot is unneeded if its tasks would fit into the other slots, and into new nodes that cost much less. */
 export function findUnneededSlots(draft: Draft): void {

@@ -2,7 +2,7 @@
 import { PAYBACK_MS, type TaskDemand } from '../../scaling/demand.js';
 import type { LiveNode } from '../../scaling/layout.js';
 import type { Catalog } from '../../scaling/node-sizes.js';
-import { fitInOne, smallerThanNode } from '../../scaling/thrift.js';
+import { fitInOne, smallerThanNode } from '../../scaling/oversized.js';
 import type { KeptNode } from '../../spec/spec.js';
 import type { Writable } from '../access.js';
 import type { Step } from '../step.js';

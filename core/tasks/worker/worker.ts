@@ -214,7 +214,7 @@ function handleEvent(state: WorkerState, event: WorkerEvent): void {
       else pollSoon(state, 0);
       return;
     case 'role':
-      // A waiver is for tasks that this node may not have seen yet.
+      // An exemption from the rule for oversized nodes is for tasks that this node may not have seen yet.
       if (state.role.smallerSizes && !event.role.smallerSizes) pollSoon(state, 0);
       if (event.role.surveysDemand) pollSoon(state, state.role.surveysDemand ? CLOSING_MS : 0);
       state.role = event.role;

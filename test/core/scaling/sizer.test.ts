@@ -17,7 +17,7 @@ const SIZES = ['large', 'xlarge', '2xlarge', '4xlarge', '8xlarge'];
 const MIXED = ['c6i', 'm6i', 'r6i'].flatMap((family) => SIZES.map((size) => `${family}.${size}`));
 const IDLE_MS = 300_000;
 const need = (cpus: number, gib: number, gpus = 0) => ({ ...NO_RESOURCES, cpus, memoryMiB: gib * 1024, gpus });
-const pinning = { ...need(1, 1), mayPin: true };
+const blocking = { ...need(1, 1), mayBlockScaleIn: true };
 const times = <T>(count: number, value: T): T[] => Array(count).fill(value);
 
 function specWith(types: string[], scaling: object = {}, workload: object = {}): Spec {
@@ -130,13 +130,13 @@ describe('new nodes', () => {
 
   it('save addresses and volumes, as far as a straggler would not cost more', () => {
     expect(planFor(times(16, need(1, 1)))).toEqual(['c6i.4xlarge']);
-    expect(planFor(times(800, pinning), new Cluster(MIXED, { max: 1_000 }))).toEqual(times(100, 'c6i.2xlarge'));
+    expect(planFor(times(800, blocking), new Cluster(MIXED, { max: 1_000 }))).toEqual(times(100, 'c6i.2xlarge'));
   });
 
   it('are larger if their number is limited', () => {
-    expect(planFor(times(16, pinning), new Cluster(MIXED, { max: 20 }))).toHaveLength(8);
-    expect(planFor(times(16, pinning), new Cluster(MIXED, { max: 10 }))).toHaveLength(4);
-    expect(planFor(times(16, pinning), new Cluster(MIXED, { max: 2 }))).toEqual(['c6i.4xlarge']);
+    expect(planFor(times(16, blocking), new Cluster(MIXED, { max: 20 }))).toHaveLength(8);
+    expect(planFor(times(16, blocking), new Cluster(MIXED, { max: 10 }))).toHaveLength(4);
+    expect(planFor(times(16, blocking), new Cluster(MIXED, { max: 2 }))).toEqual(['c6i.4xlarge']);
   });
 
   it('count memory and GPUs, and not only tasks', () => {

@@ -16,9 +16,9 @@ import {
   withoutRequests,
 } from '../../../core/scaling/node-sizes.js';
 import type { RefusalCause } from '../../../core/scaling/obstacles.js';
+import { fitInOne, smallerSizes } from '../../../core/scaling/oversized.js';
 import { DISTRUST_MS, findRefusal } from '../../../core/scaling/refused-sizes.js';
 import { slotRange } from '../../../core/scaling/scaler.js';
-import { fitInOne, smallerSizes } from '../../../core/scaling/thrift.js';
 import { describeRefusedSize, refusalText, sizeWords } from '../../../core/slots/refusal.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import { offerOf, requestsMetBy, whyNot } from '../../../core/tasks/fit.js';
@@ -168,7 +168,7 @@ function whyWaitingForNode(task: WaitingTask, facts: WaitFacts): WaitReason {
   return limit === null ? reason('no-room', full) : reason('limit', `${full} ${limit}`);
 }
 
-/** Returns the reason if a rule of core/scaling/thrift.ts may hold the task back, while no limit does. */
+/** Returns the reason if a rule for short tasks or for oversized nodes may hold the task back, while no limit does. */
 function savingReason(
   { need, waitedMs }: WaitingTask,
   { spec, running }: WaitFacts,
@@ -187,7 +187,7 @@ function savingReason(
   );
   const text =
     'No node of a suitable size has taken it. A much larger node would have to stay for it, because it has no checkpoints and may be long. It gets a smaller node, or a large one with room if the limits allow no other.';
-  return need.mayPin && hasOversized ? reason('no-room', text) : null;
+  return need.mayBlockScaleIn && hasOversized ? reason('no-room', text) : null;
 }
 
 /** Unknown memory counts as enough. Whether a cluster without GPU types may run a task is for a submission to say. */

@@ -33,7 +33,7 @@ import { orderBySize } from './by-size.js';
 import { cacheableFolders, cachedDataShare } from './cached-data.js';
 import { claimTask, failUnrecoverableTask, freeSuspect } from './claim.js';
 import { claimStatus, findSpec, forgetQueuedTask, recordObservedLease, selectAgainBy } from './observed.js';
-import { withoutPinningTasks } from './oversized.js';
+import { withoutBlockingTasks } from './oversized.js';
 import { KEYS_PER_PAGE, type ObservedLease, type QueueView } from './queue-state.js';
 import { fitsBeside, fitsOnEmptyNode } from './starvation.js';
 import { withLossCauses } from './suspects.js';
@@ -81,7 +81,7 @@ export function reconcileSelection(state: WorkerState): void {
   }
   const shortlist = buildShortlist(state, free);
   // A task that is still being read may be more urgent than those on the list.
-  if (!shortlist.isWaitingForReads) claimShortlisted(state, withoutPinningTasks(state, shortlist.tasks, free), free);
+  if (!shortlist.isWaitingForReads) claimShortlisted(state, withoutBlockingTasks(state, shortlist.tasks, free), free);
   // The room that the node's own line leaves may be needed for the lines of other nodes.
   if (queue.candidates.length === 0 && [...queue.waiting.keys()].some((key) => !state.tasks.has(key))) {
     queue.nextPollMs = earliest(queue.nextPollMs, soonMs);

@@ -1,10 +1,11 @@
 /**
- * Keeps small tasks from pinning a large node: see scaling/thrift.ts. The sizer launches a smaller node for a task that
- * is held back here, or waives the rule. If it does neither, the rule ends when the task has waited for `starvationMs`.
+ * Keeps small tasks from blocking the scale-in of a large node: see scaling/oversized.ts. The sizer launches a smaller node
+ * for a task that is held back here, or exempts this one. If it does neither, the task would wait forever, so the rule
+ * ends after `starvationMs`.
  * A large node that is well used also holds such a task back, for the few seconds in which a smaller peer can claim it.
  */
 import { type Need, plannedNeed, taskNeed } from '../../../scaling/demand.js';
-import { fitInOne } from '../../../scaling/thrift.js';
+import { fitInOne } from '../../../scaling/oversized.js';
 import { after } from '../../../time.js';
 import { SECOND_MS } from '../../../units.js';
 import { holds } from '../../fit.js';
@@ -34,8 +35,8 @@ export function needOf({ queue, survey, timings, nowMs }: WorkerState, spec: Tas
   return plannedNeed(spec, spec.array === undefined ? undefined : survey.arrayRunMs.get(withoutIndex(spec.id)));
 }
 
-/** Leaves out the tasks that could pin this node, if it is oversized, or while a smaller peer may take them. */
-export function withoutPinningTasks<T extends { readonly spec: TaskSpec }>(
+/** Leaves out the tasks that could keep this node running, if it is oversized, or while a smaller peer may take them. */
+export function withoutBlockingTasks<T extends { readonly spec: TaskSpec }>(
   state: WorkerState,
   shortlist: T[],
   initiallyFree: FreeResources,
@@ -51,7 +52,7 @@ export function withoutPinningTasks<T extends { readonly spec: TaskSpec }>(
   const needs = [...state.tasks.values(), ...fitting].map(({ spec }) => taskNeed(spec));
   const isOversized = fitInOne(smallerSizes, needs);
   const isHeldBack = ({ spec }: T): boolean =>
-    needOf(state, spec).mayPin === true && (isOversized || yieldsToSmallerPeer(state, spec));
+    needOf(state, spec).mayBlockScaleIn === true && (isOversized || yieldsToSmallerPeer(state, spec));
   const held = new Set((isOversized ? shortlist : fitting).filter(isHeldBack));
   if (held.size === 0) return shortlist;
   // The smaller nodes and the deciding node should not wait for their next regular poll.
