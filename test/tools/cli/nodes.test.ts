@@ -1,5 +1,5 @@
 /** Tests the commands for nodes and the handling of their answers. */
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -173,6 +173,13 @@ describe('logs', () => {
     expect(read(CHUNK_BYTES).bytes.toString()).toBe('ä, the last line\n');
     // The agent has emptied the file.
     expect(read(size + 1)).toMatchObject({ nextByte: CHUNK_BYTES });
+  });
+
+  it("does not take Docker's complaint for the output of a container that is removed during the read", () => {
+    const docker = `#!/bin/sh\nif mkdir "$0.called" 2>/dev/null; then echo hello; else echo 'No such container' >&2; exit 1; fi\n`;
+    writeFileSync(join(folder, 'docker'), docker, { mode: 0o755 });
+    const line = chunkLine(workloadLog({ name: 'web', kind: 'container' }), 0);
+    expect(spawnSync('sh', ['-c', line], { env: { PATH: `${folder}:${process.env.PATH}` } }).status).toBe(1);
   });
 
   describe('journal', () => {

@@ -70,6 +70,8 @@ export function chunkLine(source: LogSource, fromByte: number | null): string {
     `if [ "$from" -lt 0 ] || [ "$from" -gt "$size" ]; then from=0; fi`,
     'echo $size $from',
     `log | tail -c +$((from + 1)) | head -c ${CHUNK_BYTES} | base64`,
+    // If the container was removed meanwhile, Docker's complaint would pass for the program's output.
+    'log >/dev/null || exit 1',
   ].join('\n');
 }
 
