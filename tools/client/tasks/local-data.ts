@@ -4,9 +4,10 @@
  * program must still renew the lease of its temporary cluster.
  */
 import { createHash } from 'node:crypto';
-import { realpathSync } from 'node:fs';
-import { open, stat } from 'node:fs/promises';
+import { readFileSync, realpathSync, statSync } from 'node:fs';
+import { open } from 'node:fs/promises';
 import { basename, dirname, isAbsolute, join, relative, resolve, sep } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { inParallel } from '../../../aws/parallel.js';
 import { FORMAT } from '../../../core/formats.js';
 import { failure, type Result, success } from '../../../core/result.js';
@@ -49,6 +50,10 @@ const LATEST_MS = Date.UTC(2199, 0);
 /** A user can exclude only the files that a warning names. */
 const MAX_SENSITIVE = 100;
 const FILES_AT_ONCE = 4;
+/** Such a file is read synchronously. The thread pool would cost several times more than the read, in each submission. */
+const SMALL_FILE_BYTES = 65_536;
+/** Without a turn of the event loop after this many files, small ones would hold up Ctrl-C and the renewal of a lease. */
+const FILES_PER_TURN = 32;
 
 export const digestOf = (content: Buffer | string): string => createHash('sha256').update(content).digest('hex');
 
@@ -141,7 +146,8 @@ async function hashFolder(
   { signal, onRead }: HashOptions,
 ): Promise<HashedData & { content: string }> {
   let read = 0;
-  const hashFile = async (file: DataFile): Promise<string[]> => {
+  const hashFile = async (file: DataFile, index: number): Promise<string[]> => {
+    if (index % FILES_PER_TURN === 0) await setImmediate();
     const digests: string[] = [];
     for (let start = 0; start < file.bytes; start += PIECE_BYTES) {
       signal?.throwIfAborted();
@@ -151,7 +157,7 @@ async function hashFolder(
       onRead?.(data, read);
     }
     // Otherwise, the pieces could come from different versions of the file.
-    const now = await stat(file.source).catch(() => null);
+    const now = statSync(file.source, { throwIfNoEntry: false });
     if (now?.size !== file.bytes || now.mtimeMs !== file.modifiedMs) throw changedError(file);
     return digests;
   };
@@ -177,22 +183,30 @@ async function hashFolder(
 
 /** @throws UserError */
 export async function readPiece(file: DataFile, start: number): Promise<Buffer> {
-  const piece = Buffer.allocUnsafe(Math.min(PIECE_BYTES, file.bytes - start));
-  let filled = 0;
+  const length = Math.min(PIECE_BYTES, file.bytes - start);
+  let piece: Buffer;
   try {
-    const handle = await open(file.source, 'r');
-    try {
-      for (let count = -1; count !== 0 && filled < piece.length; filled += count) {
-        count = (await handle.read(piece, filled, piece.length - filled, start + filled)).bytesRead;
-      }
-    } finally {
-      await handle.close();
-    }
+    piece = file.bytes <= SMALL_FILE_BYTES ? readFileSync(file.source) : await readRange(file.source, start, length);
   } catch (error) {
     throw new UserError(printable(`Cannot read the data: ${messageOf(error)}. No tasks were submitted.`));
   }
-  if (filled < piece.length) throw changedError(file);
+  if (piece.length !== length) throw changedError(file);
   return piece;
+}
+
+/** Returns fewer bytes if the file ends before the range does. */
+async function readRange(path: string, start: number, length: number): Promise<Buffer> {
+  const bytes = Buffer.allocUnsafe(length);
+  const handle = await open(path, 'r');
+  let filled = 0;
+  try {
+    for (let count = -1; count !== 0 && filled < length; filled += count) {
+      count = (await handle.read(bytes, filled, length - filled, start + filled)).bytesRead;
+    }
+  } finally {
+    await handle.close();
+  }
+  return bytes.subarray(0, filled);
 }
 
 export const changedError = ({ source }: DataFile): UserError =>

@@ -172,6 +172,14 @@ describe('the upload', () => {
     expect(writes.toSorted()).toEqual(expected.toSorted());
   });
 
+  it('can be canceled while it reads small files', async () => {
+    write(Object.fromEntries(Array.from({ length: 300 }, (_, index) => [`${index}`, 'x'])));
+    const { tasks, localData } = submissionOf([{ command: ['true'], data }]);
+    const stop = new AbortController();
+    const onRead = (): void => void setImmediate(() => stop.abort(new Error('Ctrl-C')));
+    await expect(hashData(tasks, localData, { signal: stop.signal, onRead })).rejects.toThrow('Ctrl-C');
+  });
+
   it('refuses a file that changes meanwhile, and stores no wrong piece', async () => {
     write({ a: 'old' });
     const [listed, { hashed }] = [list(), await hash()];
