@@ -69,7 +69,7 @@ const host = new TasksHost({
   users: createTaskUsers(taskUsers),
   sendRequest: async () => null,
   sendResponse() {},
-  readSecret: async () => ({ ok: false, error: 'no secrets in this test' }),
+  readSecret: async (name) => ({ ok: true, value: `the value of ${name}` }),
   engine: () => createEngine(`${stateDir}/no-docker.sock`),
   needsImage: () => false,
   onPublish() {},

@@ -14,7 +14,7 @@ import { expect, type TestContext } from 'vitest';
 import type { Lease } from '../../../../core/tasks/queue/task.js';
 import { contents, type Format, openBucket } from '../world.js';
 import { Machine, type Node } from './machine.js';
-import { COMMAND, type Program } from './programs.js';
+import { COMMAND, DATA, type Program } from './programs.js';
 import { type SubmittedTask, submit } from './queue.js';
 
 export const MODES = {
@@ -44,8 +44,11 @@ const REASON = /^synkti: (The last state of the program is not saved|.*(starts o
 /** The plain run of each program, which both modes share. */
 const plainRuns = new Map<string, ReturnType<typeof runPlainly>>();
 
-async function runPlainly(machine: Machine, { files, exitCode: expected }: Program) {
-  const { exitCode, log, outputFolder } = await machine.runPlainly(COMMAND, { ...files, released: '' });
+async function runPlainly(machine: Machine, { files, traits, exitCode: expected }: Program) {
+  const hasInputs = traits.includes('has-inputs');
+  const command = hasInputs ? ['env', 'TOKEN=the value of TOKEN', ...COMMAND] : COMMAND;
+  const data = Object.fromEntries(Object.entries(hasInputs ? DATA : {}).map(([path, text]) => [`data/${path}`, text]));
+  const { exitCode, log, outputFolder } = await machine.runPlainly(command, { ...files, ...data, released: '' });
   const output = contents(outputFolder);
   expect(output.stdout, `The plain run must print a result. Its log:\n${log}`).not.toBe('');
   expect(exitCode, `The plain run has failed. Its log:\n${log}`).toBe(expected);
@@ -71,7 +74,9 @@ export async function compare(comparison: Comparison, { onTestFinished }: TestCo
     },
   };
   const line = { command: COMMAND, output: 'out', retries: 0, ...MODES[mode], ...checkpoint };
-  const task = await submit(bucket, line, program.files, format);
+  const task = program.traits.includes('has-inputs')
+    ? await submit(bucket, { ...line, secrets: { TOKEN: null } }, program.files, format, machine.write('data', DATA))
+    : await submit(bucket, line, program.files, format);
   const mustContinue = mode === 'suspend' && program.traits.includes('continues');
   const mustSave = mode === 'checkpoint' || mustContinue;
   const first = await machine.startNode(bucket, mode === 'suspend');

@@ -84,14 +84,20 @@ export class Machine {
     }
   }
 
-  /** Runs a command without Synkti in a new folder with these files. Its standard output and error are a pipe. */
-  async runPlainly(command: readonly string[], files: Readonly<Record<string, string>>) {
-    const folder = join(this.#root, 'plain');
+  /** Writes a user's files into a new folder, and returns its path. */
+  write(name: string, files: Readonly<Record<string, string>>): string {
+    const folder = join(this.#root, name);
     for (const [path, text] of Object.entries(files)) {
       mkdirSync(dirname(join(folder, path)), { recursive: true });
       writeFileSync(join(folder, path), text, { mode: text.startsWith('#!') ? 0o755 : 0o644 });
       utimesSync(join(folder, path), EDITED, EDITED);
     }
+    return folder;
+  }
+
+  /** Runs a command without Synkti in a new folder with these files. Its standard output and error are a pipe. */
+  async runPlainly(command: readonly string[], files: Readonly<Record<string, string>>) {
+    const folder = this.write('plain', files);
     mkdirSync(join(folder, 'out'));
     if (this.isFaithful) await run('chown', ['-R', `${this.#user}:${this.#user}`, folder]);
     const words = ['bash', '-c', 'set -o pipefail; "$@" 2>&1 | cat', 'bash', ...command];

@@ -33,6 +33,8 @@ const TRAITS = [
   'notified',
   /** Its runtime catches SIGUSR1 without saving, so a drain would wait in vain. It runs with `notify: none`. */
   'catches-signal',
+  /** It finds `DATA` in `data/`, and a secret in `$TOKEN`. The task gets them as local data, and as a secret of the cluster. */
+  'has-inputs',
 ] as const;
 
 export interface Program {
@@ -44,6 +46,16 @@ export interface Program {
 }
 
 export const COMMAND = ['bash', 'helpers/run'];
+
+/** The large file has two pieces, which differ. */
+export const DATA: Readonly<Record<string, string>> = {
+  large: `${'first piece\n'.repeat(700_000)}${'second piece\n'.repeat(9)}`,
+  empty: '',
+  'a name with spaces': 'the same bytes',
+  'deep/er/twin': 'the same bytes',
+  tool: '#!/bin/sh\necho "a program in the data"\n',
+  ...Object.fromEntries([1, 2, 3, 4, 5].map((row) => [`rows/${row}`, `row ${row}\n`])),
+};
 
 const FOLDER = join(import.meta.dirname, 'programs');
 const HELPERS = contents(import.meta.dirname, 'helpers');

@@ -1,31 +1,51 @@
 /** Submits one task with a working folder, and reads what the bucket has about it. */
 import { createHash } from 'node:crypto';
+import { S3Client } from '@aws-sdk/client-s3';
 import { createStore } from '../../../../aws/store.js';
+import { queueStore } from '../../../../aws/tasks/store.js';
 import { zip } from '../../../../aws/zip.js';
 import { withChunks } from '../../../../core/tasks/chunks/feature.js';
 import { leaseKey, logKey, openKey, outputPrefix, workdirKey } from '../../../../core/tasks/queue/keys.js';
 import { taskFrom } from '../../../../core/tasks/queue/submission.js';
 import type { Lease } from '../../../../core/tasks/queue/task.js';
 import { wallMs } from '../../../../core/time.js';
+import { uploadData } from '../../../../tools/client/tasks/data-upload.js';
+import { createDataLister, hashData } from '../../../../tools/client/tasks/local-data.js';
 import { USER } from '../../../core/tasks/worker/samples.js';
-import type { Bucket, Format } from '../world.js';
+import { BUCKET, type Bucket, type Format } from '../world.js';
 
 export type SubmittedTask = Awaited<ReturnType<typeof submit>>;
 
 const TIMEOUT_MS = 120_000;
 
-/** @param line a line of a task file, without `workdir` */
+/**
+ * @param line a line of a task file, without `workdir` and `data`
+ * @param dataFolder local data, which the task finds in `data/`
+ */
 export async function submit(
   bucket: Bucket,
   line: object,
   files: Readonly<Record<string, string>>,
   format: Format = 'whole files',
+  dataFolder?: string,
 ) {
   const { transfer } = bucket;
   const signal = (): AbortSignal => AbortSignal.timeout(TIMEOUT_MS);
   // The ID decides the user of a task with `suspend`, whose processes a node ends.
-  const parsed = taskFrom(line, 'the task', { ...USER, wallMs: wallMs(Date.now()), newId: () => crypto.randomUUID() });
+  const lister = createDataLister();
+  const context = { ...USER, wallMs: wallMs(Date.now()), newId: () => crypto.randomUUID(), addData: lister.add };
+  const parsed = taskFrom({ ...line, ...(dataFolder && { data: dataFolder }) }, 'the task', context);
   if (!parsed.ok) throw new Error(parsed.error);
+  const {
+    tasks: [task = parsed.value],
+    data,
+  } = await hashData([parsed.value], lister.folders);
+  for (const one of data) {
+    const client = new S3Client({ ...bucket.client, forcePathStyle: true });
+    await uploadData({ client, store: queueStore(client, BUCKET) }, one, { signal: signal() }).finally(() =>
+      client.destroy(),
+    );
+  }
   const archive = zip(
     Object.entries(files).map(([path, text]) => ({
       path,
@@ -34,7 +54,8 @@ export async function submit(
     })),
   );
   const sha256 = createHash('sha256').update(archive).digest('hex');
-  const spec = { ...withChunks(parsed.value, format === 'chunks'), workdir: { sha256, bytes: archive.length } };
+  const workdir = { sha256, bytes: archive.length, ...(dataFolder && { dataLinks: [{ path: 'data', target: '0' }] }) };
+  const spec = { ...withChunks(task, format === 'chunks'), workdir };
   await transfer.put(workdirKey(sha256), archive, { signal: signal() });
   await transfer.put(openKey(spec), Buffer.from(JSON.stringify(spec)), { signal: signal() });
   const store = createStore(bucket.client);
