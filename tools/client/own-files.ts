@@ -12,7 +12,10 @@ export function packageRoot(): string {
   return join(here, existsSync(join(here, '../examples')) ? '..' : '../..');
 }
 
-/** Returns a path that works in the current folder. @param path from the package's root, such as `docs/llm.md#gpus` */
+/**
+ * Returns a path that works in the current folder.
+ * @param path from the package's root, such as `docs/llm.md#choose-the-gpus`
+ */
 export function packagePath(path: string): string {
   const whole = join(packageRoot(), path);
   try {
