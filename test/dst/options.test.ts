@@ -14,6 +14,9 @@ const FIXED: Readonly<Record<string, readonly string[]>> = {
     ...['launch.templateId', 'launch.instanceTypes', 'scaling.targets.placeholder'],
   ],
   'It only refuses tasks without a container, and the model has no containers.': ['workloads.processes'],
+  'No decision reads it. A launch only builds its volume from it: see test/core/slots/volume.test.ts.': [
+    'launch.rootVolume',
+  ],
   'Only a submission reads it. chunks.test.ts plays seeds with the format that it selects.': [
     'workloads.chunkedCheckpoints',
   ],
