@@ -1,14 +1,18 @@
 /** A researcher's desk: the real command line, and one node with the real worker and host, on a bucket of the emulator. */
 import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { PutParameterCommand, SSMClient } from '@aws-sdk/client-ssm';
 import { vi } from 'vitest';
+import type { Identity } from '../../agent/metadata/identity.js';
+import { createTaskSecretReader } from '../../agent/start/task-secrets.js';
 import { TasksHost } from '../../agent/tasks/host.js';
 import { outputFinder } from '../../agent/tasks/inputs/producers.js';
 import { recordFinder } from '../../agent/tasks/inputs/source.js';
 import { createTaskUsers } from '../../agent/tasks/program/task-users.js';
 import { systemClock } from '../../aws/clock.js';
+import { createCloud } from '../../aws/cloud.js';
 import { createStore } from '../../aws/store.js';
 import { queueReader } from '../../aws/tasks/reader.js';
 import { isFinal, isStuck, type TaskView } from '../../aws/tasks/view.js';
@@ -20,7 +24,10 @@ import { summarizeWorker } from '../../core/tasks/worker/summary.js';
 import { countUnsettledTasks, createWorker, stepWorker } from '../../core/tasks/worker/worker.js';
 import { splitCommand } from '../../core/text/split-command.js';
 import { main } from '../../tools/cli/main.js';
+import { SYSTEM_CLOCK } from '../../tools/emulator/clock.js';
+import { Secrets, secretsService } from '../../tools/emulator/secretsmanager/service.js';
 import type { Format } from '../agent/tasks/world.js';
+import { specOf } from '../core/fixtures.js';
 import { environmentOf, SPEC, startCluster } from '../tools/client/tasks/idle-cluster.js';
 import { clientConfig, TEST_KEYS } from '../tools/emulator/endpoint.js';
 
@@ -42,7 +49,8 @@ const QUICK = { pollMs: 100, minPollMs: 50, startupDelayMs: 0, flushMs: 10, back
 const LEASE_MS = 600_000;
 
 export async function openLab(format: Format = 'chunks') {
-  const bucket = await startCluster();
+  const secrets = new Secrets({ region: 'us-east-1', accountId: '123456789012', clock: SYSTEM_CLOCK });
+  const bucket = await startCluster([secretsService(secrets)]);
   const { store, directory, url } = bucket;
   const ssm = new SSMClient(clientConfig(url));
   const Value = `bucket=${store.bucket},features=${Object.keys(FEATURES).join(' ')}`;
@@ -53,6 +61,7 @@ export async function openLab(format: Format = 'chunks') {
   ssm.destroy();
   const client = { region: 'us-east-1', endpoint: url, bucket: store.bucket, credentials: async () => TEST_KEYS };
   const transfer = createTransfer(client);
+  const cloud = createCloud(client);
   const reader = queueReader(store, LEASE_MS);
   let host: TasksHost | null = null;
   let count = 0;
@@ -68,6 +77,13 @@ export async function openLab(format: Format = 'chunks') {
     const capacity = { memoryMiB: 65_536, gpuMemoryMiB: 0 };
     const created = createWorker({ identity, workload, capacity, preset: 'local' }, clock());
     const state = Object.assign(created, { timings: { ...created.timings, ...QUICK } });
+    const running = specOf({ cluster: SPEC.cluster, workloads: [workload] });
+    const agent = {
+      cloud,
+      clock,
+      identity: { cluster: SPEC.cluster, clusterUid: SPEC.clusterUid } as Identity,
+      shutdown: closed.signal,
+    };
     host = new TasksHost({
       controller: {
         step: (event, context) => stepWorker(state, event, context).effects,
@@ -88,7 +104,7 @@ export async function openLab(format: Format = 'chunks') {
       users: createTaskUsers([]),
       sendRequest: async () => null,
       sendResponse() {},
-      readSecret: async () => ({ ok: false, error: 'no secrets in this test' }),
+      readSecret: createTaskSecretReader(agent, running, () => 1),
       engine() {
         throw new Error('no Docker in this test');
       },
@@ -161,6 +177,13 @@ export async function openLab(format: Format = 'chunks') {
       }
     },
 
+    /** Runs a command with this text on its standard input. */
+    async pipe(text: string, ...words: readonly string[]): Promise<Ran> {
+      const input = Readable.from([Buffer.from(text)]) as typeof process.stdin;
+      const stdin = vi.spyOn(process, 'stdin', 'get').mockReturnValue(input);
+      return synkti(...words).finally(() => stdin.mockRestore());
+    },
+
     /** Runs `tasks get`, and adds the files that it has downloaded. */
     async get(id: string, ...flags: readonly string[]): Promise<Ran & { files: Record<string, string> }> {
       const folder = join(directory, `got-${++count}`);
@@ -176,6 +199,7 @@ export async function openLab(format: Format = 'chunks') {
       closed.abort();
       await host?.close();
       transfer.close();
+      cloud.close();
       await bucket.close();
     },
   };

@@ -2,6 +2,8 @@
 
 export interface Files {
   readonly version: number;
+  /** The version of the local data. A task reads that of its submission, whenever it runs. */
+  readonly data: number;
   /** The values of X for which the program has a bug. */
   readonly broken: readonly string[];
 }
@@ -27,7 +29,9 @@ const flagValues = (words: readonly string[], flag: string): string[] =>
   words.filter((_, index) => words[index - 1] === flag);
 
 export class Model {
-  files: Files = { version: 1, broken: [] };
+  files: Files = { version: 1, data: 0, broken: [] };
+  /** The version of the secret, or null while it is deleted. Each execution reads the current one. */
+  secret: number | null = null;
   /** The values of X that fail at the moment, whatever the files are. */
   unlucky: readonly string[] = [];
   /** While this is true, programs wait after their checkpoint, until the user cancels them. */
@@ -39,7 +43,7 @@ export class Model {
   /** Takes a command that Synkti has accepted. */
   apply(words: readonly string[]): void {
     const [id = ''] = flagValues(words, '--id');
-    const [data] = flagValues(words, '--data');
+    const data = flagValues(words, '--data').find((value) => value.startsWith('task:'));
     if (words[0] === 'submit' && data !== undefined) {
       const sweep = data.replace('task:', '');
       this.successors.set(id, { sweep, indexes: [...(this.sweeps.get(sweep)?.members.keys() ?? [])] });
@@ -84,9 +88,11 @@ export class Model {
   }
 
   #run(member: Member): void {
-    const { version, broken } = member.files;
+    const { version, data, broken } = member.files;
+    // Without its secret, the program does not start, and so saves nothing.
+    if (this.secret === null) return;
     member.first ??= version;
     const fails = this.isHolding || [...broken, ...this.unlucky].some((x) => member.values.startsWith(`${x} `));
-    member.result = fails ? null : `${member.values} ${member.first} ${version}\n`;
+    member.result = fails ? null : `${member.values} ${member.first} ${version} ${data} ${this.secret}\n`;
   }
 }

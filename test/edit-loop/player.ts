@@ -12,10 +12,13 @@ import { Model } from './model.js';
 const PROGRAM = `[ -e ckpt/first ] || { cat version > ckpt/first; sleep 0.05; ${MARK}; }
 while [ -e "$LAB/hold" ]; do sleep 0.05; done
 ! grep -qx "$X" broken "$LAB/unlucky" || exit 3
-echo "$X $Y $(cat ckpt/first) $(cat version)" > out/v`;
-const SWEEP = '--workdir job --checkpoint ckpt --checkpoint-interval none --output out --retries 0 -- sh run.sh'.split(
-  ' ',
-);
+echo "$X $Y $(cat ckpt/first) $(cat version) $(cat data/*) \${TOKEN##*-}" > out/v`;
+const SWEEP = [
+  ...'--workdir job --data job/data --secret TOKEN --checkpoint ckpt --checkpoint-interval none'.split(' '),
+  ...'--output out --retries 0 -- sh run.sh'.split(' '),
+];
+/** The program prints only the version that follows this text. */
+const SECRET = 'the-hidden-part-';
 const SUM = ['--output', 'out', '--', 'sh', '-c', 'cat "$SYNKTI_DATA_DIR"/0/*/v | sort > out/all'];
 const MAX_ADVICE_DEPTH = 2;
 const MAX_COMBINATIONS = 6;
@@ -30,6 +33,7 @@ export class Player {
   /** The ID of the sweep that was submitted last. */
   #id = 's';
   #tasks = new Map<string, TaskView>();
+  #secretCount = 0;
   readonly #checkedRuns = new Set<string>();
 
   constructor(lab: Lab, seed: number) {
@@ -38,24 +42,66 @@ export class Player {
   }
 
   async play(steps: number): Promise<void> {
-    this.#lab.write({ 'run.sh': PROGRAM });
+    this.#lab.write({ 'run.sh': PROGRAM, '.gitignore': 'data/' });
+    this.#editData();
+    await this.#setSecret();
     this.#lab.write({ unlucky: '' }, '.');
     this.#edit(0.4);
     this.#lab.startNode();
     await this.#submit();
-    const actions = [this.#fix, this.#fix, this.#continue, this.#retry, this.#cancel, this.#grow, this.#sum, this.#sum];
+    const actions = [
+      this.#fix,
+      this.#fix,
+      this.#continue,
+      this.#retry,
+      this.#cancel,
+      this.#grow,
+      this.#sum,
+      this.#sum,
+      this.#revoke,
+    ];
     for (let step = 0; step < steps; step++) {
+      if (chance(this.#rng, 0.5)) this.#editData();
+      if (chance(this.#rng, 0.3)) await this.#setSecret();
       await pick(this.#rng, actions)?.call(this);
       await this.#checkSweep(pick(this.#rng, [...this.#model.sweeps.keys()]) ?? '');
     }
     await this.#sum();
     for (const id of this.#model.sweeps.keys()) await this.#checkSweep(id);
+    const { store } = this.#lab.bucket;
+    for (const { key } of (await store.list('')).entries) {
+      expect((await store.get(key))?.body ?? '', `The object ${key}`).not.toContain(SECRET);
+    }
+  }
+
+  /** The file has a new name and new bytes, so a mixture of two versions would show. Earlier versions can come back. */
+  #editData(): void {
+    const data = pick(this.#rng, [1, 2, 3]) ?? 1;
+    this.#model.files = { ...this.#model.files, data };
+    this.#lab.write({ data: null, [`data/part-${data}`]: String(data) });
+    this.commands.push(`# version ${data} of the data`);
+  }
+
+  async #setSecret(): Promise<void> {
+    this.#model.secret = ++this.#secretCount;
+    this.commands.push(`synkti secrets set TOKEN # version ${this.#secretCount}`);
+    const { code, said } = await this.#lab.pipe(`${SECRET}${this.#secretCount}\n`, 'secrets', 'set', 'TOKEN');
+    expect(code, said).toBe(0);
+  }
+
+  /** The user deletes the secret, submits without it, sets it again, and retries. */
+  async #revoke(): Promise<void> {
+    this.#model.secret = null;
+    await this.#run(['secrets', 'delete', 'TOKEN']);
+    await this.#continue();
+    await this.#setSecret();
+    await this.#retry();
   }
 
   #edit(bugRate: number): void {
     const broken = this.#values.X.filter(() => chance(this.#rng, bugRate));
     const version = this.#model.files.version + 1;
-    this.#model.files = { version, broken };
+    this.#model.files = { ...this.#model.files, version, broken };
     this.#lab.write({ version: String(version), broken: broken.join('\n') });
     this.commands.push(`# version ${version}, which fails for: ${broken}`);
   }

@@ -25,9 +25,9 @@ const NO_PRICES: Service = {
   error: denial,
 };
 
-export async function startCluster(): Promise<TestBucket> {
+export async function startCluster(services: readonly Service[] = []): Promise<TestBucket> {
   const parameters = new ParameterStore({ region: 'us-east-1', accountId: '123456789012', clock: SYSTEM_CLOCK });
-  const bucket = await startBucket(SPEC.bucket, [ssmService(parameters), NO_PRICES]);
+  const bucket = await startBucket(SPEC.bucket, [ssmService(parameters), NO_PRICES, ...services]);
   const ssm = new SSMClient(clientConfig(bucket.url));
   await ssm.send(
     new PutParameterCommand({ Name: '/synkti/training/spec', Type: 'String', Value: JSON.stringify(SPEC) }),
