@@ -2,9 +2,13 @@
 import { lstatSync } from 'node:fs';
 import { mkdir, readdir, rmdir, symlink } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Workdir } from '../../../core/tasks/queue/task.js';
 import { mapConcurrently } from '../bucket/requests.js';
 import { rejectLinks, type TaskFolders } from './execution-folders.js';
+
+/** Without a turn of the event loop after this many files, large data would keep the agent from renewing its leases. */
+const FILES_PER_TURN = 64;
 
 /**
  * Creates real folders with a link for each file. With one link to a folder, `os.walk`, `Path.rglob`, and `find` would
@@ -49,10 +53,11 @@ export async function linkData(
 /** Returns a text for each entry of a cached folder that changes with any write. Its own times change with each use. */
 export async function stampData(folder: string): Promise<ReadonlyMap<string, string>> {
   const paths = await readdir(folder, { recursive: true }).catch(() => []);
-  const stampOf = (path: string): string => {
+  const stamps = new Map<string, string>();
+  for (const [index, path] of paths.entries()) {
+    if (index % FILES_PER_TURN === 0) await nextTurn();
     const stats = lstatSync(join(folder, path), { throwIfNoEntry: false });
-    return stats?.isFile() ? `${stats.size} ${stats.mtimeMs}` : '';
-  };
-  const stamps = await mapConcurrently(paths, async (path) => [path, stampOf(path)] as const);
-  return new Map(stamps);
+    stamps.set(path, stats?.isFile() ? `${stats.size} ${stats.mtimeMs}` : '');
+  }
+  return stamps;
 }
