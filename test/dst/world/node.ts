@@ -3,7 +3,7 @@ import type { SlotLaunch } from '../../../core/slots/slot-generation.js';
 import { HOUR_MS, MINUTE_MS } from '../../../core/units.js';
 import type { Instance, InstanceRecord } from '../../../tools/emulator/ec2/model/types.js';
 import type { Machine } from './machine.js';
-import { priceOf, ROOT_VOLUME, sizeOf } from './setup.js';
+import { priceOf, ROOT_VOLUMES, sizeOf } from './setup.js';
 import type { World } from './world.js';
 
 export const names = (nodes: readonly Node[]): string => nodes.map(({ name }) => name).join(' and ');
@@ -62,8 +62,9 @@ export class Node {
 
   /** What its volume has beyond the usual one, without the 2% that a file system keeps for itself. */
   get diskGiB(): number {
-    const [{ sizeGiB = 0 } = {}] = this.record.volumes;
-    return Math.max(0, Math.floor(((sizeGiB - ROOT_VOLUME.sizeGiB) * 100) / 102));
+    const [{ sizeGiB = 0, deviceName = '' } = {}] = this.record.volumes;
+    const usual = ROOT_VOLUMES.find((volume) => volume.deviceName === deviceName) ?? ROOT_VOLUMES[0];
+    return Math.max(0, Math.floor(((sizeGiB - usual.sizeGiB) * 100) / 102));
   }
 
   get slot(): number {

@@ -43,7 +43,11 @@ const TYPE_LISTS: Readonly<Record<string, readonly string[]>> = {
 const GPU_MODELS: Readonly<Record<string, string>> = { g4dn: 'T4', g5: 'A10G', g6: 'L4', g6e: 'L40S' };
 export const modelOf = (type: string): string | undefined => GPU_MODELS[type.split('.')[0] ?? ''];
 
-export const ROOT_VOLUME = { deviceName: '/dev/xvda', sizeGiB: 20, iops: 3_000, throughput: 125, maxThroughput: 1_000 };
+/** The default volume, and one with all options set, which the clusters for the largest disks have. */
+export const ROOT_VOLUMES = [
+  { deviceName: '/dev/xvda', sizeGiB: 20, iops: 3_000, throughput: 125, maxThroughput: 1_000 },
+  { deviceName: '/dev/sda1', sizeGiB: 150, iops: 4_000, throughput: 500, maxThroughput: 500, keyId: 'alias/lab' },
+] as const;
 
 /** With these, a loss heals in a few minutes. The boot timeout is still longer than the lag of Describe calls. */
 const SHORT_TIMEOUTS = {
@@ -264,7 +268,10 @@ export function firstSpec(setup: Setup, templateId: string): object {
       onDemandBase,
       balanceZones: setup.balanceZones,
       maxNodeAgeMs,
-      ...(setup.maxDiskGiB !== undefined && { maxTaskDiskGiB: setup.maxDiskGiB, rootVolume: ROOT_VOLUME }),
+      ...(setup.maxDiskGiB !== undefined && {
+        maxTaskDiskGiB: setup.maxDiskGiB,
+        rootVolume: ROOT_VOLUMES[setup.maxDiskGiB > 1_000 ? 1 : 0],
+      }),
     },
     workloads: workloadsOf(setup),
     policy: setup.policy,
