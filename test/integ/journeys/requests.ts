@@ -6,7 +6,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DescribeInstancesCommand, DescribeVolumesCommand, EC2Client } from '@aws-sdk/client-ec2';
-import { check, journey, ROOT, type User } from './shell.js';
+import { check, journey, REHEARSED, ROOT, type User } from './shell.js';
 
 const APP = `const { App, aws_ec2: ec2, Size, Stack } = require('aws-cdk-lib');
 const { Scaling, SynktiCluster, Workload } = require('synkti');
@@ -17,7 +17,9 @@ new SynktiCluster(stack, 'Tasks', {
   vpc: new ec2.Vpc(stack, 'Vpc', { maxAzs: 2 }),
   capacity: {
     min: 0,
-    max: 6,
+    max: 8,
+    // The rehearsal's shortage concerns only Spot capacity.
+    onDemandFallback: false,
     instanceTypes: ['m7i.large', 'g4dn.xlarge', 'g5.xlarge', 'g6.xlarge'].map((type) => new ec2.InstanceType(type)),
     maxTaskDisk: Size.gibibytes(1000),
   },
@@ -93,7 +95,7 @@ async function work(user: User): Promise<void> {
   check(huge.includes('capacity.maxTaskDisk'), 'submit refuses a disk beyond the limit', huge);
 
   for (const [id, flags] of Object.entries(TASKS)) submit(id, flags);
-  submit('l4', '--gpus L4:1');
+  submit('l4', '--cpus 4 --gpus L4:1');
   const expectOn = async (task: string, start: number, type: string, rootGiB: number): Promise<Machine> => {
     const machine = await machineOf(user, task, start);
     const fits = machine.type === type && machine.rootGiB === rootGiB && machine.isEncrypted;
@@ -104,7 +106,9 @@ async function work(user: User): Promise<void> {
   await expectOn('either', 1, 'g5.xlarge', 150);
   const lost = [await expectOn('t4', 1, 'g4dn.xlarge', 150), await expectOn('large', 1, 'm7i.large', 660)];
 
-  user.shell(`synkti drill ${lost.map(({ id }) => `--node ${id}`).join(' ')} --yes`, { codes: [0, 1] });
+  // The slot for the L4 is empty, for which a drill refuses to start without --force, and fails at its end.
+  const drill = user.shell(`synkti drill ${lost.map(({ id }) => `--node ${id}`).join(' ')} --yes --force`, REHEARSED);
+  check(/Experiment \S+ started/.test(drill), 'two nodes get an interruption notice', drill);
   const next = [await expectOn('t4', 2, 'g4dn.xlarge', 150), await expectOn('large', 2, 'm7i.large', 660)];
   check(
     next.every(({ id }) => !lost.some((one) => one.id === id)),
