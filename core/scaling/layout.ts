@@ -1,7 +1,8 @@
 /** Describes each slot of a cluster as a bin with the tasks that run in it, for the sizer. */
+import { needsGpu } from '../gpus.js';
 import { type Spec, slotsOf } from '../spec/spec.js';
 import type { TaskDemand } from './demand.js';
-import { type NodeSize, sizeOfNode, sizeOfSlot } from './node-sizes.js';
+import { effectivePrice, type NodeSize, sizeOfNode, sizeOfSlot } from './node-sizes.js';
 import { Bin, type Item, largestFirst, type Packer } from './packing.js';
 
 export interface LiveNode {
@@ -60,7 +61,12 @@ export function layOut(spec: Spec, nodes: readonly LiveNode[], demand: TaskDeman
     for (const task of tasks) bin.add(task);
     // EC2 may have launched a larger type than the slot asked for, and tasks may have come to depend on that.
     const isOutgrown = holder !== undefined && new Bin(recorded, tasks.length).fill(largestFirst(tasks)).length > 0;
-    const nextSize = isOutgrown ? (packer.sizeFor(tasks, bin.size.instance.vCpus) ?? bin.size) : recorded;
+    const needed = (): NodeSize | null => packer.sizeFor(tasks, bin.size.instance.vCpus);
+    // Tasks without GPUs may use the free room of a GPU node. Its interruption must not get them another one.
+    const hasSpareGpus = holder !== undefined && recorded.instance.gpus > 0 && tasks.length > 0 && !tasks.some(usesGpu);
+    const withoutGpus = hasSpareGpus ? needed() : null;
+    const usual = withoutGpus?.instance.gpus === 0 ? withoutGpus : recorded;
+    const nextSize = isOutgrown ? (needed() ?? bin.size) : usual;
     return { slot, bin, nextSize, hasNode: holder !== undefined, running: tasks.length };
   });
   const waiting = demand.waiting.flatMap((need) => packer.item(need) ?? []);
@@ -75,10 +81,8 @@ export function layOut(spec: Spec, nodes: readonly LiveNode[], demand: TaskDeman
 export const vCpusOfSlot = ({ bin, nextSize }: SlotBin): number =>
   Math.max(bin.size.instance.vCpus, nextSize.instance.vCpus);
 
-/**
- * EC2 launches a larger type if the requested size has no capacity. Such a node counts with the requested price, because
- * asking for that size again would only exchange it for another large one.
- */
-export const priceToKeep = ({ bin, nextSize }: SlotBin): number => Math.min(bin.size.price, nextSize.price);
+export const priceToKeep = ({ bin, nextSize }: SlotBin): number => effectivePrice(bin.size, nextSize);
+
+const usesGpu = ({ need }: Item): boolean => needsGpu(need);
 
 export const hasImmovableTasks = ({ bin }: SlotBin): boolean => bin.items.some(({ isMovable }) => !isMovable);

@@ -198,6 +198,14 @@ export const mayStandIn = (size: InstanceSize, wanted: InstanceSize, scaling: Si
   (scaling?.totalVCpuMax === undefined || size.vCpus === wanted.vCpus) &&
   estimatedPrice(size) <= MAX_PRICE * estimatedPrice(wanted);
 
+/**
+ * Returns the price that giving up a node would save. EC2 launches a larger type if the requested size has no capacity, and
+ * asking for that size again would only exchange the node for another large one. A GPU node is never such a stand-in for
+ * a size without GPUs, so it counts in full. It would otherwise stay for tasks that need no GPU.
+ */
+export const effectivePrice = (held: NodeSize, requested: NodeSize): number =>
+  held.instance.gpus > 0 && requested.instance.gpus === 0 ? held.price : Math.min(held.price, requested.price);
+
 export const cheapestSize = ({ sizes }: Catalog): NodeSize => sizes[0] as NodeSize;
 
 /** Returns the size of a running node, also if a deployment has removed its type. It is absent if it is unknown. */

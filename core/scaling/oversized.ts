@@ -7,7 +7,7 @@
 import type { Resources } from '../resources.js';
 import type { Spec } from '../spec/spec.js';
 import { holds, type LaunchedNode, type Offer, without } from '../tasks/fit.js';
-import { type Catalog, catalogOf, sizeOfNode, sizeOfSlot } from './node-sizes.js';
+import { type Catalog, catalogOf, effectivePrice, sizeOfNode, sizeOfSlot } from './node-sizes.js';
 
 /** The next smaller size of a family costs half as much, and a little more in a family with more memory. */
 const ABOUT_HALF = 0.6;
@@ -28,8 +28,11 @@ export function smallerThanNode(
   slot: number,
   { instanceType, diskGiB }: LaunchedNode,
 ): Offer[] {
-  const { price } = sizeOfSlot(catalog, spec, slot);
-  return smallerSizes(catalog, Math.min(price, sizeOfNode(catalog, spec, instanceType, diskGiB)?.price ?? price));
+  const requested = sizeOfSlot(catalog, spec, slot);
+  return smallerSizes(
+    catalog,
+    effectivePrice(sizeOfNode(catalog, spec, instanceType, diskGiB) ?? requested, requested),
+  );
 }
 
 /** Returns the capacity of another node if that node costs about half as much as this one, or less. */
