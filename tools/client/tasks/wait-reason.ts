@@ -292,7 +292,7 @@ function withoutSuitableType(spec: Spec, holds: (size: InstanceSize | null) => b
 
 function withoutSuitableNode(spec: Spec, nodes: number, limit: string | null, need?: Resources | null): WaitReason {
   const requests = [need?.gpuModels && 'its GPU model', need?.diskGiB && 'its disk'].filter(Boolean).join(' and ');
-  const unsuitable = `No node of the cluster is large enough for it${requests && `, and has ${requests}`}.`;
+  const unsuitable = `No node of the cluster ${requests && `has ${requests} and `}is large enough for it.`;
   const lack = nodes === 0 ? 'The cluster has no nodes.' : unsuitable;
   if (limit !== null) return reason('limit', `${lack} ${limit}`, nodes === 0);
   if (followsQueue(spec)) {
@@ -301,6 +301,10 @@ function withoutSuitableNode(spec: Spec, nodes: number, limit: string | null, ne
     return reason('launching', `${lack} The cluster is about to add one.${delay} If it does not, run: synkti doctor`);
   }
   if (nodes === 0) return reason('limit', `${lack} To add one, run: synkti scale 1`, true);
+  if (need?.gpuModels !== undefined) {
+    const text = `${lack} Accept more models with --gpus, or use Scaling.queue, which launches nodes that fit.`;
+    return reason('cannot-run', text, true);
+  }
   const types = several([...new Set(spec.launch.pools.map(({ instanceType }) => instanceType))].sort(), 3);
   const fix = `Request less, remove the small types from the cluster (${types}), or use Scaling.queue, which launches nodes that fit.`;
   return reason('cannot-run', `${lack} ${fix}`, true);
