@@ -11,6 +11,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, type TestContext } from 'vitest';
+import { lastLineInTail } from '../../../../aws/tasks/result.js';
 import type { Lease } from '../../../../core/tasks/queue/task.js';
 import { contents, type Format, openBucket } from '../world.js';
 import { Machine, type Node } from './machine.js';
@@ -39,6 +40,8 @@ const HANG_MS = 600_000;
 export const TIMEOUT_MS = 3 * HANG_MS;
 /** helpers/run logs this line. */
 const START_LINE = /^The program starts\.$/gm;
+/** On a busy machine, a save misses its interval of a second. The manual says that the log then gets such a line. */
+const CHECKPOINT_LINES = /synkti: The checkpoint is (not )?saved.*\n/g;
 const REASON = /^synkti: (The last state of the program is not saved|.*(starts over|older image)).*/im;
 
 /** The plain run of each program, which both modes share. */
@@ -90,7 +93,9 @@ export async function compare(comparison: Comparison, { onTestFinished }: TestCo
   expect(result, context).toEqual(plain);
   expect(lease.attempts[0]?.end, context).toBe('interrupted');
   if (program.traits.includes('logs-result')) {
-    expect(log.slice(-(plain?.output.stdout?.length ?? 0)), context).toBe(plain?.output.stdout);
+    const printed = plain?.output.stdout ?? '';
+    expect(log.replace(CHECKPOINT_LINES, '').slice(-printed.length), context).toBe(printed);
+    expect(lastLineInTail(lease).line, context).toBe(printed.split('\n').at(-1));
   }
   const startCount = log.match(START_LINE)?.length;
   const restored = second?.log().find(({ code }) => code === 'task-started')?.fields.restored;
