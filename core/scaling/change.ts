@@ -212,10 +212,11 @@ export class Change {
     this.unplaced = this.unplaced.filter((item) => !bin.items.includes(item));
   }
 
-  /** A task that cannot get a smaller node takes an oversized one. */
+  /** A task that cannot get a smaller node takes an oversized one, or one with GPUs. */
   #useOversized(): void {
-    for (const { bin } of this.#open.filter((slot) => slot.bin.isOversized)) {
+    for (const { bin } of this.#open.filter(({ bin }) => bin.isOversized || bin.isForGpuTasks)) {
       bin.isOversized = false;
+      bin.isForGpuTasks = false;
       this.unplaced = bin.fill(this.unplaced);
     }
   }

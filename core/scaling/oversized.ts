@@ -2,7 +2,8 @@
  * A node is oversized if a node of about half its price would hold all of its tasks. It then takes no task that cannot
  * move and may be long, because it would have to stay for that task, however little else it has to do. The workers
  * (tasks/worker/queue/oversized.ts) and the sizer apply the same test, so that a task that one holds back gets a node from
- * the other. Where no smaller node can be had, the sizer exempts the slot.
+ * the other. A node with GPUs is always oversized for such a task if one without GPUs would do, because its own
+ * tasks may end much sooner. Where no smaller node can be had, the sizer exempts the slot.
  */
 import type { Resources } from '../resources.js';
 import type { Spec } from '../spec/spec.js';

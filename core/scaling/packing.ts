@@ -22,6 +22,8 @@ export interface Item {
   /** What the task costs at least: its share of the size on which that share is cheapest. */
   readonly value: number;
   readonly isMovable: boolean;
+  /** True if a GPU node might have to stay for the task, although a node without GPUs would do: see oversized.ts. */
+  readonly avoidsGpus?: boolean;
 }
 
 /** A node, and the tasks that run on it or are planned for it. */
@@ -34,6 +36,8 @@ export class Bin {
   value = 0;
   /** True if the node takes no further task that could block its scale-in: see oversized.ts. */
   isOversized = false;
+  /** True if the node takes no task that avoids GPUs. */
+  isForGpuTasks = false;
 
   constructor(size: NodeSize, maxTasks: number) {
     this.size = size;
@@ -41,8 +45,8 @@ export class Bin {
     this.freeSlots = maxTasks;
   }
 
-  hasRoomFor({ need }: Item): boolean {
-    if (need.isAlone && this.items.length > 0) return false;
+  hasRoomFor({ need, avoidsGpus }: Item): boolean {
+    if ((need.isAlone && this.items.length > 0) || (avoidsGpus && this.isForGpuTasks)) return false;
     return this.freeSlots > 0 && !(this.isOversized && need.mayBlockScaleIn) && holds(this.free, need);
   }
 
@@ -166,6 +170,7 @@ export class Packer {
     const withDisk = (diskGiB: number): NodeSize =>
       sizeMeeting(catalog, size, [{ diskGiB, gpuModels: size.instance.gpuModels }]) ?? size;
     const largest = new Bin(withDisk(catalog.maxDiskGiB), maxTasks);
+    largest.isForGpuTasks = size.instance.gpus > 0;
     const rest = largest.fill(items);
     if (catalog.maxDiskGiB === 0) return { bin: largest, rest };
     const bin = new Bin(withDisk(catalog.maxDiskGiB - (largest.free.diskGiB ?? 0)), maxTasks);
@@ -178,12 +183,18 @@ export class Packer {
     const value = this.#valueOf(need);
     // A task that shares its node with no other costs the whole node.
     const ownPrice = need.isAlone ? sizesHolding(this.catalog, need)[0]?.price : undefined;
-    if (value !== null) return { need, value: ownPrice ?? value, isMovable };
+    if (value !== null) return { need, value: ownPrice ?? value, isMovable, avoidsGpus: this.#avoidsGpus(need) };
     // Real nodes have a little more memory than their size promises, so such a task gets a node of its own.
     const roomiest = this.catalog.sizes.findLast(({ memoryBoundMiB }) => need.memoryMiB < memoryBoundMiB);
     const whole = { ...need, memoryMiB: roomiest?.capacity.memoryMiB ?? need.memoryMiB };
     const wholeValue = this.#valueOf(whole);
     return wholeValue === null ? null : { need: whole, value: wholeValue, isMovable };
+  }
+
+  #avoidsGpus(need: Need): boolean {
+    const { catalog } = this;
+    if (need.mayBlockScaleIn !== true || !catalog.sizes.some(({ instance }) => instance.gpus > 0)) return false;
+    return !needsGpu(need) && sizesHolding(catalog, need).some((size) => sparesGpus(catalog, size));
   }
 
   #valueOf(need: Resources): number | null {

@@ -44,6 +44,7 @@ export function fillPresentSlots(draft: Draft): void {
   for (const slot of open.sort((a, b) => Number(b.hasNode) - Number(a.hasNode))) {
     const { bin } = slot;
     const items = change.unplaced;
+    bin.isForGpuTasks = bin.size.instance.gpus > 0 && draft.view.spec.waivedSlots?.includes(slot.slot) !== true;
     bin.isOversized = isOversizedFor(slot, items, draft);
     if (nowMs - (sizer.emptySince.get(slot.slot) ?? nowMs) <= draft.view.spec.policy.bootTimeoutMs) {
       change.unplaced = bin.fill(items);
@@ -67,11 +68,17 @@ function isOversizedFor(slot: SlotBin, items: readonly Item[], { sizer, view, ch
   const bin = slot.bin.copy();
   bin.fill(items);
   const planned = largestFirst(bin.items);
-  return needsExemption({ ...slot, bin }, view.catalog) && isCheaperElsewhere(planned, slot, packers.trusted);
+  return looksOversized({ ...slot, bin }, view.catalog) && isCheaperElsewhere(planned, slot, packers.trusted);
 }
 
 /** True if the slot's worker would refuse some of the tasks that are planned for it, so that nobody would run them. */
 export function needsExemption(slot: SlotBin, catalog: Catalog): boolean {
+  const { size, items } = slot.bin;
+  const hasTaskWithoutGpus = size.instance.gpus > 0 && items.slice(slot.running).some(({ avoidsGpus }) => avoidsGpus);
+  return hasTaskWithoutGpus || looksOversized(slot, catalog);
+}
+
+function looksOversized(slot: SlotBin, catalog: Catalog): boolean {
   const needs = slot.bin.items.map(({ need }) => need);
   return (
     needs.slice(slot.running).some(({ mayBlockScaleIn }) => mayBlockScaleIn) &&

@@ -4,6 +4,7 @@
  * ends after `starvationMs`.
  * A large node that is well used also holds such a task back, for the few seconds in which a smaller peer can claim it.
  */
+import { needsGpu } from '../../../gpus.js';
 import { type Need, plannedNeed, taskNeed } from '../../../scaling/demand.js';
 import { fitInOne } from '../../../scaling/oversized.js';
 import { after } from '../../../time.js';
@@ -38,11 +39,12 @@ export function needOf({ queue, survey, timings, nowMs }: WorkerState, spec: Tas
 /** Leaves out the tasks that could keep this node running, if it is oversized, or while a smaller peer may take them. */
 export function withoutBlockingTasks<T extends { readonly spec: TaskSpec }>(
   state: WorkerState,
-  shortlist: T[],
+  candidates: T[],
   initiallyFree: FreeResources,
 ): T[] {
   const { smallerSizes = [] } = state.role;
-  if (smallerSizes.length === 0 || shortlist.length === 0) return shortlist;
+  if (smallerSizes.length === 0 || candidates.length === 0) return candidates;
+  const shortlist = state.options.capacity.devices?.length ? withoutCpuTasks(state, candidates) : candidates;
   let free = initiallyFree;
   const fitting = shortlist.filter(({ spec }) => {
     if (!fits(spec, free)) return false;
@@ -55,12 +57,25 @@ export function withoutBlockingTasks<T extends { readonly spec: TaskSpec }>(
     needOf(state, spec).mayBlockScaleIn === true && (isOversized || yieldsToSmallerPeer(state, spec));
   const held = new Set((isOversized ? shortlist : fitting).filter(isHeldBack));
   if (held.size === 0) return shortlist;
-  // The smaller nodes and the deciding node should not wait for their next regular poll.
-  for (const { spec } of held) {
-    state.newestTaskAt = Math.max(state.newestTaskAt, Math.floor(spec.submittedMs / SECOND_MS));
-  }
+  for (const { spec } of held) announce(state, spec);
   // If no peer takes a task, this node will. So less urgent tasks must not get its room.
   return (isOversized ? shortlist : fitting).filter((task) => !held.has(task));
+}
+
+/** Leaves out the tasks that could keep this GPU node running, although a smaller node without GPUs holds them. */
+function withoutCpuTasks<T extends { readonly spec: TaskSpec }>(state: WorkerState, candidates: T[]): T[] {
+  const withoutGpus = state.role.smallerSizes?.filter(({ gpus }) => gpus === 0) ?? [];
+  return candidates.filter(({ spec }) => {
+    const need = needOf(state, spec);
+    const isHeldBack = need.mayBlockScaleIn === true && !needsGpu(need) && fitInOne(withoutGpus, [need]);
+    if (isHeldBack) announce(state, spec);
+    return !isHeldBack;
+  });
+}
+
+/** The smaller nodes and the deciding node should not wait for their next regular poll. */
+function announce(state: WorkerState, { submittedMs }: TaskSpec): void {
+  state.newestTaskAt = Math.max(state.newestTaskAt, Math.floor(submittedMs / SECOND_MS));
 }
 
 /** Checks whether a smaller peer may have room for the task, and has not had the time to poll and claim it yet. */
