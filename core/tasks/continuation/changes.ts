@@ -1,4 +1,6 @@
 /** Names what a new submission changes, apart from its files. A member that is carried over did not get any of it. */
+import { needsGpu } from '../../gpus.js';
+import { taskNeed } from '../../scaling/demand.js';
 import { several } from '../../text/format.js';
 import { printable } from '../../text/printable.js';
 import { shellWord } from '../../text/split-command.js';
@@ -36,4 +38,31 @@ export function changesBetween(old: TaskSpec, task: TaskSpec): string[] {
   const variables =
     changed.length === 0 ? [] : [`the ${changed.length === 1 ? 'variable' : 'variables'} ${several(changed, 12)}`];
   return [...lists, ...variables].map((text) => text.slice(0, MAX_LACK_LENGTH));
+}
+
+/**
+ * Returns a sentence for each request of the old task that the new one drops. A continued task inherits none of them, so a
+ * training could otherwise fall back to the CPU, or fill its disk, without a word.
+ */
+export function droppedRequests(name: string, old: TaskSpec, task: TaskSpec): string[] {
+  const { id, gpuModels, diskGiB = 0 } = task;
+  const { gpuModels: oldModels, diskGiB: oldGiB = 0, gpuMemoryMiB, work } = old;
+  const notes: string[] = [];
+  const gpus = [oldModels?.join(',') ?? [], (work.gpus ?? 0) > 0 ? String(work.gpus) : []].flat().join(':');
+  const flags = [
+    ...(gpus === '' ? [] : [`--gpus ${shellWord(gpus)}`]),
+    ...(gpuMemoryMiB > 0 ? [`--gpu-memory ${gpuMemoryMiB}MiB`] : []),
+  ];
+  const had = flags.length === 0 ? 'all GPUs of its node' : flags.join(' ');
+  if (needsGpu(taskNeed(old)) && !needsGpu(taskNeed(task))) {
+    notes.push(`${id} requests no GPU, but ${name} had ${had}.`);
+  } else if (oldModels !== undefined && !gpuModels?.every((model) => oldModels.includes(model))) {
+    notes.push(`${id} runs on ${gpuModels?.join(' or ') ?? 'any GPU model'}, but ${name} had ${had}.`);
+  }
+  if (diskGiB < oldGiB) {
+    notes.push(
+      `${id} reserves ${diskGiB === 0 ? 'no' : `${diskGiB} GiB of`} disk, but ${name} had --disk ${oldGiB}GiB.`,
+    );
+  }
+  return notes;
 }

@@ -1,12 +1,13 @@
 /** Decides what each task of `submit --continue` takes over: see core/tasks/queue/continuation-format.ts. It changes nothing. */
 
+import { specOf } from '../../../../aws/tasks/end.js';
 import { byName, pick } from '../../../../aws/tasks/ids.js';
 import type { TaskView } from '../../../../aws/tasks/view.js';
 import type { Transfer } from '../../../../aws/transfer.js';
-import { changesBetween } from '../../../../core/tasks/continuation/changes.js';
+import { changesBetween, droppedRequests } from '../../../../core/tasks/continuation/changes.js';
 import { matchMembers } from '../../../../core/tasks/continuation/members.js';
 import { MAX_TASKS_PER_PART } from '../../../../core/tasks/queue/arrays.js';
-import { carriedSpec, groupSources } from '../../../../core/tasks/queue/continuation.js';
+import { carriedSpec, groupSources, withoutContinuation } from '../../../../core/tasks/queue/continuation.js';
 import { MAX_LACKS, MAX_SOURCE_GROUPS } from '../../../../core/tasks/queue/continuation-format.js';
 import { localDataOf } from '../../../../core/tasks/queue/data-urls.js';
 import { taskValues, valuesText } from '../../../../core/tasks/queue/each.js';
@@ -71,15 +72,23 @@ export async function planContinuations(
     };
     const old = find(name);
     refuseUnsuitable(request, old);
-    plans.push(
-      await (request.indexes ? planArray(place, request, old, missing.get(id)) : planSingle(place, request, old)),
-    );
+    const plan = await (request.indexes
+      ? planArray(place, request, old, missing.get(id))
+      : planSingle(place, request, old));
+    plans.push({ ...plan, notes: [...plan.notes, ...(await requestNotes(place, request, old))] });
   }
   return {
     tasks: plans.flatMap(({ tasks }) => tasks),
     carried: plans.flatMap(({ carried }) => carried),
     notes: plans.flatMap(({ notes }) => notes),
   };
+}
+
+/** The parts of an array can differ in their requests. Those of a member that has work left matter most. */
+async function requestNotes({ store }: Place, { task, name }: Request, old: readonly TaskView[]): Promise<string[]> {
+  const view = old.find(({ state }) => state !== 'done') ?? old[0];
+  const spec = view === undefined ? null : await specOf(store, view);
+  return spec === null ? [] : droppedRequests(name, withoutContinuation(spec), task);
 }
 
 async function planSingle(place: Place, request: Request, old: readonly TaskView[]): Promise<Continuations> {
