@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process';
 import { messageOf } from '../../../core/text/error-message.js';
 import { showBytes } from '../../../core/text/format.js';
 import { MIB, MINUTE_MS } from '../../../core/units.js';
+import { readTail } from '../../drivers/log-file.js';
 import { isDiskFullError, readDiskSpace } from '../files/disk-space.js';
 import { type Program, type ProgramExit, TEMPORARY_FOLDER } from '../program/program.js';
 import { runningDir } from '../program/stable-paths.js';
@@ -10,7 +11,7 @@ import { type ExecutionFolders, executionsDir } from './execution-folders.js';
 import type { ExecutionContext } from './execution-options.js';
 
 interface DiskUse extends Pick<ExecutionContext, 'stateDir' | 'spec' | 'note'> {
-  readonly folders: Pick<ExecutionFolders, 'root' | 'home'>;
+  readonly folders: Pick<ExecutionFolders, 'root' | 'home' | 'logPath'>;
   /** The task's own user, or null if it has none. */
   readonly user: number | null;
   readonly dataBytes: number;
@@ -79,14 +80,15 @@ export async function withDiskProblem(
   removed?: Program['removed'],
 ): Promise<ProgramExit> {
   const { stateDir, folders, user, spec, dataBytes } = use;
-  if (exit.problem !== null || !(await isFull(stateDir))) return exit;
+  if (exit.problem !== null) return exit;
+  if (!(await isFull(stateDir))) return withLoggedProblem(exit, use);
   if (exit.exitCode === 0) {
     use.note(FULL_AT_SUCCESS);
     return exit;
   }
   // The files of the task's own container are in none of the folders below, so they would count against the node.
   await removed;
-  if (!(await isFull(stateDir))) return exit;
+  if (!(await isFull(stateDir))) return withLoggedProblem(exit, use);
   const folderBytes = await diskUsage([...new Set([folders.root, folders.home])]);
   const otherBytes = (await diskUsage([executionsDir(stateDir), runningDir(stateDir)])) - folderBytes;
   const ownBytes = folderBytes + (user === null ? 0 : await diskUsage([TEMPORARY_FOLDER], ['-user', String(user)]));
@@ -98,6 +100,26 @@ export async function withDiskProblem(
     ? `the task filled the disk of the node with ${showBytes(ownBytes)}. Submit it with a --disk of more than ${Math.ceil((ownBytes + dataBytes) / GIB)}GiB`
     : `the disk of the node is full, although this task uses only ${showBytes(ownBytes)} of it. Tasks that write much should reserve room with --disk`;
   return { ...exit, problem, isNodeProblem: !isOwnFault };
+}
+
+/** An earlier message did not end the program, so it is not the cause. */
+const LAST_LINES = 2;
+
+/**
+ * A program that deletes its temporary files as it fails leaves no full disk behind. Its message can also be about another
+ * file system, such as /dev/shm, so it only gets a note, and counts like any other failure.
+ */
+async function withLoggedProblem(exit: ProgramExit, { folders, spec, note }: DiskUse): Promise<ProgramExit> {
+  if (exit.exitCode === 0) return exit;
+  const { tail } = await readTail(folders.logPath);
+  if (/no space left on device/i.test(tail.trimEnd().split('\n').slice(-LAST_LINES).join('\n'))) {
+    const fix =
+      spec.diskGiB === undefined ? 'reserve room with --disk' : `use a --disk of more than ${spec.diskGiB}GiB`;
+    note(
+      `The program ran out of space, although the disk of the node has room now. If it deleted its files as it failed, ${fix}.`,
+    );
+  }
+  return exit;
 }
 
 /** Adds up the blocks of the files below some folders that match the tests of find(1). Hard links count once. */

@@ -73,6 +73,8 @@ export function showText(
   facts.push(...usageFacts(attempts, spec, nowMs));
   if (spec !== null) facts.push(...settingFacts(spec, nowMs));
   if (failureCause(lease) === 'out of memory') facts.push(['Fix', `synkti tasks retry ${task.id} --memory SIZE`]);
+  if (failureCause(lease) === 'probably out of disk')
+    facts.push(['Fix', 'Submit it again with --disk, or a larger one.']);
   facts.push(...outputFacts(task, spec, bucket), ...keptFacts(options.kept));
   const progress = lease?.progress ?? lease?.checkpoint?.progress ?? null;
   if (progress !== null && task.state !== 'done') facts.push(['Progress', showPercent(progress)]);

@@ -11,6 +11,8 @@ const CAUSES: readonly (readonly [line: RegExp, name: string])[] = [
   [/^the data has .*, but the disk of the node has room for .*/, 'out of disk'],
   [/^The task was ended by the signal (SIG\w+)\.$/, '$1'],
   [/^Exit code \d+ usually means that the signal (SIG\w+) ended the task\.$/, 'probably $1'],
+  // This line is the program's own, which may have freed the space again before the agent looked.
+  [/.*no space left on device.*/i, 'probably out of disk'],
 ];
 /** A note about the checkpoint can follow the cause. */
 const LAST_LINES = 2;

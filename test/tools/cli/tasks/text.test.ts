@@ -295,6 +295,15 @@ it('shows why checkpoints fail while a task runs', async () => {
   }
 });
 
+it('names --disk if the log of a failed task ends with a full disk', async () => {
+  const queue = new FakeQueue();
+  const spec = specOf('a');
+  const tail = 'OSError: [Errno 28] No space left on device\n';
+  for (const _ of queue.archive(spec, leaseOf(spec, 'failed', { tail })));
+  const text = showText(await viewOf(queue, 'a'), spec, { usd: 0, without: null }, NOW_MS, plain, queue.bucket);
+  expect(text).toMatch(/Fix +Submit it again with --disk/);
+});
+
 it('names the programs that got SIGUSR1', async () => {
   const queue = new FakeQueue();
   const spec = specOf('a');
