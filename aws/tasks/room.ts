@@ -142,24 +142,38 @@ export function misfit(task: TaskSpec, room: Room, cluster: string): string | nu
   }
   const request = taskNeed(task);
   const { gpus } = request;
+  const lacksDevices = room.devices?.every((sizes) => assignDevices(request, idleDevices(sizes)) === null) === true;
   if (gpuMemoryMiB > room.gpuMemoryMiB || (gpus > 0 && room.gpuMemoryMiB === 0)) {
     const needs = gpuMemoryMiB > 0 ? `${showMiB(gpuMemoryMiB)} of GPU memory` : `${gpus} GPU${gpus > 1 ? 's' : ''}`;
     const has = room.gpuMemoryMiB === 0 ? 'no GPU for tasks' : `${showMiB(room.gpuMemoryMiB)} of it`;
     const wayOut =
       room.gpuMemoryMiB === 0
         ? 'Submit it to a cluster with GPUs, or deploy this one with GPU types in capacity.instanceTypes, and with gpuMemory in Workload.tasks.'
-        : 'Request less, or deploy the cluster with larger GPUs, and raise gpuMemory of Workload.tasks.';
+        : gpuMemoryAdvice(task, offered, lacksDevices);
     return `needs ${needs}, but a node of "${cluster}" has ${has}. ${wayOut}`;
   }
   if (room.gpus !== null && gpus > room.gpus) {
     return `needs ${gpus} GPUs, but a node of "${cluster}" has at most ${room.gpus}. Request fewer, or add larger types to capacity.instanceTypes.`;
   }
-  if (room.devices?.every((sizes) => assignDevices(request, idleDevices(sizes)) === null)) {
+  if (room.devices !== undefined && lacksDevices) {
     const largest = showMiB(Math.max(...room.devices.flat()));
     const on = gpus === 0 ? '' : ` on ${countText(gpus, 'GPU')}`;
     return `needs ${showMiB(gpuMemoryMiB)} of GPU memory${on}, but no node of "${cluster}" has such GPUs. The largest one has ${largest}.`;
   }
   return room.allowed === undefined ? null : whyNoType(task, room.allowed, cluster);
+}
+
+/**
+ * With several models, `gpuMemory` of the workload is that of the smallest one, so raising it would overbook those nodes.
+ * It does not limit a task that takes whole devices.
+ */
+function gpuMemoryAdvice({ gpuModels }: TaskSpec, offered: Launchable, lacksDevices: boolean): string {
+  if (lacksDevices || (gpuModels === undefined && offered.gpuModels.length < 2)) {
+    return 'Request less, or deploy the cluster with larger GPUs, and raise gpuMemory of Workload.tasks.';
+  }
+  const model =
+    gpuModels === undefined ? `, and name a large enough model in --gpus (${offered.gpuModels.join(', ')})` : '';
+  return `That limit is for tasks that share GPUs. Leave out --gpu-memory${model}: the task then gets whole GPUs, with all their memory.`;
 }
 
 /** Formats two different amounts so that they also look different. */

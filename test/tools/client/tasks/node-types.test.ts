@@ -41,11 +41,19 @@ const SMALL = { types: ['m7g.large'] };
 const LAB = { types: ['m7g.large', 'r7g.8xlarge'] };
 const GPUS = { types: ['g5.12xlarge', 'g5.16xlarge'], tasks: { gpuMemoryMiB: 90_000 } };
 const MODELS = { types: ['r7i.8xlarge', 'g5.12xlarge', 'g6.xlarge'], tasks: { gpuMemoryMiB: 20_000 } };
+const L40S = { types: ['g4dn.xlarge', 'g6e.xlarge'], tasks: { gpuMemoryMiB: 15_360 } };
 const DISK = { ...SMALL, maxTaskDiskGiB: 500 };
 const UNKNOWN = { types: ['m7g.large', 'future.huge'] };
 const size = (DefaultVCpus: number, SizeInMiB = 8_192) => ({ VCpuInfo: { DefaultVCpus }, MemoryInfo: { SizeInMiB } });
+const withGpu = (SizeInMiB: number) => ({ ...size(4), GpuInfo: { Gpus: [{ Count: 1, MemoryInfo: { SizeInMiB } }] } });
 
 it.each<[object, Cluster, string]>([
+  [{ gpus: 'L40S:1', gpuMemory: '40GiB' }, L40S, 'Leave out --gpu-memory: the task then gets whole GPUs'],
+  [{ gpus: 'L40S:1' }, L40S, 'it fits'],
+  [{ gpuMemory: '40GiB' }, L40S, 'Leave out --gpu-memory, and name a large enough model in --gpus ('],
+  [{ gpus: 'L40S:1', gpuMemory: '40GiB' }, { ...L40S, described: [withGpu(45_776)] }, 'Leave out --gpu-memory:'],
+  [{ gpus: 'L40S:1', gpuMemory: '80GiB' }, { ...L40S, described: [withGpu(45_776)] }, 'with larger GPUs'],
+  [{ gpuMemory: '100GiB' }, GPUS, 'with larger GPUs, and raise gpuMemory'],
   [{ gpus: 'l4:1' }, MODELS, 'it fits'],
   [{ gpus: 'L4,L40S:1' }, MODELS, 'it fits'],
   [{ gpus: 'L40S:1' }, MODELS, 'names the GPU model L40S, but "lab" has only A10G, L4. Name one of these'],
