@@ -3,6 +3,13 @@
 /** Only this many characters of a name are compared. */
 const MAX_LENGTH = 64;
 
+/** SkyPilot's names, with ours. They are too far apart for the edit distance. */
+export const FOREIGN_NAMES: ReadonlyMap<string, string> = new Map([
+  ['accelerators', 'gpus'],
+  ['disk_size', 'disk'],
+  ['disk-size', 'disk'],
+]);
+
 /** Returns at most three of `names` that are similar to `wanted`, the closest first. */
 export function nearest(wanted: string, names: readonly string[]): string[] {
   const most = Math.max(1, Math.floor(Math.max(wanted.length, 3) / 3));

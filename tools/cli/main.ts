@@ -1,6 +1,6 @@
 import { type Argument, Command, CommanderError } from 'commander';
 import { messageOf } from '../../core/text/error-message.js';
-import { suggestion } from '../../core/text/nearest.js';
+import { FOREIGN_NAMES, suggestion } from '../../core/text/nearest.js';
 import { printable } from '../../core/text/printable.js';
 import { UserError } from '../../core/text/user-error.js';
 import { packagePath } from '../client/own-files.js';
@@ -87,11 +87,18 @@ export async function programFor(wanted: string | null): Promise<Command> {
     command.exitOverride().copyInheritedSettings(program);
     for (const one of [command, ...command.commands]) one.helpOption('-h, --help', 'Print this help.');
     // The parser takes `--region` for a typo of the program's `--version` if a command has no such flag.
-    const own = (text: string): string => text.replace('\n(Did you mean --version?)', '');
+    const own = (text: string): string => withOwnFlag(text.replace('\n(Did you mean --version?)', ''), command);
     const help = `synkti help ${command.name()}`;
     command.configureOutput({ outputError: (text, write) => write(complaint(own(text), help)) });
   }
   return program;
+}
+
+/** Points from the flag of another tool to ours, if the command has it. */
+function withOwnFlag(text: string, { options }: Command): string {
+  const [, name = ''] = /unknown option '--([\w-]+)/.exec(text) ?? [];
+  const flag = options.find(({ long }) => long === `--${FOREIGN_NAMES.get(name)}`)?.long;
+  return flag === undefined ? text : `${text.split('\n')[0]}\n(Did you mean ${flag}?)\n`;
 }
 
 /** `-v` is not an option of the program, because the parser would also accept it after each command. */

@@ -33,10 +33,25 @@ export function readDiskGiB(field: Field): number {
   return gib;
 }
 
+/**
+ * Turns SkyPilot's `L4:1,A10G:1` and `{L4:1,A10G:1}` into `L4,A10G:1`. A task has one count, so different counts remain,
+ * and are refused.
+ */
+function withOneCount(text: string): string {
+  const list = text
+    .trim()
+    .replace(/^\{(.*)\}$/, '$1')
+    .trim();
+  const entries = list.split(',').map((entry) => /^([^:]+): ?(\d+)$/.exec(entry.trim()));
+  const count = entries[0]?.[2];
+  if (count === undefined || entries.some((entry) => entry?.[2] !== count)) return list;
+  return `${entries.map((entry) => entry?.[1])}:${count}`;
+}
+
 /** Turns `gpus` in the form of the flag, such as `A10G,L4:2`, into the two keys of a task file. */
 export function withGpuModels(task: object): object {
   if (!isObject(task) || typeof task.gpus !== 'string') return task;
-  const [, names, count] = /^([a-z][^:]*)(?::(\d{1,9}))?$/i.exec(task.gpus.trim()) ?? [];
+  const [, names, count] = /^([a-z][^:]*)(?::(\d{1,9}))?$/i.exec(withOneCount(task.gpus)) ?? [];
   const isKnown = names?.split(/, ?/).every((name) => knownGpuModel(name) !== undefined) === true;
   if (count === undefined && !isKnown) {
     if (!/:|^[a-z]+\d/i.test(task.gpus)) return task;

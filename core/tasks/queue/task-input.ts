@@ -3,7 +3,7 @@
 import { Field, optional, Problem, type ReadBy, type Readers } from '../../spec/field.js';
 import { parseSecret, SECRET_FORM, VARIABLE } from '../../spec/secrets.js';
 import { show } from '../../text/format.js';
-import { nearest } from '../../text/nearest.js';
+import { FOREIGN_NAMES, nearest } from '../../text/nearest.js';
 import type { WallMs } from '../../time.js';
 import { MINUTE_MS, SECOND_MS } from '../../units.js';
 import { isLocalPath } from './data-urls.js';
@@ -215,7 +215,7 @@ export function rejectUnknownKeys(field: Field, readers: Readers): void {
   const validKeys = Object.keys(readers);
   const unknown = field.keys.find((key) => !validKeys.includes(key));
   if (unknown === undefined) return;
-  const [suggestion] = nearest(unknown, validKeys);
+  const [suggestion] = nearest(FOREIGN_NAMES.get(unknown) ?? unknown, validKeys);
   const hint = suggestion === undefined ? `valid keys are ${validKeys.join(', ')}.` : `did you mean "${suggestion}"?`;
   // The path starts with a dot, because the task's own field has an empty name.
   const path = `${field.name}.${unknown}`.slice(1);

@@ -71,6 +71,7 @@ it('knows which versions of Node.js are too old', () => {
 describe('the command line reports one sentence and exits with code 2 for', () => {
   it.each<[string, readonly string[], string]>([
     ['an unknown flag', ['rehearse', '--sed', '1'], "unknown option '--sed'\n(Did you mean --seed?)"],
+    ['a flag of SkyPilot', ['submit', '--disk-size', '500'], "unknown option '--disk-size'\n(Did you mean --disk?)"],
     ['an unknown command', ['rehears'], "unknown command 'rehears'\n(Did you mean rehearse?)"],
     ['a command like no other', ['frobnicate'], "unknown command 'frobnicate'; see: synkti help\n"],
     ['help of a mistyped command', ['help', 'statsu'], 'Unknown command "statsu". Did you mean "status"?'],

@@ -21,6 +21,8 @@ it.each<[object, number | undefined, string[] | undefined]>([
   [{ gpus: '2' }, 2, undefined],
   [{ gpus: 'l4:1' }, 1, ['L4']],
   [{ gpus: 'A10G,l4, L40s,L4:4' }, 4, ['A10G', 'L4', 'L40S']],
+  [{ gpus: 'L4:1,A10G:1' }, 1, ['L4', 'A10G']],
+  [{ gpus: '{L4:2, a10g:2}' }, 2, ['L4', 'A10G']],
   [{ gpus: 't4g' }, 1, ['T4g']],
   [{ gpus: 'rtx pro server 6000:2' }, 2, ['RTX PRO Server 6000']],
   [{ gpus: 2, gpuModels: ['h100'] }, 2, ['H100']],
@@ -42,7 +44,10 @@ it.each([
 });
 
 it.each<[object, string]>([
-  [{ gpus: 'L4:1,T4:1' }, '"gpus" must be a number, or models and a number, such as "L4:1"'],
+  [{ gpus: 'L4:1,T4:2' }, '"gpus" must be a number, or models and a number, such as "L4:1"'],
+  [{ gpus: '{L4:2,T4}' }, '"gpus" must be a number, or models and a number'],
+  [{ accelerators: 'L4:1' }, 'did you mean "gpus"?'],
+  [{ disk_size: 500 }, 'did you mean "disk"?'],
   [{ gpus: 'L4:0.5' }, '"gpus" must be a number, or models and a number'],
   [{ gpus: 'L44' }, '"gpus" must be a number, or models and a number'],
   [{ gpus: 'L4:0' }, 'names GPU models, but "gpus" is 0'],
