@@ -19,9 +19,10 @@ interface Facts {
   readonly last?: LastUpload;
   readonly cost?: SaveCost;
   readonly state?: 'running' | 'done';
+  readonly diskGiB?: number;
 }
 
-async function warningOf(bytes: number, { throughput, type = {}, last, cost, state = 'running' }: Facts = {}) {
+async function warningOf(bytes: number, { throughput, type = {}, last, cost, state = 'running', diskGiB }: Facts = {}) {
   async function send(command: unknown) {
     if (command instanceof DescribeInstanceTypesCommand) return { InstanceTypes: [type] };
     if (throughput === null) throw new Error('UnauthorizedOperation');
@@ -32,14 +33,18 @@ async function warningOf(bytes: number, { throughput, type = {}, last, cost, sta
     last !== undefined && key === 'tasks/checkpoints/a.1/1/last-upload'
       ? { body: JSON.stringify(last), etag: '' }
       : null;
+  const rootVolume = { sizeGiB: 30, iops: 3_000, throughput: 125, maxThroughput: 1_000 };
   const place = {
     session: { client: async () => ({ send }) as unknown as EC2Client },
-    spec: { launch: { templateId: 'lt-1', templateVersion: 1, pools: [] } } as unknown as Spec,
+    spec: {
+      launch: { templateId: 'lt-1', templateVersion: 1, pools: [{ instanceType: 'm6i.4xlarge' }], rootVolume },
+    } as unknown as Spec,
   };
   const checkpoint = { fencingToken: 1, seq: 1, manifest: 'tasks/checkpoints/a.1/1/1.json', progress: null, doneMs: 1 };
   const lease = { ...leaseOf(specOf('a'), 'held'), checkpoint: { ...checkpoint, bytes, ...(cost && { cost }) } };
   const lastSave = await readLastSave({ get } as Parameters<typeof readLastSave>[0], { state, lease }, null);
-  return readNoticeWarning(place, { state, lease }, null, lastSave);
+  const task = diskGiB === undefined ? null : { ...specOf('a'), diskGiB };
+  return readNoticeWarning(place, { state, lease: { ...lease, attempts: [] } }, task, lastSave);
 }
 
 describe('the warning about a checkpoint that is too large for a notice', () => {
@@ -50,6 +55,13 @@ describe('the warning about a checkpoint that is too large for a notice', () => 
     ]);
     expect(await warningOf(40 * GIB, { throughput: 410 })).toBeNull();
     expect(await warningOf(40 * GIB, { state: 'done' })).toBeNull();
+  });
+
+  it('uses the faster volume of a task that reserves disk, instead of that of the launch template', async () => {
+    expect(await warningOf(40 * GIB, { throughput: 125 })).not.toBeNull();
+    expect(await warningOf(40 * GIB, { throughput: 125, diskGiB: 200 })).toBeNull();
+    const warning = await warningOf(90 * GIB, { throughput: null, diskGiB: 200 });
+    expect(warning?.limits[0]?.text).toContain('The root volume (512 MiB/s) allows 50 GiB.');
   });
 
   it('names all limits of the instance type, the lowest one first', async () => {
