@@ -25,6 +25,7 @@ export function statusJson(view: ClusterView, suggest = (text: string): string =
     spot: view.spot,
     onDemand: view.onDemand,
     spotUsdPerHour: Number(view.spotUsdPerHour.toFixed(6)),
+    ...(view.spotVolumesUsdPerHour > 0 && { spotVolumesUsdPerHour: Number(view.spotVolumesUsdPerHour.toFixed(6)) }),
     slots: view.slots.map(({ slot, state, nodes, hint, emptySinceMs }) => ({
       slot,
       state,
@@ -58,7 +59,7 @@ function releaseJson({ release }: ClusterView) {
 export const scalingJson = ({ scaling, sizeChange }: Spec, load: readonly MeasuredLoad[]) =>
   scaling === undefined ? {} : { scaling: { ...scaling, measured: load, lastChange: sizeChange ?? null } };
 
-function nodeJson({ node, condition, health, ageMs, usdPerHour, old }: NodeRow) {
+function nodeJson({ node, condition, health, ageMs, usdPerHour, volumeUsdPerHour, old }: NodeRow) {
   const { instanceId, slotLaunch, instanceType, zone, lifecycle, privateIp, launchTimeMs, templateVersion } = node;
   return {
     instanceId,
@@ -74,6 +75,7 @@ function nodeJson({ node, condition, health, ageMs, usdPerHour, old }: NodeRow) 
     old,
     ...(node.context == null ? {} : { contextLength: node.context.tokens }),
     usdPerHour,
+    ...(volumeUsdPerHour !== undefined && { volumeUsdPerHour: Number(volumeUsdPerHour.toFixed(6)) }),
     health: health.map(({ arn, state, reason }) => ({ targetGroupArn: arn, state: state ?? 'not-registered', reason })),
   };
 }

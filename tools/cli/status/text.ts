@@ -9,7 +9,15 @@ import { type Diagnosis, diagnose, diagnosisText } from '../../client/view/diagn
 import { trialLog } from '../../client/view/release-issues.js';
 import { rolloutText } from '../../client/view/rollout.js';
 import { versionLines } from '../../client/view/versions.js';
-import type { ClusterView, Level, NodeCondition, NodeRow, PoolRow, SlotRow } from '../../client/view/view.js';
+import {
+  type ClusterView,
+  type Level,
+  type NodeCondition,
+  type NodeRow,
+  type PoolRow,
+  priceWithVolume,
+  type SlotRow,
+} from '../../client/view/view.js';
 import type { Colors } from '../flags.js';
 import { type Column, paragraphs, tableLines } from '../table.js';
 
@@ -69,7 +77,8 @@ function headLines(view: ClusterView, { colors, endpoint, width }: StatusOptions
   const total = countText(spec.desired, 'slot');
   const count = isKnown ? `${serving} of ${total} serve` : `${total}, health unknown`;
   const tone = serving === spec.desired && isKnown ? colors.green : serving === 0 ? colors.red : colors.yellow;
-  const price = view.spotUsdPerHour > 0 ? `, ${usdText(view.spotUsdPerHour)}/h` : '';
+  const usd = view.spotUsdPerHour + view.spotVolumesUsdPerHour;
+  const price = usd > 0 ? `, ${usdText(usd)}/h${view.spotVolumesUsdPerHour > 0 ? ' with volumes' : ''}` : '';
   const facts = [
     `${view.spot} spot${price}`,
     `${view.onDemand} on-demand`,
@@ -158,7 +167,7 @@ function nodeColumns(view: ClusterView, colors: Colors): Column<Line>[] {
     {
       head: 'USD/H',
       from: 90,
-      value: ({ row }) => (row?.usdPerHour == null ? '' : row.usdPerHour.toFixed(4)),
+      value: ({ row }) => (row && priceWithVolume(row))?.toFixed(4) ?? '',
       right: true,
     },
     { head: 'TEMPLATE', from: 104, value: ({ row }) => String(row?.node.templateVersion ?? ''), right: true },

@@ -1,5 +1,6 @@
 /** Builds the view of a cluster from the responses of AWS. Pure. */
 
+import { volumeUsdPerHour } from '../../../core/billing.js';
 import { isMachineCurrent } from '../../../core/release/drift.js';
 import { releaseState } from '../../../core/release/record.js';
 import { describeRollout, isRestored } from '../../../core/release/rollout.js';
@@ -7,6 +8,7 @@ import { addedSubnets } from '../../../core/release/subnets.js';
 import { measuredLoad } from '../../../core/scaling/measured.js';
 import { inSlot, isHolder, isLiveNode, reportsFailure } from '../../../core/slots/nodes.js';
 import { findFailedZones } from '../../../core/slots/pool-facts.js';
+import { volumeFor } from '../../../core/slots/volume.js';
 import { workloadsDigest } from '../../../core/spec/revision.js';
 import { type Spec, slotsOf } from '../../../core/spec/spec.js';
 import { wallMs } from '../../../core/time.js';
@@ -48,6 +50,10 @@ export function viewOf(spec: Spec, region: string, answers: Answers): ClusterVie
     spot: live.filter(({ node }) => node.lifecycle === 'spot').length,
     onDemand: live.filter(({ node }) => node.lifecycle === 'on-demand').length,
     spotUsdPerHour: live.reduce((sum, { usdPerHour }) => sum + (usdPerHour ?? 0), 0),
+    spotVolumesUsdPerHour: live.reduce(
+      (sum, row) => sum + (row.usdPerHour === null ? 0 : (row.volumeUsdPerHour ?? 0)),
+      0,
+    ),
     ended: answers.nodes.filter(gone).sort((a, b) => endOf(b) - endOf(a) || (a.instanceId < b.instanceId ? -1 : 1)),
     load: measuredLoad(answers.nodes),
     refusals: answers.refusals,
@@ -96,12 +102,14 @@ function rowOf(
     const check = target?.failedCheck === undefined ? {} : { failedCheck: target.failedCheck };
     return [{ arn, state: target?.state ?? null, reason: target?.reason ?? null, isHealthy, ...check }];
   });
+  const volume = volumeFor(spec.launch, node.instanceType, node.diskGiB ?? 0);
   return {
     node,
     condition: conditionOf(node, health),
     health,
     ageMs: Math.max(0, answers.atMs - node.launchTimeMs),
     usdPerHour: node.lifecycle === 'spot' ? (prices.get(poolName(node.instanceType, node.zone)) ?? null) : null,
+    ...(volume && { volumeUsdPerHour: volumeUsdPerHour(volume) }),
     old: isOld(node, spec, answers),
   };
 }

@@ -33,9 +33,15 @@ export interface NodeRow {
   readonly ageMs: number;
   /** Spot price of its pool. Null: on-demand or unknown. */
   readonly usdPerHour: number | null;
+  /** The price of a volume with room for `--disk`. It is absent if the node has the usual volume. */
+  readonly volumeUsdPerHour?: number;
   /** A rolling update will replace the node, because its launch template or its workloads differ. Null: unknown. */
   readonly old: boolean | null;
 }
+
+/** A volume for `--disk` can cost more than its instance, so the price that users see includes it. */
+export const priceWithVolume = ({ usdPerHour, volumeUsdPerHour = 0 }: NodeRow): number | null =>
+  usdPerHour === null ? null : usdPerHour + volumeUsdPerHour;
 
 /** True if the first node is in the slot of the second one, and of a later generation. */
 export const isReplacement = (next: SlotGeneration | null, last: SlotGeneration | null): boolean =>
@@ -236,6 +242,8 @@ export interface ClusterView {
   readonly onDemand: number;
   /** Sum over the spot nodes whose price is known. */
   readonly spotUsdPerHour: number;
+  /** The price of the volumes that those nodes have for `--disk`. */
+  readonly spotVolumesUsdPerHour: number;
   /** Terminated nodes that EC2 still shows (for about one hour), newest first. */
   readonly ended: readonly OpsNode[];
   readonly refusals?: Answers['refusals'];

@@ -10,7 +10,14 @@ import { countText, elapsedText, timeText, usdText } from '../../../../core/text
 import { MINUTE_MS } from '../../../../core/units.js';
 import { completeCommands, type Selection } from '../../suggestions.js';
 import { diagnose, diagnosisText } from '../../view/diagnosis.js';
-import type { ClusterView, NodeCondition, NodeRow, PoolRow, WorkloadRow } from '../../view/view.js';
+import {
+  type ClusterView,
+  type NodeCondition,
+  type NodeRow,
+  type PoolRow,
+  priceWithVolume,
+  type WorkloadRow,
+} from '../../view/view.js';
 import {
   type AxisCard,
   axisOf,
@@ -146,7 +153,9 @@ const SPECIAL_WORDS: Readonly<Partial<Record<Condition, string>>> = {
 };
 
 function nodeCard(row: NodeRow, condition: Condition, { spec }: ClusterView, gossip: GossipText | null): NodeCard {
-  const { node, health, old, usdPerHour } = row;
+  const { node, health, old } = row;
+  const usdPerHour = priceWithVolume(row);
+  const withVolume = row.volumeUsdPerHour === undefined ? '' : ' with its volume';
   const { slotLaunch, instanceId, zone, instanceType, lifecycle } = node;
   const { atRisk = false, agentHangs = false, isDisconnected = false, deadlineMs = null } = node.hidden ?? {};
   const cutOff = isDisconnected || gossip?.partitioned === true;
@@ -174,7 +183,7 @@ function nodeCard(row: NodeRow, condition: Condition, { spec }: ClusterView, gos
     requests: null,
     facts: [
       ['launched', `${timeText(node.launchTimeMs)} UTC`],
-      ...(usdPerHour === null ? [] : [['price', `${usdText(usdPerHour)}/h`] as const]),
+      ...(usdPerHour === null ? [] : [['price', `${usdText(usdPerHour)}/h${withVolume}`] as const]),
       ...(node.templateVersion === null
         ? []
         : [
@@ -255,10 +264,11 @@ function headOf({ view, tasks, everyMs, trouble, endpoint, flags }: PageState): 
 const MAX_FIGURES = 5;
 
 function figuresOf(view: ClusterView, tasksShown: boolean): FigureCard[] {
-  const { spotUsdPerHour, spec } = view;
+  const { spotUsdPerHour, spotVolumesUsdPerHour, spec } = view;
   // Tasks have a separate card.
   const workloads = view.workloads.filter(({ kind }) => kind !== 'tasks' || !tasksShown);
-  const cost = { name: 'spot', value: `${usdText(spotUsdPerHour)}/h`, note: '', bad: false };
+  const note = spotVolumesUsdPerHour > 0 ? 'with volumes' : '';
+  const cost = { name: 'spot', value: `${usdText(spotUsdPerHour + spotVolumesUsdPerHour)}/h`, note, bad: false };
   return [...scalingFigures(view), ...(spotUsdPerHour > 0 ? [cost] : []), ...workloads.flatMap(workloadFigure)]
     .slice(0, MAX_FIGURES)
     .concat({ name: 'template', value: String(spec.launch.templateVersion), note: `spec ${spec.version}`, bad: false });
