@@ -3,7 +3,7 @@ import { runsOnlyTasks } from '../spec/spec.js';
 import { hasImmovableTasks, type LiveNode, priceToKeep, type SlotBin } from './layout.js';
 import type { Catalog } from './node-sizes.js';
 import { fitInOne, smallerSizes } from './oversized.js';
-import { billOf, billOfAll, type Item, largestFirst } from './packing.js';
+import { type Item, largestFirst } from './packing.js';
 import { withoutFollowers } from './short-tasks.js';
 import { type Draft, since } from './sizer-draft.js';
 import { isCheaperElsewhere } from './sizer-removal.js';
@@ -91,19 +91,4 @@ export function letShortTasksTakeTurns({ view, slots, closed, change }: Draft): 
   if (!view.catalog.isMixed) return;
   const planned = slots.flatMap((slot) => (closed.has(slot) ? [] : slot.bin.items));
   change.unplaced = withoutFollowers(change.unplaced, planned, view.demand.waiting.length);
-}
-
-/** This exceeds the share below which a slot is closed, so that a slot does not close and open in turn. */
-const WORTH_OPENING = 0.85;
-
-/** Opens the closed slots that waiting tasks would use well. They would otherwise get new nodes beside empty room. */
-export function reopenClosedSlots({ closed, change, packers }: Draft): void {
-  for (const slot of [...closed]) {
-    const trial = slot.bin.copy();
-    const isUsed = trial.fill(change.unplaced).length < change.unplaced.length;
-    const leastBill = WORTH_OPENING * billOf({ price: priceToKeep(slot) });
-    if (!isUsed || billOfAll(packers.all.pack(largestFirst(trial.items)).bins) < leastBill) continue;
-    closed.delete(slot);
-    change.unplaced = slot.bin.fill(change.unplaced);
-  }
 }

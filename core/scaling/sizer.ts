@@ -15,7 +15,6 @@ import {
   letShortTasksTakeTurns,
   needsExemption,
   postponeIdleReplacements,
-  reopenClosedSlots,
 } from './sizer-placement.js';
 import { findUnneededSlots, giveUpUnneededSlots, shrinkToLimits } from './sizer-removal.js';
 import { numberSlots, type SlotPlan } from './slot-plan.js';
@@ -34,7 +33,6 @@ const PASSES: readonly ((draft: Draft) => void)[] = [
   // Room that is paid for is used first. Otherwise a node would look unneeded while a task waits for it.
   fillPresentSlots,
   letShortTasksTakeTurns,
-  reopenClosedSlots,
   // Slots go before others come, because the new ones need their share of the limits, and take their tasks.
   findUnneededSlots,
   giveUpUnneededSlots,

@@ -248,13 +248,11 @@ describe('a node', () => {
     expect(cluster.after(3 * IDLE_MS)).toEqual(['c6i.large']);
   });
 
-  it('is closed while tasks without checkpoints run, and opens again for a task that uses it well', () => {
+  it('is closed while tasks without checkpoints run, and leaves new tasks to other nodes', () => {
     const cluster = new Cluster().with('c6i.8xlarge').run(0, need(1, 1), false);
     expect(cluster.after(3 * IDLE_MS)).toEqual(['c6i.8xlarge']);
     expect(planFor([need(1, 1)], cluster)).toEqual(['c6i.8xlarge', 'c6i.large']);
     expect(cluster.spec.closedSlots).toEqual([0]);
-    expect(planFor([need(30, 1)], cluster)).toEqual(['c6i.8xlarge', 'c6i.large']);
-    expect(cluster.spec.closedSlots).toBeUndefined();
   });
 
   it('gets a replacement that holds its tasks, also if it is larger than its slot asked for', () => {
