@@ -41,8 +41,8 @@ export interface SizeRecord {
   readonly waivedSlots?: readonly number[];
   /** The nodes that stay only for a task, so that `synkti status` can name it. */
   readonly keptNodes?: readonly KeptNode[];
-  /** Since when slots have been unneeded, for the next deciding node. */
-  readonly unneeded?: readonly { readonly sinceMs: WallMs; readonly slots: readonly number[] }[];
+  /** Release 0.5.0 records idle times here. A plan removes them, because that release would act on outdated ones. */
+  readonly unneeded?: unknown;
   /** The limit that keeps the cluster from adding a node for a waiting task or for its minimum, if there is one. */
   readonly limitedBy?: SizeLimit;
   /** True if the slots may be fewer than the minimum while `totalVCpuMax` is that limit. */
@@ -89,7 +89,6 @@ function sizeOf(field: Field): SizeRecord {
   const postponedSlots = field.at('postponedSlots');
   const waivedSlots = field.at('waivedSlots');
   const keptNodes = field.at('keptNodes');
-  const unneeded = field.at('unneeded');
   const limitedBy = field.at('limitedBy');
   const refused = field.at('refused');
   const criuFailure = field.at('criuFailure');
@@ -103,7 +102,6 @@ function sizeOf(field: Field): SizeRecord {
     ...(!postponedSlots.absent && { postponedSlots: slotNumbers(postponedSlots) }),
     ...(!waivedSlots.absent && { waivedSlots: slotNumbers(waivedSlots) }),
     ...(!keptNodes.absent && { keptNodes: keptNodes.list(0, MAX_SLOTS).map((one) => one.fields(KEPT_NODE)) }),
-    ...(!unneeded.absent && { unneeded: unneeded.list(0, MAX_SLOTS).map((one) => one.fields(UNNEEDED)) }),
     ...(!limitedBy.absent && { limitedBy: limitedBy.text(/^\w{1,64}$/, 'the name of a limit') as SizeLimit }),
     ...(field.at('waivesMinimum').boolean(false) && { waivesMinimum: true }),
     ...(!refused.absent && { refused: refused.list(0, MAX_SLOTS).map((one) => one.fields(REFUSED_SIZE)) }),
@@ -146,7 +144,6 @@ const REFUSED_SIZE = {
   atMs: time,
 };
 const KEPT_NODE = { node: word, task: word };
-const UNNEEDED = { sinceMs: time, slots: slotNumbers };
 const CRIU_FAILURE = { revision: word, atMs: time };
 
 function slotSizes(field: Field): SlotSizes {

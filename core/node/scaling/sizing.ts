@@ -5,15 +5,11 @@ import { hasEarlierRules } from '../../gossip/rules.js';
 import type { TaskDemand } from '../../scaling/demand.js';
 import { catalogOf, scaledTasks, uniformCatalog } from '../../scaling/node-sizes.js';
 import { smallerThanNode } from '../../scaling/oversized.js';
-import type { SizeRecord } from '../../scaling/size.js';
 import { stepSizer } from '../../scaling/sizer.js';
-import type { Sizer } from '../../scaling/sizer-draft.js';
 import { sizerTerms } from '../../scaling/sizer-terms.js';
 import type { SlotPlan } from '../../scaling/slot-plan.js';
-import { slotsOf } from '../../spec/spec.js';
 import { criuFailureOf } from '../../tasks/suspend/failure.js';
 import type { WorkerRole } from '../../tasks/worker/port.js';
-import { after, type MonoMs, type WallMs } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { awsTimeMs } from '../aws-time.js';
 import { LONG_AGO, type Step } from '../step.js';
@@ -76,17 +72,9 @@ export function planForTasks(
   }));
   const emptySlots = terms.catalog.byType.size === 0 ? {} : { emptySlots: watchEmptySlots(state, live, step) };
   const view = { ...terms, ...emptySlots, spec, nodes, demand, demandSeenMs: seenMs, scalerSlots, removable };
-  // An earlier release copies the recorded times without updating them.
-  const sharesTimes = terms.catalog.isMixed && !hasEarlierRules(live);
-  const recorded = timesBySlot(sharesTimes ? scaling.record : null);
-  const adopted = [...recorded].map(
-    ([slot, sinceMs]) => [slot, after(step.nowMs, Math.min(0, sinceMs - wallMs))] as const,
-  );
-  scaling.sizer.unneededSince = new Map([...adopted, ...scaling.sizer.unneededSince]);
   const { waivesMinimum, ...sized } = stepSizer(scaling.sizer, view, step.nowMs);
-  const unneeded = sharesTimes ? groupByTime(scaling.sizer, slotsOf(sized), recorded, wallMs, step.nowMs) : [];
   const keptNodes = findKeptNodes(state, view, sized.closedSlots ?? [], step);
-  const slots = { ...sized, ...(keptNodes.length > 0 && { keptNodes }), ...(unneeded.length > 0 && { unneeded }) };
+  const slots = { ...sized, ...(keptNodes.length > 0 && { keptNodes }) };
   // Nodes of earlier releases always fill the minimum. They would launch again each node that drains for the limit.
   const plan = waivesMinimum === undefined || hasEarlierRules(live) ? slots : { ...slots, waivesMinimum };
   if (demand.withoutCriu === undefined) return plan;
@@ -98,27 +86,3 @@ const withoutEndedTasks = (demand: TaskDemand, { scaling }: ReadonlyState): Task
   ...demand,
   running: demand.running.filter(({ node }) => scaling.reports.get(node)?.running !== 0),
 });
-
-/** A pause between two tasks is not worth a write that every node must read. */
-const RECORDED_AFTER_MS = 45_000;
-
-const timesBySlot = (record: SizeRecord | null): Map<number, WallMs> =>
-  new Map(record?.unneeded?.flatMap(({ sinceMs, slots }) => slots.map((slot) => [slot, sinceMs] as const)));
-
-/** A time that is recorded stays as it is, so that the record changes only with the set of unneeded slots. */
-function groupByTime(
-  { unneededSince }: Sizer,
-  slots: ReadonlySet<number>,
-  recorded: ReadonlyMap<number, WallMs>,
-  wallMs: WallMs,
-  nowMs: MonoMs,
-): NonNullable<SizeRecord['unneeded']> {
-  const groups = new Map<WallMs, number[]>();
-  for (const slot of slots) {
-    const since = unneededSince.get(slot);
-    if (since === undefined || (!recorded.has(slot) && nowMs - since < RECORDED_AFTER_MS)) continue;
-    const sinceMs = recorded.get(slot) ?? (Math.round(wallMs + since - nowMs) as WallMs);
-    groups.set(sinceMs, [...(groups.get(sinceMs) ?? []), slot]);
-  }
-  return [...groups].map(([sinceMs, group]) => ({ sinceMs, slots: group }));
-}
