@@ -13,7 +13,7 @@ import { call, callAll, now, type Script } from '../script.js';
 import { failedBoots, inSlot, isBootOverdue, isHolder, isServing } from '../slots/nodes.js';
 import { CLAIM_TIMEOUT_MS } from '../slots/provisioning-state.js';
 import { type Spec, slotsOf } from '../spec/spec.js';
-import { launchable, namedTypes, whyNoLaunch, whyNoType } from '../tasks/node-types.js';
+import { hasLaunch, hasType, launchable, namedTypes } from '../tasks/node-types.js';
 import { expandOpenKey, parseArrayPart } from '../tasks/queue/arrays.js';
 import { LEASES, leaseKey, OPEN, parseArrayKey } from '../tasks/queue/keys.js';
 import { isApparentlyFree } from '../tasks/queue/leases.js';
@@ -61,9 +61,9 @@ export function hopelessIn(spec: Spec, wallMs: WallMs): (task: TaskSpec) => bool
   const offered = launchable(spec.launch);
   return (task) =>
     isUnfit(taskNeed(task)) ||
-    whyNoLaunch(task, offered, spec.cluster) !== null ||
+    !hasLaunch(task, offered) ||
     (isCriuBroken && task.suspend === true) ||
-    (types !== null && whyNoType(task, { types, ...limits }, spec.cluster) !== null);
+    (types !== null && !hasType(task, { types, ...limits }));
 }
 
 /** True if EC2 has lately refused every size that holds the task. */

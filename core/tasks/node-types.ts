@@ -79,15 +79,20 @@ export const launchable = ({ pools, maxTaskDiskGiB = 0 }: LaunchFacts): Launchab
   maxDiskGiB: maxTaskDiskGiB,
 });
 
-/** Explains why no launch has the task's disk or one of its GPU models, as the end of a sentence. Returns null if one has. */
-export function whyNoLaunch({ diskGiB = 0, gpuModels }: TaskSpec, offered: Launchable, cluster: string): string | null {
+/** True if a launch can have the task's disk and one of its GPU models. */
+export const hasLaunch = ({ diskGiB = 0, gpuModels }: TaskSpec, offered: Launchable): boolean =>
+  diskGiB <= offered.maxDiskGiB && (gpuModels?.some((model) => offered.gpuModels.includes(model)) ?? true);
+
+/** Explains why no launch suits the task, as the end of a sentence. Returns null if one does. */
+export function whyNoLaunch(task: TaskSpec, offered: Launchable, cluster: string): string | null {
+  if (hasLaunch(task, offered)) return null;
+  const { diskGiB = 0, gpuModels = [] } = task;
   const { maxDiskGiB } = offered;
   if (diskGiB > maxDiskGiB) {
     return maxDiskGiB === 0
       ? `reserves ${diskGiB} GiB of disk, but "${cluster}" has none to reserve. Deploy the cluster with capacity.maxTaskDisk, such as Size.gibibytes(${diskGiB}).`
       : `reserves ${diskGiB} GiB of disk, but capacity.maxTaskDisk of "${cluster}" is ${maxDiskGiB} GiB. Request less, or raise that limit and deploy the cluster.`;
   }
-  if (gpuModels === undefined || gpuModels.some((model) => offered.gpuModels.includes(model))) return null;
   return lackingModelsText(gpuModels, offered, cluster);
 }
 
@@ -104,10 +109,13 @@ export function gpusText({ work: { gpus = 0 }, gpuModels }: TaskSpec): string | 
   return `${gpus === 0 ? 'GPUs' : countText(gpus, 'GPU')} of the model ${gpuModels.join(' or ')}`;
 }
 
+export const hasType = (task: TaskSpec, allowed: AllowedTypes): boolean =>
+  withinLimit(typesHolding(task, allowed), allowed).length > 0;
+
 /** Explains why no type can run the task, as the end of a sentence. Returns null if one can. */
 export function whyNoType(task: TaskSpec, allowed: AllowedTypes, cluster: string): string | null {
+  if (hasType(task, allowed)) return null;
   const holding = typesHolding(task, allowed);
-  if (withinLimit(holding, allowed).length > 0) return null;
   if (holding.length > 0) {
     const least = Math.min(...holding.map(({ vCpus }) => vCpus));
     return `needs a node with ${least} vCPUs, but capacity.totalVCpuMax of "${cluster}" is ${allowed.totalVCpuMax}. Request less, or raise that limit and deploy the cluster.`;

@@ -20,7 +20,7 @@ export function pipeline(scope: Construct, vpc: ec2.IVpc, topic: sns.ITopic): Sy
     clusterName: 'pipeline',
     capacity: { min: 0, max: 5 },
     scaling: Scaling.queue({ tasksPerNode: 4 }),
-    workload: Workload.tasks({ python: '3.12', chunkedCheckpoints: true }),
+    workload: Workload.tasks({ python: '3.12' }),
   });
   const workdir = join(import.meta.dirname, 'training');
   const prepare = new SynktiSubmitTask(scope, 'Prepare', {

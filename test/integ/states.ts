@@ -210,6 +210,9 @@ await journey(async (user) => {
   const vpc = new ec2.Vpc(stack, 'Vpc', { availabilityZones: [`${REGION}a`, `${REGION}b`] });
   pipeline(stack, vpc, new sns.Topic(stack, 'Topic'));
   app.synth();
+  // The example has no chunks, because nodes of all releases must read its spec.
+  const kind = String.raw`\"kind\":\"tasks\"`;
+  user.edit('cdk.out/Pipe.template.json', [[kind, String.raw`${kind},\"chunkedCheckpoints\":true`]]);
   const port = await freePort();
   const env = { ...process.env, GATEWAY_PORT: String(port), BIND_HOST: '127.0.0.1', MINISTACK_HOST: '127.0.0.1' };
   const ministack = spawn('ministack', [], {

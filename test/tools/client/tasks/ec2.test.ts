@@ -98,6 +98,7 @@ describe('roomOf', () => {
       gpuMemoryMiB: 22_528,
       gpus: 3,
       allowed: { memoryMiB: null, types: Array(2).fill(expect.objectContaining({ vCpus: 2, memoryMiB: 8_192 })) },
+      launchable: { gpuModels: [], maxDiskGiB: 0 },
       processes: true,
       source: 'the largest of its 2 instance types',
     });
