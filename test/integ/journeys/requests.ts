@@ -54,7 +54,10 @@ async function readMachines({ environment }: User): Promise<Machine[]> {
   const credentials = { accessKeyId: AWS_ACCESS_KEY_ID, secretAccessKey: AWS_SECRET_ACCESS_KEY };
   const ec2 = new EC2Client({ region: AWS_REGION, endpoint: AWS_ENDPOINT_URL, credentials });
   const { Reservations = [] } = await ec2.send(new DescribeInstancesCommand({}));
-  const instances = Reservations.flatMap(({ Instances = [] }) => Instances);
+  // A drill refuses a node that EC2 still lists as pending.
+  const instances = Reservations.flatMap(({ Instances = [] }) => Instances).filter(
+    ({ State }) => State?.Name !== 'pending',
+  );
   const Filters = [{ Name: 'attachment.instance-id', Values: instances.map(({ InstanceId = '' }) => InstanceId) }];
   const { Volumes = [] } = await ec2.send(new DescribeVolumesCommand({ Filters }));
   ec2.destroy();
