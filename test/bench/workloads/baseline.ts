@@ -29,16 +29,20 @@ const MOVED: Readonly<Record<string, string>> = {
   'core/tasks/worker/drain/note.ts': 'core/tasks/worker/note.ts',
 };
 
+/** The hosts use these files only for requests that the release lacks and no recorded workload has, so they keep them. */
+const ADDED = new Set(['core/tasks/chunks/feature.ts', 'core/tasks/fit.ts']);
+
 const importsFrom = (folder: string): Plugin => ({
   name: 'release',
   setup({ onResolve }) {
     onResolve({ filter: /^\.\./ }, ({ importer, path }) => {
       const file = relative(ROOT, join(importer, '..', path)).replace(/\.js$/, '.ts');
       if (!HOSTS.test(relative(ROOT, importer)) || !PRODUCT.some((part) => file.startsWith(`${part}/`))) return null;
+      if (ADDED.has(file)) return null;
       const found = join(folder, MOVED[file] ?? file);
       return existsSync(found)
         ? { path: found }
-        : { errors: [{ text: `The release lacks ${file}. Add it to MOVED.` }] };
+        : { errors: [{ text: `The release lacks ${file}. Add it to MOVED or ADDED.` }] };
     });
   },
 });
