@@ -1,5 +1,5 @@
 import { type CloudWatchClient, DescribeAlarmsCommand } from '@aws-sdk/client-cloudwatch';
-import type { AlarmView } from '../core/cloud.js';
+import type { AlarmView } from '../core/cloud/calls.js';
 import { MAX_ALARMS } from '../core/spec/deployment.js';
 import { wallMs } from '../core/time.js';
 

@@ -1,4 +1,4 @@
-import type { CallOf, Calls, CloudResult } from '../core/cloud.js';
+import type { CallOf, Calls, CloudResult } from '../core/cloud/calls.js';
 import { classify } from './errors.js';
 
 /** The options of each SDK call. */

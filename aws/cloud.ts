@@ -7,7 +7,7 @@ import {
 } from '@aws-sdk/client-elastic-load-balancing-v2';
 import { GetParameterCommand, SSMClient } from '@aws-sdk/client-ssm';
 import { AssumeRoleCommand, STSClient } from '@aws-sdk/client-sts';
-import type { CallOf, CloudCalls, NodeCalls } from '../core/cloud.js';
+import type { CallOf, CloudCalls, NodeCalls } from '../core/cloud/calls.js';
 import { RELEASE_KEY } from '../core/release/record.js';
 import { countedSpec, withDeregistrationDelay } from '../core/spec/spec.js';
 import { MIB } from '../core/units.js';
@@ -28,7 +28,7 @@ const MAX_OBJECT_BYTES = 2 * MIB;
 export type Cloud = ReturnType<typeof createCloud>;
 
 /**
- * Makes the calls that core/cloud.ts defines.
+ * Makes the calls that core/cloud/calls.ts defines.
  *
  * @param helper name of the function that handles `requestNode`; null: there is none
  * @param deregistrationDelayMs completes each spec that lacks this value

@@ -23,9 +23,9 @@ import {
   type NodeView,
   type PoolError,
   type RootVolume,
-} from '../core/cloud.js';
+} from '../core/cloud/calls.js';
+import { readNodeTags, TAG } from '../core/cloud/tags.js';
 import { ALLOCATION_STRATEGY } from '../core/slots/launch.js';
-import { readNodeTags, TAG } from '../core/slots/tags.js';
 import { wallMs } from '../core/time.js';
 import { type Handlers, within } from './calls.js';
 import { type ClientConfig, clientOptions } from './client.js';

@@ -1,6 +1,6 @@
 /** Calls for the locks of singletons, in the cluster's bucket: see core/node/replicas/singleton-lock.ts. */
 import type { S3Client } from '@aws-sdk/client-s3';
-import { lockKey, type NodeCalls } from '../core/cloud.js';
+import { lockKey, type NodeCalls } from '../core/cloud/calls.js';
 import type { Handlers } from './calls.js';
 import { putText, readText } from './s3.js';
 

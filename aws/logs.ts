@@ -4,7 +4,7 @@ import {
   type InputLogEvent,
   PutLogEventsCommand,
 } from '@aws-sdk/client-cloudwatch-logs';
-import type { CloudError } from '../core/cloud.js';
+import type { CloudError } from '../core/cloud/calls.js';
 import { within } from './calls.js';
 import { type ClientConfig, clientOptions } from './client.js';
 

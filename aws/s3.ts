@@ -9,7 +9,7 @@ import {
   PutObjectCommand,
   S3Client,
 } from '@aws-sdk/client-s3';
-import type { CloudCalls, StoredText } from '../core/cloud.js';
+import type { CloudCalls, StoredText } from '../core/cloud/calls.js';
 import { FORMAT } from '../core/formats.js';
 import { RELEASE_KEY } from '../core/release/record.js';
 import { INSTANCE_SIZE, REFUSAL_CAUSE, SIZE_KEY } from '../core/scaling/size.js';

@@ -1,4 +1,4 @@
-import type { StoreCalls } from '../core/tasks/worker/port.js';
+import type { StoreCalls } from '../core/cloud/store-calls.js';
 import { MIB } from '../core/units.js';
 import { callerOf } from './calls.js';
 import type { ClientConfig } from './client.js';

@@ -10,7 +10,7 @@
  * 4. Increase a version only if older releases must not read the data. They then report it and continue without it.
  * 5. A task that older nodes would run wrongly names what it needs in `requires`: see tasks/queue/features.ts.
  * 6. All stored JSON is plain JSON, and hides no data from old readers. If one of them would reject a new field, the data
- *    gets an object of its own. core/legacy reads the forms that break this rule.
+ *    gets an object of its own. core/tasks/legacy reads the forms that break this rule.
  *
  * test/formats has samples of each release. It also runs the readers of older releases on the data of this one.
  */

@@ -8,7 +8,7 @@ import middy from '@middy/core';
 import { systemClock } from '../aws/clock.js';
 import { createFallbackCloud } from '../aws/fallback/cloud.js';
 import { limited, realPause, runScript, type ScriptParts } from '../aws/fallback/run.js';
-import type { CloudResult } from '../core/cloud.js';
+import type { CloudResult } from '../core/cloud/calls.js';
 import type { ClusterSnapshot } from '../core/fallback/action.js';
 import { type ClusterLocation, readClusterWithRetries } from '../core/fallback/cluster-snapshot.js';
 import { onBrokenInvariant } from '../core/invariant.js';

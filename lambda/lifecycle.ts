@@ -7,7 +7,6 @@
  */
 
 import { runScript } from '../aws/fallback/run.js';
-import { readTypeRequirements } from '../core/fallback/allowed-types.js';
 import { readClusterWithRetries } from '../core/fallback/cluster-snapshot.js';
 import {
   detectFailedLaunch,
@@ -33,6 +32,7 @@ import {
   selectTypes,
   succeeded,
 } from '../core/fallback/stack.js';
+import { readTypeRequirements } from '../core/sizes/allowed-types.js';
 import { specParameterName } from '../core/spec/spec.js';
 import { messageOf } from '../core/text/error-message.js';
 import { after, type Context, earliest, type MonoMs } from '../core/time.js';

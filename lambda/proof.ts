@@ -4,6 +4,7 @@
  * the next one continues. Once a stage has a result, the remaining stages just pass it on.
  */
 import { runScript } from '../aws/fallback/run.js';
+import { call } from '../core/cloud/script.js';
 import { awaitProof, isDeploying, ROLLED_BACK, UNTRIED } from '../core/fallback/proof-wait.js';
 import { withRetries } from '../core/fallback/retry.js';
 import { NOT_BAKED, unreadableAlarmsText } from '../core/fallback/rollout-wait.js';
@@ -17,7 +18,6 @@ import {
   type StackResponse,
   succeeded,
 } from '../core/fallback/stack.js';
-import { call } from '../core/script.js';
 import { after, type MonoMs } from '../core/time.js';
 import { SECOND_MS } from '../core/units.js';
 import { type HandlerParts, ownCluster } from './host.js';

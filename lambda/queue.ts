@@ -5,14 +5,14 @@
  */
 import { BatchProcessor, EventType, processPartialResponse } from '@aws-lambda-powertools/batch';
 import { runScript } from '../aws/fallback/run.js';
-import type { CloudError, CloudResult } from '../core/cloud.js';
+import type { CloudError, CloudResult } from '../core/cloud/calls.js';
+import { call, type Script } from '../core/cloud/script.js';
 import type { ClusterSnapshot } from '../core/fallback/action.js';
 import type { ActionOptions } from '../core/fallback/carry-out.js';
 import { type InstanceEvent, readEvent } from '../core/fallback/event.js';
 import type { FallbackResult } from '../core/fallback/functions.js';
 import { assess } from '../core/fallback/outcome.js';
 import { publishEvents } from '../core/fallback/publish.js';
-import { call, type Script } from '../core/script.js';
 import { after } from '../core/time.js';
 import { SECOND_MS } from '../core/units.js';
 import { ForeignInstances } from './foreign-instances.js';

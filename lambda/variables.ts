@@ -4,9 +4,9 @@
  */
 import { createHash } from 'node:crypto';
 import { runScript } from '../aws/fallback/run.js';
+import { call } from '../core/cloud/script.js';
 import { type RetryOptions, withRetries } from '../core/fallback/retry.js';
 import { failed, type StackRequest, type StackResponse, succeeded } from '../core/fallback/stack.js';
-import { call } from '../core/script.js';
 import { Field, parsed } from '../core/spec/field.js';
 import { parseVariables, variablesInProperty, variablesKey, variablesText } from '../core/spec/variables.js';
 import type { HandlerParts } from './host.js';

@@ -120,7 +120,7 @@ const OTHER_MAKERS: Readonly<Record<string, ec2.AcceleratorManufacturer>> = {
   trainium2: ec2.AcceleratorManufacturer.AWS,
 };
 
-/** The format that core/fallback/allowed-types.ts reads. A test compares the two. */
+/** The format that core/sizes/allowed-types.ts reads. A test compares the two. */
 export function requirementsJson(requirements: InstanceRequirements, architecture: ec2.InstanceArchitecture) {
   const { acceleratorCountMin: least, acceleratorCountMax: most } = requirements;
   const makers = makersOf(requirements);

@@ -8,8 +8,8 @@ import { readFileSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { gunzipSync } from 'node:zlib';
 import type { InstanceTypeInfo } from '@aws-sdk/client-ec2';
-import { gpuModelOf } from '../core/gpu-models.js';
-import { type InstanceSize, instanceSize } from '../core/scaling/instance-sizes.js';
+import { gpuModelOf } from '../core/hardware/gpu-models.js';
+import { type InstanceSize, instanceSize } from '../core/hardware/instance-sizes.js';
 
 const path = process.argv[2];
 if (path === undefined) {

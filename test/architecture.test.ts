@@ -18,11 +18,23 @@ describe('this project', () => {
     expect(violations(files)).toEqual([]);
   });
 
-  it('imports in one direction between the folders of agent/', () => {
+  it('imports in one direction between the folders of core/ and of agent/', () => {
     expect(upwardImports(files)).toEqual([]);
     const wrong = [sample('agent/base/a.ts', "import '../start/node.js';"), sample('agent/new/a.ts')];
     expect(upwardImports(wrong)).toEqual([
       expect.stringContaining('higher layer'),
+      expect.stringContaining('without a layer'),
+    ]);
+  });
+
+  it('would notice an import from a higher layer of core/, also of a type', () => {
+    const samples = [
+      sample('core/scaling/a.ts', "import type { TaskSpec } from '../tasks/queue/task.js';"),
+      sample('core/tasks/queue/a.ts', "import '../../scaling/demand.js';", "import '../worker/port.js';"),
+      sample('core/new/a.ts'),
+    ];
+    expect(upwardImports(samples)).toEqual([
+      expect.stringMatching(/^core.scaling.*higher layer/),
       expect.stringContaining('without a layer'),
     ]);
   });

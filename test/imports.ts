@@ -180,11 +180,23 @@ const AGENT_LAYERS = [
   ...['tasks', 'host', 'monitoring', 'start', '.'],
 ].map((folder) => posix.join('agent', folder));
 
-/** Returns one sentence for each import in agent/ that leads to a higher layer, and for each file outside the layers. */
+/** The same for core/. Here a layer includes its subfolders. */
+const CORE_LAYERS = [
+  ...['text', '.', 'hardware', 'spec', 'sizes', 'engine', 'relay', 'deadline', 'stop', 'placement', 'safety', 'cloud'],
+  ...['interruption', 'drain', 'gossip', 'slots', 'release', 'scaling', 'tasks', 'node', 'fallback'],
+].map((folder) => posix.join('core', folder));
+
+const LAYERS = [...CORE_LAYERS, ...AGENT_LAYERS];
+
+function layerOf(path: string): number {
+  const folder = posix.dirname(path);
+  return LAYERS.indexOf(isIn(path, 'core') ? folder.split('/', 2).join('/') : folder);
+}
+
+/** Returns one sentence for each import in core/ or agent/ that leads to a higher layer, and for each file outside the layers. */
 export function upwardImports(files: readonly Source[]): string[] {
-  const layerOf = (path: string): number => AGENT_LAYERS.indexOf(posix.dirname(path));
   return files.flatMap((file) => {
-    if (!isIn(file.path, 'agent')) return [];
+    if (!isIn(file.path, 'core') && !isIn(file.path, 'agent')) return [];
     if (layerOf(file.path) < 0) return [`${file.path} is in a folder without a layer. Add one to test/imports.ts.`];
     return importsOf(file)
       .filter(({ target }) => target !== null && layerOf(target) > layerOf(file.path))

@@ -4,7 +4,7 @@
  */
 import pino from 'pino';
 import { onBrokenInvariant } from '../../core/invariant.js';
-import type { LogFields, LogLevel } from '../../core/node/port.js';
+import type { LogFields, LogLevel } from '../../core/log.js';
 
 export interface Log {
   /** @param code a stable name for the event, such as `agent-started`, by which users and tools search the log */

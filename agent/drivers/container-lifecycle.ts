@@ -3,8 +3,8 @@
  * a container. container.ts puts them in order, and container-stop.ts stops a container.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { FAILED_PULL } from '../../core/cloud/tags.js';
 import { failure, type Result, success } from '../../core/result.js';
-import { FAILED_PULL } from '../../core/slots/tags.js';
 import type { ContainerWorkload } from '../../core/spec/spec.js';
 import { MINUTE_MS, SECOND_MS } from '../../core/units.js';
 import { type ContainerConfig, LABEL } from './container-config.js';

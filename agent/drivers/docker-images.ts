@@ -1,6 +1,7 @@
 /** The Docker Engine API's calls for images. They are part of the client in docker-engine.ts. */
+
+import { FAILED_PULL } from '../../core/cloud/tags.js';
 import { failure } from '../../core/result.js';
-import { FAILED_PULL } from '../../core/slots/tags.js';
 import { CHANGE_TIMEOUT_MS, type DockerCall, type DockerResult, ignoreBody } from './docker-call.js';
 import { JsonLinesDecoder } from './docker-streams.js';
 

@@ -1,9 +1,10 @@
 /**
- * Finds the processes that belong to a program, and which signals each of them handles. core/process-tree.ts uses these
+ * Finds the processes that belong to a program, and which signals each of them handles. core/stop/process-tree.ts uses these
  * facts to decide which processes get a signal. They come from /proc on Linux, and from `ps` on macOS.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
+import { type KnownProgram, knownProgram } from '../../core/stop/known-programs.js';
 import {
   baseName,
   forwardedSignal,
@@ -13,8 +14,7 @@ import {
   isShell,
   MAX_DEPTH,
   type StopSignal,
-} from '../../core/process-tree.js';
-import { type KnownProgram, knownProgram } from '../../core/stop/known-programs.js';
+} from '../../core/stop/process-tree.js';
 import type { LiveProcess } from '../../core/stop/state.js';
 import { MIB } from '../../core/units.js';
 import {

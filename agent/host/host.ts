@@ -3,7 +3,7 @@
  * event and returns effects. The host carries out those effects, and feeds their results back as new events.
  */
 import type { Cloud } from '../../aws/cloud.js';
-import type { CloudErrorKind, Outcome } from '../../core/cloud.js';
+import type { CloudErrorKind, Outcome } from '../../core/cloud/calls.js';
 import { nextDeadlineMs, stepNode } from '../../core/node/node.js';
 import { type NodeEffect, type NodeEvent, workloadLogKey } from '../../core/node/port.js';
 import type { NodeState } from '../../core/node/state.js';

@@ -4,7 +4,7 @@
  */
 import { isIPv4 } from 'node:net';
 import { type Credentials, credentialsIn } from '../../aws/client.js';
-import type { LogLevel } from '../../core/node/port.js';
+import type { LogLevel } from '../../core/log.js';
 import { type Failure, failure, type Result, success } from '../../core/result.js';
 import { LOG_LEVELS } from '../base/log.js';
 import { createEngine, DOCKER_SOCKET, type DockerEngine } from '../drivers/docker-engine.js';

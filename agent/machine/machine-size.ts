@@ -1,8 +1,8 @@
 /** The vCPUs and the memory on which a node bases its decisions. */
 import { availableParallelism, freemem } from 'node:os';
-import { instanceSize, unknownSize } from '../../core/scaling/instance-sizes.js';
+import { instanceSize, unknownSize } from '../../core/hardware/instance-sizes.js';
+import { offerOf } from '../../core/sizes/fit.js';
 import type { Spec, TasksWorkload } from '../../core/spec/spec.js';
-import { offerOf } from '../../core/tasks/fit.js';
 import { MIB } from '../../core/units.js';
 import type { RehearsalFolders } from './config.js';
 

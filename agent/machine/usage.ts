@@ -4,8 +4,9 @@
  */
 import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
-import { needsGpu, serviceRequest } from '../../core/gpus.js';
-import type { NodeEvent, OpenTasks } from '../../core/node/port.js';
+import type { NodeEvent } from '../../core/node/port.js';
+import type { OpenTasks } from '../../core/scaling/demand.js';
+import { needsGpu, serviceRequest } from '../../core/sizes/gpus.js';
 import type { ScalingMetric, Spec } from '../../core/spec/spec.js';
 import type { Log } from '../base/log.js';
 import { watchGpus } from './gpu-samples.js';

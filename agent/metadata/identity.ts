@@ -5,10 +5,10 @@
  */
 import { isIPv4 } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { CloudResult } from '../../core/cloud.js';
+import type { CloudResult } from '../../core/cloud/calls.js';
+import type { SlotLaunch } from '../../core/cloud/slot-generation.js';
+import { launchFromTags, TAG } from '../../core/cloud/tags.js';
 import { failure, type Result, success } from '../../core/result.js';
-import type { SlotLaunch } from '../../core/slots/slot-generation.js';
-import { launchFromTags, TAG } from '../../core/slots/tags.js';
 import type { Imds, ImdsResponse } from './imds.js';
 
 export interface Identity {

@@ -3,7 +3,7 @@
  * Prometheus conventions: `DeregistrationTime` becomes `synkti_deregistration_time_milliseconds`. docs/events.md
  * describes each metric.
  */
-import type { CloudErrorKind } from '../../core/cloud.js';
+import type { CloudErrorKind } from '../../core/cloud/calls.js';
 import { drainMetrics } from '../../core/drain/steps.js';
 import { classifyError, ERROR_CLASSES, ERROR_METRICS, type ErrorClass } from '../../core/fallback/outcome.js';
 import { type MetricName, prometheusName } from '../../core/metrics.js';

@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path';
 import { createLogs } from '../../aws/logs.js';
-import { assignToServices, type Device, idleDevices } from '../../core/gpus.js';
+import { assignToServices, type Device, idleDevices } from '../../core/sizes/gpus.js';
 import type { Spec, TasksWorkload, WorkloadSpec } from '../../core/spec/spec.js';
 import { createDockerDriver } from '../drivers/docker.js';
 import type { Driver, DriverContext } from '../drivers/driver.js';

@@ -5,7 +5,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { pause } from '../../aws/pause.js';
-import { type Progress, progressTag } from '../../core/slots/tags.js';
+import { type Progress, progressTag } from '../../core/cloud/tags.js';
 import type { Context } from '../../core/time.js';
 import { MIB, MINUTE_MS } from '../../core/units.js';
 

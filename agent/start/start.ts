@@ -3,7 +3,7 @@
  * retries to its caller.
  */
 import type { Cloud } from '../../aws/cloud.js';
-import type { CloudError } from '../../core/cloud.js';
+import type { CloudError } from '../../core/cloud/calls.js';
 import { createNode } from '../../core/node/node.js';
 import type { NodeState } from '../../core/node/state.js';
 import { type ReleaseRecord, releaseIn } from '../../core/release/record.js';

@@ -8,7 +8,7 @@
  */
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { CloudCall, Outcome } from '../../core/cloud.js';
+import type { CloudCall, Outcome } from '../../core/cloud/calls.js';
 import { messageOf } from '../../core/text/error-message.js';
 import { MINUTE_MS } from '../../core/units.js';
 

@@ -5,7 +5,7 @@
  */
 
 import type { Store } from '../../aws/store.js';
-import type { NodeView } from '../../core/cloud.js';
+import type { NodeView } from '../../core/cloud/calls.js';
 import type { Address, WorkloadHealth } from '../../core/gossip/member.js';
 import type { RunningTask } from '../../core/node/port.js';
 import { sourceOf } from '../../core/tasks/queue/continuation.js';

@@ -8,7 +8,7 @@ import {
   PutParameterCommand,
   SendCommandCommand,
 } from '@aws-sdk/client-ssm';
-import type { FallbackCalls } from '../../core/fallback/port.js';
+import type { FallbackCalls } from '../../core/cloud/fallback-calls.js';
 import { countInOpenKey } from '../../core/tasks/queue/arrays.js';
 import { OPEN } from '../../core/tasks/queue/keys.js';
 import { wallMs } from '../../core/time.js';

@@ -10,8 +10,8 @@ import {
   type Filter,
   type InstanceStatusSummary,
 } from '@aws-sdk/client-ec2';
-import type { FallbackCalls, ImpairedInstance, Orphan } from '../../core/fallback/port.js';
-import { TAG } from '../../core/slots/tags.js';
+import type { FallbackCalls, ImpairedInstance, Orphan } from '../../core/cloud/fallback-calls.js';
+import { TAG } from '../../core/cloud/tags.js';
 import { wallMs } from '../../core/time.js';
 import type { Handlers } from '../calls.js';
 import { describeSpotPrices } from '../describe.js';

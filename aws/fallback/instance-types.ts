@@ -12,7 +12,7 @@ import {
   type InstanceRequirementsRequest,
   type InstanceTypeInfo,
 } from '@aws-sdk/client-ec2';
-import type { CandidateType, Range, TypeRequirements } from '../../core/fallback/allowed-types.js';
+import type { CandidateType, Range, TypeRequirements } from '../../core/sizes/allowed-types.js';
 import type { SendOptions } from '../calls.js';
 import { allOf } from '../pages.js';
 

@@ -1,6 +1,6 @@
-import type { AnyCall, AnyOutcome } from '../../core/fallback/port.js';
+import type { AnyCall, AnyOutcome } from '../../core/cloud/fallback-calls.js';
+import type { ClockCall, Script } from '../../core/cloud/script.js';
 import { success } from '../../core/result.js';
-import type { ClockCall, Script } from '../../core/script.js';
 import type { Context, MonoMs } from '../../core/time.js';
 
 /** The timeouts of the agents. */

@@ -1,4 +1,6 @@
 /** Finds the records of archived tasks by their IDs, with the index of core/tasks/queue/journal-index.ts. */
+
+import type { StoreEntry } from '../../core/cloud/store-calls.js';
 import {
   EMPTY_HEAD,
   HEAD_KEY,
@@ -12,7 +14,6 @@ import {
   shardsFor,
 } from '../../core/tasks/queue/journal-index.js';
 import { ENDED } from '../../core/tasks/queue/keys.js';
-import type { StoreEntry } from '../../core/tasks/worker/port.js';
 import { inParallel } from '../parallel.js';
 import { indexedRuns, isSettled, listJournals, updateIndex } from './index-update.js';
 import { etagOf, type QueueStore } from './store.js';

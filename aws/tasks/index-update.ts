@@ -3,6 +3,8 @@
  * stop at any point: a shard changes only by a conditional write that keeps the journals of others, and the head
  * follows when the shards are complete.
  */
+
+import type { StoredObject, StoreEntry, StoreListing } from '../../core/cloud/store-calls.js';
 import {
   EMPTY_HEAD,
   HEAD_KEY,
@@ -20,7 +22,6 @@ import {
   writeShard,
 } from '../../core/tasks/queue/journal-index.js';
 import { ENDED } from '../../core/tasks/queue/keys.js';
-import type { StoredObject, StoreEntry, StoreListing } from '../../core/tasks/worker/port.js';
 import { HOUR_MS, SECOND_MS } from '../../core/units.js';
 import { inParallel } from '../parallel.js';
 import { updateObject } from './run-script.js';

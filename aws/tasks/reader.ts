@@ -3,6 +3,8 @@
  * object, and then its lease. This code reads in the order in which tasks move (gates, open objects, leases,
  * journals), so it cannot miss one. Duplicates count once, and a final lease takes precedence.
  */
+
+import type { StoreEntry } from '../../core/cloud/store-calls.js';
 import type { Result } from '../../core/result.js';
 import { type Batch, parseGate, parseGateKey } from '../../core/tasks/gates/gate.js';
 import { expandOpenKey, parseArrayPart } from '../../core/tasks/queue/arrays.js';
@@ -21,7 +23,6 @@ import {
 import { withoutIndex } from '../../core/tasks/queue/member-id.js';
 import { parseLease } from '../../core/tasks/queue/parse.js';
 import { type Run, taskKey } from '../../core/tasks/queue/task.js';
-import type { StoreEntry } from '../../core/tasks/worker/port.js';
 import { inParallel } from '../parallel.js';
 import { explainBatches, findLinks, gatesBehind, gateViews } from './blocked.js';
 import { type HistoryOptions, TaskHistory } from './history.js';

@@ -3,11 +3,11 @@
  * rejected.
  */
 import { DescribeInstanceTypesCommand, type EC2Client } from '@aws-sdk/client-ec2';
-import { knownGpuModel } from '../../core/gpu-models.js';
-import { assignDevices, idleDevices } from '../../core/gpus.js';
-import { taskNeed } from '../../core/scaling/demand.js';
+import { knownGpuModel } from '../../core/hardware/gpu-models.js';
+import { requestsMetBy } from '../../core/sizes/fit.js';
+import { assignDevices, idleDevices } from '../../core/sizes/gpus.js';
 import type { Spec, TasksWorkload } from '../../core/spec/spec.js';
-import { requestsMetBy } from '../../core/tasks/fit.js';
+import { taskNeed } from '../../core/tasks/need.js';
 import {
   type AllowedTypes,
   type Launchable,

@@ -11,8 +11,8 @@ import {
   type S3Client,
   type S3ServiceException,
 } from '@aws-sdk/client-s3';
+import type { StoredObject, StoreEntry, StoreListing } from '../../core/cloud/store-calls.js';
 import { SUBMITTED } from '../../core/tasks/queue/keys.js';
-import type { StoredObject, StoreEntry, StoreListing } from '../../core/tasks/worker/port.js';
 import { type WallMs, wallMs } from '../../core/time.js';
 import { MIB } from '../../core/units.js';
 import { classify, isConflict, isNotFound } from '../errors.js';

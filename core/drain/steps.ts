@@ -3,8 +3,9 @@
  * in its incident report, so the field names here are a stored format.
  */
 
+import type { SlotLaunch } from '../cloud/slot-generation.js';
 import type { DrainCause } from '../interruption/causes.js';
-import type { SlotLaunch } from '../slots/slot-generation.js';
+import { NOTICE_MS } from '../interruption/signals.js';
 import type { WallMs } from '../time.js';
 
 /** The steps of a drain, in order. drain.ts explains each of them. */
@@ -107,8 +108,6 @@ export interface DrainMetrics {
   readonly requestsLost: number | null;
 }
 
-/** EC2 sends an interruption notice two minutes before its deadline. */
-export const NOTICE_MS = 120_000;
 /** If one of these steps runs out of time, the drain cuts off work. */
 const STEPS_WITH_WORK: readonly DrainStep[] = ['wait-in-flight', 'stop'];
 

@@ -1,12 +1,12 @@
 /** Finds the nodes that each kind of voluntary replacement wants to replace. voluntary.ts decides whether it may. */
-import type { NodeView } from '../cloud.js';
+import type { NodeView } from '../cloud/calls.js';
 import { isMachineCurrent } from '../release/drift.js';
 import type { ReleaseRecord } from '../release/record.js';
 import { provenSpec } from '../release/versions.js';
-import { isLargerThanAsked } from '../scaling/node-sizes.js';
-import { DISTRUST_MS } from '../scaling/refused-sizes.js';
+import { isLargerThanAsked } from '../sizes/node-sizes.js';
 import { findFailedZones } from '../slots/pool-facts.js';
 import { balancesZones, zonesOf } from '../slots/pools.js';
+import { DISTRUST_MS } from '../spec/obstacles.js';
 import { isTemplateCurrent, workloadsDigest } from '../spec/revision.js';
 import type { Spec } from '../spec/spec.js';
 import { MINUTE_MS } from '../units.js';

@@ -9,8 +9,9 @@
  *     6. Verify the calls from step 2 whose response did not prove that they took effect.
  */
 
-import type { CallOf, CloudCalls, CloudError, NodeView } from '../cloud.js';
-import { call, callAll, now, pause, type Script } from '../script.js';
+import type { CallOf, CloudCalls, CloudError, NodeView } from '../cloud/calls.js';
+import type { AnyCall, AnyOutcome, FallbackCalls } from '../cloud/fallback-calls.js';
+import { call, callAll, now, pause, type Script } from '../cloud/script.js';
 import { findNodes, isLeaving, isLiveNode, isServing, newerHolder } from '../slots/nodes.js';
 import type { Spec } from '../spec/spec.js';
 import type { MonoMs } from '../time.js';
@@ -18,7 +19,6 @@ import { MINUTE_MS, SECOND_MS } from '../units.js';
 import type { ActionOfType, FallbackAction } from './action.js';
 import { targetGroups } from './cluster-snapshot.js';
 import { type FillAction, type FillOptions, type FillResult, fillSlots } from './fill.js';
-import type { AnyCall, AnyOutcome, FallbackCalls } from './port.js';
 
 export interface ActionOptions extends FillOptions {
   /** The SSM document that starts a drain, or null if this function cannot request drains. */

@@ -6,18 +6,18 @@
  * add an event, add a function here, its name in lib/events.ts, and a section in docs/events.md.
  */
 
-import type { NodeView } from '../cloud.js';
+import type { NodeView } from '../cloud/calls.js';
+import type { ClusterEvent, SpotPrice } from '../cloud/fallback-calls.js';
+import { repairText } from '../cloud/repair-tag.js';
+import { STOPPED_UPDATE } from '../cloud/tags.js';
 import { CAUSES, type DrainCause } from '../interruption/causes.js';
-import { repairText } from '../release/repair-tag.js';
 import { bySlot, isLiveNode, launchLoop, partitionedNodes } from '../slots/nodes.js';
 import { REPLACEMENT_REASONS, type ReplacementReason } from '../slots/replacement-reasons.js';
-import { STOPPED_UPDATE } from '../slots/tags.js';
 import { type Spec, slotsOf } from '../spec/spec.js';
 import { type TaskRecord, taskKey } from '../tasks/queue/task.js';
 import type { UnsavedReport } from '../tasks/queue/unsaved.js';
 import type { WallMs } from '../time.js';
 import type { FillResult } from './fill.js';
-import type { ClusterEvent, SpotPrice } from './port.js';
 import type { TerminationMetrics } from './termination-metrics.js';
 
 export const EVENTS = [

@@ -2,16 +2,16 @@
  * Reads the state of a cluster from AWS: its spec, its size, its nodes, and its load balancer targets. The functions
  * cache none of this between invocations.
  */
-import type { CloudError, CloudResult, NodeView } from '../cloud.js';
+import type { CloudError, CloudResult, NodeView } from '../cloud/calls.js';
+import type { RegisteredTarget } from '../cloud/fallback-calls.js';
+import { call, callAll, type Script } from '../cloud/script.js';
 import { type Failure, failure, success } from '../result.js';
 import { parseSize, type SizeRecord, sizedSpec } from '../scaling/size.js';
-import { call, callAll, type Script } from '../script.js';
 import { findNodes, isHolder } from '../slots/nodes.js';
 import { parseSpec } from '../spec/parse.js';
 import { countedSpec, type Spec, slotsOf } from '../spec/spec.js';
 import { type WallMs, wallMs } from '../time.js';
 import type { ClusterSnapshot } from './action.js';
-import type { RegisteredTarget } from './port.js';
 import { type RetryOptions, withRetries } from './retry.js';
 
 /** Tells a function where to find its cluster. */

@@ -12,7 +12,7 @@
  * the incident report if the node did not.
  */
 
-import type { NodeView } from '../cloud.js';
+import type { NodeView } from '../cloud/calls.js';
 import { startDrainSteps } from '../drain/steps.js';
 import { SIGNALS, type Signal } from '../interruption/signals.js';
 import { mustExist } from '../invariant.js';

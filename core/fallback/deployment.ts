@@ -3,9 +3,9 @@
  * terminate its last ones, and empty its bucket. lambda/lifecycle.ts runs them, and stack.ts turns their results into
  * responses for CloudFormation.
  */
-import type { CloudError, NodeView } from '../cloud.js';
+import type { CloudError, NodeView } from '../cloud/calls.js';
+import { call, callAll, now, pause, type Script } from '../cloud/script.js';
 import { NODE_TIMINGS } from '../node/timings.js';
-import { call, callAll, now, pause, type Script } from '../script.js';
 import { bySlot, findNodes, isHolder, isLiveNode, nextSlotLaunch } from '../slots/nodes.js';
 import { type Spec, slotsOf, ssmJson } from '../spec/spec.js';
 import { isObject, jsonIn } from '../text/json.js';

@@ -5,10 +5,11 @@
  * Unlike an agent, a function does not wait for the node to join. It stops after one check that the instance has not
  * ended. If time runs out first, the next caller continues from the slot record in S3.
  */
-import { type CloudCall, type CloudError, type NodeView, tagOutcome } from '../cloud.js';
+import { type CloudCall, type CloudError, type NodeView, tagOutcome } from '../cloud/calls.js';
+import { callAll, now, type Script, waitUntil } from '../cloud/script.js';
+import type { SlotLaunch } from '../cloud/slot-generation.js';
 import { invariant, mustExist } from '../invariant.js';
 import { sizedSpec } from '../scaling/size.js';
-import { callAll, now, type Script, waitUntil } from '../script.js';
 import { attemptCapacityType, type LaunchedBy, launchRecordCall } from '../slots/launch.js';
 import { planAttempt } from '../slots/plan.js';
 import { findFailedZones, placedNodes } from '../slots/pool-facts.js';
@@ -16,7 +17,6 @@ import type { PoolFacts } from '../slots/pools.js';
 import { dueCall, handleResponse, markSent } from '../slots/provisioning.js';
 import { type Provisioning, startProvisioning } from '../slots/provisioning-state.js';
 import { finalRefusal } from '../slots/refusal.js';
-import type { SlotLaunch } from '../slots/slot-generation.js';
 import { type Spec, slotsOf } from '../spec/spec.js';
 import { type Context, type MonoMs, NEVER } from '../time.js';
 import type { ActionOfType } from './action.js';

@@ -1,18 +1,21 @@
 /** Runs the sizer for a cluster in which no node decides, from the tasks at the head of its queue. */
-import type { NodeView, SlotRecord } from '../cloud.js';
-import type { Resources } from '../resources.js';
-import { MAX_PLANNED_TASKS, plannedNeed, taskNeed } from '../scaling/demand.js';
+import type { NodeView, SlotRecord } from '../cloud/calls.js';
+import type { ListedObject } from '../cloud/fallback-calls.js';
+import { call, callAll, now, type Script } from '../cloud/script.js';
+import type { Resources } from '../hardware/resources.js';
+import { MAX_PLANNED_TASKS } from '../scaling/demand.js';
 import { type EmptySlots, hasRecentLaunch } from '../scaling/empty-slots.js';
-import { catalogOf, scaledTasks, sizesHolding, typesOfSlot } from '../scaling/node-sizes.js';
 import { fitsNoSize } from '../scaling/packing.js';
-import { DISTRUST_MS, findRefusal } from '../scaling/refused-sizes.js';
+import { findRefusal } from '../scaling/refused-sizes.js';
 import { createSizer, stepSizer } from '../scaling/sizer.js';
 import { sizerTerms } from '../scaling/sizer-terms.js';
 import type { SlotPlan } from '../scaling/slot-plan.js';
-import { call, callAll, now, type Script } from '../script.js';
+import { catalogOf, scaledTasks, sizesHolding, typesOfSlot } from '../sizes/node-sizes.js';
 import { failedBoots, inSlot, isBootOverdue, isHolder, isServing } from '../slots/nodes.js';
 import { CLAIM_TIMEOUT_MS } from '../slots/provisioning-state.js';
+import { DISTRUST_MS } from '../spec/obstacles.js';
 import { type Spec, slotsOf } from '../spec/spec.js';
+import { plannedNeed, taskNeed } from '../tasks/need.js';
 import { hasLaunch, hasType, launchable, namedTypes } from '../tasks/node-types.js';
 import { expandOpenKey, parseArrayPart } from '../tasks/queue/arrays.js';
 import { LEASES, leaseKey, OPEN, parseArrayKey } from '../tasks/queue/keys.js';
@@ -22,7 +25,6 @@ import { EXECUTION_VARIABLE, type TaskSpec } from '../tasks/queue/task.js';
 import { lacksCriu } from '../tasks/suspend/failure.js';
 import type { WallMs } from '../time.js';
 import { MINUTE_MS } from '../units.js';
-import type { ListedObject } from './port.js';
 import { type ReadBudget, readWithin } from './read-budget.js';
 import { readReleaseRecord } from './versions.js';
 

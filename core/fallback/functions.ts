@@ -4,10 +4,11 @@
  * its handler in lambda/ logs that and publishes the events.
  */
 
-import type { NodeView } from '../cloud.js';
+import type { NodeView } from '../cloud/calls.js';
+import type { ClusterEvent } from '../cloud/fallback-calls.js';
+import { call, now, type Script } from '../cloud/script.js';
 import type { DrainCause } from '../interruption/causes.js';
 import type { Signal } from '../interruption/signals.js';
-import { call, now, type Script } from '../script.js';
 import { launchRecordKey } from '../slots/launch.js';
 import { generationOf, inSlot, isHolder, isLiveNode, newerHolder, nextSlotLaunch } from '../slots/nodes.js';
 import { type ReplacementReason, replacementReasonIn } from '../slots/replacement-reasons.js';
@@ -22,7 +23,6 @@ import { readTargets } from './cluster-snapshot.js';
 import { evaluateInterruption, evaluateTermination } from './decisions.js';
 import type { FillAction } from './fill.js';
 import { hasBucketRecovered } from './paused-slots.js';
-import type { ClusterEvent } from './port.js';
 import { orphanActions, planReconciliation, type ReconciliationPlan } from './reconcile.js';
 import { refillRefused } from './refill.js';
 import { isUnattended } from './start.js';

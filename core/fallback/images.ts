@@ -1,6 +1,6 @@
 /** Notices that a registry has lost an image while nodes still run it, so that an operator can act before one is lost. */
 
-import { callAll, type Script } from '../script.js';
+import { callAll, type Script } from '../cloud/script.js';
 import { imagesOf } from '../spec/images.js';
 import type { Spec } from '../spec/spec.js';
 

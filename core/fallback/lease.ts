@@ -9,8 +9,8 @@
  *     The lease is too old   Delete the stack.
  *     S3 returns an error    Keep the cluster.
  */
-import type { CloudError } from '../cloud.js';
-import { call, now, type Script } from '../script.js';
+import type { CloudError } from '../cloud/calls.js';
+import { call, now, type Script } from '../cloud/script.js';
 import type { WallMs } from '../time.js';
 
 /** The owner renews the lease by overwriting this object. */

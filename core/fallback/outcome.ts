@@ -1,5 +1,5 @@
 /** Summarizes the results of a function's actions for its metrics, and decides whether its event must be retried. */
-import { type CloudError, type CloudErrorKind, isPendingVerification } from '../cloud.js';
+import { type CloudError, type CloudErrorKind, isPendingVerification } from '../cloud/calls.js';
 import type { MetricName } from '../metrics.js';
 import type { ActionResults } from './carry-out.js';
 

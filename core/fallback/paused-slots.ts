@@ -6,7 +6,7 @@
  * - for a slot, if a node that was launched after its last one serves.
  * - for one slot as a probe, if the cluster has launched no node for a while.
  */
-import { call, type Script } from '../script.js';
+import { call, type Script } from '../cloud/script.js';
 import { bootPauseMs, bySlot, generationOf, isHolder, isServing, lastLaunchMs } from '../slots/nodes.js';
 import { slotsOf } from '../spec/spec.js';
 import { MINUTE_MS } from '../units.js';

@@ -6,13 +6,13 @@
  * It also handles the cases in which no agent can write a result: no node starts with the version, or none finishes
  * booting.
  */
-import type { NodeView } from '../cloud.js';
+import type { NodeView } from '../cloud/calls.js';
+import { call, now, pause, type Script } from '../cloud/script.js';
 import { invariant } from '../invariant.js';
 import { NODE_TIMINGS } from '../node/timings.js';
 import { isMachineCurrent } from '../release/drift.js';
 import { type ReleaseRecord, releaseIn, releaseState, type Trial } from '../release/record.js';
 import { describeRollout, isWatched, type RolloutSummary } from '../release/rollout.js';
-import { call, now, pause, type Script } from '../script.js';
 import { failedBoots, isBootOverdue, isLiveNode, isServing } from '../slots/nodes.js';
 import { workloadsDigest } from '../spec/revision.js';
 import { isPaused, type Spec } from '../spec/spec.js';

@@ -10,9 +10,10 @@
  * Duplicates are still possible if a function stops between steps 2 and 3, or if EventBridge's response is lost. They
  * have the same ID. Task events do not use these markers: see {@link publishTaskEvents}.
  */
-import type { CloudError, CloudResult } from '../cloud.js';
+import type { CloudError, CloudResult } from '../cloud/calls.js';
+import type { ClusterEvent, Journal } from '../cloud/fallback-calls.js';
+import { call, callAll, now, pause, type Script } from '../cloud/script.js';
 import { success } from '../result.js';
-import { call, callAll, now, pause, type Script } from '../script.js';
 import type { Spec } from '../spec/spec.js';
 import { ENDED, timeDigits, UNSAVED } from '../tasks/queue/keys.js';
 import { parseRecordLine } from '../tasks/queue/parse.js';
@@ -20,7 +21,6 @@ import { parseUnsavedReport } from '../tasks/queue/unsaved.js';
 import { type MonoMs, type WallMs, wallMs } from '../time.js';
 import { HOUR_MS, MINUTE_MS, SECOND_MS } from '../units.js';
 import { checkpointMissed, taskEnded } from './cluster-events.js';
-import type { ClusterEvent, Journal } from './port.js';
 
 type EventOrigin = Pick<Spec, 'bucket' | 'cluster' | 'clusterUid'>;
 

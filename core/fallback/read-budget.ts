@@ -2,8 +2,9 @@
  * Limits the sum of what the reconciler reads of `tasks/`. Everybody who may submit tasks can write there. A limit for
  * each object would still let many large ones exhaust the function's memory or time, and no slot would be repaired.
  */
-import { callAll, type Script } from '../script.js';
-import type { ListedObject } from './port.js';
+
+import type { ListedObject } from '../cloud/fallback-calls.js';
+import { callAll, type Script } from '../cloud/script.js';
 
 /** An object may have grown by this much since its listing. This charge also limits the number of small objects. */
 const SLACK_BYTES = 1_024;

@@ -11,7 +11,8 @@
  * changes, and failed status checks. They are longer than the agents' timeouts, so it acts only if no agent did.
  */
 
-import type { NodeView } from '../cloud.js';
+import type { NodeView } from '../cloud/calls.js';
+import type { Orphan } from '../cloud/fallback-calls.js';
 import { invariant } from '../invariant.js';
 import { addAnswers, type RecentAnswers } from '../relay/recent.js';
 import { releaseState } from '../release/record.js';
@@ -39,7 +40,6 @@ import {
 } from './cluster-events.js';
 import { MAX_FILLS } from './fill.js';
 import { type PauseFacts, slotsToFill } from './paused-slots.js';
-import type { Orphan } from './port.js';
 import { findBrokenNodes, type HealthFacts, planTerminations } from './terminations.js';
 import { planVoluntaryReplacement } from './voluntary.js';
 

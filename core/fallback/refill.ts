@@ -3,8 +3,8 @@
  * Without this, each smaller size would have to wait for the reconciler's next run.
  */
 import { backoffMs } from '../backoff.js';
-import { isSameSize } from '../scaling/node-sizes.js';
-import { call, now, type Script, waitUntil } from '../script.js';
+import { call, now, type Script, waitUntil } from '../cloud/script.js';
+import { isSameSize } from '../sizes/node-sizes.js';
 import { bootPauseMs, findNodes, inSlot, isHolder, nextSlotLaunch } from '../slots/nodes.js';
 import { type Spec, slotsOf } from '../spec/spec.js';
 import { after } from '../time.js';

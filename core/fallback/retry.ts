@@ -1,6 +1,6 @@
 /** Retries a script that failed, for as long as the function has time. */
-import type { CloudResult } from '../cloud.js';
-import { now, pause, type Script } from '../script.js';
+import type { CloudResult } from '../cloud/calls.js';
+import { now, pause, type Script } from '../cloud/script.js';
 import type { MonoMs } from '../time.js';
 import { SECOND_MS } from '../units.js';
 

@@ -3,13 +3,13 @@
  * custom resources, and builds the responses, including the messages that users see in their stack's events.
  */
 
-import { type CloudError, isNotOffered, isPendingVerification } from '../cloud.js';
-import { call, type Script } from '../script.js';
+import { type CloudError, isNotOffered, isPendingVerification } from '../cloud/calls.js';
+import { call, type Script } from '../cloud/script.js';
+import { chooseTypes, type TypeRequirements } from '../sizes/allowed-types.js';
 import { ACCOUNT_LOCKS, findLock, readableMessage } from '../slots/account-locks.js';
 import { CLUSTER_NAME } from '../spec/spec.js';
 import { countText } from '../text/format.js';
 import { isObject } from '../text/json.js';
-import { chooseTypes, type TypeRequirements } from './allowed-types.js';
 import type { EmptyBucketResult, RemovalResult } from './deployment.js';
 import type { FillResult } from './fill.js';
 import { type RetryOptions, withRetries } from './retry.js';

@@ -3,18 +3,18 @@
  * waits until a working agent would have finished. A node is terminated if it is broken, if it has no place in the
  * cluster, or if another node has taken its place. `TerminationReason` in action.ts lists the cases.
  */
-import type { NodeView } from '../cloud.js';
+import type { NodeView } from '../cloud/calls.js';
+import type { ImpairedInstance, RegisteredTarget } from '../cloud/fallback-calls.js';
+import type { SlotLaunch } from '../cloud/slot-generation.js';
 import { longestStopMs } from '../drain/stop-order.js';
 import { invariant } from '../invariant.js';
 import { NODE_TIMINGS } from '../node/timings.js';
 import { generationOf, isBesideSharedFailure, isBootOverdue, isLiveNode, reportsFailure } from '../slots/nodes.js';
-import type { SlotLaunch } from '../slots/slot-generation.js';
 import { yieldsTo } from '../slots/surplus.js';
 import { isPaused, runsTasks, type Spec, slotsOf } from '../spec/spec.js';
 import { MAX_STOP_MS } from '../tasks/worker/drain/stop-times.js';
 import { DAY_MS, MINUTE_MS } from '../units.js';
 import type { ActionOfType, ClusterState, TerminationReason } from './action.js';
-import type { ImpairedInstance, RegisteredTarget } from './port.js';
 
 /** How long duplicate nodes get to resolve their conflict themselves, counted from the later launch. */
 const DUPLICATE_TIMEOUT_MS = 5 * MINUTE_MS;

@@ -2,9 +2,10 @@
  * Selects the version that a fallback function launches during a rolling update. The rules are the same as for agents
  * (core/release/versions.ts), except that functions never write the release record.
  */
+
+import { call, type Script } from '../cloud/script.js';
 import { formerVersion, type ReleaseRecord, releaseIn } from '../release/record.js';
 import { newestSpec, prefersNewest, provenSpec } from '../release/versions.js';
-import { call, type Script } from '../script.js';
 import { findNodes, inSlot } from '../slots/nodes.js';
 import type { Spec } from '../spec/spec.js';
 

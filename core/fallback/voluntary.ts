@@ -5,14 +5,14 @@
  *
  * To add a kind, add a row here, its name in slots/replacement-reasons.ts, and a line in docs/design/failover.md.
  */
-import type { NodeView } from '../cloud.js';
+import type { NodeView } from '../cloud/calls.js';
+import { PAUSED_REBALANCE, STOPPED_UPDATE } from '../cloud/tags.js';
 import { releaseState } from '../release/record.js';
 import { surgeOf } from '../release/surge.js';
 import { hasOnlyFailedVersion } from '../release/versions.js';
 import { checkSafety, poolName, type SafetyView } from '../safety/check.js';
 import { generationOf, inSlot, isHolder, isLeaving, isLiveNode, isReclaimed, nextSlotLaunch } from '../slots/nodes.js';
 import { REPLACEMENT_REASONS, type ReplacementReason } from '../slots/replacement-reasons.js';
-import { PAUSED_REBALANCE, STOPPED_UPDATE } from '../slots/tags.js';
 import { isPaused, type Spec } from '../spec/spec.js';
 import type { ActionOfType } from './action.js';
 import {

@@ -9,8 +9,9 @@
  *
  * Scanning a long queue takes several runs of the reconciler. A cursor in S3 remembers the position between them.
  */
-import type { CloudError } from '../cloud.js';
-import { call, callAll, now, type Script } from '../script.js';
+import type { CloudError } from '../cloud/calls.js';
+import type { ListedObject } from '../cloud/fallback-calls.js';
+import { call, callAll, now, type Script } from '../cloud/script.js';
 import { type Field, optional, type ReadBy, type Readers, read } from '../spec/field.js';
 import { MAX_GATE_BYTES, parseGate } from '../tasks/gates/gate.js';
 import { parseArrayPart } from '../tasks/queue/arrays.js';
@@ -31,7 +32,6 @@ import type { TaskSpec } from '../tasks/queue/task.js';
 import type { MonoMs, WallMs } from '../time.js';
 import { DAY_MS, HOUR_MS } from '../units.js';
 import { type PieceScan, renewPieces } from './local-data.js';
-import type { ListedObject } from './port.js';
 
 const CURSOR_KEY = 'events/workdirs';
 /** The time from the start of one scan to the start of the next. */

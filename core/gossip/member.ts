@@ -1,5 +1,5 @@
+import type { SlotLaunch } from '../cloud/slot-generation.js';
 import type { DrainCause } from '../interruption/causes.js';
-import type { SlotLaunch } from '../slots/slot-generation.js';
 import type { WallMs } from '../time.js';
 
 export interface Address {

@@ -164,3 +164,6 @@ function instancesOfChange({ service, eventTypeCategory, statusCode, affectedEnt
   }
   return ids.size === 0 ? { kind: 'irrelevant', why: 'It names no instance.' } : [...ids].sort();
 }
+
+/** EC2 sends an interruption notice two minutes before its deadline. */
+export const NOTICE_MS = 120_000;

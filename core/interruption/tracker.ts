@@ -5,12 +5,13 @@
  * Notices have the times of AWS, and the node's clock can be wrong. The polls tell when a notice appeared, whatever the
  * clock says. So only a notice in the first answer to an agent can be too old.
  */
-import { NOTICE_MS } from '../drain/steps.js';
+
 import type { PolicySpec } from '../spec/spec.js';
 import { after, type Context, type MonoMs, type WallMs } from '../time.js';
 import {
   type InterruptionNotice,
   isInterruption,
+  NOTICE_MS,
   type Notice,
   type Reading,
   type RiskNotice,

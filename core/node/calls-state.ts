@@ -1,4 +1,4 @@
-import type { Outcome } from '../cloud.js';
+import type { Outcome } from '../cloud/calls.js';
 import type { MonoMs } from '../time.js';
 import type { Step } from './step.js';
 

@@ -2,7 +2,7 @@
  * Sends calls to AWS through the host, and routes each response to its handler. A handler runs at most once: with the
  * host's `outcome` event, or with an error if that event does not arrive in time.
  */
-import type { NodeCall, Outcome } from '../cloud.js';
+import type { NodeCall, Outcome } from '../cloud/calls.js';
 import { failure } from '../result.js';
 import type { ReadonlyState, Writable } from './access.js';
 import type { ResponseHandler } from './calls-state.js';

@@ -2,12 +2,13 @@
  * The interface between a node's decisions (`stepNode` in node.ts) and their host, which is the agent process or a
  * fault schedule. The host sends events, and carries out the effects that each step returns.
  */
-import type { NodeCall, Outcome } from '../cloud.js';
+
+import type { NodeCall, Outcome } from '../cloud/calls.js';
 import type { GossipEffect, GossipEvent } from '../gossip/gossip.js';
 import type { WorkloadHealth } from '../gossip/member.js';
 import type { Signal } from '../interruption/signals.js';
-import type { TaskDemand } from '../scaling/demand.js';
-import type { MonoMs } from '../time.js';
+import type { LogFields, LogLevel } from '../log.js';
+import type { OpenTasks } from '../scaling/demand.js';
 
 export type NodeEvent =
   /** A `tick` says that `nextDeadlineMs` has passed. The other gossip events come from the network. */
@@ -53,16 +54,6 @@ export interface MeasuredUsage {
   readonly openTasks: OpenTasks | null;
   /** The number of messages in the SQS queue. Only the node that decides on the size knows it. */
   readonly messages?: number | null;
-}
-
-/** The task queue, as this node last read it. */
-export interface OpenTasks {
-  /** The number of waiting and running tasks. */
-  readonly count: number;
-  /** What the tasks need. Only the node that decides on the size knows it. */
-  readonly demand?: TaskDemand;
-  /** When the read started. */
-  readonly seenMs: MonoMs;
 }
 
 /** A task that runs on this node, with the memory that it has reserved. */
@@ -117,6 +108,3 @@ export const workloadLogKey = (instanceId: string, workload: string): string =>
 
 /** systemd powers the machine off after this exit code. It is also in the agent's unit, in lib/node/user-data.ts. */
 export const POWER_OFF_EXIT_CODE = 77;
-
-export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
-export type LogFields = Readonly<Record<string, string | number | boolean | null>>;

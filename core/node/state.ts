@@ -3,6 +3,8 @@
  * access.ts, which say who changes which field, and invariants.ts lists the relations between the fields. The larger
  * parts are defined in the other `*-state.ts` files.
  */
+
+import type { SlotLaunch } from '../cloud/slot-generation.js';
 import type { Drain } from '../drain/drain.js';
 import type { GossipState } from '../gossip/gossip.js';
 import type { Address, Leaving, Meta } from '../gossip/member.js';
@@ -10,7 +12,6 @@ import { NO_INTERRUPTION } from '../interruption/tracker.js';
 import { standingRevision } from '../release/drift.js';
 import type { ReleaseRecord } from '../release/record.js';
 import type { Provisioning } from '../slots/provisioning-state.js';
-import type { SlotLaunch } from '../slots/slot-generation.js';
 import type { Spec } from '../spec/spec.js';
 import { after, type MonoMs, type WallMs } from '../time.js';
 import { Calls } from './calls-state.js';

@@ -1,4 +1,4 @@
-import { fits } from '../resources.js';
+import { fits } from '../hardware/resources.js';
 import { compareText } from '../text/format.js';
 import { planPlacement } from './plan.js';
 

@@ -1,5 +1,5 @@
 /** How many slots may have an additional node at once, in an update and in a return to spot. */
-import { catalogOf, sizeOfSlot } from '../scaling/node-sizes.js';
+import { catalogOf, sizeOfSlot } from '../sizes/node-sizes.js';
 import { type Spec, slotsOf } from '../spec/spec.js';
 
 /**

@@ -6,7 +6,7 @@
  *
  * A service that starts from zero has no node to protect, and tries the spec's version first.
  */
-import type { NodeView } from '../cloud.js';
+import type { NodeView } from '../cloud/calls.js';
 import { failedBoots, failedStarts, isHolder } from '../slots/nodes.js';
 import {
   hasPool,

@@ -1,5 +1,5 @@
+import { fits } from '../hardware/resources.js';
 import { planPlacement } from '../placement/plan.js';
-import { fits } from '../resources.js';
 import type { PolicySpec } from '../spec/spec.js';
 
 /**

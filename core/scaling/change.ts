@@ -1,7 +1,7 @@
 /** Collects the slots that one step of the sizer removes, closes, and adds, and keeps them within the limits. */
-import { holds } from '../tasks/fit.js';
+import { holds } from '../sizes/fit.js';
+import { cheapestSize, fewestVCpus, type NodeSize } from '../sizes/node-sizes.js';
 import { type Layout, type SlotBin, vCpusOfSlot } from './layout.js';
-import { cheapestSize, fewestVCpus, type NodeSize } from './node-sizes.js';
 import { type Allowance, Bin, type Item, largestFirst, type Packer, vCpusFor } from './packing.js';
 import type { SizeLimit } from './size.js';
 

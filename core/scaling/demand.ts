@@ -1,8 +1,6 @@
-/** What the open tasks need. The worker of the deciding node surveys it, and the sizer plans nodes for it. */
-import type { Resources } from '../resources.js';
-import type { Offer } from '../tasks/fit.js';
-import { isMovable } from '../tasks/queue/movable.js';
-import type { TaskSpec } from '../tasks/queue/task.js';
+import type { Resources } from '../hardware/resources.js';
+import type { Offer } from '../sizes/fit.js';
+import type { MonoMs } from '../time.js';
 import { MINUTE_MS } from '../units.js';
 
 /** What a task needs, and what is known about its length: see short-tasks.ts and oversized.ts. */
@@ -42,27 +40,15 @@ export const MAX_PLANNED_TASKS = 1_000;
 /** A node learns within this time that its slot is closed. Only a later survey shows all of its tasks. */
 export const CLOSING_MS = 3_000;
 
-/** What a task asks for. tasks/fit.ts compares it with what a node offers. */
-export const taskNeed = ({ cpus = 0, memoryMiB, gpuMemoryMiB, diskGiB, gpuModels, work }: TaskSpec): Resources => ({
-  cpus,
-  memoryMiB,
-  gpus: work.gpus ?? 0,
-  gpuMemoryMiB,
-  diskGiB,
-  gpuModels,
-});
-
 /** A node is paid for about this long without working, while it boots and while it leaves. */
 export const PAYBACK_MS = 2 * MINUTE_MS;
 
-/**
- * Adds what is known about the task's length. A task with a deadline is never delayed to save money.
- * @param measuredMs the longest time of the finished members of its array
- */
-export function plannedNeed(spec: TaskSpec, measuredMs?: number): Need {
-  const need = taskNeed(spec);
-  if (spec.deadline !== null) return need;
-  const runMs = Math.max(spec.expectedMs ?? measuredMs ?? Number.POSITIVE_INFINITY, measuredMs ?? 0);
-  if (runMs <= PAYBACK_MS) return { ...need, shortRunMs: runMs };
-  return isMovable(spec, null) ? need : { ...need, mayBlockScaleIn: true };
+/** The task queue, as this node last read it. */
+export interface OpenTasks {
+  /** The number of waiting and running tasks. */
+  readonly count: number;
+  /** What the tasks need. Only the node that decides on the size knows it. */
+  readonly demand?: TaskDemand;
+  /** When the read started. */
+  readonly seenMs: MonoMs;
 }

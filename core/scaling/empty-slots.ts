@@ -1,11 +1,11 @@
 /** Tells the sizer how the launches for its empty slots fare, from their slot records. */
-import type { SlotRecord } from '../cloud.js';
+import type { SlotRecord } from '../cloud/calls.js';
+import { type Catalog, catalogOf, cheapestSize, isSameSize, sizeOfSlot } from '../sizes/node-sizes.js';
 import { BOOT_FAILURE, finalRefusal } from '../slots/refusal.js';
+import type { RefusedSize } from '../spec/obstacles.js';
 import { type Spec, slotsOf } from '../spec/spec.js';
 import type { WallMs } from '../time.js';
 import type { LiveNode } from './layout.js';
-import { type Catalog, catalogOf, cheapestSize, isSameSize, sizeOfSlot } from './node-sizes.js';
-import type { RefusedSize } from './obstacles.js';
 import { findRefusal, mergeRefusals } from './refused-sizes.js';
 import { withSlots } from './size.js';
 

@@ -2,8 +2,9 @@
  * Unless the user has set a timeout, idle nodes share a budget, so expensive ones leave first. With one timeout for all,
  * the nodes of a short burst would cost more while they wait than while they work.
  */
+
+import type { NodeSize } from '../sizes/node-sizes.js';
 import { MINUTE_MS, SECOND_MS } from '../units.js';
-import type { NodeSize } from './node-sizes.js';
 import { billOf } from './packing.js';
 
 /** The idle nodes of a cluster may together cost as much as a node of this price does in the cooldown. It has 2 vCPUs. */

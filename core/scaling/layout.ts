@@ -1,8 +1,8 @@
 /** Describes each slot of a cluster as a bin with the tasks that run in it, for the sizer. */
-import { needsGpu } from '../gpus.js';
+import { needsGpu } from '../sizes/gpus.js';
+import { effectivePrice, type NodeSize, sizeOfNode, sizeOfSlot } from '../sizes/node-sizes.js';
 import { type Spec, slotsOf } from '../spec/spec.js';
 import type { TaskDemand } from './demand.js';
-import { effectivePrice, type NodeSize, sizeOfNode, sizeOfSlot } from './node-sizes.js';
 import { Bin, type Item, largestFirst, type Packer } from './packing.js';
 
 export interface LiveNode {

@@ -2,9 +2,9 @@
  * The measured load, for readers without access to the agents. The deciding node writes the mean of all nodes into a tag
  * of its instance, such as `cpu=45 requests=80.5`. It writes only if the load has changed, because this is an AWS call.
  */
-import type { NodeView } from '../cloud.js';
+import type { NodeView } from '../cloud/calls.js';
+import { loadFromTag } from '../cloud/tags.js';
 import { isLiveNode } from '../slots/nodes.js';
-import { loadFromTag } from '../slots/tags.js';
 import type { MeasuredLoad, ScalingTarget } from '../spec/spec.js';
 import { isQueue, knownLoads, type ScalerView, totalOf } from './scaler.js';
 

@@ -2,11 +2,11 @@
  * Packs tasks into nodes, largest task first. Workers claim tasks in the same order (tasks/worker/by-size.ts), so the
  * nodes fill as planned without being told to.
  */
-import { needsGpu } from '../gpus.js';
-import type { Resources } from '../resources.js';
-import { holds, type Offer, rarity, shareOf, without } from '../tasks/fit.js';
-import type { Need } from './demand.js';
-import { isKnown } from './instance-sizes.js';
+
+import { isKnown } from '../hardware/instance-sizes.js';
+import type { Resources } from '../hardware/resources.js';
+import { holds, type Offer, rarity, shareOf, without } from '../sizes/fit.js';
+import { needsGpu } from '../sizes/gpus.js';
 import {
   type Catalog,
   DISK_PRICE_PER_GIB,
@@ -15,7 +15,8 @@ import {
   sizeMeeting,
   sizesHolding,
   sparesGpus,
-} from './node-sizes.js';
+} from '../sizes/node-sizes.js';
+import type { Need } from './demand.js';
 
 export interface Item {
   readonly need: Need;

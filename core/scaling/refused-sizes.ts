@@ -4,19 +4,18 @@
  * deciding node, for the reconciler, and for `synkti status`.
  */
 
-import { unmetRequest } from '../resources.js';
+import { type InstanceSize, isKnown } from '../hardware/instance-sizes.js';
+import { unmetRequest } from '../hardware/resources.js';
+import { isSameSize, MAX_PRICE, mayStandIn, type NodeSize } from '../sizes/node-sizes.js';
+import type { RefusedSize } from '../spec/obstacles.js';
+import { DISTRUST_MS } from '../spec/obstacles.js';
 import type { Spec } from '../spec/spec.js';
 import type { WallMs } from '../time.js';
 import { MINUTE_MS } from '../units.js';
-import { type InstanceSize, isKnown } from './instance-sizes.js';
-import { isSameSize, MAX_PRICE, mayStandIn, type NodeSize } from './node-sizes.js';
-import type { RefusedSize } from './obstacles.js';
 import type { Bin, Packer } from './packing.js';
 
 /** For this long after a refusal, tasks get other sizes. A higher value notices the end of a shortage later. */
 export const AVOID_MS = 5 * MINUTE_MS;
-/** For this long, no node is given up in favor of the size. A lower value ends more nodes for launches that then fail. */
-export const DISTRUST_MS = 30 * MINUTE_MS;
 /** Every node reads a changed size record, so a repeated refusal renews its entry only this often. */
 const RENEW_MS = MINUTE_MS;
 

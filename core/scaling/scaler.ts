@@ -1,6 +1,6 @@
+import { localTime } from '../local-time.js';
 import type { ScalingMetric, ScalingSpec, ScalingTarget, SizeCause, SizeReason } from '../spec/spec.js';
 import type { Context, MonoMs, WallMs } from '../time.js';
-import { localTime } from './local-time.js';
 
 /**
  * Decides the number of slots from the load of the nodes, by target tracking. The cluster grows when the load was

@@ -5,8 +5,10 @@
  */
 
 import { FORMAT } from '../formats.js';
+import type { InstanceSize } from '../hardware/instance-sizes.js';
 import type { Result } from '../result.js';
 import { type Field, optional, read } from '../spec/field.js';
+import type { CriuFailure, RefusalCause, RefusedSize } from '../spec/obstacles.js';
 import {
   type KeptNode,
   SCALING_METRICS,
@@ -17,8 +19,6 @@ import {
   slotsOf,
 } from '../spec/spec.js';
 import { type WallMs, wallMs } from '../time.js';
-import type { InstanceSize } from './instance-sizes.js';
-import type { CriuFailure, RefusalCause, RefusedSize } from './obstacles.js';
 
 /** The key is in the folder of the slot records, which have the same writers. */
 export const SIZE_KEY = 'slots/size.json';
@@ -31,7 +31,7 @@ export interface SizeRecord {
   readonly revision: number;
   readonly desired: number;
   readonly removedSlots: readonly number[];
-  /** The size of each slot's next node, unless it is the cheapest size: see node-sizes.ts. */
+  /** The size of each slot's next node, unless it is the cheapest size: see sizes/node-sizes.ts. */
   readonly sizes?: SlotSizes;
   /** The slots whose nodes take no new tasks, because they are removed once their immovable tasks end. */
   readonly closedSlots?: readonly number[];

@@ -4,8 +4,8 @@
  * bug: tests fail, and a node logs it and corrects the draft.
  */
 import { invariant } from '../invariant.js';
+import { cheapestSize } from '../sizes/node-sizes.js';
 import { vCpusOfSlot } from './layout.js';
-import { cheapestSize } from './node-sizes.js';
 import type { Draft } from './sizer-draft.js';
 
 export function checkDraft(draft: Draft): void {

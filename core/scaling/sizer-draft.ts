@@ -1,14 +1,15 @@
 /** What the passes of the sizer (sizer.ts) know, and the draft of a plan that they change. */
-import { fits } from '../resources.js';
+import { fits } from '../hardware/resources.js';
+import { type Catalog, mostVCpusOfNode, scaledTasks } from '../sizes/node-sizes.js';
+import { DISTRUST_MS } from '../spec/obstacles.js';
 import { runsOnlyTasks, type Spec } from '../spec/spec.js';
 import { type MonoMs, NEVER, wallMs } from '../time.js';
 import { Change, fitsNoSlot, type Limits, type Packers } from './change.js';
 import { CLOSING_MS, type TaskDemand } from './demand.js';
 import { type EmptySlots, type Refusals, withoutRefusedSlots } from './empty-slots.js';
 import { hasImmovableTasks, type LiveNode, layOut, type SlotBin } from './layout.js';
-import { type Catalog, mostVCpusOfNode, scaledTasks } from './node-sizes.js';
 import { type Item, largestFirst, Packer } from './packing.js';
-import { AVOID_MS, avoidingRefused, DISTRUST_MS } from './refused-sizes.js';
+import { AVOID_MS, avoidingRefused } from './refused-sizes.js';
 import type { SizeLimit } from './size.js';
 
 export interface SizerView {

@@ -1,7 +1,8 @@
 /** The passes of the sizer (sizer.ts) that plan the waiting tasks for the nodes that run or are being launched. */
+
+import type { Catalog } from '../sizes/node-sizes.js';
 import { runsOnlyTasks } from '../spec/spec.js';
 import { hasImmovableTasks, type LiveNode, priceToKeep, type SlotBin } from './layout.js';
-import type { Catalog } from './node-sizes.js';
 import { fitInOne, smallerSizes } from './oversized.js';
 import { type Item, largestFirst } from './packing.js';
 import { withoutFollowers } from './short-tasks.js';

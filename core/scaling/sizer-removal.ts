@@ -1,10 +1,11 @@
 /** The passes of the sizer (sizer.ts) that give up slots. */
+
+import { fewestVCpus, isSameSize, plainSize, typesOfSlot, WORTH_MOVING } from '../sizes/node-sizes.js';
+import { DISTRUST_MS } from '../spec/obstacles.js';
 import { runsOnlyTasks, slotsOf } from '../spec/spec.js';
 import { defaultIdleMs } from './idle-time.js';
 import { hasImmovableTasks, priceToKeep, type SlotBin } from './layout.js';
-import { fewestVCpus, isSameSize, plainSize, typesOfSlot, WORTH_MOVING } from './node-sizes.js';
 import { type Bin, billOf, billOfAll, type Item, largestFirst, type Packer } from './packing.js';
-import { DISTRUST_MS } from './refused-sizes.js';
 import { areNodesAlike, type Draft, type SizerView, since } from './sizer-draft.js';
 import { vacantBaseSlots } from './slot-plan.js';
 

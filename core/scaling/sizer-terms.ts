@@ -1,10 +1,11 @@
 /** The terms within which the sizer plans. The deciding node and the reconciler derive them in the same way. */
+
+import type { Resources } from '../hardware/resources.js';
 import type { ReleaseRecord } from '../release/record.js';
 import { provenSpec } from '../release/versions.js';
-import type { Resources } from '../resources.js';
+import { type Catalog, catalogOf, sizesHolding } from '../sizes/node-sizes.js';
 import { isPaused, type Spec } from '../spec/spec.js';
 import type { WallMs } from '../time.js';
-import { type Catalog, catalogOf, sizesHolding } from './node-sizes.js';
 import { slotRange } from './scaler.js';
 import type { SizerView } from './sizer-draft.js';
 

@@ -1,11 +1,12 @@
 /** Turns the sizer's decision into the fields of the size record. */
-import { unmetRequest } from '../resources.js';
+
+import type { InstanceSize } from '../hardware/instance-sizes.js';
+import { unmetRequest } from '../hardware/resources.js';
+import { type Catalog, cheapestSize, isSameSize, type NodeSize, sizeOfNode, sizeOfSlot } from '../sizes/node-sizes.js';
 import { type Spec, slotsOf } from '../spec/spec.js';
 import type { Change } from './change.js';
 import type { Refusals } from './empty-slots.js';
-import type { InstanceSize } from './instance-sizes.js';
 import type { LiveNode } from './layout.js';
-import { type Catalog, cheapestSize, isSameSize, type NodeSize, sizeOfNode, sizeOfSlot } from './node-sizes.js';
 import { type SizeLimit, type SizeRecord, withSlots } from './size.js';
 
 const PLAN_FIELDS = [

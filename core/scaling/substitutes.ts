@@ -5,14 +5,16 @@
  * - The slot is empty, and only spot capacity has been refused so far. Smaller nodes take its tasks if they can. They may
  *   lack spot capacity too, so this repeats until no smaller size remains. That launch then falls back to on-demand.
  */
+
+import { type NodeSize, plainSize } from '../sizes/node-sizes.js';
 import { awaitsSmallerSizes } from '../slots/refusal.js';
+import { DISTRUST_MS } from '../spec/obstacles.js';
 import type { Spec } from '../spec/spec.js';
 import type { Change, Packers } from './change.js';
 import type { EmptySlots } from './empty-slots.js';
 import type { SlotBin } from './layout.js';
-import { type NodeSize, plainSize } from './node-sizes.js';
 import { type Allowance, billOf, billOfAll, largestFirst, type Packer, vCpusFor } from './packing.js';
-import { AVOID_MS, DISTRUST_MS, findRefusal } from './refused-sizes.js';
+import { AVOID_MS, findRefusal } from './refused-sizes.js';
 
 /** The smaller nodes may cost this multiple of the large one. That is still less than its on-demand price. */
 const MAX_SPLIT_PRICE = 1.5;

@@ -1,6 +1,6 @@
+import { catalogOf } from '../sizes/node-sizes.js';
 import type { MeasuredLoad, ScalingMetric, SizeChange, SizeReason, Spec } from '../spec/spec.js';
 import { countText, elapsedText, timeText } from '../text/format.js';
-import { catalogOf } from './node-sizes.js';
 import { isMetric } from './size.js';
 
 export const LOAD_UNITS: Readonly<Record<ScalingMetric, string>> = {

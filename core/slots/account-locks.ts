@@ -3,8 +3,8 @@
  * `status`, and `doctor` all take their advice from this table. docs/troubleshooting.md lists the same locks, and
  * test/core/slots/account-locks.test.ts has EC2's messages.
  */
-import { isPendingVerification } from '../cloud.js';
-import type { RefusalCause } from '../scaling/obstacles.js';
+import { isPendingVerification } from '../cloud/calls.js';
+import type { RefusalCause } from '../spec/obstacles.js';
 
 export interface AccountLock {
   readonly matches: (cause: RefusalCause) => boolean;

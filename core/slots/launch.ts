@@ -12,16 +12,16 @@ import {
   type LaunchRequest,
   type LaunchResponse,
   type PoolChoice,
-} from '../cloud.js';
+} from '../cloud/calls.js';
+import { type SlotGeneration, type SlotLaunch, slotLabel } from '../cloud/slot-generation.js';
+import { POOLS_TAG, TAG } from '../cloud/tags.js';
 import { hash32 } from '../rng.js';
-import { typesOfSlot } from '../scaling/node-sizes.js';
+import { typesOfSlot } from '../sizes/node-sizes.js';
 import type { PoolSpec, Spec } from '../spec/spec.js';
 import { compareText } from '../text/format.js';
 import type { WallMs } from '../time.js';
 import { ofTypes, poolsIn } from './pools.js';
 import type { ReplacementReason } from './replacement-reasons.js';
-import { type SlotGeneration, type SlotLaunch, slotLabel } from './slot-generation.js';
-import { POOLS_TAG, TAG } from './tags.js';
 import { allowedDisk, diskOfSlot, volumeFor } from './volume.js';
 
 export type CapacityType = 'spot' | 'on-demand';

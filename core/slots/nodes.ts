@@ -1,13 +1,13 @@
 /**
  * Answers questions about the nodes that EC2 lists: which of them hold a slot, are cut off by a partition, or fail to
- * boot. Much of this comes from the tags that nodes write about themselves (see tags.ts).
+ * boot. Much of this comes from the tags that nodes write about themselves (see cloud/tags.ts).
  */
 
-import type { CallOf, CloudCalls, NodeView } from '../cloud.js';
+import type { CallOf, CloudCalls, NodeView } from '../cloud/calls.js';
+import type { SlotLaunch } from '../cloud/slot-generation.js';
 import type { PolicySpec, Spec } from '../spec/spec.js';
 import type { WallMs } from '../time.js';
 import { MINUTE_MS } from '../units.js';
-import type { SlotLaunch } from './slot-generation.js';
 
 /** Returns the call that lists the nodes of a cluster, or of one slot. */
 export const findNodes = (

@@ -6,17 +6,17 @@
  * A caller without a plan asks for all pools. That is one that cannot reach S3, or one of an earlier release. If it
  * meets a planned request under the same token, EC2 reports a mismatch, and the caller searches for the node.
  */
-import type { LaunchPlan, PoolChoice } from '../cloud.js';
-import type { InstanceSize } from '../scaling/instance-sizes.js';
-import { catalogOf, isSameSize, sizeOfSlot, typesOfSlot } from '../scaling/node-sizes.js';
+import type { LaunchPlan, PoolChoice } from '../cloud/calls.js';
+import type { SlotLaunch } from '../cloud/slot-generation.js';
+import { cpuGeneration } from '../hardware/cpu.js';
+import type { InstanceSize } from '../hardware/instance-sizes.js';
+import { catalogOf, isSameSize, sizeOfSlot, typesOfSlot } from '../sizes/node-sizes.js';
 import type { Spec } from '../spec/spec.js';
-import { cpuGeneration } from '../tasks/suspend/cpu.js';
 import type { WallMs } from '../time.js';
 import { type CapacityType, regularCapacityType } from './launch.js';
 import { choosePools, ofTypes, type PoolFacts, poolsIn, type WantedNode } from './pools.js';
 import type { Provisioning } from './provisioning-state.js';
 import { currentAnswers, isAbandoned, refusalFor } from './refusal.js';
-import type { SlotLaunch } from './slot-generation.js';
 import { diskOfSlot } from './volume.js';
 
 /** A plan counts only for the attempt that it names, because release 0.3.0 copies it into later records. */

@@ -2,7 +2,7 @@
  * Derives the facts for pools.ts from the nodes that EC2 lists. It lists ended nodes for about an hour, so all callers
  * remember a broken zone for that long, without shared state.
  */
-import type { NodeView } from '../cloud.js';
+import type { NodeView } from '../cloud/calls.js';
 import type { Spec } from '../spec/spec.js';
 import type { WallMs } from '../time.js';
 import { MINUTE_MS } from '../units.js';

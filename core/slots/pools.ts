@@ -13,7 +13,7 @@
  *
  * Agents, fallback functions, and the simulator all call {@link choosePools}. plan.ts makes the callers agree.
  */
-import type { LaunchRequest, PoolChoice } from '../cloud.js';
+import type { LaunchRequest, PoolChoice } from '../cloud/calls.js';
 import { poolName } from '../safety/check.js';
 import { type PoolSpec, type Spec, slotsOf } from '../spec/spec.js';
 

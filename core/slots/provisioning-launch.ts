@@ -25,7 +25,7 @@ import {
   type LaunchResponse,
   lackingTypesIn,
   type Outcome,
-} from '../cloud.js';
+} from '../cloud/calls.js';
 import { invariant } from '../invariant.js';
 import type { Spec } from '../spec/spec.js';
 import { after, type Context } from '../time.js';

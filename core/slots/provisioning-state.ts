@@ -1,11 +1,11 @@
 /** The state of a provisioning, and the transitions that its stages share. provisioning.ts explains the protocol. */
 
 import { backoffMs } from '../backoff.js';
-import type { CloudError, LaunchPlan, LaunchRefusal, NodeView, PoolChoice } from '../cloud.js';
-import type { InstanceSize } from '../scaling/instance-sizes.js';
+import type { CloudError, LaunchPlan, LaunchRefusal, NodeView, PoolChoice } from '../cloud/calls.js';
+import type { SlotLaunch } from '../cloud/slot-generation.js';
+import type { InstanceSize } from '../hardware/instance-sizes.js';
 import { after, type Context, type MonoMs } from '../time.js';
 import type { CapacityType } from './launch.js';
-import type { SlotLaunch } from './slot-generation.js';
 
 /**
  * How long another caller's claim may stay unchanged before that caller is presumed dead. This allows for one launch

@@ -3,7 +3,7 @@
  * launched a node, and `watch` follows a known node while it boots.
  */
 
-import type { NodeView, Outcome } from '../cloud.js';
+import type { NodeView, Outcome } from '../cloud/calls.js';
 import { mustExist } from '../invariant.js';
 import type { Spec } from '../spec/spec.js';
 import { after, type Context, type MonoMs } from '../time.js';

@@ -59,7 +59,8 @@ import {
   type Outcome,
   type SlotRecord,
   type TaggedOutcome,
-} from '../cloud.js';
+} from '../cloud/calls.js';
+import type { SlotLaunch } from '../cloud/slot-generation.js';
 import { invariant, mustExist } from '../invariant.js';
 import type { Spec } from '../spec/spec.js';
 import { after, type Context, type MonoMs, NEVER, type WallMs } from '../time.js';
@@ -79,7 +80,6 @@ import {
 } from './provisioning-state.js';
 import { handleSearchResult, handleWatchResult } from './provisioning-watch.js';
 import { awaitsSmallerSizes, refusalFor } from './refusal.js';
-import type { SlotLaunch } from './slot-generation.js';
 
 /** How long S3 may fail before a caller launches without a claim. A higher value delays launches during an outage. */
 export const RECORD_TIMEOUT_MS = 10_000;

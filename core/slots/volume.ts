@@ -2,9 +2,9 @@
  * Gives a node the room that its tasks reserve with `--disk`, as a larger root volume. All other nodes keep the volume of
  * the launch template, so their requests stay those that earlier releases send.
  */
-import type { RootVolume } from '../cloud.js';
-import { instanceSize, unknownSize } from '../scaling/instance-sizes.js';
-import { catalogOf, sizeOfSlot } from '../scaling/node-sizes.js';
+import type { RootVolume } from '../cloud/calls.js';
+import { instanceSize, unknownSize } from '../hardware/instance-sizes.js';
+import { catalogOf, sizeOfSlot } from '../sizes/node-sizes.js';
 import type { LaunchSpec, Spec } from '../spec/spec.js';
 
 /** The file system keeps up to this share of a volume for itself. Without it, a task could not write all that it reserved. */

@@ -1,12 +1,12 @@
 import { cached } from '../cached.js';
 import type { FORMAT } from '../formats.js';
-import type { InstanceSize } from '../scaling/instance-sizes.js';
-import { isTimeZone } from '../scaling/local-time.js';
-import type { CriuFailure, RefusedSize } from '../scaling/obstacles.js';
+import type { InstanceSize } from '../hardware/instance-sizes.js';
+import { isTimeZone } from '../local-time.js';
 import { isObject, jsonIn } from '../text/json.js';
 import { type WallMs, wallMs } from '../time.js';
 import { DEPLOYMENT } from './deployment.js';
 import { type Field, optional, orNull, Problem, type ReadBy, type Readers } from './field.js';
+import type { CriuFailure, RefusedSize } from './obstacles.js';
 import { type PolicySpec, readPolicy } from './policy.js';
 import { SQS_TARGET, withSqsTarget } from './sqs-target.js';
 import { readWorkload } from './workloads.js';

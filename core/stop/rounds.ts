@@ -5,8 +5,9 @@
  *
  * In a service, a shell with a trap counts as a program with a handler, because its trap decides how the service stops.
  */
-import { ancestorsOf, handlersOfTermination, isNodeJs, isPassive, programsOf } from '../process-tree.js';
+
 import { endedWithoutHandler, killedWithoutHandler, killedWithShell } from './outcome.js';
+import { ancestorsOf, handlersOfTermination, isNodeJs, isPassive, programsOf } from './process-tree.js';
 import {
   emit,
   kill,

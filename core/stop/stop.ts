@@ -10,8 +10,8 @@
  * SIGKILL. If the dump fails, the rounds follow.
  */
 import { invariant } from '../invariant.js';
-import { ancestorsOf, programsOf, receiversOfNotification } from '../process-tree.js';
 import { endedByRaisedSignal, killedAfterTimeout, withExitCode } from './outcome.js';
+import { ancestorsOf, programsOf, receiversOfNotification } from './process-tree.js';
 import { advanceRound, beginRounds } from './rounds.js';
 import {
   type ExitStatus,

@@ -1,11 +1,11 @@
 /** Decides whether one of a cluster's instance types holds a whole task: its vCPUs, its memory, and its GPUs. */
-import { gpuModelsOf } from '../gpu-models.js';
-import { idleDevices } from '../gpus.js';
-import { taskNeed } from '../scaling/demand.js';
-import { type InstanceSize, instanceSize, taskCapacity } from '../scaling/instance-sizes.js';
+import { gpuModelsOf } from '../hardware/gpu-models.js';
+import { type InstanceSize, instanceSize, taskCapacity } from '../hardware/instance-sizes.js';
+import { holds, requestsMetBy } from '../sizes/fit.js';
+import { idleDevices } from '../sizes/gpus.js';
 import type { LaunchSpec } from '../spec/spec.js';
 import { countText, showMiB } from '../text/format.js';
-import { holds, requestsMetBy } from './fit.js';
+import { taskNeed } from './need.js';
 import type { TaskSpec } from './queue/task.js';
 
 export interface NodeType extends Omit<InstanceSize, 'gpuMemoryMiB'> {

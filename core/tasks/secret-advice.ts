@@ -1,5 +1,5 @@
 /** Says what to do if a node cannot read a secret for a task. AWS's own message names only the missing permission. */
-import type { CloudError } from '../cloud.js';
+import type { CloudError } from '../cloud/calls.js';
 import { parseSecret, VARIABLE } from '../spec/secrets.js';
 import { setSecretCommand } from './cluster-secrets.js';
 

@@ -29,7 +29,7 @@ import { subnetProblems } from './subnets.js';
 import { targetGroupProblems, targetTypeProblems } from './targets.js';
 import { taskProblems, workloadProblems } from './workloads.js';
 
-/** EC2 allows 50 tags for an instance. Synkti uses 16 of them: see core/slots/tags.ts. */
+/** EC2 allows 50 tags for an instance. Synkti uses 16 of them: see core/cloud/tags.ts. */
 const MAX_TAGS = 34;
 /** With more tags, a node serves, but may have no room for all tags that report its problems. */
 const ROOMY_TAGS = 30;

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { createCloud } from '../../aws/cloud.js';
-import type { LaunchRequest } from '../../core/cloud.js';
+import type { LaunchRequest } from '../../core/cloud/calls.js';
 import { wallMs } from '../../core/time.js';
 import {
   ec2Error,

@@ -1,7 +1,7 @@
 /** Tests the search for instance types with an EC2 endpoint that returns pages. */
 import { afterEach, expect, it } from 'vitest';
 import { createFallbackCloud } from '../../aws/fallback/cloud.js';
-import type { TypeRequirements } from '../../core/fallback/allowed-types.js';
+import type { TypeRequirements } from '../../core/sizes/allowed-types.js';
 import { type Call, ec2Error, type Reply, type ScriptedAws, startScriptedAws } from './scripted-aws.js';
 
 let aws: ScriptedAws | null = null;

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { createCloud } from '../../aws/cloud.js';
-import { type LaunchRequest, lackingTypesIn } from '../../core/cloud.js';
+import { type LaunchRequest, lackingTypesIn } from '../../core/cloud/calls.js';
 import { ec2Error, type Reply, startScriptedAws } from './scripted-aws.js';
 
 const REQUEST: LaunchRequest = {

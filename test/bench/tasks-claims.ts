@@ -4,10 +4,11 @@
  * submission do not count. Prints its seeds.
  */
 
+import type { StoreCall, StoreOutcome } from '../../core/cloud/store-calls.js';
 import { randomBetween, seededRng } from '../../core/rng.js';
 import { openKey } from '../../core/tasks/queue/keys.js';
 import { type TaskSpec, taskKey } from '../../core/tasks/queue/task.js';
-import type { PeerView, StoreCall, StoreOutcome, WorkerEffect, WorkerEvent } from '../../core/tasks/worker/port.js';
+import type { PeerView, WorkerEffect, WorkerEvent } from '../../core/tasks/worker/port.js';
 import { createWorker, stepWorker, type WorkerState } from '../../core/tasks/worker/worker.js';
 import { type Context, monoMs, wallMs } from '../../core/time.js';
 

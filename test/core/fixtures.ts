@@ -1,9 +1,9 @@
 /** Fixtures for the tests of core/: contexts, a small spec, members, and nodes as EC2 shows them. */
-import type { CloudErrorKind, NodeView, Outcome } from '../../core/cloud.js';
+import type { CloudErrorKind, NodeView, Outcome } from '../../core/cloud/calls.js';
+import type { SlotLaunch } from '../../core/cloud/slot-generation.js';
 import type { Member, Meta } from '../../core/gossip/member.js';
 import { RULES_ENTRY } from '../../core/gossip/rules.js';
 import { seededRng } from '../../core/rng.js';
-import type { SlotLaunch } from '../../core/slots/slot-generation.js';
 import { DEFAULT_POLICY } from '../../core/spec/policy.js';
 import type { PolicySpec, Spec } from '../../core/spec/spec.js';
 import { type Context, monoMs, type Rng, wallMs } from '../../core/time.js';

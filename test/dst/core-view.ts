@@ -1,7 +1,7 @@
 /** Translates between the core's types and those of the emulator's EC2 model, as `aws/` does for the real EC2. */
 import { fleetInput } from '../../aws/ec2.js';
-import type { LaunchRequest, LaunchResponse, NodeView } from '../../core/cloud.js';
-import { readNodeTags } from '../../core/slots/tags.js';
+import type { LaunchRequest, LaunchResponse, NodeView } from '../../core/cloud/calls.js';
+import { readNodeTags } from '../../core/cloud/tags.js';
 import type { WallMs } from '../../core/time.js';
 import type { FleetAnswer, FleetRequest, InstanceRecord } from '../../tools/emulator/ec2/model/types.js';
 

@@ -2,7 +2,7 @@
 import type { RequestLaunchTemplateData } from '@aws-sdk/client-ec2';
 import { type AwsBehavior, DEFAULT_BEHAVIOR } from '../../aws/behavior.js';
 import { mappingOf } from '../../aws/ec2.js';
-import type { LaunchRequest } from '../../core/cloud.js';
+import type { LaunchRequest } from '../../core/cloud/calls.js';
 import type { Ec2Model } from '../../tools/emulator/ec2/model/types.js';
 import type { Policy } from '../../tools/emulator/iam/document.js';
 import { evaluate } from '../../tools/emulator/iam/evaluate.js';

@@ -1,8 +1,8 @@
 /** Tasks that wait for each other, and throttled arrays. The reconciler does not run, unless a test says so. */
 import { describe, expect, it } from 'vitest';
+import type { StoreCall } from '../../core/cloud/store-calls.js';
 import { progressKey } from '../../core/tasks/gates/progress.js';
 import { BLOCKED, LEASES, OPEN } from '../../core/tasks/queue/keys.js';
-import type { StoreCall } from '../../core/tasks/worker/port.js';
 import { DAY_MS } from '../../core/units.js';
 import { runs } from '../campaign.js';
 import { type PlayOptions, play } from './story/play.js';

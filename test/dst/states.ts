@@ -5,10 +5,10 @@
  */
 import { answerStates, checkStates, type StateStart, type StatesParts, startState } from '../../aws/tasks/states.js';
 import type { QueueStore } from '../../aws/tasks/store.js';
+import type { StoreCall } from '../../core/cloud/store-calls.js';
 import { chance, randomBetween, randomInt, seededRng } from '../../core/rng.js';
 import { LEASES, OPEN, parseOpenKey } from '../../core/tasks/queue/keys.js';
 import { taskKey } from '../../core/tasks/queue/task.js';
-import type { StoreCall } from '../../core/tasks/worker/port.js';
 import { UserError } from '../../core/text/user-error.js';
 import type { Rng } from '../../core/time.js';
 import { Violation } from './checks/violation.js';

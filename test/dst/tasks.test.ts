@@ -1,7 +1,8 @@
 /** What the stories cannot say about tasks, and proofs that the checks of tasks can fail. */
 import { describe, expect, it } from 'vitest';
+import type { StoreCall } from '../../core/cloud/store-calls.js';
 import { openKey } from '../../core/tasks/queue/keys.js';
-import type { StoreCall, WorkerEffect } from '../../core/tasks/worker/port.js';
+import type { WorkerEffect } from '../../core/tasks/worker/port.js';
 import { LONG } from '../campaign.js';
 import { play } from './story/play.js';
 import type { World, WorldOptions } from './world/world.js';

@@ -1,5 +1,5 @@
 import { createCloud } from '../../aws/cloud.js';
-import type { CloudCall } from '../../core/cloud.js';
+import type { CloudCall } from '../../core/cloud/calls.js';
 import { launchRequest } from '../../core/slots/launch.js';
 import { startScriptedAws } from '../aws/scripted-aws.js';
 import { specOf } from '../core/fixtures.js';

@@ -1,12 +1,12 @@
 /** Parts of Synkti that process external input. A target throws when its part does not meet a guarantee. */
 
 import { isDeepStrictEqual } from 'node:util';
-import { readTypeRequirements, type TypeRequirements } from '../../core/fallback/allowed-types.js';
 import { readEvent } from '../../core/fallback/event.js';
 import { readStackRequest } from '../../core/fallback/stack.js';
 import { readImds, SIGNAL_NAMES } from '../../core/interruption/signals.js';
 import { parseRelease, releaseText } from '../../core/release/record.js';
 import { provenSpec, specToRun } from '../../core/release/versions.js';
+import { readTypeRequirements, type TypeRequirements } from '../../core/sizes/allowed-types.js';
 import { launchRequest } from '../../core/slots/launch.js';
 import { parseSpec } from '../../core/spec/parse.js';
 import { parseHead, parseShard, writeHead, writeShard } from '../../core/tasks/queue/journal-index.js';

@@ -5,7 +5,7 @@ import { EventBridgeClient, PutRuleCommand } from '@aws-sdk/client-eventbridge';
 import { Size } from 'aws-cdk-lib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { clientOptions } from '../../aws/client.js';
-import { TAG } from '../../core/slots/tags.js';
+import { TAG } from '../../core/cloud/tags.js';
 import type { AwsEmulator, InstanceView } from '../../tools/emulator/emulator.js';
 import { findBundles } from '../../tools/rehearsal/bundles.js';
 import { evaluateRehearsal } from '../../tools/rehearsal/checks/checks.js';

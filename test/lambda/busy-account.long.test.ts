@@ -1,6 +1,6 @@
 /** The fallback functions in an account with many other instances, and with exhausted request limits. */
 import { afterEach, describe, expect, test } from 'vitest';
-import type { AnyCall, AnyOutcome } from '../../core/fallback/port.js';
+import type { AnyCall, AnyOutcome } from '../../core/cloud/fallback-calls.js';
 import type { HandlerParts } from '../../lambda/host.js';
 import { createInterruptionHandler } from '../../lambda/interruption.js';
 import { createReconcilerHandler } from '../../lambda/reconciler.js';

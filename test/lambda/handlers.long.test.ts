@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from 'vitest';
-import type { NodeView } from '../../core/cloud.js';
+import type { NodeView } from '../../core/cloud/calls.js';
+import type { AnyCall } from '../../core/cloud/fallback-calls.js';
 import { endStep, startDrainSteps } from '../../core/drain/steps.js';
-import type { AnyCall } from '../../core/fallback/port.js';
 import { specParameterName } from '../../core/spec/spec.js';
 import { after, wallMs } from '../../core/time.js';
 import { createInterruptionHandler } from '../../lambda/interruption.js';

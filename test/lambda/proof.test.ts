@@ -1,7 +1,7 @@
 /** The wait of a deployment, with the times of AWS in virtual time. CloudFormation runs its stages one after another. */
 import { describe, expect, it } from 'vitest';
-import type { NodeView } from '../../core/cloud.js';
-import type { AnyCall, AnyOutcome } from '../../core/fallback/port.js';
+import type { NodeView } from '../../core/cloud/calls.js';
+import type { AnyCall, AnyOutcome } from '../../core/cloud/fallback-calls.js';
 import { releaseText } from '../../core/release/record.js';
 import { DEFAULT_POLICY } from '../../core/spec/policy.js';
 import { workloadsDigest } from '../../core/spec/revision.js';

@@ -8,10 +8,10 @@ import {
 import { PutParameterCommand, SSMClient } from '@aws-sdk/client-ssm';
 import { createFallbackCloud } from '../../aws/fallback/cloud.js';
 import { limited } from '../../aws/fallback/run.js';
-import type { AnyCall } from '../../core/fallback/port.js';
+import type { AnyCall } from '../../core/cloud/fallback-calls.js';
+import { launchFromTags, TAG } from '../../core/cloud/tags.js';
 import type { MetricName } from '../../core/metrics.js';
 import { seededRng } from '../../core/rng.js';
-import { launchFromTags, TAG } from '../../core/slots/tags.js';
 import type { Spec } from '../../core/spec/spec.js';
 import { specParameterName } from '../../core/spec/spec.js';
 import { monoMs, wallMs } from '../../core/time.js';

@@ -1,9 +1,9 @@
 import { Stack, Stage } from 'aws-cdk-lib';
 import { Construct } from 'constructs';
 import { expect, it } from 'vitest';
+import { TAG } from '../../core/cloud/tags.js';
 import { LEASE_KEY } from '../../core/fallback/lease.js';
 import { launchRequest } from '../../core/slots/launch.js';
-import { TAG } from '../../core/slots/tags.js';
 import { parseSpec } from '../../core/spec/parse.js';
 import * as spec from '../../core/spec/spec.js';
 import * as names from '../../lib/names.js';

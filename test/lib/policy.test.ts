@@ -25,7 +25,7 @@ const on = (instance: string): Context => ({
   'ec2:SourceInstanceARN': SELF,
 });
 
-/** IAM requests for the calls in core/cloud.ts. */
+/** IAM requests for the calls in core/cloud/calls.ts. */
 const NEEDED: readonly Call[] = [
   ...launchCalls(),
   ['terminate itself', 'ec2:TerminateInstances', SELF, on(SELF)],

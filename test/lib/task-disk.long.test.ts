@@ -4,7 +4,7 @@ import { aws_ec2 as ec2, aws_kms as kms, Size, type Stack, Tags } from 'aws-cdk-
 import { Template } from 'aws-cdk-lib/assertions';
 import { expect, it } from 'vitest';
 import { fleetInput } from '../../aws/ec2.js';
-import type { LaunchRequest, RootVolume } from '../../core/cloud.js';
+import type { LaunchRequest, RootVolume } from '../../core/cloud/calls.js';
 import { launchRequest } from '../../core/slots/launch.js';
 import { parseSpec } from '../../core/spec/parse.js';
 import type { Spec } from '../../core/spec/spec.js';

@@ -9,7 +9,7 @@ import {
 import { Match, Template } from 'aws-cdk-lib/assertions';
 import { describe, expect, it } from 'vitest';
 import { planDrain } from '../../core/drain/plan.js';
-import { readTypeRequirements } from '../../core/fallback/allowed-types.js';
+import { readTypeRequirements } from '../../core/sizes/allowed-types.js';
 import { parseSpec } from '../../core/spec/parse.js';
 import type { ContainerWorkload, Spec } from '../../core/spec/spec.js';
 import { ModelWeights, SynktiCluster, type SynktiClusterProps, type VllmOptions, Workload } from '../../lib/index.js';

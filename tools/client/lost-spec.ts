@@ -1,7 +1,7 @@
 /** Tells a cluster whose SSM parameter was deleted from one that does not exist. */
 import { describeInstances } from '../../aws/describe.js';
 import { AwsFailure } from '../../aws/explain.js';
-import { TAG } from '../../core/slots/tags.js';
+import { TAG } from '../../core/cloud/tags.js';
 import { CLUSTER_NAME, specParameterName } from '../../core/spec/spec.js';
 import { countText } from '../../core/text/format.js';
 import { packagePath } from './own-files.js';

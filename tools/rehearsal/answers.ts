@@ -3,8 +3,8 @@
  * the answers of AWS. It also contains the states that only a rehearsal knows.
  */
 
+import { TAG } from '../../core/cloud/tags.js';
 import { type SizeRecord, sizedSpec } from '../../core/scaling/size.js';
-import { TAG } from '../../core/slots/tags.js';
 import { parseSpec } from '../../core/spec/parse.js';
 import { type Spec, specParameterName } from '../../core/spec/spec.js';
 import type { Answers, HiddenState, OpsNode } from '../client/view/answers.js';

@@ -13,9 +13,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Transfer } from '../../../aws/transfer.js';
 import { FORMAT } from '../../../core/formats.js';
-import { linksAsFolders } from '../../../core/legacy/links-as-folders.js';
 import { failure, type Result, success } from '../../../core/result.js';
 import { usesChunks } from '../../../core/tasks/chunks/feature.js';
+import { linksAsFolders } from '../../../core/tasks/legacy/links-as-folders.js';
 import { isReplacement } from '../../../core/tasks/marked-state.js';
 import { detailsKey, type Overlay, writeDetails } from '../../../core/tasks/queue/checkpoint-details.js';
 import { quietSeq, statesKey, writeManifest } from '../../../core/tasks/queue/checkpoint-states.js';

@@ -3,7 +3,7 @@ import { chmodSync, linkSync, mkdirSync, renameSync, symlinkSync } from 'node:fs
 import { mkdir, rename, rm } from 'node:fs/promises';
 import { dirname, posix } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { readLinks } from '../../../core/legacy/links-as-folders.js';
+import { readLinks } from '../../../core/tasks/legacy/links-as-folders.js';
 import {
   type CheckpointDetails,
   detailsKey,

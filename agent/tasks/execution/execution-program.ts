@@ -1,7 +1,7 @@
 /** Starts an execution's program in its prepared folders, as a process or as a container, and sets its variables. */
 import { mkdir, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
-import { deviceVariables } from '../../../core/gpus.js';
+import { deviceVariables } from '../../../core/sizes/gpus.js';
 import { type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
 import { checkpointPathOf, outputPathOf } from '../../../core/tasks/queue/task-folders.js';
 import { threadVariables } from '../../../core/tasks/threads.js';

@@ -11,8 +11,8 @@ import { type BigIntStats, lstatSync, readdirSync, readlinkSync } from 'node:fs'
 import { lstat } from 'node:fs/promises';
 import { posix, relative } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { Links } from '../../../core/legacy/links-as-folders.js';
 import { failure, type Result, success } from '../../../core/result.js';
+import type { Links } from '../../../core/tasks/legacy/links-as-folders.js';
 import { MAX_LINKS } from '../../../core/tasks/queue/checkpoint-details.js';
 import { pathProblem } from '../../../core/tasks/queue/fields.js';
 import { plainName, storedName, storedNames, toRaw } from '../../../core/tasks/queue/file-names.js';

@@ -1,7 +1,7 @@
 /** Reads the code of a task's R processes, from which core/stop/r-code.ts decides whether they get SIGUSR1. */
 import { readlinkSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { ancestorsOf } from '../../../core/process-tree.js';
+import { ancestorsOf } from '../../../core/stop/process-tree.js';
 import { decodeArguments, expectsSignal, mainScript, mentionedScripts } from '../../../core/stop/r-code.js';
 import type { LiveProcess, Processes } from '../../../core/stop/state.js';
 import { MIB } from '../../../core/units.js';

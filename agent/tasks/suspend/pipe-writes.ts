@@ -5,7 +5,7 @@
 import { readlinkSync, statSync } from 'node:fs';
 import { basename } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ancestorsOf } from '../../../core/process-tree.js';
+import { ancestorsOf } from '../../../core/stop/process-tree.js';
 import type { Processes } from '../../../core/stop/state.js';
 import {
   canStop,

@@ -5,7 +5,7 @@
  */
 
 import { backoffMs } from '../../backoff.js';
-import type { Outcome } from '../../cloud.js';
+import type { Outcome } from '../../cloud/calls.js';
 import {
   type Drain,
   type DrainActions,

@@ -12,7 +12,7 @@ import type { Member } from '../../gossip/member.js';
 import { readImds, type Signal } from '../../interruption/signals.js';
 import { expire, type InterruptionChange, type InterruptionStep, learn } from '../../interruption/tracker.js';
 import { hasOnlyFailedVersion } from '../../release/versions.js';
-import { catalogOf, scaledTasks } from '../../scaling/node-sizes.js';
+import { catalogOf, scaledTasks } from '../../sizes/node-sizes.js';
 import { decideAmongMembers } from '../../slots/surplus.js';
 import { isPaused, runsOnlyTasks, slotsOf } from '../../spec/spec.js';
 import { after, type MonoMs, NEVER } from '../../time.js';

@@ -16,7 +16,7 @@ import {
   type SafetyView,
   type VoluntaryDisruption,
 } from '../../safety/check.js';
-import { catalogOf } from '../../scaling/node-sizes.js';
+import { catalogOf } from '../../sizes/node-sizes.js';
 import { isPaused, slotsOf } from '../../spec/spec.js';
 import { type MonoMs, NEVER } from '../../time.js';
 import { MINUTE_MS } from '../../units.js';

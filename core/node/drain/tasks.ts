@@ -1,5 +1,5 @@
 /** Decides how long a node that is draining, or wants to drain, waits for its batch tasks. */
-import { catalogOf } from '../../scaling/node-sizes.js';
+import { catalogOf } from '../../sizes/node-sizes.js';
 import { isPaused, slotsOf } from '../../spec/spec.js';
 import { MAX_STOP_MS } from '../../tasks/worker/drain/stop-times.js';
 import { countText } from '../../text/format.js';

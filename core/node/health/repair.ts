@@ -15,8 +15,8 @@
  * After a start from zero, that waits until the version has failed.
  */
 
+import { type Repair, repairTag } from '../../cloud/repair-tag.js';
 import { liveMembers } from '../../gossip/gossip.js';
-import { type Repair, repairTag } from '../../release/repair-tag.js';
 import { hasWorked, isTriedFromZero } from '../../release/versions.js';
 import { runsOnlyTasks, slotsOf } from '../../spec/spec.js';
 import { after, type MonoMs } from '../../time.js';

@@ -4,7 +4,7 @@
  */
 
 import { backoffMs } from '../../backoff.js';
-import type { Outcome } from '../../cloud.js';
+import type { Outcome } from '../../cloud/calls.js';
 import { liveMembers } from '../../gossip/gossip.js';
 import { invariant } from '../../invariant.js';
 import { failedStarts, findNodes, inSlot, isHolder, isServing } from '../../slots/nodes.js';

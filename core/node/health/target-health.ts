@@ -2,7 +2,7 @@
  * Reads what the load balancer's health check says about this node. Elastic Load Balancing rate-limits these calls per
  * account, so a node asks only until its version has passed, and for workloads that the agent does not check itself.
  */
-import type { Outcome, TargetHealth } from '../../cloud.js';
+import type { Outcome, TargetHealth } from '../../cloud/calls.js';
 import { randomInt } from '../../rng.js';
 import { after } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';

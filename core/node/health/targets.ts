@@ -3,7 +3,7 @@
  */
 
 import { backoffMs } from '../../backoff.js';
-import type { CloudError, Outcome } from '../../cloud.js';
+import type { CloudError, Outcome } from '../../cloud/calls.js';
 import { invariant } from '../../invariant.js';
 import { hasWorked } from '../../release/versions.js';
 import { isCurrent } from '../../spec/revision.js';

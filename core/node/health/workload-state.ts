@@ -1,5 +1,5 @@
 /** What a node knows about its workloads, and about their registrations with the load balancer. */
-import type { TargetHealth } from '../../cloud.js';
+import type { TargetHealth } from '../../cloud/calls.js';
 import type { WorkloadSpec } from '../../spec/spec.js';
 import type { MonoMs } from '../../time.js';
 import type { WorkloadStatus } from '../port.js';

@@ -14,7 +14,8 @@
  * - The node itself reports that its gossip reaches few members.
  * - The responder reaches less than half of the serving nodes.
  */
-import type { NodeView, Outcome } from '../../cloud.js';
+import type { NodeView, Outcome } from '../../cloud/calls.js';
+import { slotLabel } from '../../cloud/slot-generation.js';
 import { liveMembers, member, members } from '../../gossip/gossip.js';
 import { mustExist } from '../../invariant.js';
 import {
@@ -28,7 +29,6 @@ import {
   nextSlotLaunch,
 } from '../../slots/nodes.js';
 import { watchLaunched } from '../../slots/provisioning.js';
-import { slotLabel } from '../../slots/slot-generation.js';
 import { canPostponeEnd, responderRank, respondersAmong, type Vacancy, vacancies } from '../../slots/vacancy.js';
 import { slotsOf } from '../../spec/spec.js';
 import { after, type MonoMs, NEVER } from '../../time.js';

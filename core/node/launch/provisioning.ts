@@ -7,9 +7,11 @@
  * it.
  */
 
-import { isDenied, type NodeView, type TaggedOutcome, tagOutcome } from '../../cloud.js';
+import { isDenied, type NodeView, type TaggedOutcome, tagOutcome } from '../../cloud/calls.js';
+import { type SlotLaunch, slotLabel } from '../../cloud/slot-generation.js';
 import { liveMembers } from '../../gossip/gossip.js';
 import { invariant, mustExist } from '../../invariant.js';
+import type { LogFields } from '../../log.js';
 import { newestSpec, provenSpec } from '../../release/versions.js';
 import { launchRecordCall } from '../../slots/launch.js';
 import { isInterrupted } from '../../slots/nodes.js';
@@ -17,7 +19,6 @@ import { planAttempt } from '../../slots/plan.js';
 import { dueCall, handleResponse, markSent } from '../../slots/provisioning.js';
 import { type Provisioning, startProvisioning, WATCH_INTERVAL_MS } from '../../slots/provisioning-state.js';
 import type { ReplacementReason } from '../../slots/replacement-reasons.js';
-import { type SlotLaunch, slotLabel } from '../../slots/slot-generation.js';
 import { wantedRevision } from '../../spec/revision.js';
 import { type Spec, slotsOf } from '../../spec/spec.js';
 import { after, NEVER } from '../../time.js';
@@ -26,7 +27,6 @@ import { abandonCalls, sendAndForget, sendCall } from '../calls.js';
 import { type GossipFields, joinUnknownNodes } from '../peers/gossiping.js';
 import { findReplacement, isSlotOccupied, repairsBesideTrial, unprovenGeneration } from '../peers/membership.js';
 import { trackLaunchDenial } from '../peers/own-tags.js';
-import type { LogFields } from '../port.js';
 import type { Step } from '../step.js';
 import { hasOtherZoneToTry, isInAvoidedZone, poolFacts } from './zones.js';
 

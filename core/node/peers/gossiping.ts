@@ -3,13 +3,13 @@
  * the node about changed members, and publishes this node's own record.
  */
 
-import type { NodeView } from '../../cloud.js';
+import type { NodeView } from '../../cloud/calls.js';
+import { type SlotLaunch, slotLabel } from '../../cloud/slot-generation.js';
 import { isName } from '../../gossip/bytes.js';
 import { diskEntry } from '../../gossip/disk-entry.js';
 import { type GossipEvent, member, stepGossip } from '../../gossip/gossip.js';
 import { type Address, CACHED_DATA_LENGTH, MAX_CACHED_DATA, MAX_PROVISIONING, type Meta } from '../../gossip/member.js';
 import { RULES_ENTRY } from '../../gossip/rules.js';
-import { type SlotLaunch, slotLabel } from '../../slots/slot-generation.js';
 import { after } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { trackImmovableTasks } from '../drain/long-tasks.js';

@@ -1,10 +1,11 @@
 /** Questions that several controllers ask about the other nodes, answered from gossip. */
+
+import { nextGeneration, type SlotLaunch } from '../../cloud/slot-generation.js';
 import { liveMembers, members } from '../../gossip/gossip.js';
 import { isLive, type Member, type Meta } from '../../gossip/member.js';
 import { isProofOf, releaseState } from '../../release/record.js';
 import { rendezvousRank } from '../../rng.js';
 import { withAwaitedSlots } from '../../scaling/empty-slots.js';
-import { nextGeneration, type SlotLaunch } from '../../slots/slot-generation.js';
 import { wantedRevision } from '../../spec/revision.js';
 import { type Spec, slotsOf } from '../../spec/spec.js';
 import type { ReadonlyState } from '../access.js';

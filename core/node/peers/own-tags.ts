@@ -3,9 +3,7 @@
  * EC2 rate-limits these calls per account, so the node writes rarely.
  */
 
-import { type CloudError, isDenied, type Outcome } from '../../cloud.js';
-import { liveMembers } from '../../gossip/gossip.js';
-import { parseAnswers } from '../../relay/recent.js';
+import { type CloudError, isDenied, type Outcome } from '../../cloud/calls.js';
 import {
   aliveMembersTag,
   drainTag,
@@ -14,7 +12,9 @@ import {
   failedCheckTag,
   MAX_TAG_LENGTH,
   TAG,
-} from '../../slots/tags.js';
+} from '../../cloud/tags.js';
+import { liveMembers } from '../../gossip/gossip.js';
+import { parseAnswers } from '../../relay/recent.js';
 import { digestOf } from '../../spec/revision.js';
 import { runsTasks } from '../../spec/spec.js';
 import { after } from '../../time.js';

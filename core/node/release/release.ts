@@ -12,7 +12,7 @@
  * version of the spec.
  */
 
-import type { Outcome } from '../../cloud.js';
+import type { Outcome } from '../../cloud/calls.js';
 import { liveMembers } from '../../gossip/gossip.js';
 import {
   EMPTY_RECORD,

@@ -1,4 +1,4 @@
-import type { AlarmView } from '../../cloud.js';
+import type { AlarmView } from '../../cloud/calls.js';
 import type { NodeFailure } from '../../release/rollout-format.js';
 import type { MonoMs, WallMs } from '../../time.js';
 import { LONG_AGO } from '../step.js';

@@ -3,7 +3,7 @@
  * read the alarms and keep the bake time. Each node with the version reports its own failures (late-failures.ts).
  * release.ts writes what this file decides, on condition that the record has not changed.
  */
-import type { Outcome } from '../../cloud.js';
+import type { Outcome } from '../../cloud/calls.js';
 import { liveMembers } from '../../gossip/gossip.js';
 import type { Member } from '../../gossip/member.js';
 import { isProofOf, type ReleaseRecord, releaseState, type Trial } from '../../release/record.js';

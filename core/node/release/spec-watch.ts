@@ -5,7 +5,7 @@
  * SSM counts from 1 again if the parameter is deleted and restored. So the time of the write decides which of two specs
  * is newer, and the version only if their times are close or unknown.
  */
-import type { Outcome } from '../../cloud.js';
+import type { Outcome } from '../../cloud/calls.js';
 import { gossipHealth, liveMembers } from '../../gossip/gossip.js';
 import { randomInt } from '../../rng.js';
 import { sizedSpec } from '../../scaling/size.js';

@@ -8,7 +8,7 @@
  * - Another node takes the lock away only if EC2 reports that the holder has ended. The lock does not expire, so an S3
  *   outage stops no workload, and a holder makes no calls to keep it.
  */
-import type { Outcome } from '../../cloud.js';
+import type { Outcome } from '../../cloud/calls.js';
 import { FORMAT } from '../../formats.js';
 import { member } from '../../gossip/gossip.js';
 import { invariant } from '../../invariant.js';

@@ -3,7 +3,7 @@
  * and the fallback functions launch most nodes, so only these records tell the sizer that EC2 refuses a size. A slot whose
  * node launches its own replacement counts as empty here.
  */
-import { isDenied, type SlotRecord } from '../../cloud.js';
+import { isDenied, type SlotRecord } from '../../cloud/calls.js';
 import type { Member } from '../../gossip/member.js';
 import { type EmptySlots, hasRecentLaunch } from '../../scaling/empty-slots.js';
 import { refusalFor } from '../../slots/refusal.js';

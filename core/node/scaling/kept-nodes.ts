@@ -1,8 +1,8 @@
 /** Finds the nodes that stay only for tasks that cannot move, so that `synkti status` can name such a task. */
 import { PAYBACK_MS, type TaskDemand } from '../../scaling/demand.js';
 import type { LiveNode } from '../../scaling/layout.js';
-import type { Catalog } from '../../scaling/node-sizes.js';
 import { fitInOne, smallerThanNode } from '../../scaling/oversized.js';
+import type { Catalog } from '../../sizes/node-sizes.js';
 import type { KeptNode } from '../../spec/spec.js';
 import type { Writable } from '../access.js';
 import type { Step } from '../step.js';

@@ -1,9 +1,9 @@
-import type { SlotRecord } from '../../cloud.js';
+import type { SlotRecord } from '../../cloud/calls.js';
 import { createScaler, type NodeLoad } from '../../scaling/scaler.js';
 import type { SizeRecord } from '../../scaling/size.js';
 import { createSizer } from '../../scaling/sizer.js';
+import type { Offer } from '../../sizes/fit.js';
 import type { MeasuredLoad, Spec } from '../../spec/spec.js';
-import type { Offer } from '../../tasks/fit.js';
 import type { MonoMs } from '../../time.js';
 import type { MeasuredUsage } from '../port.js';
 import { LONG_AGO } from '../step.js';

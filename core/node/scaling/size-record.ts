@@ -4,7 +4,7 @@
  * publishes a newer one. scaling.ts decides when to change it.
  */
 
-import type { Outcome } from '../../cloud.js';
+import type { Outcome } from '../../cloud/calls.js';
 import { liveMembers } from '../../gossip/gossip.js';
 import { randomInt } from '../../rng.js';
 import { createScaler } from '../../scaling/scaler.js';

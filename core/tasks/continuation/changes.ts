@@ -1,10 +1,10 @@
 /** Names what a new submission changes, apart from its files. A member that is carried over did not get any of it. */
-import { needsGpu } from '../../gpus.js';
-import { taskNeed } from '../../scaling/demand.js';
+import { needsGpu } from '../../sizes/gpus.js';
 import { several } from '../../text/format.js';
 import { printable } from '../../text/printable.js';
 import { shellWord } from '../../text/split-command.js';
 import { secretsOfTask } from '../cluster-secrets.js';
+import { taskNeed } from '../need.js';
 import { sharedEnvironment } from '../queue/arrays.js';
 import { MAX_LACK_LENGTH } from '../queue/continuation-format.js';
 import { dataText } from '../queue/data-urls.js';

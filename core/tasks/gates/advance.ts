@@ -2,11 +2,11 @@
  * The requests that apply the decisions about gates. Three hosts run them: a node after its tasks have ended
  * (worker/queue/gates.ts), and the client and the reconciler (aws/tasks/gates.ts). Any number of them can run at once.
  */
-import { CONCURRENT_CALLS, call, together } from '../../script.js';
+import { CONCURRENT_CALLS, call, together } from '../../cloud/script.js';
+import type { StoreCall, StoredObject } from '../../cloud/store-calls.js';
 import { BLOCKED, openKey } from '../queue/keys.js';
 import { withoutIndex } from '../queue/member-id.js';
 import { type Change, listAll, type StoreScript, update } from '../queue/store-script.js';
-import type { StoreCall, StoredObject } from '../worker/port.js';
 import { decideGate, type Endings, type GateDecision } from './decide.js';
 import {
   type Batch,

@@ -7,6 +7,8 @@
  * The gates remain the truth, and the progress only holds endings that they have yet to learn. If it is lost, or if nodes
  * do not know it, the reconciler finds the same endings in the records. It expires with the logs.
  */
+
+import type { StoredObject } from '../../cloud/store-calls.js';
 import { FORMAT } from '../../formats.js';
 import type { Result } from '../../result.js';
 import type { ReadBy, Readers } from '../../spec/field.js';
@@ -15,7 +17,6 @@ import { BOUNDS, readBounded } from '../queue/fields.js';
 import { LOGS } from '../queue/keys.js';
 import { memberId } from '../queue/member-id.js';
 import { type Change, type StoreScript, update } from '../queue/store-script.js';
-import type { StoredObject } from '../worker/port.js';
 import { readGates } from './advance.js';
 import type { Endings, MemberEnding } from './decide.js';
 import { type GateEntry, MAX_GATE_BYTES } from './gate.js';

@@ -91,7 +91,7 @@ const MANIFEST = {
   task: (field) => field.text(TASK_KEY, "a task's key"),
   fencingToken,
   seq: (field) => field.integer(1, BOUNDS.fencingToken),
-  /** Only empty folders are listed, because the files' paths imply the others. Links are here too: see legacy/links-as-folders.ts. */
+  /** Only empty folders are listed, because the files' paths imply the others. Links are here too: see tasks/legacy/links-as-folders.ts. */
   emptyFolders: (field) => field.list(0, MAX_FILES).map(innerPath),
 } satisfies Readers;
 

@@ -1,8 +1,8 @@
 /** Parses the task queue's objects in the bucket, whose formats task.ts defines. An error is one sentence. */
 
-import { withExtras } from '../../legacy/repeated-key.js';
 import type { Result } from '../../result.js';
 import { Problem } from '../../spec/field.js';
+import { withExtras } from '../legacy/repeated-key.js';
 import { readBounded } from './fields.js';
 import { type Manifest, manifest } from './manifest.js';
 import { type Lease, lease, recordedTaskSpec, type TaskRecord, type TaskSpec, taskSpec } from './task.js';

@@ -1,5 +1,5 @@
 /** Reads what a task asks of the launch of its node, its GPU models and its disk, as stored and as users write it. */
-import { knownGpuModel } from '../../gpu-models.js';
+import { knownGpuModel } from '../../hardware/gpu-models.js';
 import { Field, optional, Problem, type Readers } from '../../spec/field.js';
 import { isObject } from '../../text/json.js';
 import { readMiB } from './units.js';

@@ -70,7 +70,7 @@ export interface ProcessFacts extends ReadBy<typeof PROCESS_FACTS> {}
 
 const FACTS = {
   ...PROCESS_FACTS,
-  /** See cpu.ts. */
+  /** See hardware/cpu.ts. */
   cpu: word,
   /** The version of each of the task's `data`. */
   dataVersions: (field) => field.list(0, BOUNDS.data).map(word),

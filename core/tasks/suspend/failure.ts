@@ -2,7 +2,7 @@
  * If CRIU works on no node, tasks with `suspend` get no nodes. The deciding node notes that in the size record, so that
  * the reconciler does not launch the next node for them as soon as the last one has left.
  */
-import type { CriuFailure } from '../../scaling/obstacles.js';
+import type { CriuFailure } from '../../spec/obstacles.js';
 import { isSameVersion, wantedRevision } from '../../spec/revision.js';
 import type { Spec } from '../../spec/spec.js';
 import type { WallMs } from '../../time.js';

@@ -2,10 +2,12 @@
  * Sends requests to the bucket and to peers, and tracks them until they complete. The host delivers each response as an
  * event. If it fails to, worker.ts completes the request with a timeout, so no part of the worker waits forever.
  */
+
+import type { StoreCall, StoreOutcome } from '../../cloud/store-calls.js';
 import type { Address } from '../../gossip/member.js';
 import { failure } from '../../result.js';
 import { after, type MonoMs } from '../../time.js';
-import type { PeerMessage, StoreCall, StoreOutcome } from './port.js';
+import type { PeerMessage } from './port.js';
 import type { PendingRequest, RequestPurpose, WorkerState } from './state.js';
 import { emit, scheduleIfFuture } from './step.js';
 

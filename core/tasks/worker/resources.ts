@@ -1,7 +1,8 @@
 /** Works out which of this node's resources and task slots are free, and whether a task fits into them. */
-import { assignDevices } from '../../gpus.js';
-import { taskNeed } from '../../scaling/demand.js';
-import { holds, type Offer, without } from '../fit.js';
+
+import { holds, type Offer, without } from '../../sizes/fit.js';
+import { assignDevices } from '../../sizes/gpus.js';
+import { taskNeed } from '../need.js';
 import { runsAlone } from '../queue/crashes.js';
 import type { TaskSpec } from '../queue/task.js';
 import { allowedSlots } from './running/node-problem.js';

@@ -3,16 +3,17 @@
  * describes each task on this node, and queue-state.ts describes what the node knows about the queue.
  */
 
+import type { StoreOutcome } from '../../cloud/store-calls.js';
 import type { DeadlinePolicy } from '../../deadline/policy.js';
-import type { Device } from '../../gpus.js';
-import type { Resources } from '../../resources.js';
+import type { Resources } from '../../hardware/resources.js';
+import type { Device } from '../../sizes/gpus.js';
 import type { TasksWorkload } from '../../spec/spec.js';
 import type { MonoMs, Rng, WallMs } from '../../time.js';
 import type { Ending } from '../gates/decide.js';
 import type { GateEntry } from '../gates/gate.js';
 import type { Lease, TaskRecord, TaskSpec } from '../queue/task.js';
 import type { ReportedExecution } from '../queue/usage-report.js';
-import type { PeerMessage, PeerView, StoreOutcome, WorkerEffect, WorkerRole } from './port.js';
+import type { PeerMessage, PeerView, WorkerEffect, WorkerRole } from './port.js';
 import type { Losses, QueueView, Survey } from './queue/queue-state.js';
 import type { OwnedTask } from './running/task-state.js';
 import type { WorkerTimings } from './timings.js';

@@ -1,5 +1,5 @@
 /** The two things that every part of the worker can do during a step: emit effects, and ask to be woken up. */
-import type { LogFields, LogLevel } from '../../node/port.js';
+import type { LogFields, LogLevel } from '../../log.js';
 import { earliest, type MonoMs } from '../../time.js';
 import type { ExecutionId, WorkerEffect } from './port.js';
 import type { OwnedTask } from './running/task-state.js';

@@ -1,6 +1,6 @@
 /** Summarizes the worker for the agent's status pages, so that the agent does not depend on the layout of its state. */
 
-import type { OpenTasks } from '../../node/port.js';
+import type { OpenTasks } from '../../scaling/demand.js';
 import type { MonoMs } from '../../time.js';
 import type { Survey } from './queue/queue-state.js';
 import type { OwnedTask, ProgramStatus } from './running/task-state.js';

@@ -16,6 +16,7 @@
  *     informing peers        publish.ts, on-demand-request.ts, survey.ts
  */
 
+import type { StoreOutcome } from '../../cloud/store-calls.js';
 import { mustExist } from '../../invariant.js';
 import { success } from '../../result.js';
 import { randomInt } from '../../rng.js';
@@ -33,7 +34,7 @@ import {
   handleYours,
 } from './drain/receive.js';
 import { MAX_STOP_MS } from './drain/stop-times.js';
-import type { PeerMessage, PeerView, StoreOutcome, WorkerEffect, WorkerEvent } from './port.js';
+import type { PeerMessage, PeerView, WorkerEffect, WorkerEvent } from './port.js';
 import { reconcilePublish } from './publish.js';
 import { countUnarchived, reconcileArchive, reconcileOrphans } from './queue/archive.js';
 import { reconcileSelection } from './queue/choose.js';

@@ -3,7 +3,7 @@ import { createLog, logBrokenInvariants } from '../../../agent/base/log.js';
 import { NodeHost, type NodeHostOptions } from '../../../agent/host/host.js';
 import { type AgentStatus, createPages } from '../../../agent/monitoring/pages.js';
 import { createController } from '../../../agent/start/start.js';
-import type { NodeCall, Outcome } from '../../../core/cloud.js';
+import type { NodeCall, Outcome } from '../../../core/cloud/calls.js';
 import { invariant, onBrokenInvariant, throwOnBrokenInvariants } from '../../../core/invariant.js';
 import { seededRng } from '../../../core/rng.js';
 import { parseSpec } from '../../../core/spec/parse.js';

@@ -8,7 +8,7 @@ import { TasksHost, type TasksHostOptions } from '../../../agent/tasks/host.js';
 import { createTaskUsers } from '../../../agent/tasks/program/task-users.js';
 import { systemClock } from '../../../aws/clock.js';
 import { createStore } from '../../../aws/store.js';
-import type { LogFields } from '../../../core/node/port.js';
+import type { LogFields } from '../../../core/log.js';
 import type { TasksWorkload } from '../../../core/spec/spec.js';
 import { DEFAULT_TASKS } from '../../../core/spec/workloads.js';
 import { leaseKey, openKey } from '../../../core/tasks/queue/keys.js';

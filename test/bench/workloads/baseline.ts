@@ -23,6 +23,9 @@ const HOSTS = /^test\/(formats\/core|dst\/world\/(machine|bridge|worker|function
 
 /** Where the release has the files that have moved since. */
 const MOVED: Readonly<Record<string, string>> = {
+  'core/cloud/tags.ts': 'core/slots/tags.ts',
+  'core/hardware/instance-sizes.ts': 'core/scaling/instance-sizes.ts',
+  'core/sizes/gpus.ts': 'core/gpus.ts',
   'core/node/drain/tasks.ts': 'core/node/tasks.ts',
   'core/node/scaling/sizing.ts': 'core/node/sizing.ts',
   'core/tasks/queue/member-id.ts': 'core/tasks/queue/arrays.ts',
@@ -30,7 +33,7 @@ const MOVED: Readonly<Record<string, string>> = {
 };
 
 /** The hosts use these files only for requests that the release lacks and no recorded workload has, so they keep them. */
-const ADDED = new Set(['core/tasks/chunks/feature.ts', 'core/tasks/fit.ts']);
+const ADDED = new Set(['core/tasks/chunks/feature.ts', 'core/sizes/fit.ts']);
 
 const importsFrom = (folder: string): Plugin => ({
   name: 'release',

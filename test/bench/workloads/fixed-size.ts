@@ -1,5 +1,5 @@
 /** Finds the instance type with which a workload costs least, if the cluster has the same limits but no other type. */
-import { fits } from '../../../core/resources.js';
+import { fits } from '../../../core/hardware/resources.js';
 import { boundOf, totalOf } from './bill.js';
 import type { Player, Result } from './play.js';
 import { capacityOf, hourlyPrice, TYPES } from './prices.js';

@@ -1,6 +1,7 @@
 /** The instance types of the tutorial's cluster, and what they cost. The prices are independent of the product's estimates. */
-import { dominantShare, fits, type Resources } from '../../../core/resources.js';
-import { taskCapacity } from '../../../core/scaling/instance-sizes.js';
+
+import { taskCapacity } from '../../../core/hardware/instance-sizes.js';
+import { dominantShare, fits, type Resources } from '../../../core/hardware/resources.js';
 import { sizeOf } from '../../dst/world/setup.js';
 
 /** The types that `largestTask` selects in examples/init/tasks.ts. C5 lacks the largest size. */

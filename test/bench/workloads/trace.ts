@@ -1,5 +1,5 @@
 /** Reads a recorded workload. docs/figures.md describes the format. */
-import { NO_RESOURCES, type Resources } from '../../../core/resources.js';
+import { NO_RESOURCES, type Resources } from '../../../core/hardware/resources.js';
 import { randomBetween, randomInt, seededRng } from '../../../core/rng.js';
 import { tasksFrom } from '../../../core/tasks/queue/submission.js';
 import { wallMs } from '../../../core/time.js';

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { NodeView } from '../../../core/cloud.js';
+import type { NodeView } from '../../../core/cloud/calls.js';
+import type { Orphan } from '../../../core/cloud/fallback-calls.js';
 import { evaluateInterruption, evaluateTermination } from '../../../core/fallback/decisions.js';
-import type { Orphan } from '../../../core/fallback/port.js';
 import { orphanActions } from '../../../core/fallback/reconcile.js';
 import { wallMs } from '../../../core/time.js';
 import { policyOf } from '../fixtures.js';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import type { NodeView } from '../../../core/cloud.js';
+import type { NodeView } from '../../../core/cloud/calls.js';
+import type { AnyCall, AnyOutcome } from '../../../core/cloud/fallback-calls.js';
 import { fillEmptySlots, removeAllNodes, specWithoutSlots, untilDeleted } from '../../../core/fallback/deployment.js';
-import type { AnyCall, AnyOutcome } from '../../../core/fallback/port.js';
 import {
   launchResponse,
   parsePhysicalId,

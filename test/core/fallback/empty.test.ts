@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import type { CloudError } from '../../../core/cloud.js';
+import type { CloudError } from '../../../core/cloud/calls.js';
+import type { AnyCall, AnyOutcome, ObjectVersion } from '../../../core/cloud/fallback-calls.js';
 import { emptyBucket } from '../../../core/fallback/deployment.js';
-import type { AnyCall, AnyOutcome, ObjectVersion } from '../../../core/fallback/port.js';
 import { monoMs } from '../../../core/time.js';
 import { play } from './play.js';
 

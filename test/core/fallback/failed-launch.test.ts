@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { NodeView } from '../../../core/cloud.js';
+import type { NodeView } from '../../../core/cloud/calls.js';
 import { detectFailedLaunch } from '../../../core/fallback/deployment.js';
 import { wallMs } from '../../../core/time.js';
 import { EPOCH_MS, failure, specOf } from '../fixtures.js';

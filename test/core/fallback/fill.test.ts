@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { classify } from '../../../aws/errors.js';
-import type { LaunchRequest, NodeView } from '../../../core/cloud.js';
+import type { LaunchRequest, NodeView } from '../../../core/cloud/calls.js';
+import type { AnyCall, AnyOutcome } from '../../../core/cloud/fallback-calls.js';
+import type { SlotLaunch } from '../../../core/cloud/slot-generation.js';
 import { type FillAction, fillSlots } from '../../../core/fallback/fill.js';
 import { assess } from '../../../core/fallback/outcome.js';
-import type { AnyCall, AnyOutcome } from '../../../core/fallback/port.js';
-import type { SlotLaunch } from '../../../core/slots/slot-generation.js';
 import { type Context, monoMs } from '../../../core/time.js';
 import { CONFIG_RETRY_MS } from '../../../lambda/lifecycle.js';
 import { failure, nodeViewOf, slotLaunchOf, specOf } from '../fixtures.js';

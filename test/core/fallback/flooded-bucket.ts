@@ -2,11 +2,12 @@
  * Buckets whose `tasks/` folder is as large as a submitter can make it. Objects exist only while they are read, so all
  * memory is the reconciler's. As a program, this plays the flood that its argument names, and prints what was read.
  */
+
+import type { AnyCall, AnyOutcome } from '../../../core/cloud/fallback-calls.js';
+import type { Script } from '../../../core/cloud/script.js';
 import { readQueueHead } from '../../../core/fallback/first-slots.js';
-import type { AnyCall, AnyOutcome } from '../../../core/fallback/port.js';
 import { publishTaskEvents } from '../../../core/fallback/publish.js';
 import { renewWorkdirs } from '../../../core/fallback/workdirs.js';
-import type { Script } from '../../../core/script.js';
 import {
   arrayKey,
   BLOCKED,

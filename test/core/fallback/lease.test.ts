@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { CloudErrorKind } from '../../../core/cloud.js';
+import type { CloudErrorKind } from '../../../core/cloud/calls.js';
+import type { AnyOutcome } from '../../../core/cloud/fallback-calls.js';
 import { checkLease, LEASE_KEY, leaseState } from '../../../core/fallback/lease.js';
-import type { AnyOutcome } from '../../../core/fallback/port.js';
 import { wallMs } from '../../../core/time.js';
 import { at } from '../fixtures.js';
 import { ok, play } from './play.js';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { NodeView } from '../../../core/cloud.js';
+import type { NodeView } from '../../../core/cloud/calls.js';
 import { planReconciliation, type ReconciliationFacts } from '../../../core/fallback/reconcile.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import { HOUR_MS } from '../../../core/units.js';

@@ -1,5 +1,5 @@
-import type { AnyCall, AnyOutcome } from '../../../core/fallback/port.js';
-import type { Script } from '../../../core/script.js';
+import type { AnyCall, AnyOutcome } from '../../../core/cloud/fallback-calls.js';
+import type { Script } from '../../../core/cloud/script.js';
 import type { Context } from '../../../core/time.js';
 import { at } from '../fixtures.js';
 

@@ -1,8 +1,8 @@
 /** Launches over several pools, and the reconciler's moves between zones. */
 import { describe, expect, it } from 'vitest';
-import type { LaunchRequest, NodeView, SlotRecord } from '../../../core/cloud.js';
+import type { LaunchRequest, NodeView, SlotRecord } from '../../../core/cloud/calls.js';
+import type { AnyCall, AnyOutcome } from '../../../core/cloud/fallback-calls.js';
 import { type FillAction, fillSlots } from '../../../core/fallback/fill.js';
-import type { AnyCall, AnyOutcome } from '../../../core/fallback/port.js';
 import { planReconciliation, type ReconciliationFacts } from '../../../core/fallback/reconcile.js';
 import { EMPTY_RECORD } from '../../../core/release/record.js';
 import type { Spec } from '../../../core/spec/spec.js';

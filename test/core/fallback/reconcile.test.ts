@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import type { NodeView } from '../../../core/cloud.js';
+import type { NodeView } from '../../../core/cloud/calls.js';
+import type { AnyOutcome } from '../../../core/cloud/fallback-calls.js';
+import { STOPPED_UPDATE } from '../../../core/cloud/tags.js';
 import { reconcile } from '../../../core/fallback/functions.js';
 import { assess } from '../../../core/fallback/outcome.js';
-import type { AnyOutcome } from '../../../core/fallback/port.js';
 import { planReconciliation, type ReconciliationFacts } from '../../../core/fallback/reconcile.js';
 import { MAX_POSTPONED_MS } from '../../../core/fallback/terminations.js';
-import { STOPPED_UPDATE } from '../../../core/slots/tags.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import { monoMs, wallMs } from '../../../core/time.js';
 import { EPOCH_MS, failure, policyOf, slotLaunchOf, specOf } from '../fixtures.js';

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import type { NodeView } from '../../../core/cloud.js';
+import type { NodeView } from '../../../core/cloud/calls.js';
 import { planReconciliation, type ReconciliationFacts } from '../../../core/fallback/reconcile.js';
 import { hasSameSize } from '../../../core/fallback/refill.js';
+import { instanceSize } from '../../../core/hardware/instance-sizes.js';
 import { EMPTY_RECORD, type ProvenVersion, type Trial } from '../../../core/release/record.js';
 import { prefersNewest } from '../../../core/release/versions.js';
-import { instanceSize } from '../../../core/scaling/instance-sizes.js';
 import { findFailedZones } from '../../../core/slots/pool-facts.js';
 import { wantedRevision, workloadsDigest } from '../../../core/spec/revision.js';
 import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../../core/units.js';

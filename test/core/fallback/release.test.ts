@@ -1,6 +1,6 @@
 /** Tests of the deregistration of interrupted nodes whose agents do not act. */
 import { describe, expect, it } from 'vitest';
-import type { NodeView } from '../../../core/cloud.js';
+import type { NodeView } from '../../../core/cloud/calls.js';
 import { carryOut } from '../../../core/fallback/carry-out.js';
 import { monoMs } from '../../../core/time.js';
 import { failure, specOf } from '../fixtures.js';

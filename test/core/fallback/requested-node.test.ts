@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import type { NodeView, SlotRecord } from '../../../core/cloud.js';
+import type { NodeView, SlotRecord } from '../../../core/cloud/calls.js';
+import type { AnyCall } from '../../../core/cloud/fallback-calls.js';
 import { fillRequestedSlot, requestedSlot } from '../../../core/fallback/functions.js';
-import type { AnyCall } from '../../../core/fallback/port.js';
 import { monoMs } from '../../../core/time.js';
 import { slotLaunchOf } from '../fixtures.js';
 import { ok, play } from './play.js';

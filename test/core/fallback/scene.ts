@@ -1,6 +1,6 @@
 /** Fixtures for the tests of the fallback functions. */
 
-import type { NodeView } from '../../../core/cloud.js';
+import type { NodeView } from '../../../core/cloud/calls.js';
 import type { ClusterState, FallbackAction } from '../../../core/fallback/action.js';
 import type { ReconciliationFacts } from '../../../core/fallback/reconcile.js';
 import type { Spec } from '../../../core/spec/spec.js';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { AnyCall, AnyOutcome } from '../../../core/fallback/port.js';
+import type { AnyCall, AnyOutcome } from '../../../core/cloud/fallback-calls.js';
 import { startFromZero } from '../../../core/fallback/start.js';
 import { parseSize, type SizeRecord, sizedSpec, sizeText } from '../../../core/scaling/size.js';
 import type { ScalingSpec, Spec } from '../../../core/spec/spec.js';

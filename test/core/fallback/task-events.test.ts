@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { CloudErrorKind } from '../../../core/cloud.js';
-import type { AnyCall, AnyOutcome, ClusterEvent, Journal } from '../../../core/fallback/port.js';
+import type { CloudErrorKind } from '../../../core/cloud/calls.js';
+import type { AnyCall, AnyOutcome, ClusterEvent, Journal } from '../../../core/cloud/fallback-calls.js';
 import { publishTaskEvents } from '../../../core/fallback/publish.js';
 import { journalKey } from '../../../core/tasks/queue/keys.js';
 import type { Lease } from '../../../core/tasks/queue/task.js';

@@ -1,8 +1,8 @@
 /** Tests of calls whose response does not prove their effect. */
 import { describe, expect, it } from 'vitest';
+import type { AnyCall, AnyOutcome } from '../../../core/cloud/fallback-calls.js';
 import type { FallbackAction } from '../../../core/fallback/action.js';
 import { carryOut, VERIFY_TIMEOUT_MS } from '../../../core/fallback/carry-out.js';
-import type { AnyCall, AnyOutcome } from '../../../core/fallback/port.js';
 import { monoMs } from '../../../core/time.js';
 import { failure, specOf } from '../fixtures.js';
 import { ok, play } from './play.js';

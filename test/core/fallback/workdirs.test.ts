@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { AnyCall, AnyOutcome } from '../../../core/fallback/port.js';
+import type { AnyCall, AnyOutcome } from '../../../core/cloud/fallback-calls.js';
 import { renewWorkdirs } from '../../../core/fallback/workdirs.js';
 import { arrayParts } from '../../../core/tasks/queue/arrays.js';
 import { localDataUrl } from '../../../core/tasks/queue/data-urls.js';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { Outcome } from '../../../core/cloud.js';
+import type { Outcome } from '../../../core/cloud/calls.js';
 import { Host, type OpenCall } from './host.js';
 
 const accept = ({ call }: OpenCall): Outcome | null => (call.op === 'tagNode' ? { ok: true, value: null } : null);

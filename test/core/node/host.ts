@@ -1,5 +1,6 @@
 /** A host for one node in unit tests. It sends events, records the effects, and responds to calls. */
-import type { NodeCall, NodeCalls, NodeView, Outcome } from '../../../core/cloud.js';
+import type { NodeCall, NodeCalls, NodeView, Outcome } from '../../../core/cloud/calls.js';
+import type { SlotLaunch } from '../../../core/cloud/slot-generation.js';
 import type { Member, WorkloadHealth } from '../../../core/gossip/member.js';
 import type { Signal } from '../../../core/interruption/signals.js';
 import { createNode, nextDeadlineMs, stepNode } from '../../../core/node/node.js';
@@ -7,7 +8,6 @@ import type { NodeEffect, NodeEvent } from '../../../core/node/port.js';
 import type { NodeIdentity, NodeState } from '../../../core/node/state.js';
 import type { ReleaseRecord } from '../../../core/release/record.js';
 import { seededRng } from '../../../core/rng.js';
-import type { SlotLaunch } from '../../../core/slots/slot-generation.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import { at, EPOCH_MS, memberOf, nodeViewOf, slotLaunchOf, specOf } from '../fixtures.js';
 

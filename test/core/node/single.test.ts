@@ -1,7 +1,7 @@
 /** One controller alone: its events and its effects. */
 
 import { describe, expect, it } from 'vitest';
-import type { NodeCall } from '../../../core/cloud.js';
+import type { NodeCall } from '../../../core/cloud/calls.js';
 import type { NodeEffect } from '../../../core/node/port.js';
 import { workloadsDigest } from '../../../core/spec/revision.js';
 import { wallMs } from '../../../core/time.js';

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import type { NodeView } from '../../../core/cloud.js';
+import type { NodeView } from '../../../core/cloud/calls.js';
+import { repairFromTag, repairTag } from '../../../core/cloud/repair-tag.js';
 import { fillSlots } from '../../../core/fallback/fill.js';
 import { parseRelease, releaseIn, releaseState, releaseText, type Trial } from '../../../core/release/record.js';
-import { repairFromTag, repairTag } from '../../../core/release/repair-tag.js';
 import { provenSpec, specToRun } from '../../../core/release/versions.js';
 import { wantedRevision, workloadsDigest } from '../../../core/spec/revision.js';
 import { monoMs, wallMs } from '../../../core/time.js';

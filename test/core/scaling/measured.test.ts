@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
+import { loadFromTag } from '../../../core/cloud/tags.js';
 import { loadPercent, loadTag, measuredLoad } from '../../../core/scaling/measured.js';
-import { loadFromTag } from '../../../core/slots/tags.js';
 import type { MeasuredLoad } from '../../../core/spec/spec.js';
 import { nodeViewOf, slotLaunchOf } from '../fixtures.js';
 

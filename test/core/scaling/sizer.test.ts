@@ -1,13 +1,13 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { NO_RESOURCES } from '../../../core/hardware/resources.js';
 import { throwOnBrokenInvariants } from '../../../core/invariant.js';
-import { NO_RESOURCES } from '../../../core/resources.js';
 import type { PlacedTask } from '../../../core/scaling/demand.js';
-import { type Catalog, catalogOf, cheapestSize, sizeOfSlot, typesOfSlot } from '../../../core/scaling/node-sizes.js';
 import { Bin } from '../../../core/scaling/packing.js';
 import { parseSize, sizedSpec, sizeText } from '../../../core/scaling/size.js';
 import { createSizer, stepSizer } from '../../../core/scaling/sizer.js';
 import { checkDraft } from '../../../core/scaling/sizer-check.js';
 import { type Draft, startDraft } from '../../../core/scaling/sizer-draft.js';
+import { type Catalog, catalogOf, cheapestSize, sizeOfSlot, typesOfSlot } from '../../../core/sizes/node-sizes.js';
 import { launchRequest } from '../../../core/slots/launch.js';
 import { parseSpec } from '../../../core/spec/parse.js';
 import { type Spec, slotsOf } from '../../../core/spec/spec.js';

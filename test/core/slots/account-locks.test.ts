@@ -1,7 +1,7 @@
 /** The messages are from public reports of real accounts, and do not depend on those of the emulator. */
 import { describe, expect, it } from 'vitest';
 import { classify } from '../../../aws/errors.js';
-import { type CloudError, lackingTypesIn } from '../../../core/cloud.js';
+import { type CloudError, lackingTypesIn } from '../../../core/cloud/calls.js';
 import { assess } from '../../../core/fallback/outcome.js';
 import { launchResponse } from '../../../core/fallback/stack.js';
 import { refusalOf, refusalText } from '../../../core/slots/refusal.js';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { NodeView } from '../../../core/cloud.js';
+import type { NodeView } from '../../../core/cloud/calls.js';
 import { bootPauseMs, failedBoots } from '../../../core/slots/nodes.js';
 import { wallMs } from '../../../core/time.js';
 import { EPOCH_MS, nodeViewOf, slotLaunchOf } from '../fixtures.js';

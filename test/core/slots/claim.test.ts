@@ -1,6 +1,6 @@
 /** Several callers fill one slot. The slot record decides which of them launches. */
 import { describe, expect, it } from 'vitest';
-import { type CloudCall, type Outcome, type SlotRecord, tagOutcome } from '../../../core/cloud.js';
+import { type CloudCall, type Outcome, type SlotRecord, tagOutcome } from '../../../core/cloud/calls.js';
 import { dueCall, handleResponse, markSent } from '../../../core/slots/provisioning.js';
 import {
   CLAIM_TIMEOUT_MS,

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { backoffMs, FIRST_PAUSE_MS, LONGEST_PAUSE_MS } from '../../../core/backoff.js';
-import type { CloudErrorKind } from '../../../core/cloud.js';
+import type { CloudErrorKind } from '../../../core/cloud/calls.js';
 import { seededRng } from '../../../core/rng.js';
 import { attemptCapacityType, compareSlotLaunches, decisiveError, nextAttempt } from '../../../core/slots/launch.js';
 

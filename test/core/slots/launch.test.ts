@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { launchFromTags, TAG } from '../../../core/cloud/tags.js';
 import { seededRng, shuffled } from '../../../core/rng.js';
 import { launchRequest, launchToken } from '../../../core/slots/launch.js';
-import { launchFromTags, TAG } from '../../../core/slots/tags.js';
 import { runs } from '../../campaign.js';
 import { slotLaunchOf, specOf } from '../fixtures.js';
 

@@ -7,7 +7,7 @@ import {
   type Outcome,
   type SlotRecord,
   tagOutcome,
-} from '../../../core/cloud.js';
+} from '../../../core/cloud/calls.js';
 import { chance, pick, seededRng } from '../../../core/rng.js';
 import { launchRequest, launchToken } from '../../../core/slots/launch.js';
 import { dueCall, handleResponse, markSent } from '../../../core/slots/provisioning.js';

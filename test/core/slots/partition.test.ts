@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { NodeView } from '../../../core/cloud.js';
+import type { NodeView } from '../../../core/cloud/calls.js';
 import { isAliveButPartitioned, isInMinority } from '../../../core/slots/nodes.js';
 import { nodeViewOf, slotLaunchOf } from '../fixtures.js';
 

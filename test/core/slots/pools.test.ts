@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { PoolChoice } from '../../../core/cloud.js';
+import type { PoolChoice } from '../../../core/cloud/calls.js';
 import { pick, randomInt, seededRng, shuffled } from '../../../core/rng.js';
 import { launchRequest } from '../../../core/slots/launch.js';
 import { widen } from '../../../core/slots/plan.js';

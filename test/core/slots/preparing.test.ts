@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
+import { progressTag, readNodeTags } from '../../../core/cloud/tags.js';
 import { isBootOverdue } from '../../../core/slots/nodes.js';
-import { progressTag, readNodeTags } from '../../../core/slots/tags.js';
 import { wallMs } from '../../../core/time.js';
 
 const POLICY = { bootTimeoutMs: 600_000 };

@@ -9,12 +9,12 @@ import {
   type Outcome,
   type SlotRecord,
   tagOutcome,
-} from '../../../core/cloud.js';
+} from '../../../core/cloud/calls.js';
+import type { SlotLaunch } from '../../../core/cloud/slot-generation.js';
 import { seededRng } from '../../../core/rng.js';
 import { compareSlotLaunches } from '../../../core/slots/launch.js';
 import { dueCall, handleResponse, markSent } from '../../../core/slots/provisioning.js';
 import { type Provisioning, startProvisioning } from '../../../core/slots/provisioning-state.js';
-import type { SlotLaunch } from '../../../core/slots/slot-generation.js';
 import { runs } from '../../campaign.js';
 import { at, failure, nodeViewOf, slotLaunchOf, specOf } from '../fixtures.js';
 

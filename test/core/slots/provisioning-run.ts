@@ -6,14 +6,14 @@ import {
   type Outcome,
   type PoolError,
   tagOutcome,
-} from '../../../core/cloud.js';
+} from '../../../core/cloud/calls.js';
+import type { SlotLaunch } from '../../../core/cloud/slot-generation.js';
 import { dueCall, handleResponse, markSent } from '../../../core/slots/provisioning.js';
 import {
   type Provisioning,
   type ProvisioningEvent,
   startProvisioning,
 } from '../../../core/slots/provisioning-state.js';
-import type { SlotLaunch } from '../../../core/slots/slot-generation.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import { at, type nodeViewOf, slotLaunchOf, specOf } from '../fixtures.js';
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { InstanceState } from '../../../core/cloud.js';
+import type { InstanceState } from '../../../core/cloud/calls.js';
 import { dueCall, watchLaunched } from '../../../core/slots/provisioning.js';
 import { at, failure, nodeViewOf, policyOf, slotLaunchOf, specOf } from '../fixtures.js';
 import { LAUNCHED, NO_RECORD, nodes, ProvisioningRun, recordAt, WRITTEN } from './provisioning-run.js';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { FIRST_PAUSE_MS } from '../../../core/backoff.js';
-import type { Outcome } from '../../../core/cloud.js';
+import type { Outcome } from '../../../core/cloud/calls.js';
 import { DENIED_RECORD_TIMEOUT_MS, dueCall, RECORD_TIMEOUT_MS } from '../../../core/slots/provisioning.js';
 import { SEARCH_TIMEOUT_MS } from '../../../core/slots/provisioning-state.js';
 import { at, failure, nodeViewOf, slotLaunchOf } from '../fixtures.js';

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import type { SizeRefusal } from '../../../core/cloud.js';
+import type { SizeRefusal } from '../../../core/cloud/calls.js';
+import { type InstanceSize, instanceSize } from '../../../core/hardware/instance-sizes.js';
 import { seededRng } from '../../../core/rng.js';
-import { type InstanceSize, instanceSize } from '../../../core/scaling/instance-sizes.js';
-import type { RefusalCause } from '../../../core/scaling/obstacles.js';
 import { planAttempt } from '../../../core/slots/plan.js';
 import { startProvisioning } from '../../../core/slots/provisioning-state.js';
 import { finalRefusal } from '../../../core/slots/refusal.js';
+import type { RefusalCause } from '../../../core/spec/obstacles.js';
 import { DEFAULT_SCALING, type Spec } from '../../../core/spec/spec.js';
 import { DEFAULT_TASKS } from '../../../core/spec/workloads.js';
 import { monoMs, wallMs } from '../../../core/time.js';

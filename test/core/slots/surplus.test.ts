@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { InstanceState } from '../../../core/cloud.js';
+import type { InstanceState } from '../../../core/cloud/calls.js';
 import type { Leaving, Member } from '../../../core/gossip/member.js';
 import { seededRng, shuffled } from '../../../core/rng.js';
 import { isLiveNode } from '../../../core/slots/nodes.js';

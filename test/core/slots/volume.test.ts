@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
+import { readNodeTags } from '../../../core/cloud/tags.js';
 import { EMPTY_RECORD, parseRelease, releaseText } from '../../../core/release/record.js';
 import { provenSpec } from '../../../core/release/versions.js';
 import { launchRequest } from '../../../core/slots/launch.js';
 import { planAttempt } from '../../../core/slots/plan.js';
 import { startProvisioning } from '../../../core/slots/provisioning-state.js';
-import { readNodeTags } from '../../../core/slots/tags.js';
 import { parseSpec } from '../../../core/spec/parse.js';
 import type { LaunchSpec, Spec } from '../../../core/spec/spec.js';
 import { at, specOf } from '../fixtures.js';

@@ -1,6 +1,6 @@
 /** The apps of `init` have a subnet in each zone, also in one that offers none of their types, such as use1-az3. */
 import { expect, it } from 'vitest';
-import type { Outcome } from '../../../core/cloud.js';
+import type { Outcome } from '../../../core/cloud/calls.js';
 import { planAttempt } from '../../../core/slots/plan.js';
 import { at, slotLaunchOf, specOf } from '../fixtures.js';
 import { LAUNCHED, NO_RECORD, nodes, ProvisioningRun, WRITTEN } from './provisioning-run.js';

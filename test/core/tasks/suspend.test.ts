@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { cpuFingerprint, cpuGeneration } from '../../../core/hardware/cpu.js';
 import { planAttempt, widen } from '../../../core/slots/plan.js';
 import { type PlacedNode, poolsIn } from '../../../core/slots/pools.js';
 import { type Provisioning, startProvisioning } from '../../../core/slots/provisioning-state.js';
@@ -7,7 +8,6 @@ import { taskFrom } from '../../../core/tasks/queue/submission.js';
 import { optionFacts } from '../../../core/tasks/queue/task-options.js';
 import { violatedRule } from '../../../core/tasks/rules.js';
 import { countConnections } from '../../../core/tasks/suspend/connections.js';
-import { cpuFingerprint, cpuGeneration } from '../../../core/tasks/suspend/cpu.js';
 import { explainCriuError } from '../../../core/tasks/suspend/criu-errors.js';
 import { parseImageFacts, writeImageFacts } from '../../../core/tasks/suspend/facts.js';
 import { isHdf5, isSqlite, listingState } from '../../../core/tasks/suspend/open-files.js';

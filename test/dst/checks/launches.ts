@@ -1,6 +1,7 @@
 /** What each launch costs, and where it puts its node: docs/concepts.md#when-spot-has-no-capacity and docs/design/zones.md. */
+
+import { TAG } from '../../../core/cloud/tags.js';
 import { poolName } from '../../../core/safety/check.js';
-import { TAG } from '../../../core/slots/tags.js';
 import type { PoolSpec } from '../../../core/spec/spec.js';
 import { MINUTE_MS } from '../../../core/units.js';
 import * as current from '../../formats/core.js';

@@ -6,12 +6,13 @@
  * - Neither a first deployment nor a rollback is judged by an alarm.
  * - A deployment does not keep waiting while an alarm fires, while its nodes are dead, or after its bake time.
  */
+
+import { TAG } from '../../../core/cloud/tags.js';
 import { NOT_BAKED } from '../../../core/fallback/rollout-wait.js';
 import type { StackResponse } from '../../../core/fallback/stack.js';
 import { NODE_TIMINGS } from '../../../core/node/timings.js';
 import type { ReleaseRecord } from '../../../core/release/record.js';
 import type { Rollout } from '../../../core/release/rollout-format.js';
-import { TAG } from '../../../core/slots/tags.js';
 import { withoutImage, workloadsDigest } from '../../../core/spec/revision.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import { MINUTE_MS } from '../../../core/units.js';

@@ -1,6 +1,7 @@
 /** What a cluster could get from EC2 if it asked in the right way. It follows from the faults, not from Synkti's view. */
-import { typesOfSlot } from '../../../core/scaling/node-sizes.js';
+
 import { sizedSpec } from '../../../core/scaling/size.js';
+import { typesOfSlot } from '../../../core/sizes/node-sizes.js';
 import { ofTypes } from '../../../core/slots/pools.js';
 import { isPaused, type PoolSpec, type Spec } from '../../../core/spec/spec.js';
 import { poolKey } from '../../../tools/emulator/ec2/model/state.js';

@@ -1,11 +1,13 @@
 /** Progress, waste, and silence of tasks: each one starts if it can, and no node stays without work. */
-import { assignDevices, needsGpu } from '../../../core/gpus.js';
+
 import { isCordoned } from '../../../core/node/drain/tasks.js';
-import { taskNeed } from '../../../core/scaling/demand.js';
-import { DISTRUST_MS, findRefusal } from '../../../core/scaling/refused-sizes.js';
+import { findRefusal } from '../../../core/scaling/refused-sizes.js';
 import { slotRange } from '../../../core/scaling/scaler.js';
 import { sizedSpec } from '../../../core/scaling/size.js';
+import { assignDevices, needsGpu } from '../../../core/sizes/gpus.js';
+import { DISTRUST_MS } from '../../../core/spec/obstacles.js';
 import type { PoolSpec } from '../../../core/spec/spec.js';
+import { taskNeed } from '../../../core/tasks/need.js';
 import { BLOCKED, ENDED, LEASES, OPEN } from '../../../core/tasks/queue/keys.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { SAVE_WAIT_MS } from '../../../core/tasks/worker/drain/stop-times.js';

@@ -1,6 +1,7 @@
 /** Compares the verdicts in the release record with the truth, so that other checks can rely on them. */
+
+import { TAG } from '../../../core/cloud/tags.js';
 import { isProofOf } from '../../../core/release/record.js';
-import { TAG } from '../../../core/slots/tags.js';
 import { workloadsDigest } from '../../../core/spec/revision.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import type { Node } from '../world/node.js';

@@ -268,14 +268,14 @@ export const SABOTAGES: readonly Sabotage[] = [
   {
     name: 'a request for a GPU model accepts any',
     breaks: 'tasks.md: a task runs only on a node with one of its GPU models',
-    file: 'core/resources.ts',
+    file: 'core/hardware/resources.ts',
     from: '(model) => gpuModels.includes(model)',
     to: '() => true',
   },
   {
     name: 'a request for disk takes no room from others',
     breaks: 'tasks.md: --disk reserves that room',
-    file: 'core/resources.ts',
+    file: 'core/hardware/resources.ts',
     from: '(free.diskGiB ?? 0) - need.diskGiB',
     to: 'free.diskGiB',
   },

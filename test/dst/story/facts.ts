@@ -1,5 +1,5 @@
 /** What a story can expect. Words after the name select nodes as in command.ts, or tasks with `id=`. */
-import { slotLabel } from '../../../core/slots/slot-generation.js';
+import { slotLabel } from '../../../core/cloud/slot-generation.js';
 import { hasVersion } from '../checks/versions.js';
 import { readStatus } from '../world/client.js';
 import type { Task } from '../world/tasks.js';

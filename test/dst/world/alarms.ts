@@ -2,7 +2,7 @@
  * The CloudWatch alarms of a cluster's deployments. Once a minute, the alarm `errors` follows the nodes that answer with
  * errors. The others fire when a story says so.
  */
-import type { AlarmView } from '../../../core/cloud.js';
+import type { AlarmView } from '../../../core/cloud/calls.js';
 import { wallMs } from '../../../core/time.js';
 import { MINUTE_MS } from '../../../core/units.js';
 import { flawIn } from './services.js';

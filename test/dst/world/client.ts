@@ -1,10 +1,10 @@
 /** Connects the real code of the command line to the models of AWS. */
 import { Readable } from 'node:stream';
 import type { QueueStore } from '../../../aws/tasks/store.js';
+import type { StoreCall, StoreEntry, StoreOutcome } from '../../../core/cloud/store-calls.js';
 import { chance, randomInt } from '../../../core/rng.js';
 import { sizedSpec } from '../../../core/scaling/size.js';
 import { FEATURES } from '../../../core/tasks/queue/features.js';
-import type { StoreCall, StoreEntry, StoreOutcome } from '../../../core/tasks/worker/port.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import type { Session } from '../../../tools/client/session.js';
 import { viewOf } from '../../../tools/client/view/build.js';

@@ -3,15 +3,15 @@
  * when it arrives. Its response may be late or lost.
  */
 import { kindOfCode } from '../../../aws/errors.js';
-import { type CloudErrorKind, type LaunchRequest, lockKey, type NodeCall } from '../../../core/cloud.js';
-import type { AnyCall, AnyOutcome } from '../../../core/fallback/port.js';
+import { type CloudErrorKind, type LaunchRequest, lockKey, type NodeCall } from '../../../core/cloud/calls.js';
+import type { AnyCall, AnyOutcome } from '../../../core/cloud/fallback-calls.js';
+import type { SlotLaunch } from '../../../core/cloud/slot-generation.js';
+import { TAG } from '../../../core/cloud/tags.js';
 import { FORMAT } from '../../../core/formats.js';
 import { RELEASE_KEY } from '../../../core/release/record.js';
 import { failure, success } from '../../../core/result.js';
 import { chance, randomBetween } from '../../../core/rng.js';
 import { SIZE_KEY } from '../../../core/scaling/size.js';
-import type { SlotLaunch } from '../../../core/slots/slot-generation.js';
-import { TAG } from '../../../core/slots/tags.js';
 import { countedSpec } from '../../../core/spec/spec.js';
 import { expandOpenKey } from '../../../core/tasks/queue/arrays.js';
 import { OPEN } from '../../../core/tasks/queue/keys.js';

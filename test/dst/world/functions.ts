@@ -3,6 +3,7 @@
  * from the model of EC2, and are delayed, repeated, and lost.
  */
 import { runScript, type ScriptParts } from '../../../aws/fallback/run.js';
+import type { Script } from '../../../core/cloud/script.js';
 import type { ClusterSnapshot } from '../../../core/fallback/action.js';
 import type { ActionOptions } from '../../../core/fallback/carry-out.js';
 import { readCluster } from '../../../core/fallback/cluster-snapshot.js';
@@ -15,7 +16,6 @@ import {
 } from '../../../core/fallback/functions.js';
 import { publishEvents } from '../../../core/fallback/publish.js';
 import { chance, randomBetween } from '../../../core/rng.js';
-import type { Script } from '../../../core/script.js';
 import { specParameterName } from '../../../core/spec/spec.js';
 import { after } from '../../../core/time.js';
 import { MINUTE_MS } from '../../../core/units.js';

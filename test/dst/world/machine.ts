@@ -5,13 +5,14 @@
  * found. With `timers=coarse`, a host therefore reports only changes, and a node that has been calm for a while wakes up
  * only every 4 or 16 seconds. With `timers=exact`, it gets every event of a real agent.
  */
+
+import type { SlotLaunch } from '../../../core/cloud/slot-generation.js';
+import { TAG } from '../../../core/cloud/tags.js';
 import type { Exchange } from '../../../core/gossip/member.js';
 import type { NodeEffect, NodeEvent, WorkloadStatus } from '../../../core/node/port.js';
 import type { NodeState } from '../../../core/node/state.js';
 import { specToRun } from '../../../core/release/versions.js';
 import { chance, hash32, randomBetween } from '../../../core/rng.js';
-import type { SlotLaunch } from '../../../core/slots/slot-generation.js';
-import { TAG } from '../../../core/slots/tags.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import { after, type Context } from '../../../core/time.js';
 import { shutDownFromInside } from '../../../tools/emulator/ec2/model/life.js';

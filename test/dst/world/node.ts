@@ -1,5 +1,5 @@
 import { chargedMs } from '../../../core/billing.js';
-import type { SlotLaunch } from '../../../core/slots/slot-generation.js';
+import type { SlotLaunch } from '../../../core/cloud/slot-generation.js';
 import { HOUR_MS, MINUTE_MS } from '../../../core/units.js';
 import type { Instance, InstanceRecord } from '../../../tools/emulator/ec2/model/types.js';
 import type { Machine } from './machine.js';

@@ -1,7 +1,7 @@
 /** A model of one S3 bucket with strict conditions, under virtual time. It reports each change to a listener. */
-import type { CloudError } from '../../../core/cloud.js';
+import type { CloudError } from '../../../core/cloud/calls.js';
+import type { StoreCall, StoreOutcome } from '../../../core/cloud/store-calls.js';
 import { hash32 } from '../../../core/rng.js';
-import type { StoreCall, StoreOutcome } from '../../../core/tasks/worker/port.js';
 import { wallMs } from '../../../core/time.js';
 
 export interface StoredObject {

@@ -1,7 +1,7 @@
 /** The `cluster` and `aws` lines of a story: what is deployed, and how AWS behaves. The defaults are a deployment's. */
 import { type AwsBehavior, DEFAULT_BEHAVIOR, UNVERIFIED_BEHAVIOR } from '../../../aws/behavior.js';
-import { estimatedPrice, type InstanceSize, instanceSize } from '../../../core/scaling/instance-sizes.js';
-import { TAG } from '../../../core/slots/tags.js';
+import { TAG } from '../../../core/cloud/tags.js';
+import { estimatedPrice, type InstanceSize, instanceSize } from '../../../core/hardware/instance-sizes.js';
 import { DEFAULT_POLICY } from '../../../core/spec/policy.js';
 import { DEFAULT_SCALING, type PoolSpec } from '../../../core/spec/spec.js';
 import { HOUR_MS, MINUTE_MS, SECOND_MS } from '../../../core/units.js';

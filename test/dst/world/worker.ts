@@ -1,13 +1,14 @@
 /** The host of one task worker. It carries out the worker's requests to S3 and to its peers, and runs its programs. */
-import type { NodeView } from '../../../core/cloud.js';
-import { idleDevices } from '../../../core/gpus.js';
+import type { NodeView } from '../../../core/cloud/calls.js';
+import type { StoreOutcome } from '../../../core/cloud/store-calls.js';
+import { taskCapacity } from '../../../core/hardware/instance-sizes.js';
 import { chance, randomInt } from '../../../core/rng.js';
-import { taskCapacity } from '../../../core/scaling/instance-sizes.js';
+import { asLaunched } from '../../../core/sizes/fit.js';
+import { idleDevices } from '../../../core/sizes/gpus.js';
 import type { TasksWorkload } from '../../../core/spec/spec.js';
-import { asLaunched } from '../../../core/tasks/fit.js';
 import { CRIU_PROBLEMS, LEASES } from '../../../core/tasks/queue/keys.js';
 import { parseNote, writeNote } from '../../../core/tasks/worker/drain/note.js';
-import type { PeerMessage, StoreOutcome, WorkerEffect, WorkerEvent } from '../../../core/tasks/worker/port.js';
+import type { PeerMessage, WorkerEffect, WorkerEvent } from '../../../core/tasks/worker/port.js';
 import { createWorker, stepWorker, type WorkerState } from '../../../core/tasks/worker/worker.js';
 import { fail } from '../../../tools/emulator/ec2/model/life.js';
 import type { Bridge } from './bridge.js';

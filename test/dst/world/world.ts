@@ -2,19 +2,20 @@
  * One cluster in virtual time: the real nodes, task workers, fallback functions, and command line, on models of AWS and
  * of the machines. The commands of a story (story/) change it, and the checks (checks/) watch it.
  */
-import type { Outcome } from '../../../core/cloud.js';
+import type { Outcome } from '../../../core/cloud/calls.js';
+import type { StoreCall } from '../../../core/cloud/store-calls.js';
+import { launchFromTags, TAG } from '../../../core/cloud/tags.js';
 import type { NodeEffect } from '../../../core/node/port.js';
 import { RELEASE_KEY, type ReleaseRecord, releaseIn, releaseState } from '../../../core/release/record.js';
 import { forkRng, seededRng } from '../../../core/rng.js';
 import { parseSize, SIZE_KEY, type SizeRecord, sizedSpec } from '../../../core/scaling/size.js';
 import { launchRequest, regularCapacityType } from '../../../core/slots/launch.js';
 import { choosePools } from '../../../core/slots/pools.js';
-import { launchFromTags, TAG } from '../../../core/slots/tags.js';
 import { diskOfSlot } from '../../../core/slots/volume.js';
 import { parseSpec } from '../../../core/spec/parse.js';
 import { type Spec, slotsOf } from '../../../core/spec/spec.js';
 import { LEASES, OPEN } from '../../../core/tasks/queue/keys.js';
-import type { StoreCall, WorkerEffect } from '../../../core/tasks/worker/port.js';
+import type { WorkerEffect } from '../../../core/tasks/worker/port.js';
 import { type Context, monoMs, type Rng, wallMs } from '../../../core/time.js';
 import { MINUTE_MS, SECOND_MS } from '../../../core/units.js';
 import { advance, shutDownFromInside } from '../../../tools/emulator/ec2/model/life.js';

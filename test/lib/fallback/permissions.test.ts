@@ -1,7 +1,7 @@
 /** The policies of the functions allow each function its own calls, and no others. */
 import { Duration } from 'aws-cdk-lib';
 import { describe, expect, it } from 'vitest';
-import type { AnyCall } from '../../../core/fallback/port.js';
+import type { AnyCall } from '../../../core/cloud/fallback-calls.js';
 import { Workload } from '../../../lib/index.js';
 import {
   ACCOUNT,

@@ -13,7 +13,7 @@ import {
 } from 'aws-cdk-lib';
 import { Match, Template } from 'aws-cdk-lib/assertions';
 import { describe, expect, it } from 'vitest';
-import { TAG } from '../../../core/slots/tags.js';
+import { TAG } from '../../../core/cloud/tags.js';
 import { FileSource, LoadBalancing, SynktiCluster, type SynktiClusterProps, Workload } from '../../../lib/index.js';
 import { importedVpc } from '../examples.js';
 import { messages, newApp, newStack, quickly, WEB } from '../synth.js';

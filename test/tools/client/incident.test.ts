@@ -1,8 +1,8 @@
 import pc from 'picocolors';
 import { describe, expect, it } from 'vitest';
+import { TAG } from '../../../core/cloud/tags.js';
 import { beginStep, endStep, startDrainSteps } from '../../../core/drain/steps.js';
 import type { LaunchRecord } from '../../../core/slots/launch.js';
-import { TAG } from '../../../core/slots/tags.js';
 import { wallMs } from '../../../core/time.js';
 import { escapeHtml, incidentHtml } from '../../../tools/cli/incidents/html.js';
 import { incidentText, listText, factsOf as printedFacts } from '../../../tools/cli/incidents/text.js';

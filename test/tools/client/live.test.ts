@@ -2,10 +2,10 @@
 import pc from 'picocolors';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { createCloud } from '../../../aws/cloud.js';
+import { repairTag } from '../../../core/cloud/repair-tag.js';
+import { TAG } from '../../../core/cloud/tags.js';
 import { startDrainSteps } from '../../../core/drain/steps.js';
-import { repairTag } from '../../../core/release/repair-tag.js';
 import { launchRecordCall } from '../../../core/slots/launch.js';
-import { TAG } from '../../../core/slots/tags.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import { wallMs } from '../../../core/time.js';
 import { listText } from '../../../tools/cli/incidents/text.js';

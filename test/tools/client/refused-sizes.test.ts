@@ -1,8 +1,8 @@
 /** What the commands do and say while a quota refuses the nodes of a large task. */
 import { describe, expect, it } from 'vitest';
-import type { LaunchRefusal } from '../../../core/cloud.js';
+import type { LaunchRefusal } from '../../../core/cloud/calls.js';
+import { instanceSize } from '../../../core/hardware/instance-sizes.js';
 import { success } from '../../../core/result.js';
-import { instanceSize } from '../../../core/scaling/instance-sizes.js';
 import { DEFAULT_SCALING, type Spec } from '../../../core/spec/spec.js';
 import { DEFAULT_TASKS } from '../../../core/spec/workloads.js';
 import { handedOver } from '../../../tools/client/change/drain.js';

@@ -1,6 +1,6 @@
 /** The view of a rehearsed cluster from the memory of the emulator. */
 import { describe, expect, it } from 'vitest';
-import { TAG } from '../../../core/slots/tags.js';
+import { TAG } from '../../../core/cloud/tags.js';
 import type { AwsEmulator } from '../../../tools/emulator/index.js';
 import { Reach } from '../../../tools/emulator/network/reach.js';
 import { createLook, isHealed, isNoticed, isReady, servingSlots, targetOf } from '../../../tools/rehearsal/answers.js';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { TAG } from '../../../core/slots/tags.js';
+import { TAG } from '../../../core/cloud/tags.js';
 import type { TimelineEvent } from '../../../tools/client/checks/timeline.js';
 import { evaluateRehearsal } from '../../../tools/rehearsal/checks/checks.js';
 import { withWorkloadDigests } from '../../../tools/rehearsal/checks/recorder.js';

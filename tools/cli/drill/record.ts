@@ -1,7 +1,7 @@
 /** A drill's record: JSON for programs and archives, HTML for people. */
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
-import { slotLabel } from '../../../core/slots/slot-generation.js';
+import { slotLabel } from '../../../core/cloud/slot-generation.js';
 import { countText, wrap } from '../../../core/text/format.js';
 import type { CheckResult } from '../../client/checks/checks.js';
 import type { Loss } from '../../client/checks/incidents.js';

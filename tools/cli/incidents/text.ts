@@ -1,6 +1,6 @@
 /** Formats a list of incidents, or one incident with its drain steps. */
 
-import { repairText } from '../../../core/release/repair-tag.js';
+import { repairText } from '../../../core/cloud/repair-tag.js';
 import { countText, elapsedText, secondsText, shortZone, timeText, usdText, wrap } from '../../../core/text/format.js';
 import { causeOf, type Incident, launcherText, needsReplacement, type Step } from '../../client/incidents/incident.js';
 import type { Incidents } from '../../client/incidents/read.js';

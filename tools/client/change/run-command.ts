@@ -10,7 +10,7 @@ import { classify } from '../../../aws/errors.js';
 import { deniedAction } from '../../../aws/failure.js';
 import { allOf } from '../../../aws/pages.js';
 import { pause } from '../../../aws/pause.js';
-import { TAG } from '../../../core/slots/tags.js';
+import { TAG } from '../../../core/cloud/tags.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { showDuration } from '../../../core/text/values.js';
 import type { Session } from '../session.js';

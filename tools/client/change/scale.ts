@@ -1,7 +1,7 @@
 /** Plans for `scale`, `pause`, and `resume`. They change the spec, and the agents apply it. */
 
+import { slotLabel } from '../../../core/cloud/slot-generation.js';
 import { scalingText } from '../../../core/scaling/text.js';
-import { slotLabel } from '../../../core/slots/slot-generation.js';
 import { isPaused, type ScalingSpec } from '../../../core/spec/spec.js';
 import { countText, elapsedText, timeText } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';

@@ -1,4 +1,4 @@
-import { slotLabel } from '../../../core/slots/slot-generation.js';
+import { slotLabel } from '../../../core/cloud/slot-generation.js';
 import { slotsOf } from '../../../core/spec/spec.js';
 import { countText } from '../../../core/text/format.js';
 import { isReplacement } from '../view/view.js';

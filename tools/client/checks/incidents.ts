@@ -1,5 +1,5 @@
+import { type SlotLaunch, slotLabel } from '../../../core/cloud/slot-generation.js';
 import type { DrainSteps } from '../../../core/drain/steps.js';
-import { type SlotLaunch, slotLabel } from '../../../core/slots/slot-generation.js';
 import { hasPool } from '../../../core/spec/revision.js';
 import { slotsOf } from '../../../core/spec/spec.js';
 import { isReplacement } from '../view/view.js';

@@ -1,6 +1,6 @@
+import type { SlotLaunch } from '../../../core/cloud/slot-generation.js';
 import type { DrainSteps } from '../../../core/drain/steps.js';
 import type { SizeRecord } from '../../../core/scaling/size.js';
-import type { SlotLaunch } from '../../../core/slots/slot-generation.js';
 import type { LaunchSpec } from '../../../core/spec/spec.js';
 
 /** The recorded events of a rehearsal or a drill. The report depends only on them. All times are wall-clock ms. */

@@ -1,6 +1,6 @@
 /** The checks of `doctor --app`. A finding is a problem only if the deployment would fail, or could launch no node. */
 
-import { type CloudError, isPendingVerification } from '../../../core/cloud.js';
+import { type CloudError, isPendingVerification } from '../../../core/cloud/calls.js';
 import { ACCOUNT_LOCKS, type AccountLock, readableMessage } from '../../../core/slots/account-locks.js';
 import { refusalSummary } from '../../../core/slots/refusal.js';
 import { countText, several } from '../../../core/text/format.js';

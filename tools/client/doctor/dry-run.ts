@@ -6,7 +6,7 @@
  */
 import { type _InstanceType, CreateFleetCommand, RunInstancesCommand } from '@aws-sdk/client-ec2';
 import { classify } from '../../../aws/errors.js';
-import type { CloudError } from '../../../core/cloud.js';
+import type { CloudError } from '../../../core/cloud/calls.js';
 import { ACCOUNT_LOCKS, findLock } from '../../../core/slots/account-locks.js';
 import type { Session } from '../session.js';
 import { IMAGE } from '../verify/template.js';

@@ -9,8 +9,8 @@ import {
 } from '@aws-sdk/client-iam';
 import { classify } from '../../../aws/errors.js';
 import { inParallel } from '../../../aws/parallel.js';
+import { TAG } from '../../../core/cloud/tags.js';
 import type { Result } from '../../../core/result.js';
-import { TAG } from '../../../core/slots/tags.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import { UserError } from '../../../core/text/user-error.js';
 import type { Session } from '../session.js';

@@ -1,7 +1,8 @@
 /** Checks the target groups, the caller, the clock, and the nodes. */
-import type { RefusedSize } from '../../../core/scaling/obstacles.js';
+
 import { AVOID_MS } from '../../../core/scaling/refused-sizes.js';
 import { describeRefusedSize, refusalSummary } from '../../../core/slots/refusal.js';
+import type { RefusedSize } from '../../../core/spec/obstacles.js';
 import { countText, elapsedText } from '../../../core/text/format.js';
 import { servedText } from '../change/safety.js';
 import { targetGroupsOf } from '../view/answers.js';

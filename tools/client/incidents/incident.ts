@@ -1,12 +1,12 @@
 /** The loss of one node, from its incident report, the launch records, and EC2. Pure. */
 
 import { isForgiven } from '../../../core/billing.js';
+import { nextGeneration, type SlotLaunch, slotLabel } from '../../../core/cloud/slot-generation.js';
 import { DRAIN_STEPS, type DrainStep, type DrainStepTiming } from '../../../core/drain/steps.js';
 import { CAUSES, type DrainCause } from '../../../core/interruption/causes.js';
 import type { LaunchedBy, LaunchRecord } from '../../../core/slots/launch.js';
 import { generationOf } from '../../../core/slots/nodes.js';
 import { REPLACEMENT_REASONS, type ReplacementReason } from '../../../core/slots/replacement-reasons.js';
-import { nextGeneration, type SlotLaunch, slotLabel } from '../../../core/slots/slot-generation.js';
 import type { Attempt } from '../../../core/tasks/queue/task.js';
 import type { OpsNode } from '../view/answers.js';
 import { costOf, onDemandCost, type PriceBook, type Runs, wasInterrupted } from '../view/prices.js';

@@ -4,12 +4,12 @@
  */
 
 import { z } from 'zod';
+import type { SlotLaunch } from '../../../core/cloud/slot-generation.js';
 import { DRAIN_STEPS, type DrainStep } from '../../../core/drain/steps.js';
 import { FORMAT } from '../../../core/formats.js';
 import { CAUSE_NAMES } from '../../../core/interruption/causes.js';
 import type { LaunchRecord } from '../../../core/slots/launch.js';
 import { REASON_NAMES } from '../../../core/slots/replacement-reasons.js';
-import type { SlotLaunch } from '../../../core/slots/slot-generation.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import { jsonIn } from '../../../core/text/json.js';
 import { printable } from '../../../core/text/printable.js';

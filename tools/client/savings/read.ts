@@ -1,7 +1,7 @@
 /** Reads the data for `savings`: reports, launch records, EC2, prices, and lost work of tasks. */
 
 import { queueStore } from '../../../aws/tasks/store.js';
-import { type SlotGeneration, slotLabel } from '../../../core/slots/slot-generation.js';
+import { type SlotGeneration, slotLabel } from '../../../core/cloud/slot-generation.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import { newestOf, readAttempts, readBodies, readLaunches } from '../incidents/read.js';
 import type { Session } from '../session.js';

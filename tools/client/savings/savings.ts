@@ -8,8 +8,8 @@
  */
 
 import { chargedMs } from '../../../core/billing.js';
+import { type SlotGeneration, slotLabel } from '../../../core/cloud/slot-generation.js';
 import type { LaunchRecord } from '../../../core/slots/launch.js';
-import { type SlotGeneration, slotLabel } from '../../../core/slots/slot-generation.js';
 import type { Attempt } from '../../../core/tasks/queue/task.js';
 import { DAY_MS, HOUR_MS } from '../../../core/units.js';
 import type { Report } from '../incidents/record.js';

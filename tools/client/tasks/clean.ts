@@ -8,12 +8,12 @@
 import { inParallel } from '../../../aws/parallel.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { endedMs, isFinal, type TaskView } from '../../../aws/tasks/view.js';
+import type { StoreEntry } from '../../../core/cloud/store-calls.js';
 import { parseArrayPart } from '../../../core/tasks/queue/arrays.js';
 import { sourceIds } from '../../../core/tasks/queue/continuation.js';
 import { MANIFEST_KEY } from '../../../core/tasks/queue/fields.js';
 import { CHECKPOINTS, parseArrayKey } from '../../../core/tasks/queue/keys.js';
 import { parseTaskSpec } from '../../../core/tasks/queue/parse.js';
-import type { StoreEntry } from '../../../core/tasks/worker/port.js';
 
 interface Remains {
   readonly ids: readonly string[];

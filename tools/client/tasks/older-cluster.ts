@@ -1,6 +1,6 @@
 /** Finds tasks with fields that the nodes of an older cluster would ignore without a message. */
 import { GetBucketLifecycleConfigurationCommand, type S3Client } from '@aws-sdk/client-s3';
-import { isBeforeOutputs } from '../../../core/legacy/lifecycle-rules.js';
+import { isBeforeOutputs } from '../../../core/tasks/legacy/lifecycle-rules.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 
 /** Describes the first field of a task that needs release 0.3. */

@@ -2,8 +2,8 @@
 
 import { AwsFailure } from '../../../aws/explain.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
-import { type Links, readLinks } from '../../../core/legacy/links-as-folders.js';
 import type { Chunk } from '../../../core/tasks/chunks/chunk.js';
+import { type Links, readLinks } from '../../../core/tasks/legacy/links-as-folders.js';
 import { countDeletedCredentials } from '../../../core/tasks/queue/credential-files.js';
 import { pathProblem } from '../../../core/tasks/queue/fields.js';
 import { outputPrefix } from '../../../core/tasks/queue/keys.js';

@@ -3,25 +3,26 @@
  * follows the way that it has to go: a type must hold it, a limit must allow the node, EC2 must launch the node, and
  * the node must have room.
  */
-import { isPendingVerification, type LaunchRefusal } from '../../../core/cloud.js';
-import { hasGpus } from '../../../core/gpu-models.js';
-import type { Resources } from '../../../core/resources.js';
+import { isPendingVerification, type LaunchRefusal } from '../../../core/cloud/calls.js';
+import { hasGpus } from '../../../core/hardware/gpu-models.js';
+import { type InstanceSize, instanceSize, isKnown, unknownSize } from '../../../core/hardware/instance-sizes.js';
+import type { Resources } from '../../../core/hardware/resources.js';
 import type { Need } from '../../../core/scaling/demand.js';
-import { type InstanceSize, instanceSize, isKnown, unknownSize } from '../../../core/scaling/instance-sizes.js';
+import { fitInOne, smallerSizes } from '../../../core/scaling/oversized.js';
+import { findRefusal } from '../../../core/scaling/refused-sizes.js';
+import { slotRange } from '../../../core/scaling/scaler.js';
+import { offerOf, requestsMetBy, whyNot } from '../../../core/sizes/fit.js';
 import {
   catalogOf,
   isSameSize,
   mostVCpusOfNode,
   sizesHolding,
   withoutRequests,
-} from '../../../core/scaling/node-sizes.js';
-import type { RefusalCause } from '../../../core/scaling/obstacles.js';
-import { fitInOne, smallerSizes } from '../../../core/scaling/oversized.js';
-import { DISTRUST_MS, findRefusal } from '../../../core/scaling/refused-sizes.js';
-import { slotRange } from '../../../core/scaling/scaler.js';
+} from '../../../core/sizes/node-sizes.js';
 import { describeRefusedSize, refusalText, sizeWords } from '../../../core/slots/refusal.js';
+import type { RefusalCause } from '../../../core/spec/obstacles.js';
+import { DISTRUST_MS } from '../../../core/spec/obstacles.js';
 import type { Spec } from '../../../core/spec/spec.js';
-import { offerOf, requestsMetBy, whyNot } from '../../../core/tasks/fit.js';
 import { type Blockage, blockageText } from '../../../core/tasks/gates/blockage.js';
 import { lacksCriu } from '../../../core/tasks/suspend/failure.js';
 import { WORKER_TIMINGS } from '../../../core/tasks/worker/timings.js';

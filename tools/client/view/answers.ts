@@ -1,8 +1,8 @@
 /** The responses of AWS about a cluster. */
 import type { SpotPrice, TargetAnswer } from '../../../aws/describe.js';
-import type { LaunchRefusal, NodeView } from '../../../core/cloud.js';
+import type { LaunchRefusal, NodeView } from '../../../core/cloud/calls.js';
+import type { SlotLaunch } from '../../../core/cloud/slot-generation.js';
 import type { ReleaseRecord } from '../../../core/release/record.js';
-import type { SlotLaunch } from '../../../core/slots/slot-generation.js';
 import type { Spec } from '../../../core/spec/spec.js';
 
 export interface OpsNode extends NodeView {

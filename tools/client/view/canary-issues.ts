@@ -1,7 +1,8 @@
 /** Says what a cluster does about a failure of most of its nodes: see core/node/health/shared-failure.ts. */
+
+import { splitFailedCheck } from '../../../core/cloud/tags.js';
 import { hasSharedFailure } from '../../../core/fallback/cluster-events.js';
 import { isHolder, isInterrupted } from '../../../core/slots/nodes.js';
-import { splitFailedCheck } from '../../../core/slots/tags.js';
 import type { OpsNode } from './answers.js';
 import { type Issue, isReplacement, issueOf, type Observed } from './view.js';
 

@@ -1,14 +1,14 @@
 /** Finds the issues of a cluster. Each is a sentence, and the most severe ones come first. */
 
+import { slotLabel } from '../../../core/cloud/slot-generation.js';
+import { PAUSED_REBALANCE, STOPPED_UPDATE } from '../../../core/cloud/tags.js';
 import { surgeOf } from '../../../core/release/surge.js';
 import { neededAfterLoss, poolName, possibleLossesOf } from '../../../core/safety/check.js';
-import { scaledTasks } from '../../../core/scaling/node-sizes.js';
 import { slotRange } from '../../../core/scaling/scaler.js';
+import { scaledTasks } from '../../../core/sizes/node-sizes.js';
 import { attemptCapacityType } from '../../../core/slots/launch.js';
 import { partitionedNodes } from '../../../core/slots/nodes.js';
 import { isSpotQuota, refusalProblem, refusalSummary } from '../../../core/slots/refusal.js';
-import { slotLabel } from '../../../core/slots/slot-generation.js';
-import { PAUSED_REBALANCE, STOPPED_UPDATE } from '../../../core/slots/tags.js';
 import { isPaused, runsOnlyTasks, type Spec, slotsOf } from '../../../core/spec/spec.js';
 import { countText, elapsedText, timeText } from '../../../core/text/format.js';
 import { wallMs } from '../../../core/time.js';

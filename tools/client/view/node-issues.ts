@@ -1,8 +1,8 @@
 /** Finds the issues of one node. */
 
-import { repairText } from '../../../core/release/repair-tag.js';
+import { repairText } from '../../../core/cloud/repair-tag.js';
+import { FAILED_PULL, FAILED_WORKER, splitFailedCheck } from '../../../core/cloud/tags.js';
 import { isBootOverdue } from '../../../core/slots/nodes.js';
-import { FAILED_PULL, FAILED_WORKER, splitFailedCheck } from '../../../core/slots/tags.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import { elapsedText } from '../../../core/text/format.js';
 import { wallMs } from '../../../core/time.js';

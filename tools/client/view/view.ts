@@ -1,10 +1,10 @@
 /** The state of a cluster for operators: slots, nodes, pools, workloads, and issues. */
 
 import type { HealthState, SpotPrice } from '../../../aws/describe.js';
+import type { SlotGeneration, SlotLaunch } from '../../../core/cloud/slot-generation.js';
 import type { ProvenVersion, ReleaseState } from '../../../core/release/record.js';
 import type { RolloutSummary } from '../../../core/release/rollout.js';
 import { withAwaitedSlots } from '../../../core/scaling/empty-slots.js';
-import type { SlotGeneration, SlotLaunch } from '../../../core/slots/slot-generation.js';
 import { type MeasuredLoad, type Spec, slotsOf } from '../../../core/spec/spec.js';
 import type { WaitReason } from '../tasks/wait-reason.js';
 import type { Answers, OpsNode, ReportHead, Unseen } from './answers.js';

@@ -1,7 +1,7 @@
 import { kindOfCode } from '../../../aws/errors.js';
+import { launchFromTags, TAG } from '../../../core/cloud/tags.js';
 import type { DrainSteps } from '../../../core/drain/steps.js';
 import { RELEASE_KEY, releaseIn } from '../../../core/release/record.js';
-import { launchFromTags, TAG } from '../../../core/slots/tags.js';
 import type { LaunchSpec } from '../../../core/spec/spec.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import { subjectOf } from '../../client/checks/incidents.js';

@@ -1,7 +1,7 @@
 /** Checks how the workloads ended: on request and in time, and not by themselves. Pure. */
 
-import { ORDERLY_EXIT_CODES } from '../../../core/process-tree.js';
 import type { Spec } from '../../../core/spec/spec.js';
+import { ORDERLY_EXIT_CODES } from '../../../core/stop/process-tree.js';
 import { countText } from '../../../core/text/format.js';
 import { type Finding, seconds } from '../../client/checks/checks.js';
 import { exitsOf } from '../../client/checks/failures.js';

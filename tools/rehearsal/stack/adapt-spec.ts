@@ -2,7 +2,7 @@
  * Adapts the spec of a cluster to one machine, and reports each change. Pure.
  */
 
-import { instanceSize } from '../../../core/scaling/instance-sizes.js';
+import { instanceSize } from '../../../core/hardware/instance-sizes.js';
 import { DEFAULT_POLICY, POLICY, type PolicySpec } from '../../../core/spec/policy.js';
 import { DEFAULT_SCALING } from '../../../core/spec/spec.js';
 import {

@@ -1,5 +1,5 @@
 /** Describes a deployment that has failed, and the cluster after CloudFormation has rolled it back. */
-import { TAG } from '../../../core/slots/tags.js';
+import { TAG } from '../../../core/cloud/tags.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import type { AwsEmulator } from '../../emulator/index.js';
 import { createLook } from '../answers.js';

@@ -2,14 +2,14 @@
  * Synkti's own behavior for a service. The pools of each launch, the return to spot, the balance of the zones, and the
  * size come from the functions in core/ that agents and the reconciler call. This file plays EC2 and keeps the slots.
  */
-import type { NodeView } from '../../../core/cloud.js';
+import type { NodeView } from '../../../core/cloud/calls.js';
+import type { SlotLaunch } from '../../../core/cloud/slot-generation.js';
 import { planVoluntaryReplacement } from '../../../core/fallback/voluntary.js';
 import { NODE_TIMINGS } from '../../../core/node/timings.js';
 import { createScaler, stepScaler } from '../../../core/scaling/scaler.js';
 import { resized } from '../../../core/scaling/size.js';
 import { placedNodes, RECLAIMED_POOL_MS } from '../../../core/slots/pool-facts.js';
 import { choosePools, type PoolFacts, poolsIn } from '../../../core/slots/pools.js';
-import type { SlotLaunch } from '../../../core/slots/slot-generation.js';
 import { Field } from '../../../core/spec/field.js';
 import { DEFAULT_POLICY } from '../../../core/spec/policy.js';
 import { DEFAULT_SCALING, type Spec, slotsOf } from '../../../core/spec/spec.js';

@@ -10,13 +10,15 @@
  *     still held by the sender          This node claims it once it has stayed unchanged for a whole lease duration.
  *     anything else                     The task has gone elsewhere, so this node stops its program.
  */
+
+import type { StoredObject } from '../../../cloud/store-calls.js';
 import { invariant } from '../../../invariant.js';
 import { after, type MonoMs } from '../../../time.js';
 import { MINUTE_MS } from '../../../units.js';
 import { leaseKey } from '../../queue/keys.js';
 import { parseLease } from '../../queue/parse.js';
 import { type Lease, taskKey } from '../../queue/task.js';
-import type { PeerMessage, StoredObject } from '../port.js';
+import type { PeerMessage } from '../port.js';
 import { addTask } from '../queue/claim.js';
 import { callPeer, callStore, hasPendingRequest } from '../requests.js';
 import { acceptsTasks, fits, freeResources, selectDevices } from '../resources.js';

@@ -12,7 +12,8 @@
  * is idempotent. Two nodes can archive the same task, so readers of the journals use a task's last record.
  */
 
-import type { CloudError } from '../../../cloud.js';
+import type { CloudError } from '../../../cloud/calls.js';
+import type { StoreCall, StoredObject, StoreListing, StoreOutcome } from '../../../cloud/store-calls.js';
 import { invariant, mustExist } from '../../../invariant.js';
 import { after, type MonoMs } from '../../../time.js';
 import { readGatesOf } from '../../gates/advance.js';
@@ -32,7 +33,6 @@ import {
   type TaskSpec,
   taskKey,
 } from '../../queue/task.js';
-import type { StoreCall, StoredObject, StoreListing, StoreOutcome } from '../port.js';
 import { callStore } from '../requests.js';
 import { runScript } from '../run-script.js';
 import type { ArchiveItem, ArchiveStage, WorkerState } from '../state.js';

@@ -6,9 +6,9 @@
  * rarely compete.
  */
 import { hash32, mix32 } from '../../../rng.js';
-import { taskNeed } from '../../../scaling/demand.js';
+import { rarity, shareOf } from '../../../sizes/fit.js';
 import { NEVER } from '../../../time.js';
-import { rarity, shareOf } from '../../fit.js';
+import { taskNeed } from '../../need.js';
 import { type TaskSpec, taskKey } from '../../queue/task.js';
 import { totalResources } from '../resources.js';
 import type { WorkerState } from '../state.js';

@@ -6,6 +6,8 @@
  * look free or expired, to learn whether their tasks can run again. If a task is too large for the free resources, the
  * node may hold back resources for it: see starvation.ts.
  */
+
+import type { StoredObject } from '../../../cloud/store-calls.js';
 import { failure, type Result } from '../../../result.js';
 import { after, earliest, type MonoMs, NEVER } from '../../../time.js';
 import { isCulprit, isSuspect } from '../../queue/crashes.js';
@@ -13,7 +15,6 @@ import { leaseKey, type OpenEntry } from '../../queue/keys.js';
 import { countConsecutiveLosses, MAX_LOST } from '../../queue/leases.js';
 import { parseLease, parseTaskSpec } from '../../queue/parse.js';
 import { type Lease, type Run, type TaskSpec, taskKey } from '../../queue/task.js';
-import type { StoredObject } from '../port.js';
 import { callStore } from '../requests.js';
 import {
   acceptsTasks,

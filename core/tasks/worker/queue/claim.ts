@@ -19,6 +19,7 @@
  * each claim of such a task, the open check reads the gate instead, which forgets the task before its lease is deleted.
  */
 
+import type { StoreOutcome } from '../../../cloud/store-calls.js';
 import { invariant } from '../../../invariant.js';
 import { after, type MonoMs, NEVER } from '../../../time.js';
 import { stateInGate } from '../../gates/decide.js';
@@ -27,7 +28,6 @@ import { isOpenIn } from '../../queue/arrays.js';
 import { crashesOf, isCulprit, isSuspect } from '../../queue/crashes.js';
 import { leaseKey, openKey } from '../../queue/keys.js';
 import { type Lease, type TaskSpec, taskKey } from '../../queue/task.js';
-import type { StoreOutcome } from '../port.js';
 import { callStore } from '../requests.js';
 import { freeResources, isEmptyNode, selectDevices } from '../resources.js';
 import { beginLeaseWrite, emptyLeaseState, UNKNOWN_ETAG } from '../running/lease-writes.js';

@@ -14,7 +14,7 @@
 import { adaptive, PlanCache } from '../../../deadline/adaptive.js';
 import type { DeadlinePolicy, Placement } from '../../../deadline/policy.js';
 import { uniformProgress } from '../../../deadline/rules.js';
-import { fits as fitsResources } from '../../../resources.js';
+import { fits as fitsResources } from '../../../hardware/resources.js';
 import { after } from '../../../time.js';
 import { committedWorkMs } from '../../queue/leases.js';
 import { type TaskDeadline, type TaskSpec, taskKey } from '../../queue/task.js';

@@ -4,12 +4,14 @@
  * ends after `starvationMs`.
  * A large node that is well used also holds such a task back, for the few seconds in which a smaller peer can claim it.
  */
-import { needsGpu } from '../../../gpus.js';
-import { type Need, plannedNeed, taskNeed } from '../../../scaling/demand.js';
+
+import type { Need } from '../../../scaling/demand.js';
 import { fitInOne } from '../../../scaling/oversized.js';
+import { holds } from '../../../sizes/fit.js';
+import { needsGpu } from '../../../sizes/gpus.js';
 import { after } from '../../../time.js';
 import { SECOND_MS } from '../../../units.js';
-import { holds } from '../../fit.js';
+import { plannedNeed, taskNeed } from '../../need.js';
 import { withoutIndex } from '../../queue/member-id.js';
 import { type TaskRecord, type TaskSpec, taskKey } from '../../queue/task.js';
 import type { PeerView } from '../port.js';

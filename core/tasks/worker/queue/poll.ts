@@ -9,7 +9,8 @@
  * at growing intervals, which also lets it steal tasks that other nodes have not claimed in time. In a large queue,
  * most polls look only at the new tasks: see partial-poll.ts.
  */
-import type { CloudError } from '../../../cloud.js';
+import type { CloudError } from '../../../cloud/calls.js';
+import type { StoreListing, StoreOutcome } from '../../../cloud/store-calls.js';
 import { invariant } from '../../../invariant.js';
 import { randomBetween } from '../../../rng.js';
 import { after, earliest, type MonoMs, NEVER } from '../../../time.js';
@@ -17,7 +18,6 @@ import { coversTask, expandOpenKey, mostMembers, parseArrayPart } from '../../qu
 import { type ArrayEntry, LEASES, OPEN, parseArrayKey, parseLeaseKey, parseOpenKey } from '../../queue/keys.js';
 import { isApparentlyFree } from '../../queue/leases.js';
 import { taskKey } from '../../queue/task.js';
-import type { StoreListing, StoreOutcome } from '../port.js';
 import { callStore, hasPendingRequest } from '../requests.js';
 import { acceptsTasks, freeResources, looksAtQueue } from '../resources.js';
 import type { WorkerState } from '../state.js';

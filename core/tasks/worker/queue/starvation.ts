@@ -8,9 +8,9 @@
  * twice as long as the one before it, which keeps the number of nodes that hold back resources for one task small.
  * Tasks that are older or more urgent, and tasks that arrive by handoff, are never delayed.
  */
-import { fits as fitsResources, subtract } from '../../../resources.js';
-import { taskNeed } from '../../../scaling/demand.js';
-import { exclusivePart } from '../../fit.js';
+import { fits as fitsResources, subtract } from '../../../hardware/resources.js';
+import { exclusivePart } from '../../../sizes/fit.js';
+import { taskNeed } from '../../need.js';
 import type { TaskSpec } from '../../queue/task.js';
 import { couldRun, type FreeResources, fits, selectDevices, subtractTask } from '../resources.js';
 import type { WorkerState } from '../state.js';

@@ -3,10 +3,11 @@
  * each poll, that node's worker reads the specs that it does not know yet, and the leases whose holders may have changed.
  */
 
-import type { Resources } from '../../../resources.js';
-import { MAX_PLANNED_TASKS, type Need, type PlacedTask, type TaskDemand, taskNeed } from '../../../scaling/demand.js';
+import type { Resources } from '../../../hardware/resources.js';
+import { MAX_PLANNED_TASKS, type Need, type PlacedTask, type TaskDemand } from '../../../scaling/demand.js';
 import { after, earliest } from '../../../time.js';
 import { MINUTE_MS, SECOND_MS } from '../../../units.js';
+import { taskNeed } from '../../need.js';
 import { isSuspect, runsAlone } from '../../queue/crashes.js';
 import type { OpenEntry } from '../../queue/keys.js';
 import { isMovable } from '../../queue/movable.js';

@@ -4,7 +4,7 @@
  * A holder that is still there has only failed to reach S3, and an outage of S3 must not make all tasks suspects. If EC2
  * does not answer, or has forgotten the instance, the cause stays unknown, and accuses no task either.
  */
-import type { NodeView } from '../../../cloud.js';
+import type { NodeView } from '../../../cloud/calls.js';
 import { isReclaimed } from '../../../slots/nodes.js';
 import { after } from '../../../time.js';
 import { SECOND_MS } from '../../../units.js';

@@ -19,6 +19,8 @@
  * Nothing here blocks. A function starts a request or schedules a wake-up, and a later step of the worker continues.
  * `if (scheduleIfFuture(state, time)) return` means "not before that time, and wake me then".
  */
+
+import type { StoreOutcome } from '../../../cloud/store-calls.js';
 import { invariant, mustExist } from '../../../invariant.js';
 import { after, type MonoMs } from '../../../time.js';
 import { logKey } from '../../queue/keys.js';
@@ -26,7 +28,6 @@ import { resumePoint } from '../../queue/leases.js';
 import type { Lease } from '../../queue/task.js';
 import { abortLeaseTransfer, handleLeaseTransferred, settleInterruptedTask } from '../drain/handoff.js';
 import { reconcileIncomingHandoff } from '../drain/receive.js';
-import type { StoreOutcome } from '../port.js';
 import { announceTask } from '../publish.js';
 import { archiveTask } from '../queue/archive.js';
 import { handleClaimLost, handleClaimWon, reconcileOpenCheck } from '../queue/claim.js';

@@ -12,14 +12,14 @@
  * date the object earlier than that, so no other node sees the lease expire before this node does.
  */
 
-import type { CloudError } from '../../../cloud.js';
+import type { CloudError } from '../../../cloud/calls.js';
+import type { StoredObject, StoreOutcome } from '../../../cloud/store-calls.js';
 import { invariant } from '../../../invariant.js';
 import { after, monoMs, NEVER } from '../../../time.js';
 import { leaseKey } from '../../queue/keys.js';
 import { serializeLease } from '../../queue/leases.js';
 import { parseLease } from '../../queue/parse.js';
 import { type Lease, leaseEndMs } from '../../queue/task.js';
-import type { StoredObject, StoreOutcome } from '../port.js';
 import { callStore } from '../requests.js';
 import type { WorkerState } from '../state.js';
 import { log, scheduleIfFuture } from '../step.js';

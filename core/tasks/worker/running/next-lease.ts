@@ -2,11 +2,12 @@
  * Builds the next version of a lease for each change that this node makes. Besides naming its holder, a lease keeps the
  * history of the task's executions, which it calls attempts. lease-writes.ts writes the result to S3.
  */
-import { NO_RESOURCES } from '../../../resources.js';
-import { taskNeed } from '../../../scaling/demand.js';
-import { instanceSize } from '../../../scaling/instance-sizes.js';
+
+import { instanceSize } from '../../../hardware/instance-sizes.js';
+import { NO_RESOURCES } from '../../../hardware/resources.js';
+import { shareOf } from '../../../sizes/fit.js';
 import type { WallMs } from '../../../time.js';
-import { shareOf } from '../../fit.js';
+import { taskNeed } from '../../need.js';
 import { crashesOf, isCulprit, loneCrashesOf } from '../../queue/crashes.js';
 import {
   type AttemptEnd,

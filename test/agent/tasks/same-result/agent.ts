@@ -10,7 +10,7 @@ import { findSuspension, type Suspension } from '../../../../agent/tasks/suspend
 import { systemClock } from '../../../../aws/clock.js';
 import { createStore } from '../../../../aws/store.js';
 import { createTransfer } from '../../../../aws/transfer.js';
-import type { LogFields } from '../../../../core/node/port.js';
+import type { LogFields } from '../../../../core/log.js';
 import type { TasksWorkload } from '../../../../core/spec/spec.js';
 import { DEFAULT_TASKS } from '../../../../core/spec/workloads.js';
 import { wallMs } from '../../../../core/time.js';

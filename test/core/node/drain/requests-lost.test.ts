@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { Outcome } from '../../../../core/cloud.js';
+import type { Outcome } from '../../../../core/cloud/calls.js';
 import { Host } from '../host.js';
 
 const OK: Outcome = { ok: true, value: null };

@@ -1,6 +1,6 @@
 /** Voluntary disruptions of a node, and why they are blocked. */
 import { describe, expect, it } from 'vitest';
-import type { NodeCall, Outcome } from '../../../../core/cloud.js';
+import type { NodeCall, Outcome } from '../../../../core/cloud/calls.js';
 import { wantedRevision } from '../../../../core/spec/revision.js';
 import type { Spec } from '../../../../core/spec/spec.js';
 import { wallMs } from '../../../../core/time.js';

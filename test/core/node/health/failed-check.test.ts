@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { failedCheckTag, splitFailedCheck } from '../../../../core/slots/tags.js';
+import { failedCheckTag, splitFailedCheck } from '../../../../core/cloud/tags.js';
 import { Host } from '../host.js';
 
 it('a node that cannot pull its image says so in the same tag', () => {

@@ -1,5 +1,5 @@
 /** One controller with peers that stay alive, a release record, and a load balancer. */
-import type { Outcome, TargetHealth } from '../../../../core/cloud.js';
+import type { Outcome, TargetHealth } from '../../../../core/cloud/calls.js';
 import type { Meta } from '../../../../core/gossip/member.js';
 import type { WorkloadStatus } from '../../../../core/node/port.js';
 import { type ReleaseRecord, releaseIn, releaseText } from '../../../../core/release/record.js';

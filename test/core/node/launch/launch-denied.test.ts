@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { NodeCall, Outcome } from '../../../../core/cloud.js';
+import type { NodeCall, Outcome } from '../../../../core/cloud/calls.js';
 import { Host, type OpenCall } from '../host.js';
 
 const denied: Outcome = {

@@ -1,6 +1,6 @@
 /** When a node launches its replacement, and when it does not. */
 import { describe, expect, it } from 'vitest';
-import type { Outcome } from '../../../../core/cloud.js';
+import type { Outcome } from '../../../../core/cloud/calls.js';
 import type { Member, Meta } from '../../../../core/gossip/member.js';
 import { EPOCH_MS, failure, memberOf, nodeViewOf, policyOf, slotLaunchOf, specOf } from '../../fixtures.js';
 import { drain, Host, type OpenCall, servingHost } from '../host.js';

@@ -1,6 +1,6 @@
 /** A draining node asks EC2 before it replaces its own replacement, because gossip can be wrong about a failure. */
 import { expect, it } from 'vitest';
-import type { NodeView } from '../../../../core/cloud.js';
+import type { NodeView } from '../../../../core/cloud/calls.js';
 import { EPOCH_MS, memberOf, nodeViewOf, slotLaunchOf } from '../../fixtures.js';
 import { drain, type Host, servingHost } from '../host.js';
 

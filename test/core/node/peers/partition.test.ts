@@ -1,8 +1,8 @@
 /** A node reports in a tag that its gossip reaches few members. */
 
 import { describe, expect, it } from 'vitest';
-import type { Outcome } from '../../../../core/cloud.js';
-import { aliveMembersFromTags } from '../../../../core/slots/tags.js';
+import type { Outcome } from '../../../../core/cloud/calls.js';
+import { aliveMembersFromTags } from '../../../../core/cloud/tags.js';
 import { workloadsDigest } from '../../../../core/spec/revision.js';
 import { wallMs } from '../../../../core/time.js';
 import { EPOCH_MS, failure, memberOf, nodeViewOf, slotLaunchOf, specOf } from '../../fixtures.js';

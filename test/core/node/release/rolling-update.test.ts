@@ -1,6 +1,6 @@
 /** An update halts when the replacement stays unhealthy, but not when it only restarts. */
 import { describe, expect, it } from 'vitest';
-import type { NodeView, Outcome, SlotRecord } from '../../../../core/cloud.js';
+import type { NodeView, Outcome, SlotRecord } from '../../../../core/cloud/calls.js';
 import type { Meta } from '../../../../core/gossip/member.js';
 import { wantedRevision } from '../../../../core/spec/revision.js';
 import { wallMs } from '../../../../core/time.js';

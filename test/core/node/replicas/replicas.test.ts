@@ -1,6 +1,6 @@
 /** A workload with a number of replicas, as one controller handles it. */
 import { describe, expect, it } from 'vitest';
-import type { NodeCall } from '../../../../core/cloud.js';
+import type { NodeCall } from '../../../../core/cloud/calls.js';
 import type { Member, Meta } from '../../../../core/gossip/member.js';
 import type { WorkloadStatus } from '../../../../core/node/port.js';
 import { revisionOf } from '../../../../core/spec/revision.js';

@@ -1,6 +1,6 @@
 /** A workload that must never run twice, as one controller handles it. test/dst/stories/singletons.txt runs whole clusters. */
 import { describe, expect, it } from 'vitest';
-import type { InstanceState, NodeCall, Outcome } from '../../../../core/cloud.js';
+import type { InstanceState, NodeCall, Outcome } from '../../../../core/cloud/calls.js';
 import type { Meta, WorkloadHealth } from '../../../../core/gossip/member.js';
 import { revisionOf } from '../../../../core/spec/revision.js';
 import type { ProcessWorkload } from '../../../../core/spec/spec.js';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Outcome, StoredText } from '../../../../core/cloud.js';
+import type { Outcome, StoredText } from '../../../../core/cloud/calls.js';
 import { parseSize, type SizeRecord, sizeText } from '../../../../core/scaling/size.js';
 import type { ScalingSpec } from '../../../../core/spec/spec.js';
 import { DEFAULT_TASKS } from '../../../../core/spec/workloads.js';

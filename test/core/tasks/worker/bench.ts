@@ -1,7 +1,8 @@
+import type { StoreCall } from '../../../../core/cloud/store-calls.js';
 import { seededRng } from '../../../../core/rng.js';
 import { openKey } from '../../../../core/tasks/queue/keys.js';
 import type { Lease, TaskSpec } from '../../../../core/tasks/queue/task.js';
-import type { StoreCall, WorkerEffect, WorkerEvent } from '../../../../core/tasks/worker/port.js';
+import type { WorkerEffect, WorkerEvent } from '../../../../core/tasks/worker/port.js';
 import type { WorkerOptions, WorkerState } from '../../../../core/tasks/worker/state.js';
 import { createWorker, stepWorker } from '../../../../core/tasks/worker/worker.js';
 import { type Context, monoMs, wallMs } from '../../../../core/time.js';

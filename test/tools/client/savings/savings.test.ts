@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import pc from 'picocolors';
 import { describe, expect, it } from 'vitest';
+import { type SlotLaunch, slotLabel } from '../../../../core/cloud/slot-generation.js';
 import { beginStep, endStep, startDrainSteps } from '../../../../core/drain/steps.js';
 import type { LaunchRecord } from '../../../../core/slots/launch.js';
-import { type SlotLaunch, slotLabel } from '../../../../core/slots/slot-generation.js';
 import type { Attempt } from '../../../../core/tasks/queue/task.js';
 import { wallMs } from '../../../../core/time.js';
 import { savingsText } from '../../../../tools/cli/savings/text.js';

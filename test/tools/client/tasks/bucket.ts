@@ -7,7 +7,7 @@ import { PersistentS3Client } from '../../../../aws/persistent-s3.js';
 import { USER_RETRIES } from '../../../../aws/retry.js';
 import { queueStore } from '../../../../aws/tasks/store.js';
 import { partBytes, transferWith, type UploadedPart } from '../../../../aws/transfer.js';
-import { linksAsFolders } from '../../../../core/legacy/links-as-folders.js';
+import { linksAsFolders } from '../../../../core/tasks/legacy/links-as-folders.js';
 import {
   contentKey,
   journalKey,

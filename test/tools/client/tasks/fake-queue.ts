@@ -1,5 +1,6 @@
 /** A bucket in memory with the conditional writes of S3. Tests can change it before each request. */
 import type { ByteRange, ListBound, QueueStore } from '../../../../aws/tasks/store.js';
+import type { StoredObject, StoreListing } from '../../../../core/cloud/store-calls.js';
 import { journalKey, leaseKey, openKey } from '../../../../core/tasks/queue/keys.js';
 import { taskFrom } from '../../../../core/tasks/queue/submission.js';
 import {
@@ -9,7 +10,6 @@ import {
   type TaskSpec,
   taskKey,
 } from '../../../../core/tasks/queue/task.js';
-import type { StoredObject, StoreListing } from '../../../../core/tasks/worker/port.js';
 import { wallMs } from '../../../../core/time.js';
 import { USER } from '../../../core/tasks/worker/samples.js';
 

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { cancelTasks } from '../../../../aws/tasks/end.js';
 import { queueReader } from '../../../../aws/tasks/reader.js';
+import type { StoreCall } from '../../../../core/cloud/store-calls.js';
 import { LEASES, OPEN } from '../../../../core/tasks/queue/keys.js';
-import type { StoreCall } from '../../../../core/tasks/worker/port.js';
 import { wallMs } from '../../../../core/time.js';
 import { Bench } from '../../../core/tasks/worker/bench.js';
 import { FakeQueue, NOW_MS, specOf } from './fake-queue.js';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { NO_RESOURCES } from '../../../../core/resources.js';
-import { instanceSize } from '../../../../core/scaling/instance-sizes.js';
+import { instanceSize } from '../../../../core/hardware/instance-sizes.js';
+import { NO_RESOURCES } from '../../../../core/hardware/resources.js';
 import { DEFAULT_SCALING, type ScalingSpec, type Spec } from '../../../../core/spec/spec.js';
 import { wallMs } from '../../../../core/time.js';
 import {

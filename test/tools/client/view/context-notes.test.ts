@@ -1,7 +1,7 @@
 import pc from 'picocolors';
 import { expect, it } from 'vitest';
+import { readNodeTags, TAG } from '../../../../core/cloud/tags.js';
 import { contextTag } from '../../../../core/engine/context.js';
-import { readNodeTags, TAG } from '../../../../core/slots/tags.js';
 import { wallMs } from '../../../../core/time.js';
 import { statusJson } from '../../../../tools/cli/status/json.js';
 import { statusText } from '../../../../tools/cli/status/text.js';

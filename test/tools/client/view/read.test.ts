@@ -1,7 +1,7 @@
 import type { DescribeSpotPriceHistoryCommandInput } from '@aws-sdk/client-ec2';
 import type { ListObjectsV2CommandInput } from '@aws-sdk/client-s3';
 import { describe, expect, it } from 'vitest';
-import { TAG } from '../../../../core/slots/tags.js';
+import { TAG } from '../../../../core/cloud/tags.js';
 import type { Session } from '../../../../tools/client/session.js';
 import type { Unseen } from '../../../../tools/client/view/answers.js';
 import { readAnswers, readReports } from '../../../../tools/client/view/read.js';

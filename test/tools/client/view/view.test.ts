@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import pc from 'picocolors';
 import { describe, expect, it } from 'vitest';
 import type { TargetAnswer } from '../../../../aws/describe.js';
-import { repairFromTag } from '../../../../core/release/repair-tag.js';
+import { repairFromTag } from '../../../../core/cloud/repair-tag.js';
 import { statusJson } from '../../../../tools/cli/status/json.js';
 import { statusText } from '../../../../tools/cli/status/text.js';
 import { policyOf, specOf, TARGET_GROUP } from '../../../core/fixtures.js';

@@ -2,9 +2,10 @@
  * Converts the view of a cluster into the data of the live page. Pure. In AWS, data that only nodes have is missing: the
  * full gossip state, requests in progress, and notices before their report.
  */
+
+import { slotLabel } from '../../../../core/cloud/slot-generation.js';
 import { LOAD_UNITS, reasonText } from '../../../../core/scaling/text.js';
 import { isServing, partitionedNodes } from '../../../../core/slots/nodes.js';
-import { slotLabel } from '../../../../core/slots/slot-generation.js';
 import { runsOnlyTasks, slotsOf } from '../../../../core/spec/spec.js';
 import { countText, elapsedText, timeText, usdText } from '../../../../core/text/format.js';
 import { MINUTE_MS } from '../../../../core/units.js';

@@ -3,10 +3,10 @@
  * the polling interval and marked as "about". The report of a node has exact times.
  */
 
+import type { SlotLaunch } from '../../../../core/cloud/slot-generation.js';
 import type { DrainStep } from '../../../../core/drain/steps.js';
 import { CAUSES } from '../../../../core/interruption/causes.js';
 import { generationOf } from '../../../../core/slots/nodes.js';
-import type { SlotLaunch } from '../../../../core/slots/slot-generation.js';
 import { shortZone, timeText } from '../../../../core/text/format.js';
 import { needsReplacement } from '../../incidents/incident.js';
 import type { Report } from '../../incidents/record.js';

@@ -4,9 +4,9 @@
  * renewed leases are read again after each listing, and a listing shows the others as unchanged.
  */
 import type { QueueStore } from '../../../../aws/tasks/store.js';
+import type { StoredObject, StoreEntry, StoreListing } from '../../../../core/cloud/store-calls.js';
 import { LEASES, LOGS, OPEN } from '../../../../core/tasks/queue/keys.js';
 import { isApparentlyFree } from '../../../../core/tasks/queue/leases.js';
-import type { StoredObject, StoreEntry, StoreListing } from '../../../../core/tasks/worker/port.js';
 
 export type QueueReads = Pick<QueueStore, 'list' | 'listSome' | 'get' | 'copy'>;
 

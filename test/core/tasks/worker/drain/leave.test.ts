@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest';
+import type { StoreCall } from '../../../../../core/cloud/store-calls.js';
 import { seededRng } from '../../../../../core/rng.js';
 import { leaseKey, manifestKey, openKey } from '../../../../../core/tasks/queue/keys.js';
 import type { Lease } from '../../../../../core/tasks/queue/task.js';
-import type { StoreCall, WorkerEffect, WorkerEvent } from '../../../../../core/tasks/worker/port.js';
+import type { WorkerEffect, WorkerEvent } from '../../../../../core/tasks/worker/port.js';
 import { createWorker, stepWorker } from '../../../../../core/tasks/worker/worker.js';
 import { type Context, monoMs, wallMs } from '../../../../../core/time.js';
 import { SPEC } from '../samples.js';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { NodeView } from '../../../../../core/cloud.js';
+import type { NodeView } from '../../../../../core/cloud/calls.js';
 import { leaseKey } from '../../../../../core/tasks/queue/keys.js';
 import { MAX_LOST, serializeLease, unclaimedLease } from '../../../../../core/tasks/queue/leases.js';
 import type { Attempt, Lease, TaskSpec } from '../../../../../core/tasks/queue/task.js';

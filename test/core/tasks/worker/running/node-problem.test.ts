@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest';
+import type { StoreCall } from '../../../../../core/cloud/store-calls.js';
 import { openKey } from '../../../../../core/tasks/queue/keys.js';
 import type { Lease, TaskSpec } from '../../../../../core/tasks/queue/task.js';
-import type { StoreCall, WorkerEffect } from '../../../../../core/tasks/worker/port.js';
+import type { WorkerEffect } from '../../../../../core/tasks/worker/port.js';
 import { Bench, task } from '../bench.js';
 
 /** A node with a bucket. While `broken`, it cannot start tasks of this kind. */

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { idleDevices } from '../../../../../core/gpus.js';
+import { idleDevices } from '../../../../../core/sizes/gpus.js';
 import { MAX_CHECKPOINT_TIMES } from '../../../../../core/tasks/queue/attempt-extras.js';
 import { parseLease } from '../../../../../core/tasks/queue/parse.js';
 import type { TaskSpec } from '../../../../../core/tasks/queue/task.js';

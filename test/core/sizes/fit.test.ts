@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { NO_RESOURCES, type Resources } from '../../../core/resources.js';
-import { type InstanceSize, instanceSize } from '../../../core/scaling/instance-sizes.js';
-import { uniformCatalog } from '../../../core/scaling/node-sizes.js';
+import { type InstanceSize, instanceSize } from '../../../core/hardware/instance-sizes.js';
+import { NO_RESOURCES, type Resources } from '../../../core/hardware/resources.js';
 import { type Item, Packer } from '../../../core/scaling/packing.js';
+import { offerOf, whyNot, without } from '../../../core/sizes/fit.js';
+import { uniformCatalog } from '../../../core/sizes/node-sizes.js';
 import type { WorkloadSpec } from '../../../core/spec/spec.js';
-import { offerOf, whyNot, without } from '../../../core/tasks/fit.js';
 
 const need = (some: Partial<Resources>): Resources => ({ ...NO_RESOURCES, ...some });
 const offer = (type: string, ...workloads: object[]) =>

@@ -1,4 +1,4 @@
-import { ENDED, OUTPUTS } from '../tasks/queue/keys.js';
+import { ENDED, OUTPUTS } from '../queue/keys.js';
 
 /**
  * Returns true if the cluster was deployed with a release before 0.3. Those stacks do not name their features. But each

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { instanceSize, taskCapacity } from '../../../core/scaling/instance-sizes.js';
+import { instanceSize, taskCapacity } from '../../../core/hardware/instance-sizes.js';
 
 // scripts/check-instance-sizes.ts compares all types with EC2's descriptions. These are one of each rule.
 it.each([

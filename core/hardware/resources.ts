@@ -12,7 +12,7 @@ export interface Resources extends Requests {
   /** The number of vCPUs. A task that names none needs 0, so it fits beside any other. */
   readonly cpus: number;
   readonly memoryMiB: number;
-  /** The number of whole GPUs. Tasks that share GPUs name only their GPU memory. gpus.ts assigns the devices. */
+  /** The number of whole GPUs. Tasks that share GPUs name only their GPU memory. sizes/gpus.ts assigns the devices. */
   readonly gpus: number;
   readonly gpuMemoryMiB: number;
 }

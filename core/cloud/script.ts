@@ -11,12 +11,12 @@
  * steps, and a script drives it: see fallback/fill.ts.
  */
 
-import type { CallOf, CloudResult } from './cloud.js';
-import type { AnyCall, AnyOutcome, FallbackCalls } from './fallback/port.js';
-import { invariant } from './invariant.js';
-import { failure } from './result.js';
-import type { StoreCalls } from './tasks/worker/port.js';
-import { after, type Context, type MonoMs } from './time.js';
+import { invariant } from '../invariant.js';
+import { failure } from '../result.js';
+import { after, type Context, type MonoMs } from '../time.js';
+import type { CallOf, CloudResult } from './calls.js';
+import type { AnyCall, AnyOutcome, FallbackCalls } from './fallback-calls.js';
+import type { StoreCalls } from './store-calls.js';
 
 /** Waits, or only reads the clock. Its outcome is always a success with the host's `Context`. */
 export type ClockCall = { readonly op: 'wait'; readonly untilMs: MonoMs } | { readonly op: 'now' };

@@ -4,8 +4,8 @@
  *
  *     {"attempts":{"extras":[{"usage":{...}}]},"format":1,...,"attempts":[{...}],...}
  */
-import { read } from '../spec/field.js';
-import { ATTEMPT_EXTRAS, type AttemptExtras } from '../tasks/queue/attempt-extras.js';
+import { read } from '../../spec/field.js';
+import { ATTEMPT_EXTRAS, type AttemptExtras } from '../queue/attempt-extras.js';
 
 const EXTRAS = /^\{"(?:attempts|lease)":\{"extras":(\[(?:[^"\]]|"(?:[^"\\]|\\.)*")*\])\},/;
 

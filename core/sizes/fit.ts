@@ -2,8 +2,8 @@
  * Says whether a task fits a node, and why not. The worker, the sizer, `submit`, and `tasks show` all ask here. If the
  * sizer had another answer than the worker, it would launch nodes that stay idle, or none for a task that waits.
  */
-import { gpuModelOf, hasGpus } from '../gpu-models.js';
-import { assignDevices, assignToServices, type Device, idleDevices, needsGpu, withAssignment } from '../gpus.js';
+import { gpuModelOf, hasGpus } from '../hardware/gpu-models.js';
+import { type InstanceSize, taskCapacity } from '../hardware/instance-sizes.js';
 import {
   dominantShare,
   missingResource,
@@ -11,9 +11,9 @@ import {
   type ResourceName,
   type Resources,
   subtract,
-} from '../resources.js';
-import { type InstanceSize, taskCapacity } from '../scaling/instance-sizes.js';
+} from '../hardware/resources.js';
 import type { PoolSpec, WorkloadSpec } from '../spec/spec.js';
+import { assignDevices, assignToServices, type Device, idleDevices, needsGpu, withAssignment } from './gpus.js';
 
 /** What a node has free for tasks. */
 export interface Offer extends Resources {

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { linksAsFolders, readLinks } from '../../../core/legacy/links-as-folders.js';
-import { parseManifest } from '../../../core/tasks/queue/parse.js';
+import { linksAsFolders, readLinks } from '../../../../core/tasks/legacy/links-as-folders.js';
+import { parseManifest } from '../../../../core/tasks/queue/parse.js';
 
 const links = new Map([
   ['LATEST', 'step_5'],

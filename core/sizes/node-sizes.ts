@@ -5,12 +5,12 @@
  * The catalog lists plain sizes. A slot whose tasks reserve disk or name GPU models gets a variant of one, with these
  * requests. Each variant exists only once, so that sizes can be compared by identity.
  */
-import { gpuModelOf, gpuModelsOf } from '../gpu-models.js';
-import { needsGpu } from '../gpus.js';
-import { fits, type Requests, type Resources, unmetRequest } from '../resources.js';
+import { gpuModelOf, gpuModelsOf } from '../hardware/gpu-models.js';
+import { estimatedPrice, type InstanceSize, instanceSize, isKnown, unknownSize } from '../hardware/instance-sizes.js';
+import { fits, type Requests, type Resources, unmetRequest } from '../hardware/resources.js';
 import type { Spec, TasksWorkload } from '../spec/spec.js';
-import { devicesOf, holds, type LaunchedNode, type Offer, offerOf } from '../tasks/fit.js';
-import { estimatedPrice, type InstanceSize, instanceSize, isKnown, unknownSize } from './instance-sizes.js';
+import { devicesOf, holds, type LaunchedNode, type Offer, offerOf } from './fit.js';
+import { needsGpu } from './gpus.js';
 
 export interface NodeSize {
   readonly instance: InstanceSize;

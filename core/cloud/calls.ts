@@ -4,13 +4,13 @@
  * because errors are part of its outcome.
  */
 
-import type { Result } from './result.js';
-import type { InstanceSize } from './scaling/instance-sizes.js';
-import type { RefusalCause } from './scaling/obstacles.js';
-import type { SlotLaunch } from './slots/slot-generation.js';
-import type { NodeTags } from './slots/tags.js';
-import type { PoolSpec, RootVolumeSpec } from './spec/spec.js';
-import type { WallMs } from './time.js';
+import type { InstanceSize } from '../hardware/instance-sizes.js';
+import type { Result } from '../result.js';
+import type { RefusalCause } from '../spec/obstacles.js';
+import type { PoolSpec, RootVolumeSpec } from '../spec/spec.js';
+import type { WallMs } from '../time.js';
+import type { SlotLaunch } from './slot-generation.js';
+import type { NodeTags } from './tags.js';
 
 /** The calls that both nodes and fallback functions make. Each method declares a call's fields and its result. */
 export interface CloudCalls {
@@ -210,7 +210,7 @@ export interface PoolError extends CloudError {
 export type InstanceState = 'pending' | 'running' | 'shutting-down' | 'terminated' | 'stopping' | 'stopped';
 
 /**
- * A node as EC2 describes it. slots/tags.ts explains the fields that come from its tags. All of those are optional,
+ * A node as EC2 describes it. cloud/tags.ts explains the fields that come from its tags. All of those are optional,
  * except for `slotLaunch`.
  */
 export interface NodeView extends Partial<Omit<NodeTags, 'slotLaunch'>>, Pick<NodeTags, 'slotLaunch'> {

@@ -2,9 +2,10 @@
  * The AWS calls that scripts can make, with their parameters and results. aws/fallback/cloud.ts implements them with
  * the SDK.
  */
-import type { CallOf, CloudCalls, CloudResult } from '../cloud.js';
+
+import type { CandidateType, TypeRequirements } from '../sizes/allowed-types.js';
 import type { WallMs } from '../time.js';
-import type { CandidateType, TypeRequirements } from './allowed-types.js';
+import type { CallOf, CloudCalls, CloudResult } from './calls.js';
 
 /** Adds the calls that only the fallback functions make. Agents have neither the code nor the permissions for them. */
 export interface FallbackCalls extends CloudCalls {

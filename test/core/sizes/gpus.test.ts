@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { assignDevices, assignToServices, idleDevices } from '../../core/gpus.js';
-import type { WorkloadSpec } from '../../core/spec/spec.js';
-import type { TaskSpec } from '../../core/tasks/queue/task.js';
-import { task } from './tasks/worker/bench.js';
-import { Scene } from './tasks/worker/scene.js';
+import { assignDevices, assignToServices, idleDevices } from '../../../core/sizes/gpus.js';
+import type { WorkloadSpec } from '../../../core/spec/spec.js';
+import type { TaskSpec } from '../../../core/tasks/queue/task.js';
+import { task } from '../tasks/worker/bench.js';
+import { Scene } from '../tasks/worker/scene.js';
 
 /** A g5.12xlarge. */
 const FOUR = idleDevices([23_028, 23_028, 23_028, 23_028]);

@@ -1,15 +1,15 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { selectTypes } from '../../../core/fallback/stack.js';
 import {
   type CandidateType,
   chooseTypes,
   readTypeRequirements,
   type TypeRequirements,
-} from '../../../core/fallback/allowed-types.js';
-import { selectTypes } from '../../../core/fallback/stack.js';
+} from '../../../core/sizes/allowed-types.js';
 import { monoMs } from '../../../core/time.js';
+import { ok, play } from '../fallback/play.js';
 import { failure } from '../fixtures.js';
-import { ok, play } from './play.js';
 
 const REQUIREMENTS = {
   architecture: 'x86_64',

@@ -1,6 +1,8 @@
 /** What the size record remembers about launches that were of no use, so that it outlasts slots and nodes. */
+
+import type { InstanceSize } from '../hardware/instance-sizes.js';
 import type { WallMs } from '../time.js';
-import type { InstanceSize } from './instance-sizes.js';
+import { MINUTE_MS } from '../units.js';
 
 /** An error with which EC2 has refused a launch. */
 export interface RefusalCause {
@@ -10,7 +12,7 @@ export interface RefusalCause {
   readonly message?: string | undefined;
 }
 
-/** See refused-sizes.ts. */
+/** See scaling/refused-sizes.ts. */
 export interface RefusedSize extends RefusalCause {
   readonly size: InstanceSize;
   /** When EC2 began to refuse the size. */
@@ -25,3 +27,6 @@ export interface CriuFailure {
   readonly revision: string;
   readonly atMs: WallMs;
 }
+
+/** For this long after a refusal, no node is given up in favor of the size. A lower value ends more nodes for launches that then fail. */
+export const DISTRUST_MS = 30 * MINUTE_MS;

@@ -8,7 +8,7 @@ import {
   programsOf,
   receiversOfNotification,
   type TreeProcess,
-} from '../../core/process-tree.js';
+} from '../../../core/stop/process-tree.js';
 
 const member = (
   pid: number,

@@ -5,10 +5,10 @@
 
 import { contextFromTag } from '../engine/context.js';
 import { parseAnswers } from '../relay/recent.js';
-import { repairFromTag } from '../release/repair-tag.js';
 import { type MeasuredLoad, SCALING_METRICS } from '../spec/spec.js';
 import type { WallMs } from '../time.js';
 import { SECOND_MS } from '../units.js';
+import { repairFromTag } from './repair-tag.js';
 import type { SlotLaunch } from './slot-generation.js';
 
 type Tags = Readonly<Record<string, string | undefined>>;
@@ -55,7 +55,7 @@ export const TAG = {
   answers: 'synkti:answers',
   /** The last health check of a workload whose checks keep failing, or the reason why its image cannot be pulled. */
   failedCheck: 'synkti:failed-check',
-  /** What the node is doing about an unhealthy workload (see release/repair-tag.ts). */
+  /** What the node is doing about an unhealthy workload (see cloud/repair-tag.ts). */
   repair: 'synkti:repair',
   /** The digest of the workloads that the node runs. It is written together with the first state tag. */
   workloads: 'synkti:workloads',

@@ -1,0 +1,27 @@
+/** Translates a task into the terms in which nodes are planned. */
+import type { Resources } from '../hardware/resources.js';
+import { type Need, PAYBACK_MS } from '../scaling/demand.js';
+import { isMovable } from './queue/movable.js';
+import type { TaskSpec } from './queue/task.js';
+
+/** What a task asks for. sizes/fit.ts compares it with what a node offers. */
+export const taskNeed = ({ cpus = 0, memoryMiB, gpuMemoryMiB, diskGiB, gpuModels, work }: TaskSpec): Resources => ({
+  cpus,
+  memoryMiB,
+  gpus: work.gpus ?? 0,
+  gpuMemoryMiB,
+  diskGiB,
+  gpuModels,
+});
+
+/**
+ * Adds what is known about the task's length. A task with a deadline is never delayed to save money.
+ * @param measuredMs the longest time of the finished members of its array
+ */
+export function plannedNeed(spec: TaskSpec, measuredMs?: number): Need {
+  const need = taskNeed(spec);
+  if (spec.deadline !== null) return need;
+  const runMs = Math.max(spec.expectedMs ?? measuredMs ?? Number.POSITIVE_INFINITY, measuredMs ?? 0);
+  if (runMs <= PAYBACK_MS) return { ...need, shortRunMs: runMs };
+  return isMovable(spec, null) ? need : { ...need, mayBlockScaleIn: true };
+}
