@@ -2,6 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import '../strict.js';
+import { Coverage } from './coverage.js';
 import type { Story } from './story/play.js';
 
 const USAGE = `Usage: npm run dst -- [options] [story files]
@@ -12,6 +13,7 @@ const USAGE = `Usage: npm run dst -- [options] [story files]
   --show            print each story and its timeline, also if it passes
   --trace           the same, with the logs of nodes and functions
   --brief           print one line for each failed seed, and do not shorten its story
+  --coverage        list the branches of the decisions that fewer than five stories take
   --rewrite         correct the values of the lines "expect FACT = VALUE" in the files
   --help            show this text
 `;
@@ -28,6 +30,7 @@ function parseFlags(args: readonly string[]) {
         show: { type: 'boolean', default: false },
         trace: { type: 'boolean', default: false },
         brief: { type: 'boolean', default: false },
+        coverage: { type: 'boolean', default: false },
         rewrite: { type: 'boolean', default: false },
         help: { type: 'boolean', default: false },
       },
@@ -53,6 +56,8 @@ if (!Number.isSafeInteger(count) || count < 1 || !Number.isSafeInteger(from)) {
   refuse('--seeds must be a positive integer, and --from an integer');
 }
 
+const coverage = values.coverage ? new Coverage() : null;
+await coverage?.start(() => import('./story/play.js'));
 const { play, StoryFailure, storiesIn, storyText } = await import('./story/play.js');
 const { generate } = await import('./story/generate.js');
 const { shrink } = await import('./story/shrink.js');
@@ -73,13 +78,14 @@ async function run(story: Story, options: Parameters<typeof play>[1]): Promise<v
     const isKnown = files.length === 0 && kinds.has(error.kind);
     kinds.set(error.kind, (kinds.get(error.kind) ?? 0) + 1);
     const name = options?.seed === undefined ? story.title : `${story.title}, seed ${options.seed}`;
-    if (values.brief || isKnown) say(`${name}: ${error.problem}`);
+    if (values.brief || values.coverage || isKnown) say(`${name}: ${error.problem}`);
     else
       say(
         `${name}: ${(values.trace || values.show || error.kind.startsWith('Expectation') ? error : await shrink(story, error)).message}\n`,
       );
     if (values.trace && error.cause instanceof Error) say(`${error.cause.stack}`);
   }
+  await coverage?.count();
 }
 
 /** Equal lines can occur in several stories of a file. */
@@ -102,6 +108,7 @@ for (let seed = from; seed < from + count; seed++) {
   }
 }
 const { user, system } = process.cpuUsage(cpuBefore);
+for (const line of coverage?.report() ?? []) say(line);
 for (const [kind, times] of kinds) say(`${String(times).padStart(6)}  ${kind}`);
 say(
   `${totals.passed} passed, ${totals.failed} failed; ${totals.steps} events in ${Math.round(totals.minutes)} virtual ` +

@@ -3,7 +3,6 @@
  * of the machines. The commands of a story (story/) change it, and the checks (checks/) watch it.
  */
 import type { Outcome } from '../../../core/cloud/calls.js';
-import type { StoreCall } from '../../../core/cloud/store-calls.js';
 import { launchFromTags, TAG } from '../../../core/cloud/tags.js';
 import type { NodeEffect } from '../../../core/node/port.js';
 import { RELEASE_KEY, type ReleaseRecord, releaseIn, releaseState } from '../../../core/release/record.js';
@@ -14,7 +13,6 @@ import { choosePools } from '../../../core/slots/pools.js';
 import { diskOfSlot } from '../../../core/slots/volume.js';
 import { parseSpec } from '../../../core/spec/parse.js';
 import { type Spec, slotsOf } from '../../../core/spec/spec.js';
-import { LEASES, OPEN } from '../../../core/tasks/queue/keys.js';
 import type { WorkerEffect } from '../../../core/tasks/worker/port.js';
 import { type Context, monoMs, type Rng, wallMs } from '../../../core/time.js';
 import { MINUTE_MS, SECOND_MS } from '../../../core/units.js';
@@ -29,6 +27,7 @@ import { Cloud } from './cloud.js';
 import { Functions } from './functions.js';
 import { Machine } from './machine.js';
 import type { Moment } from './moments.js';
+import { momentOfRequest } from './moments.js';
 import { CLEAR_WEATHER, Network } from './network.js';
 import { Node } from './node.js';
 import { EventQueue } from './queue.js';
@@ -246,7 +245,8 @@ export class World {
     const effects = this.#options.tamperWithWorker?.(original, machine, this) ?? [original];
     for (const effect of effects) {
       if (effect.type === 'log') this.log(machine.node.name, effect.code, effect.fields);
-      if (effect.type === 'store') this.#announceRequest(effect.call, machine.node);
+      const moment = effect.type === 'store' ? momentOfRequest(effect.call) : null;
+      if (moment !== null) this.announce(moment, machine.node);
       if (effect.type !== 'run-task') continue;
       const { node } = machine;
       node.hasRunTask = true;
@@ -271,11 +271,6 @@ export class World {
     const due = this.#waiters.filter((waiter) => waiter.moment === moment);
     this.#waiters = this.#waiters.filter((waiter) => waiter.moment !== moment);
     for (const { run } of due) run(node);
-  }
-
-  #announceRequest(call: StoreCall, node: Node): void {
-    if (call.op === 'list' && call.prefix === OPEN) this.announce('poll', node);
-    if (call.op === 'put' && call.etag === null && call.key.startsWith(LEASES)) this.announce('claim', node);
   }
 
   #writeSpec(json: object): Spec {

@@ -1,0 +1,19 @@
+import { expect, it } from 'vitest';
+import { FileCoverage } from './coverage.js';
+
+it('counts a branch also for the stories in which V8 has merged it with its function', () => {
+  const source = 'function f(a, b) {\n  if (a) one();\n  if (b) two();\n}';
+  const range = (text: string, count: number) => {
+    const startOffset = source.indexOf(text);
+    return { startOffset, endOffset: startOffset + text.length, count };
+  };
+  const file = new FileCoverage(source);
+  file.add([range(source, 7), range('two();', 0)]);
+  file.add([range('one();', 0), range(source, 1), range('two();', 0)]);
+  file.add([range(source, 0)]);
+  expect(file.branches).toMatchObject([
+    { line: 1, stories: 2 },
+    { line: 2, text: 'one();', stories: 1 },
+    { line: 3, text: 'two();', stories: 0 },
+  ]);
+});
