@@ -1,55 +1,42 @@
 /**
- * The execution of a task that is carried over from a source that is done. It runs no program and has no folders. To the
- * worker, it is a program that ends at once with the source's log, and whose output S3 copies.
+ * The execution of a task that is carried over from a source that is done. It runs no program and has no folders. S3
+ * copies the source's files, and the worker gets a copy of its record.
  */
 
 import type { Copy } from '../../../aws/copy-object.js';
+import { type CopiedLease, copiedLease } from '../../../core/tasks/continuation/carried.js';
 import { carriedText, type Source } from '../../../core/tasks/queue/continuation.js';
 import type { Continuation } from '../../../core/tasks/queue/continuation-format.js';
 import { countDeletedCredentials } from '../../../core/tasks/queue/credential-files.js';
-import { logKey, outputPrefix } from '../../../core/tasks/queue/keys.js';
-import { type Lease, taskKey } from '../../../core/tasks/queue/task.js';
+import { LOGS, liveLogKey, notesKey, outputPrefix } from '../../../core/tasks/queue/keys.js';
+import { parseNotes } from '../../../core/tasks/queue/notes.js';
+import { type Lease, type Run, taskKey } from '../../../core/tasks/queue/task.js';
 import { messageOf } from '../../../core/text/error-message.js';
+import { MIB } from '../../../core/units.js';
 import { Damaged, Unavailable } from '../bucket/download.js';
 import { blocked, type SaveResult } from '../checkpoint/checkpoint.js';
 import { copyAll, explainSource } from '../inputs/source.js';
 import { Notes } from '../output/notes.js';
 import type { ExecutionOptions } from './execution-options.js';
 
+/** The keys of an execution's log, and of all that lies beside it, start with this text. */
+const logPrefix = (task: Run, fencingToken: number): string => `${LOGS}${taskKey(task)}/${fencingToken}.`;
+
 export class CarriedExecution {
   readonly #options: ExecutionOptions;
   readonly #source: Source;
-  readonly #id: { readonly task: string; readonly fencingToken: number };
   readonly #abortController = new AbortController();
-  #sourceLease: Lease | null = null;
-  #work: Promise<void>;
+  readonly #work: Promise<void>;
 
   constructor(options: ExecutionOptions, continuation: Continuation, source: Source) {
     this.#options = options;
     this.#source = source;
-    this.#id = { task: taskKey(options.spec), fencingToken: options.fencingToken };
-    const end = { type: 'task-ended', ...this.#id, signal: null, longLog: false } as const;
-    this.#work = this.#copyLog(continuation).then(
-      (tail) => options.onEvent({ ...end, exitCode: 0, problem: null, tail }),
-      (error) => {
-        const { why: problem, isNodeProblem } = this.#explain(error);
-        options.onEvent({ ...end, exitCode: null, problem, isNodeProblem, tail: '' });
-      },
+    const id = { task: taskKey(options.spec), fencingToken: options.fencingToken };
+    const failure = { type: 'task-ended', ...id, exitCode: null, signal: null, tail: '', longLog: false } as const;
+    this.#work = this.#copy(continuation).then(
+      (copy) => options.onEvent({ type: 'task-carried', ...id, copy }),
+      (error) => options.onEvent({ ...failure, ...this.#explain(error) }),
     );
-  }
-
-  saveOutput(prefix: string): void {
-    const { onEvent } = this.#options;
-    this.#work = this.#copyOutput(prefix).then(
-      ({ unchanged, fencingToken: _, ...output }) =>
-        onEvent({ type: 'output-saved', ...output, unchanged: unchanged?.paths ?? [], note: null, ...this.#id }),
-      (error) => onEvent({ type: 'output-failed', ...this.#explain(error), ...this.#id }),
-    );
-  }
-
-  /** The files of an empty output stay with the source. */
-  keepFiles(): void {
-    this.#options.onEvent({ type: 'files-kept', ...this.#id });
   }
 
   stop(): void {
@@ -65,29 +52,37 @@ export class CarriedExecution {
     return blocked('the task runs no program');
   }
 
-  // Without a program, there is nothing to notify or to delete.
+  // Without a program, there is nothing to notify, to upload, or to delete.
   async notify(): Promise<void> {}
   async prune(): Promise<void> {}
+  saveOutput(): void {}
+  keepFiles(): void {}
   addToLog(): void {}
   saveLog(): void {}
   onNodeDraining(): void {}
 
-  /** Copies the log if it is longer than its tail, and returns the tail. */
-  async #copyLog(continuation: Continuation): Promise<string> {
-    const { spec, fencingToken, transfer, findRecord } = this.#options;
-    const lease = (await findRecord?.(this.#source))?.lease;
-    if (lease?.state !== 'done') throw new Damaged('it is not done');
-    this.#sourceLease = lease;
-    const copies = await this.#list(logKey(lease, lease.fencingToken), logKey(spec, fencingToken));
-    await copyAll(transfer, copies, this.#abortController.signal);
+  async #copy(continuation: Continuation): Promise<CopiedLease> {
+    const { spec, fencingToken, transfer, downloader, findRecord } = this.#options;
+    const { signal } = this.#abortController;
+    const record = await findRecord?.(this.#source);
+    if (record?.lease.state !== 'done') throw new Damaged('it is not done');
+    const { lease } = record;
+    const keepsOutput = spec.output !== undefined;
+    const output = keepsOutput ? await this.#listOutput(lease) : [];
+    const logs = await this.#list(logPrefix(lease, lease.fencingToken), logPrefix(spec, fencingToken));
+    const oldNotes = logs.find(({ to }) => to === notesKey(spec, fencingToken));
+    // The source's node may still replace its live log, which nobody reads after the end.
+    const others = logs.filter((one) => one !== oldNotes && one.to !== liveLogKey(spec, fencingToken));
+    await copyAll(transfer, [...others, ...output], signal);
     const notes = new Notes(this.#options);
+    if (oldNotes !== undefined) parseNotes(await downloader.readText(oldNotes.from, MIB, signal)).forEach(notes.add);
     notes.add(`This task is carried over from ${this.#source.id}, which ${carriedText(continuation)}.`);
     await notes.flush();
-    return lease.tail;
+    return copiedLease(record, keepsOutput, fencingToken);
   }
 
-  async #copyOutput(prefix: string): Promise<NonNullable<Lease['output']>> {
-    const output = this.#sourceLease?.output;
+  async #listOutput({ output }: Lease): Promise<Copy[]> {
+    const prefix = outputPrefix(this.#options.spec, this.#options.fencingToken);
     if (output === undefined) throw new Damaged('it has kept no output');
     const copies = await this.#list(outputPrefix(this.#source, output.fencingToken), prefix);
     const deleted = countDeletedCredentials(
@@ -96,8 +91,7 @@ export class CarriedExecution {
     );
     // Without this check, an output that has partly expired would be copied and reported as complete.
     if (copies.length + deleted < output.files) throw new Damaged('files of its output were deleted, or have expired');
-    await copyAll(this.#options.transfer, copies, this.#abortController.signal);
-    return output;
+    return copies;
   }
 
   /** Lists the objects whose keys start with `from`, each with the key that starts with `to` instead. */
@@ -114,9 +108,9 @@ export class CarriedExecution {
     }
   }
 
-  #explain(error: unknown): { readonly why: string; readonly isNodeProblem: boolean } {
-    if (this.#abortController.signal.aborted) return { why: 'the task was stopped', isNodeProblem: true };
+  #explain(error: unknown): { readonly problem: string; readonly isNodeProblem: boolean } {
+    if (this.#abortController.signal.aborted) return { problem: 'the task was stopped', isNodeProblem: true };
     const explained = explainSource(error, 'the results', this.#source, this.#options.spec);
-    return { why: messageOf(explained), isNodeProblem: explained instanceof Unavailable };
+    return { problem: messageOf(explained), isNodeProblem: explained instanceof Unavailable };
   }
 }

@@ -1,15 +1,15 @@
 /**
  * A task of `submit --continue` starts from the work of another task, its source. The submission decides which run is
- * the source of each task, so that a later retry of the old task changes nothing. A node then copies what the new task
- * needs, and the source stays as it is:
+ * the source of each task, and a later retry of the old task keeps that checkpoint (`keepsResume`). A node then copies
+ * what the new task needs, and the source stays as it is:
  *
  *     continued   The source has failed or was canceled. The node copies its checkpoint before the program starts.
- *     carried     The source is a member of an array, and is done. The node copies its output and log, and runs nothing.
+ *     carried     The source is a member of an array, and is done. The node copies its record, output, log, and notes.
  *
  * This file has the stored format. It cannot use the field `resume`, because a task that is done deletes that checkpoint.
  */
 import { type Field, optional, type ReadBy, type Readers } from '../../spec/field.js';
-import { BOUNDS, duration, TASK_KEY, taskId } from './fields.js';
+import { BOUNDS, duration, TASK_KEY, taskId, wallTime } from './fields.js';
 import { REQUEST_FIELDS } from './request-fields.js';
 
 /** The most groups of sources in one spec. They take up to half of its room. */
@@ -63,3 +63,18 @@ const CONTINUATION = {
 export interface Continuation extends ReadBy<typeof CONTINUATION> {}
 
 export const readContinuation = (field: Field): Continuation => field.kept(CONTINUATION);
+
+const REAL_RUN = {
+  task: (field) => field.text(TASK_KEY, "a task's key"),
+  /** The execution that completed the run has read its inputs at this time. */
+  startedMs: wallTime,
+  endedMs: wallTime,
+  /** This is the sum over all executions. */
+  durationMs: (field) => field.integer(0, Number.MAX_SAFE_INTEGER),
+  executions: (field) => field.integer(1, BOUNDS.fencingToken),
+} satisfies Readers;
+
+/** The run that has computed the results of a carried member, however often they were carried since. */
+export interface RealRun extends ReadBy<typeof REAL_RUN> {}
+
+export const readRealRun = (field: Field): RealRun => field.kept(REAL_RUN);

@@ -13,7 +13,7 @@ import { secretReferences, VARIABLE } from '../../spec/secrets.js';
 import { after, type MonoMs } from '../../time.js';
 import { readInputArrays } from '../gates/input-arrays.js';
 import { ATTEMPT_EXTRAS, saveProblem } from './attempt-extras.js';
-import { readContinuation } from './continuation-format.js';
+import { readContinuation, readRealRun } from './continuation-format.js';
 import { storedEach } from './each.js';
 import { featureNames, rejectUnknownFeatures } from './features.js';
 import {
@@ -209,6 +209,8 @@ const TASK = {
   timeLimitFor: optional((field) => field.word<'all-work' | 'kept-work'>()),
   /** The checkpoint from which this run starts, or null if it starts from the beginning. */
   resume: orNull(checkpointRef),
+  /** If true, that checkpoint stays when this run is done, because a task of `submit --continue` has yet to copy it. */
+  keepsResume: optional((field) => field.boolean(false)),
   /** For a task of `submit --continue`, the work that it takes over (see continuation-format.ts). */
   continues: optional(readContinuation),
   /** For a member of an array, the key of the part that lists it (see arrays.ts). */
@@ -315,6 +317,8 @@ const LEASE = {
    * work, or that of `resume`, it is the part that remains.
    */
   inheritedMs: optional(duration),
+  /** A carried member has this once it is done, unless its node is older than 0.7. */
+  realRun: optional(readRealRun),
   /**
    * The executions, with the current one last. If there are more than {@link MAX_ATTEMPTS}, the middle ones are
    * dropped.

@@ -12,6 +12,7 @@ import type { Address } from '../../gossip/member.js';
 import type { LogFields, LogLevel } from '../../log.js';
 import type { Offer } from '../../sizes/fit.js';
 import type { MonoMs, WallMs } from '../../time.js';
+import type { CopiedLease } from '../continuation/carried.js';
 import type { PathList } from '../queue/path-list.js';
 import type { ChangedFiles } from '../queue/slow-save.js';
 import type { CheckpointRef, Lease, TaskSpec, Usage } from '../queue/task.js';
@@ -46,6 +47,8 @@ export type WorkerEvent =
   | { readonly type: 'answered'; readonly id: number; readonly note: PeerMessage | null }
   /** Before its program starts, a continued task has copied the checkpoint of its source, as its own first one. */
   | ({ readonly type: 'checkpoint-inherited'; readonly checkpoint: CheckpointRef } & ExecutionId)
+  /** A carried member has the files of its source. It runs no program, so this takes the place of `task-ended`. */
+  | ({ readonly type: 'task-carried'; readonly copy: CopiedLease } & ExecutionId)
   /** The task's program has started. */
   | ({ readonly type: 'task-started'; readonly origin?: CheckpointOrigin; readonly restart?: Restart } & ExecutionId)
   /**

@@ -50,7 +50,7 @@ import { respondToPeer } from './requests.js';
 import { handleOutputResult } from './running/ending.js';
 import { handleLeaseResponse, reconcileTask } from './running/holding.js';
 import { reconcileNodeProblem } from './running/node-problem.js';
-import { handleProgramEnded, handleProgramStarted } from './running/program.js';
+import { handleCarried, handleProgramEnded, handleProgramStarted } from './running/program.js';
 import { handleInherited, handleMarker, handleSaved, handleSaveFailed } from './running/saves.js';
 import { handleSaveBegun } from './running/unsaved.js';
 import { countUnwrittenReports, reconcileUsageReports } from './running/usage-reports.js';
@@ -269,8 +269,10 @@ function handleTaskEvent(state: WorkerState, event: TaskEvent): void {
     case 'task-started':
       handleProgramStarted(state, task, event);
       return;
+    case 'task-carried':
     case 'task-ended':
-      handleProgramEnded(state, task, event);
+      if (event.type === 'task-carried') handleCarried(state, task, event.copy);
+      else handleProgramEnded(state, task, event);
       // A program that ended on its own leaves nothing to hand off.
       if (task.stopReason === null) cancelOffer(state, task);
       return;

@@ -29,6 +29,8 @@ const MAX_ARRAYS = 100;
 export function noteRunTime({ survey: { arrayRunMs } }: WorkerState, { spec, lease }: TaskRecord): void {
   const last = lease.attempts.at(-1);
   if (spec.array === undefined || lease.state !== 'done' || last?.endedMs == null) return;
+  // A carried member ran with other files, and its own attempt is only a copy.
+  if (spec.continues?.carried !== undefined) return;
   const array = withoutIndex(spec.id);
   arrayRunMs.set(array, Math.max(arrayRunMs.get(array) ?? 0, last.endedMs - last.startedMs));
   for (const oldest of arrayRunMs.keys()) if (arrayRunMs.size > MAX_ARRAYS) arrayRunMs.delete(oldest);

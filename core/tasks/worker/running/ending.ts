@@ -47,9 +47,15 @@ const SIGNALS_BY_EXIT_CODE: ReadonlyMap<number | null, string> = new Map([
 export function settleEndedTask(state: WorkerState, task: OwnedTask, lease: Lease): boolean {
   const { exit } = task;
   if (!mustExist(exit, 'A task that is done or has failed has an exit status.')) return false;
-  return executionOutcome(task) === 'done'
-    ? settleSuccess(state, task, lease, exit)
-    : settleFailure(state, task, lease, exit);
+  if (executionOutcome(task) !== 'done') return settleFailure(state, task, lease, exit);
+  if (task.copy === undefined) return settleSuccess(state, task, lease, exit);
+  beginLeaseWrite(
+    state,
+    task,
+    changedLease(state, lease, task.copy, { end: 'done', exitCode: 0, redoneMs: 0 }),
+    'done',
+  );
+  return true;
 }
 
 function settleSuccess(state: WorkerState, task: OwnedTask, lease: Lease, { exitCode, tail }: ProgramExit): boolean {

@@ -1,6 +1,7 @@
 /** Starts and stops a task's program, tracks its computing time, and interprets its exit. */
 import { invariant } from '../../../invariant.js';
 import { after, type MonoMs, NEVER } from '../../../time.js';
+import type { CopiedLease } from '../../continuation/carried.js';
 import { isQuietState } from '../../queue/checkpoint-states.js';
 import { type AttemptEnd, committedWorkMs, inheritedWorkMs, truncateTail } from '../../queue/leases.js';
 import type { CheckpointRef, Lease } from '../../queue/task.js';
@@ -137,6 +138,22 @@ export function handleProgramEnded(
   if (task.notification?.isDelivered === true) task.stopReason ??= 'drain';
   if (task.stopReason === 'drain') logDrainReaction(state, task, task.exit);
   if (isNodeProblem && task.stopReason === null) recordNodeProblem(state, task);
+}
+
+export function handleCarried(state: WorkerState, task: OwnedTask, copy: CopiedLease): void {
+  // The event is a duplicate.
+  if (!isProgramActive(task)) return;
+  task.program = 'ended';
+  task.copy = copy;
+  task.exit = {
+    atMs: state.nowMs,
+    exitCode: 0,
+    signal: null,
+    problem: null,
+    isNodeProblem: false,
+    tail: '',
+    hasLongLog: false,
+  };
 }
 
 /** Logs how a program reacted to a drain. Rehearsals read this line to judge the task. */

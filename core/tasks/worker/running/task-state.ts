@@ -1,6 +1,7 @@
 /** The state that the worker keeps for each task on this node. holding.ts describes the life cycle of such a task. */
 
 import type { MonoMs } from '../../../time.js';
+import type { CopiedLease } from '../../continuation/carried.js';
 import type { SavedCheckpoints } from '../../queue/attempt-extras.js';
 import type { ChangedFiles } from '../../queue/slow-save.js';
 import type { CheckpointRef, Lease, OutputRef, TaskSpec, Usage } from '../../queue/task.js';
@@ -29,6 +30,8 @@ export interface OwnedTask {
   restoredFrom: CheckpointRef | null;
   /** The computing time in that checkpoint, if this execution has copied it, or has given up inherited work for it. */
   inheritedMs?: number;
+  /** A carried member ends with these fields of its source's lease. */
+  copy?: CopiedLease;
   /** What the host found out about that checkpoint. It is null until the program runs, and if nothing was restored. */
   origin: CheckpointOrigin | null;
   /** Why this execution of a task with `suspend` gave up an image. Each write of the lease records it. */

@@ -25,7 +25,9 @@ export const countInterruptions = (lease: Lease | null): number =>
 
 /** Returns the time of all executions, as the timeline draws them. */
 export const durationMs = (task: TaskView, nowMs: number): number =>
-  task.lease?.attempts.reduce((sum, attempt) => sum + lengthOf(attempt, task, nowMs), 0) ?? 0;
+  task.lease?.realRun?.durationMs ??
+  task.lease?.attempts.reduce((sum, attempt) => sum + lengthOf(attempt, task, nowMs), 0) ??
+  0;
 
 const isCurrent = (attempt: Attempt, { state, lease }: TaskView): boolean =>
   attempt.end === null && state === 'running' && attempt === lease?.attempts.at(-1);
