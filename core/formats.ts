@@ -42,6 +42,8 @@ export const FORMAT = {
   taskWithFeatures: 2,
   /** S3 `blocked/`: tasks/gates/gate.ts. */
   gate: 1,
+  /** S3 `blocked/_reserved/`: tasks/queue/reservation.ts. To a reader of gates, it is a gate without tasks. */
+  reservation: 1,
   /** S3 `logs/progress/`: tasks/gates/progress.ts. */
   arrayProgress: 1,
   /** S3 `checkpoints/`: tasks/queue/checkpoint-details.ts. */

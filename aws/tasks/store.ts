@@ -29,9 +29,9 @@ export interface QueueStore {
   /** Returns null if the object does not exist. */
   get(key: string): Promise<StoredObject | null>;
   /** Creates the object. Returns false if it already exists with another body. */
-  create(key: string, body: string): Promise<boolean>;
+  create(key: string, body: string, guard?: WriteGuard): Promise<boolean>;
   /** Replaces the object if it has this ETag. Returns false if it has changed. */
-  replace(key: string, body: string, etag: string): Promise<boolean>;
+  replace(key: string, body: string, etag: string, guard?: WriteGuard): Promise<boolean>;
   /** Starts a cluster that has no nodes. Without an answer, the reconciler starts it some minutes later. */
   announce(): Promise<void>;
   /** Succeeds also if an object does not exist. */
@@ -39,6 +39,9 @@ export interface QueueStore {
   /** Streams the whole object, or a range of it. Returns false if it does not exist. */
   copy(key: string, write: (chunk: Uint8Array) => Promise<void>, range?: ByteRange): Promise<boolean>;
 }
+
+/** This runs before each attempt of the SDK, which may come long after the call. It prevents the write by throwing. */
+type WriteGuard = () => Promise<void>;
 
 /** `end` is exclusive. */
 export interface ByteRange {
@@ -106,10 +109,16 @@ export function queueStore(client: S3Client, bucket: string, pageKeys = PAGE_KEY
   }
 
   /** The SDK retries a write without a response, so the object may already exist. In this case, compare its body. */
-  async function put(key: string, body: string, condition: object): Promise<boolean> {
+  async function put(key: string, body: string, condition: object, guard?: WriteGuard): Promise<boolean> {
     const ContentType = 'application/json';
     const command = new PutObjectCommand({ Bucket: bucket, Key: key, Body: body, ContentType, ...condition });
     if ('IfNoneMatch' in condition) quick.learn(command, key);
+    if (guard !== undefined) {
+      command.middlewareStack.add((next) => (args) => guard().then(() => next(args)), {
+        step: 'finalizeRequest',
+        priority: 'low',
+      });
+    }
     try {
       await client.send(command);
       return true;
@@ -126,8 +135,8 @@ export function queueStore(client: S3Client, bucket: string, pageKeys = PAGE_KEY
     list,
     listSome,
     get,
-    create: async (key, body) => (await quick.create(key, body)) || put(key, body, { IfNoneMatch: '*' }),
-    replace: (key, body, etag) => put(key, body, { IfMatch: etag }),
+    create: async (key, body, guard) => (await quick.create(key, body)) || put(key, body, { IfNoneMatch: '*' }, guard),
+    replace: (key, body, etag, guard) => put(key, body, { IfMatch: etag }, guard),
 
     async announce() {
       const put = new PutObjectCommand({ Bucket: bucket, Key: SUBMITTED, Body: '{}', ContentType: 'application/json' });
@@ -157,7 +166,7 @@ export async function isAbsent(client: S3Client, bucket: string, key: string, er
 }
 
 /** The response to a HEAD request has no body with a code. */
-const isForbidden = (error: unknown): boolean =>
+export const isForbidden = (error: unknown): boolean =>
   (error as Partial<S3ServiceException> | null)?.$metadata?.httpStatusCode === 403;
 
 async function remove(client: S3Client, bucket: string, keys: readonly string[]): Promise<void> {

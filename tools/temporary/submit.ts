@@ -1,6 +1,6 @@
 /** Submits batch tasks from a program, like `synkti submit`. */
 import { submissionOf } from '../client/tasks/submission.js';
-import { checkTasks, submitTasks as submit } from '../client/tasks/submit.js';
+import { checkAndSubmit, checkTasks, submitTasks as submit } from '../client/tasks/submit.js';
 import { TemporaryClusterError } from './error.js';
 import { type AwsOptions, checkAws } from './options-aws.js';
 import type { TaskOptions } from './types.js';
@@ -19,20 +19,22 @@ export async function submitTasks(tasks: readonly TaskOptions[], options: Submit
   try {
     const submission = submissionOf(tasks);
     return await withSession(options, async (session) => {
-      const accepted = await checkTasks(session, options, submission, { signal: options.signal }).catch((error) => {
-        if (error !== options.signal?.reason) throw error;
-        throw new TemporaryClusterError('ABORTED', 'The submission was canceled.');
-      });
-      const end = await submit(accepted, { signal: options.signal ?? new AbortController().signal });
+      const check = () =>
+        checkTasks(session, options, submission, { signal: options.signal }).catch((error) => {
+          if (error !== options.signal?.reason) throw error;
+          throw new TemporaryClusterError('ABORTED', 'The submission was canceled.');
+        });
+      const signal = options.signal ?? new AbortController().signal;
+      const { accepted, end } = await checkAndSubmit(check, (checked) => submit(checked, { signal }));
       if (end.type === 'put') return accepted.tasks.map(({ id }) => id);
       const left = [...end.standing, ...end.unsure];
       const rest = left.length === 0 ? '' : ` These tasks may be in the queue: ${left.join(', ')}.`;
       if (end.why === 'stopped') throw new TemporaryClusterError('ABORTED', `The submission was canceled.${rest}`);
       const reason =
-        end.why === 'duplicate'
+        end.why !== 'failed'
           ? `Another user submitted the same IDs at the same time: ${end.duplicates.join(', ')}.`
           : session.explain(end.error).message;
-      throw new TemporaryClusterError(end.why === 'duplicate' ? 'OPTION' : 'AWS', `${reason}${rest}`, end.error);
+      throw new TemporaryClusterError(end.why === 'failed' ? 'AWS' : 'OPTION', `${reason}${rest}`, end.error);
     });
   } catch (error) {
     throw asLibraryError(error);

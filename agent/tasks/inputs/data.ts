@@ -72,10 +72,15 @@ async function listOutputs(
     throw new Damaged(`the outputs have more than ${MAX_DATA_FILES} files. Pack them into archives`);
   }
   const objects: DataObject[] = [];
-  await mapConcurrently(folders, async ({ bucket, prefix, path, files, credentials }) => {
+  await mapConcurrently(folders, async ({ id, bucket, prefix, path, files, credentials }) => {
     const listed = (await listObjects(transfer, bucket, prefix, signal)).objects;
-    if (listed.length < files - countDeletedCredentials(credentials, listed)) {
+    const recorded = files - countDeletedCredentials(credentials, listed);
+    if (listed.length < recorded)
       throw new Damaged(`files under s3://${bucket}/${prefix} have expired or were deleted`);
+    if (listed.length > recorded) {
+      throw new Damaged(
+        `s3://${bucket}/${prefix} has files that the task ${id} did not upload: ${listed.length} instead of ${recorded}. Delete them, or run it again: synkti tasks retry ${id} --from-start`,
+      );
     }
     for (const object of listed) objects.push({ ...object, path: `${path}${object.path}` });
   });

@@ -5,6 +5,7 @@
  *     tasks/open/<9 - priority>-<time>-<task>                  a TaskSpec; a listing returns the queue in order
  *     tasks/open/<9 - priority>-<time>-<task>+<from>-<to>      an array part (arrays.ts), which 0.1.0 ignores
  *     tasks/blocked/<task>.<time>[.<ID it waits for>...]       a Gate, which holds tasks back (gates/gate.ts)
+ *     tasks/blocked/_reserved/<time>-<random>-<n>              the IDs that a command is submitting (reservation.ts)
  *     tasks/submitted                                          written after each submission, to trigger an S3 event
  *     tasks/lease/<task>                                       the Lease, until the task is archived
  *     tasks/ended/<time>-<instance or "cli">-<n>.jsonl         a journal with several TaskRecords
@@ -42,6 +43,8 @@ import { type Run, taskKey } from './task.js';
 export const TASKS = 'tasks/';
 export const OPEN = 'tasks/open/';
 export const BLOCKED = 'tasks/blocked/';
+/** These objects are no gates. They are in this folder because submitters may both write to it and delete from it. */
+export const RESERVATIONS = `${BLOCKED}_reserved/`;
 /** The S3 event for this object starts a cluster that has no nodes. */
 export const SUBMITTED = 'tasks/submitted';
 export const LEASES = 'tasks/lease/';
@@ -78,6 +81,9 @@ export const openKey = (task: QueuedRun & { readonly array?: string | undefined 
   task.array ?? `${OPEN}${9 - task.priority}-${timeDigits(task.submittedMs)}-${taskKey(task)}`;
 
 export const arrayKey = (array: QueuedRun, from: number, to: number): string => `${openKey(array)}+${from}-${to}`;
+
+export const reservationKey = (wallMs: number, nonce: string, round: number): string =>
+  `${RESERVATIONS}${timeDigits(wallMs)}-${nonce}-${round}`;
 
 export const leaseKey = (task: Run): string => `${LEASES}${taskKey(task)}`;
 

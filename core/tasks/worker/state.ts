@@ -260,6 +260,8 @@ export interface ArchiveItem {
   readonly isOnlyInGate?: boolean;
   /** The key prefixes of the checkpoints that have yet to be deleted. */
   readonly checkpointPrefixes: string[];
+  /** The other open objects of this run, which the stage `open` removes before the record's own: see duplicates.ts. */
+  duplicateKeys?: string[];
   /** The next step for this task. */
   stage: ArchiveStage;
   dueMs: MonoMs;

@@ -48,3 +48,6 @@ export function startProgress(label: string): Progress {
     },
   };
 }
+
+export const RESERVED_TEXT =
+  'Waiting for another command that has reserved these IDs. If it has died, its\nreservation ends within 30 seconds.\n';

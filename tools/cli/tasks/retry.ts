@@ -17,10 +17,11 @@ import { renewData } from '../../client/tasks/data-upload.js';
 import type { FindOptions, TaskQueue } from '../../client/tasks/named-tasks.js';
 import { dataNotes, outdatedNote, stepNames } from '../../client/tasks/outdated.js';
 import { putTasks } from '../../client/tasks/put.js';
-import { earlyFollowers, planRetry, type RetrySelection } from '../../client/tasks/retry.js';
+import { alreadyRetried, earlyFollowers, planRetry, type RetrySelection } from '../../client/tasks/retry.js';
 import { renewFolders } from '../../client/tasks/workdir.js';
 import { type CommandSession, printResult } from '../session.js';
 import { writeError } from '../terminal.js';
+import { RESERVED_TEXT } from './progress.js';
 
 interface Place extends TaskQueue {
   readonly session: CommandSession;
@@ -72,10 +73,19 @@ export async function retry(
   await renewFolders(store, client, runs);
   await renewData({ store, client }, runs, signal);
   const early = await earlyFollowers(store, picked);
-  const end = await putTasks(store, runs, { signal, checkIds: true, now: Date.now, plan });
+  const end = await putTasks(store, runs, {
+    signal,
+    checkIds: true,
+    now: Date.now,
+    plan,
+    basis: picked,
+    reader: place.reader,
+    onWait: () => writeError(RESERVED_TEXT),
+  });
   if (end.type === 'not-put') {
     if (end.why === 'failed') throw end.error;
-    // Two commands that see each other's runs both withdraw their own.
+    if (end.why === 'overtaken') throw alreadyRetried(end.duplicates);
+    // The other command has made no reservation. If it sees these runs, it withdraws its own too.
     throw new UserError(
       `Another user is retrying ${several(end.duplicates)} now.\nThat retry may be refused too. If no new run appears, try again.\nTo check, run: synkti tasks`,
     );

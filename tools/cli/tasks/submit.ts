@@ -15,7 +15,7 @@ import { crlfNote } from '../../client/tasks/odd-files.js';
 import { dataNotes, predecessorNotes } from '../../client/tasks/outdated.js';
 import type { PutEnd } from '../../client/tasks/put.js';
 import { readSubmission, type Submission } from '../../client/tasks/submission.js';
-import { checkTasks, submitTasks } from '../../client/tasks/submit.js';
+import { type Accepted, checkAndSubmit, checkTasks, submitTasks } from '../../client/tasks/submit.js';
 import { isRepeatable, repeatedFlagNotes, TASK_FLAGS, type TaskFlags } from '../../client/tasks/task-flags.js';
 import type { PackedFolder } from '../../client/tasks/workdir.js';
 import { addClusterOptions, type ClusterFlags, collect, splitOperands } from '../flags.js';
@@ -23,7 +23,7 @@ import { type CommandSession, withSession } from '../session.js';
 import { stoppable } from '../signals.js';
 import { writeError, writeOut, writeOver } from '../terminal.js';
 import { dataProgress } from './data-progress.js';
-import { progressText } from './progress.js';
+import { progressText, RESERVED_TEXT } from './progress.js';
 import { waitForTasks } from './wait.js';
 
 const EXAMPLES = `
@@ -103,16 +103,16 @@ async function submit(operands: readonly string[], argv: readonly string[], flag
   return await withSession(flags, (session) => send(session, submission, flags, words.length > 0));
 }
 
-async function send(
+const countTasks = ({ tasks, arrays }: Accepted): number =>
+  tasks.reduce((sum, { id }) => sum + (arrays.get(id)?.length ?? 1), 0);
+
+function submitWithProgress(
   session: CommandSession,
-  submission: Submission,
-  flags: SubmitFlags,
-  isFile: boolean,
-): Promise<number> {
-  const { clear, onRead, ...dataReports } = dataProgress(submission);
-  const accepted = await checkTasks(session, flags, submission, { onRead }).finally(clear);
-  const { cluster: name, tasks, arrays, existing } = accepted;
-  const total = tasks.reduce((sum, { id }) => sum + (arrays.get(id)?.length ?? 1), 0);
+  accepted: Accepted,
+  { clear, ...dataReports }: Omit<ReturnType<typeof dataProgress>, 'onRead'>,
+): Promise<PutEnd> {
+  const name = accepted.cluster;
+  const total = countTasks(accepted);
   const isTerminal = process.stderr.isTTY === true;
   const live = isTerminal && total > 100;
   const words = {
@@ -121,7 +121,7 @@ async function send(
       `Canceled. Some of the ${countText(total, 'task')} may be in the queue. To list them: synkti tasks --cluster ${name}`,
     ),
   };
-  const end = await stoppable(async (signal) => {
+  return stoppable(async (signal) => {
     const result = await submitTasks(accepted, {
       signal,
       ...(live ? { onPut: (done) => writeOver(`${done} of ${countText(total, 'task')}`) } : {}),
@@ -131,6 +131,7 @@ async function send(
           }
         : {}),
       ...dataReports,
+      onWait: () => writeError(RESERVED_TEXT),
       onUploaded(folder, isNew) {
         if (isTerminal) writeOver('');
         writeError(uploadedText(folder, isNew));
@@ -139,6 +140,21 @@ async function send(
     if (live) writeOver('');
     return result;
   }, words);
+}
+
+async function send(
+  session: CommandSession,
+  submission: Submission,
+  flags: SubmitFlags,
+  isFile: boolean,
+): Promise<number> {
+  const { onRead, ...progress } = dataProgress(submission);
+  const { accepted, end } = await checkAndSubmit(
+    () => checkTasks(session, flags, submission, { onRead }).finally(progress.clear),
+    (checked) => submitWithProgress(session, checked, progress),
+  );
+  const { cluster: name, tasks, existing } = accepted;
+  const total = countTasks(accepted);
   if (end.type === 'not-put') return notPut(session, end, total, name);
   if (existing > 0)
     writeError(
@@ -268,6 +284,7 @@ function notPut(session: CommandSession, end: Exclude<PutEnd, { type: 'put' }>, 
     case 'stopped':
       writeError(`synkti: Canceled: ${what}${session.suggest(stands)}\n`);
       return 130;
+    case 'overtaken':
     case 'duplicate':
       throw new UserError(
         `Another user submitted the same IDs at the same time (${several(end.duplicates)}): ${what}${stands} Use other IDs.`,

@@ -1,37 +1,36 @@
 /**
  * Submits all tasks or none. If an error or Ctrl-C interrupts the submission, it withdraws the tasks that are already
  * in the queue, except those that a node has claimed.
+ *
+ * Of several commands with one ID, only the first writes a task. Each reserves its IDs, and then checks that they are
+ * still as its plan found them.
  */
 
 import { classify, isUnknown } from '../../../aws/errors.js';
 import { inParallel } from '../../../aws/parallel.js';
 import { withdraw } from '../../../aws/tasks/end.js';
 import { catchUp } from '../../../aws/tasks/gates.js';
-import { queueReader } from '../../../aws/tasks/reader.js';
+import { type QueueReader, queueReader } from '../../../aws/tasks/reader.js';
+import { ReservationLost, type ReserveOptions, reserve, unreserved } from '../../../aws/tasks/reserve.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { type Batch, countBlocked, type Gate } from '../../../core/tasks/gates/gate.js';
 import type { GatePlan } from '../../../core/tasks/gates/plan.js';
 import { MAX_GATES_TOLD_AT_ONCE } from '../../../core/tasks/gates/progress.js';
 import { withoutIndexes } from '../../../core/tasks/gates/ranges.js';
 import { arrayParts, coversTask } from '../../../core/tasks/queue/arrays.js';
-import {
-  LEASES,
-  leaseKey,
-  OPEN,
-  openKey,
-  parseArrayKey,
-  parseLeaseKey,
-  parseOpenKey,
-} from '../../../core/tasks/queue/keys.js';
-import { type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
+import { LEASES, leaseKey, openKey, parseArrayKey, parseLeaseKey } from '../../../core/tasks/queue/keys.js';
+import { reservationFor } from '../../../core/tasks/queue/reservation.js';
+import type { Run, TaskSpec } from '../../../core/tasks/queue/task.js';
 import { doublesInGates, type PutGate, putGate, withdrawGate } from './after.js';
 import type { CarriedPart } from './continue/plan.js';
+import { changedIds, doublesInQueue, runsOf } from './taken-ids.js';
 
 export type PutEnd =
   | { readonly type: 'put' }
   | {
       readonly type: 'not-put';
-      readonly why: 'failed' | 'stopped' | 'duplicate';
+      /** With `overtaken`, another command came first, and nothing was written. With `duplicate`, both have written. */
+      readonly why: 'failed' | 'stopped' | 'overtaken' | 'duplicate';
       /** Of `failed`. */
       readonly error: unknown;
       /** IDs that another user submitted at the same time. */
@@ -42,11 +41,13 @@ export type PutEnd =
       readonly unsure: readonly string[];
     };
 
-export interface PutOptions {
-  readonly signal: AbortSignal;
-  /** Check again for simultaneous submissions of the same IDs. Generated IDs do not need this. */
+export interface PutOptions extends ReserveOptions {
+  /** Whether another command can have the same IDs. Generated IDs need no reservation and no check. */
   readonly checkIds: boolean;
-  readonly now: () => number;
+  /** The runs on which the plan builds: those that are retried, or the members that an array already has. */
+  readonly basis?: readonly Run[] | undefined;
+  /** The reader that has made the plan. It reads only the objects that have changed since. */
+  readonly reader?: QueueReader | undefined;
   readonly onPut?: (done: number) => void;
   /** The indexes of the tasks that are arrays, by ID. */
   readonly arrays?: ReadonlyMap<string, readonly number[]>;
@@ -93,7 +94,33 @@ function objectsIn({ open, gates }: GatePlan, { arrays, carried = [] }: PutOptio
   };
 }
 
+const NOTHING_PUT = { type: 'not-put', error: null, duplicates: [], withdrawn: 0, standing: [], unsure: [] } as const;
+
 export async function putTasks(store: QueueStore, tasks: readonly TaskSpec[], options: PutOptions): Promise<PutEnd> {
+  if (!options.checkIds || tasks.length === 0) return writeTasks(store, tasks, options);
+  const { signal, arrays, basis = [], reader = queueReader(store, 0) } = options;
+  let hold = unreserved(store);
+  let end: PutEnd;
+  try {
+    hold = await reserve(store, reservationFor(tasks), options);
+    const duplicates = await changedIds(reader, runsOf(tasks, arrays), basis);
+    end =
+      duplicates.length > 0
+        ? { ...NOTHING_PUT, why: 'overtaken', duplicates }
+        : await writeTasks(hold.store, tasks, options);
+  } catch (error) {
+    end = signal.aborted ? { ...NOTHING_PUT, why: 'stopped' } : { ...NOTHING_PUT, why: 'failed', error };
+  }
+  // A write without a response may still arrive, so the next command has to wait for it.
+  if (end.type === 'not-put' && end.unsure.length > 0) hold.abandon();
+  else await hold.release();
+  return end;
+}
+
+/** A reservation can be lost between two attempts of one write. */
+const mayHaveWritten = (error: unknown): boolean => error instanceof ReservationLost || isUnknown(classify(error));
+
+async function writeTasks(store: QueueStore, tasks: readonly TaskSpec[], options: PutOptions): Promise<PutEnd> {
   const { signal, checkIds, now, onPut, arrays } = options;
   const plan = objectsIn(options.plan ?? { open: tasks, gates: [] }, options);
   /** Includes tasks whose write got no response, because they may exist. */
@@ -130,7 +157,7 @@ export async function putTasks(store: QueueStore, tasks: readonly TaskSpec[], op
         try {
           await store.create(object.key, object.body);
         } catch (error) {
-          if (isUnknown(classify(error))) there.push(object);
+          if (mayHaveWritten(error)) there.push(object);
           throw error;
         }
         there.push(object);
@@ -144,8 +171,14 @@ export async function putTasks(store: QueueStore, tasks: readonly TaskSpec[], op
   }
   if (signal.aborted) return await undo('stopped', null, []);
   try {
+    // The key of each part of an array starts with the key of its template.
+    const ownKeys = new Set([...tasks, ...there.map(({ task }) => task)].map(openKey));
+    const isOwn = (key: string): boolean => ownKeys.has(key.split('+')[0] ?? key);
     const doubles = checkIds
-      ? [...(await doublesInGates(store, tasks, gates, arrays)), ...(await doublesOf(store, tasks))]
+      ? [
+          ...(await doublesInGates(store, tasks, gates, arrays)),
+          ...(await doublesInQueue(store, runsOf(tasks, arrays), arrays, isOwn)),
+        ]
       : [];
     if (doubles.length > 0) return await undo('duplicate', null, doubles);
     // A task that ended since the plan was made has found no gate to tell. If this fails, the reconciler catches up.
@@ -160,18 +193,6 @@ export async function putTasks(store: QueueStore, tasks: readonly TaskSpec[], op
   } catch (error) {
     return await undo('failed', error, []);
   }
-}
-
-/** Finds IDs that are in the queue twice, with different keys. */
-async function doublesOf(store: QueueStore, tasks: readonly TaskSpec[]): Promise<string[]> {
-  const own = new Map(tasks.map((task) => [taskKey(task), openKey(task)]));
-  const { entries } = await store.list(OPEN);
-  return entries.flatMap(({ key }) => {
-    const entry = parseOpenKey(key);
-    if (entry === null) return [];
-    const mine = own.get(taskKey(entry));
-    return mine !== undefined && mine !== key ? [entry.id] : [];
-  });
 }
 
 /**

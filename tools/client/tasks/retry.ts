@@ -10,6 +10,7 @@ import { listGates, readGates } from '../../../core/tasks/gates/advance.js';
 import { withoutContinuation } from '../../../core/tasks/queue/continuation.js';
 import { resumePoint } from '../../../core/tasks/queue/leases.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
+import { several } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { wallMs } from '../../../core/time.js';
 import { MINUTE_MS, SECOND_MS } from '../../../core/units.js';
@@ -62,6 +63,11 @@ class NoRecordYet extends UserError {
   }
 }
 
+export const alreadyRetried = (ids: readonly string[]): UserError =>
+  new UserError(
+    `Another command has just retried ${several(ids, 3)}.\nThis one has changed nothing. To see the new runs: synkti tasks`,
+  );
+
 /**
  * Returns the next runs of the named tasks, and writes nothing. A task ends before its node writes its record, so a
  * retry right after `submit --wait` has to wait for that. The open object has the spec too, but a canceled task of a
@@ -72,10 +78,15 @@ class NoRecordYet extends UserError {
 export async function planRetry(queue: TaskQueue, names: readonly string[], options: RetryOptions): Promise<RetryPlan> {
   const { clock = { now: Date.now, sleep } } = options;
   const untilMs = clock.now() + MAX_RECORD_WAIT_MS;
+  const meantRuns = new Map<string, number>();
   for (let isFirst = true; ; isFirst = false) {
     // Each reading finds the same unreadable objects, so only the first one reports them.
     const found = await findTasks(queue, names, isFirst ? options : {});
+    // Another retry may have waited for the same record. Its run is not the one that the user means, even if it has ended.
+    const overtaken = found.tasks.filter(({ id, run }) => run > (meantRuns.get(id) ?? run));
+    if (overtaken.length > 0) throw alreadyRetried(overtaken.map(({ id }) => id));
     const selection = await selectRetries(queue, names, found, options.fromStart);
+    for (const { id, run } of selection.picked) meantRuns.set(id, run);
     const nowMs = clock.now();
     try {
       const runs = await inParallel(selection.picked, (task) => nextRun(queue.store, task, { ...options, nowMs }));

@@ -11,7 +11,7 @@ import type { GatePlan } from '../../../core/tasks/gates/plan.js';
 import { mayNotFit } from '../../../core/tasks/node-types.js';
 import { producerOf } from '../../../core/tasks/queue/fields.js';
 import { memberId } from '../../../core/tasks/queue/member-id.js';
-import type { TaskSpec } from '../../../core/tasks/queue/task.js';
+import type { Run, TaskSpec } from '../../../core/tasks/queue/task.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { type ClusterAccess, openCluster } from '../open.js';
 import type { Session } from '../session.js';
@@ -40,6 +40,8 @@ export interface Accepted extends Pick<Submission, 'folders' | 'givenIds' | 'arr
   readonly reader: QueueReader;
   /** The number of tasks of arrays that an earlier submission has created. */
   readonly existing: number;
+  /** The runs of those tasks. */
+  readonly basis?: readonly Run[];
   readonly transfer: Transfer;
   readonly client: S3Client;
   readonly data: readonly HashedData[];
@@ -49,6 +51,8 @@ export interface Accepted extends Pick<Submission, 'folders' | 'givenIds' | 'arr
 
 export interface SubmitOptions {
   readonly signal: AbortSignal;
+  /** This is called once if another command keeps the IDs for more than a moment. */
+  readonly onWait?: () => void;
   readonly onPut?: (done: number) => void;
   readonly onSent?: (folder: PackedFolder, bytes: number) => void;
   /** `isNew` is false if the bucket already had the folder. */
@@ -85,6 +89,7 @@ export async function checkTasks(
   let { tasks } = submission;
   const place = { cluster: name, store, reader, transfer };
   let { arrays } = submission;
+  let basis: readonly Run[] = [];
   if (givenIds) {
     const members = [...arrays].flatMap(([id, indexes]) => indexes.map((index) => memberId(id, index)));
     const producers = tasks.flatMap(({ data }) => data.flatMap((url) => producerOf(url) ?? []));
@@ -96,6 +101,8 @@ export async function checkTasks(
     refuseUsed(tasks, known.tasks, name);
     arrays = missingMembers(arrays, known.tasks, name);
     tasks = freshRuns(tasks, known.leftovers);
+    const named = new Set(members);
+    basis = known.tasks.filter(({ id }) => named.has(id));
   }
   await refuseUnsetSecrets(session, name, tasks);
   // A cluster that sets the option has the feature, so this needs no check, and no permission for it.
@@ -118,6 +125,7 @@ export async function checkTasks(
     store,
     reader,
     existing,
+    basis,
     transfer,
     client,
     data: hashed.data,
@@ -144,9 +152,27 @@ export function packedAsEarlier(submission: Submission, { task, oldWorkdir }: Ot
   return { ...submission, tasks: submission.tasks.map(repack), folders };
 }
 
+/** Each further round means that yet another command has added members to the same array. */
+const MAX_ROUNDS = 10;
+
+/**
+ * Checks a submission and sends it. If another command has taken an ID in between, it starts over. So it ends as if it
+ * had come second: with the reason for a refusal, or with the members that its array still lacks.
+ */
+export async function checkAndSubmit<T>(
+  check: () => Promise<T>,
+  submit: (accepted: T) => Promise<PutEnd>,
+): Promise<{ readonly accepted: T; readonly end: PutEnd }> {
+  for (let round = 1; ; round++) {
+    const accepted = await check();
+    const end = await submit(accepted);
+    if (end.type === 'put' || end.why !== 'overtaken' || round === MAX_ROUNDS) return { accepted, end };
+  }
+}
+
 /** @throws errors of the SDK while it uploads the files, and UserError if the data changes meanwhile */
 export async function submitTasks(
-  accepted: Omit<Accepted, 'reader' | 'existing' | 'tight'>,
+  accepted: Omit<Accepted, 'reader' | 'existing' | 'tight'> & Partial<Pick<Accepted, 'reader'>>,
   options: SubmitOptions,
 ): Promise<PutEnd> {
   const { tasks, store, transfer, folders, givenIds, arrays, plan, carried } = accepted;
@@ -170,6 +196,9 @@ export async function submitTasks(
   return putTasks(store, tasks, {
     signal,
     checkIds: givenIds,
+    basis: accepted.basis,
+    reader: accepted.reader,
+    onWait: options.onWait,
     now: Date.now,
     arrays,
     plan,

@@ -20,7 +20,15 @@ import { readGatesOf } from '../../gates/advance.js';
 import { placesInGate } from '../../gates/decide.js';
 import { specAt } from '../../gates/gate.js';
 import { recordLine, withoutMembers } from '../../queue/arrays.js';
-import { CHECKPOINTS, checkpointPrefix, failedKey, journalKey, leaseKey, openKey } from '../../queue/keys.js';
+import {
+  CHECKPOINTS,
+  checkpointPrefix,
+  failedKey,
+  journalKey,
+  leaseKey,
+  openKey,
+  parseArrayKey,
+} from '../../queue/keys.js';
 import { keepsCheckpoints } from '../../queue/leases.js';
 import { parseLease } from '../../queue/parse.js';
 import type { StoreScript } from '../../queue/store-script.js';
@@ -265,11 +273,13 @@ function selectItems(state: WorkerState, stage: ArchiveStage, waiting: readonly 
   return items;
 }
 
-const partToUpdate = ({ stage, record }: ArchiveItem): string | undefined =>
-  stage === 'open' ? record?.spec.array : undefined;
-
 const keyToDelete = (item: ArchiveItem): string =>
-  item.stage === 'open' && item.record !== null ? openKey(item.record.spec) : leaseKey(parseTaskKey(item.taskKey));
+  item.stage === 'open' && item.record !== null
+    ? (item.duplicateKeys?.[0] ?? openKey(item.record.spec))
+    : leaseKey(parseTaskKey(item.taskKey));
+
+const partToUpdate = (item: ArchiveItem): string | undefined =>
+  item.stage === 'open' ? parseArrayKey(keyToDelete(item))?.key : undefined;
 
 const journalLine = ({ record }: ArchiveItem): string =>
   mustExist(record, 'An orphan skips the stages that write a record.') ? recordLine(record) : '';
@@ -349,6 +359,7 @@ function advanceItem(state: WorkerState, item: ArchiveItem, response: unknown): 
       item.stage = 'open';
       return;
     case 'open':
+      if (item.duplicateKeys?.shift() !== undefined) return;
       item.stage = item.checkpointPrefixes.length > 0 ? 'checkpoints' : 'lease';
       item.dueMs = after(state.nowMs, state.timings.leaseRetentionMs);
       return;

@@ -1,12 +1,13 @@
 /**
  * Keeps a node from claiming a duplicate, a task with the ID of a blocked task (gates/duplicates.ts). The gate is older
  * than the duplicate, so one listing of the gates is enough for all tasks that polls have found before that listing.
+ * A second open object of a run is a duplicate too, and is removed when the run is archived.
  */
 import { after, earliest, type MonoMs } from '../../../time.js';
 import { listGates } from '../../gates/advance.js';
 import { mayBeDuplicate, removeDuplicates } from '../../gates/duplicates.js';
 import type { GateEntry } from '../../gates/gate.js';
-import { openKey } from '../../queue/keys.js';
+import { type OpenEntry, openKey } from '../../queue/keys.js';
 import { withoutIndex } from '../../queue/member-id.js';
 import type { StoreScript } from '../../queue/store-script.js';
 import { type TaskSpec, taskKey } from '../../queue/task.js';
@@ -47,6 +48,28 @@ export function hasOwnId(state: WorkerState, spec: TaskSpec): boolean {
     }
   });
   return false;
+}
+
+/**
+ * Command lines before 0.7.0 reserve no IDs, so two of them can each leave an open object for one run. The lease holds
+ * back the second object, but only until it is deleted. So the archiver of a run removes each object that it sees before then.
+ */
+export function archiveDuplicates(state: WorkerState, entries: readonly OpenEntry[]): void {
+  const items = new Map(state.archive.items.map((item) => [item.taskKey, item]));
+  for (const entry of items.size === 0 ? [] : entries) {
+    const item = items.get(taskKey(entry));
+    // A request in flight depends on the item as it is. The next poll finds the object again.
+    if (item?.record == null || item.inFlight !== null) continue;
+    // A lease that was claimed for a revived object says nothing about the other one.
+    if (item.record.lease.state === 'held') continue;
+    if (entry.key === openKey(item.record.spec) || item.duplicateKeys?.includes(entry.key) === true) continue;
+    log(state, 'warn', 'task-id-in-use', { task: item.taskKey, removed: 1 });
+    item.duplicateKeys = [...(item.duplicateKeys ?? []), entry.key];
+    if (item.stage === 'checkpoints' || item.stage === 'lease') {
+      item.stage = 'open';
+      item.dueMs = state.nowMs;
+    }
+  }
 }
 
 /** Runs one script at a time, and waits after a failure. */

@@ -24,6 +24,7 @@ import type { WorkerState } from '../state.js';
 import { log, scheduleIfFuture } from '../step.js';
 import { orphanGraceMs, retryDelayMs, S3_CLOCK_RESOLUTION_MS } from '../timings.js';
 import { assignTasks } from './assign.js';
+import { archiveDuplicates } from './duplicates.js';
 import { claimStatus, leaseAgeMs, withoutDuplicates } from './observed.js';
 import {
   allowPartialPolls,
@@ -285,6 +286,7 @@ function finishPoll(state: WorkerState, poll: QueuePoll): void {
   invariant(queue.poll === poll, 'Only the poll in progress updates the view of the queue.');
   queue.poll = null;
   const knownKeys = new Set(queue.entries.map(({ key }) => key));
+  archiveDuplicates(state, poll.entries);
   queue.entries = withoutDuplicates(poll.entries);
   if (queue.entries.some(({ key }) => !knownKeys.has(key))) queue.lastArrivalMs = state.nowMs;
   queue.lastPollStartMs = poll.startedMs;

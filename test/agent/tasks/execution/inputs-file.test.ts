@@ -46,6 +46,13 @@ it('names the values of each input, and adds nothing to the data folder', async 
   await expect.poll(cluster.lease).toMatchObject({ state: 'done', tail });
 });
 
+it('refuses an output with a file that its record lacks', async () => {
+  await put('tasks/outputs/base.1/1/other');
+  cluster.start(undefined, await submitSuccessor({ command: ['true'], retries: 0 }));
+  const tail = expect.stringContaining('has files that the task base did not upload: 2 instead of 1');
+  await expect.poll(cluster.lease).toMatchObject({ state: 'failed', tail });
+});
+
 it('is mounted into a container', async () => {
   const engine = await startScriptedEngine();
   engine.images.add('trainer:1');

@@ -89,7 +89,7 @@ describe('a submission with "after"', () => {
     await cluster.submit({ id: 'a' });
     await cluster.end('a', 'done');
     await cluster.submit({ id: 'b', after: 'a' });
-    expect([cluster.open, cluster.store.calls.filter((call) => call.startsWith(`create ${BLOCKED}`))]).toEqual([
+    expect([cluster.open, cluster.store.calls.filter((call) => call.startsWith(`create ${BLOCKED}b.`))]).toEqual([
       ['b.1'],
       [],
     ]);
@@ -99,7 +99,8 @@ describe('a submission with "after"', () => {
     const cluster = new Cluster();
     await cluster.submit({ id: 'a' });
     cluster.store.before = (op, key) => {
-      if (op === 'create' && key.startsWith(BLOCKED)) cluster.store.hold(leaseOf({ id: 'a', run: 1 } as never, 'done'));
+      if (op === 'create' && key.startsWith(`${BLOCKED}b.`))
+        cluster.store.hold(leaseOf({ id: 'a', run: 1 } as never, 'done'));
     };
     await cluster.submit({ id: 'b', after: 'a' });
     expect(cluster.open).toEqual(['a.1', 'b.1']);
@@ -118,7 +119,7 @@ describe('a submission with "after"', () => {
   it('notices another submission of the same ID', async () => {
     const cluster = new Cluster();
     await cluster.submit({ id: 'a' }, { id: 'b', after: 'a' });
-    expect(await cluster.submit({ id: 'b' })).toMatchObject({ why: 'duplicate', duplicates: ['b'] });
+    expect(await cluster.submit({ id: 'b' })).toMatchObject({ why: 'overtaken', duplicates: ['b'] });
   });
 });
 

@@ -41,7 +41,9 @@ export class Cluster {
       tasks.map((task) => nextRun(this.store, task, { fromStart: task.state === 'done', nowMs })),
     );
     const plan = await planTasks(this, runs, { arrays: new Map(), subjectOf: String });
-    deepStrictEqual(await putTasks(this.store, runs, { signal, checkIds: true, now: Date.now, plan }), { type: 'put' });
+    deepStrictEqual(await putTasks(this.store, runs, { signal, checkIds: true, now: Date.now, plan, basis: tasks }), {
+      type: 'put',
+    });
   }
 
   view = async (id: string): Promise<TaskView> => (await findTasks(this, [id])).tasks[0] as TaskView;

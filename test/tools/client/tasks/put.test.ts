@@ -2,7 +2,9 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { freshRuns, pick, refuseUsed } from '../../../../aws/tasks/ids.js';
 import { queueReader } from '../../../../aws/tasks/reader.js';
-import { OPEN, openKey } from '../../../../core/tasks/queue/keys.js';
+import { arrayParts } from '../../../../core/tasks/queue/arrays.js';
+import { OPEN, openKey, RESERVATIONS } from '../../../../core/tasks/queue/keys.js';
+import { writeReservation } from '../../../../core/tasks/queue/reservation.js';
 import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
 import { wallMs } from '../../../../core/time.js';
 import { putTasks } from '../../../../tools/client/tasks/put.js';
@@ -18,7 +20,7 @@ describe('putTasks', () => {
     const tasks = tasksOf(40);
     expect(await put(queue, tasks)).toEqual({ type: 'put' });
     expect(queue.keys(OPEN)).toEqual(tasks.map(openKey).sort());
-    expect(queue.calls.filter((call) => call.startsWith('create'))).toHaveLength(40);
+    expect(queue.calls.filter((call) => call.startsWith(`create ${OPEN}`))).toHaveLength(40);
   });
 
   it('submits all tasks or none when any write fails and nodes claim tasks at the same time', async () => {
@@ -101,6 +103,49 @@ describe('putTasks', () => {
     expect(await put(queue, [mine, specOf('b')])).toMatchObject({ why: 'duplicate', duplicates: ['a'], withdrawn: 2 });
     expect(queue.keys(OPEN)).toEqual([openKey(other)]);
     expect(queue.leaseOf(other)).toBe(null);
+  });
+
+  it('withdraws an array that a command without a reservation submits at the same time', async () => {
+    const queue = new FakeQueue();
+    const others = arrayParts(specOf('a', { priority: 9 }), [1, 2]);
+    queue.before = (op, key) => {
+      if (op === 'create' && key.startsWith(OPEN)) for (const [at, part] of others) queue.put(at, JSON.stringify(part));
+    };
+    const { signal } = new AbortController();
+    const end = await putTasks(queue, [specOf('a')], {
+      signal,
+      checkIds: true,
+      now: () => NOW_MS,
+      arrays: new Map([['a', [0, 1]]]),
+    });
+    expect(end).toMatchObject({ why: 'duplicate', duplicates: ['a-1'] });
+    expect(queue.keys(OPEN)).toEqual([...others.keys()]);
+  });
+
+  it('submits with a role that may not write reservations', async () => {
+    const queue = new FakeQueue();
+    queue.before = (_, key) => {
+      if (key.startsWith(RESERVATIONS)) throw sdkError('AccessDenied', 403);
+    };
+    expect(await put(queue, tasksOf(1))).toEqual({ type: 'put' });
+    expect(await put(queue, tasksOf(2))).toMatchObject({ why: 'overtaken', duplicates: ['t-0'] });
+  });
+
+  it('does not wait for the reservation of other IDs, and deletes it once it is old', async () => {
+    const queue = new FakeQueue();
+    queue.put(`${RESERVATIONS}0`, writeReservation({ ids: ['t-1'], renewals: 0 }));
+    expect(await put(queue, [specOf('t-2')])).toEqual({ type: 'put' });
+    expect(queue.keys(RESERVATIONS)).toHaveLength(1);
+    queue.nowMs += 7_200_000;
+    await put(queue, [specOf('t-3')]);
+    expect(queue.keys(RESERVATIONS)).toEqual([]);
+  });
+
+  it('can be stopped while it waits for a reservation', async () => {
+    const queue = new FakeQueue();
+    queue.put(`${RESERVATIONS}z`, writeReservation({ ids: ['t'], renewals: 0 }));
+    expect(await put(queue, tasksOf(1), AbortSignal.timeout(10))).toMatchObject({ why: 'stopped' });
+    expect(queue.keys()).toEqual([`${RESERVATIONS}z`]);
   });
 });
 

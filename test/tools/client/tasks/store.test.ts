@@ -57,6 +57,19 @@ describe('queueStore', () => {
     expect((await store.get('tasks/open/a'))?.body).toBe('3');
   });
 
+  it('asks the guard of a write before each attempt of the SDK', async () => {
+    const retrying = new S3Client({ ...clientConfig(endpoint.url), forcePathStyle: true, maxAttempts: 3 });
+    let attempts = 0;
+    const timeOut = () => Promise.reject(Object.assign(new Error(`attempt ${++attempts}`), { name: 'TimeoutError' }));
+    retrying.middlewareStack.add(() => timeOut, { step: 'deserialize' });
+    const guard = async (): Promise<void> => {
+      if (attempts > 0) throw new Error('too late');
+    };
+    await expect(queueStore(retrying, Bucket).create('tasks/open/late', '1', guard)).rejects.toThrow('too late');
+    expect(attempts).toBe(1);
+    retrying.destroy();
+  });
+
   it('creates many objects with one call of the SDK, which only repeats the failed ones', async () => {
     let calls = 0;
     const counted = new S3Client({ ...clientConfig(endpoint.url), forcePathStyle: true });
