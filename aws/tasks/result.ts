@@ -1,11 +1,12 @@
 /**
- * The result of a task that is done is the last line that its program has printed, if that line is JSON. Step Functions,
- * the commands, the library, and the live page all get it from here.
+ * The result of a task that is done is the JSON in its result file or, without that file, on the last line that its program
+ * has printed. Step Functions, the commands, the library, and the live page all get it from here.
  */
 import { nestingDepth } from '../../core/tasks/queue/fields.js';
-import { logKey } from '../../core/tasks/queue/keys.js';
+import { logKey, resultKey } from '../../core/tasks/queue/keys.js';
 import { type Lease, MAX_TAIL } from '../../core/tasks/queue/task.js';
-import { jsonIn } from '../../core/text/json.js';
+import { printable } from '../../core/text/printable.js';
+import { ExactJson } from './exact-json.js';
 import type { QueueStore } from './store.js';
 
 /** A node uploads the log at about the same time as the record. After this time, the log is lost. */
@@ -21,8 +22,67 @@ const CHARACTER_BYTES = 4;
 /** `JSON.stringify` overflows the stack at some thousand levels, and one such result would break the list of all tasks. */
 const MAX_DEPTH = 1_000;
 
-/** Returns null if the line is not JSON. */
-export const resultIn = (line: string): unknown => (nestingDepth(line) > MAX_DEPTH ? null : (jsonIn(line) ?? null));
+/** Lines that were meant as a result. `[INFO] done`, R's `[1] 0.5`, and a progress bar are none of these. */
+const LOOKS_LIKE_JSON = [
+  // An object as Python or Node.js prints it, or one that is cut off.
+  /^\{\s*(["']|\w+:)/,
+  // An object behind the prefix of a logger, or behind a progress bar.
+  /\{ ?"[^"]{0,200}" ?:/,
+  // The end of indented JSON.
+  /^[}\]]$/,
+  // A list.
+  /^\[\s*([[{"']|[-\w.]+,).*\]$/,
+];
+
+export interface FoundResult {
+  /** Null: the task is not done, or has given no JSON. */
+  readonly result: ExactJson | null;
+  /** Why there is no result, although the program seems to have meant one. */
+  readonly resultProblem?: string;
+}
+
+export const NO_RESULT: FoundResult = { result: null };
+
+/** @param text the answer of {@link resultTextOf} */
+export function resultIn(text: string | null, { resultFile }: Pick<Lease, 'resultFile'> = {}): FoundResult {
+  const source = resultFile === undefined ? 'the last line' : 'the result file';
+  const none = (why: string): FoundResult => ({ result: null, resultProblem: `${source} ${why}` });
+  if (resultFile?.problem !== undefined) return none(printable(resultFile.problem));
+  if (text === null) return none('is too long for the record, and the bucket lacks its copy');
+  if (nestingDepth(text) > MAX_DEPTH) return none(`is nested more than ${MAX_DEPTH} levels deep`);
+  // This also removes a byte order mark.
+  const trimmed = text.trim();
+  const result = ExactJson.parse(trimmed);
+  if (result !== null) return { result };
+  if (resultFile !== undefined) return none(trimmed === '' ? 'is empty' : 'is not valid JSON');
+  const isMeant = LOOKS_LIKE_JSON.some((pattern) => pattern.test(trimmed));
+  return isMeant ? none('looks like JSON, but is not valid JSON as a whole') : NO_RESULT;
+}
+
+/** Returns what the record has of the result. With `isCut`, {@link longResultText} decides. */
+export function resultTextInRecord(lease: Lease): { readonly text: string; readonly isCut: boolean } {
+  const { resultFile: file } = lease;
+  if (file !== undefined)
+    return { text: file.text ?? '', isCut: file.text === undefined && file.problem === undefined };
+  const { line, isCut } = lastLineInTail(lease);
+  return { text: line, isCut };
+}
+
+/** Returns null if the bucket lacks the copy of the result file, or the log. */
+export async function longResultText(store: Pick<QueueStore, 'get'>, lease: Lease): Promise<string | null> {
+  const token = lease.attempts.at(-1)?.fencingToken ?? lease.fencingToken;
+  if (lease.resultFile !== undefined) return (await store.get(resultKey(lease, token)))?.body ?? null;
+  const log = await store.get(logKey(lease, token));
+  return log === null ? null : lastLine(withoutNotes(log.body));
+}
+
+/** Returns the whole result file, or else the whole last line. Null: it is long, and the bucket lacks it. */
+export async function resultTextOf(store: Pick<QueueStore, 'get'>, lease: Lease): Promise<string | null> {
+  const { text, isCut } = resultTextInRecord(lease);
+  if (!isCut) return text;
+  // Nodes upload no log that fits into the tail.
+  return (await longResultText(store, lease)) ?? (ExactJson.parse(text) === null ? null : text);
+}
 
 /** Returns the last line that the program printed. With `isCut`, it can be the end of a result that only the log has. */
 export function lastLineInTail(lease: Lease): { readonly line: string; readonly isCut: boolean } {
@@ -32,28 +92,16 @@ export function lastLineInTail(lease: Lease): { readonly line: string; readonly 
   return { line: lastLine(printed), isCut: fillsTail && /["\]}]$/.test(printed) && !printed.includes('\r') };
 }
 
-/** Returns null if the bucket has no log. */
-export async function lastLineInLog(store: Pick<QueueStore, 'get'>, lease: Lease): Promise<string | null> {
-  const log = await store.get(logKey(lease, lease.attempts.at(-1)?.fencingToken ?? lease.fencingToken));
-  return log === null ? null : lastLine(withoutNotes(log.body));
-}
-
-/** Returns the whole last line that the program printed. Null: the tail has only its end, and there is no log. */
-export async function lastLineOf(store: Pick<QueueStore, 'get'>, lease: Lease): Promise<string | null> {
-  const { line, isCut } = lastLineInTail(lease);
-  if (!isCut) return line;
-  // Nodes upload no log that fits into the tail.
-  return (await lastLineInLog(store, lease)) ?? (jsonIn(line) === undefined ? null : line);
-}
-
-/** True if a log that is missing can still arrive. */
-export const isLogDue = ({ attempts }: Lease, nowMs: number): boolean =>
-  nowMs - (attempts.at(-1)?.endedMs ?? 0) < LOG_LATE_MS;
+/** True if a log that is missing can still arrive. A result file is uploaded before its task is done. */
+export const isLogDue = ({ attempts, resultFile }: Lease, nowMs: number): boolean =>
+  resultFile === undefined && nowMs - (attempts.at(-1)?.endedMs ?? 0) < LOG_LATE_MS;
 
 function withoutNotes(log: string): string {
   const text = log.trimEnd();
-  const shorter = text.replace(NODE_NOTES, '');
-  return shorter === text ? text : withoutNotes(shorter);
+  // Notes are short. In a whole log, the search could take very long.
+  const note = NODE_NOTES.exec(text.slice(-MAX_TAIL))?.[0];
+  return note === undefined ? text : withoutNotes(text.slice(0, -note.length));
 }
 
-const lastLine = (text: string): string => text.slice(text.lastIndexOf('\n') + 1);
+/** A progress bar that erases itself ends with a carriage return, so the next text is on its line. */
+const lastLine = (text: string): string => text.slice(Math.max(text.lastIndexOf('\n'), text.lastIndexOf('\r')) + 1);

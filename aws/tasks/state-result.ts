@@ -1,8 +1,10 @@
 /** Decides what Step Functions is told about the end of a task. */
 import { withoutDiscardedLine } from '../../core/tasks/queue/discarded-files.js';
+import { RESULT_TOO_LARGE } from '../../core/tasks/queue/result-file.js';
 import type { Lease } from '../../core/tasks/queue/task.js';
+import { ExactJson } from './exact-json.js';
 import { isOutputLost, OUTPUT_LOST, outputUriOf } from './output.js';
-import { isLogDue, lastLineOf, resultIn } from './result.js';
+import { isLogDue, resultIn, resultTextOf } from './result.js';
 import type { QueueStore } from './store.js';
 
 export type StateAnswer = { readonly output: string } | { readonly error: string; readonly cause: string };
@@ -32,21 +34,31 @@ export async function answerFor(
     const cause = `Task ${id} kept no files, because ${OUTPUT_LOST}. Start the execution again after the upgrade.`;
     return { error: 'Synkti.TaskFailed', cause };
   }
-  const line = await lastLineOf(store, lease);
-  if (line === null) {
+  // The next state must not go on without a result that the program has written.
+  const problem = lease.resultFile?.problem;
+  if (problem !== undefined) {
+    const error = problem === RESULT_TOO_LARGE ? 'Synkti.ResultTooLarge' : 'Synkti.TaskFailed';
+    return { error, cause: `Task ${id} is done, but its result file ${problem}.` };
+  }
+  const written = await resultTextOf(store, lease);
+  if (written === null) {
     if (isLogDue(lease, nowMs)) return null;
-    const cause = `Task ${id} is done, but its node did not upload the log that has its long result.`;
+    const why =
+      lease.resultFile === undefined
+        ? 'its node did not upload the log that has its long result'
+        : 'its result file was deleted';
+    const cause = `Task ${id} is done, but ${why}.`;
     return { error: 'Synkti.TaskFailed', cause };
   }
-  const result = resultIn(line);
+  const { result, resultProblem } = resultIn(written, lease);
   const outputUri = outputUriOf(store.bucket, lease) ?? undefined;
   // The result matters more than the end of the log, which repeats it.
   for (const text of [withoutDiscardedLine(tail), '']) {
-    const output = JSON.stringify({ id, result, output: text, outputUri });
+    const output = ExactJson.stringify({ id, result, resultProblem, output: text, outputUri });
     if (Buffer.byteLength(output) <= MAX_RESULT_BYTES) return { output };
   }
   return {
     error: 'Synkti.ResultTooLarge',
-    cause: `The result of task ${id} has ${Buffer.byteLength(line)} bytes, but Step Functions accepts ${MAX_RESULT_BYTES} for the whole output of a state. Write it to the output folder of the task, and pass on outputUri.`,
+    cause: `The result of task ${id} has ${Buffer.byteLength(written)} bytes, but Step Functions accepts ${MAX_RESULT_BYTES} for the whole output of a state. Write it to the output folder of the task, and pass on outputUri.`,
   };
 }

@@ -1,7 +1,9 @@
 /** Reads and cancels batch tasks from a program, like `synkti tasks list`, `cancel`, and `logs`. */
 
+import { getHeapStatistics } from 'node:v8';
 import { inParallel } from '../../aws/parallel.js';
 import { outputUriOf } from '../../aws/tasks/output.js';
+import { resultTextInRecord } from '../../aws/tasks/result.js';
 import type { QueueStore } from '../../aws/tasks/store.js';
 import type { TaskView } from '../../aws/tasks/view.js';
 import { withoutDiscardedLine } from '../../core/tasks/queue/discarded-files.js';
@@ -10,7 +12,7 @@ import type { Session } from '../client/session.js';
 import { readLog } from '../client/tasks/logs.js';
 import { cancelNamed, findTasks, type TaskQueue } from '../client/tasks/named-tasks.js';
 import { readNotes } from '../client/tasks/notes.js';
-import { type TaskWithResult, withResults } from '../client/tasks/results.js';
+import { withResults } from '../client/tasks/results.js';
 import { TemporaryClusterError } from './error.js';
 import { type AwsOptions, checkAws } from './options-aws.js';
 import type { TaskCancellation, TaskLog, TaskStatus } from './types.js';
@@ -47,13 +49,36 @@ export const getTaskLogs = (ids: readonly string[], options: TaskQueryOptions = 
     });
   });
 
-export const statusesOf = async (store: QueueStore, tasks: readonly TaskView[]): Promise<TaskStatus[]> =>
-  (await withResults(store, tasks)).map((task) => statusOf(task, store.bucket));
+/** The rest of the heap must hold the next result while it is parsed. */
+const MAX_HEAP_SHARE = 0.8;
+const LEFT_OUT = 'the results of this list do not fit into memory. Ask for fewer tasks at a time';
 
-const statusOf = (
-  { id, run, state, lease, blocked, values, result, carriedFrom }: TaskWithResult,
-  bucket: string,
-): TaskStatus => ({
+function isHeapFull(): boolean {
+  const heap = getHeapStatistics();
+  return heap.used_heap_size > MAX_HEAP_SHARE * heap.heap_size_limit;
+}
+
+/** It leaves out long results that would end the caller's process for lack of memory. */
+export async function statusesOf(
+  store: QueueStore,
+  tasks: readonly TaskView[],
+  isFull = isHeapFull,
+): Promise<TaskStatus[]> {
+  const statuses: TaskStatus[] = [];
+  for await (const task of withResults(store, tasks)) {
+    const isLeftOut = task.result !== null && task.lease !== null && resultTextInRecord(task.lease).isCut && isFull();
+    const result = isLeftOut ? null : (task.result?.toValue() ?? null);
+    const resultProblem = isLeftOut ? LEFT_OUT : task.resultProblem;
+    statuses.push({
+      ...statusOf(task, store.bucket),
+      ...(result !== null && { result }),
+      ...(resultProblem && { resultProblem }),
+    });
+  }
+  return statuses;
+}
+
+const statusOf = ({ id, run, state, lease, blocked, values, carriedFrom }: TaskView, bucket: string): TaskStatus => ({
   id,
   run,
   state,
@@ -61,7 +86,6 @@ const statusOf = (
   output: withoutDiscardedLine(lease?.tail ?? ''),
   outputUri: outputUriOf(bucket, lease),
   ...(values && { values }),
-  ...(result !== null && { result }),
   ...(carriedFrom !== undefined && { carriedFrom }),
   ...(blocked === undefined ? {} : { blocked: { after: blocked.after, by: blocked.obstacle?.id ?? null } }),
 });

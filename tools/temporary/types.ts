@@ -123,8 +123,13 @@ export interface TaskResult {
   readonly outputUri: string | null;
   /** The variables that the task got from `each`. This is absent if the task is not part of a sweep. */
   readonly values?: Readonly<Record<string, string>>;
-  /** The last line that the program printed, parsed as JSON. This is absent if it is not JSON, or the task is not done. */
+  /**
+   * The JSON in SYNKTI_RESULT_FILE or, without that file, on the last line that the program printed. This is absent if there
+   * is none, or if the task is not done. Integers above 2^53 are rounded, and NaN and Infinity are numbers.
+   */
   readonly result?: unknown;
+  /** Why `result` is absent, although the program seems to have given one. */
+  readonly resultProblem?: string;
   /** The array from which `continue` has carried the task over. It ran with the old files. This is absent for all other tasks. */
   readonly carriedFrom?: string;
 }

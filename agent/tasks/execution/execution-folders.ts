@@ -6,6 +6,7 @@
  *     <root>/download/            a checkpoint of the whole working folder, or an image, during its restore
  *     <home>/work/                the working directory, which contains the checkpoint folder and the output folder
  *     <home>/marker/consistent    the checkpoint marker
+ *     <home>/marker/result.json   the result file
  *     <home>/data/                links to the input data, which the task can only read
  *     <home>/inputs.json          the tasks whose outputs are in that data
  *
@@ -42,6 +43,7 @@ export interface TaskFolders
   extends Pick<ExecutionFolders, 'workFolder' | 'markerFolder' | 'markerPath' | 'dataFolder' | 'inputsPath'> {
   readonly checkpointFolder: string;
   readonly outputFolder: string;
+  readonly resultPath: string;
 }
 
 export const executionsDir = (stateDir: string): string => join(stateDir, 'tasks');
@@ -72,6 +74,8 @@ export function withTaskFolders(folders: ExecutionFolders, spec: TaskSpec): Exec
     ...folders,
     checkpointFolder: join(folders.workFolder, checkpointPathOf(spec) ?? '.'),
     outputFolder: join(folders.workFolder, outputPathOf(spec) ?? '.'),
+    // A program that continues from an image does not write its result again, so the image must have it (suspend/files.ts).
+    resultPath: join(spec.suspend === true ? join(folders.home, 'exit') : folders.markerFolder, 'result.json'),
   };
 }
 

@@ -38,6 +38,7 @@ const CONTAINER_FOLDERS: TaskFolders = {
   outputFolder: '/synkti/output',
   markerFolder: '/synkti/marker',
   markerPath: '/synkti/marker/consistent',
+  resultPath: '/synkti/marker/result.json',
   dataFolder: '/synkti/data',
   inputsPath: '/synkti/inputs.json',
 };
@@ -106,6 +107,7 @@ export function buildEnvironment(
     SYNKTI_TASK_ID: spec.id,
     SYNKTI_RUN: String(spec.run),
     SYNKTI_FENCING_TOKEN: String(fencingToken),
+    SYNKTI_RESULT_FILE: visibleFolders.resultPath,
     ...(spec.checkpoint === null || spec.suspend === true
       ? {}
       : {
@@ -158,7 +160,8 @@ function listMounts(
   const shared = rehearsal?.shared ?? null;
   return [
     ...(spec.workdir === undefined ? [] : writable('workFolder')),
-    ...(spec.checkpoint === null ? [] : [...writable('checkpointFolder'), ...writable('markerFolder')]),
+    ...(spec.checkpoint === null ? [] : writable('checkpointFolder')),
+    ...writable('markerFolder'),
     ...(spec.output === undefined ? [] : writable('outputFolder')),
     ...cachedData.map((source, index) => ({
       source,

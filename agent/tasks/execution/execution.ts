@@ -45,6 +45,7 @@ import { buildEnvironment, containerFolders, startProgram } from './execution-pr
 import { failedStart, withDiskProblem } from './full-disk.js';
 import { Monitor } from './monitor.js';
 import { callHook } from './notify-hook.js';
+import { type ExitWithResult, withResultFile } from './result-file.js';
 import { startSuspendable } from './suspendable.js';
 import { type InitialState, WorkFolder } from './work-folder.js';
 
@@ -233,7 +234,7 @@ export class Execution {
   }
 
   /** Resolves when the program has ended, and rejects if it could not be started. */
-  async #prepareAndRun(): Promise<ProgramExit> {
+  async #prepareAndRun(): Promise<ExitWithResult> {
     const { spec, workload, bucket } = this.#options;
     const folders = this.#folders;
     const onClaimed = (): void => {
@@ -247,7 +248,8 @@ export class Execution {
     const { dataBytes } = this.#inputs;
     const use = { ...this.#options, folders, user: this.#user, dataBytes, freeBytesAtStart: this.#freeBytesAtStart };
     this.#containerRemoval = program.removed;
-    return withDiskProblem(await this.#inputs.withDataProblem(await program.ended), use, program.removed);
+    const exit = await withDiskProblem(await this.#inputs.withDataProblem(await program.ended), use, program.removed);
+    return withResultFile(exit, use, this.#abortController.signal);
   }
 
   async #startOrdinary(): Promise<Program> {

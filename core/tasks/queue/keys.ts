@@ -15,6 +15,7 @@
  *     tasks/logs/<task>/<token>.log                            the full output, if it exceeds the lease's tail
  *     tasks/logs/<task>/<token>.live                           the end of the output so far (live-log.ts)
  *     tasks/logs/<task>/<token>.notes                          what the node tells the user (notes.ts)
+ *     tasks/logs/<task>/<token>.result                         a result file that exceeds the lease (result-file.ts)
  *     tasks/logs/usage/<ID>/<instance>-<n>.json                what executions have used (usage-report.ts)
  *     tasks/logs/progress/<ID>.json                            the members of an array that are done (gates/progress.ts)
  *     tasks/outputs/<task>/<token>/<path>                      the output folder's files, under their own names
@@ -97,6 +98,8 @@ export const logKey = (task: Run, fencingToken: number): string => `${LOGS}${tas
 export const liveLogKey = (task: Run, fencingToken: number): string => `${LOGS}${taskKey(task)}/${fencingToken}.live`;
 
 export const notesKey = (task: Run, fencingToken: number): string => `${LOGS}${taskKey(task)}/${fencingToken}.notes`;
+
+export const resultKey = (task: Run, fencingToken: number): string => `${LOGS}${taskKey(task)}/${fencingToken}.result`;
 
 /** Each lease holder has its own prefix, so a stale execution cannot overwrite its successor's files. */
 export const outputPrefix = (task: Run, fencingToken: number): string => `${OUTPUTS}${taskKey(task)}/${fencingToken}/`;

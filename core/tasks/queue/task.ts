@@ -37,6 +37,7 @@ import {
 import { readSaveCost } from './last-upload.js';
 import { readPathList } from './path-list.js';
 import { REQUEST_FIELDS } from './request-fields.js';
+import { readResultFile } from './result-file.js';
 
 export type { Usage } from './attempt-extras.js';
 
@@ -332,6 +333,8 @@ const LEASE = {
   tail: (field) => field.text(/^[\s\S]{0,4096}$/, `text of at most ${MAX_TAIL} characters`),
   /** This is written with the state `done`, unless the task has no output folder or its node is older than 0.3. */
   output: optional((field): OutputRef => field.kept(OUTPUT_REF)),
+  /** This is written with the state `done`, if the program has left a result file. */
+  resultFile: optional(readResultFile),
 } satisfies Readers;
 
 /**

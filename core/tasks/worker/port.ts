@@ -14,6 +14,7 @@ import type { Offer } from '../../sizes/fit.js';
 import type { MonoMs, WallMs } from '../../time.js';
 import type { CopiedLease } from '../continuation/carried.js';
 import type { PathList } from '../queue/path-list.js';
+import type { ResultFile } from '../queue/result-file.js';
 import type { ChangedFiles } from '../queue/slow-save.js';
 import type { CheckpointRef, Lease, TaskSpec, Usage } from '../queue/task.js';
 
@@ -69,6 +70,7 @@ export type WorkerEvent =
       readonly tail: string;
       /** True if the output is longer than the tail. The full log is then on this node. */
       readonly longLog: boolean;
+      readonly resultFile?: ResultFile;
       readonly usage?: Usage;
     } & ExecutionId)
   /** What the running program has used so far. */

@@ -1,8 +1,6 @@
 /** Lists the tasks of a cluster. */
 
-import { outputUriOf } from '../../../aws/tasks/output.js';
 import type { Snapshot } from '../../../aws/tasks/reader.js';
-import type { QueueStore } from '../../../aws/tasks/store.js';
 import { endedMs, isStuck, nodeOf, STATES, type State, type TaskView } from '../../../aws/tasks/view.js';
 import { blockageNote } from '../../../core/tasks/gates/blockage.js';
 import { valuesText } from '../../../core/tasks/queue/each.js';
@@ -11,7 +9,7 @@ import { columns, countText, several, showPercent, showSpan, wrap } from '../../
 import { printable } from '../../../core/text/printable.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { failureCause } from '../../client/tasks/failure.js';
-import { type TaskWithResult, withResults } from '../../client/tasks/results.js';
+import type { ResultRow } from '../../client/tasks/results.js';
 import type { Colors } from '../flags.js';
 import { withResultColumns } from './result-columns.js';
 
@@ -64,7 +62,7 @@ interface ListOptions {
   /** Whether each task of a sweep gets a line, as all tasks do with `all`. */
   readonly unfoldsSweeps?: boolean;
   /** The results by `id.run`. Only the tasks of {@link tasksWithLines} need one. */
-  readonly results?: ReadonlyMap<string, unknown>;
+  readonly results?: ReadonlyMap<string, ResultRow>;
   /** A table with results leaves out columns to stay within this width. */
   readonly width?: number;
 }
@@ -101,7 +99,7 @@ export function listText(
   const { counted, listed, some } = linesOf(snapshot, shown, all, unfoldsSweeps);
   const lines = [`${countText(counted.length, 'task')}: ${countsText(countsOf(counted))}`, ''];
   if (listed.length === 0) return `${lines[0]}\nNo task is in the selected states.\n`;
-  const ownResults = some.map(([task, other]) => (task && !other ? (results.get(task.key) ?? null) : null));
+  const ownResults = some.map(([task, other]) => (task && !other ? results.get(task.key)?.fields : undefined));
   const { rows, omitted } = withResultColumns(tableOf(some, snapshot.nowMs), ownResults, width);
   columns(rows)
     .split('\n')
@@ -114,8 +112,20 @@ export function listText(
   if (some.length < listed.length) lines.push(`... and ${listed.length - some.length} more (show with --all)`);
   if (some.flat().some(isCarried)) lines.push('* Carried over by --continue: it ran with the old files.');
   if (omitted.length > 0) lines.push(...wrap(`More fields (show with --json): ${several(omitted)}`, width));
+  lines.push(...problemTexts(some.flat(), results).flatMap((text) => wrap(text, width)));
   return `${lines.join('\n')}\n`;
 }
+
+/** Without these lines, the best task of a sweep could be missing from the comparison unnoticed. */
+function problemTexts(tasks: readonly TaskView[], results: ReadonlyMap<string, ResultRow>): string[] {
+  const problemOf = ({ key }: TaskView): string | undefined => results.get(key)?.problem;
+  return [...new Set(tasks.flatMap((task) => problemOf(task) ?? []))].map((problem) => {
+    const names = tasks.filter((task) => problemOf(task) === problem).map(nameOf);
+    return `No result for ${several(names)}: ${problem}.`;
+  });
+}
+
+const nameOf = ({ id, run, key }: TaskView): string => (run === 1 ? id : key);
 
 /** If all rows have values, those take the place of the node, so that the table stays narrow. */
 function tableOf(groups: readonly (readonly TaskView[])[], nowMs: number): string[][] {
@@ -137,9 +147,9 @@ export const unknownText = (unknown: readonly string[]): string =>
 /** Puts the selected tasks of each array together, at the place of the first one. */
 function groupsOf(tasks: readonly TaskView[], isSelected: (task: TaskView) => boolean): TaskView[][] {
   // The key of a task has a dot, which an ID cannot contain, so it never collides with the ID of an array.
-  const nameOf = (task: TaskView): string => (isSelected(task) ? task.array : null) ?? task.key;
-  const groups = new Map(tasks.map((task) => [nameOf(task), [] as TaskView[]]));
-  for (const task of tasks) groups.get(nameOf(task))?.push(task);
+  const groupOf = (task: TaskView): string => (isSelected(task) ? task.array : null) ?? task.key;
+  const groups = new Map(tasks.map((task) => [groupOf(task), [] as TaskView[]]));
+  for (const task of tasks) groups.get(groupOf(task))?.push(task);
   return [...groups.values()];
 }
 
@@ -179,11 +189,10 @@ function row(tasks: readonly TaskView[], nowMs: number): string[] {
     ];
   }
   const { lease } = task;
-  const name = task.run === 1 ? task.id : task.key;
   const attempts = lease?.attempts.length ?? 0;
   const cause = task.blocked === undefined ? failureCause(lease) : blockageNote(task.blocked);
   return [
-    name,
+    nameOf(task),
     task.overdue
       ? 'waiting (its node failed)'
       : `${task.state}${isCarried(task) ? '*' : ''}${cause === null ? '' : ` (${cause})`}`,
@@ -193,30 +202,3 @@ function row(tasks: readonly TaskView[], nowMs: number): string[] {
     nodeOf(task) ?? '-',
   ];
 }
-
-export const tasksJson = async (store: QueueStore, tasks: readonly TaskView[]): Promise<object[]> =>
-  (await withResults(store, tasks)).map((task) => listJson(task, store.bucket));
-
-/** Fields of a task in the JSON output. */
-const listJson = (task: TaskWithResult, bucket: string): object => ({
-  id: task.id,
-  run: task.run,
-  state: task.state,
-  overdue: task.overdue,
-  ...(task.values && { values: task.values }),
-  ...(isCarried(task) && { carriedFrom: task.carriedFrom }),
-  result: task.result,
-  ...(task.blocked === undefined ? {} : { blocked: task.blocked }),
-  priority: task.priority,
-  submittedMs: task.submittedMs,
-  progress: task.state === 'done' ? 1 : (task.lease?.progress ?? null),
-  attempts: task.lease?.attempts.length ?? 0,
-  exitCode: task.lease?.attempts.at(-1)?.exitCode ?? null,
-  failures: task.lease?.failures ?? 0,
-  node: nodeOf(task),
-  endedMs: endedMs(task),
-  array: task.array,
-  cause: failureCause(task.lease),
-  outputUri: outputUriOf(bucket, task.lease),
-  unchangedOutput: task.lease?.output?.unchanged ?? null,
-});

@@ -1,5 +1,5 @@
 /** Adds the results of tasks to their table, with one column for each field. */
-import { fieldNames, fieldText, resultFields } from '../../client/tasks/results.js';
+import { fieldNames, fieldText, type ResultFields } from '../../client/tasks/results.js';
 
 type Rows = readonly (readonly string[])[];
 
@@ -15,14 +15,13 @@ const GAP = 2;
  */
 export function withResultColumns(
   rows: Rows,
-  results: readonly unknown[],
+  fields: readonly (ResultFields | undefined)[],
   width: number,
 ): { readonly rows: Rows; readonly omitted: readonly string[] } {
-  const fields = results.map(resultFields);
   const names = fieldNames(fields);
   if (names.length === 0) return { rows, omitted: [] };
   let others = (rows[0] ?? []).map((_, at) => rows.map((row) => row[at] ?? ''));
-  const added = names.map((name) => [name, ...fields.map((one) => (one.has(name) ? fieldText(one.get(name)) : '-'))]);
+  const added = names.map((name) => [name, ...fields.map((one) => (one?.has(name) ? fieldText(one.get(name)) : '-'))]);
   const isTooWide = (): boolean =>
     [...others, ...added].reduce((sum, cells) => sum + widthOf(cells) + GAP, -GAP) > width;
   for (const head of DISPENSABLE)

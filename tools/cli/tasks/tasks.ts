@@ -1,5 +1,6 @@
 import { type Command, Option } from 'commander';
 import { specOf } from '../../../aws/tasks/end.js';
+import { ExactJson } from '../../../aws/tasks/exact-json.js';
 import type { QueueReader, Snapshot } from '../../../aws/tasks/reader.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
@@ -18,7 +19,7 @@ import { type FindOptions, findTasks } from '../../client/tasks/named-tasks.js';
 import { readNotes } from '../../client/tasks/notes.js';
 import { readLastSave, readNoticeWarning } from '../../client/tasks/notice-fit.js';
 import { withReportedUsage } from '../../client/tasks/reported-usage.js';
-import { readResult, withResults } from '../../client/tasks/results.js';
+import { readResult, readResultRows } from '../../client/tasks/results.js';
 import { totalUsage } from '../../client/tasks/total-usage.js';
 import { readWaitReason } from '../../client/tasks/waiting.js';
 import { addClusterOptions, addPriceOptions, type ClusterFlags, onDemandPricesIn, type PriceFlags } from '../flags.js';
@@ -32,7 +33,8 @@ import { carriedLines, endText, follow, notDoneText } from './follow.js';
 import { followLog } from './follow-log.js';
 import { type GetFlags, get } from './get.js';
 import { jsonLines } from './json-lines.js';
-import { inIndexOrder, inOrder, listText, readStates, tasksJson, tasksWithLines, unknownText } from './list.js';
+import { inIndexOrder, inOrder, listText, readStates, tasksWithLines, unknownText } from './list.js';
+import { writeTasksJson } from './list-json.js';
 import { writeLog, writeLogs } from './logs.js';
 import { type RetryFlags, readMemory, retry } from './retry.js';
 import { showJson, showText } from './show.js';
@@ -211,7 +213,7 @@ function checkFlags(flags: Flags): void {
 const YEAR_MS = 365 * 86_400_000;
 
 const write = writeOut;
-const writeJson = (value: object): void => write(`${JSON.stringify({ format: 1, ...value }, null, 2)}\n`);
+const writeJson = (value: object): void => write(`${ExactJson.stringify({ format: 1, ...value }, 2)}\n`);
 
 const onProblem = (problem: string): void => writeError(`synkti: ${problem}\n`);
 const finding = ({ ignoreUnknown }: Flags): FindOptions => ({ ignoreUnknown, onProblem });
@@ -230,13 +232,12 @@ async function list(place: Place, ids: readonly string[], flags: Flags): Promise
   const states = readStates(flags.state);
   const shown = tasks.filter(({ state }) => states === null || states.has(state));
   if (session.json) {
-    writeJson({ cluster, nowMs, tasks: await tasksJson(store, shown), unknown: named?.unknown });
+    await writeTasksJson(store, { cluster, nowMs, tasks: shown, unknown: named?.unknown });
     return 0;
   }
   if (named === null || tasks.length > 0) {
     const [listed, listsAll, unfoldsSweeps] = [{ tasks, nowMs }, flags.all === true, named !== null];
-    const read = await withResults(store, tasksWithLines(listed, shown, listsAll, unfoldsSweeps));
-    const results = new Map(read.map(({ key, result }) => [key, result]));
+    const results = await readResultRows(store, tasksWithLines(listed, shown, listsAll, unfoldsSweeps));
     // A pipe has no width unless COLUMNS sets one, so that a program that reads the table gets all of its columns.
     const hasWidth = process.stdout.isTTY === true || process.env.COLUMNS !== undefined;
     const options = { unfoldsSweeps, results, ...(hasWidth && { width: terminalWidth() }) };
@@ -283,11 +284,13 @@ async function show(place: Place, ids: readonly string[], flags: Flags): Promise
   const noticeWarning = await readNoticeWarning(place, task, spec, lastSave);
   const usage = totalUsage(attempts, nowMs);
   const notes = await readNotes(store, task);
+  const { result, resultProblem } = await readResult(store, task);
   if (session.json)
     writeJson({
       ...showJson(task, spec, cost, store.bucket),
       values: task.values,
-      result: await readResult(store, task),
+      result,
+      resultProblem,
       usage,
       waiting,
       lastSave,
@@ -300,7 +303,7 @@ async function show(place: Place, ids: readonly string[], flags: Flags): Promise
     write(
       showText(task, spec, cost, nowMs, session.colors, store.bucket, noticeWarning, {
         ...options,
-        notes,
+        notes: resultProblem === undefined ? notes : [...notes, `The task has no result: ${resultProblem}.`],
         kept: kept[0],
         lastSave,
       }) + asParagraph(warning),
@@ -316,7 +319,7 @@ async function followTasks(place: Place, ids: readonly string[], flags: Flags): 
   const end = await stoppable((signal) => follow(reader, { ...output, cluster, ids, intervalMs, signal, explain }));
   if (end === null) return 130;
   const { tasks, deleted } = end;
-  if (session.json) writeJson({ cluster, tasks: await tasksJson(store, tasks), deleted });
+  if (session.json) await writeTasksJson(store, { cluster, tasks, deleted });
   const notDone = notDoneText(end);
   writeError(carriedLines(tasks) + session.suggest(notDone));
   return notDone === '' ? 0 : 1;

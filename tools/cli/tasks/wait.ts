@@ -13,12 +13,12 @@ import { findTasks } from '../../client/tasks/named-tasks.js';
 import { readNotes, selectWithNotes } from '../../client/tasks/notes.js';
 import type { Accepted } from '../../client/tasks/submit.js';
 import type { ClusterFlags } from '../flags.js';
-import { type CommandSession, printResult } from '../session.js';
+import type { CommandSession } from '../session.js';
 import { stoppable } from '../signals.js';
 import { writeError, writeOut, writeWhole } from '../terminal.js';
 import { endText, type Followed, follow, notDoneText } from './follow.js';
 import { followLog } from './follow-log.js';
-import { tasksJson } from './list.js';
+import { writeTasksJson } from './list-json.js';
 import { notesText } from './logs.js';
 import { credentialsNote, exposuresIn, keptAdvice } from './stored-files.js';
 import { reportWaits } from './wait-reasons.js';
@@ -38,7 +38,7 @@ export async function waitForTasks(session: CommandSession, accepted: Accepted, 
     return 130;
   }
   const { tasks, deleted } = end;
-  if (session.json) printResult(session, { cluster, tasks: await tasksJson(store, tasks), deleted }, () => '');
+  if (session.json) await writeTasksJson(store, { cluster, tasks, deleted });
   if (tasks.length > 1 || deleted.length > 0) suggest(notDoneText(end));
   const folders = new Map(specs.map(({ id, output }) => [id, output]));
   const lost = tasks.filter(({ id, array, lease }) => isOutputLost(folders.get(array ?? id), lease));

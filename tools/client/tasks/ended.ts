@@ -49,7 +49,8 @@ const FAILURE_CHARS = 600;
 function summaryOf(view: TaskView, journal: string): EndedTask {
   // A slice would keep its whole text in memory, so this makes a copy.
   const tail = view.state === 'failed' ? Buffer.from(view.lease?.tail.slice(-FAILURE_CHARS) ?? '').toString() : '';
-  return { ...view, spec: null, lease: view.lease && { ...view.lease, tail }, journal, result: summarizeResult(view) };
+  const lease = view.lease && { ...view.lease, tail, ...(view.lease.resultFile?.text && { resultFile: { text: '' } }) };
+  return { ...view, spec: null, lease, journal, result: summarizeResult(view) };
 }
 
 export class EndedTasks {

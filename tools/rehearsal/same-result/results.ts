@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { constants, copyFile, mkdir, open, rename, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { inParallel } from '../../../aws/parallel.js';
-import { lastLineOf, resultIn } from '../../../aws/tasks/result.js';
+import { resultIn, resultTextOf } from '../../../aws/tasks/result.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { logKey, notesKey } from '../../../core/tasks/queue/keys.js';
 import type { Lease } from '../../../core/tasks/queue/task.js';
@@ -35,6 +35,7 @@ export interface Results {
 
 export const LOG = '(log)';
 export const LAST_LINE = '(last line)';
+const RESULT_FILE = '(result file)';
 
 const NEWLINE = 0x0a;
 const MAX_TEXT_BYTES = MIB;
@@ -77,11 +78,13 @@ export class ResultStore {
         listed.filter(({ path }) => !BYTECODE.test(path)),
         async (file) => [file.path, await this.#keep((write) => store.copy(file.key, write))] as const,
       );
-      const last = (await lastLineOf(store, lease)) ?? '';
+      const result = (await resultTextOf(store, lease)) ?? '';
       // Beside an output folder, a log mostly has durations and progress. Only a last line in JSON is a result there.
-      const hasLastLine = task.output === null ? last !== '' : resultIn(last) !== null;
+      const hasLastLine = task.output === null ? result !== '' : resultIn(result).result !== null;
       const ending = task.output === null ? this.#endingOf(await readLog(store, lease), task, bytesBeforeEnd(key)) : [];
-      if (hasLastLine) files.push([LAST_LINE, await this.#keep((write) => write(Buffer.from(`${last}\n`)))]);
+      if (lease.resultFile !== undefined)
+        files.push([RESULT_FILE, await this.#keep((write) => write(Buffer.from(result)))]);
+      else if (hasLastLine) files.push([LAST_LINE, await this.#keep((write) => write(Buffer.from(`${result}\n`)))]);
       if (ending.length > 0)
         files.push([LOG, await this.#keep((write) => write(Buffer.from(`${ending.join('\n')}\n`, 'latin1')))]);
       results.set(key, new Map(files));

@@ -58,7 +58,8 @@ export function settleEndedTask(state: WorkerState, task: OwnedTask, lease: Leas
   return true;
 }
 
-function settleSuccess(state: WorkerState, task: OwnedTask, lease: Lease, { exitCode, tail }: ProgramExit): boolean {
+function settleSuccess(state: WorkerState, task: OwnedTask, lease: Lease, exit: ProgramExit): boolean {
+  const { exitCode, tail, resultFile } = exit;
   const { output, spec } = task;
   invariant(output !== 'failed', 'A task whose output could not be uploaded does not count as done.');
   if (spec.output !== undefined && output === null) {
@@ -89,6 +90,7 @@ function settleSuccess(state: WorkerState, task: OwnedTask, lease: Lease, { exit
     progress: 1,
     tail: note === null ? tail : withLine(tail, note),
     ...(output === null ? {} : { output, checkpoint }),
+    ...(resultFile && { resultFile }),
   };
   beginLeaseWrite(state, task, changedLease(state, lease, change, { end: 'done', exitCode, redoneMs: 0 }), 'done');
   return true;

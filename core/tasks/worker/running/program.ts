@@ -131,6 +131,7 @@ export function handleProgramEnded(
   task.program = 'ended';
   if (event.usage !== undefined) task.usage = event.usage;
   task.exit = { atMs: state.nowMs, exitCode, signal, problem, isNodeProblem, tail, hasLongLog: event.longLog };
+  if (event.resultFile !== undefined) task.exit = { ...task.exit, resultFile: event.resultFile };
   if (event.isPermanent === true) task.exit = { ...task.exit, isPermanent: true };
   // A program that succeeds while its stop waits for an image has done all of its work.
   if (event.endedByItself === true && exitCode === 0 && stopsWithImage(task)) task.stopReason = null;

@@ -3,6 +3,7 @@
 import type { MonoMs } from '../../../time.js';
 import type { CopiedLease } from '../../continuation/carried.js';
 import type { SavedCheckpoints } from '../../queue/attempt-extras.js';
+import type { ResultFile } from '../../queue/result-file.js';
 import type { ChangedFiles } from '../../queue/slow-save.js';
 import type { CheckpointRef, Lease, OutputRef, TaskSpec, Usage } from '../../queue/task.js';
 import type { CheckpointOrigin } from '../port.js';
@@ -145,6 +146,7 @@ export interface ProgramExit {
   readonly tail: string;
   /** True if the output is longer than the tail. */
   readonly hasLongLog: boolean;
+  readonly resultFile?: ResultFile;
 }
 
 /** The checkpoints of one execution: see saves.ts. */

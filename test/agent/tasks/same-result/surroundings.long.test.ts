@@ -52,6 +52,7 @@ const OF_ALL_TASKS = {
   'a submitted file is new': 'yes',
   'variable HOME': ANY,
   'variable SYNKTI_TASK_ID': ANY,
+  'variable SYNKTI_RESULT_FILE': ANY,
   'variable SYNKTI_RUN': '1',
   'variable SYNKTI_FENCING_TOKEN': '1',
 };

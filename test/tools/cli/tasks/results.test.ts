@@ -1,29 +1,34 @@
 /** What the commands and the library show of the results of tasks. */
 import pc from 'picocolors';
 import { expect, it } from 'vitest';
-import { logKey } from '../../../../core/tasks/queue/keys.js';
-import { MAX_TAIL } from '../../../../core/tasks/queue/task.js';
+import { resultIn } from '../../../../aws/tasks/result.js';
+import { answerFor } from '../../../../aws/tasks/state-result.js';
+import { logKey, resultKey } from '../../../../core/tasks/queue/keys.js';
+import { RESULT_TOO_LARGE } from '../../../../core/tasks/queue/result-file.js';
+import { type Lease, MAX_TAIL } from '../../../../core/tasks/queue/task.js';
 import { wallMs } from '../../../../core/time.js';
-import { inIndexOrder, listText, tasksJson, tasksWithLines } from '../../../../tools/cli/tasks/list.js';
+import { inIndexOrder, listText, tasksWithLines } from '../../../../tools/cli/tasks/list.js';
 import { findTasks } from '../../../../tools/client/tasks/named-tasks.js';
-import { fieldText, resultFields, withResults } from '../../../../tools/client/tasks/results.js';
+import { fieldText, readResultRows, resultFields } from '../../../../tools/client/tasks/results.js';
 import { statusesOf } from '../../../../tools/temporary/tasks.js';
 import { attemptOf } from '../../client/tasks/fake-queue.js';
 import { Cluster } from '../../client/tasks/pipeline-cluster.js';
+import { printedJson, tasksJson } from './list-json.js';
 
 /** A sweep whose first tasks are done with these tails. The next one has failed after it printed JSON. */
-async function sweep(tails: readonly string[], endedMs = 0) {
+async function sweep(tails: readonly (string | Partial<Lease>)[], endedMs = 0) {
   const cluster = new Cluster();
   await cluster.submit({ id: 's', each: { LR: ['0.1', '0.01', '0.001', '0.0001'] } });
   const attempts = [attemptOf(1, { end: 'done', endedMs: wallMs(endedMs) })];
-  for (const [index, tail] of tails.entries()) await cluster.end(`s-${index}`, 'done', { tail, attempts });
+  for (const [index, tail] of tails.entries())
+    await cluster.end(`s-${index}`, 'done', { ...(typeof tail === 'string' ? { tail } : tail), attempts });
   await cluster.end(`s-${tails.length}`, 'failed', { tail: '{"loss": 9}\n' });
   const { store } = cluster;
   const tasks = inIndexOrder((await findTasks(cluster, ['s'])).tasks);
   async function table(width: number): Promise<string[]> {
     const listed = { tasks, nowMs: 0 };
-    const read = await withResults(store, tasksWithLines(listed, tasks, false, true));
-    const options = { unfoldsSweeps: true, width, results: new Map(read.map(({ key, result }) => [key, result])) };
+    const results = await readResultRows(store, tasksWithLines(listed, tasks, false, true));
+    const options = { unfoldsSweeps: true, width, results };
     return listText('c', listed, tasks, false, pc.createColors(false), options).trimEnd().split('\n').slice(2);
   }
   return { store, tasks, table };
@@ -74,7 +79,7 @@ it.each([
   ['that is nested too deeply to print', `${'['.repeat(2_000)}${']'.repeat(2_000)}`],
 ])('has no result %s', async (_, tail) => {
   const { store, tasks } = await sweep([tail]);
-  expect(await tasksJson(store, tasks)).toMatchObject({ 0: { result: null } });
+  expect(await tasksJson(store, tasks)).toMatchObject({ 0: { result: null, resultProblem: expect.any(String) } });
 });
 
 it.each([
@@ -86,5 +91,83 @@ it.each([
   ],
   [{ text: 'x'.repeat(99) }, { text: `${'x'.repeat(37)}...` }],
 ])('shows the result %j as %j', (result, texts) => {
-  expect(Object.fromEntries([...resultFields(result)].map(([name, value]) => [name, fieldText(value)]))).toEqual(texts);
+  expect(
+    Object.fromEntries(
+      [...resultFields(resultIn(JSON.stringify(result)).result)].map(([name, value]) => [name, fieldText(value)]),
+    ),
+  ).toEqual(texts);
+});
+
+it('keeps the digits of integers, and the fields beside NaN and Infinity', async () => {
+  const { store, tasks, table } = await sweep(['{"seed": 18446744073709551615, "a": NaN, "b": -Infinity, "c": [NaN]}']);
+  expect((await table(200))[1]).toMatch(/ 18446744073709551615 +NaN +-Infinity +\[NaN\]$/);
+  const exact = '"result":{"seed":18446744073709551615,"a":null,"b":null,"c":[null]}';
+  expect((await printedJson(store, tasks))[0]?.replace(/\s/g, '')).toContain(exact);
+  expect(await answerFor(store, tasks[0]?.lease as Lease, undefined, 0)).toEqual({
+    output: expect.stringContaining(exact),
+  });
+  expect((await statusesOf(store, tasks))[0]?.result).toEqual({
+    seed: 2 ** 64,
+    a: Number.NaN,
+    b: Number.NEGATIVE_INFINITY,
+    c: [Number.NaN],
+  });
+});
+
+it('takes the text after the last carriage return, and names a line that only looks like JSON', async () => {
+  const { store, tasks, table } = await sweep(['\r1/2\r   \r{"loss": 2}\r\n', "{'loss': 1}\n", '{\n  "loss": 1\n}\n']);
+  expect(await tasksJson(store, tasks)).toMatchObject({ 0: { result: { loss: 2 } } });
+  expect((await table(200)).at(-1)).toBe(
+    'No result for s-1, s-2: the last line looks like JSON, but is not valid JSON as a whole.',
+  );
+});
+
+it.each(['[INFO] done', '[1] 0.5', '100%|##| 2/2 [00:01<00:00, 2it/s]', '', '{done}'])(
+  'says nothing about the line %j',
+  (line) => {
+    expect(resultIn(line)).toEqual({ result: null });
+  },
+);
+
+it('prefers the result file to the last line, even if the file is not valid', async () => {
+  const files = [{ text: '\ufeff{\n "loss": 1\n}\n' }, {}, { text: '{"loss":' }];
+  const { store, tasks } = await sweep(files.map((resultFile) => ({ resultFile, tail: '{"loss": 9}\n' })));
+  store.put(resultKey({ id: 's-1', run: 1 }, 1), JSON.stringify(LONG_RESULT));
+  const expected = [
+    { result: { loss: 1 } },
+    { result: LONG_RESULT },
+    { result: null, resultProblem: 'the result file is not valid JSON' },
+  ];
+  expect((await tasksJson(store, tasks)).slice(0, 3)).toMatchObject(expected);
+  const leases = tasks.slice(0, 3).map(({ lease }) => lease as Lease);
+  const answers = await Promise.all(leases.map((lease) => answerFor(store, lease, undefined, 0)));
+  expect(answers.map((answer) => JSON.parse((answer as { output: string }).output))).toMatchObject(expected);
+  const tooLarge = { ...(leases[0] as Lease), resultFile: { problem: RESULT_TOO_LARGE } };
+  expect(await answerFor(store, tooLarge, undefined, 0)).toMatchObject({ error: 'Synkti.ResultTooLarge' });
+  const [short, long] = await statusesOf(store, tasks, () => true);
+  expect([short?.result, long?.result, long?.resultProblem]).toEqual([
+    { loss: 1 },
+    undefined,
+    expect.stringContaining('memory'),
+  ]);
+});
+
+it('indents a list as JSON.stringify does, except for large or deep results', async () => {
+  const deep = `${'['.repeat(900)}1,2${']'.repeat(900)}`;
+  const { store, tasks } = await sweep([deep, '{"a": {"b": [1, "$&"]}}']);
+  expect((await printedJson(store, tasks))[0]).toContain(`"result": ${deep},\n`);
+  for (const some of [[], tasks.slice(1)]) {
+    const [text = ''] = await printedJson(store, some);
+    expect(text).toBe(`${JSON.stringify(JSON.parse(text), null, 2)}\n`);
+  }
+});
+
+it('prints a very long list in pieces, with all results', async () => {
+  const { store, tasks } = await sweep([{ resultFile: {} }]);
+  store.put(resultKey({ id: 's-0', run: 1 }, 1), `"${'x'.repeat(7_000_000)}"`);
+  const pieces = await printedJson(store, Array(6).fill(tasks[0]));
+  expect(pieces).toHaveLength(2);
+  expect(JSON.parse(pieces.join('')).tasks.map(({ result }: { result: string }) => result.length)).toEqual(
+    Array(6).fill(7_000_000),
+  );
 });

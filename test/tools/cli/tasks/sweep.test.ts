@@ -2,12 +2,13 @@
 import pc from 'picocolors';
 import { expect, it } from 'vitest';
 import { notDoneText } from '../../../../tools/cli/tasks/follow.js';
-import { inIndexOrder, listText, tasksJson } from '../../../../tools/cli/tasks/list.js';
+import { inIndexOrder, listText } from '../../../../tools/cli/tasks/list.js';
 import { arrayJson, arrayText } from '../../../../tools/cli/tasks/show-array.js';
 import { findTasks } from '../../../../tools/client/tasks/named-tasks.js';
 import { statusesOf } from '../../../../tools/temporary/tasks.js';
 import { attemptOf } from '../../client/tasks/fake-queue.js';
 import { Cluster } from '../../client/tasks/pipeline-cluster.js';
+import { tasksJson } from './list-json.js';
 
 const colors = pc.createColors(false);
 const EACH = { LR: ['0.1', 'a b', '\u009b'], SEED: [1, 2, 3, 4] };

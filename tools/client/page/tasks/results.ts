@@ -1,6 +1,6 @@
 /** Keeps the fields of the results that the page shows. A poll reads only a few of the logs that have long results. */
 import { inParallel } from '../../../../aws/parallel.js';
-import { isLogDue, lastLineInLog, resultIn } from '../../../../aws/tasks/result.js';
+import { isLogDue, longResultText, resultIn } from '../../../../aws/tasks/result.js';
 import type { QueueStore } from '../../../../aws/tasks/store.js';
 import type { TaskView } from '../../../../aws/tasks/view.js';
 import type { EndedTask } from '../../tasks/ended.js';
@@ -27,11 +27,11 @@ export class BoardResults {
     }
     this.#results = results;
     await inParallel(unread.slice(0, LOGS_PER_POLL), async ({ key, lease }) => {
-      const line = lease && (await lastLineInLog(store, lease));
+      const text = lease && (await longResultText(store, lease));
       // The log arrives after the end of the task. Until then, the result stays unread, so that a later poll tries
       // again.
-      if (line === null && lease !== null && isLogDue(lease, nowMs)) return;
-      const fields = line === null ? results.get(key)?.fields : resultFields(resultIn(line));
+      if (text === null && lease !== null && isLogDue(lease, nowMs)) return;
+      const fields = text === null ? results.get(key)?.fields : resultFields(resultIn(text).result);
       results.set(key, { fields: fields ?? new Map(), isLong: false });
     });
   }

@@ -6,7 +6,7 @@ import { compareText, countText, showPercent, showSpan } from '../../../../core/
 import { printable } from '../../../../core/text/printable.js';
 import { failureCause } from '../../tasks/failure.js';
 import { readableLog } from '../../tasks/readable-log.js';
-import { fieldNames, fieldText, type ResultFields } from '../../tasks/results.js';
+import { type FieldValue, fieldNames, fieldText, type ResultFields } from '../../tasks/results.js';
 import {
   MAX_RESULT_COLUMNS,
   type MoreRow,
@@ -129,6 +129,12 @@ const sortedGroups = (groups: readonly TaskGroup[], sort: Sort | null, sources: 
 
 const keyOf = (value: number | string | null | undefined): SortKey => (value == null || value === '' ? null : [value]);
 
+/** NaN sorts as a text, after all numbers. Of two long integers that round to one number, the remainder decides. */
+function resultKeyOf(value: FieldValue | undefined): SortKey {
+  if (typeof value === 'bigint') return [Number(value), Number(value - BigInt(Number(value)))];
+  return keyOf(Number.isNaN(value) ? 'NaN' : value);
+}
+
 function sortKey(task: TaskView, { column, field }: Sort, sources: RowSources): SortKey {
   switch (column) {
     case 'name':
@@ -140,7 +146,7 @@ function sortKey(task: TaskView, { column, field }: Sort, sources: RowSources): 
     case 'values':
       return task.values === undefined ? null : Object.values(task.values).map(numberOrText);
     case 'result':
-      return keyOf(sources.resultOf(task)?.get(field));
+      return resultKeyOf(sources.resultOf(task)?.get(field));
     case 'duration':
       return keyOf(durationOf([task], sources.nowMs));
     case 'interruptions':

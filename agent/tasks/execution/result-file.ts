@@ -1,0 +1,64 @@
+/** Takes the file SYNKTI_RESULT_FILE from a program that has succeeded. */
+import { lstat } from 'node:fs/promises';
+import { basename, dirname } from 'node:path';
+import { resultKey } from '../../../core/tasks/queue/keys.js';
+import {
+  MAX_INLINE_RESULT_BYTES,
+  MAX_RESULT_BYTES,
+  RESULT_TOO_LARGE,
+  type ResultFile,
+} from '../../../core/tasks/queue/result-file.js';
+import { messageOf } from '../../../core/text/error-message.js';
+import { MINUTE_MS } from '../../../core/units.js';
+import { withDeadline } from '../bucket/requests.js';
+import { readRegularFile } from '../files/open-folder.js';
+import type { ProgramExit } from '../program/program.js';
+import type { ExecutionContext } from './execution-options.js';
+
+interface ResultOptions extends Pick<ExecutionContext, 'spec' | 'fencingToken' | 'transfer' | 'note'> {
+  readonly folders: { readonly resultPath: string };
+  readonly user: number | null;
+}
+
+export interface ExitWithResult extends ProgramExit {
+  readonly resultFile?: ResultFile;
+}
+
+const UPLOAD_TIMEOUT_MS = 5 * MINUTE_MS;
+
+/** A long result is uploaded before the task counts as done. If that fails, so does the execution, without using a retry. */
+export async function withResultFile(
+  exit: ProgramExit,
+  options: ResultOptions,
+  abort: AbortSignal,
+): Promise<ExitWithResult> {
+  const { spec, fencingToken, transfer, user, note } = options;
+  const path = options.folders.resultPath;
+  const stats = exit.exitCode === 0 ? await lstat(path).catch(() => null) : null;
+  if (stats === null) return exit;
+  if (!stats.isFile()) {
+    note('SYNKTI_RESULT_FILE does not count, because it is not a regular file. Write the result to that path itself.');
+    return exit;
+  }
+  const ended = (resultFile: ResultFile): ExitWithResult => ({ ...exit, resultFile });
+  if (stats.size > MAX_RESULT_BYTES) return ended({ problem: RESULT_TOO_LARGE });
+  // With the permissions of the task, so that a hard link cannot publish a file of the agent.
+  const body = await readRegularFile(`/${basename(path)}`, MAX_RESULT_BYTES, { root: dirname(path), user }).catch(
+    () => null,
+  );
+  if (body === null) return ended({ problem: 'was not readable for the node (give it the mode 644)' });
+  if (body.length <= MAX_INLINE_RESULT_BYTES) return ended({ text: body.toString() });
+  try {
+    await withDeadline(UPLOAD_TIMEOUT_MS, abort, (signal) =>
+      transfer.put(resultKey(spec, fencingToken), body, { contentType: 'application/json', signal }),
+    );
+    return ended({});
+  } catch (error) {
+    return {
+      ...exit,
+      exitCode: null,
+      problem: `cannot upload the result file: ${messageOf(error)}`,
+      isNodeProblem: true,
+    };
+  }
+}
