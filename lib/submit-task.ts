@@ -91,7 +91,7 @@ export interface SynktiSubmitTaskProps extends sfn.TaskStateBaseProps {
 
 /**
  * A state that runs a task on a cluster, and waits for its end. The result has the fields `id`, `output` (the end of the
- * log), `result` (its last line, if that is JSON), and, if the task has an `output` folder, `outputUri` (the S3 address of
+ * log), `result` (the JSON of its result file or last line), and, if the task has an `output` folder, `outputUri` (the S3 address of
  * its files). The state fails with `Synkti.TaskFailed`, `Synkti.TaskCanceled`, `Synkti.ResultTooLarge`, or
  * `Synkti.InvalidTask`, also if the task fits on no node. When the state or its execution ends early, the task is canceled.
  * With `IntegrationPattern.REQUEST_RESPONSE`, the state only submits the task, and the result is its `id`. A

@@ -15,6 +15,7 @@ import { contentKey, journalKey, packKey } from '../../core/tasks/queue/keys.js'
 import { liveLogHeader, parseLiveLogHeader } from '../../core/tasks/queue/live-log.js';
 import type { Manifest } from '../../core/tasks/queue/manifest.js';
 import { parseLease, parseManifest, parseRecordLine, parseTaskSpec } from '../../core/tasks/queue/parse.js';
+import { parseReservation } from '../../core/tasks/queue/reservation.js';
 import { parseSubmissions } from '../../core/tasks/queue/submission.js';
 import { parseImageFacts, writeImageFacts } from '../../core/tasks/suspend/facts.js';
 import { parseNote } from '../../core/tasks/worker/drain/note.js';
@@ -114,6 +115,7 @@ const PARSERS = [
   parseRecordLine,
   parseNote,
   parseHead,
+  parseReservation,
   parseShard,
   parseLiveLogHeader,
   parseKeptFiles,
