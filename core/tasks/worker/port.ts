@@ -176,6 +176,8 @@ export interface PeerView {
   readonly smallerCapacity?: Offer | undefined;
   readonly freeMemoryMiB: number;
   readonly freeGpuMemoryMiB: number;
+  /** See gossip/rules.ts. */
+  readonly rules?: string | undefined;
   /** Digests of the data in the peer's cache: see cached-data.ts. */
   readonly cachedData: readonly string[];
 }
