@@ -15,7 +15,7 @@ import { contentKey, journalKey, packKey } from '../../core/tasks/queue/keys.js'
 import { liveLogHeader, parseLiveLogHeader } from '../../core/tasks/queue/live-log.js';
 import type { Manifest } from '../../core/tasks/queue/manifest.js';
 import { parseLease, parseManifest, parseRecordLine, parseTaskSpec } from '../../core/tasks/queue/parse.js';
-import { parseReservation } from '../../core/tasks/queue/reservation.js';
+import { parseReservation, writeReservation } from '../../core/tasks/queue/reservation.js';
 import { parseSubmissions } from '../../core/tasks/queue/submission.js';
 import { parseImageFacts, writeImageFacts } from '../../core/tasks/suspend/facts.js';
 import { parseNote } from '../../core/tasks/worker/drain/note.js';
@@ -126,6 +126,7 @@ const INDEX_AND_LOG = [
   writeHead({ untilMs: NOW, checkedMs: NOW, shards: [3], latest: ['a'] }),
   writeShard(new Map([[journalKey(NOW, 'cli', 1), { runs: [INDEXED], shards: 1 }]])),
   liveLogHeader({ part: 0, endByte: 5 }),
+  writeReservation({ ids: ['a'], renewals: 1 }),
   writeKeptFiles({
     files: 1,
     bytes: 5,
