@@ -124,7 +124,10 @@ export async function openLab(format: Format = 'chunks') {
     return host;
   }
 
-  async function synkti(...words: readonly string[]): Promise<Ran> {
+  const synkti = (...words: readonly string[]): Promise<Ran> => atOnce(1, words);
+
+  /** Runs copies of a command side by side. They share their output and their exit code. */
+  async function atOnce(copies: number, words: readonly string[]): Promise<Ran> {
     closed.signal.throwIfAborted();
     const printed = { stdout: '', stderr: '' };
     const spies = (['stdout', 'stderr'] as const).map((name) =>
@@ -139,7 +142,7 @@ export async function openLab(format: Format = 'chunks') {
       Object.assign(process, { argv: ['node', 'synkti', ...words], env: { ...env, ...environmentOf(bucket) } });
       process.exitCode = 0;
       process.chdir(directory);
-      await main(words);
+      await Promise.all(Array.from({ length: copies }, () => main(words)));
       const all = printed.stdout + printed.stderr;
       const advice = [...all.matchAll(/(?:^ +|: )synkti ((?:submit|tasks) .*)$/gm)].map(([, text = '']) =>
         splitCommand(text, 'The advice'),
@@ -172,6 +175,7 @@ export async function openLab(format: Format = 'chunks') {
     directory,
     startNode,
     synkti,
+    atOnce,
     settle,
 
     /** Writes files below the directory of the lab, and deletes those whose content is null. */

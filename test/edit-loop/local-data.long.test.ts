@@ -70,3 +70,70 @@ it('fails a task that writes to its data without a user of its own, and gives th
   expect(await stateOf('reader')).toBe('done');
   expect((await lab.get('reader')).files).toEqual({ a: 'first' });
 });
+
+const WHOLE = [...DATA, '--checkpoint', '.'];
+const STOP = `sleep 0.05; ${MARK}; [ -e fixed ] || exit 3`;
+
+it('judges data by its content, and leaves its times as they are for other tasks', async () => {
+  const report = 'for input in data/* data; do [ ! $input -nt result ] || echo $input; done > out/newer';
+  lab.write({
+    'run.sh': `[ -e result ] || : > result; ${STOP}; ${report}; stat -Lc %Y data/a data/b > out/times`,
+    'data/a': 'a',
+    'data/b': 'b',
+  });
+  utimesSync(join(lab.directory, 'job/data/a'), 7, 7);
+  await submit('old', ...WHOLE);
+  await lab.settle();
+  lab.write({ 'data/a': 'a', 'data/b': 'B', 'data/c': 'c' });
+  utimesSync(join(lab.directory, 'job/data/b'), 5, 5);
+  expect((await submit('second', ...WHOLE, '--continue', 'old')).said).toContain(
+    'Data: data/b (changed); data/c (new)',
+  );
+  await lab.settle();
+  lab.write({ fixed: '' });
+  await submit('third', ...WHOLE, '--continue', 'second');
+  await submit('other', ...WHOLE);
+  await lab.settle();
+  expect((await lab.get('third')).files).toEqual({
+    newer: 'data/b\ndata/c\ndata\n',
+    times: expect.stringMatching(/^7\n/),
+  });
+  expect((await lab.get('other')).files.times).toMatch(/^\d{10}\n5\n$/);
+});
+
+it.each([
+  ['data/cache', 'echo task > data/cache'],
+  ['data/a', 'rm data/a; echo task > data/a'],
+])('stops if the task has saved %s, until the user takes that version', async (path, change) => {
+  lab.write({ 'run.sh': `[ -e fixed ] || { ${change}; }; ${STOP}; cat ${path} > out/v`, 'data/a': 'a' });
+  await submit('old', ...WHOLE);
+  await lab.settle();
+  lab.write({ [path]: 'user\n', fixed: '' });
+  const refused = await submit('new', ...WHOLE, '--continue', 'old');
+  expect(refused).toMatchObject({ code: 2, said: expect.stringContaining(`have changed ${path}.`) });
+  lab.write({ [path]: 'task\n' });
+  await submit('new', ...WHOLE, '--continue', 'old');
+  await lab.settle();
+  expect((await lab.get('new')).files).toEqual({ v: 'task\n' });
+});
+
+it('gives the task new data in a folder that it has deleted', async () => {
+  lab.write({ 'run.sh': `[ -e fixed ] || rm -r data/todo; ${STOP}; ls data/todo > out/v`, 'data/todo/a': 'a' });
+  await submit('old', ...WHOLE);
+  await lab.settle();
+  lab.write({ 'data/todo/b': 'b', fixed: '' });
+  await submit('new', ...WHOLE, '--continue', 'old');
+  await lab.settle();
+  expect((await lab.get('new')).files).toEqual({ v: 'b\n' });
+});
+
+it('tells apart two folders with the same name', async () => {
+  lab.write({ 'run.sh': `: > state; ${STOP}`, 'data/a': '1', '../more/data/a': '2' });
+  const flags = [...WHOLE, '--data', 'more/data'];
+  await submit('old', ...flags);
+  await lab.settle();
+  expect((await submit('same', ...flags, '--continue', 'old')).said).not.toMatch(/another version|Differences/);
+  lab.write({ '../more/data/a': '1' });
+  expect((await submit('new', ...flags, '--continue', 'old')).said).toContain('Data: $SYNKTI_DATA_DIR/1/a (changed)');
+  await lab.settle();
+});

@@ -7,6 +7,7 @@ import { obstacleAdvice } from '../../core/tasks/gates/blockage.js';
 import { parseTaskKey } from '../../core/tasks/queue/task.js';
 import { several } from '../../core/text/format.js';
 import type { Session } from '../client/session.js';
+import { withContinuedObstacles } from '../client/tasks/continue/newer-work.js';
 import { findTasks, type TaskQueue } from '../client/tasks/named-tasks.js';
 import { TemporaryClusterError } from './error.js';
 import type { AwsOptions } from './options-aws.js';
@@ -49,7 +50,12 @@ async function endedTasks(
         unfinished.map((key) => parseTaskKey(key).id),
         3,
       );
-      throw new TemporaryClusterError('BLOCKED', `Cannot start ${ids}. ${obstacleAdvice(obstacles[0])}`);
+      const [first] = await withContinuedObstacles(
+        queue,
+        [...tasks.values()].filter(({ key }) => key === unfinished[0]),
+      );
+      const advice = obstacleAdvice(first?.blocked?.obstacle ?? obstacles[0]);
+      throw new TemporaryClusterError('BLOCKED', `Cannot start ${ids}. ${advice}`);
     }
     await pause(INTERVAL_MS, signal);
     if (signal.aborted) throw new TemporaryClusterError('ABORTED', 'The wait was canceled. The tasks continue.');

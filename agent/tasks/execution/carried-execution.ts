@@ -91,6 +91,7 @@ export class CarriedExecution {
     );
     // Without this check, an output that has partly expired would be copied and reported as complete.
     if (copies.length + deleted < output.files) throw new Damaged('files of its output were deleted, or have expired');
+    if (copies.length > output.files) throw new Damaged('its output has files that its record lacks');
     return copies;
   }
 

@@ -11,6 +11,7 @@ import type { Copy } from '../../../aws/copy-object.js';
 import { listWorkdir } from '../../../aws/tasks/workdir-listing.js';
 import { FORMAT } from '../../../core/formats.js';
 import type { Pack } from '../../../core/tasks/chunks/chunk.js';
+import { onlyLinks, placeData } from '../../../core/tasks/continuation/data.js';
 import {
   type Edit,
   editsBelow,
@@ -24,11 +25,12 @@ import {
 import { detailsKey, writeDetails } from '../../../core/tasks/queue/checkpoint-details.js';
 import { isQuietState, quietSeq, statesKey, writeManifest } from '../../../core/tasks/queue/checkpoint-states.js';
 import type { Source } from '../../../core/tasks/queue/continuation.js';
+import { localDataOf } from '../../../core/tasks/queue/data-urls.js';
 import { isAtOrBelow } from '../../../core/tasks/queue/file-names.js';
 import { contentKey, keptPrefix, manifestKey, packKey } from '../../../core/tasks/queue/keys.js';
 import { resumePoint } from '../../../core/tasks/queue/leases.js';
 import { chunksOf, type ManifestFile, packsOf } from '../../../core/tasks/queue/manifest.js';
-import { type CheckpointRef, type TaskRecord, taskKey } from '../../../core/tasks/queue/task.js';
+import { type CheckpointRef, type TaskRecord, type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
 import { checkpointPathOf, unsavedOutputOf } from '../../../core/tasks/queue/task-folders.js';
 import { several } from '../../../core/text/format.js';
 import { Damaged } from '../bucket/download.js';
@@ -40,6 +42,7 @@ import { WholeFileWriter } from '../checkpoint/whole-file-writer.js';
 import { isBytecodeCache } from '../files/baseline.js';
 import { toFileInfo, totalBytes } from '../files/file-info.js';
 import { scanFolder } from '../files/scan.js';
+import { readListing } from '../inputs/local-data.js';
 import { copyAll, explainSource } from '../inputs/source.js';
 import { rejectLinks } from './execution-folders.js';
 import type { ExecutionContext } from './execution-options.js';
@@ -79,9 +82,18 @@ async function copyCheckpoint(options: Inheritance, source: Source): Promise<Che
   const writer = format === FORMAT.manifest ? new WholeFileWriter(own, []) : new ChunkWriter(own, [], []);
   const nowUs = Date.now() * 1_000;
   const added = folder === '.' ? [] : await uploadEdited(options, folder, edits, writer);
+  const [oldLinks, newLinks] = [await listLinks(options, old.spec), await listLinks(options, spec)];
+  const saved = new Set(origin.manifest.files.map(({ path }) => path));
+  const change = {
+    before: new Map([...before, ...oldLinks]),
+    after: new Map([...after, ...newLinks]),
+    // The submission has checked that the task's version of an edited data file is the user's too.
+    edits: [...findEdits(oldLinks, newLinks).filter(({ path }) => !saved.has(path)), ...edits],
+    source: spec.workdir?.sha256 ?? null,
+    nowUs,
+  };
   const withEdits = (state: SavedState): SavedState => {
-    if (folder === '.')
-      return rebaseOverlay(state, { before, after, edits, source: spec.workdir?.sha256 ?? null, nowUs });
+    if (folder === '.') return rebaseOverlay(state, change);
     // The restore of a subfolder replaces it, so the checkpoint itself must have the edited files.
     const { files, emptyFolders, details } = withoutEdited(state, edits);
     const times = added.map(({ path }) => ({ path, modifiedUs: nowUs }));
@@ -120,6 +132,20 @@ async function copyCheckpoint(options: Inheritance, source: Source): Promise<Che
   await noteLeftOutputs(options, old, folder);
   if (folder === '.' && spec.workdir?.setup !== undefined) await noteSetupFiles(options, after);
   return inherited;
+}
+
+/** Lists the links to local data that lie in the checkpoint folder. */
+async function listLinks({ downloader, signal }: Inheritance, spec: TaskSpec): Promise<Listing> {
+  if (checkpointPathOf(spec) !== '.' || spec.workdir?.dataLinks === undefined) return new Map();
+  // As in the submission, all data counts as new if the source's listing is gone.
+  const unlessGone = (error: unknown): null => {
+    if (error instanceof Damaged) return null;
+    throw error;
+  };
+  const reads = spec.data
+    .map(localDataOf)
+    .map((data) => data && readListing(data.listing, downloader, signal).catch(unlessGone));
+  return onlyLinks(placeData(spec, await Promise.all(reads)));
 }
 
 /**

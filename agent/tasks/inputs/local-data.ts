@@ -92,7 +92,7 @@ async function download(data: LocalData, downloader: Downloader, target: FillTar
   setFolderTimes(folder, files);
 }
 
-async function readListing(digest: string, downloader: Downloader, signal: AbortSignal): Promise<LocalListing> {
+export async function readListing(digest: string, downloader: Downloader, signal: AbortSignal): Promise<LocalListing> {
   const key = listingKey(digest);
   const text = await downloader.readText(key, MAX_LISTING_BYTES, signal);
   if (createHash('sha256').update(text).digest('hex') !== digest) throw new Damaged(`${key} does not match its digest`);

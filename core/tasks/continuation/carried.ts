@@ -2,6 +2,8 @@
  * The record of a carried member is a copy of its source's. Only the attempts are its own, because they name the objects
  * of its log and its output, and because the source has already been billed for its executions.
  */
+
+import { countText, showSpan, timeText } from '../../text/format.js';
 import type { RealRun } from '../queue/continuation-format.js';
 import { type Lease, type TaskRecord, taskKey } from '../queue/task.js';
 
@@ -35,3 +37,6 @@ export function copiedLease(source: TaskRecord, keepsOutput: boolean, holderToke
     ...(realRun && { realRun }),
   };
 }
+
+export const realRunText = ({ task, endedMs, durationMs, executions }: RealRun): string =>
+  `${task.replace(/\.1$/, '')}, for ${showSpan(durationMs)} in ${countText(executions, 'execution')}, until ${timeText(endedMs)} UTC`;

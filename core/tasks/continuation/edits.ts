@@ -9,8 +9,14 @@ import type { CheckpointDetails } from '../queue/checkpoint-details.js';
 import { isAtOrBelow, toRaw } from '../queue/file-names.js';
 import type { Manifest, ManifestFile } from '../queue/manifest.js';
 
-/** The files of a workdir by their paths. `rank` is the place of a file in the order of the modification times. */
-export type Listing = ReadonlyMap<string, { readonly checksum: string; readonly rank: number }>;
+/**
+ * The files of a workdir by their paths. `rank` is the place of a file in the order of the modification times. A link to
+ * local data has none, because the listing of the data has its time (data.ts).
+ */
+export type Listing = ReadonlyMap<
+  string,
+  { readonly checksum: string; readonly rank: number; readonly isLink?: boolean }
+>;
 
 export interface Edit {
   readonly path: string;
@@ -130,7 +136,7 @@ export function rebaseOverlay(state: SavedState, { before, after, edits, source,
   const ageByRank = new Map(ranks.map((rank, place) => [rank, place * EDIT_STEP_US]));
   const changedFolders = new Set<string>();
   for (const edit of edits) {
-    if (edit.kind === 'removed') times.delete(toRaw(edit.path));
+    if (edit.kind === 'removed' || after.get(edit.path)?.isLink === true) times.delete(toRaw(edit.path));
     else times.set(toRaw(edit.path), nowUs - (ageByRank.get(rankOf(edit)) ?? 0));
     // A folder can be the input of a job, and gets a new time when it gains or loses an entry.
     if (edit.kind !== 'changed') for (const parent of ancestorsOf(edit.path).slice(-1)) changedFolders.add(parent);

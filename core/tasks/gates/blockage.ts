@@ -12,6 +12,8 @@ export interface Obstacle {
   readonly state: 'failed' | 'canceled' | 'unknown';
   /** The array as a part of which it is awaited. */
   readonly array?: string;
+  /** The task or array that has continued what is awaited. Only commands that give advice look for it. */
+  readonly continuedBy?: string;
 }
 
 export interface Blockage {
@@ -108,9 +110,13 @@ function waitText({ after, count, obstacle, maxRunning }: Blockage): string {
 }
 
 export function obstacleAdvice(obstacle: Obstacle): string {
+  const { continuedBy: newer, array: awaited = obstacle.id } = obstacle;
+  if (newer !== undefined) {
+    return `Task ${obstacleText(obstacle)}, and ${newer} has continued ${awaited}. Cancel the tasks that wait for ${awaited}, and submit them under new IDs, with --data task:${newer} or --after ${newer}.`;
+  }
   const fix =
     obstacle.state === 'unknown'
       ? 'Submit a task with this ID, or cancel those that wait for it.'
-      : `To continue, run: synkti tasks retry ${obstacle.array ?? obstacle.id}`;
+      : `To continue, run: synkti tasks retry ${awaited}`;
   return `Task ${obstacleText(obstacle)}. ${fix}`;
 }

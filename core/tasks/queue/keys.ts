@@ -21,6 +21,7 @@
  *     tasks/outputs/<task>/<token>/<path>                      the output folder's files, under their own names
  *     tasks/workdirs/<sha256>.zip                              a working folder, which tasks can share
  *     tasks/workdirs/<sha256>.json, pieces/<sha256>            data from the submitter's machine (local-data.ts)
+ *     tasks/workdirs/sources/<stem>/<old ID>/<new ID>          a hint that one task continues another (newer-work.ts)
  *     tasks/checkpoints/<task>/<token>/<seq>.json              a checkpoint's Manifest
  *     tasks/checkpoints/<task>/<token>/<seq>.details           its times, links, and names (checkpoint-details.ts)
  *     tasks/checkpoints/<task>/<token>/<seq>.states.json       see checkpoint-states.ts

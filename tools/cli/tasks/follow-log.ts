@@ -11,6 +11,7 @@ import { liveLogKey } from '../../../core/tasks/queue/keys.js';
 import type { LogPlace } from '../../../core/tasks/queue/live-log.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { readChunk, taskLog } from '../../client/change/live-log.js';
+import { withContinuedObstacles } from '../../client/tasks/continue/newer-work.js';
 import { bytesAfter, readLiveLog, readLog } from '../../client/tasks/logs.js';
 import { readNotes } from '../../client/tasks/notes.js';
 import { readableChunks } from '../../client/tasks/readable-log.js';
@@ -132,7 +133,7 @@ export async function followLog(first: TaskView, options: FollowLogOptions): Pro
       await sayNewNotes(task).catch(tolerate);
       return task;
     }
-    if (isStuck(task)) return task;
+    if (isStuck(task)) return (await withContinuedObstacles(options, [task]))[0] ?? task;
     const attempt = task.lease?.attempts.at(-1);
     if (task.state === 'running' && attempt !== undefined && attempt.end === null) {
       if (mayReadNodes) await poll(attempt.instanceId, attempt.fencingToken).catch(handlePollError);

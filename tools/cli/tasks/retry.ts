@@ -2,6 +2,7 @@
 
 import { misfit, roomOf } from '../../../aws/tasks/room.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
+import { transferWith } from '../../../aws/transfer.js';
 import { Field, parsed } from '../../../core/spec/field.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import { offersChunks, withChunks } from '../../../core/tasks/chunks/feature.js';
@@ -13,6 +14,8 @@ import { countText, several, timeText, wrap } from '../../../core/text/format.js
 import { UserError } from '../../../core/text/user-error.js';
 import { planTasks } from '../../client/tasks/after.js';
 import { findUnsupported } from '../../client/tasks/cluster-features.js';
+import { retriedCheckpointNote } from '../../client/tasks/continue/local-checkpoint.js';
+import { spareSources } from '../../client/tasks/continue/newer-notes.js';
 import { renewData } from '../../client/tasks/data-upload.js';
 import type { FindOptions, TaskQueue } from '../../client/tasks/named-tasks.js';
 import { dataNotes, outdatedNote, stepNames } from '../../client/tasks/outdated.js';
@@ -54,8 +57,10 @@ export async function retry(
   const onWait = (id: string): void => writeError(`${id} has just ended. Waiting up to 2 minutes for its record.\n`);
   const { found, selection, runs: next } = await planRetry(place, ids, { ...finding, fromStart, memoryMiB, onWait });
   const { picked, outdated } = selection;
+  const spared = await spareSources(place, picked, next);
+  writeError(spared.notes);
   // A run without a checkpoint is free to use the format that the cluster has today.
-  const runs = next.map((run) => (run.resume === null ? withChunks(run, offersChunks(place.spec)) : run));
+  const runs = spared.runs.map((run) => (run.resume === null ? withChunks(run, offersChunks(place.spec)) : run));
   if (memoryMiB !== undefined) {
     const room = await roomOf(session, place.spec);
     for (const run of runs) {
@@ -96,6 +101,8 @@ export async function retry(
   writeError(session.suggest(outdatedNote(outdated, selection.cause, stepNames(picked)) + earlyNote(early)));
   // The runs are in the queue, so a failed read must not fail the command.
   writeError(await dataNotes(place, runs).catch(() => ''));
+  const transfer = transferWith(client, store.bucket);
+  writeError(await retriedCheckpointNote({ store, transfer }, runs).catch(() => ''));
   return 0;
 }
 

@@ -89,7 +89,7 @@ export function arrayText(array: ShownArray, colors: Colors, options: ShowOption
   if (attempts.length > 0) facts.push(['Cost', costText(cost)]);
   const failures = failuresIn(tasks);
   if (tasks.some(({ values }) => values !== undefined)) facts.push(['Values', `synkti tasks list ${id}`]);
-  facts.push(['One task', `synkti tasks show ${(failures[0] ?? tasks[0])?.id}`]);
+  facts.push(['One task', `synkti tasks show ${(failures[0] ?? tasks[0])?.id}`], ...(options.next ?? []));
   const head = colors.bold(`${id}, an array of ${countText(tasks.length, 'task')}`);
   const { width = 80, suggest = (text: string) => text } = options;
   const shown = failures.slice(0, MOST_FAILURES).flatMap((failure) => failureLines(failure, colors, width));

@@ -2,6 +2,7 @@
 
 import { isOutputLost, OUTPUT_LOST, outputUriOf } from '../../../aws/tasks/output.js';
 import { endedMs, isFinal, reusedIdText, type TaskView } from '../../../aws/tasks/view.js';
+import { realRunText } from '../../../core/tasks/continuation/carried.js';
 import { gpusText } from '../../../core/tasks/node-types.js';
 import { isQuietState } from '../../../core/tasks/queue/checkpoint-states.js';
 import { withoutContinuation } from '../../../core/tasks/queue/continuation.js';
@@ -32,6 +33,8 @@ export type Fact = [name: string, text: string, kind?: 'literal'];
 
 export interface ShowOptions {
   readonly width?: number;
+  /** The newer work, and how to run a fix. */
+  readonly next?: readonly Fact[];
   /** Completes the commands in a text. */
   readonly suggest?: (text: string) => string;
 }
@@ -71,6 +74,7 @@ export function showText(
       [task.carriedFrom === undefined ? 'Runs' : 'Did not run', workText(spec.work), 'literal'],
       ...needsFacts(withoutContinuation(spec)),
     );
+  if (lease?.realRun !== undefined) facts.push(['Real run', realRunText(lease.realRun)]);
   facts.push(...usageFacts(attempts, spec, nowMs));
   if (spec !== null) facts.push(...settingFacts(spec, nowMs));
   if (failureCause(lease) === 'out of memory') facts.push(['Fix', `synkti tasks retry ${task.id} --memory SIZE`]);
@@ -97,7 +101,7 @@ export function showText(
     facts.push(...lossFacts(attempts), ...markerFacts(attempts, spec));
     facts.push(...signalFacts(attempts), ['Cost', costText(cost)]);
   }
-  facts.push(...notes.map((note): Fact => ['Note', note]));
+  facts.push(...notes.map((note): Fact => ['Note', note]), ...(options.next ?? []));
   const lines = [c.bold(task.run === 1 ? task.id : `${task.id}, run ${task.run}`), ...factLines(facts, options)];
   if (warning !== null) {
     const text = wrap(`Warning: ${warning.text}`, width).join('\n').replace('Warning:', c.yellow('Warning:'));

@@ -10,6 +10,8 @@ import { shellWord } from '../../../core/text/split-command.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { completeCommands } from '../../client/suggestions.js';
 import { adviceAfterFailure } from '../../client/tasks/continue/advice.js';
+import { localCheckpointNotes } from '../../client/tasks/continue/local-checkpoint.js';
+import { passedOverNotes, successorNotes } from '../../client/tasks/continue/newer-notes.js';
 import { localDataNotes } from '../../client/tasks/local-data.js';
 import { crlfNote } from '../../client/tasks/odd-files.js';
 import { dataNotes, predecessorNotes } from '../../client/tasks/outdated.js';
@@ -22,6 +24,7 @@ import { addClusterOptions, type ClusterFlags, collect, splitOperands } from '..
 import { type CommandSession, withSession } from '../session.js';
 import { stoppable } from '../signals.js';
 import { writeError, writeOut, writeOver } from '../terminal.js';
+import { continuedJson, differencesText, outdatedText } from './continued.js';
 import { dataProgress } from './data-progress.js';
 import { progressText, RESERVED_TEXT } from './progress.js';
 import { waitForTasks } from './wait.js';
@@ -92,6 +95,7 @@ async function submit(operands: readonly string[], argv: readonly string[], flag
     writeError(`Tasks start in an empty folder, without your ${file}. To send this folder, add --workdir .\n`);
   }
   const notes = new Set([
+    ...localCheckpointNotes(submission.tasks, submission.folders),
     ...submission.folders.flatMap(({ crlfScripts }) => (crlfScripts.length === 0 ? [] : crlfNote(crlfScripts))),
     ...repeatedFlagNotes(argv),
     ...submission.notes,
@@ -161,8 +165,12 @@ async function send(
       `${countText(existing, 'task')} of the array already existed, and ${existing === 1 ? 'is' : 'are'} not submitted again.\n`,
     );
   for (const note of accepted.continued ?? []) writeError(`${wrap(note, 80).join('\n')}\n`);
+  const { comparisons = [] } = accepted;
+  writeError(differencesText(comparisons) + session.suggest(outdatedText(comparisons)));
   writeError(deletionNote(tasks, isFile) + memoryNote(accepted.tight));
   // The tasks are in the queue, so a failed read must not fail the command.
+  writeError(session.suggest(await passedOverNotes(accepted, comparisons, submission).catch(() => '')));
+  writeError(session.suggest(await successorNotes(accepted, tasks).catch(() => '')));
   writeError(session.suggest(await predecessorNotes(accepted, tasks).catch(() => '')));
   writeError(await dataNotes(accepted, tasks).catch(() => ''));
   if (flags.wait === true) {
@@ -172,7 +180,7 @@ async function send(
     writeError(session.suggest(await adviceAfterFailure(accepted, tasks, submission).catch(() => '')));
     return code;
   }
-  writeOut(session.json ? jsonOf(name, tasks, existing) : textOf(name, tasks, total, flags));
+  writeOut(session.json ? jsonOf(accepted) : textOf(name, tasks, total, flags));
   return 0;
 }
 
@@ -249,8 +257,9 @@ function uploadedText(packed: PackedFolder, isNew: boolean): string {
   return `${lines.join('\n')}\n`;
 }
 
-function jsonOf(cluster: string, tasks: readonly TaskSpec[], existing: number): string {
-  return `${JSON.stringify({ format: 1, cluster, tasks: tasks.map(({ id, run }) => ({ id, run })), existing }, null, 2)}\n`;
+function jsonOf({ cluster, tasks, existing, comparisons }: Accepted): string {
+  const runs = tasks.map(({ id, run }) => ({ id, run }));
+  return `${JSON.stringify({ format: 1, cluster, tasks: runs, existing, ...continuedJson(comparisons) }, null, 2)}\n`;
 }
 
 const queuedText = (cluster: string, tasks: readonly TaskSpec[], total: number): string =>

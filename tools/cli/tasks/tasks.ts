@@ -13,6 +13,8 @@ import { UserError } from '../../../core/text/user-error.js';
 import { readDuration, readWhole } from '../../../core/text/values.js';
 import { openCluster } from '../../client/open.js';
 import { remainsOf } from '../../client/tasks/clean.js';
+import { readNextStep } from '../../client/tasks/continue/newer-notes.js';
+import { withContinuedObstacles } from '../../client/tasks/continue/newer-work.js';
 import { costOf } from '../../client/tasks/cost.js';
 import { sampleKept } from '../../client/tasks/kept-files.js';
 import { type FindOptions, findTasks } from '../../client/tasks/named-tasks.js';
@@ -267,15 +269,16 @@ async function show(place: Place, ids: readonly string[], flags: Flags): Promise
     costOf(session, attempts, nowMs, prices),
     readWaitReason(place, task, spec),
   ]);
-  const options = { width: terminalWidth(), suggest: session.suggest, waiting };
   const shown = id === null ? [task] : picked;
+  const { continuedBy, facts: next } = await readNextStep(place, id ?? task.id, shown, spec);
+  const options = { width: terminalWidth(), suggest: session.suggest, waiting, next };
   const kept = await sampleKept(store, shown);
   const exposures = await withoutDeleted(store, exposuresIn(shown, kept));
   const credentials = exposures.map((one) => ({ id: one.task.id, ...one.credentials }));
   const warning = credentialsNote(exposures, store.bucket, session.suggest);
   if (id !== null) {
     const array = { id, tasks: picked, attempts, spec, cost, waiting, nowMs };
-    if (session.json) writeJson({ ...arrayJson(array), credentials });
+    if (session.json) writeJson({ ...arrayJson(array), credentials, continuedBy });
     else
       write(arrayText(array, session.colors, options) + asParagraph(keptAdvice(kept, true, session.suggest) + warning));
     return 0;
@@ -298,6 +301,7 @@ async function show(place: Place, ids: readonly string[], flags: Flags): Promise
       notes,
       keptFiles: keptJson(kept[0]),
       credentials,
+      continuedBy,
     });
   else
     write(
@@ -320,7 +324,7 @@ async function followTasks(place: Place, ids: readonly string[], flags: Flags): 
   if (end === null) return 130;
   const { tasks, deleted } = end;
   if (session.json) await writeTasksJson(store, { cluster, tasks, deleted });
-  const notDone = notDoneText(end);
+  const notDone = notDoneText({ deleted, tasks: await withContinuedObstacles(place, tasks) });
   writeError(carriedLines(tasks) + session.suggest(notDone));
   return notDone === '' ? 0 : 1;
 }

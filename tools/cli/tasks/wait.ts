@@ -8,6 +8,7 @@ import { unchangedText } from '../../../core/tasks/queue/unchanged-files.js';
 import { countText, several } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
 import { completeCommands } from '../../client/suggestions.js';
+import { withContinuedObstacles } from '../../client/tasks/continue/newer-work.js';
 import { sampleKept } from '../../client/tasks/kept-files.js';
 import { findTasks } from '../../client/tasks/named-tasks.js';
 import { readNotes, selectWithNotes } from '../../client/tasks/notes.js';
@@ -16,6 +17,7 @@ import type { ClusterFlags } from '../flags.js';
 import type { CommandSession } from '../session.js';
 import { stoppable } from '../signals.js';
 import { writeError, writeOut, writeWhole } from '../terminal.js';
+import { continuedJson } from './continued.js';
 import { endText, type Followed, follow, notDoneText } from './follow.js';
 import { followLog } from './follow-log.js';
 import { writeTasksJson } from './list-json.js';
@@ -38,8 +40,9 @@ export async function waitForTasks(session: CommandSession, accepted: Accepted, 
     return 130;
   }
   const { tasks, deleted } = end;
-  if (session.json) await writeTasksJson(store, { cluster, tasks, deleted });
-  if (tasks.length > 1 || deleted.length > 0) suggest(notDoneText(end));
+  if (session.json) await writeTasksJson(store, { cluster, tasks, deleted, ...continuedJson(accepted.comparisons) });
+  if (tasks.length > 1 || deleted.length > 0)
+    suggest(notDoneText({ deleted, tasks: await withContinuedObstacles(accepted, tasks) }));
   const folders = new Map(specs.map(({ id, output }) => [id, output]));
   const lost = tasks.filter(({ id, array, lease }) => isOutputLost(folders.get(array ?? id), lease));
   if (lost.length > 0) {

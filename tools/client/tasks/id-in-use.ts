@@ -9,11 +9,12 @@ import type { Workdir } from '../../../core/tasks/queue/task.js';
 import { several, wrap } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { adviceForLines, findVersions, isUnfinished } from './continue/advice.js';
-import { type Place, planContinuations } from './continue/plan.js';
+import { fromBeginning } from './continue/local-checkpoint.js';
+import { findNewerWork, newestOf } from './continue/newer-work.js';
+import { type Submitted as Continuing, type Place, planContinuations } from './continue/plan.js';
 import { FILES, type OtherWork, VALUES } from './same-work.js';
-import type { Submission } from './submission.js';
 
-type Submitted = Pick<Submission, 'tasks' | 'folders' | 'commandWith' | 'arrays'>;
+type Submitted = Omit<Continuing, 'fromStart'>;
 
 /** The command line puts its name before the first line, so this leaves room for it within 80 columns. */
 const WIDTH = 72;
@@ -34,7 +35,7 @@ export async function otherWorkText(place: Place, other: OtherWork, submission: 
   const { free: id, newest } = await findVersions(place, task.id);
   const what = differences.includes(FILES) ? 'files' : 'task';
   const lines = [...wrap(head, WIDTH), ...changes.flatMap((line) => wrap(line, WIDTH, '  '))];
-  const old = newest ?? task.id;
+  const old = newestOf((await findNewerWork(place, [task.id])).get(task.id))?.id ?? newest ?? task.id;
   const kept = await findKeptWork(place, other, submission, old);
   if (commandWith === undefined) {
     const more =
@@ -48,14 +49,16 @@ export async function otherWorkText(place: Place, other: OtherWork, submission: 
     );
     lines.push(...wrap(others === null ? advice : `${advice} ${others}`, WIDTH));
   } else {
-    const fresh = `  ${commandWith({ id, continue: undefined, fromStart: undefined })}`;
-    if (kept === null) lines.push(`A retry would run the old ${what}. To run the new ${what}, use another ID:`, fresh);
+    const fresh = commandWith({ id, continue: undefined, fromStart: undefined });
+    if (kept === null)
+      lines.push(`A retry would run the old ${what}. To run the new ${what}, use another ID:`, `  ${fresh}`);
     else {
       lines.push(
         ...wrap(`A retry would run the old ${what}. To run the new ${what}, and keep ${kept.text}:`, WIDTH),
         `  ${commandWith({ id, continue: old, fromStart: kept.fromStart })}`,
-        'If your change makes that work wrong, start from the beginning:',
-        fresh,
+        fromBeginning(task, folders, 'If your change makes that work wrong, start from the beginning', {
+          command: fresh,
+        }),
       );
     }
     lines.push(...wrap(`A later step must name ${id} in --after and --data.`, WIDTH));

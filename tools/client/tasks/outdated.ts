@@ -4,12 +4,17 @@
  */
 
 import { inParallel } from '../../../aws/parallel.js';
+import { specOf } from '../../../aws/tasks/end.js';
 import { byName } from '../../../aws/tasks/ids.js';
 import { inputNotes } from '../../../aws/tasks/input-notes.js';
 import { isFinal, type TaskView } from '../../../aws/tasks/view.js';
+import { sourceOf } from '../../../core/tasks/queue/continuation.js';
 import { producerOf } from '../../../core/tasks/queue/fields.js';
-import type { TaskSpec } from '../../../core/tasks/queue/task.js';
+import { withoutIndex } from '../../../core/tasks/queue/member-id.js';
+import { type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
 import { several, wrap } from '../../../core/text/format.js';
+import { isUnfinished } from './continue/advice.js';
+import { findNewerWork, newestOf } from './continue/newer-work.js';
 import type { TaskQueue } from './named-tasks.js';
 import { specReader } from './same-work.js';
 
@@ -23,12 +28,40 @@ export interface Pipeline {
   readonly tasks: ReadonlyMap<string, TaskView>;
   /** When each task that another one waits for was first submitted, by its ID. */
   readonly createdMs: ReadonlyMap<string, number>;
+  /** When each run has read its inputs, by its key. */
+  readonly starts: ReadonlyMap<string, number>;
 }
 
 /** Each level of predecessors takes about ten requests. For a longer chain, one reading of all tasks is faster. */
 const MAX_LEVELS = 8;
 
 const startedMs = ({ lease }: TaskView): number | undefined => lease?.attempts.at(-1)?.startedMs;
+
+/** Returns the start of the last execution of each run, by its key. For a carried member, that of its real run counts. */
+export async function readStartTimes(
+  { store, reader }: Pick<TaskQueue, 'store' | 'reader'>,
+  tasks: readonly TaskView[],
+): Promise<ReadonlyMap<string, number>> {
+  const starts = new Map<string, number>();
+  for (let pending = tasks.map((view) => ({ key: view.key, view })); ; ) {
+    const found = await inParallel(pending, async ({ key, view }) => {
+      const ms = view.lease?.realRun?.startedMs ?? startedMs(view);
+      if (ms !== undefined) starts.set(key, ms);
+      // A node of 0.6.0 does not record the real run, so the source's record must tell.
+      const isBare = view.carriedFrom !== undefined && view.state === 'done' && view.lease?.realRun === undefined;
+      const spec = isBare ? await specOf(store, view) : null;
+      const source = spec && sourceOf(spec);
+      return source === null ? [] : [{ key, source, beforeMs: view.submittedMs }];
+    });
+    const sources = found.flat();
+    if (sources.length === 0) return starts;
+    const find = byName((await reader.read([...new Set(sources.map(({ source }) => withoutIndex(source.id)))])).tasks);
+    // Once a record has expired, a later task can have its ID.
+    pending = sources.flatMap(({ key, source, beforeMs }) =>
+      find(taskKey(source)).flatMap((view) => (view.submittedMs < beforeMs ? { key, view } : [])),
+    );
+  }
+}
 
 export async function readPipeline(
   { store, reader }: Pick<TaskQueue, 'store' | 'reader'>,
@@ -48,7 +81,10 @@ export async function readPipeline(
       after.set(task.id, spec?.after ?? []);
       for (const name of spec?.after ?? []) if (!named.has(name)) names.add(name);
     });
-    if (names.size === 0) return { after, named, tasks, createdMs };
+    if (names.size === 0) {
+      const followers = [...tasks.values()].filter(({ id }) => after.get(id)?.length);
+      return { after, named, tasks, createdMs, starts: await readStartTimes({ store, reader }, followers) };
+    }
     if (level <= MAX_LEVELS) {
       const { tasks: runs } = await reader.read(level < MAX_LEVELS ? [...names] : undefined);
       for (const { id, submittedMs } of runs) if (!createdMs.has(id)) createdMs.set(id, submittedMs);
@@ -78,7 +114,7 @@ export function predecessorsOf({ after, named }: Pipeline, ids: Iterable<string>
  * @param retried the IDs of the tasks that are about to run again
  */
 export function findOutdated(
-  { after, named, tasks, createdMs }: Pipeline,
+  { after, named, tasks, createdMs, starts }: Pipeline,
   retried: ReadonlySet<string>,
 ): ReadonlyMap<string, string> {
   const outdated = new Map<string, string>();
@@ -108,7 +144,7 @@ export function findOutdated(
     for (const task of followers.get(name) ?? []) {
       const renewalMs = bySubmission.get(task.submittedMs) ?? lastRenewalMs(name, task.submittedMs);
       bySubmission.set(task.submittedMs, renewalMs);
-      if (outdated.has(task.id) || renewalMs <= (startedMs(task) ?? task.submittedMs)) continue;
+      if (outdated.has(task.id) || renewalMs <= (starts.get(task.key) ?? task.submittedMs)) continue;
       outdated.set(task.id, name);
       pending.add(task.id).add(task.array ?? task.id);
     }
@@ -164,9 +200,17 @@ export async function predecessorNotes(
   const followers = submitted.filter(({ after }) => after !== undefined);
   const names = [...new Set(followers.flatMap(({ after = [] }) => after))].filter((name) => !own.has(name));
   if (names.length === 0) return '';
-  const steps = names.flatMap(byName((await queue.reader.read(names)).tasks));
+  const find = byName((await queue.reader.read(names)).tasks);
+  const steps = names.flatMap(find);
   const stuck = steps.flatMap(({ id, state }) => (state === 'failed' || state === 'canceled' ? id : []));
-  const text = `Note: the new tasks cannot start until a retry of ${several(stuck, 3)} is done. A repair under another ID does not count, so name that ID instead.`;
+  const failed = names.filter((name) => find(name).some(isUnfinished));
+  const repairs = [...(await findNewerWork(queue, failed))].flatMap(([name, all]) => {
+    const id = newestOf(all)?.id;
+    return id === undefined
+      ? []
+      : ` ${id} has continued ${name}: cancel the new tasks, and submit them with --data task:${id} or --after ${id}.`;
+  });
+  const text = `Note: the new tasks cannot start until a retry of ${several(stuck, 3)} is done. A repair under another ID does not count, so name that ID instead.${repairs.slice(0, 3).join('')}`;
   const waits = stuck.length === 0 ? '' : `${wrap(text, 80).join('\n')}\n`;
   const pipeline = await readPipeline(queue, steps);
   const causes = [...findOutdated(pipeline, new Set())];

@@ -17,7 +17,8 @@ import { type ClusterAccess, openCluster } from '../open.js';
 import type { Session } from '../session.js';
 import { planTasks } from './after.js';
 import { findUnsupported } from './cluster-features.js';
-import { type CarriedPart, planContinuations } from './continue/plan.js';
+import { writeHints } from './continue/newer-work.js';
+import { type CarriedPart, type Comparison, planContinuations } from './continue/plan.js';
 import { uploadData } from './data-upload.js';
 import { otherWorkText } from './id-in-use.js';
 import { type HashedData, type HashOptions, hashData } from './local-data.js';
@@ -36,6 +37,7 @@ export interface Accepted extends Pick<Submission, 'folders' | 'givenIds' | 'arr
   readonly carried?: readonly CarriedPart[];
   /** Sentences about what the tasks of `continue` take over. */
   readonly continued?: readonly string[];
+  readonly comparisons?: readonly Comparison[];
   readonly store: QueueStore;
   readonly reader: QueueReader;
   /** The number of tasks of arrays that an earlier submission has created. */
@@ -85,7 +87,7 @@ export async function checkTasks(
   if (tooNew !== null) throw new UserError(`${listed.placeOf(tooNew.index)} ${tooNew.problem}`);
   // Reading the data can take minutes, so it comes after the checks that do not need it.
   const hashed = await hashData(listed.tasks, listed.localData, hashing);
-  const submission = { ...listed, tasks: hashed.tasks };
+  const submission = { ...listed, ...hashed };
   let { tasks } = submission;
   const place = { cluster: name, store, reader, transfer };
   let { arrays } = submission;
@@ -128,7 +130,8 @@ export async function checkTasks(
     basis,
     transfer,
     client,
-    data: hashed.data,
+    data: planned.data,
+    comparisons: planned.comparisons,
     tight,
     folders,
     givenIds,
@@ -193,6 +196,7 @@ export async function submitTasks(
     const bytes = await uploadData(accepted, data, { signal, onSent }).catch(unlessAborted);
     if (bytes !== null) options.onDataUploaded?.(data, bytes);
   }
+  await writeHints(transfer, tasks, signal).catch(unlessAborted);
   return putTasks(store, tasks, {
     signal,
     checkIds: givenIds,

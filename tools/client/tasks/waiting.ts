@@ -14,6 +14,7 @@ import { requestsMetBy } from '../../../core/sizes/fit.js';
 import { catalogOf, sizeOfSlot } from '../../../core/sizes/node-sizes.js';
 import { inSlot, isHolder } from '../../../core/slots/nodes.js';
 import { type Spec, slotsOf } from '../../../core/spec/spec.js';
+import type { Blockage } from '../../../core/tasks/gates/blockage.js';
 import { plannedNeed } from '../../../core/tasks/need.js';
 import { isSuspect, runsAlone } from '../../../core/tasks/queue/crashes.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
@@ -22,6 +23,7 @@ import type { Session } from '../session.js';
 import type { Answers, OpsNode } from '../view/answers.js';
 import { readNodes, readSlotRecords } from '../view/read.js';
 import { findUnsupported } from './cluster-features.js';
+import { withContinuedObstacles } from './continue/newer-work.js';
 import {
   type SlotFacts,
   type WaitFacts,
@@ -73,14 +75,14 @@ export async function whyUnsupported(session: Session, spec: Spec, task: TaskSpe
 
 /** Returns null if the task does not wait. Users who may only submit tasks get what the queue alone shows. */
 export async function readWaitReason(
-  { session, spec, reader }: { readonly session: Session; readonly spec: Spec; readonly reader: QueueReader },
+  { session, spec, store, reader }: Omit<FollowedQueue, 'cluster'> & { readonly session: Session; readonly spec: Spec },
   task: TaskView,
   taskSpec: TaskSpec | null,
 ): Promise<WaitReason | null> {
   if (task.state !== 'waiting') return null;
   const unsupported = await whyUnsupported(session, spec, taskSpec);
   if (unsupported !== null) return unsupported;
-  if (task.blocked !== undefined) return whyBlocked(task.blocked);
+  if (task.blocked !== undefined) return readBlockedReason({ store, reader }, task, task.blocked);
   const [room, cluster, { tasks, nowMs }] = await Promise.all([
     roomOf(session, spec),
     readSlots(session, spec),
@@ -93,6 +95,17 @@ export async function readWaitReason(
   const ahead = tasks.filter((other) => isAhead(other, task)).length;
   const place = { spec: taskSpec, suspend: suspendFacts(task, taskSpec), waitedMs, ahead };
   return explainWait({ ...place, isSuspect: task.lease != null && isSuspect(task.lease) }, room, facts);
+}
+
+async function readBlockedReason(
+  queue: Omit<FollowedQueue, 'cluster'>,
+  task: TaskView,
+  known: Blockage,
+): Promise<WaitReason> {
+  const blocked = (await withContinuedObstacles(queue, [task]))[0]?.blocked ?? known;
+  const reason = whyBlocked(blocked);
+  if (blocked.obstacle?.continuedBy === undefined) return reason;
+  return { ...reason, text: `${reason.text} To cancel this one: synkti tasks cancel ${task.array ?? task.id}` };
 }
 
 export const isAhead = ({ state, priority, submittedMs, blocked }: TaskView, of: TaskView): boolean =>
@@ -122,7 +135,7 @@ export async function readCurrentWaitReason(
     findCluster(session, { cluster }, { needsSize: false }),
     specOf(store, task),
   ]);
-  return readWaitReason({ session, spec, reader }, task, taskSpec);
+  return readWaitReason({ session, spec, store, reader }, task, taskSpec);
 }
 
 async function readSlots(session: Session, spec: Spec): Promise<Pick<WaitFacts, 'spec' | 'slots'>> {

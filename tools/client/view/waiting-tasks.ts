@@ -34,6 +34,7 @@ import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { countText, elapsedText, several } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
 import type { Session } from '../session.js';
+import { withContinuedObstacles } from '../tasks/continue/newer-work.js';
 import { type WaitReason, whyBlocked } from '../tasks/wait-reason.js';
 import { explainWait, slotFacts, whyUnsupported } from '../tasks/waiting.js';
 import { crashingTaskIssues, type HeldLease } from './crashing-tasks.js';
@@ -93,14 +94,16 @@ async function readIssues(session: Session, view: ClusterView): Promise<Issue[]>
 /** A long pipeline has a different reason for each task, so the tasks with the same way out share an issue. */
 export async function blockedIssues(store: QueueStore, leaseMs: number): Promise<Issue[]> {
   const { batches, hasMore, nowMs } = await sampleBatches(store);
-  const blockages = await explainBatches(batches, queueReader(store, leaseMs).outcomes, nowMs);
+  const reader = queueReader(store, leaseMs);
+  const blockages = await explainBatches(batches, reader.outcomes, nowMs);
   const groups = [...blockages]
     .map(([batch, blockage]) => {
       const ids = blockedRuns(batch).map(({ id }) => id);
-      return { ids, spec: null, waitedMs: nowMs - batch.task.submittedMs, blockage };
+      return { ids, spec: null, waitedMs: nowMs - batch.task.submittedMs, blocked: blockage };
     })
     .sort((a, b) => b.waitedMs - a.waitedMs);
-  return waitingIssues({ groups, hasMore }, ({ blockage }) => {
+  const advised = await withContinuedObstacles({ store, reader }, groups);
+  return waitingIssues({ groups: advised, hasMore }, ({ blocked: blockage }) => {
     const reason = whyBlocked(blockage);
     if (blockage.obstacle !== null) return { ...reason, text: obstacleAdvice(blockage.obstacle) };
     return reason.kind === 'after' ? { ...reason, text: 'Other tasks must be done first.' } : reason;

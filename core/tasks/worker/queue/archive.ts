@@ -118,6 +118,7 @@ function obsoleteCheckpoints({ spec, lease }: TaskRecord): string[] {
   // uploads no output at all.
   if (spec.output !== undefined && (lease.output === undefined || keepsCheckpoints(lease.output))) return [];
   const own = spec.checkpoint === null ? [] : [checkpointPrefix(spec)];
+  if (spec.keepsResume === true) return own;
   const resumedKey = spec.resume?.manifest.slice(CHECKPOINTS.length).split('/')[0];
   return resumedKey === undefined || resumedKey === taskKey(spec) ? own : [...own, `${CHECKPOINTS}${resumedKey}/`];
 }

@@ -14,7 +14,9 @@ it('says that a task waits for a release that knows its option', async () => {
   store.submit(task);
   const reader = queueReader(store, 60_000);
   const { tasks } = await reader.read(['a']);
-  const reasons = tasks.map((view) => readWaitReason({ session: sessionWith('b,r,s'), spec, reader }, view, task));
+  const reasons = tasks.map((view) =>
+    readWaitReason({ session: sessionWith('b,r,s'), spec, store, reader }, view, task),
+  );
   expect(await Promise.all(reasons)).toMatchObject([
     {
       kind: 'cannot-run',

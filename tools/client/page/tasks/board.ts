@@ -19,6 +19,7 @@ import { executionCost, NO_PRICES, type PriceBook } from '../../view/prices.js';
 import type { ClusterView } from '../../view/view.js';
 import type { PictureParts, TasksCard } from '../picture.js';
 import type { DetailsQuery, StateCounts, TableQuery, TaskDetails, TaskTable } from '../task-cards.js';
+import { BoardAdvice } from './advice.js';
 import type { CachedStore } from './cached-store.js';
 import { DetailsReader, detailsOf } from './details.js';
 import { BoardResults } from './results.js';
@@ -72,6 +73,7 @@ export class TaskBoard implements TaskAnswers {
   readonly #details: DetailsReader;
   readonly #results = new BoardResults();
   readonly #ended = new EndedTasks();
+  readonly #advice: BoardAdvice;
   #queue = EMPTY;
   #view: ClusterView | null = null;
   #polls = 0;
@@ -79,6 +81,7 @@ export class TaskBoard implements TaskAnswers {
   constructor(source: BoardSource) {
     this.#source = source;
     this.#reader = queueReader(source.store, source.leaseMs);
+    this.#advice = new BoardAdvice(source.store, source.leaseMs);
     this.#details = new DetailsReader(source.store);
   }
 
@@ -133,10 +136,11 @@ export class TaskBoard implements TaskAnswers {
       this.#details.read(task, execution, nowMs),
       taskRow(task, 'task', this.#rowSources(complete)),
     ]);
+    const next = await this.#advice.nextStep(task, read.spec, nowMs);
     return detailsOf(
       read,
       row,
-      { nowMs, nodes: this.#view?.nodes ?? [], result: this.#results.fieldsOf(task) },
+      { nowMs, nodes: this.#view?.nodes ?? [], result: this.#results.fieldsOf(task), next },
       complete,
     );
   }
@@ -150,7 +154,8 @@ export class TaskBoard implements TaskAnswers {
       costUsd: (tasks) => sumCosts(tasks, prices, nowMs).usd,
       costText: (tasks) => costText(tasks, prices, nowMs),
       waitText: async (task) => {
-        if (task.blocked !== undefined) return complete(whyBlocked(task.blocked).text);
+        if (task.blocked !== undefined)
+          return complete(whyBlocked(await this.#advice.explain(task.blocked, this.#queue)).text);
         explain ??= this.#waitExplainer();
         return complete(await explain(task));
       },

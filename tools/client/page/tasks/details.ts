@@ -1,6 +1,7 @@
 /** Builds the view of one task. Like `synkti tasks show`, it has the command, but neither variables nor secrets. */
 import { specOf } from '../../../../aws/tasks/end.js';
 import { endedMs, isFinal, readJournal, type TaskView } from '../../../../aws/tasks/view.js';
+import { realRunText } from '../../../../core/tasks/continuation/carried.js';
 import { leaseKey } from '../../../../core/tasks/queue/keys.js';
 import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
 import { needsUsageReport } from '../../../../core/tasks/queue/usage-report.js';
@@ -30,6 +31,8 @@ interface ClusterFacts {
   readonly nowMs: number;
   readonly nodes: readonly NodeRow[];
   readonly result: ResultFields | undefined;
+  /** The advice for a task that has failed or was canceled. */
+  readonly next?: TaskDetails['facts'];
 }
 
 /** Keeps the task that the user looks at, and reads it again at most once for each poll of the queue. */
@@ -84,7 +87,10 @@ export const detailsOf = (
   complete: (command: string) => string,
 ): TaskDetails => ({
   row,
-  facts: factsOf(task, spec, row, cluster),
+  facts: [
+    ...factsOf(task, spec, row, cluster),
+    ...(cluster.next ?? []).map(([name, text]): [string, string] => [name.toLowerCase(), complete(text)]),
+  ],
   timeline: timelineOf(task, cluster.nowMs),
   log: log?.card ?? null,
   commands: commandsOf(task).map(([name, text]) => ({ name, text: complete(`synkti tasks ${text} ${task.id}`) })),
@@ -110,6 +116,7 @@ function factsOf(
     ['node', slot === undefined ? holder : `${holder} in slot ${slot}`],
     ['submitted', `${timeText(submittedMs)} UTC`],
     ['first start', first === undefined ? '' : `${showSpan(first.startedMs - submittedMs)} later`],
+    ['real run', lease?.realRun === undefined ? '' : realRunText(lease.realRun)],
     ['duration', row.duration],
     ['progress', state === 'done' ? '' : row.progress],
     ['peak memory', usage === null ? '' : `${showMiB(usage.peakMemoryMiB)}${reserved}`],

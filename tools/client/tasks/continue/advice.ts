@@ -11,6 +11,13 @@ import type { Submission } from '../submission.js';
 
 const CANDIDATES = 10;
 
+/** Returns the IDs after `train` or `train-v2`, without the first `skipped` of them. */
+export function laterVersions(id: string, skipped: number, count: number): string[] {
+  const [, base = id, version = '1'] = /^(.+)-v([1-9]\d{0,3})$/.exec(id) ?? [];
+  const suffixes = Array.from({ length: count }, (_, n) => `-v${Number(version) + 1 + skipped + n}`);
+  return suffixes.map((suffix) => `${base.slice(0, MAX_ARRAY_ID_LENGTH - suffix.length)}${suffix}`);
+}
+
 /**
  * Returns the first unused ID of `train-v2`, `train-v3`, and so on, and the used one before it, if that is newer than
  * `id`. `train-2` would be the ID of a member of the array `train`.
@@ -20,10 +27,8 @@ export async function findVersions(
   id: string,
 ): Promise<{ free: string; newest: string | null }> {
   let newest: string | null = null;
-  const [, base = id, version = '1'] = /^(.+)-v([1-9]\d{0,3})$/.exec(id) ?? [];
-  for (let from = Number(version) + 1; ; from += CANDIDATES) {
-    const suffixes = Array.from({ length: CANDIDATES }, (_, n) => `-v${from + n}`);
-    const candidates = suffixes.map((suffix) => `${base.slice(0, MAX_ARRAY_ID_LENGTH - suffix.length)}${suffix}`);
+  for (let skipped = 0; ; skipped += CANDIDATES) {
+    const candidates = laterVersions(id, skipped, CANDIDATES);
     const find = byName((await reader.read(candidates)).tasks);
     for (const name of candidates) {
       if (find(name).length === 0) return { free: name, newest };

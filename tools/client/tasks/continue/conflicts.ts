@@ -1,56 +1,51 @@
 /** Finds the files that both the user and a task have changed. No rule can tell which version the user wants. */
+
+import { createReadStream } from 'node:fs';
 import { consistsOf } from '../../../../aws/chunk-digests.js';
 import { AwsFailure } from '../../../../aws/explain.js';
-import { etagOf, type QueueStore } from '../../../../aws/tasks/store.js';
-import { listWorkdir } from '../../../../aws/tasks/workdir-listing.js';
-import type { Transfer } from '../../../../aws/transfer.js';
-import { unzip, zipListing } from '../../../../aws/zip.js';
+import { etagOf } from '../../../../aws/tasks/store.js';
+import { unzip } from '../../../../aws/zip.js';
 import type { Result } from '../../../../core/result.js';
-import { editsBelow, findCollisions, findEdits } from '../../../../core/tasks/continuation/edits.js';
+import { onlyLinks } from '../../../../core/tasks/continuation/data.js';
+import { type Edit, editsBelow, findCollisions, findEdits } from '../../../../core/tasks/continuation/edits.js';
 import { detailsKey, NO_DETAILS, parseDetails } from '../../../../core/tasks/queue/checkpoint-details.js';
+import { isAtOrBelow } from '../../../../core/tasks/queue/file-names.js';
 import { workdirKey } from '../../../../core/tasks/queue/keys.js';
 import { chunksOf } from '../../../../core/tasks/queue/manifest.js';
 import { parseManifest } from '../../../../core/tasks/queue/parse.js';
-import type { CheckpointRef, Workdir } from '../../../../core/tasks/queue/task.js';
-
-interface Bucket {
-  readonly store: QueueStore;
-  readonly transfer: Pick<Transfer, 'get'>;
-}
-
-/** The members of an array share their workdir, so each one is read once. */
-function oncePerWorkdir<T>(read: (workdir: Workdir | undefined) => Promise<T>): typeof read {
-  const known = new Map<string | undefined, Promise<T>>();
-  return (workdir) => {
-    const result = known.get(workdir?.sha256) ?? read(workdir);
-    known.set(workdir?.sha256, result);
-    return result;
-  };
-}
+import type { CheckpointRef, TaskSpec, Workdir } from '../../../../core/tasks/queue/task.js';
+import { type Bucket, filesKey, onceFor, type TaskFiles } from './files.js';
 
 const contentsIn = (archive: Buffer | undefined): ReadonlyMap<string, Buffer> =>
   new Map((archive === undefined ? [] : unzip(archive)).map(({ path, bytes }) => [path, bytes]));
 
-/**
- * Returns a function that lists the conflicts with a checkpoint, or returns null if the checkpoint was deleted.
- * @param archive the new workdir, if the task has one
- * @param links the places of local data in it
- */
-export function conflictFinder(
-  { store, transfer }: Bucket,
-  folder: string,
-  archive: Buffer | undefined,
-  links: Workdir['dataLinks'] = [],
-) {
+/** Returns a function that lists the conflicts with a checkpoint, or returns null if the checkpoint was deleted. */
+export function conflictFinder({ store, transfer }: Bucket, folder: string, task: TaskSpec, files: TaskFiles) {
   const { signal } = new AbortController();
-  const after = archive === undefined ? new Map() : zipListing(archive);
-  const editsSince = oncePerWorkdir(async (old) =>
-    editsBelow(folder, findEdits(await listWorkdir(transfer, old, signal), after)),
-  );
-  const oldContents = oncePerWorkdir(async (old) => {
-    const chunks = old && (await transfer.get({ bucket: null, key: workdirKey(old.sha256) }, null, old.bytes, signal));
-    return contentsIn(chunks && Buffer.concat(chunks));
+  const editsSince = onceFor(filesKey, async (old): Promise<readonly Edit[] | null> => {
+    const [before, after] = [await files.workdirOf(old), await files.workdirOf(task)];
+    // A checkpoint cannot be continued without its workdir.
+    if (before === null || after === null) return null;
+    // What the task has saved in the place of a new link would hide the data, or mix with it.
+    const places = (task.workdir?.dataLinks ?? [])
+      .filter(({ path }) => !old.workdir?.dataLinks?.some((link) => link.path === path))
+      .map(({ path }): Edit => ({ path, kind: 'added' }));
+    const data = findEdits(onlyLinks(await files.dataOf(old)), onlyLinks(await files.dataOf(task)));
+    const others = data.filter(({ path }) => !places.some((top) => isAtOrBelow(path, top.path)));
+    return editsBelow(folder, [...findEdits(before, after), ...places, ...others]);
   });
+  const sourcesOf = onceFor(
+    (entry: number) => entry,
+    (entry) => new Map(files.uploadOf(task.data[entry] ?? '')?.files.map(({ path, source }) => [path, source])),
+  );
+  const oldContents = onceFor(
+    (old: Workdir | undefined) => old?.sha256,
+    async (old) => {
+      const chunks =
+        old && (await transfer.get({ bucket: null, key: workdirKey(old.sha256) }, null, old.bytes, signal));
+      return contentsIn(chunks && Buffer.concat(chunks));
+    },
+  );
   let newContents: ReadonlyMap<string, Buffer> | undefined;
 
   async function read<T>(key: string, parse: (text: string) => Result<T>): Promise<T | null> {
@@ -60,11 +55,9 @@ export function conflictFinder(
     return parsed?.value ?? null;
   }
 
-  return async ({ manifest: key }: CheckpointRef, old: Workdir | undefined): Promise<string[] | null> => {
-    // What the task has saved in the place of a new link would hide the data.
-    const added = links.filter(({ path }) => !old?.dataLinks?.some((link) => link.path === path));
-    const linked = added.map(({ path }) => ({ path, kind: 'added' }) as const);
-    const edits = [...(await editsSince(old)), ...editsBelow(folder, linked)];
+  return async ({ manifest: key }: CheckpointRef, old: TaskSpec): Promise<string[] | null> => {
+    const edits = await editsSince(old);
+    if (edits === null) return null;
     if (edits.length === 0) return (await etagOf(store, key)) === null ? null : [];
     const manifest = await read(key, parseManifest);
     if (manifest === null) return null;
@@ -72,15 +65,22 @@ export function conflictFinder(
     const conflicts: string[] = [];
     for (const { path: inner, saved } of findCollisions({ ...manifest, details }, edits)) {
       const path = folder === '.' ? inner : `${folder}/${inner}`;
-      newContents ??= contentsIn(archive);
+      const data = (await files.dataOf(task)).get(path);
+      if (data !== undefined) {
+        const source = saved?.bytes === data.file.bytes ? sourcesOf(data.entry).get(data.file.path) : undefined;
+        // The saved file takes the place of the link, which is right only if it has the user's content.
+        if (!(saved && source && (await consistsOf(createReadStream(source), chunksOf(saved))))) conflicts.push(path);
+        continue;
+      }
+      newContents ??= contentsIn(files.archiveOf(task));
       const isSaved = async (content: Buffer | undefined): Promise<boolean> =>
         saved !== null && content !== undefined && consistsOf([content], chunksOf(saved));
       // The user has taken over the task's version, or the task has changed only the file's mode or time.
       const isHarmless =
         saved !== null &&
-        ((await isSaved(newContents.get(path))) || (await isSaved((await oldContents(old)).get(path))));
+        ((await isSaved(newContents.get(path))) || (await isSaved((await oldContents(old.workdir)).get(path))));
       if (!isHarmless) conflicts.push(path);
     }
-    return conflicts;
+    return [...new Set(conflicts)];
   };
 }

@@ -9,6 +9,8 @@ import { shellWord } from '../../../../core/text/split-command.js';
 import { UserError } from '../../../../core/text/user-error.js';
 import type { Submission } from '../submission.js';
 import { conflictFinder } from './conflicts.js';
+import type { Bucket, TaskFiles } from './files.js';
+import { fromBeginning } from './local-checkpoint.js';
 import type { Origin } from './origins.js';
 
 /** One task or array of a submission that has `continue`. */
@@ -19,6 +21,7 @@ export interface Request extends Pick<Submission, 'commandWith' | 'folders'> {
   /** The submitted indexes, if the task is an array. */
   readonly indexes: readonly number[] | undefined;
   readonly fromStart: boolean;
+  readonly files: TaskFiles;
 }
 
 /** The command line puts its name before the first line, so this leaves room for it within 80 columns. */
@@ -27,19 +30,22 @@ const WIDTH = 72;
 export const refusal = (problem: string, ...ways: readonly string[]): UserError =>
   new UserError([...wrap(problem, WIDTH), ...ways].join('\n'));
 
-export const freshStart = ({ commandWith }: Request): string =>
-  commandWith === undefined
-    ? 'To start from the beginning, leave out "continue".'
-    : `To start from the beginning:\n  ${commandWith({ continue: undefined, fromStart: undefined })}`;
+export function freshStart({ task, folders, commandWith }: Request): string {
+  const command = commandWith?.({ continue: undefined, fromStart: undefined });
+  return fromBeginning(
+    task,
+    folders,
+    'To start from the beginning',
+    command ? { command } : { edit: 'leave out "continue"' },
+  );
+}
 
 /** An array can give up its checkpoints, and still keep the members that are done. */
 function withoutCheckpoints(request: Request): string {
-  const { commandWith, indexes } = request;
+  const { task, folders, commandWith, indexes } = request;
   if (indexes === undefined) return freshStart(request);
-  const start = 'To run the tasks that are not done from the beginning';
-  return commandWith === undefined
-    ? `${start}, add "fromStart": true.`
-    : `${start}:\n  ${commandWith({ fromStart: true })}`;
+  const step = commandWith ? { command: commandWith({ fromStart: true }) } : { edit: 'add "fromStart": true' };
+  return fromBeginning(task, folders, 'To run the tasks that are not done from the beginning', step);
 }
 
 /** A marker only brings the next save forward, so a user may believe that more is saved than is. */
@@ -97,12 +103,8 @@ export function refuseUnsuitable(request: Request, old: readonly TaskView[]): vo
 }
 
 /** @param origins the runs whose checkpoints the new tasks would start from */
-export async function refuseUnusable(
-  bucket: Parameters<typeof conflictFinder>[0],
-  request: Request,
-  origins: readonly Origin[],
-): Promise<void> {
-  const { task, commandWith, folders } = request;
+export async function refuseUnusable(bucket: Bucket, request: Request, origins: readonly Origin[]): Promise<void> {
+  const { task, commandWith, files } = request;
   const folder = task.suspend === true ? undefined : checkpointPathOf(task);
   for (const { spec } of origins) {
     if (spec.suspend === true) {
@@ -124,14 +126,10 @@ export async function refuseUnusable(
     );
   }
   if (folder === undefined || origins.length === 0) return;
-  const findConflicts = conflictFinder(
-    bucket,
-    folder,
-    folders.find(({ sha256 }) => sha256 === task.workdir?.sha256)?.body,
-    task.workdir?.dataLinks,
-  );
-  await inParallel(origins, async ({ spec: { id, run, workdir }, checkpoint }) => {
-    const conflicts = checkpoint === null ? [] : await findConflicts(checkpoint, workdir);
+  const findConflicts = conflictFinder(bucket, folder, task, files);
+  await inParallel(origins, async ({ spec, checkpoint }) => {
+    const { id, run } = spec;
+    const conflicts = checkpoint === null ? [] : await findConflicts(checkpoint, spec);
     if (conflicts === null) throw refusal(`The last checkpoint of "${id}" was deleted.`, withoutCheckpoints(request));
     if (conflicts.length === 0) return;
     if (task.workdir === undefined) throw refusal(`"${id}" had a "workdir", but the new task has none. Add it.`);

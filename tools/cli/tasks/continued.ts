@@ -1,0 +1,49 @@
+/** What `synkti submit` prints about the tasks that continue others. */
+import { differenceLines } from '../../../core/tasks/continuation/differences.js';
+import { countText, several, wrap } from '../../../core/text/format.js';
+import type { Comparison } from '../../client/tasks/continue/plan.js';
+
+/** The tasks of a file mostly have the same differences, which are printed once. */
+const MAX_BLOCKS = 5;
+
+export function differencesText(comparisons: readonly Comparison[] = []): string {
+  const blocks = new Map<string, string[]>();
+  for (const { name, differences } of comparisons) {
+    // The notes on an array name its members already.
+    const lines = differenceLines(differences.filter(({ kind }) => kind !== 'member'));
+    const block = lines
+      .flatMap((line) => wrap(line, 76).map((part, at) => `${at === 0 ? '  ' : '    '}${part}\n`))
+      .join('');
+    blocks.get(block)?.push(name) ?? blocks.set(block, [name]);
+  }
+  const texts = [...blocks].map(([block, [name, ...others]]) => {
+    const old = others.length === 0 ? name : `${name} and ${others.length} more`;
+    return block === '' ? `Options and file contents are those of ${old}.\n` : `Differences from ${old}:\n${block}`;
+  });
+  const more = texts.length - MAX_BLOCKS;
+  return (
+    texts.slice(0, MAX_BLOCKS).join('') +
+    (more > 0 ? `... and ${countText(more, 'more list')}, which --json has.\n` : '')
+  );
+}
+
+/** Returns the key `continued` of the JSON output, or nothing if no task continues another. */
+export function continuedJson(comparisons: readonly Comparison[] = []): object {
+  const continued = comparisons.map(({ id, name, differences, outdated, newer }) => ({
+    id,
+    continues: name,
+    differences,
+    outdated: outdated?.ids ?? [],
+    newer: newer.map((one) => one.id),
+  }));
+  return continued.length === 0 ? {} : { continued };
+}
+
+export function outdatedText(comparisons: readonly Comparison[] = []): string {
+  const notes = comparisons.map(({ id, name, outdated }) => {
+    if (outdated === undefined) return '';
+    const text = `Note: ${name} ran before the last run of ${outdated.cause}, so these carried tasks are outdated: ${several(outdated.ids)}. To run them again once they are copied:`;
+    return `${wrap(text, 80).join('\n')}\n  synkti tasks retry --from-start ${id}\n`;
+  });
+  return notes.join('');
+}

@@ -1,0 +1,86 @@
+/** Compares all that a submission has with the tasks that it continues: options, files, data, and predecessors. */
+import { byName } from '../../../../aws/tasks/ids.js';
+import { endedMs, type TaskView } from '../../../../aws/tasks/view.js';
+import { changeOf, type Difference } from '../../../../core/tasks/continuation/differences.js';
+import { findEdits, type Listing } from '../../../../core/tasks/continuation/edits.js';
+import { compareOptions } from '../../../../core/tasks/continuation/options.js';
+import { hasIndex } from '../../../../core/tasks/gates/ranges.js';
+import { splitMemberId } from '../../../../core/tasks/queue/member-id.js';
+import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
+import type { TaskQueue } from '../named-tasks.js';
+import { readStartTimes } from '../outdated.js';
+import { isUnfinished } from './advice.js';
+import { filesKey } from './files.js';
+import type { Origin } from './origins.js';
+import type { Request } from './refusals.js';
+
+type Queue = Pick<TaskQueue, 'store' | 'reader'>;
+
+export const distinct = <T>(items: readonly T[], keyOf: (item: T) => unknown): T[] => [
+  ...new Map(items.map((item) => [keyOf(item), item])).values(),
+];
+
+/** The members of one part of an array have the same spec, apart from their values. */
+export const partOf = ({ array, id }: TaskSpec): string => array ?? id;
+
+/**
+ * The members of an array can differ from each other, so this returns what differs from any of them.
+ * @param named the specs of the tasks that the user has named
+ * @param kept the runs whose checkpoints or results the new tasks get
+ */
+export async function findDifferences(
+  queue: Queue,
+  { task, indexes, files }: Request,
+  named: readonly TaskSpec[],
+  kept: readonly Origin[],
+): Promise<Difference[]> {
+  const specs = distinct([...named, ...kept.map(({ spec }) => spec)], partOf);
+  const found = specs.map((old) => compareOptions(old, task, indexes !== undefined));
+  for (const old of distinct(specs, filesKey)) {
+    found.push(compareFiles('file', await files.workdirOf(old), await files.workdirOf(task)));
+    found.push(compareFiles('data', await files.dataOf(old), await files.dataOf(task)));
+  }
+  found.push(await comparePredecessors(queue, task, kept));
+  return distinct(found.flat(), (one) => JSON.stringify(one));
+}
+
+const compareFiles = (kind: 'file' | 'data', before: Listing | null, after: Listing | null): Difference[] =>
+  before === null || after === null
+    ? [{ kind, name: '.', change: 'unknown' }]
+    : findEdits(before, after).map(({ path, kind: change }) => ({ kind, name: path, change }));
+
+/** A task reads the last run that was done at its start. So the old work that began first has had the oldest input. */
+async function comparePredecessors(
+  queue: Queue,
+  { after = [] }: TaskSpec,
+  kept: readonly Origin[],
+): Promise<Difference[]> {
+  if (after.length === 0 || kept.length === 0) return [];
+  const starts = await readStartTimes(
+    queue,
+    kept.map(({ view }) => view),
+  );
+  // A checkpoint has the work of all executions of its run.
+  const startOf = ({ view, checkpoint }: Origin): number =>
+    (checkpoint === null ? starts.get(view.key) : view.lease?.attempts[0]?.startedMs) ?? view.submittedMs;
+  const byStart = kept.toSorted((a, b) => startOf(a) - startOf(b));
+  const { tasks } = await queue.reader.read(after);
+  const find = byName(tasks);
+  const runsOf = new Map<string, TaskView[]>();
+  for (const view of tasks) if (!isUnfinished(view)) runsOf.set(view.id, [...(runsOf.get(view.id) ?? []), view]);
+  return after.flatMap((name) => {
+    const first = byStart.find(({ spec }) => spec.after?.includes(name));
+    // The comparison of the options names a new predecessor.
+    if (first === undefined) return [];
+    const read = first.spec.inputArrays?.find(({ id }) => id === name)?.indexes;
+    return find(name).flatMap(({ id }): Difference[] => {
+      const runs = runsOf.get(id) ?? [];
+      const isRead = read === undefined || hasIndex(read, splitMemberId(id)?.index ?? 0);
+      const old = runs.findLast((run) => isRead && (endedMs(run) ?? Number.POSITIVE_INFINITY) <= startOf(first));
+      const [before = null, after = null] = [old, runs.at(-1)].map((view) => view && `run ${view.run}`);
+      return before === after
+        ? []
+        : [{ kind: 'predecessor', name: id, change: changeOf(before, after), before, after }];
+    });
+  });
+}

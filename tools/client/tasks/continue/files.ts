@@ -1,0 +1,103 @@
+import { etagOf, type QueueStore } from '../../../../aws/tasks/store.js';
+import { listWorkdir } from '../../../../aws/tasks/workdir-listing.js';
+import type { Transfer } from '../../../../aws/transfer.js';
+import { zipListing } from '../../../../aws/zip.js';
+import { type PlacedData, placeData, withContinuedTimes } from '../../../../core/tasks/continuation/data.js';
+import type { Listing } from '../../../../core/tasks/continuation/edits.js';
+import { localDataOf, localDataUrl } from '../../../../core/tasks/queue/data-urls.js';
+import { workdirKey } from '../../../../core/tasks/queue/keys.js';
+import { type LocalListing, listingKey, parseListing } from '../../../../core/tasks/queue/local-data.js';
+import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
+import { digestOf, type HashedData } from '../local-data.js';
+import type { PackedFolder } from '../workdir.js';
+
+export interface Bucket {
+  readonly store: QueueStore;
+  readonly transfer: Pick<Transfer, 'get'>;
+}
+
+export function onceFor<A, T>(keyOf: (argument: A) => unknown, read: (argument: A) => T): typeof read {
+  const known = new Map<unknown, T>();
+  return (argument) => {
+    const key = keyOf(argument);
+    if (!known.has(key)) known.set(key, read(argument));
+    return known.get(key) as T;
+  };
+}
+
+/** Two tasks with the same key have the same files. */
+export const filesKey = ({ workdir, data }: TaskSpec): string =>
+  JSON.stringify([workdir?.sha256, workdir?.dataLinks, data]);
+
+export class TaskFiles {
+  readonly #bucket: Bucket;
+  readonly #folders: readonly PackedFolder[];
+  readonly #uploads: HashedData[];
+
+  constructor(bucket: Bucket, folders: readonly PackedFolder[], data: readonly HashedData[]) {
+    this.#bucket = bucket;
+    this.#folders = folders;
+    this.#uploads = [...data];
+  }
+
+  /** Returns the workdir of a task of this submission. */
+  archiveOf({ workdir }: TaskSpec): Buffer | undefined {
+    return this.#folders.find(({ sha256 }) => sha256 === workdir?.sha256)?.body;
+  }
+
+  /** Returns null if the bucket has lost the archive. */
+  readonly workdirOf = onceFor(
+    ({ workdir }: TaskSpec) => workdir?.sha256,
+    async (spec): Promise<Listing | null> => {
+      const { store, transfer } = this.#bucket;
+      const archive = this.archiveOf(spec);
+      if (archive !== undefined) return zipListing(archive);
+      if (spec.workdir !== undefined && (await etagOf(store, workdirKey(spec.workdir.sha256))) === null) return null;
+      return listWorkdir(transfer, spec.workdir, new AbortController().signal);
+    },
+  );
+
+  /** If the bucket has lost a listing, its files are missing here, so all files in their place count as new. */
+  readonly dataOf = onceFor(
+    filesKey,
+    async (spec): Promise<PlacedData> => placeData(spec, await Promise.all(spec.data.map(this.#listingOf))),
+  );
+
+  readonly #listingOf = onceFor(
+    (url: string) => url,
+    async (url): Promise<LocalListing | null> => {
+      const digest = localDataOf(url)?.listing;
+      if (digest === undefined) return null;
+      const text = this.uploadOf(url)?.listing.toString() ?? (await this.#bucket.store.get(listingKey(digest)))?.body;
+      const listing = parseListing(text ?? '');
+      return listing.ok ? listing.value : null;
+    },
+  );
+
+  uploadOf(url: string): HashedData | undefined {
+    const digest = localDataOf(url)?.listing;
+    return this.#uploads.find(({ sha256 }) => sha256 === digest);
+  }
+
+  /**
+   * Gives a task listings of its own, in which only edited files are newer than the sources' results. Nodes cache data by
+   * its listing, so other tasks with the same folder see no change, and nodes of each release apply the times.
+   */
+  async withDataTimes(task: TaskSpec, sources: readonly TaskSpec[], editedMs: number): Promise<TaskSpec> {
+    if (sources.length === 0) return task;
+    const old = await Promise.all(new Set(sources.map(this.dataOf)));
+    const timed = withContinuedTimes(await this.dataOf(task), old, editedMs);
+    const listings = await Promise.all(task.data.map(this.#listingOf));
+    const data = task.data.map((url, index) => {
+      const [local, upload] = [localDataOf(url), this.uploadOf(url)];
+      if (local === null || upload === undefined) return url;
+      const files = timed.flatMap(({ entry, file }) => (entry === index ? file : []));
+      const listing = Buffer.from(JSON.stringify({ ...listings[index], files }));
+      const sha256 = digestOf(listing);
+      const timedUrl = localDataUrl({ ...local, listing: sha256 });
+      if (this.uploadOf(timedUrl) === undefined) this.#uploads.push({ ...upload, listing, sha256 });
+      return timedUrl;
+    });
+    return { ...task, data };
+  }
+}

@@ -1,0 +1,83 @@
+/**
+ * A run on the user's machine leaves files in the checkpoint folder. They are sent like all others, because users also
+ * put a first state there on purpose. But a task then resumes from them, even if it is said to start from the beginning.
+ */
+import { join } from 'node:path';
+import { sourceOf } from '../../../../core/tasks/queue/continuation.js';
+import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
+import { checkpointPathOf } from '../../../../core/tasks/queue/task-folders.js';
+import { several, wrap } from '../../../../core/text/format.js';
+import { printable } from '../../../../core/text/printable.js';
+import { shellWord } from '../../../../core/text/split-command.js';
+import type { PackedFolder } from '../workdir.js';
+import { type Bucket, TaskFiles } from './files.js';
+
+/** These files only keep a folder in Git. */
+const PLACEHOLDER = /\/\.(keep|gitkeep|gitignore|synktiignore)$/;
+
+const folderOf = (task: TaskSpec): string | undefined => (task.suspend === true ? undefined : checkpointPathOf(task));
+
+/** With the checkpoint `.`, nothing tells a state from the program's own files, so this finds none. */
+const checkpointFiles = (task: TaskSpec, paths: Iterable<string>): string[] =>
+  [...paths].filter(
+    (path) => folderOf(task) !== undefined && path.startsWith(`${folderOf(task)}/`) && !PLACEHOLDER.test(path),
+  );
+
+const packedOf = ({ workdir }: TaskSpec, folders: readonly PackedFolder[]): PackedFolder | undefined =>
+  folders.find(({ sha256 }) => sha256 === workdir?.sha256);
+
+const ignoreRule = (task: TaskSpec): string => `/${folderOf(task)?.replace(/[*?[\]]/g, '\\$&')}/`;
+
+const onePerFolder = (tasks: readonly TaskSpec[]): TaskSpec[] => [
+  ...new Map(tasks.map((task) => [`${task.workdir?.sha256} ${folderOf(task)}`, task])).values(),
+];
+
+export const localCheckpointNotes = (tasks: readonly TaskSpec[], folders: readonly PackedFolder[]): string[] =>
+  onePerFolder(tasks).flatMap((task) => {
+    const { folder = '.', paths = [] } = packedOf(task, folders) ?? {};
+    const files = checkpointFiles(task, paths);
+    if (files.length === 0) return [];
+    const who = task.continues === undefined ? 'Each task' : 'Each task without a saved checkpoint';
+    return printable(
+      `your checkpoint folder has files, which are sent: ${several(files)}. ${who} will resume from them. To start from the beginning, add ${ignoreRule(task)} to ${join(folder, '.synktiignore')}, and submit again.`,
+    );
+  });
+
+/**
+ * Returns advice to start from the beginning, with the steps that make it true.
+ * @param goal such as `To start from the beginning`
+ * @param step a command, or what to change in a task file
+ */
+export function fromBeginning(
+  task: TaskSpec,
+  folders: readonly PackedFolder[],
+  goal: string,
+  step: { readonly command: string } | { readonly edit: string },
+): string {
+  const packed = packedOf(task, folders);
+  const files = checkpointFiles(task, packed?.paths ?? []);
+  const paragraph = (text: string): string => wrap(printable(text), 80).join('\n');
+  if (packed === undefined || files.length === 0) {
+    const advice = 'command' in step ? `${goal}:\n  ${step.command}` : `${goal}, ${step.edit}.`;
+    const isWhole = packed !== undefined && folderOf(task) === '.';
+    return isWhole ? `${advice}\nFirst delete what a local run has written, or the task resumes from that.` : advice;
+  }
+  // The file may lack its last line end.
+  const ignore = `  printf '\\n%s\\n' ${shellWord(ignoreRule(task))} >> ${shellWord(join(packed.folder, '.synktiignore'))}`;
+  const first = paragraph(`${goal}, without your local checkpoint (${several(files, 3)}):`);
+  return `${first}\n${ignore}\n${'command' in step ? `  ${step.command}` : `Then ${step.edit}.`}`;
+}
+
+/** A retry has the files of its submission. Returns an empty text if each run without a checkpoint really starts empty. */
+export async function retriedCheckpointNote(bucket: Bucket, runs: readonly TaskSpec[]): Promise<string> {
+  const stored = new TaskFiles(bucket, [], []);
+  for (const run of onePerFolder(
+    runs.filter((one) => one.resume === null && sourceOf(one) === null && folderOf(one)),
+  )) {
+    const files = checkpointFiles(run, (await stored.workdirOf(run))?.keys() ?? []);
+    if (files.length === 0) continue;
+    const text = `Note: ${run.id} was submitted with files in its checkpoint folder, and will resume from them: ${several(files)}. To start without them, add ${ignoreRule(run)} to .synktiignore, and submit it with another ID.`;
+    return `${wrap(printable(text), 80).join('\n')}\n`;
+  }
+  return '';
+}

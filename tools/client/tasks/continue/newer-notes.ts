@@ -1,0 +1,152 @@
+/** Tells a user who names a task that another one has continued it, and what to do instead. */
+import { specOf } from '../../../../aws/tasks/end.js';
+import { byName } from '../../../../aws/tasks/ids.js';
+import { runStoreScript } from '../../../../aws/tasks/run-script.js';
+import { isFinal, stateText, type TaskView } from '../../../../aws/tasks/view.js';
+import { listGates, readGates } from '../../../../core/tasks/gates/advance.js';
+import { withoutIndex } from '../../../../core/tasks/queue/member-id.js';
+import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
+import { several, wrap } from '../../../../core/text/format.js';
+import type { TaskQueue } from '../named-tasks.js';
+import type { Submission } from '../submission.js';
+import { findVersions, isUnfinished } from './advice.js';
+import { findNewerWork, isDone, type NewerWork, newestOf } from './newer-work.js';
+
+type Queue = Pick<TaskQueue, 'store' | 'reader'>;
+
+const paragraph = (text: string): string => `${wrap(text, 80).join('\n')}\n`;
+const hasEnded = ({ views }: NewerWork): boolean => views.every(({ state }) => isFinal(state));
+
+/** A file can continue thousands of tasks. */
+const MAX_NOTES = 5;
+
+/** Returns null if nothing has continued the task or array. */
+export function newerText(name: string, all: readonly NewerWork[] = []): string | null {
+  const newest = newestOf(all);
+  const parts = all.flatMap(({ id, continues, isPartial }) => (isPartial ? `${id} has continued ${continues}` : []));
+  const sentences = parts.length === 0 ? [] : [`${several(parts, 3)}.`];
+  if (newest !== undefined) {
+    const state = hasEnded(newest) ? stateText(newest.views.find(isUnfinished)?.state ?? 'done') : 'has not ended';
+    const through = newest.continues === name ? '' : ` through ${newest.continues}`;
+    sentences.unshift(`${newest.id} has already continued ${name}${through}, and ${state}.`);
+  }
+  return sentences.length === 0 ? null : sentences.join(' ');
+}
+
+/** What `tasks show` and the page say about the next step. */
+export interface NextStep {
+  readonly continuedBy: readonly string[];
+  readonly facts: readonly [label: string, text: string][];
+}
+
+/** @param views the runs that the name stands for */
+export async function readNextStep(
+  queue: Queue,
+  name: string,
+  views: readonly TaskView[],
+  spec: TaskSpec | null,
+): Promise<NextStep> {
+  // Only work that has ended can be continued, and a single task must not have succeeded at once.
+  const mayBeContinued = views.some(
+    (view) => view.run > 1 || isUnfinished(view) || (view.array !== null && isFinal(view.state)),
+  );
+  const all = (await findNewerWork(queue, mayBeContinued ? [name] : [])).get(name) ?? [];
+  const [text, newest] = [newerText(name, all), newestOf(all)];
+  const facts: [string, string][] = [];
+  if (text !== null) facts.push(['Newer', `${text} To see it: synkti tasks show ${(newest ?? all[0])?.id}`]);
+  const last = newest?.views ?? views;
+  const failed = last.every(({ state }) => isFinal(state)) ? last.find(isUnfinished) : undefined;
+  // An image of `suspend` holds the old program, so only the finished members of an array can be kept.
+  if (failed !== undefined && (spec?.suspend !== true || failed.array !== null)) {
+    const flags = `--continue ${failed.array ?? failed.id}${spec?.suspend === true ? ' --from-start' : ''}`;
+    facts.push(['Next', `To run a fix and keep any saved work, repeat your submission with a new ID and ${flags}`]);
+  }
+  return { continuedBy: all.map(({ id }) => id), facts };
+}
+
+/** Returns the notes for submitted tasks that have passed over newer work. Users may mean that, so it is no error. */
+export async function passedOverNotes(
+  queue: Queue,
+  continued: readonly { readonly id: string; readonly name: string; readonly newer: readonly NewerWork[] }[],
+  { commandWith, givenIds, arrays }: Pick<Submission, 'commandWith' | 'givenIds' | 'arrays'>,
+): Promise<string> {
+  const affected = continued.filter(({ newer }) => newer.length > 0);
+  let notes = '';
+  for (const { id, name, newer } of affected.slice(0, MAX_NOTES)) {
+    const newest = newestOf(newer);
+    const start = `Note: ${newerText(name, newer)} ${id} does not get that newer work.`;
+    if (newest === undefined || (isDone(newest) && (arrays.get(id)?.length ?? 1) <= newest.views.length)) {
+      notes += `${paragraph(`${start} To see it:`)}  synkti tasks show ${(newest ?? newer[0])?.id}\n`;
+      continue;
+    }
+    const free = givenIds ? (await findVersions(queue, id)).free : undefined;
+    const command =
+      commandWith?.({ id: free, continue: newest.id }) ?? `Submit it with a new "id", and "continue": "${newest.id}".`;
+    const wait = hasEnded(newest) ? '' : `  synkti tasks follow ${newest.id}\n`;
+    notes += `${paragraph(`${start} To continue from it instead:`)}  synkti tasks cancel ${id}\n${wait}  ${command}\n`;
+  }
+  const others = affected.slice(MAX_NOTES).map(({ id }) => id);
+  return others.length === 0 ? notes : notes + paragraph(`The same goes for ${several(others)}.`);
+}
+
+/** Returns the notes on the tasks that wait for what these tasks continue, directly or through others. */
+export async function successorNotes({ store, reader }: Queue, tasks: readonly TaskSpec[]): Promise<string> {
+  const newIds = new Map(tasks.flatMap(({ id, continues }) => (continues ? [[continues.id, id] as const] : [])));
+  const gates = newIds.size === 0 ? [] : ((await runStoreScript(store, listGates())) ?? []);
+  if (gates.length === 0) return '';
+  for (let names = [...newIds.keys()]; names.length > 0; ) {
+    const find = byName((await reader.read(names)).tasks);
+    const known = newIds.size;
+    for (const name of names) {
+      const [view] = find(name);
+      const earlier = view && (await specOf(store, view))?.continues?.id;
+      if (earlier !== undefined && !newIds.has(earlier)) newIds.set(earlier, newIds.get(name) ?? '');
+    }
+    names = [...newIds.keys()].slice(known);
+  }
+  const isOld = (name: string): boolean => newIds.has(name) || newIds.has(withoutIndex(name));
+  const keys = gates.flatMap(({ key, awaited }) => ((awaited?.some(isOld) ?? true) ? key : []));
+  const waiting = new Map<string, Set<string>>();
+  for (const { gate } of (await runStoreScript(store, readGates(keys))) ?? []) {
+    for (const { task, awaited } of gate.batches.filter(({ blocked }) => blocked.length > 0)) {
+      for (const { id } of awaited) if (isOld(id)) waiting.set(id, (waiting.get(id) ?? new Set<string>()).add(task.id));
+    }
+  }
+  const shown = [...waiting].slice(0, MAX_NOTES);
+  // A member of a sweep can have another index in the new one.
+  const members = await findNewerWork(
+    { store, reader },
+    shown.flatMap(([name]) => (newIds.has(name) ? [] : name)),
+  );
+  const notes = shown.map(([name, [...ids]]) => {
+    const id = newIds.get(name) ?? newestOf(members.get(name))?.id;
+    const [waits, it] = ids.length === 1 ? ['waits', 'it'] : ['wait', 'them'];
+    const text = `Note: ${id} has continued ${name}, but ${several(ids, 3)} still ${waits} for ${name}. Cancel ${it}, and submit ${it} under a new ID, with --data task:${id} or --after ${id}:`;
+    return id === undefined ? '' : `${paragraph(text)}  synkti tasks cancel ${ids.join(' ')}\n`;
+  });
+  return notes.join('') + (waiting.size > MAX_NOTES ? 'More tasks wait for old IDs. To list them: synkti tasks\n' : '');
+}
+
+/**
+ * A retry that is done deletes the checkpoint from which it has resumed. This returns runs that keep it if a continuation
+ * has yet to copy it, and the notes that name the continuations.
+ */
+export async function spareSources(
+  queue: Queue,
+  picked: readonly TaskView[],
+  runs: readonly TaskSpec[],
+): Promise<{ readonly runs: readonly TaskSpec[]; readonly notes: string }> {
+  const names = new Map(picked.map(({ id, array }) => [id, array ?? id]));
+  const newer = [...(await findNewerWork(queue, [...new Set(names.values())]))].filter(([, all]) => all.length > 0);
+  const lacksCopy = ({ views }: NewerWork): boolean =>
+    views.some(({ state, lease }) => state !== 'done' && lease?.checkpoint == null);
+  const needed = new Set(newer.flatMap(([name, all]) => (all.some(lacksCopy) ? name : [])));
+  const noteOn = ([name, all]: (typeof newer)[number]): string =>
+    paragraph(`Note: ${newerText(name, all)} A retry of ${name} gets neither its files nor its work.`);
+  return {
+    runs: runs.map(({ keepsResume: _, ...run }) =>
+      run.resume !== null && needed.has(names.get(run.id) ?? '') ? { ...run, keepsResume: true } : run,
+    ),
+    notes: newer.slice(0, MAX_NOTES).map(noteOn).join(''),
+  };
+}

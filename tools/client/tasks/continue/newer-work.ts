@@ -1,0 +1,144 @@
+/**
+ * Finds the tasks that have continued a task. Only the new task's spec records that, so its submission also leaves a hint
+ * under the old ID (`hintKey`). A hint proves nothing, because its submission may have failed, and the spec decides.
+ */
+import { inParallel } from '../../../../aws/parallel.js';
+import { byName } from '../../../../aws/tasks/ids.js';
+import type { QueueStore } from '../../../../aws/tasks/store.js';
+import type { TaskView } from '../../../../aws/tasks/view.js';
+import type { Transfer } from '../../../../aws/transfer.js';
+import { matchMembers } from '../../../../core/tasks/continuation/members.js';
+import type { Blockage } from '../../../../core/tasks/gates/blockage.js';
+import { WORKDIRS } from '../../../../core/tasks/queue/keys.js';
+import { splitMemberId, withoutIndex } from '../../../../core/tasks/queue/member-id.js';
+import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
+import type { TaskQueue } from '../named-tasks.js';
+import { specReader } from '../same-work.js';
+import { laterVersions } from './advice.js';
+
+type Queue = Pick<TaskQueue, 'store' | 'reader'>;
+
+/** Submitters of each release may write here, and the objects expire. The reconciler's listing ends before this name. */
+const HINTS = `${WORKDIRS}sources/`;
+
+/** An array and its members share a prefix, also if the array's own ID ends with a number. */
+const hintPrefix = (name: string): string => `${HINTS}${name.replace(/(-\d+)+$/, '')}/`;
+const hintKey = (name: string, id: string): string => `${hintPrefix(name)}${name}/${id}`;
+
+/** For more names, one listing of all hints takes fewer requests. */
+const MAX_LISTINGS = 8;
+/** The command line of 0.6.0 leaves no hints, but it advises IDs such as `fit-v2`. */
+const GUESSED_VERSIONS = 2;
+
+export async function writeHints(
+  transfer: Pick<Transfer, 'put'>,
+  tasks: readonly TaskSpec[],
+  signal: AbortSignal,
+): Promise<void> {
+  const keys = tasks.flatMap(({ id, continues }) => (continues === undefined ? [] : hintKey(continues.id, id)));
+  await inParallel(keys, (key) => transfer.put(key, Buffer.from('{}'), { signal }));
+}
+
+/** A task or an array that has continued another one, directly or through others. */
+export interface NewerWork {
+  readonly id: string;
+  /** The task or array that it has continued directly. */
+  readonly continues: string;
+  /** The latest run of each of its tasks. */
+  readonly views: readonly TaskView[];
+  /** It is true if it has continued only one member of the array in question. */
+  readonly isPartial: boolean;
+}
+
+export const isDone = ({ views }: NewerWork): boolean => views.every(({ state }) => state === 'done');
+
+/** Returns the end of the chain. Of several ends, one that is done comes first, and then the latest. */
+export function newestOf(all: readonly NewerWork[] = []): NewerWork | undefined {
+  const whole = all.filter(({ isPartial }) => !isPartial);
+  const ends = whole.filter(({ id }) => !whole.some(({ continues }) => continues === id));
+  ends.sort((a, b) => (a.views[0]?.submittedMs ?? 0) - (b.views[0]?.submittedMs ?? 0));
+  return ends.findLast(isDone) ?? ends.at(-1);
+}
+
+export async function findNewerWork(
+  queue: Queue,
+  names: readonly string[],
+): Promise<ReadonlyMap<string, readonly NewerWork[]>> {
+  const direct = new Map<string, readonly NewerWork[]>();
+  for (let level = names; level.length > 0; ) {
+    const found = await findDirect(queue, [...new Set(level)]);
+    for (const [name, newer] of found) direct.set(name, newer);
+    level = found.flatMap(([, newer]) => newer.map(({ id }) => id)).filter((id) => !direct.has(id));
+  }
+  const allAfter = (name: string): NewerWork[] => {
+    const all = new Map(direct.get(name)?.map((one) => [one.id, one]));
+    // The iteration also visits the entries that it adds.
+    for (const { id, isPartial } of all.values()) {
+      for (const next of direct.get(id) ?? []) all.set(next.id, { ...next, isPartial: isPartial || next.isPartial });
+    }
+    return [...all.values()];
+  };
+  return new Map(names.map((name) => [name, allAfter(name)]));
+}
+
+/** Returns the IDs that may have continued each name, one of its members, or its array. */
+async function findCandidates(store: QueueStore, names: readonly string[]): Promise<ReadonlyMap<string, string[]>> {
+  const prefixes = [...new Set(names.map(hintPrefix))];
+  const listings = await inParallel(prefixes.length > MAX_LISTINGS ? [HINTS] : prefixes, (one) => store.list(one));
+  const [ofName, ofMembers] = [new Map<string, string[]>(), new Map<string, string[]>()];
+  for (const { key } of listings.flatMap(({ entries }) => entries)) {
+    const [, old = '', id = ''] = key.slice(HINTS.length).split('/');
+    ofName.get(old)?.push(id) ?? ofName.set(old, [id]);
+    ofMembers.get(withoutIndex(old))?.push(id) ?? ofMembers.set(withoutIndex(old), [id]);
+  }
+  const idsOf = (name: string): string[] => [...(ofName.get(name) ?? []), ...laterVersions(name, 0, GUESSED_VERSIONS)];
+  return new Map(
+    names.map((name) => [
+      name,
+      [...new Set([...idsOf(name), ...idsOf(withoutIndex(name)), ...(ofMembers.get(name) ?? [])])],
+    ]),
+  );
+}
+
+async function findDirect({ store, reader }: Queue, names: readonly string[]): Promise<[string, NewerWork[]][]> {
+  const candidates = await findCandidates(store, names);
+  const ids = [...new Set([...candidates.values()].flat())];
+  const { tasks } = await reader.read([...names, ...ids]);
+  const find = byName(tasks);
+  const firstRuns = new Map(tasks.toReversed().map((view) => [view.id, view]));
+  const readSpec = specReader(store);
+  // A retry from the start forgets its source, so only the first run tells.
+  const sources = new Map(
+    await inParallel(ids, async (id) => {
+      const first = firstRuns.get(find(id)[0]?.id ?? '');
+      return [id, first && (await readSpec(first))?.continues?.id] as const;
+    }),
+  );
+  const asMember = (view: TaskView) => ({ index: splitMemberId(view.id)?.index ?? 0, values: view.values, view });
+  const relate = (name: string, id: string): NewerWork[] => {
+    const [continues, views, own] = [sources.get(id), find(id), firstRuns.get(name)];
+    if (continues === undefined) return [];
+    if (continues === name || firstRuns.get(continues)?.array === name) {
+      return [{ id, continues, views, isPartial: continues !== name }];
+    }
+    if (own?.array !== continues) return [];
+    const [match] = matchMembers(views.map(asMember), [asMember(own)]).values();
+    return match === undefined ? [] : [{ id: match.view.id, continues: name, views: [match.view], isPartial: false }];
+  };
+  return [...candidates].map(([name, own]) => [name, own.flatMap((id) => relate(name, id))]);
+}
+
+/** Adds `continuedBy` to the obstacles of tasks that wait in vain. That is only advice, so a failed read leaves it out. */
+export async function withContinuedObstacles<T extends { readonly blocked?: Blockage }>(
+  queue: Queue,
+  tasks: readonly T[],
+): Promise<T[]> {
+  const nameOf = ({ blocked }: T): string | undefined => blocked?.obstacle?.array ?? blocked?.obstacle?.id;
+  const newer = await findNewerWork(queue, [...new Set(tasks.flatMap((task) => nameOf(task) ?? []))]).catch(() => null);
+  return tasks.map((task) => {
+    const { blocked } = task;
+    const continuedBy = newestOf(newer?.get(nameOf(task) ?? ''))?.id;
+    if (blocked?.obstacle == null || continuedBy === undefined) return task;
+    return { ...task, blocked: { ...blocked, obstacle: { ...blocked.obstacle, continuedBy } } };
+  });
+}

@@ -1,0 +1,174 @@
+/** Decides for each member of a continued array whether it is carried over, continues, or starts from the beginning. */
+
+import type { TaskView } from '../../../../aws/tasks/view.js';
+import { changesBetween } from '../../../../core/tasks/continuation/changes.js';
+import type { Difference } from '../../../../core/tasks/continuation/differences.js';
+import { matchMembers } from '../../../../core/tasks/continuation/members.js';
+import { MAX_TASKS_PER_PART } from '../../../../core/tasks/queue/arrays.js';
+import { carriedSpec, groupSources } from '../../../../core/tasks/queue/continuation.js';
+import { MAX_LACKS, MAX_SOURCE_GROUPS } from '../../../../core/tasks/queue/continuation-format.js';
+import { taskValues, valuesText } from '../../../../core/tasks/queue/each.js';
+import { isEmptyOutput } from '../../../../core/tasks/queue/leases.js';
+import { memberId, splitMemberId } from '../../../../core/tasks/queue/member-id.js';
+import { MAX_SPEC_TEXT } from '../../../../core/tasks/queue/parse.js';
+import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
+import { countText, several } from '../../../../core/text/format.js';
+import { printable } from '../../../../core/text/printable.js';
+import { wallMs } from '../../../../core/time.js';
+import { findOutdated, readPipeline } from '../outdated.js';
+import { distinct, partOf } from './compare.js';
+import { asSource, findOrigins, type Origin } from './origins.js';
+import type { CarriedPart, Place, Plan } from './plan.js';
+import { freshStart, type Request, refusal, refuseUnusable } from './refusals.js';
+
+/** A member of the new array, and the member of the old one that had its work. */
+interface Match {
+  readonly index: number;
+  readonly old: TaskView;
+  readonly origin: Origin;
+}
+
+const indexOf = ({ id }: TaskView): number => splitMemberId(id)?.index ?? 0;
+
+export async function planArray(
+  place: Place,
+  request: Request,
+  old: readonly TaskView[],
+  missing: readonly number[] = [],
+): Promise<Plan> {
+  const { task, name, fromStart, indexes = [] } = request;
+  const members = indexes.map((index) => ({ index, values: taskValues(task, memberId(task.id, index)) }));
+  const matched = matchMembers(
+    old.map((view) => ({ index: indexOf(view), values: view.values, view })),
+    members,
+  );
+  const wanted = missing.flatMap((index) => {
+    const view = matched.get(index)?.view;
+    return view === undefined ? [] : [{ index, old: view }];
+  });
+  const origins = await findOrigins(
+    place,
+    wanted.map((one) => one.old),
+  );
+  const matches = wanted.map((one, at): Match => ({ ...one, origin: origins[at] as Origin }));
+
+  const done = matches.filter(({ origin }) => origin.view.state === 'done');
+  // With another output folder, a carried member would lack the files that its successors expect.
+  const carried = done.filter(({ origin }) => task.output === undefined || task.output === origin.spec.output);
+  const continued = fromStart ? [] : matches.filter(({ origin }) => origin.checkpoint !== null);
+  // Such a submission would succeed without running anything, and its old results would pass for those of the new
+  // files.
+  if (carried.length === indexes.length && old.every(({ state }) => state === 'done')) {
+    throw refusal(`All these tasks of "${name}" are done, so none would run the new files.`, freshStart(request));
+  }
+  await refuseUnusable(
+    place,
+    request,
+    continued.map(({ origin }) => origin),
+  );
+  const sourcesOf = (some: readonly Match[]) =>
+    groupSources(some.map(({ index, origin }) => [index, asSource(origin)]));
+  const template = { ...task, continues: { id: name, sources: sourcesOf(continued) } };
+  const lacks = lacksOf(carried, task);
+  // The time is part of the keys of an array's objects, which must differ from those of the members that run.
+  const earlier = { ...task, submittedMs: wallMs(task.submittedMs - 1) };
+  const parts: CarriedPart[] = [];
+  for (let start = 0; start < carried.length; start += MAX_TASKS_PER_PART) {
+    const part = carried.slice(start, start + MAX_TASKS_PER_PART);
+    const spec = carriedSpec(earlier, { id: name, sources: sourcesOf(part) }, lacks);
+    parts.push({ task: spec, indexes: part.map(({ index }) => index) });
+  }
+  const isTooLong = (spec: TaskSpec): boolean => JSON.stringify(spec).length > MAX_SPEC_TEXT - KEYS_TEXT;
+  if (
+    template.continues.sources.length > MAX_SOURCE_GROUPS ||
+    [template, ...parts.map((part) => part.task)].some(isTooLong)
+  ) {
+    throw refusal(
+      `Too many scattered tasks of "${name}" would continue for one submission. Submit the array in several ranges with the same ID, such as "0-9999".`,
+    );
+  }
+
+  const idsOf = (some: readonly { readonly index: number }[]): string[] =>
+    some.map(({ index }) => memberId(task.id, index));
+  const kept = new Set([...carried, ...continued]);
+  const added = idsOf(missing.flatMap((index) => (matched.has(index) ? [] : { index })));
+  const removed = leftOut(old, matched);
+  const groups: readonly (readonly [what: string, ids: readonly string[]])[] = [
+    ['Done, and carried over with the results of the old files', idsOf(carried)],
+    ['Continuing from their last checkpoints', idsOf(continued)],
+    [
+      `Starting from the beginning${fromStart ? '' : ', without a checkpoint'}`,
+      idsOf(matches.filter((one) => !kept.has(one) && one.origin.view.state !== 'done')),
+    ],
+    ['Done, but running again, because the output folder differs', idsOf(done.filter((one) => !kept.has(one)))],
+    ['New', added],
+    [
+      'With another index',
+      matches.flatMap(({ index, old }) =>
+        index === indexOf(old) ? [] : `${old.id} becomes ${memberId(task.id, index)}`,
+      ),
+    ],
+    ['Left out', removed.map(withValues)],
+  ];
+  const notes = [
+    `${task.id} continues ${name}.`,
+    ...groups.flatMap(([what, ids]) =>
+      ids.length === 0 ? [] : `${what} (${ids.length}): ${several(ids, MAX_NAMED)}.`,
+    ),
+    ...emptyNote(task, carried),
+    ...lacks.map((change) => `The ${countText(carried.length, 'carried task')} did not get ${change}.`),
+  ];
+  const outdated = await findOutdatedCarried(place, task, carried);
+  const taken = { kept: [...kept].map(({ origin }) => origin), members: memberDifferences(added, removed) };
+  return { task: template, carried: parts, notes, outdated, ...taken };
+}
+
+const memberDifferences = (added: readonly string[], removed: readonly TaskView[]): Difference[] => [
+  ...added.map((name): Difference => ({ kind: 'member', name, change: 'added' })),
+  ...removed.map(({ id }): Difference => ({ kind: 'member', name: id, change: 'removed' })),
+];
+
+async function findOutdatedCarried(place: Place, task: TaskSpec, carried: readonly Match[]): Promise<Plan['outdated']> {
+  if (task.after === undefined) return undefined;
+  const causes = findOutdated(
+    await readPipeline(
+      place,
+      carried.map(({ origin }) => origin.view),
+    ),
+    new Set(),
+  );
+  const causeOf = ({ origin }: Match): string => causes.get(origin.view.id) ?? '';
+  const outdated = carried.filter((one) => task.after?.includes(causeOf(one)));
+  return outdated[0] && { ids: outdated.map(({ index }) => memberId(task.id, index)), cause: causeOf(outdated[0]) };
+}
+
+/** An empty output can be a result, or the very mistake that the user has corrected. */
+function emptyNote({ id, output }: TaskSpec, carried: readonly Match[]): string[] {
+  const empty = carried.filter(({ origin }) => output !== undefined && isEmptyOutput(origin.view.lease?.output));
+  const ids = empty.map(({ index }) => memberId(id, index));
+  if (ids.length === 0) return [];
+  return [
+    `Carried over with an empty output (${ids.length}): ${several(ids, MAX_NAMED)}. Once such a task is done, a retry with --from-start runs it with the new files.`,
+  ];
+}
+
+/** The room that a spec needs for the keys of its gate and its part, and for the members that it reads. */
+const KEYS_TEXT = 4_096;
+const MAX_NAMED = 12;
+
+/** A member that was carried over before still lacks the changes of that time. */
+function lacksOf(carried: readonly Match[], task: TaskSpec): string[] {
+  const all = distinct(
+    carried.map(({ origin }) => origin.spec),
+    partOf,
+  ).flatMap((spec) => [...changesBetween(spec, task), ...(spec.continues?.carried?.lacks ?? [])]);
+  return [...new Set(all)].slice(0, MAX_LACKS);
+}
+
+function leftOut(old: readonly TaskView[], matched: ReadonlyMap<number, { readonly view: TaskView }>): TaskView[] {
+  const kept = new Set([...matched.values()].map(({ view }) => view));
+  return old.filter((view) => !kept.has(view)).sort((a, b) => indexOf(a) - indexOf(b));
+}
+
+const withValues = ({ id, values }: TaskView): string =>
+  values === undefined ? id : `${id} (${printable(valuesText(values))})`;
