@@ -103,7 +103,8 @@ export async function putTasks(store: QueueStore, tasks: readonly TaskSpec[], op
   let end: PutEnd;
   try {
     hold = await reserve(store, reservationFor(tasks), options);
-    const duplicates = await changedIds(reader, runsOf(tasks, arrays), basis);
+    // A single task can also have taken the ID of an array itself.
+    const duplicates = await changedIds(reader, [...tasks, ...runsOf(tasks, arrays)], basis);
     end =
       duplicates.length > 0
         ? { ...NOTHING_PUT, why: 'overtaken', duplicates }

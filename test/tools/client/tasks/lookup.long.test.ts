@@ -30,12 +30,13 @@ it('commands need as many requests after 10,000 tasks as after 1,000', { timeout
     for (const [command, code] of lookups('new')) {
       const end = await synkti(command);
       expect(end, command).toMatchObject({ code });
+      // A submission that goes through also reserves its ID with three requests, and checks it again with five.
+      expect(end.requests, command).toBeLessThanOrEqual(command.startsWith('submit') && code === 0 ? 20 : 15);
       requests.push(end.requests);
     }
     counts.push(requests);
   }
   expect(counts[1]).toEqual(counts[0]);
-  expect(Math.max(...counts.flat())).toBeLessThanOrEqual(15);
 });
 
 it('the first command builds the index that an older cluster lacks', { timeout }, async () => {

@@ -35,6 +35,15 @@ it.each(['done', 'failed', 'canceled'] as const)('waits for the record of a task
   expect(onWait.mock.calls).toEqual([['fit']]);
 });
 
+it('does not retry the run that another retry has started during the wait', async () => {
+  const { cluster, spec, clock } = justEnded('failed', 1_000);
+  const next = { ...spec, run: 2 };
+  const onWait = (): void => void [...cluster.store.archive(next, leaseOf(next, 'failed'))];
+  await expect(planRetry(cluster, ['fit'], { fromStart: false, onWait, clock })).rejects.toThrow(
+    'has just retried fit',
+  );
+});
+
 it('does not wait if the record exists', async () => {
   const { cluster, clock } = justEnded('done', 0);
   const onWait = vi.fn();

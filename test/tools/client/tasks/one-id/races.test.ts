@@ -98,6 +98,14 @@ it('adds the missing members to an array that an equal submission has created du
   expect(startedRuns(race)).toEqual(['arr-0.1', 'arr-1.1', 'arr-2.1']);
 });
 
+it('refuses an array whose ID a single task has taken during the upload', async () => {
+  const race = new Race(1);
+  const slow = race.submit([{ id: 'a', array: '0-2' }], { uploadMs: 20_000 });
+  race.submit([{ id: 'a' }], { startMs: 10_000 });
+  await race.pass(2 * MINUTE_MS);
+  expect([slow.end, startedRuns(race)]).toEqual(['refused', ['a.1']]);
+});
+
 it('lets a node remove the second open object that commands without reservations have left', async () => {
   const race = new Race(1);
   for (const startMs of [0, 5])
