@@ -100,7 +100,10 @@ export const zipListing = (tail: Buffer, offset = 0): Listing =>
   new Map(
     [...directoryOf(tail, offset)]
       .filter(({ path }) => !path.endsWith('/'))
-      .map(({ path, size, crc, rank }) => [path, { checksum: `${size} ${crc}`, rank }]),
+      .map(({ path, size, crc, rank, mode }) => [
+        path,
+        { checksum: `${size} ${crc}`, rank, isExecutable: (mode & 0o100) !== 0 },
+      ]),
   );
 
 /** Returns the files in a zip file. @throws RangeError if the file is invalid or a path leaves the target folder */

@@ -1,4 +1,7 @@
 /** One continued sweep through the real command line, worker, and host. The long tests of this folder have the details. */
+
+import { chmodSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { MARK, openLab } from './lab.js';
 
@@ -17,6 +20,7 @@ it('copies the record of a member that is done, and the checkpoint of one that h
   await submit('--id old --env RATE=hunter2');
   await lab.settle();
   lab.write({ version: '2', 'ckpt/added': 'by the user' });
+  chmodSync(join(lab.directory, 'job/run.sh'), 0o755);
   const { out, said } = await submit('--id new --continue old --json');
   const tasks = await lab.settle();
 
@@ -24,6 +28,7 @@ it('copies the record of a member that is done, and the checkpoint of one that h
   expect(JSON.parse(out).continued[0].differences).toEqual([
     { kind: 'variable', name: 'RATE', change: 'removed' },
     { kind: 'file', name: 'ckpt/added', change: 'added' },
+    { kind: 'file', name: 'run.sh', change: 'changed' },
     { kind: 'file', name: 'version', change: 'changed' },
   ]);
   expect((await lab.get('new')).files).toMatchObject({

@@ -6,6 +6,7 @@ import type { TaskSpec } from '../queue/task.js';
 export interface PlacedFile {
   readonly checksum: string;
   readonly rank: 0;
+  readonly isExecutable: boolean;
   /** It is true if the working folder has a link to the file. */
   readonly isLink: boolean;
   /** The position of its folder in `data`. */
@@ -24,7 +25,14 @@ export function placeData({ workdir }: TaskSpec, listings: readonly (LocalListin
     const folder = links.get(String(entry));
     for (const file of listing?.files ?? []) {
       const link = folder === undefined ? links.get(`${entry}/${file.path}`) : `${folder}/${file.path}`;
-      const one = { checksum: file.pieces.join(), rank: 0, isLink: link !== undefined, entry, file } as const;
+      const one = {
+        checksum: file.pieces.join(),
+        rank: 0,
+        isExecutable: file.isExecutable === true,
+        isLink: link !== undefined,
+        entry,
+        file,
+      } as const;
       placed.set(link ?? `$SYNKTI_DATA_DIR/${entry}/${file.path}`, one);
     }
   }

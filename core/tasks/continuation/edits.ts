@@ -15,7 +15,7 @@ import type { Manifest, ManifestFile } from '../queue/manifest.js';
  */
 export type Listing = ReadonlyMap<
   string,
-  { readonly checksum: string; readonly rank: number; readonly isLink?: boolean }
+  { readonly checksum: string; readonly rank: number; readonly isExecutable?: boolean; readonly isLink?: boolean }
 >;
 
 export interface Edit {

@@ -18,7 +18,9 @@ export function differencesText(comparisons: readonly Comparison[] = []): string
   }
   const texts = [...blocks].map(([block, [name, ...others]]) => {
     const old = others.length === 0 ? name : `${name} and ${others.length} more`;
-    return block === '' ? `Options and file contents are those of ${old}.\n` : `Differences from ${old}:\n${block}`;
+    return block === ''
+      ? `The options and the local files are those of ${old}.\n`
+      : `Differences from ${old}:\n${block}`;
   });
   const more = texts.length - MAX_BLOCKS;
   return (

@@ -1,6 +1,4 @@
-/** Compares all that a submission has with the tasks that it continues: options, files, data, and predecessors. */
-import { byName } from '../../../../aws/tasks/ids.js';
-import { endedMs, type TaskView } from '../../../../aws/tasks/view.js';
+import { endedMs } from '../../../../aws/tasks/view.js';
 import { changeOf, type Difference } from '../../../../core/tasks/continuation/differences.js';
 import { findEdits, type Listing } from '../../../../core/tasks/continuation/edits.js';
 import { compareOptions } from '../../../../core/tasks/continuation/options.js';
@@ -30,7 +28,7 @@ export const partOf = ({ array, id }: TaskSpec): string => array ?? id;
  */
 export async function findDifferences(
   queue: Queue,
-  { task, indexes, files }: Request,
+  { task, indexes, files, runsOf }: Request,
   named: readonly TaskSpec[],
   kept: readonly Origin[],
 ): Promise<Difference[]> {
@@ -40,19 +38,23 @@ export async function findDifferences(
     found.push(compareFiles('file', await files.workdirOf(old), await files.workdirOf(task)));
     found.push(compareFiles('data', await files.dataOf(old), await files.dataOf(task)));
   }
-  found.push(await comparePredecessors(queue, task, kept));
+  found.push(await comparePredecessors(queue, { task, runsOf }, kept));
   return distinct(found.flat(), (one) => JSON.stringify(one));
 }
+
+/** A file that has only become executable is no edit that outdates results, but it is a difference. */
+const withModes = (listing: Listing): Listing =>
+  new Map([...listing].map(([path, file]) => [path, { ...file, checksum: `${file.checksum} ${file.isExecutable}` }]));
 
 const compareFiles = (kind: 'file' | 'data', before: Listing | null, after: Listing | null): Difference[] =>
   before === null || after === null
     ? [{ kind, name: '.', change: 'unknown' }]
-    : findEdits(before, after).map(({ path, kind: change }) => ({ kind, name: path, change }));
+    : findEdits(withModes(before), withModes(after)).map(({ path, kind: change }) => ({ kind, name: path, change }));
 
 /** A task reads the last run that was done at its start. So the old work that began first has had the oldest input. */
 async function comparePredecessors(
   queue: Queue,
-  { after = [] }: TaskSpec,
+  { task: { after = [] }, runsOf }: Pick<Request, 'task' | 'runsOf'>,
   kept: readonly Origin[],
 ): Promise<Difference[]> {
   if (after.length === 0 || kept.length === 0) return [];
@@ -64,17 +66,13 @@ async function comparePredecessors(
   const startOf = ({ view, checkpoint }: Origin): number =>
     (checkpoint === null ? starts.get(view.key) : view.lease?.attempts[0]?.startedMs) ?? view.submittedMs;
   const byStart = kept.toSorted((a, b) => startOf(a) - startOf(b));
-  const { tasks } = await queue.reader.read(after);
-  const find = byName(tasks);
-  const runsOf = new Map<string, TaskView[]>();
-  for (const view of tasks) if (!isUnfinished(view)) runsOf.set(view.id, [...(runsOf.get(view.id) ?? []), view]);
   return after.flatMap((name) => {
     const first = byStart.find(({ spec }) => spec.after?.includes(name));
     // The comparison of the options names a new predecessor.
     if (first === undefined) return [];
     const read = first.spec.inputArrays?.find(({ id }) => id === name)?.indexes;
-    return find(name).flatMap(({ id }): Difference[] => {
-      const runs = runsOf.get(id) ?? [];
+    return runsOf(name).flatMap((all): Difference[] => {
+      const [id, runs] = [all[0]?.id ?? name, all.filter((view) => !isUnfinished(view))];
       const isRead = read === undefined || hasIndex(read, splitMemberId(id)?.index ?? 0);
       const old = runs.findLast((run) => isRead && (endedMs(run) ?? Number.POSITIVE_INFINITY) <= startOf(first));
       const [before = null, after = null] = [old, runs.at(-1)].map((view) => view && `run ${view.run}`);

@@ -37,9 +37,12 @@ export const localCheckpointNotes = (tasks: readonly TaskSpec[], folders: readon
     const { folder = '.', paths = [] } = packedOf(task, folders) ?? {};
     const files = checkpointFiles(task, paths);
     if (files.length === 0) return [];
-    const who = task.continues === undefined ? 'Each task' : 'Each task without a saved checkpoint';
+    const effect =
+      task.continues === undefined
+        ? 'Each task will resume from them. To start from the beginning'
+        : 'Each task will resume from them, unless it has saved its own version. To leave them out';
     return printable(
-      `your checkpoint folder has files, which are sent: ${several(files)}. ${who} will resume from them. To start from the beginning, add ${ignoreRule(task)} to ${join(folder, '.synktiignore')}, and submit again.`,
+      `your checkpoint folder has files, which are sent: ${several(files)}. ${effect}, add ${ignoreRule(task)} to ${join(folder, '.synktiignore')}, and submit again.`,
     );
   });
 

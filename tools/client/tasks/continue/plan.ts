@@ -79,9 +79,13 @@ export async function planContinuations(
   const names = [...new Set(submission.tasks.flatMap(({ continues }) => continues?.id ?? []))];
   const { folders, data = [] } = submission;
   if (names.length === 0) return { tasks: submission.tasks, carried: [], notes: [], comparisons: [], data };
-  const { tasks: known, otherIds, nowMs } = await place.reader.read(names);
+  const predecessors = submission.tasks.flatMap(({ continues, after = [] }) => (continues === undefined ? [] : after));
+  const { tasks: known, otherIds, nowMs } = await place.reader.read([...names, ...predecessors]);
   pick(names, known, place.cluster, otherIds);
   const find = byName(known);
+  const runs = new Map<string, TaskView[]>();
+  for (const view of known) runs.get(view.id)?.push(view) ?? runs.set(view.id, [view]);
+  const runsOf = (name: string): TaskView[][] => find(name).map(({ id }) => runs.get(id) ?? []);
   const newerWork = await findNewerWork(place, names);
   const files = new TaskFiles(place, folders, data);
   const readSpec = specReader(place.store);
@@ -99,7 +103,7 @@ export async function planContinuations(
     }
     const { id } = task;
     const [indexes, fromStart] = [submission.arrays.get(id), submission.fromStart.has(id)];
-    const request = { ...submission, task, name, indexes, fromStart, files };
+    const request = { ...submission, task, name, indexes, fromStart, files, runsOf };
     const old = find(name);
     // An array can be submitted in several ranges.
     const newer = (newerWork.get(name) ?? []).filter((one) => one.id !== id);

@@ -22,6 +22,8 @@ export interface Request extends Pick<Submission, 'commandWith' | 'folders'> {
   readonly indexes: readonly number[] | undefined;
   readonly fromStart: boolean;
   readonly files: TaskFiles;
+  /** Returns the runs of each task that a predecessor stands for, oldest first. */
+  readonly runsOf: (name: string) => readonly (readonly TaskView[])[];
 }
 
 /** The command line puts its name before the first line, so this leaves room for it within 80 columns. */
