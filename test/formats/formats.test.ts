@@ -10,6 +10,7 @@ import { parseArrayPart } from '../../core/tasks/queue/arrays.js';
 import { parseDetails } from '../../core/tasks/queue/checkpoint-details.js';
 import { parseStates } from '../../core/tasks/queue/checkpoint-states.js';
 import { parseHead, parseShard, writeHead, writeShard } from '../../core/tasks/queue/journal-index.js';
+import { serializeManifest } from '../../core/tasks/queue/manifest.js';
 import { parseUsageReport, writeUsageReport } from '../../core/tasks/queue/usage-report.js';
 import { wallMs } from '../../core/time.js';
 import { parseLaunchRecord, parseReport } from '../../tools/client/incidents/record.js';
@@ -42,7 +43,10 @@ const READERS: Readonly<Record<string, (text: string) => unknown>> = {
   'tasks/index': (text) => ({ ok: true, value: JSON.parse(writeShard(wholeOf(parseShard(text)))) }),
   'tasks/checkpoints/.*details': (text) => ({ ok: true, value: { format: 1, ...wholeOf(parseDetails(text)) } }),
   'tasks/checkpoints/.*states': parseStates,
-  'tasks/checkpoints': current.parseManifest,
+  'tasks/checkpoints': (text) => ({
+    ok: true,
+    value: JSON.parse(serializeManifest(wholeOf(current.parseManifest(text)))),
+  }),
   'tasks/logs/usage': (text) => ({ ok: true, value: JSON.parse(writeUsageReport(wholeOf(parseUsageReport(text)))) }),
   'tasks/failed': current.parseRecordLine,
   'tasks/ended': current.parseRecordLine,

@@ -8,6 +8,7 @@ export const RELEASES = [
   { version: '0.3.0', commit: 'b90a70cb' },
   { version: '0.4.0', commit: '35d216ef' },
   { version: '0.5.0', commit: 'e197f007' },
+  { version: '0.6.0', commit: '460cf50b' },
 ] as const;
 
 export type Version = (typeof RELEASES)[number]['version'];
