@@ -34,3 +34,10 @@ export function cpuGeneration(instanceType: string): string {
   const [family = ''] = instanceType.split('.');
   return /^[cmr](\d+[agi]?)/.exec(family)?.[1] ?? family;
 }
+
+/** The families with a processor of Intel from before Ice Lake. No new one will join them. */
+const WITHOUT_SHA =
+  /^([cmr][1-4]|[cmr]5[bdnz]*|t[1-3]|d[23](en)?|h1|i[23](en)?|x1e?|x2iezn|z1d|g[23]s?|g4dn|p[234](d[en]?)?|dl1|dl2q|inf1|f1|vt1|u-\w+)\./;
+
+/** Without these instructions, SHA-256 takes about five times as long. The processors of AMD and Graviton have them. */
+export const hasShaInstructions = (instanceType: string): boolean => !WITHOUT_SHA.test(instanceType);

@@ -3,6 +3,7 @@
  * warning names each bottleneck and how to remove it.
  */
 
+import { hasShaInstructions } from '../../../core/hardware/cpu.js';
 import type { SaveCost } from '../../../core/tasks/queue/last-upload.js';
 import { countText, showBytes, showSpan } from '../../../core/text/format.js';
 import { MIB, SECOND_MS } from '../../../core/units.js';
@@ -11,10 +12,11 @@ import { MIB, SECOND_MS } from '../../../core/units.js';
 const NOTICE_SECONDS = 100;
 /** The highest throughput that a gp3 volume supports. */
 const MAX_VOLUME_MIB_PER_SECOND = 2_000;
-/** How fast one vCPU hashes and uploads data: see docs/figures.md. */
-const BYTES_PER_VCPU_SECOND = 300_000_000;
-/** How fast it only reads and hashes data. */
-const READ_BYTES_PER_VCPU_SECOND = 800_000_000;
+/** How many bytes one vCPU hashes and uploads in a second, and how many it only reads and hashes: see docs/figures.md. */
+const VCPU_RATES = {
+  withSha: { upload: 300_000_000, read: 800_000_000 },
+  withoutSha: { upload: 75_000_000, read: 150_000_000 },
+};
 /** An upload uses at most this many vCPUs. */
 const MAX_VCPUS = 8;
 
@@ -82,9 +84,12 @@ function hardwareLimits(node: NodeLimits, bytes: number, sentBytes: number): Exc
   const volumeName = `The root volume (${volumeMiBPerSecond} MiB/s${node.isVolumeKnown ? '' : ' by default'})`;
   const instanceFix = 'Choose larger instance types in capacity.';
   const sentShare = sentBytes / Math.max(1, bytes);
-  const vcpuRate = 1 / (sentShare / BYTES_PER_VCPU_SECOND + (1 - sentShare) / READ_BYTES_PER_VCPU_SECOND);
+  const hasSha = hasShaInstructions(instanceType);
+  const rates = hasSha ? VCPU_RATES.withSha : VCPU_RATES.withoutSha;
+  const vcpuRate = 1 / (sentShare / rates.upload + (1 - sentShare) / rates.read);
   const cpuRate = vcpus === undefined ? undefined : Math.min(vcpus, MAX_VCPUS) * Math.round(vcpuRate);
-  const cpuFix = (vcpus ?? 0) < MAX_VCPUS ? instanceFix : 'More vCPUs do not help, so save less.';
+  const sizeFix = (vcpus ?? 0) < MAX_VCPUS ? instanceFix : 'More vCPUs do not help, so save less.';
+  const cpuFix = hasSha ? sizeFix : 'It lacks instructions for SHA-256, so choose a newer family, such as m6i or g5.';
   const rows = [
     ['volume', volumeMiBPerSecond * MIB, volumeName, volumeFix],
     ['ebs', ebsBytesPerSecond, `The EBS bandwidth of ${instanceType}`, instanceFix],

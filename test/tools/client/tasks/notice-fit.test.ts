@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { Spec } from '../../../../core/spec/spec.js';
 import type { LastUpload, SaveCost } from '../../../../core/tasks/queue/last-upload.js';
 import { readLastSave, readNoticeWarning } from '../../../../tools/client/tasks/notice-fit.js';
+import { noticeWarning } from '../../../../tools/client/tasks/notice-warning.js';
 import { leaseOf, specOf } from './fake-queue.js';
 
 const GIB = 2 ** 30;
@@ -67,6 +68,15 @@ describe('the warning about a checkpoint that is too large for a notice', () => 
   it('names all limits of the instance type, the lowest one first', async () => {
     const warning = await warningOf(90 * GIB, { throughput: 1_000, type: SMALL_TYPE });
     expect(warning?.limits.map(({ limit }) => limit)).toEqual(['ebs', 'cpu', 'network']);
+  });
+
+  it('allows for processors without instructions for SHA-256', () => {
+    const node = { volumeMiBPerSecond: 2_000, isVolumeKnown: true, vcpus: 4 };
+    const limitOf = (family: string) =>
+      noticeWarning(40 * GIB, { ...node, instanceType: `${family}.xlarge` }, null)?.limits[0];
+    for (const family of ['m5', 'g4dn', 'c5n', 't3', 'p4d'])
+      expect(limitOf(family)).toMatchObject({ fitsBytes: 30e9, text: expect.stringContaining('newer family') });
+    for (const family of ['m5a', 'g4ad', 'g5', 't3a', 't4g', 'm6i', 'm10i']) expect(limitOf(family)).toBeUndefined();
   });
 
   it('suggests no throughput that does not exist', async () => {
