@@ -8,6 +8,15 @@ import type { ByteRange, ObjectName, UploadedPart } from '../../aws/transfer.js'
 import type { ChunkContent } from '../../core/tasks/chunks/chunk.js';
 import type { PackRead } from '../../core/tasks/chunks/reads.js';
 
+/** How a job reaches a content whose path is not simply that of its file. */
+type FileAccess =
+  /** The path is one of the agent's descriptors in /proc, which no task can replace. */
+  | { readonly by: 'descriptor' }
+  /** The content is a part of a larger file. */
+  | { readonly by: 'offset'; readonly offset: number }
+  /** The path is a folder. The task can replace each part of the raw path below it. */
+  | { readonly by: 'name'; readonly rawPath: string };
+
 /** A regular file as the agent saw it. A job fails with `FileChanged` if the file no longer matches. */
 export interface FileRef {
   /** The name that error messages use for the file. */
@@ -15,8 +24,11 @@ export interface FileRef {
   readonly path: string;
   readonly bytes: number;
   readonly inode: string;
-  /** The modification time, or null if the agent is still writing the file, in which case only the inode must match. */
+  /** The modification time, or null if only the agent writes the file, in which case only the inode must match. */
   readonly modifiedNs: string | null;
+  readonly access?: FileAccess | undefined;
+  /** True for a new file that already has its length, and in which blocks of zeros are to stay holes. */
+  readonly isSparse?: boolean;
 }
 
 /** The bytes of a file from `start` up to `end`. A chunk starts at `start`, and none reaches beyond `end`. */

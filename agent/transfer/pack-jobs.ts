@@ -3,15 +3,30 @@
  * uploads are the very bytes that it has hashed, and it writes no byte to a file before it has verified it.
  */
 import { hash } from 'node:crypto';
-import { closeSync, constants, openSync, readSync, rmSync } from 'node:fs';
+import { closeSync, constants, openSync, rmSync } from 'node:fs';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Attempt, ObjectClient } from '../../aws/object-client.js';
 import { inParallel } from '../../aws/parallel.js';
 import { findCut, latestCut, MIN_CHUNK_BYTES } from '../../core/tasks/chunks/boundaries.js';
 import { type ChunkContent, MAX_PACK_BYTES, PACK_BYTES } from '../../core/tasks/chunks/chunk.js';
 import { MIB } from '../../core/units.js';
-import { bufferPool, fileChanged, fileOperation, verifyUnchanged, withVerifiedFile, writeAll } from './files.js';
-import { type ChunkRange, contentMismatch, type FilePiece, type JobOfType, type SelectChunks } from './jobs.js';
+import {
+  bufferPool,
+  fileOperation,
+  readSome,
+  verifyUnchanged,
+  withVerifiedFile,
+  writeAll,
+  writerFor,
+} from './files.js';
+import {
+  type ChunkRange,
+  contentMismatch,
+  type FilePiece,
+  type FileRef,
+  type JobOfType,
+  type SelectChunks,
+} from './jobs.js';
 
 /** The search for a cut reads in such steps. Only the rest of a pack's last step is read again, by the next job. */
 const SEARCH_BYTES = 32_768;
@@ -44,11 +59,14 @@ export function pack(client: ObjectClient, job: JobOfType<'pack'>, attempt: Atte
     const chunksByPiece: ChunkContent[][] = [];
     let usedBytes = 0;
     const pace = pacing(attempt.signal);
-    for (const piece of job.pieces) {
-      const read = (fd: number) => readChunks(fd, piece, buffer.subarray(usedBytes), pace);
-      const chunks = await withVerifiedFile(piece.file, constants.O_RDONLY, read);
-      chunksByPiece.push(chunks);
-      for (const { bytes } of chunks) usedBytes += bytes;
+    for (const { file, pieces } of byFile(job.pieces)) {
+      await withVerifiedFile(file, constants.O_RDONLY, async (fd) => {
+        for (const piece of pieces) {
+          const chunks = await readChunks(fd, piece, buffer.subarray(usedBytes), pace);
+          chunksByPiece.push(chunks);
+          for (const { bytes } of chunks) usedBytes += bytes;
+        }
+      });
     }
     const isSelected = await select(chunksByPiece);
     attempt.signal.throwIfAborted();
@@ -65,16 +83,23 @@ export function pack(client: ObjectClient, job: JobOfType<'pack'>, attempt: Atte
   });
 }
 
+/** Groups the neighbors that are parts of one file, so that it is opened once. */
+function byFile(pieces: readonly FilePiece[]): { readonly file: FileRef; readonly pieces: FilePiece[] }[] {
+  const groups: ReturnType<typeof byFile> = [];
+  for (const piece of pieces) {
+    const [last, { file }] = [groups.at(-1), piece];
+    if (file.access?.by === 'offset' && last?.file.path === file.path) last.pieces.push(piece);
+    else groups.push({ file, pieces: [piece] });
+  }
+  return groups;
+}
+
 /** Reads chunks into the buffer, until the piece ends or the chunks fill a pack. */
 async function readChunks(fd: number, piece: FilePiece, buffer: Buffer, pace: Pace): Promise<ChunkContent[]> {
   const { file, start, end } = piece;
   let filled = 0;
   function fillTo(wanted: number): void {
-    while (filled < wanted) {
-      const bytesRead = fileOperation(() => readSync(fd, buffer, filled, wanted - filled, start + filled));
-      if (bytesRead === 0) throw fileChanged(file);
-      filled += bytesRead;
-    }
+    while (filled < wanted) filled += readSome(fd, file, buffer.subarray(filled, wanted), start + filled);
   }
   const chunks: ChunkContent[] = [];
   for (let first = 0; first < Math.min(end - start, PACK_BYTES); ) {
@@ -91,7 +116,7 @@ async function readChunks(fd: number, piece: FilePiece, buffer: Buffer, pace: Pa
     await pace(cut - first);
     first = cut;
   }
-  verifyUnchanged(fd, file);
+  if (file.modifiedNs !== null) verifyUnchanged(fd, file);
   return chunks;
 }
 
@@ -129,7 +154,10 @@ export function unpack(client: ObjectClient, { source, isRetry }: JobOfType<'unp
       for (const target of targets) {
         await pace(bytes);
         if (typeof target === 'string') writeNewFile(target, content, isRetry);
-        else await withVerifiedFile(target.file, constants.O_WRONLY, (fd) => writeAll(fd, content, target.position));
+        else
+          await withVerifiedFile(target.file, constants.O_WRONLY, (fd) =>
+            writerFor(target.file)(fd, content, target.position),
+          );
       }
     }
     return null;

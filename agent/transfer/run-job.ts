@@ -3,13 +3,21 @@
  * large the file is. pack-jobs.ts has the jobs for chunks.
  */
 import { createHash } from 'node:crypto';
-import { closeSync, constants, fchmodSync, openSync, readSync } from 'node:fs';
+import { closeSync, constants, fchmodSync, openSync } from 'node:fs';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Attempt, Body, ObjectClient } from '../../aws/object-client.js';
 import { NODE_RETRIES } from '../../aws/retry.js';
 import type { ByteRange, ObjectName } from '../../aws/transfer.js';
 import { MIB } from '../../core/units.js';
-import { bufferPool, fileChanged, fileOperation, verifyUnchanged, withVerifiedFile, writeAll } from './files.js';
+import {
+  bufferPool,
+  fileOperation,
+  readSome,
+  verifyUnchanged,
+  withVerifiedFile,
+  writeAll,
+  writerFor,
+} from './files.js';
 import {
   contentMismatch,
   type FileRef,
@@ -56,7 +64,7 @@ export async function runJob(client: ObjectClient, job: Job, signal: AbortSignal
       return downloadToNewFile(client, job, attempt);
     case 'getPart':
       await withVerifiedFile(job.file, constants.O_WRONLY, (fd) =>
-        downloadRange(client, job.from, job.range, fd, attempt),
+        downloadRange(client, job.from, job.range, fd, attempt, writerFor(job.file)),
       );
       return null;
     case 'pack':
@@ -114,8 +122,7 @@ function uploadRange<T>(file: FileRef, range: ByteRange, sendRequest: (body: Bod
 function* readPieces(fd: number, file: FileRef, { first, last }: ByteRange, buffer: Buffer): Generator<Buffer> {
   for (let position = first; position <= last; ) {
     const length = Math.min(buffer.length, last + 1 - position);
-    const bytesRead = fileOperation(() => readSync(fd, buffer, 0, length, position));
-    if (bytesRead === 0) throw fileChanged(file);
+    const bytesRead = readSome(fd, file, buffer.subarray(0, length), position);
     position += bytesRead;
     if (position > last) verifyUnchanged(fd, file);
     yield buffer.subarray(0, bytesRead);
@@ -130,7 +137,10 @@ async function downloadToNewFile(client: ObjectClient, job: JobOfType<'get'>, at
     const range = { first: 0, last: bytes - 1 };
     // An empty object is requested only for its executable bit, which a checkpoint's files (with a digest) lack.
     if (bytes > 0 || sha256 === null)
-      await downloadRange(client, from, range, fd, attempt, (piece) => hash?.update(piece));
+      await downloadRange(client, from, range, fd, attempt, (_, piece, position) => {
+        hash?.update(piece);
+        writeAll(fd, piece, position);
+      });
   } finally {
     fileOperation(() => closeSync(fd));
   }
@@ -142,7 +152,7 @@ async function downloadToNewFile(client: ObjectClient, job: JobOfType<'get'>, at
  * Writes a range of an object to the same range of a file. The writes are synchronous. They normally go to the page
  * cache, and if the disk falls behind, they slow down the download as they should.
  *
- * @param onPiece called with each piece, in order, before it is written
+ * @param write gets the pieces in their order
  */
 function downloadRange(
   client: ObjectClient,
@@ -150,15 +160,14 @@ function downloadRange(
   range: ByteRange,
   fd: number,
   attempt: Attempt,
-  onPiece?: (piece: Buffer) => void,
+  write: typeof writeAll,
 ): Promise<void> {
   return withBuffer(async (buffer) => {
     /** The position in the file at which the buffer's content belongs. */
     let position = range.first;
     let bufferedBytes = 0;
     function flush(): void {
-      onPiece?.(buffer.subarray(0, bufferedBytes));
-      writeAll(fd, buffer.subarray(0, bufferedBytes), position);
+      write(fd, buffer.subarray(0, bufferedBytes), position);
       position += bufferedBytes;
       bufferedBytes = 0;
     }

@@ -40,7 +40,7 @@ const FIRST = 70_000;
 
 const SERVICE_CAPABILITIES = 'CAP_SETUID CAP_SETGID CAP_KILL';
 /**
- * Capabilities to start, pause, and end programs of other users, change the owner of folders, read and link task files,
+ * Capabilities to start, pause, and end programs of other users, change the owner of folders, read and copy task files,
  * and see which of them a task has mapped.
  */
 export const TASK_CAPABILITIES = `${SERVICE_CAPABILITIES} CAP_CHOWN CAP_DAC_READ_SEARCH CAP_FOWNER CAP_SYS_PTRACE`;

@@ -5,12 +5,13 @@
  * Temporary errors, such as throttling, are retried. Permanent errors, such as a wrong digest or a missing object, fail
  * the download immediately.
  */
-import { lstat, rm, writeFile } from 'node:fs/promises';
+import { rm } from 'node:fs/promises';
 import { classify } from '../../../aws/errors.js';
 import { inParallel } from '../../../aws/parallel.js';
 import { isTemporary, withRetries } from '../../../aws/retry.js';
 import { type ObjectName, rangesOf, type Transfer } from '../../../aws/transfer.js';
 import { MIB } from '../../../core/units.js';
+import { createTarget } from '../../transfer/files.js';
 import { createInProcessRunner } from '../../transfer/in-process.js';
 import {
   contentMismatch,
@@ -121,11 +122,16 @@ export function createDownloader(
      * length or the digest is wrong. If `sha256` is null, the digest is not checked. If `from` has an ETag, the file
      * gets that version, or the download rejects with {@link ObjectChanged}.
      */
-    async downloadFile(from: ObjectName, bytes: number, sha256: string | null, path: string, signal: AbortSignal) {
-      if (bytes > RANGE_BYTES) {
-        await writeFile(path, '', { flag: 'wx' });
-        const inode = String((await lstat(path, { bigint: true })).ino);
-        const file: FileRef = { name: path, path, bytes, inode, modifiedNs: null };
+    async downloadFile(
+      from: ObjectName,
+      bytes: number,
+      sha256: string | null,
+      path: string,
+      signal: AbortSignal,
+      isSparse = false,
+    ) {
+      if (bytes > RANGE_BYTES || isSparse) {
+        const file = createTarget(path, bytes, isSparse);
         return meter.trackTransfer(() => downloadLargeFile(from, file, sha256, signal)).catch(explain(from, signal));
       }
       let isFirstAttempt = true;

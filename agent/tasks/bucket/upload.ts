@@ -25,7 +25,9 @@ import { mapConcurrently, RequestLimiter, withDeadline } from './requests.js';
 
 export { FileChanged } from '../../transfer/jobs.js';
 
-export interface SourceFile extends FileInfo {
+export interface SourceFile extends Pick<FileInfo, 'path' | 'mode' | 'bytes' | 'inode'>, Pick<FileRef, 'access'> {
+  /** It is null if only the agent can write the source. */
+  readonly modifiedNs: bigint | null;
   /** The path to read the content from. If that file no longer matches the metadata, the upload throws FileChanged. */
   readonly source: string;
 }
@@ -146,10 +148,11 @@ export function createUploader(
   };
 }
 
-export const toFileRef = ({ path, source, bytes, inode, modifiedNs }: SourceFile): FileRef => ({
+export const toFileRef = ({ path, source, bytes, inode, modifiedNs, access }: SourceFile): FileRef => ({
   name: path,
   path: source,
   bytes,
   inode: String(inode),
-  modifiedNs: String(modifiedNs),
+  modifiedNs: modifiedNs === null ? null : String(modifiedNs),
+  access,
 });

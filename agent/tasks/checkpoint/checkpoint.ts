@@ -248,7 +248,7 @@ export class Checkpoints {
         else if (attempt > 1) reason = `not enough time: ${reason}`;
         else if (!cancellation.aborted && files !== undefined) reason += ` ${slowSaveText(files, usesChunks(task))}`;
         const isDamaged =
-          error instanceof ContentLost || (error instanceof FileChanged && !this.#snapshots.isIntact(snapshot));
+          error instanceof ContentLost || (error instanceof FileChanged && !(await this.#snapshots.isIntact(snapshot)));
         this.#keeper.release(snapshot, isDamaged ? 'damaged' : 'failed');
         if (error instanceof PermanentSaveError) return blocked(reason);
       }
@@ -283,8 +283,9 @@ export class Checkpoints {
     if (!hasChunks) this.#recordSlowUpload(attempt, elapsedMs());
 
     const isConfirmed = snapshot.marker !== null;
-    // Without a marker, files stay hard-linked during the upload, and starting over loses nothing.
-    if (!isConfirmed && !this.#snapshots.isIntact(snapshot)) throw new FileChanged('files changed during the upload');
+    // Without a marker, the upload reads the task's own files, and starting over loses nothing.
+    if (!isConfirmed && !(await this.#snapshots.isIntact(snapshot)))
+      throw new FileChanged('files changed during the upload');
     const newest = this.#toStoredState(snapshot, files);
     const paired = isConfirmed ? { newest, quiet: null } : await this.#addQuietState(snapshot, newest, attempt);
     await this.#housekeeping.compact([...newest.files, ...(paired.quiet?.files ?? [])], attempt);

@@ -69,10 +69,11 @@ export class ChunkWriter implements ContentWriter {
   }
 
   async upload(files: readonly SourceFile[], attempt: SaveAttempt, skipsChanged: boolean) {
-    // All links to a file share one reading of it.
-    const segmentsByInode = new Map<bigint, Segment[]>();
-    for (const file of files) if (!segmentsByInode.has(file.inode)) segmentsByInode.set(file.inode, segmentsOf(file));
-    const batches = inBatches([...segmentsByInode.values()].flat(), PACK_BYTES, MAX_FILES_PER_PACK);
+    // All links to a file share one reading of it. The files in a spool have one inode, but are no links.
+    const keyOf = (file: SourceFile): SourceFile | bigint => (file.access?.by === 'offset' ? file : file.inode);
+    const segments = new Map<SourceFile | bigint, Segment[]>();
+    for (const file of files) if (!segments.has(keyOf(file))) segments.set(keyOf(file), segmentsOf(file));
+    const batches = inBatches([...segments.values()].flat(), PACK_BYTES, MAX_FILES_PER_PACK);
     const claimed = new Set<string>();
     await this.#options.uploader.forEachPack(batches, (batch) =>
       this.#uploadBatch(batch, attempt, claimed).catch((error) => {
@@ -80,7 +81,7 @@ export class ChunkWriter implements ContentWriter {
       }),
     );
     return files.map((file) => {
-      const chunks = segmentsByInode.get(file.inode)?.flatMap((segment) => segment.chunks) ?? [];
+      const chunks = segments.get(keyOf(file))?.flatMap((segment) => segment.chunks) ?? [];
       // A chunk is also missing if it was left to a job whose own file has changed.
       const entry = totalBytes(chunks) === file.bytes ? this.#entryOf(file, chunks) : null;
       if (entry === null && !skipsChanged) throw new FileChanged(`${file.path} changed during the transfer`);

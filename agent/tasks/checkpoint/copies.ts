@@ -5,13 +5,13 @@
  * meanwhile, so the reflink is the file at one moment. The writer waits, but none of its system calls fails or returns
  * early. A plain copy has no such property, so its caller must show that the file did not change.
  */
-import { closeSync, constants, fstatSync, read, readSync } from 'node:fs';
+import { constants, fstatSync, read, readSync } from 'node:fs';
 import { copyFile, open, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { MIB } from '../../../core/units.js';
 import { readDiskSpace } from '../files/disk-space.js';
-import { openRegularFile, openRegularFileSync } from '../files/open-folder.js';
+import { openRegularFile } from '../files/open-folder.js';
 
 const CHUNK_BYTES = 4 * MIB;
 /** A plain copy must leave as much disk space to the task as it takes. */
@@ -80,20 +80,6 @@ export async function startsWithCopy(fd: number, copyPath: string, bytes: number
 export async function flush(path: Buffer): Promise<void> {
   const handle = await openRegularFile(path).catch(() => null);
   await handle?.datasync().finally(() => handle.close());
-}
-
-/** Returns the first bytes of a regular file, or null if it cannot be read. */
-export function readStart(path: string | Buffer, bytes: number): Buffer | null {
-  try {
-    const { fd } = openRegularFileSync(path);
-    try {
-      return readRange(fd, 0, bytes);
-    } finally {
-      closeSync(fd);
-    }
-  } catch {
-    return null;
-  }
 }
 
 /** Reads a range with one system call. The result is shorter if the file ends earlier. */

@@ -5,7 +5,7 @@ import { type FileInfo, isUnchanged } from '../files/file-info.js';
 import type { ContentWriter, SaveAttempt } from './content-writer.js';
 import type { RestoredFile } from './restore.js';
 import type { Snapshot } from './snapshot.js';
-import { Interference, type StagedFile, type Staging } from './staging.js';
+import { differsFromSample, type StagedFile, type Staging } from './staging.js';
 
 /** A local file whose content is in the bucket. */
 export interface UploadedFile extends FileInfo {
@@ -29,18 +29,22 @@ export class FileUploads {
   }
 
   async uploadAll({ files, staging }: Pick<Snapshot, 'files' | 'staging'>, attempt: SaveAttempt) {
-    const uploaded = await this.#upload(files, attempt, false);
+    const uploaded = await this.#upload(files, staging, attempt, false);
     // The transfer itself only compares the size and the modification time.
-    const changed = files.find((file) => staging.differsFromSample(file));
+    const named = files.filter(
+      (file) => file.source?.kind === 'named' && !isUnchanged(this.#files.get(file.path), file),
+    );
+    const changed = files.find(differsFromSample) ?? (await staging.findChanged(named))[0];
     if (changed !== undefined) throw new FileChanged(`${changed.path} changed during the transfer`);
     return uploaded;
   }
 
   /** Uploads files for a later save. A file that changes meanwhile is left to that save. */
   async uploadAhead(files: readonly StagedFile[], staging: Staging, attempt: SaveAttempt): Promise<void> {
-    const uploaded = await this.#upload(files, attempt, true);
+    const uploaded = await this.#upload(files, staging, attempt, true);
+    const changed = new Set(await staging.findChanged(uploaded));
     // Identical files share one upload. If that was skipped, the others have an entry but no content in the bucket.
-    const stored = uploaded.filter((file) => isIntact(file, staging) && this.#writer.locate(file.entry) !== null);
+    const stored = uploaded.filter((file) => !changed.has(file) && this.#writer.locate(file.entry) !== null);
     for (const file of stored) this.#files.set(file.path, file);
     // No snapshot stages these files again, so a prune must keep their contents until a later save has taken over.
     const entries = stored.map(({ entry }) => entry);
@@ -59,14 +63,14 @@ export class FileUploads {
   }
 
   /** Reads only the files whose metadata has changed. The result keeps their order. */
-  async #upload(files: readonly StagedFile[], attempt: SaveAttempt, skipsChanged: boolean) {
+  async #upload(files: readonly StagedFile[], staging: Staging, attempt: SaveAttempt, skipsChanged: boolean) {
     const sources: SourceFile[] = [];
     const known = files.map((file) => {
       const previous = this.#files.get(file.path);
       const entry = previous !== undefined && isUnchanged(previous, file) ? this.#writer.locate(previous.entry) : null;
       if (entry !== null) return entry;
       if (file.source === null) throw new Error(`${file.path} was saved, but its content no longer exists`);
-      sources.push({ ...(file.copy ?? file), path: file.path, mode: file.mode, source: file.source });
+      sources.push(staging.locate(file, file.source));
       return null;
     });
     const fresh = (await this.#writer.upload(sources, attempt, skipsChanged)).values();
@@ -75,15 +79,5 @@ export class FileUploads {
       if (entry == null) return [];
       return [{ ...file, entry: entry.mode === file.mode ? entry : { ...entry, mode: file.mode } }];
     });
-  }
-}
-
-function isIntact(file: StagedFile, staging: Staging): boolean {
-  try {
-    staging.verifyLink(file);
-    return true;
-  } catch (error) {
-    if (error instanceof Interference) return false;
-    throw error;
   }
 }

@@ -6,8 +6,9 @@
 import { createHash } from 'node:crypto';
 import { closeSync, readSync } from 'node:fs';
 import { type FileInfo, hasSameMetadata, identityOf } from '../files/file-info.js';
-import { FolderCursor, openRegularFileSync } from '../files/open-folder.js';
-import { type FolderScan, openTaskFolder } from '../files/scan.js';
+import { openRegularFileSync } from '../files/open-folder.js';
+import type { FolderScan } from '../files/scan.js';
+import { type FolderPaths, TaskFolder } from '../files/task-folder.js';
 
 interface Sample {
   readonly file: FileInfo;
@@ -24,10 +25,10 @@ const MIN_BYTES = 32;
 const NEWLINE = 0x0a;
 
 export class GrowingFiles {
-  readonly #paths: { readonly checkpointFolder: string; readonly workFolder: string };
+  readonly #paths: FolderPaths;
   #samples = new Map<string, Sample>();
 
-  constructor(paths: { readonly checkpointFolder: string; readonly workFolder: string }) {
+  constructor(paths: FolderPaths) {
     this.#paths = paths;
   }
 
@@ -53,15 +54,10 @@ export class GrowingFiles {
 
   /** Returns the digest of both ends of the bytes before a position, or null if they are unreadable or not distinctive. */
   #digestAt(position: number, file: FileInfo): string | null {
-    const closers: (() => void)[] = [];
+    const folder = new TaskFolder(this.#paths);
+    const closers = [() => folder.close()];
     try {
-      const root = openTaskFolder(this.#paths.checkpointFolder, this.#paths.workFolder);
-      const cursor = new FolderCursor(root);
-      closers.push(
-        () => root.close(),
-        () => cursor.close(),
-      );
-      const { fd, stats } = openRegularFileSync(cursor.pathTo(file.rawPath));
+      const { fd, stats } = openRegularFileSync(folder.pathTo(file.rawPath));
       closers.push(() => closeSync(fd));
       if (stats.ino !== file.inode) return null;
       const end = Buffer.alloc(Math.min(END_BYTES, position));

@@ -1,47 +1,29 @@
 /**
  * Keeps the marked version of files that a task replaces directly after its marker, such as a status file. That version
- * is gone before the agent can react to the marker. So once a file has been replaced like this, the agent hard-links
+ * is gone before the agent can react to the marker. So once a file has been replaced like this, the agent opens
  * each of its versions when it appears. late-changes.ts reports the events in their order.
  */
-import { lstatSync, mkdirSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
 import { type FileInfo, toFileInfo } from '../files/file-info.js';
-import { FolderCursor } from '../files/open-folder.js';
-import type { OwnLinks } from '../files/own-links.js';
-import { openTaskFolder } from '../files/scan.js';
+import { type FolderPaths, TaskFolder } from '../files/task-folder.js';
+import { Descriptor, hasSpareDescriptor } from './descriptors.js';
 import type { Marker } from './marker.js';
 
-interface HeldPaths {
-  readonly checkpointFolder: string;
-  readonly workFolder: string;
-  readonly stagingFolder: string;
-}
-
-interface Version {
-  readonly link: string;
-  /** When this version took the file's name. */
-  readonly appearedNs: bigint;
-}
-
 export interface MarkedVersion extends FileInfo {
-  readonly link: string;
+  readonly descriptor: Descriptor;
 }
 
 const MAX_HELD_FILES = 100;
 
 export class HeldVersions {
-  readonly #paths: HeldPaths;
-  readonly #ownLinks: OwnLinks;
+  readonly #paths: FolderPaths;
   /** The raw paths of the files to hold, by their stored paths. */
   readonly #rawPaths = new Map<string, string>();
-  readonly #current = new Map<string, Version>();
+  readonly #current = new Map<string, Descriptor>();
   /** The versions that were current at the last marker. */
-  #marked = new Map<string, Version>();
-  #linkCount = 0;
+  #marked = new Map<string, Descriptor>();
 
-  constructor(paths: HeldPaths, ownLinks: OwnLinks) {
+  constructor(paths: FolderPaths) {
     this.#paths = paths;
-    this.#ownLinks = ownLinks;
   }
 
   /** Holds the file's versions from now on. The caller must report each later write and replacement, or call `forget`. */
@@ -62,20 +44,13 @@ export class HeldVersions {
     const rawPath = this.#rawPaths.get(path);
     if (rawPath === undefined) return;
     this.#drop(this.#current, path);
+    const folder = new TaskFolder(this.#paths);
     try {
-      mkdirSync(this.#paths.stagingFolder, { recursive: true });
-      const link = join(this.#paths.stagingFolder, `held-${this.#linkCount++}`);
-      const root = openTaskFolder(this.#paths.checkpointFolder, this.#paths.workFolder);
-      const cursor = new FolderCursor(root);
-      try {
-        const stats = this.#ownLinks.link(cursor.pathTo(rawPath), link);
-        this.#current.set(path, { link, appearedNs: this.#ownLinks.changedNs(stats) });
-      } finally {
-        cursor.close();
-        root.close();
-      }
+      if (hasSpareDescriptor('busy')) this.#current.set(path, new Descriptor(folder.pathTo(rawPath)));
     } catch {
-      // The file does not exist at the moment, or the agent may not link it.
+      // The file does not exist at the moment.
+    } finally {
+      folder.close();
     }
   }
 
@@ -92,18 +67,17 @@ export class HeldVersions {
   /** Returns the version that a replaced file had at the marker, or null if the agent was too late for it. */
   markedVersionOf(file: FileInfo, marker: Marker): MarkedVersion | null {
     const version = this.#marked.get(file.path);
-    if (version === undefined || version.appearedNs > marker.changedNs) return null;
-    const stats = lstatSync(version.link, { bigint: true });
-    if (!stats.isFile() || stats.ino === file.inode || stats.mtimeNs > marker.changedNs) return null;
-    const changedNs = this.#ownLinks.changedNs(stats);
-    return { ...toFileInfo(file.path, stats, file.rawPath), changedNs, isVolatile: true, link: version.link };
+    // The first change time says when this version took the file's name.
+    if (version === undefined || version.stats.ctimeNs > marker.changedNs) return null;
+    const stats = version.stat();
+    if (stats.ino === file.inode || stats.mtimeNs > marker.changedNs) return null;
+    return { ...toFileInfo(file.path, stats, file.rawPath), isVolatile: true, descriptor: version };
   }
 
-  #drop(versions: Map<string, Version>, path: string): void {
+  #drop(versions: Map<string, Descriptor>, path: string): void {
     const version = versions.get(path);
     versions.delete(path);
     if (version === undefined || this.#current.get(path) === version || this.#marked.get(path) === version) return;
-    this.#ownLinks.unlink(version.link);
-    rmSync(version.link, { force: true });
+    version.release();
   }
 }

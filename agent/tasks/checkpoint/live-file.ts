@@ -5,15 +5,14 @@
  * A comparison of contents assumes that a byte which is the same before and after a moment was the same in between. A
  * file that has not grown must also have kept its times, which limits that assumption to one tick of the clock.
  */
-import { appendFileSync, chmodSync, closeSync, fdatasync, fstatSync, lchownSync, lstatSync, rmSync } from 'node:fs';
+import { appendFileSync, chmodSync, fdatasync, lchownSync, lstatSync, rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { MIB } from '../../../core/units.js';
 import { type FileInfo, hasSameMetadata, toFileInfo } from '../files/file-info.js';
-import { openRegularFileSync } from '../files/open-folder.js';
-import type { OwnLinks } from '../files/own-links.js';
 import { copyPlainly, readRange, reflink, startsWithCopy } from './copies.js';
-import { CLOCK_TICK_MS, type StagedFile, wasJustChanged } from './staging.js';
+import { Descriptor, hasSpareDescriptor } from './descriptors.js';
+import { CLOCK_TICK_MS, copyAt, type StagedFile, wasJustChanged } from './staging.js';
 
 /** The most that one call reads from the end of a growing file, because it blocks the agent. */
 const MAX_CATCH_UP_BYTES = 8 * MIB;
@@ -27,7 +26,7 @@ export class LiveFile {
   info: FileInfo;
   readonly #name: Buffer;
   readonly #target: string;
-  readonly #ownLinks: OwnLinks;
+  readonly #descriptor: Descriptor;
   /** The content is the first `#copiedBytes` in `#target`, followed by `#chunks`. */
   #copiedBytes = 0;
   #chunks: Buffer[] = [];
@@ -42,14 +41,14 @@ export class LiveFile {
    * @param target is an unused path in the staging folder
    * @throws if the name does not belong to a regular file
    */
-  constructor(file: Pick<FileInfo, 'path' | 'rawPath'>, name: Buffer, target: string, ownLinks: OwnLinks) {
-    const { fd, stats } = openRegularFileSync(name);
-    this.fd = fd;
+  constructor(file: Pick<FileInfo, 'path' | 'rawPath'>, name: Buffer, target: string) {
+    if (!hasSpareDescriptor('busy')) throw new Error('the tasks of this node are writing too many files at once');
+    this.#descriptor = new Descriptor(name);
+    this.fd = this.#descriptor.fd;
     this.path = process.platform === 'linux' ? `/proc/self/fd/${this.fd}` : name;
     this.#name = name;
     this.#target = target;
-    this.#ownLinks = ownLinks;
-    this.info = { ...toFileInfo(file.path, stats, file.rawPath), changedNs: ownLinks.changedNs(stats) };
+    this.info = toFileInfo(file.path, this.#descriptor.stats, file.rawPath);
   }
 
   /** The metadata, with the size of the content that was read. */
@@ -149,17 +148,15 @@ export class LiveFile {
   /** Writes the rest of the content to the staging folder. */
   stage(info: FileInfo): StagedFile {
     appendFileSync(this.#target, Buffer.concat(this.#chunks));
-    const copy = toFileInfo(this.info.path, lstatSync(this.#target, { bigint: true }));
-    return { ...info, source: this.#target, copy };
+    return { ...info, source: copyAt(this.#target) };
   }
 
   close(): void {
-    closeSync(this.fd);
+    this.#descriptor.release();
   }
 
   #currentInfo(): FileInfo {
-    const stats = fstatSync(this.fd, { bigint: true });
-    return { ...toFileInfo(this.info.path, stats, this.info.rawPath), changedNs: this.#ownLinks.changedNs(stats) };
+    return toFileInfo(this.info.path, this.#descriptor.stat(), this.info.rawPath);
   }
 
   #forgetContent(): void {

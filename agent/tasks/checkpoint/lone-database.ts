@@ -4,14 +4,10 @@
  */
 import { isTemporaryFile } from '../../../core/tasks/marked-state.js';
 import type { FileInfo } from '../files/file-info.js';
-import { FolderCursor, openRegularFile } from '../files/open-folder.js';
-import { type FolderScan, openTaskFolder } from '../files/scan.js';
+import { openRegularFile } from '../files/open-folder.js';
+import type { FolderScan } from '../files/scan.js';
+import { type FolderPaths, TaskFolder } from '../files/task-folder.js';
 import { SQLITE_HEADER } from './live-database.js';
-
-interface FolderPaths {
-  readonly checkpointFolder: string;
-  readonly workFolder: string;
-}
 
 export class LoneDatabase {
   readonly #paths: FolderPaths;
@@ -34,10 +30,9 @@ export class LoneDatabase {
   }
 
   async #isDatabase({ rawPath }: FileInfo): Promise<boolean> {
-    const root = openTaskFolder(this.#paths.checkpointFolder, this.#paths.workFolder);
-    const cursor = new FolderCursor(root);
+    const folder = new TaskFolder(this.#paths);
     try {
-      const handle = await openRegularFile(cursor.pathTo(rawPath));
+      const handle = await openRegularFile(folder.pathTo(rawPath));
       const { buffer } = await handle
         .read(Buffer.alloc(SQLITE_HEADER.length), 0, SQLITE_HEADER.length, 0)
         .finally(() => handle.close());
@@ -45,8 +40,7 @@ export class LoneDatabase {
     } catch {
       return false;
     } finally {
-      cursor.close();
-      root.close();
+      folder.close();
     }
   }
 }

@@ -19,8 +19,7 @@ import { plainName } from '../../../core/tasks/queue/file-names.js';
 import { MAX_FILES } from '../../../core/tasks/queue/manifest.js';
 import { MIB } from '../../../core/units.js';
 import { type FileInfo, identityOf, isUnchanged, NS_PER_MS } from '../files/file-info.js';
-import { isGone, NotRegularFile, type OpenFolder } from '../files/open-folder.js';
-import type { OwnLinks } from '../files/own-links.js';
+import { isNoRegularFile, type OpenFolder } from '../files/open-folder.js';
 import { childPath, type FolderScan, parentOf } from '../files/scan.js';
 import { COMPANION_SUFFIXES, copyDatabase, isDatabase, isInUse } from './live-database.js';
 import { LiveFile } from './live-file.js';
@@ -44,7 +43,6 @@ export interface MomentRequest {
   /** The stored paths of the folders in which files may come and go. They include the folders of `files`. */
   readonly folders: ReadonlySet<string>;
   readonly staging: Staging;
-  readonly ownLinks: OwnLinks;
   /** Says whether another file of these folders may be gone at the moment. */
   readonly mayVanish: (file: FileInfo) => boolean;
   readonly mappingOf: (file: FileInfo) => Mapping;
@@ -302,20 +300,14 @@ class Capture {
     const known = this.#files.get(file.rawPath);
     if (known?.hasName === true) return known;
     if (known !== undefined) this.#forget(known);
-    const { staging, ownLinks } = this.#request;
+    const { staging } = this.#request;
     const name = this.#folders.get(folderOf(file))?.opened.entryPath(nameOf(file));
     try {
-      const opened = name === undefined ? null : new LiveFile(file, name, staging.nextPath(), ownLinks);
+      const opened = name === undefined ? null : new LiveFile(file, name, staging.nextPath());
       if (opened !== null) this.#files.set(file.rawPath, opened);
       return opened;
     } catch (error) {
-      // The last two codes stand for a symbolic link and a socket.
-      if (
-        isGone(error) ||
-        error instanceof NotRegularFile ||
-        /^(ELOOP|ENXIO)$/.test((error as NodeJS.ErrnoException).code ?? '')
-      )
-        return null;
+      if (isNoRegularFile(error)) return null;
       throw error;
     }
   }

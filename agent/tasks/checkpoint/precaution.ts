@@ -1,8 +1,7 @@
-/** Replaces hard links of a snapshot with copies, because the task may write into the files before they are uploaded. */
+/** Replaces descriptors of a snapshot with copies, because the task may write into the files before they are uploaded. */
 import { MIB } from '../../../core/units.js';
-import { readDiskSpace } from '../files/disk-space.js';
 import { type FileInfo, hasSameMetadata, identityOf } from '../files/file-info.js';
-import { Interference, SMALL_FILE_BYTES, type StagedFile, type Staging } from './staging.js';
+import { SMALL_FILE_BYTES, type StagedFile, type Staging } from './staging.js';
 
 interface History {
   /** The files of the last snapshot, by path. */
@@ -15,35 +14,26 @@ interface History {
 
 /** At most this much is copied, apart from files that the task is known to write in place. */
 const COPY_BUDGET_BYTES = 256 * MIB;
-/** Copies occupy disk space that the task may need, so one is made only if this multiple of its size is free. */
-const FREE_SPACE_FACTOR = 3;
 
 /** Copies the small files first, and then the most recent ones. @throws Interference */
 export async function copyAsPrecaution(
   { files, staging }: { readonly files: readonly StagedFile[]; readonly staging: Staging },
-  workFolder: string,
   { previous, uploadedFiles, isQuiet = false, isDraining }: History,
 ): Promise<readonly StagedFile[]> {
   const isSmall = ({ bytes }: FileInfo): number => Number(bytes <= SMALL_FILE_BYTES);
-  const linked = files.filter(({ source, copy }) => source !== null && copy === undefined);
-  linked.sort((a, b) => isSmall(b) - isSmall(a) || Number(b.changedNs - a.changedNs));
+  const held = files.filter(({ source }) => source?.kind === 'held');
+  held.sort((a, b) => isSmall(b) - isSmall(a) || Number(b.changedNs - a.changedNs));
   const copies = new Map<StagedFile, StagedFile>();
   let budgetBytes = COPY_BUDGET_BYTES;
-  let spareBytes = (await readDiskSpace(workFolder)).freeBytes / FREE_SPACE_FACTOR;
-  for (const file of linked) {
+  for (const file of held) {
     const earlier = previous.get(file.path) ?? uploadedFiles.get(file.path);
     const isRewritten = earlier !== undefined && identityOf(earlier) === identityOf(file);
     const isCheap = file.bytes <= budgetBytes;
     const isWanted = isCheap || (isRewritten && !isDraining && !hasSameMetadata(earlier, file));
     if (!isWanted && !isQuiet) continue;
-    try {
-      copies.set(file, await staging.copy(file, !isWanted || file.bytes > spareBytes));
-      if (isCheap) budgetBytes -= file.bytes;
-      spareBytes -= file.bytes;
-    } catch (error) {
-      // After an error of the file system, the link may still be enough.
-      if (error instanceof Interference) throw error;
-    }
+    const copy = await staging.copy(file, !isWanted);
+    copies.set(file, copy);
+    if (isCheap && copy !== file) budgetBytes -= file.bytes;
   }
   return files.map((file) => copies.get(file) ?? file);
 }

@@ -1,8 +1,9 @@
 /** Downloads the files of a checkpoint in chunks. It requests each pack once, for all files that have chunks in it. */
-import { closeSync, fstatSync, openSync } from 'node:fs';
+
 import { type Chunk, inBatches, MAX_PACK_BYTES } from '../../../core/tasks/chunks/chunk.js';
 import { planReads } from '../../../core/tasks/chunks/reads.js';
-import type { ChunkTarget, FileRef } from '../../transfer/jobs.js';
+import { createTarget } from '../../transfer/files.js';
+import type { ChunkTarget } from '../../transfer/jobs.js';
 import type { Downloader } from '../bucket/download.js';
 
 export interface ChunkedDownload {
@@ -10,6 +11,7 @@ export interface ChunkedDownload {
   readonly bytes: number;
   /** The path of the new file. */
   readonly path: string;
+  readonly isSparse: boolean;
 }
 
 /**
@@ -25,8 +27,8 @@ export async function restoreChunks(
   signal: AbortSignal,
 ): Promise<void> {
   const wanted = new Map<string, Chunk & { readonly targets: ChunkTarget[] }>();
-  for (const { chunks, bytes, path } of files) {
-    const file = chunks.length === 1 ? null : createEmptyFile(path, bytes);
+  for (const { chunks, bytes, path, isSparse } of files) {
+    const file = chunks.length === 1 && !isSparse ? null : createTarget(path, bytes, isSparse);
     let position = 0;
     for (const { sha256, bytes, pack, offset } of chunks) {
       const target = file === null ? path : { file, position };
@@ -53,13 +55,4 @@ export async function restoreChunks(
     });
   });
   await downloader.downloadChunks(sources, signal);
-}
-
-function createEmptyFile(path: string, bytes: number): FileRef {
-  const fd = openSync(path, 'wx');
-  try {
-    return { name: path, path, bytes, inode: String(fstatSync(fd, { bigint: true }).ino), modifiedNs: null };
-  } finally {
-    closeSync(fd);
-  }
 }

@@ -14,6 +14,7 @@ import { toRaw } from '../../../core/tasks/queue/file-names.js';
 import { contentIdOf, type Manifest, type ManifestFile } from '../../../core/tasks/queue/manifest.js';
 import { MAX_MANIFEST_TEXT, parseManifest } from '../../../core/tasks/queue/parse.js';
 import { type CheckpointRef, parseTaskKey } from '../../../core/tasks/queue/task.js';
+import { BLOCK_BYTES } from '../../transfer/files.js';
 import { Damaged, type Downloader } from '../bucket/download.js';
 import { mapConcurrently } from '../bucket/requests.js';
 import type { FileInfo } from '../files/file-info.js';
@@ -77,6 +78,16 @@ async function readDetails(
   return parsed.value;
 }
 
+/** Returns the disk space that the files of a checkpoint take after a restore. Links and holes take none. */
+export function restoredBytes({ files, details }: DetailedManifest): number {
+  const known = new Map(
+    details.files.map(({ path, sameAs, diskBytes }) => [path, sameAs === undefined ? diskBytes : 0]),
+  );
+  for (const { path } of details.symlinks) known.set(path, 0);
+  const blocks = files.reduce((sum, { path, bytes }) => sum + Math.ceil((known.get(path) ?? bytes) / BLOCK_BYTES), 0);
+  return blocks * BLOCK_BYTES;
+}
+
 /**
  * Downloads the files into a temporary sibling of `folder`, and replaces `folder` with it once it is complete. So a
  * failed download never leaves a part of a checkpoint there.
@@ -115,10 +126,16 @@ export async function restoreFiles(
     if (isValid && !hardLinks.has(sameAs)) hardLinks.set(path, sameAs);
   }
   const originals = [...files.values()].filter(({ path }) => !hardLinks.has(path));
+  const sparse = new Set(details.files.flatMap(({ path, diskBytes }) => (diskBytes === undefined ? [] : path)));
   const downloads = originals.map((file, index) => {
     // The transfer needs a path that is valid text.
     const hasPlainPath = details.names.length === 0 || rawPathOf(file.path) === toRaw(file.path);
-    return { file, hasPlainPath, path: `${temporary}/${hasPlainPath ? file.path : `.synkti-download-${index}`}` };
+    return {
+      file,
+      hasPlainPath,
+      isSparse: sparse.has(file.path),
+      path: `${temporary}/${hasPlainPath ? file.path : `.synkti-download-${index}`}`,
+    };
   });
   await downloadContents(downloader, downloads, signal);
   for (const [index, { file, hasPlainPath, path }] of downloads.entries()) {
@@ -146,14 +163,16 @@ export async function restoreFiles(
 
 async function downloadContents(
   downloader: Downloader,
-  downloads: readonly { readonly file: ManifestFile; readonly path: string }[],
+  downloads: readonly { readonly file: ManifestFile; readonly path: string; readonly isSparse: boolean }[],
   signal: AbortSignal,
 ): Promise<void> {
-  const chunked = downloads.flatMap(({ file: { chunks, bytes }, path }) => (chunks ? [{ chunks, bytes, path }] : []));
+  const chunked = downloads.flatMap(({ file: { chunks, bytes }, path, isSparse }) =>
+    chunks ? [{ chunks, bytes, path, isSparse }] : [],
+  );
   if (chunked.length > 0) return restoreChunks(downloader, chunked, signal);
-  await mapConcurrently(downloads, async ({ file, path }) => {
+  await mapConcurrently(downloads, async ({ file, path, isSparse }) => {
     if (file.chunks !== undefined) return;
-    await downloader.downloadFile({ bucket: null, key: file.key }, file.bytes, file.sha256, path, signal);
+    await downloader.downloadFile({ bucket: null, key: file.key }, file.bytes, file.sha256, path, signal, isSparse);
   });
 }
 

@@ -10,7 +10,6 @@ import {
 } from '../../../core/tasks/marked-state.js';
 import type { Baseline } from '../files/baseline.js';
 import type { FileInfo } from '../files/file-info.js';
-import type { OwnLinks } from '../files/own-links.js';
 import { editScan, type FolderScan, type ScanError } from '../files/scan.js';
 import { GrowingFiles } from './growing-files.js';
 import { HeldVersions } from './held-versions.js';
@@ -28,7 +27,6 @@ interface SelectorPaths {
   readonly checkpointFolder: string;
   readonly workFolder: string;
   readonly markerPath: string;
-  readonly stagingFolder: string;
   readonly baseline?: Baseline;
 }
 
@@ -55,10 +53,10 @@ export class StateSelector {
   readonly #heldVersions: HeldVersions;
   readonly #lateChanges: LateChanges;
 
-  constructor(paths: SelectorPaths, ownLinks: OwnLinks) {
+  constructor(paths: SelectorPaths) {
     this.#markerPath = paths.markerPath;
     this.growingFiles = new GrowingFiles(paths);
-    this.#heldVersions = new HeldVersions(paths, ownLinks);
+    this.#heldVersions = new HeldVersions(paths);
     this.#lateChanges = new LateChanges(paths, this.#heldVersions);
   }
 

@@ -2,15 +2,15 @@
  * Takes snapshots of a checkpoint folder. Each one is the state of the whole folder at one moment.
  *
  *     1. Scan the folder. With a marker, check that it still holds the marked state (late-changes.ts).
- *     2. Hard-link each resting file that the bucket does not have (staging.ts).
+ *     2. Hold each resting file that the bucket does not have (staging.ts).
  *     3. Copy the files that the task is changing, at one moment (busy-files.ts, moment.ts).
  *     4. Verify that the other files and folders are still as the scan saw them (unchanged.ts, baseline.ts).
- *     5. Copy linked files as far as that is cheap, because the task may write into them before they are uploaded.
+ *     5. Copy held files as far as that is cheap, because the task may write into them before they are uploaded.
  *
  * A task can notice a stop, so it keeps running, and the snapshot fails if it cannot be shown to be of one moment. Only
  * a task with `checkpoint.pause` is paused for the first four steps, once it has interfered (pause.ts).
  */
-import { mkdirSync, statfsSync } from 'node:fs';
+import { statfsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { failure, type Result, success } from '../../../core/result.js';
@@ -20,7 +20,6 @@ import { serialQueue } from '../../base/serial-queue.js';
 import { type Baseline, deletedIn, type Touched } from '../files/baseline.js';
 import { type FileInfo, identityOf, isUnchanged, NS_PER_MS, totalBytes } from '../files/file-info.js';
 import { isGone } from '../files/open-folder.js';
-import { OwnLinks } from '../files/own-links.js';
 import {
   type FolderScan,
   openTaskFolder,
@@ -34,14 +33,14 @@ import { HIDDEN_WRITERS, MAX_PAUSE_MS, type Pause, type Writers } from '../progr
 import { BusyFiles, describeInterference, NO_PLAN } from './busy-files.js';
 import { hasReflinks } from './copies.js';
 import { laterStateOf } from './later-state.js';
-import { linkFiles, remainingFiles } from './link-files.js';
 import { isWalIndex } from './live-database.js';
 import { type Marker, readMarker } from './marker.js';
 import { atOneMoment, type Mapping, withSymlinks } from './moment.js';
 import { copyAsPrecaution } from './precaution.js';
+import { remainingFiles, stageFiles } from './resting-files.js';
 import { type SnapshotError, StateSelector } from './select-state.js';
-import { CLOCK_TICK_MS, Interference, type StagedFile, Staging, wasJustChanged } from './staging.js';
-import { hasName, verifyUnchanged } from './unchanged.js';
+import { CLOCK_TICK_MS, Interference, isOriginal, type StagedFile, Staging, wasJustChanged } from './staging.js';
+import { verifyUnchanged } from './unchanged.js';
 
 export interface Snapshot {
   readonly scan: FolderScan;
@@ -69,7 +68,7 @@ export interface SnapshotPaths extends Pick<ScanOptions, 'visibleFolder'> {
   /** The task's working folder, which contains the checkpoint folder. */
   readonly workFolder: string;
   readonly markerPath: string;
-  /** The parent of the staging folders. Hard links require it to be on the checkpoint folder's file system. */
+  /** The parent of the staging folders. Reflinks require it to be on the checkpoint folder's file system. */
   readonly stagingFolder: string;
 }
 
@@ -99,7 +98,8 @@ const NO_WRITERS: Writers = { ...HIDDEN_WRITERS, mappedInodes: () => new Set() }
 
 export class Snapshots {
   readonly #paths: SnapshotOptions;
-  readonly #ownLinks = new OwnLinks();
+  /** The stagings that have not been removed. They hold descriptors, which no deletion of a folder releases. */
+  readonly #stagings = new Set<Staging>();
   readonly #selector: StateSelector;
   #writers: Writers;
   readonly #listOpenFiles: () => Iterable<string>;
@@ -123,7 +123,7 @@ export class Snapshots {
     this.#paths = paths;
     this.#writers = writers;
     this.#listOpenFiles = () => writers.openFiles?.() ?? [];
-    this.#selector = new StateSelector(paths, this.#ownLinks);
+    this.#selector = new StateSelector(paths);
   }
 
   /** Scans the folder outside a snapshot. */
@@ -152,30 +152,22 @@ export class Snapshots {
       (file) =>
         file.changedNs < untilNs && !mapped?.has(file.inode) && !isUnchanged(uploadedFiles.get(file.path), file),
     );
-    const [folder, staging] = this.#newStaging('finished-');
+    const staging = this.#newStaging('finished-');
     const root = openTaskFolder(this.#paths.checkpointFolder, this.#paths.workFolder);
     try {
-      mkdirSync(folder, { recursive: true });
       const request = { root, staging, uploadedFiles, previous: new Map(), mustFlush: mapped === null };
-      await use(await linkFiles(files, { ...request, mayVanish: () => true }), staging);
+      await use(await stageFiles(files, { ...request, mayVanish: () => true }), staging);
     } finally {
       root.close();
       await staging.remove();
     }
   }
 
-  /** Returns false if the task has written into a hard-linked file. Later snapshots then copy its files. */
-  isIntact({ files, staging }: Snapshot): boolean {
-    let isIntact = true;
-    for (const file of files) {
-      try {
-        staging.verifyLink(file);
-      } catch {
-        this.#busyFiles.record({ file, isOverwritten: false });
-        isIntact = false;
-      }
-    }
-    return isIntact;
+  /** Returns false if the task has written into a file of which the snapshot has no copy. Later snapshots then copy it. */
+  async isIntact({ files, staging }: Snapshot): Promise<boolean> {
+    const changed = await staging.findChanged(files);
+    for (const file of changed) this.#busyFiles.record({ file, isOverwritten: false });
+    return changed.length === 0;
   }
 
   /** During a drain, a large file is not copied as a precaution, because the time is needed for its upload. */
@@ -195,6 +187,7 @@ export class Snapshots {
   async close(): Promise<void> {
     await this.#enqueue(() => {});
     this.#selector.close();
+    await Promise.all([...this.#stagings].map((staging) => staging.remove()));
   }
 
   get #isInMemory(): boolean {
@@ -203,29 +196,34 @@ export class Snapshots {
 
   async #scan(touched: Touched = new Set()): Promise<Result<FolderScan, ScanError>> {
     const { checkpointFolder, workFolder, visibleFolder, baseline } = this.#paths;
-    const options = { visibleFolder, ownLinks: this.#ownLinks, skipsOutsideLinks: this.#skipsOutsideLinks };
+    const options = { visibleFolder, skipsOutsideLinks: this.#skipsOutsideLinks };
     const overlay = baseline && { followsLinks: false, skips: baseline.skipsFor(touched) };
     const scanned = await scanFolder(checkpointFolder, workFolder, { ...options, ...overlay });
     if (scanned.ok) this.#busyFiles.observe(scanned.value);
     return scanned;
   }
 
-  #newStaging(prefix: string): [folder: string, Staging] {
-    const folder = join(this.#paths.stagingFolder, `${prefix}${++this.#count}`);
-    return [folder, new Staging(folder, this.#ownLinks, (file) => hasName(this.#paths, file))];
+  #newStaging(prefix: string): Staging {
+    const staging: Staging = new Staging(join(this.#paths.stagingFolder, `${prefix}${++this.#count}`), {
+      ...this.#paths,
+      hasProgramEnded: this.#writers === NO_WRITERS,
+      onRemoved: () => this.#stagings.delete(staging),
+    });
+    this.#stagings.add(staging);
+    return staging;
   }
 
   async #takeWithRetries(request: SnapshotRequest): Promise<SnapshotResult> {
     this.#isTouching = false;
     for (let attempt = 1; ; attempt++) {
-      const [folder, staging] = this.#newStaging(request.isQuiet ? 'quiet-' : '');
+      let staging: Staging | undefined;
       try {
-        mkdirSync(folder, { recursive: true });
+        staging = this.#newStaging(request.isQuiet ? 'quiet-' : '');
         const result = await this.#attempt(request, staging);
         if (!result.ok) await staging.remove();
         return result;
       } catch (error) {
-        await staging.remove();
+        await staging?.remove();
         if (!(error instanceof Interference || isGone(error))) {
           return failure({ reason: `cannot create a snapshot: ${(error as Error).message}`, isTransient: false });
         }
@@ -265,16 +263,14 @@ export class Snapshots {
     }
     if (!result.ok) return result;
     if (!isTouching) await this.#verifyBaseline(touched);
-    // A write into a linked file spoils the snapshot. That is likely if the task has interfered before, and a marked or
+    // A write into a held file spoils the snapshot. That is likely if the task has interfered before, and a marked or
     // quiet state could not be taken again.
     const isAtRisk = result.value.marker !== null || request.isQuiet === true || hasInterfered;
     const history = { ...request, previous: this.#previous, isDraining: this.#isDraining };
     const files =
-      isAtRisk && this.#writers !== NO_WRITERS
-        ? await copyAsPrecaution(result.value, this.#paths.workFolder, history)
-        : result.value.files;
-    // The upload must not read a linked file while another write could still get the same times.
-    if (files.some((file) => file.copy === undefined && wasJustChanged(file))) await sleep(CLOCK_TICK_MS);
+      isAtRisk && this.#writers !== NO_WRITERS ? await copyAsPrecaution(result.value, history) : result.value.files;
+    // The upload must not read a held file while another write could still get the same times.
+    if (files.some((file) => isOriginal(file) && wasJustChanged(file))) await sleep(CLOCK_TICK_MS);
     this.#previous = new Map(files.map((file) => [file.path, file]));
     return success({ ...result.value, files });
   }
@@ -299,7 +295,6 @@ export class Snapshots {
     if (!scanned.ok && scanned.error.isTransient) throw new Interference('/');
     if (!scanned.ok) return scanned;
     const scan = scanned.value;
-    this.#ownLinks.keepOnly(new Set([...scan.files.values()].map(({ inode }) => inode)));
     // The mappings are read after the scan. The first write through a later one makes its file differ from the scan.
     const mapped = this.#writers.mappedInodes();
     const isMapped = ({ inode }: FileInfo): boolean => mapped?.has(inode) === true;
@@ -325,7 +320,7 @@ export class Snapshots {
     );
     const mustCopy = (file: FileInfo): boolean => isMapped(file) || written.has(file.path);
     const unsaved = kept.filter(
-      (file) => !isUnchanged(request.uploadedFiles.get(file.path), file) && !('link' in file),
+      (file) => !isUnchanged(request.uploadedFiles.get(file.path), file) && !('descriptor' in file),
     );
     const mayCopy = isRunning && !request.isQuiet;
     const busy = mayCopy ? this.#busyFiles.select(content, unsaved, mustCopy, marker === null) : [];
@@ -345,7 +340,7 @@ export class Snapshots {
     try {
       const mayVanish = ({ path }: FileInfo): boolean => marker === null && folders.has(parentOf(path));
       const known = { uploadedFiles: request.uploadedFiles, previous: this.#previous };
-      const linked = await linkFiles(resting, { ...known, root, staging, mayVanish, mustFlush: mapped === null });
+      const staged = await stageFiles(resting, { ...known, root, staging, mayVanish, mustFlush: mapped === null });
       // A write within the same clock tick would leave a file's times as they are, so the moment must come after it.
       if (marker === null && !isStopped && resting.some(wasJustChanged)) await sleep(CLOCK_TICK_MS);
       if (busy.length > 0) this.#hasReflinks ??= await hasReflinks(this.#paths.stagingFolder);
@@ -359,16 +354,15 @@ export class Snapshots {
         staging,
         mappingOf,
         mayVanish,
-        ownLinks: this.#ownLinks,
       };
       const files = await atOneMoment(moment, async ({ files: copies, vanished, stage }) => {
         const judged = marker && { ...state.value, marker, scan, busy, isMapped };
         const later = judged && laterStateOf(judged, copies, this.#selector.growingFiles);
         // With an intact marker, each file only has to be as it was then. A pause can miss a process, so it proves nothing.
         if (later === null || later.hasMovedOn || isWriting || pause !== null) {
-          await verifyUnchanged(root, scan, { files: new Set([...unverified, ...vanished]), folders }, this.#ownLinks);
+          await verifyUnchanged(root, scan, { files: new Set([...unverified, ...vanished]), folders });
         }
-        const remaining = remainingFiles(resting, linked, vanished, scan);
+        const remaining = remainingFiles(resting, staged, vanished, scan);
         return withSymlinks(content, [...remaining, ...(await stage(later?.files ?? copies))]);
       });
       if (hasMappedFile && pause?.isOver) {

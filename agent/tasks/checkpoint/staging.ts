@@ -1,28 +1,49 @@
 /**
- * Holds the contents of a snapshot's files in a folder of the agent.
+ * Keeps the contents of a snapshot's files until they are uploaded. It never links a task's file, because programs such
+ * as gzip, git, and tar react to its number of links and to its change time. A file gets the first of these that is possible:
  *
- * Each file starts as a hard link. That copies no data, and it preserves the content if the task later renames another
- * file over it. Only a copy survives a write into the file itself, so a link can be replaced with one (copies.ts). Such
- * a copy counts only if the file's times are the same before and after it.
+ *     1. A descriptor (descriptors.ts). It copies no data, and outlives a rename or a deletion.
+ *     2. A copy in the agent's folder, which is a reflink on a node (copies.ts). Only a copy survives a write into the file.
+ *     3. Nothing, if the disk has no room. The upload reads the file by its name, and fails if it has changed.
  *
- * The times cannot show every write. A task can set the modification time back, and deleting or renaming a file updates
- * its change time as a write does. So the start of a file is also read before it is linked, and compared later.
+ * Many tiny files skip the first step, and share one copy (spool.ts).
+ *
+ * A copy counts only if the file's times are the same before and after it. But the times cannot show every write. A task
+ * can set the modification time back, and deleting or renaming a file updates its change time as a write does. So the
+ * start of a held file is also read, and compared later.
  */
-import { linkSync, lstatSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { linkSync, lstatSync, mkdirSync, statfsSync, writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import { join } from 'node:path';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { join, relative } from 'node:path';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { toRaw } from '../../../core/tasks/queue/file-names.js';
 import { MIB } from '../../../core/units.js';
-import { type FileInfo, hasSameMetadata, NS_PER_MS, toFileInfo } from '../files/file-info.js';
-import { describeFileError, descriptorPath, isGone, openRegularFile } from '../files/open-folder.js';
-import type { OwnLinks } from '../files/own-links.js';
-import { copyPlainly, readStart, reflink, startsWithCopy } from './copies.js';
+import type { SourceFile } from '../bucket/upload.js';
+import { type FileInfo, hasSameMetadata, matchesStats, NS_PER_MS, toFileInfo } from '../files/file-info.js';
+import { describeFileError, isGone, isNoRegularFile } from '../files/open-folder.js';
+import { childPath } from '../files/scan.js';
+import { type FolderPaths, TaskFolder } from '../files/task-folder.js';
+import { copyPlainly, readRange, reflink, startsWithCopy } from './copies.js';
+import { CAN_SHARE_DESCRIPTORS, Descriptor, hasSpareDescriptor } from './descriptors.js';
+import { Spool, TINY_FILE_BYTES } from './spool.js';
+
+interface Held {
+  readonly kind: 'held';
+  readonly descriptor: Descriptor;
+  /** The first bytes that the file had when it was staged. Only the first files of a snapshot have them. */
+  readonly sample: Buffer | null;
+}
+
+/** Where the upload finds the content of a file. */
+type Source =
+  | Held
+  | { readonly kind: 'copied'; readonly copy: FileInfo }
+  | { readonly kind: 'spooled'; readonly spool: Spool; readonly offset: number }
+  | { readonly kind: 'named' };
 
 export interface StagedFile extends FileInfo {
-  /** The path of the staged content, or null if the file was not staged because the bucket already has it. */
-  readonly source: string | null;
-  /** The metadata of the file at `source`, if that is a copy. A hard link has the original's metadata. */
-  readonly copy?: FileInfo;
+  /** It is null if the file was not staged, because the bucket already has it. */
+  readonly source: Source | null;
 }
 
 /** The task changed a file or folder that a snapshot needed unchanged. Another attempt can succeed. */
@@ -48,114 +69,156 @@ export const BATCH_SIZE = 64;
 /** The samples are limited, because the task can overtake a snapshot while they are read. */
 const MAX_SAMPLES = 256;
 const SAMPLE_BYTES = 65_536;
+/** Copies occupy disk space that the task may need, so those of a snapshot take at most this share of the free space. */
+const FREE_SPACE_SHARE = 1 / 3;
 
 /** Returns true if another write to the file could still get the same times. */
 export const wasJustChanged = ({ changedNs }: Pick<FileInfo, 'changedNs'>): boolean =>
   changedNs > BigInt(Date.now() - CLOCK_TICK_MS) * NS_PER_MS;
 
+/** Describes a finished copy in a staging folder. */
+export const copyAt = (path: string): Source => ({
+  kind: 'copied',
+  copy: toFileInfo(path, lstatSync(path, { bigint: true })),
+});
+
+/** Returns true if the upload reads the task's own file, so that a write into it spoils the snapshot. */
+export const isOriginal = ({ source }: StagedFile): boolean => source?.kind === 'held' || source?.kind === 'named';
+
+interface StagingOptions extends FolderPaths {
+  /** If true, nothing changes the files, so a copy would only take time from the upload. */
+  readonly hasProgramEnded: boolean;
+  readonly onRemoved?: () => void;
+}
+
 export class Staging {
   readonly #folder: string;
-  readonly #ownLinks: OwnLinks;
-  readonly #hasName: (file: FileInfo) => boolean;
-  /** The number of links that each hard-linked file had when it was staged, by the staged path. */
-  readonly #linkCounts = new Map<string, bigint>();
-  /** The first bytes that hard-linked files had when they were staged, by the staged path. */
-  readonly #samples = new Map<string, Buffer>();
+  readonly #options: StagingOptions;
+  readonly #held = new Set<Held>();
+  #spool: Spool | null = null;
+  #spareBytes: number;
   #fileCount = 0;
+  #holdCount = 0;
   #operationCount = 0;
+  #removal: Promise<void> | null = null;
 
-  /**
-   * @param folder must exist, on the file system of the task's files
-   * @param hasName says whether a file is still at the path where the scan found it
-   */
-  constructor(folder: string, ownLinks: OwnLinks, hasName: (file: FileInfo) => boolean) {
-    this.#hasName = hasName;
+  /** @param folder is created. Reflinks require it to be on the file system of the task's files */
+  constructor(folder: string, options: StagingOptions) {
     this.#folder = folder;
-    this.#ownLinks = ownLinks;
+    this.#options = options;
+    mkdirSync(folder, { recursive: true });
+    const { bavail, bsize } = statfsSync(folder);
+    this.#spareBytes = bavail * bsize * FREE_SPACE_SHARE;
   }
 
   /**
-   * Stages a file as a hard link. Linux prohibits that for other users' files unless the agent has CAP_FOWNER
-   * (fs.protected_hardlinks), so it falls back to a copy.
+   * Stages a file that the task is not writing. Call `flush` after the last one.
    *
+   * @param original the file's path, or the descriptor of a version that has lost its name
    * @throws Interference
    */
-  async link(file: FileInfo, original: Buffer): Promise<StagedFile> {
-    await this.#yieldSometimes();
-    const source = this.nextPath();
-    // The sample comes first, so that the comparison of the metadata covers it.
-    const sample = this.#samples.size < MAX_SAMPLES ? readStart(original, Math.min(file.bytes, SAMPLE_BYTES)) : null;
-    let stats: ReturnType<OwnLinks['link']>;
+  async add(file: FileInfo, original: Buffer | Descriptor): Promise<StagedFile> {
+    if (this.#mustYield) await nextTurn();
+    const descriptor = open(file, original);
     try {
-      stats = this.#ownLinks.link(original, source);
-    } catch (error) {
-      if (isGone(error)) throw new Interference(file.path, file);
-      return this.#copyWithoutLink(file, original, source);
+      if (!matchesStats(file, descriptor.stats) && !(original instanceof Descriptor)) throw changed(file);
+      const kind = original instanceof Descriptor ? 'busy' : file.bytes > SMALL_FILE_BYTES ? 'large' : 'small';
+      const fitsSpool = file.bytes <= Math.min(TINY_FILE_BYTES, this.#spareBytes);
+      const isSettled = !wasJustChanged(file);
+      const prefersSpool = fitsSpool && isSettled && this.#holdCount >= MAX_SAMPLES;
+      if (!prefersSpool && CAN_SHARE_DESCRIPTORS && hasSpareDescriptor(kind)) return this.#hold(file, descriptor);
+      // The times would not show a write between the copy and the end of this tick.
+      if (!isSettled) await sleep(CLOCK_TICK_MS);
+      const source = fitsSpool ? this.#addToSpool(file, descriptor) : await this.#copyOrName(file, descriptor);
+      if (!matchesStats(file, descriptor.stat())) throw changed(file);
+      return { ...file, source };
+    } finally {
+      descriptor.release();
     }
-    this.#linkCounts.set(source, stats.nlink);
-    const linked = { ...toFileInfo(file.path, stats), changedNs: this.#ownLinks.changedNs(stats) };
-    if (!stats.isFile() || !hasSameMetadata(linked, file)) throw new Interference(file.path, file);
-    if (sample !== null) this.#samples.set(source, sample);
-    return { ...file, source };
   }
 
-  /** Shares the copy that an earlier snapshot has of the same content. Returns null if that has been deleted. */
-  async reuse(file: FileInfo, { source: earlier, copy }: StagedFile): Promise<StagedFile | null> {
-    if (earlier === null || copy === undefined) return null;
-    await this.#yieldSometimes();
-    const source = this.nextPath();
+  flush(): void {
+    this.#spool?.flush();
+  }
+
+  /** Shares the copy that an earlier snapshot has of the same content. Returns null if there is none any longer. */
+  async reuse(file: FileInfo, { source }: StagedFile): Promise<StagedFile | null> {
+    if (source?.kind !== 'copied') return null;
+    if (this.#mustYield) await nextTurn();
+    const path = this.nextPath();
     try {
-      linkSync(earlier, source);
-      return { ...file, source, copy };
+      linkSync(source.copy.path, path);
+      return { ...file, source: { kind: 'copied', copy: { ...source.copy, path } } };
     } catch {
       return null;
     }
   }
 
   /**
-   * Replaces a hard link with a copy. If that fails, the link stays.
+   * Replaces a descriptor with a copy. If the file system does not allow that, the descriptor stays.
    *
-   * @param mustShareBlocks if true, a large file is copied only if that needs no disk space
-   * @throws Interference, and errors of the file system
+   * @param mustShareBlocks if true, the file is copied only if that needs no disk space
+   * @throws Interference
    */
-  async copy(file: StagedFile, mustShareBlocks = false): Promise<StagedFile> {
-    if (file.source === null || file.copy !== undefined) return file;
-    await this.#yieldSometimes();
+  async copy(file: StagedFile, mustShareBlocks: boolean): Promise<StagedFile> {
+    const held = file.source;
+    if (held?.kind !== 'held') return file;
+    if (this.#mustYield) await nextTurn();
     const isVolatile = file.isVolatile === true || wasJustChanged(file);
-    const source = this.nextPath();
+    const folder = new TaskFolder(this.#options);
     try {
-      this.verifyLink(file);
-      await copyContent(file, file.source, `${source}.new`, mustShareBlocks);
-      this.verifyLink(file);
-      renameSync(`${source}.new`, source);
-    } catch (error) {
-      await rm(`${source}.new`, { force: true });
-      throw error;
+      if (!isIntact(file, folder)) throw changed(file);
+      const source = await this.#copy(file, held.descriptor, file.bytes <= SMALL_FILE_BYTES, mustShareBlocks);
+      if (!isIntact(file, folder)) throw changed(file);
+      if (source === null) return file;
+      if (this.#held.delete(held)) held.descriptor.release();
+      return { ...file, isVolatile, source };
+    } finally {
+      folder.close();
     }
-    this.#ownLinks.unlink(file.source);
-    this.#linkCounts.delete(file.source);
-    this.#samples.delete(file.source);
-    return { ...file, isVolatile, source, copy: toFileInfo(file.path, lstatSync(source, { bigint: true })) };
   }
 
-  /** @throws Interference if the task has written into a hard-linked file */
-  verifyLink(file: StagedFile): void {
-    if (file.source === null || file.copy !== undefined) return;
-    if (this.differsFromSample(file)) throw new Interference(file.path, file);
-    const stats = lstatSync(file.source, { bigint: true });
-    const current = { ...toFileInfo(file.path, stats), changedNs: this.#ownLinks.changedNs(stats) };
-    if (hasSameMetadata(current, file)) return;
-    // If the task has deleted, replaced, or renamed the file, that has updated its change time but not its content.
-    const hasLostName = stats.nlink < (this.#linkCounts.get(file.source) ?? 0n) || !this.#hasName(file);
-    if (!hasLostName || !hasSameMetadata({ ...current, changedNs: file.changedNs }, file))
-      throw new Interference(file.path, file);
+  /** Returns the files whose staged content the task may have changed. */
+  async findChanged<File extends StagedFile>(files: readonly File[]): Promise<File[]> {
+    const folder = new TaskFolder(this.#options);
+    const found: File[] = [];
+    try {
+      for (const file of files.filter(isOriginal)) {
+        if (this.#mustYield) await nextTurn();
+        if (!isIntact(file, folder)) found.push(file);
+      }
+      return found;
+    } finally {
+      folder.close();
+    }
   }
 
-  /** Returns true if a hard-linked file is known to start differently than when it was staged. */
-  differsFromSample({ source }: StagedFile): boolean {
-    if (source === null) return false;
-    const sample = this.#samples.get(source);
-    return sample !== undefined && readStart(source, sample.length)?.equals(sample) === false;
+  /** Says how a transfer reads a staged file. */
+  locate({ path, rawPath, mode, bytes, inode, modifiedNs }: FileInfo, source: Source): SourceFile {
+    const file = { path, mode, bytes, inode, modifiedNs };
+    switch (source.kind) {
+      case 'held':
+        return { ...file, source: source.descriptor.path, access: { by: 'descriptor' } };
+      case 'copied':
+        return { ...source.copy, path, mode, source: source.copy.path };
+      case 'spooled': {
+        const { spool, offset } = source;
+        return {
+          path,
+          mode,
+          bytes,
+          inode: spool.inode,
+          modifiedNs: null,
+          source: spool.path,
+          access: { by: 'offset', offset },
+        };
+      }
+      case 'named': {
+        const { workFolder, checkpointFolder } = this.#options;
+        const below = childPath(toRaw(relative(workFolder, checkpointFolder)), rawPath);
+        return { ...file, source: workFolder, access: { by: 'name', rawPath: below } };
+      }
+    }
   }
 
   /** Returns an unused path in the folder. */
@@ -163,59 +226,123 @@ export class Staging {
     return join(this.#folder, String(this.#fileCount++));
   }
 
-  /** Deletes the folder. It never rejects. */
-  async remove(): Promise<void> {
-    for (const link of this.#linkCounts.keys()) {
-      await this.#yieldSometimes();
-      this.#ownLinks.unlink(link);
+  /** Releases the descriptors, and deletes the folder. It never rejects. */
+  remove(): Promise<void> {
+    this.#removal ??= this.#remove();
+    return this.#removal;
+  }
+
+  async #remove(): Promise<void> {
+    for (const held of this.#held) {
+      if (this.#mustYield) await nextTurn();
+      if (this.#held.delete(held)) held.descriptor.release();
     }
-    this.#linkCounts.clear();
-    this.#samples.clear();
     await rm(this.#folder, { recursive: true, force: true }).catch(() => {});
+    this.#options.onRemoved?.();
   }
 
-  async #copyWithoutLink(file: FileInfo, original: Buffer, source: string): Promise<StagedFile> {
-    const handle = await openRegularFile(original).catch((error) => {
-      throw isGone(error)
-        ? new Interference(file.path, file)
-        : new Error(`cannot read ${file.path}: ${describeFileError(error)}`);
-    });
+  #hold(file: FileInfo, descriptor: Descriptor): StagedFile {
+    const hasSample = this.#holdCount++ < MAX_SAMPLES;
+    // The sample comes first, so that the comparison of the metadata covers it.
+    const sample = hasSample ? readRange(descriptor.fd, 0, Math.min(file.bytes, SAMPLE_BYTES)) : null;
+    if (!matchesStats(file, descriptor.stat())) throw changed(file);
+    const source: Held = { kind: 'held', descriptor, sample };
+    descriptor.retain();
+    this.#held.add(source);
+    return { ...file, source };
+  }
+
+  #addToSpool(file: FileInfo, { fd }: Descriptor): Source {
+    this.#spool ??= new Spool(this.nextPath());
+    const offset = this.#spool.add(fd, file.bytes);
+    if (offset === null) throw changed(file);
+    this.#spareBytes -= file.bytes;
+    return { kind: 'spooled', spool: this.#spool, offset };
+  }
+
+  async #copyOrName(file: FileInfo, descriptor: Descriptor): Promise<Source> {
+    // A version that the task has replaced has no name to fall back on.
+    const needsCopy = !this.#options.hasProgramEnded || descriptor.stat().nlink === 0n;
+    const copy = needsCopy ? await this.#copy(file, descriptor, file.bytes <= SAMPLE_BYTES, false) : null;
+    return copy ?? { kind: 'named' };
+  }
+
+  /**
+   * Returns null if the file system allows no copy.
+   *
+   * @param prefersMemory avoids a reflink, which first waits until the file is on the disk
+   * @throws Interference
+   */
+  async #copy(
+    file: FileInfo,
+    { fd, path }: Descriptor,
+    prefersMemory: boolean,
+    mustShareBlocks: boolean,
+  ): Promise<Source | null> {
+    const target = this.nextPath();
+    const hasRoom = file.bytes <= this.#spareBytes;
     try {
-      const verify = async (): Promise<void> => {
-        const current = toFileInfo(file.path, await handle.stat({ bigint: true }));
-        if (!hasSameMetadata(current, file)) throw new Interference(file.path, file);
-      };
-      const isVolatile = file.isVolatile === true || wasJustChanged(file);
-      await verify();
-      if (!(await reflink(descriptorPath(handle, original), source))) await copyAndCompare(file, handle.fd, source);
-      await verify();
-      return { ...file, isVolatile, source, copy: toFileInfo(file.path, lstatSync(source, { bigint: true })) };
-    } finally {
-      await handle.close();
+      if (!(prefersMemory && hasRoom)) {
+        if (await reflink(path, target)) return copyAt(target);
+        if (mustShareBlocks || !hasRoom) return null;
+      }
+      this.#spareBytes -= file.bytes;
+      await copyAndCompare(file, fd, target);
+      return copyAt(target);
+    } catch (error) {
+      await rm(target, { force: true });
+      if (error instanceof Interference) throw error;
+      return null;
     }
   }
 
-  async #yieldSometimes(): Promise<void> {
-    if (++this.#operationCount % BATCH_SIZE === 0) await nextTurn();
+  get #mustYield(): boolean {
+    return ++this.#operationCount % BATCH_SIZE === 0;
   }
 }
 
-async function copyContent(file: FileInfo, link: string, target: string, mustShareBlocks: boolean): Promise<void> {
-  if (file.bytes <= SMALL_FILE_BYTES) {
-    const mustCompare = wasJustChanged(file);
-    const content = readFileSync(link);
-    if (mustCompare && !content.equals(readFileSync(link))) throw new Interference(file.path, file);
-    writeFileSync(target, content);
-  } else if (!(await reflink(link, target))) {
-    if (mustShareBlocks) throw new Error('the file system has no reflinks');
-    const handle = await openRegularFile(link);
-    await copyAndCompare(file, handle.fd, target).finally(() => handle.close());
+const changed = (file: FileInfo): Interference => new Interference(file.path, file);
+
+function open(file: FileInfo, original: Buffer | Descriptor): Descriptor {
+  try {
+    const descriptor = original instanceof Descriptor ? original.retain() : new Descriptor(original);
+    if (descriptor !== null) return descriptor;
+  } catch (error) {
+    if (!isNoRegularFile(error)) throw new Error(`cannot read ${file.path}: ${describeFileError(error)}`);
+  }
+  throw changed(file);
+}
+
+/** Returns true if a held file is known to start differently than when it was staged. */
+export const differsFromSample = ({ source }: StagedFile): boolean =>
+  source?.kind === 'held' && source.sample?.equals(readRange(source.descriptor.fd, 0, source.sample.length)) === false;
+
+/** Returns false if the task may have written into a file that is held or named. */
+function isIntact(file: StagedFile, folder: TaskFolder): boolean {
+  const { source } = file;
+  try {
+    if (source?.kind !== 'held') return matchesStats(file, folder.stat(file.rawPath));
+    if (differsFromSample(file)) return false;
+    const stats = source.descriptor.stat();
+    if (matchesStats(file, stats)) return true;
+    if (!hasSameMetadata({ ...toFileInfo(file.path, stats), changedNs: file.changedNs }, file)) return false;
+    // If the task has deleted, replaced, or renamed the file, that has updated its change time but not its content.
+    return stats.nlink < source.descriptor.stats.nlink || folder.stat(file.rawPath).ino !== file.inode;
+  } catch (error) {
+    return source?.kind === 'held' && isGone(error);
   }
 }
 
 /** A write in the same tick as the last one would tear a plain copy, and leave the file's times as they are. */
 async function copyAndCompare(file: FileInfo, fd: number, target: string): Promise<void> {
   const mustCompare = wasJustChanged(file);
-  await copyPlainly(fd, target);
-  if (mustCompare && !(await startsWithCopy(fd, target, file.bytes))) throw new Interference(file.path, file);
+  if (file.bytes <= SMALL_FILE_BYTES) {
+    const content = readRange(fd, 0, file.bytes);
+    if (content.length < file.bytes || (mustCompare && !content.equals(readRange(fd, 0, file.bytes))))
+      throw changed(file);
+    writeFileSync(target, content);
+  } else {
+    await copyPlainly(fd, target);
+    if (mustCompare && !(await startsWithCopy(fd, target, file.bytes))) throw changed(file);
+  }
 }

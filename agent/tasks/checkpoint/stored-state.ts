@@ -7,6 +7,7 @@ import {
 } from '../../../core/tasks/queue/checkpoint-details.js';
 import { isQuietState } from '../../../core/tasks/queue/checkpoint-states.js';
 import { contentIdOf, type Manifest } from '../../../core/tasks/queue/manifest.js';
+import { BLOCK_BYTES } from '../../transfer/files.js';
 import type { CheckpointOrigin, StoredCheckpoint } from './origin.js';
 import type { Snapshot } from './snapshot.js';
 
@@ -55,10 +56,15 @@ export function detailsOf(snapshot: Snapshot, overlay?: Omit<Overlay, 'deleted'>
   const firstPaths = new Map<bigint, string>();
   const regularFiles = files.filter(({ path }) => !scan.symlinks.has(path));
   return {
-    files: regularFiles.map(({ path, inode, modifiedNs }) => {
+    files: regularFiles.map(({ path, inode, modifiedNs, bytes, diskBytes }) => {
       const sameAs = firstPaths.get(inode);
       if (sameAs === undefined) firstPaths.set(inode, path);
-      return { path, modifiedUs: toMicroseconds(modifiedNs), ...(sameAs === undefined ? {} : { sameAs }) };
+      return {
+        path,
+        modifiedUs: toMicroseconds(modifiedNs),
+        ...(sameAs === undefined ? {} : { sameAs }),
+        ...(bytes - diskBytes >= BLOCK_BYTES && { diskBytes }),
+      };
     }),
     folders: [...scan.folders].flatMap(([path, { modifiedNs, mode }]) =>
       path === '' ? [] : [{ path, mode, modifiedUs: toMicroseconds(modifiedNs) }],

@@ -1,10 +1,9 @@
 /** Verifies that a checkpoint folder is still as a scan saw it, apart from what moment.ts has copied. */
 import { type BigIntStats, lstatSync, readdirSync } from 'node:fs';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { type FileInfo, hasSameMetadata, toFileInfo } from '../files/file-info.js';
-import { FolderCursor, isGone, type OpenFolder } from '../files/open-folder.js';
-import type { OwnLinks } from '../files/own-links.js';
-import { type FolderScan, openTaskFolder } from '../files/scan.js';
+import { matchesStats } from '../files/file-info.js';
+import { FolderCursor, type OpenFolder } from '../files/open-folder.js';
+import type { FolderScan } from '../files/scan.js';
 import { BATCH_SIZE, Interference } from './staging.js';
 
 interface Exceptions {
@@ -15,12 +14,7 @@ interface Exceptions {
 }
 
 /** @throws Interference, or an error for which `isGone` is true */
-export async function verifyUnchanged(
-  root: OpenFolder,
-  scan: FolderScan,
-  exceptions: Exceptions,
-  ownLinks: OwnLinks,
-): Promise<void> {
+export async function verifyUnchanged(root: OpenFolder, scan: FolderScan, exceptions: Exceptions): Promise<void> {
   const cursor = new FolderCursor(root);
   let count = 0;
   async function stat(rawPath: string): Promise<BigIntStats | undefined> {
@@ -31,8 +25,7 @@ export async function verifyUnchanged(
     for (const file of scan.files.values()) {
       if (exceptions.files.has(file.path) || scan.symlinks.has(file.path)) continue;
       const stats = await stat(file.rawPath);
-      const current = stats && { ...toFileInfo(file.path, stats), changedNs: ownLinks.changedNs(stats) };
-      if (!hasSameMetadata(current, file)) throw new Interference(file.path, file);
+      if (stats === undefined || !matchesStats(file, stats)) throw new Interference(file.path, file);
     }
     for (const [path, { rawPath, changedNs }] of scan.symlinks) {
       if ((await stat(rawPath))?.ctimeNs !== changedNs) throw new Interference(path);
@@ -53,24 +46,5 @@ export async function verifyUnchanged(
     }
   } finally {
     cursor.close();
-  }
-}
-
-/** Returns true if a file is still at the path where a scan found it. */
-export function hasName(
-  paths: { checkpointFolder: string; workFolder: string },
-  { rawPath, inode }: FileInfo,
-): boolean {
-  let root: OpenFolder | null = null;
-  let cursor: FolderCursor | null = null;
-  try {
-    root = openTaskFolder(paths.checkpointFolder, paths.workFolder);
-    cursor = new FolderCursor(root);
-    return lstatSync(cursor.pathTo(rawPath), { bigint: true }).ino === inode;
-  } catch (error) {
-    return !isGone(error);
-  } finally {
-    cursor?.close();
-    root?.close();
   }
 }

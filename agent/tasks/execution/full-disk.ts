@@ -25,16 +25,18 @@ const FULL_FRACTION = 0.01;
 
 const GIB = 1_024 * MIB;
 
-class OversizedData extends Error {}
+export class OversizedData extends Error {}
 
 /**
- * Throws if data would not fit even if its task had the node to itself. Otherwise, the full disk would count as a problem
- * of the node, and one node after the other would download the data again.
+ * Throws if data and a checkpoint would not fit even if their task had the node to itself. Otherwise, the full disk would
+ * count as a problem of the node, and one node after the other would download them again.
  */
 export async function refuseOversizedData(
-  bytes: number,
+  dataBytes: number,
   { stateDir, cache, spec }: Pick<ExecutionContext, 'stateDir' | 'cache' | 'spec'>,
+  checkpointBytes = 0,
 ): Promise<void> {
+  const bytes = dataBytes + checkpointBytes;
   if (bytes <= cache.mostFreeBytes()) return;
   // An agent that has restarted never saw the empty disk. So it deletes unused images, and counts the files of all tasks
   // as free. An estimate that was too low would fail a task that only has to wait.
@@ -44,12 +46,20 @@ export async function refuseOversizedData(
   const room = Math.max(cache.mostFreeBytes(), Math.min(space.bytes, space.freeBytes + usedBytes));
   if (bytes <= room) return;
   const neededGiB = Math.ceil(bytes / GIB);
+  const subject =
+    checkpointBytes === 0
+      ? 'the data has'
+      : dataBytes === 0
+        ? 'the checkpoint has'
+        : 'the data and the checkpoint have';
+  // A new task cannot continue an image.
+  const continuation = checkpointBytes === 0 || spec.suspend === true ? '' : `--continue ${spec.id} and `;
   const fix =
     (spec.diskGiB ?? 0) < neededGiB
-      ? `Submit the task with --disk ${neededGiB}GiB, or with more if it writes large files`
+      ? `Submit the task with ${continuation}--disk ${neededGiB}GiB, or with more if it writes large files`
       : 'That is less than --disk has reserved. Make sure that the AMI grows its file system to the size of the volume';
   throw new OversizedData(
-    `the data has ${showBytes(bytes)}, but the disk of the node has room for ${showBytes(room)}. ${fix}`,
+    `${subject} ${showBytes(bytes)}, but the disk of the node has room for ${showBytes(room)}. ${fix}`,
   );
 }
 
@@ -57,7 +67,8 @@ export async function refuseOversizedData(
 export function failedStart(error: unknown, isNodeProblem: boolean): ProgramExit {
   const exit = { exitCode: null, signal: null, problem: messageOf(error) };
   if (error instanceof OversizedData) return { ...exit, isPermanent: true };
-  return { ...exit, isNodeProblem: isNodeProblem || isDiskFullError(error) };
+  if (!isDiskFullError(error)) return { ...exit, isNodeProblem };
+  return { ...exit, problem: `${exit.problem}. Reserve room with --disk`, isNodeProblem: true };
 }
 
 /** Many programs ignore a failed write. The result stands, because the program may as well have written nothing. */

@@ -13,10 +13,9 @@ import type { Access } from '../../roles/access.js';
 import { Unavailable } from '../bucket/download.js';
 import { Checkpoints } from '../checkpoint/checkpoint.js';
 import { readOrigin, type StoredCheckpoint } from '../checkpoint/origin.js';
-import { describeRestored, type RestoredFile, restoreFiles } from '../checkpoint/restore.js';
+import { describeRestored, type RestoredFile, restoredBytes, restoreFiles } from '../checkpoint/restore.js';
 import type { Saver } from '../checkpoint/saver.js';
 import { isDiskFullError } from '../files/disk-space.js';
-import { totalBytes } from '../files/file-info.js';
 import { CREATE_VENV_SCRIPT, venvVariables } from '../inputs/workdir.js';
 import { type Program, processEnvironment } from '../program/program.js';
 import { changeOwner } from '../program/task-users.js';
@@ -31,6 +30,7 @@ import { type Place, VISIBLE_HOME } from '../suspend/sandbox.js';
 import type { Suspension } from '../suspend/self-test.js';
 import type { ExecutionFolders } from './execution-folders.js';
 import type { ExecutionContext } from './execution-options.js';
+import { OversizedData, refuseOversizedData } from './full-disk.js';
 
 /** What an execution has prepared for the program of a task with `suspend`. */
 export interface SuspendablePreparation {
@@ -130,7 +130,8 @@ async function continueAnImage(context: Context): Promise<{ running: Running | n
   }
   let problem: string | null = null;
   const orProblem = (error: unknown): null => {
-    if (signal.aborted || error instanceof Unavailable || isDiskFullError(error)) throw error;
+    if (signal.aborted || error instanceof Unavailable || error instanceof OversizedData || isDiskFullError(error))
+      throw error;
     logCriuError(options, error);
     problem ??= messageOf(error);
     return null;
@@ -154,7 +155,9 @@ async function continueImage(context: Context, { checkpoint, manifest }: StoredC
   const download = join(context.folders.root, 'download');
   const startMs = performance.now();
   await files.clear();
-  await options.cache.freeUpSpace(totalBytes(manifest.files));
+  const bytes = restoredBytes(manifest);
+  await refuseOversizedData(0, options, bytes);
+  await options.cache.freeUpSpace(bytes);
   await restoreFiles(options.downloader, manifest, download, signal);
   await files.adoptImage(download);
   const downloadedMs = performance.now();

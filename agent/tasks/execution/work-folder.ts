@@ -19,10 +19,9 @@ import { Damaged } from '../bucket/download.js';
 import type { CheckpointsOptions } from '../checkpoint/checkpoint.js';
 import { type CheckpointOrigin, readOrigin } from '../checkpoint/origin.js';
 import { restoreOverlay } from '../checkpoint/overlay.js';
-import { describeRestored, restoreFiles, restoreFolderModes } from '../checkpoint/restore.js';
+import { describeRestored, restoredBytes, restoreFiles, restoreFolderModes } from '../checkpoint/restore.js';
 import { CLOCK_TICK_MS } from '../checkpoint/staging.js';
 import { Baseline, isBytecodeCache } from '../files/baseline.js';
-import { totalBytes } from '../files/file-info.js';
 import { type Skips, scanFolder } from '../files/scan.js';
 import { FileKeeper, type Selection } from '../output/kept-files.js';
 import { type ProvidedFiles, readProvidedFiles, saveOutput } from '../output/output.js';
@@ -32,6 +31,7 @@ import { linkData } from './data-links.js';
 import { type ExecutionFolders, rejectLinks, type TaskFolders } from './execution-folders.js';
 import type { Environment, ExecutionInputs } from './execution-inputs.js';
 import type { ExecutionContext } from './execution-options.js';
+import { refuseOversizedData } from './full-disk.js';
 import { inheritCheckpoint } from './inherit.js';
 
 export type InitialState = Pick<CheckpointsOptions, 'origin' | 'restored' | 'preparedMs' | 'baseline' | 'overlay'>;
@@ -98,7 +98,9 @@ export class WorkFolder {
     this.#baseline = await Baseline.read(workFolder, overlay ?? undefined);
     [this.#origin, this.#overlay] = [origin, overlay];
     if (origin !== null) {
-      await cache.freeUpSpace(totalBytes(origin.manifest.files));
+      const bytes = restoredBytes(origin.manifest);
+      await refuseOversizedData(this.#inputs.dataBytes, this.#options, bytes);
+      await cache.freeUpSpace(bytes);
       const target = overlay && { workFolder, download: join(root, 'download'), places: overlay.places };
       if (target === null) await restoreFiles(downloader, origin.manifest, checkpointFolder, signal).catch(explain);
       else await restoreOverlay(downloader, origin.manifest, target, signal).catch(explain);

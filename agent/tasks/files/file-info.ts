@@ -17,6 +17,8 @@ export interface FileInfo {
   /** The raw path of the content. For a symbolic link, it is that of the file that the link resolves to. */
   readonly rawPath: string;
   readonly bytes: number;
+  /** The space that the file takes on the disk. It is less than `bytes` if the file has holes. */
+  readonly diskBytes: number;
   readonly modifiedNs: bigint;
   readonly changedNs: bigint;
   /** When the file was created. It is meaningless on a file system that does not record this. */
@@ -28,11 +30,13 @@ export interface FileInfo {
 }
 
 export const NS_PER_MS = 1_000_000n;
+const STAT_BLOCK_BYTES = 512;
 
 export const toFileInfo = (path: string, stats: BigIntStats, rawPath = path): FileInfo => ({
   path,
   rawPath,
   bytes: Number(stats.size),
+  diskBytes: Number(stats.blocks) * STAT_BLOCK_BYTES,
   modifiedNs: stats.mtimeNs,
   changedNs: stats.ctimeNs,
   createdNs: stats.birthtimeNs,
@@ -45,6 +49,10 @@ export const identityOf = ({ inode, createdNs }: FileInfo): string => `${inode}:
 
 export const hasSameMetadata = (a: FileInfo | undefined, b: FileInfo): boolean =>
   a?.inode === b.inode && a.bytes === b.bytes && a.modifiedNs === b.modifiedNs && a.changedNs === b.changedNs;
+
+/** Does the same as `hasSameMetadata` for the result of a system call. */
+export const matchesStats = (file: FileInfo, { ino, size, mtimeNs, ctimeNs }: BigIntStats): boolean =>
+  file.inode === ino && file.bytes === Number(size) && file.modifiedNs === mtimeNs && file.changedNs === ctimeNs;
 
 /** Returns true if a file certainly still has the content that it had earlier. */
 export const isUnchanged = (earlier: FileInfo | undefined, file: FileInfo): boolean =>

@@ -40,7 +40,7 @@ export class OpenFolder {
 
   /** Returns an entry's path. Use it only with calls that do not follow a link in the last component. */
   entryPath(name: string): Buffer {
-    return joinRaw(this.path, name);
+    return HAS_PROC ? Buffer.from(`${this.path}/${name}`, 'latin1') : joinRaw(this.path, name);
   }
 
   /** Opens a relative path one component at a time, without following links. The caller must close the result. */
@@ -185,15 +185,17 @@ function requirePermission({ uid, gid, mode }: BigIntStats, { user }: TaskView, 
   if (((Number(mode) >> shift) & permission) === 0) throw new Error('the task may not read the file');
 }
 
-/** Returns a path that keeps referring to the open file even if another file takes its name. This requires /proc. */
-export const descriptorPath = (handle: FileHandle, fallbackPath: string | Buffer): string | Buffer =>
-  HAS_PROC ? `/proc/self/fd/${handle.fd}` : fallbackPath;
-
 /** Returns true if the error means that a file does not exist, or that a folder in its path is no longer a folder. */
 export function isGone(error: unknown): boolean {
   const { code } = error as NodeJS.ErrnoException;
   return code === 'ENOENT' || code === 'ENOTDIR';
 }
+
+/** Returns true if a file could not be opened because it is gone, or is something else, such as a link or a socket. */
+export const isNoRegularFile = (error: unknown): boolean =>
+  isGone(error) ||
+  error instanceof NotRegularFile ||
+  /^(ELOOP|ENXIO)$/.test((error as NodeJS.ErrnoException).code ?? '');
 
 /** Prefers the error's code to its message, because the message may contain a meaningless path through /proc. */
 export const describeFileError = (error: unknown): string =>

@@ -19,7 +19,6 @@ import { plainName, storedName, storedNames, toRaw } from '../../../core/tasks/q
 import { MAX_FILES } from '../../../core/tasks/queue/manifest.js';
 import { type FileInfo, toFileInfo } from './file-info.js';
 import { isGone, OpenFolder } from './open-folder.js';
-import type { OwnLinks } from './own-links.js';
 
 export interface FolderInfo {
   readonly rawPath: string;
@@ -78,7 +77,6 @@ export interface ScanOptions {
   readonly followsLinks?: boolean;
   /** If true, a link that leads outside is skipped, and does not fail the scan. */
   readonly skipsOutsideLinks?: boolean;
-  readonly ownLinks?: OwnLinks;
   readonly skips?: Skips;
 }
 
@@ -263,8 +261,7 @@ class Scanner {
     this.#nonEmptyFolders.add(folderPath);
     if (stats.isDirectory()) return true;
     if (this.#files.size >= MAX_FILES) throw overLimit(MAX_FILES, 'files');
-    const changedNs = this.#options.ownLinks?.changedNs(content.stats) ?? content.stats.ctimeNs;
-    this.#files.set(path, { ...toFileInfo(path, content.stats, content.rawPath), changedNs });
+    this.#files.set(path, toFileInfo(path, content.stats, content.rawPath));
     return false;
   }
 

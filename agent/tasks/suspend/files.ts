@@ -38,11 +38,14 @@ const LIST_SCRIPT = `find ${SAVED} -type f \\( ${IS_LARGE} -printf '%s %i %C@ %p
 const STAMPS_SCRIPT = `find work ! -type d -printf '%s %T@ %m %P\\0' 2>/dev/null || true`;
 export const RECORD_PROVIDED_SCRIPT = `{ ${STAMPS_SCRIPT}; } > exit/provided`;
 
-/** Without these two times, unchanged files give the same archive, which is then not uploaded again. */
+/**
+ * Without these two times, unchanged files give the same archive, which is then not uploaded again. The later formats for
+ * sparse files would add the process ID of tar.
+ */
 const ARCHIVE_SCRIPT = `archive() {
   name=$1; shift
   find "$@" ! -type s ! \\( ${IS_LARGE} \\) -print0 > ${STATE_FOLDER}/list
-  sort -z ${STATE_FOLDER}/list | tar --create --null --no-recursion --files-from=- --format=posix \\
+  sort -z ${STATE_FOLDER}/list | tar --create --null --no-recursion --files-from=- --format=posix --sparse-version=0.0 \\
     --pax-option=exthdr.name=%d/PaxHeaders/%f,delete=atime,delete=ctime --file=${STATE_FOLDER}/$name.tar
 }
 archive python python

@@ -1,5 +1,5 @@
 /**
- * What a restore needs beyond the contents of the files: modification times, hard links, symbolic links, and the
+ * What a restore needs beyond the contents of the files: modification times, holes, hard links, symbolic links, and the
  * original bytes of escaped names (file-names.ts).
  *
  * The details are an object beside the manifest, because nodes of 0.1.0 reject unknown fields in a manifest. Earlier
@@ -34,6 +34,8 @@ const FILE = {
   ...TIMED,
   /** If this is a hard link, the path of an earlier file in the list that has the same inode. */
   sameAs: optional(innerPath),
+  /** If the file has holes, the space that it takes on the disk. Nodes before 0.7 neither record nor restore holes. */
+  diskBytes: optional((field) => field.integer(0, Number.MAX_SAFE_INTEGER)),
 } satisfies Readers;
 
 const FOLDER = { ...TIMED, mode: optional((field) => field.integer(0, 0o777)) } satisfies Readers;

@@ -31,8 +31,12 @@ async function snapshot() {
     { ...HIDDEN_WRITERS, mappedInodes: () => new Set() },
   );
   const result = await snapshots.take({ uploadedFiles: new Map() });
+  const sources = result.ok
+    ? result.value.files.flatMap((file) => (file.source ? result.value.staging.locate(file, file.source) : []))
+    : [];
+  const texts = sources.map(({ source }) => readFileSync(source, 'utf8'));
   await snapshots.close();
-  return result;
+  return { ...result, texts };
 }
 
 describe('a snapshot', () => {
@@ -100,9 +104,7 @@ describe('a snapshot', () => {
       for (let n = 0; n < 100 || !found.has('own'); n++) {
         // With a fresh marker, no second scan finds a change.
         writeFileSync(marker, '');
-        const result = await snapshot();
-        if (!result.ok) continue;
-        for (const { source } of result.value.files) if (source !== null) found.add(readFileSync(source, 'utf8'));
+        for (const text of (await snapshot()).texts) found.add(text);
       }
       expect(found).not.toContain('foreign');
       expect(found).toContain('own');

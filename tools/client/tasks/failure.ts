@@ -11,7 +11,10 @@ const CAUSES: readonly (readonly [line: RegExp, name: string])[] = [
   [/.*the node ran out of memory, and the kernel ended the task.*/, 'out of memory'],
   [/.*the task used more than its memory of \d+ MiB$/, 'out of memory'],
   [/.*the task filled the disk of the node with .*/, 'out of disk'],
-  [/^the data has .*, but the disk of the node has room for .*/, 'out of disk'],
+  [
+    /^the (?:data|checkpoint|data and the checkpoint) ha(?:s|ve) .*, but the disk of the node has room for .*/,
+    'out of disk',
+  ],
   [/^The task was ended by the signal (SIG\w+)\.$/, '$1'],
   [/^Exit code \d+ usually means that the signal (SIG\w+) ended the task\.$/, 'probably $1'],
   // This line is the program's own, which may have freed the space again before the agent looked.

@@ -1,4 +1,4 @@
-/** A task overwrites a file after its marker and sets the modification time back, while the agent has a link to it. */
+/** A task overwrites a file after its marker and sets the modification time back, while the agent holds it open. */
 import { renameSync, rmSync, statSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -46,9 +46,9 @@ it.for([
   ['overwritten and deleted', 'new', () => rmSync(pathOf('model')), 'skipped'],
   ['overwritten and renamed', 'new', () => renameSync(pathOf('model'), pathOf('other')), 'skipped'],
   ['only deleted', null, () => rmSync(pathOf('model')), { mapped: '', model: 'old' }],
-] as const)('judges a file that is %s between its link and its copy', async ([, content, removeName, expected]) => {
+] as const)('judges a file that is %s between its opening and its copy', async ([, content, removeName, expected]) => {
   let hasActed = false;
-  // A mapped file causes a pause, which ends after the links and before the copies.
+  // A mapped file causes a pause, which ends after the openings and before the copies.
   const resume = async (): Promise<void> => {
     if (hasActed) return;
     hasActed = true;

@@ -6,7 +6,6 @@ import { LiveFile } from '../../../../agent/tasks/checkpoint/live-file.js';
 import { atOneMoment } from '../../../../agent/tasks/checkpoint/moment.js';
 import { Staging } from '../../../../agent/tasks/checkpoint/staging.js';
 import { verifyUnchanged } from '../../../../agent/tasks/checkpoint/unchanged.js';
-import { OwnLinks } from '../../../../agent/tasks/files/own-links.js';
 import { openTaskFolder, scanFolder } from '../../../../agent/tasks/files/scan.js';
 import { newRoot } from '../world.js';
 
@@ -26,7 +25,7 @@ it.for([
   ['rewritten with a longer content', () => writeFileSync(path, 'two three'), false],
   ['rewritten with the same content, so that it had another one in between', () => writeFileSync(path, 'one'), false],
 ] as const)('judges the copy of a file that was %s', ([, change, isValid]) => {
-  const file = new LiveFile({ path: 'file', rawPath: 'file' }, Buffer.from(path), join(root, 'copy'), new OwnLinks());
+  const file = new LiveFile({ path: 'file', rawPath: 'file' }, Buffer.from(path), join(root, 'copy'));
   onTestFinished(() => file.close());
   file.read();
   change();
@@ -39,7 +38,7 @@ it('notices a new entry, except in a folder that was listed at the moment', asyn
   const opened = openTaskFolder(folder, root);
   onTestFinished(() => opened.close());
   const verify = (...folders: string[]) =>
-    verifyUnchanged(opened, scan.value, { files: new Set(), folders: new Set(folders) }, new OwnLinks());
+    verifyUnchanged(opened, scan.value, { files: new Set(), folders: new Set(folders) });
   await verify();
   writeFileSync(join(folder, 'new'), '');
   await expect(verify()).rejects.toMatchObject({ path: '/' });
@@ -56,7 +55,7 @@ it.for([
   mkdirSync(join(folder, 'subfolder'));
   const scan = await scanFolder(folder, root);
   if (!scan.ok) throw new Error(scan.error.reason);
-  const [opened, ownLinks] = [openTaskFolder(folder, root), new OwnLinks()];
+  const opened = openTaskFolder(folder, root);
   onTestFinished(() => opened.close());
   rmSync(join(folder, name), { recursive: true });
   const request = {
@@ -64,8 +63,7 @@ it.for([
     scan: scan.value,
     files: [],
     folders: new Set(['']),
-    staging: new Staging(root, ownLinks, () => true),
-    ownLinks,
+    staging: new Staging(root, { checkpointFolder: folder, workFolder: root, hasProgramEnded: false }),
     mayVanish: () => true,
     mappingOf: () => 'none' as const,
     reflinked: null,

@@ -5,13 +5,17 @@ import type { TestContext } from 'vitest';
 import { MKFS_XFS } from '../../../programs.js';
 import { newRoot } from '../world.js';
 
-/** Mounts a file system like that of the nodes until the test ends, and returns its folder. */
-export function mountXfs({ skip, onTestFinished }: TestContext): string {
+/** Mounts a file system like that of the nodes. */
+export const mountXfs = (context: TestContext): string => mountDisk(context, 'XFS', '1G');
+
+/** Mounts a new file system until the test ends, and returns its folder. */
+export function mountDisk({ skip, onTestFinished }: TestContext, type: 'XFS' | 'ext4', size: string): string {
   const root = newRoot();
   const [image, disk] = [join(root, 'image'), join(root, 'disk')];
   mkdirSync(disk);
-  execFileSync('truncate', ['--size=1G', image]);
-  execFileSync(MKFS_XFS ?? '', ['-q', '-m', 'reflink=1', image]);
+  execFileSync('truncate', [`--size=${size}`, image]);
+  if (type === 'ext4') execFileSync('mkfs.ext4', ['-q', '-b', '4096', '-i', '4096', '-m', '0', image]);
+  else execFileSync(MKFS_XFS ?? '', ['-q', '-m', 'reflink=1', image]);
   const isMounted = spawnSync('mount', ['-o', 'loop', image, disk]).status === 0;
   onTestFinished(() => {
     if (isMounted) execFileSync('umount', ['--lazy', disk]);

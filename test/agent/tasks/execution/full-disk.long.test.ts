@@ -1,6 +1,6 @@
 /** Tasks on a node whose disk is a small file system in memory. Only root can mount one. */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { TransferProcesses } from '../../../../agent/transfer/processes.js';
@@ -67,6 +67,28 @@ describe.skipIf(!canMount)('a disk of 40 MiB', () => {
     expect(lease?.tail).toMatch(/^the data has 42 MiB, but .* room for 40 MiB\. Submit the task with --disk 1GiB,/);
     expect(failureCause(lease)).toBe('out of disk');
     expect(readdirSync(join(disk, 'data'))).toEqual([]);
+  });
+
+  it.for([
+    ['restores a sparse file that is larger than itself', 4, 'done', /^$/],
+    [
+      'fails a task at once if its checkpoint can never fit',
+      48 * MIB,
+      'failed',
+      /^the checkpoint has 48 MiB, .* --continue train and --disk 1GiB/,
+    ],
+  ] as const)('%s', async ([, writtenBytes, state, tail]) => {
+    const place = openPlace({ bucket: cluster.bucket });
+    place.write('model', Buffer.alloc(writtenBytes, 1));
+    truncateSync(join(place.folder, 'model'), 48 * MIB);
+    const resume = await saved(place, 1);
+    await place.close();
+    await cluster.submit({ id: 'train', command: ['true'], checkpoint: 'state', retries: 3 }, { run: 2, resume });
+    cluster.start(disk, { jobs });
+    await expect
+      .poll(cluster.lease)
+      .toMatchObject({ state, attempts: [{ end: state }], tail: expect.stringMatching(tail) });
+    if (state === 'failed') expect(failureCause(await cluster.lease())).toBe('out of disk');
   });
 
   it('holds data that a task names twice', async () => {

@@ -19,6 +19,10 @@ import { eventually } from '../../wait.js';
 import { BUCKET, type Bucket, newRoot } from '../world.js';
 import type { AgentConfig, LogLine } from './agent.js';
 
+/** With `SYNKTI_TEST_DISK=ext4`, nodes have no reflinks, like many laptops. */
+const [MKFS = '', ...MKFS_FLAGS] =
+  process.env.SYNKTI_TEST_DISK === 'ext4' ? ['mkfs.ext4', '-F'] : [MKFS_XFS ?? 'mkfs.xfs', '-f', '-m', 'reflink=1'];
+
 const run = promisify(execFile);
 
 export interface Node {
@@ -175,8 +179,7 @@ export class Machine {
       this.#device = (await run('losetup', ['--find', '--show', path])).stdout.trim();
     }
     // The device is busy until Linux has removed the namespace of the previous node.
-    const format = () =>
-      run(MKFS_XFS ?? 'mkfs.xfs', ['-q', '-f', '-m', 'reflink=1', this.#device ?? '']).then(() => '', String);
+    const format = () => run(MKFS, ['-q', ...MKFS_FLAGS, this.#device ?? '']).then(() => '', String);
     const problem = await eventually(format, (text) => !/busy|mounted/.test(text));
     if (problem !== '') throw new Error(problem);
     return '/mnt/state';

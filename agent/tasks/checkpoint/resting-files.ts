@@ -1,4 +1,4 @@
-/** Stages the resting files of a snapshot, without reading their contents. */
+/** Stages the resting files of a snapshot. */
 import { type FileInfo, isUnchanged } from '../files/file-info.js';
 import { FolderCursor, type OpenFolder } from '../files/open-folder.js';
 import type { FolderScan } from '../files/scan.js';
@@ -6,7 +6,7 @@ import { flush } from './copies.js';
 import type { MarkedVersion } from './held-versions.js';
 import { Interference, type StagedFile, type Staging } from './staging.js';
 
-interface LinkRequest {
+interface StageRequest {
   readonly root: OpenFolder;
   readonly staging: Staging;
   /** The files whose content is already in the bucket, by path. */
@@ -23,9 +23,9 @@ interface LinkRequest {
 }
 
 /** Leaves out the changed files that may vanish, which `remainingFiles` then judges. @throws Interference */
-export async function linkFiles(
+export async function stageFiles(
   files: readonly (FileInfo | MarkedVersion)[],
-  { root, staging, uploadedFiles, previous, mayVanish, mustFlush }: LinkRequest,
+  { root, staging, uploadedFiles, previous, mayVanish, mustFlush }: StageRequest,
 ): Promise<StagedFile[]> {
   const cursor = new FolderCursor(root);
   async function stage(file: FileInfo | MarkedVersion): Promise<StagedFile> {
@@ -33,9 +33,10 @@ export async function linkFiles(
     const earlier = previous.get(file.path);
     const reused = earlier !== undefined && isUnchanged(earlier, file) ? await staging.reuse(file, earlier) : null;
     if (reused !== null) return reused;
-    const original = 'link' in file ? Buffer.from(file.link) : cursor.pathTo(file.rawPath);
+    if ('descriptor' in file) return staging.add(file, file.descriptor);
+    const original = cursor.pathTo(file.rawPath);
     if (mustFlush) await flush(original);
-    return staging.link(file, original);
+    return staging.add(file, original);
   }
   const staged: StagedFile[] = [];
   try {
@@ -46,6 +47,7 @@ export async function linkFiles(
         if (!(error instanceof Interference && mayVanish(file))) throw error;
       }
     }
+    staging.flush();
     return staged;
   } finally {
     cursor.close();
@@ -53,22 +55,22 @@ export async function linkFiles(
 }
 
 /**
- * Returns the linked files that still existed at the moment.
+ * Returns the staged files that still existed at the moment.
  *
  * @param vanished are the stored paths of the others
- * @throws Interference if a file existed but could not be linked, or if a symbolic link has lost its target
+ * @throws Interference if a file existed but could not be staged, or if a symbolic link has lost its target
  */
 export function remainingFiles(
   resting: readonly FileInfo[],
-  linked: readonly StagedFile[],
+  staged: readonly StagedFile[],
   vanished: ReadonlySet<string>,
   scan: FolderScan,
 ): StagedFile[] {
-  const linkedPaths = new Set(linked.map(({ path }) => path));
+  const stagedPaths = new Set(staged.map(({ path }) => path));
   const lostTargets = new Set([...vanished].map((path) => scan.files.get(path)?.rawPath));
   const missing = resting.find(
-    ({ path, rawPath }) => !vanished.has(path) && (!linkedPaths.has(path) || lostTargets.has(rawPath)),
+    ({ path, rawPath }) => !vanished.has(path) && (!stagedPaths.has(path) || lostTargets.has(rawPath)),
   );
   if (missing !== undefined) throw new Interference(missing.path, missing);
-  return linked.filter(({ path }) => !vanished.has(path));
+  return staged.filter(({ path }) => !vanished.has(path));
 }
