@@ -124,7 +124,7 @@ export const FLAGS = {
   sameResult: ['--same-result', 'Check that your tasks give the same result after a notice and after a crash.'],
   exclude: [
     '--exclude <pattern>',
-    "Output files that --same-result leaves out, as in .gitignore: '*.log' (repeatable).",
+    "What --same-result leaves out: files as in .gitignore, '*.log', or one field, 'result.json#eta' (repeatable).",
     LIST,
   ],
   criu: [

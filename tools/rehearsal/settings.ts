@@ -73,6 +73,8 @@ export interface Settings {
   readonly otherServices: URL | null;
   readonly keep: boolean;
   readonly keepLogs: string | null;
+  /** Where tasks see their folders, if that must be the same in several runs. */
+  readonly mountPoints?: string;
   readonly json: string | null;
   /** A page shows the cluster. The user acts on it and decides when to stop. */
   readonly ui: boolean;

@@ -43,6 +43,7 @@ export async function openCloud(
         ...NODE_MACHINE,
         environment: (place) => ({
           ...NODE_MACHINE.environment(place),
+          ...(settings.mountPoints === undefined ? {} : { SYNKTI_MOUNT_POINTS: settings.mountPoints }),
           ...(engine === undefined ? {} : { SYNKTI_DOCKER_SOCKET: engine.socket }),
         }),
         containers: engine,

@@ -283,7 +283,8 @@ export class Execution {
       throw new Error(started.error.reason);
     }
     const program = started.value;
-    const saver = spec.checkpoint === null ? null : this.#createCheckpoints(program, initial);
+    const saver =
+      spec.checkpoint === null || spec.checkpoint.isUnsaved ? null : this.#createCheckpoints(program, initial);
     const { origin = null } = initial;
     const otherState = origin?.otherState?.checkpoint ?? null;
     this.#onProgramStarted(

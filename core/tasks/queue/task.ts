@@ -136,6 +136,8 @@ const CHECKPOINT = {
   },
   /** If true, the agent may stop the task's processes while it takes a snapshot. */
   pause: optional((field) => field.boolean(false)),
+  /** If true, the agent provides the folder and the marker, but reads neither. Only the plain run of a rehearsal sets it. */
+  isUnsaved: optional((field) => field.boolean(false)),
 } satisfies Readers;
 
 export interface CheckpointSpec extends ReadBy<typeof CHECKPOINT> {}

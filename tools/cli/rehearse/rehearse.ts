@@ -22,7 +22,7 @@ import {
 } from '../../rehearsal/flags.js';
 import { type Comparison, comparisonText, outcomeOf } from '../../rehearsal/report/compare.js';
 import type { RunFigures } from '../../rehearsal/report/figures.js';
-import { nextStepText } from '../../rehearsal/report/next-step.js';
+import { AFTER_BUSY, nextStepText } from '../../rehearsal/report/next-step.js';
 import { openingText } from '../../rehearsal/report/opening.js';
 import { laterFailures, type ReportOptions, reportJson, reportText } from '../../rehearsal/report/report.js';
 import { exportLines, liveScreen, plainScreen, type Screen } from '../../rehearsal/report/screen.js';
@@ -90,9 +90,11 @@ async function rehearse(flags: Flags): Promise<number> {
     const { held, comparison, sameResult } = more;
     const report = sameResult?.report ?? evaluateRehearsal(timeline);
     const hasNotice = report.incidents.some(({ kind }) => kind === 'announced');
+    const wasTooBusy = !report.passed && report.checks.every(({ state, tooBusy }) => state !== 'fail' || tooBusy);
+    const next = wasTooBusy ? AFTER_BUSY : nextStepText(flags, settings, report.passed, hasNotice);
     const options: ReportOptions = {
       verbose: flags.verbose === true,
-      next: held === undefined ? nextStepText(flags, settings, report.passed, hasNotice) : HELD_NEXT,
+      next: held === undefined ? next : HELD_NEXT,
       ...(held === undefined ? {} : { access: heldText(held, settings) }),
       ...(comparison === undefined ? {} : { comparison: comparisonText(comparison) }),
       ...(sameResult === undefined ? {} : { sameResult }),

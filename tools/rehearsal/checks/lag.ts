@@ -25,7 +25,8 @@ const STARVED_SHARE = 0.2;
 /** The share of a notice that a drain keeps free at its end. Earlier lag does not delay it, because it follows a plan. */
 const DRAIN_RESERVE = 0.15;
 
-const isStarved = (lagMs: number, hadMs: number): boolean => lagMs >= Math.max(LONG_PAUSE_MS, STARVED_SHARE * hadMs);
+export const isStarved = (lagMs: number, hadMs: number): boolean =>
+  lagMs >= Math.max(LONG_PAUSE_MS, STARVED_SHARE * hadMs);
 
 /**
  * Returns the time that a program has lost. A slow emulator does not slow it down, so the lag of the rehearsal counts

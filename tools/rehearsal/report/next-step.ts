@@ -17,6 +17,9 @@ const wordsOf = (flags: Flags): string[] =>
     }),
   );
 
+/** The logs of a run that was too busy have nothing to teach. */
+export const AFTER_BUSY = 'Next, run the same command again when this machine is less busy.';
+
 /** @param hasInterruption true if `--compare` would show a difference */
 export function nextStepText(flags: Flags, settings: Settings, passed: boolean, hasInterruption: boolean): string {
   const again = (purpose: string, more: Flags): string => {

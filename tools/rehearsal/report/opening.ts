@@ -54,7 +54,7 @@ function importedBucketNotes(buckets: readonly string[]): string[][] {
 }
 
 const SAME_RESULT =
-  'It does so three times: without a fault, with a notice, and with a crash. Then it compares the results. Each run takes as long as your tasks, plus up to a minute.';
+  'It does so up to five times: without saves, with saves, with a notice, with a crash, and once more if the results differ. Each run takes as long as your tasks, plus up to a minute.';
 
 function workOf({ serves, llm, load, rate, tasks, job, stack }: Settings): string[] {
   const requests =

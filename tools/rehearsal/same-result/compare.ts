@@ -1,10 +1,11 @@
-/** Compares the exit codes and the files of a run that had faults with those of the undisturbed runs. Pure. */
+/** Compares the exit codes and the files of a run with those of the plain runs. Pure. */
 import { compareText } from '../../../core/text/format.js';
 import { executionsOf, isEmpty, wasInterrupted } from '../tasks/own/executions.js';
 import type { OwnTask } from '../tasks/own/facts.js';
 import type { EarlyFiles } from './early-files.js';
+import { type MeasuredTimes, measuredTimesOf } from './measured-times.js';
 import { type Files, LAST_LINE, LOG, type Results, type Stored } from './results.js';
-import { compareFields } from './stable-fields.js';
+import { compareFields, type PerRun } from './stable-fields.js';
 
 export interface Difference {
   readonly path: string;
@@ -13,12 +14,14 @@ export interface Difference {
   readonly actual: Stored | null;
   /** For a file that was compared by its fields, the first one that differs. */
   readonly field?: string;
+  /** For such a file, what `--exclude` calls the fields that differ. */
+  readonly changed?: readonly string[];
   /** For such a file, the fields that could not be compared. */
   readonly unknown?: readonly string[];
 }
 
 export interface Reader {
-  readonly isExcluded: (path: string) => boolean;
+  readonly isExcluded: (path: string, field?: string) => boolean;
   readonly textOf: (file: Stored) => string | null;
 }
 
@@ -31,32 +34,37 @@ export interface TaskComparison {
   /** The number of equal files that show something, because the task has written them and they are not empty. */
   readonly equal: number;
   readonly different: readonly Difference[];
-  /** The files that also differ between the two undisturbed runs. */
+  /** The files that also differ between the two plain runs. */
   readonly notComparable: readonly Difference[];
   readonly excluded: readonly string[];
   /** The files that are equal except for their times. */
   readonly withoutTimes: readonly string[];
+  /** Those times, each as `path#name`. */
+  readonly timeFields: readonly string[];
   /** The equal files that show nothing, because they were finished before the fault. */
   readonly early: readonly string[];
 }
 
-/** @param repeated the second undisturbed run. Null: there is none, so each difference counts. */
+/** @param repeated the second plain run. Null: there is none, so each difference counts. */
 export function compareResults(
   disturbed: Results,
-  undisturbed: Results,
+  plain: Results,
   repeated: Results | null,
   reader: Reader,
 ): TaskComparison[] {
-  const references = new Map(undisturbed.tasks.map((task) => [task.key, task]));
+  const references = new Map(plain.tasks.map((task) => [task.key, task]));
+  const repetitions = new Map(repeated?.tasks.map((task) => [task.key, task]));
   return disturbed.tasks.map((task) => {
     const reference = references.get(task.key);
     const [expected, actual] = [endText(reference), endText(task)];
-    const [first, second, files] = [undisturbed, repeated, disturbed].map((run) => run?.files.get(task.key));
+    const [first, second, files] = [plain, repeated, disturbed].map((run) => run?.files.get(task.key));
     const lengthMs = (reference && executionsOf(reference, []).at(-1)?.workedMs) ?? 0;
+    const timesOf = (one: OwnTask | undefined): MeasuredTimes => measuredTimesOf(one, lengthMs);
+    const times = [timesOf(task), timesOf(reference), timesOf(repetitions.get(task.key))] as const;
     const compared =
       first === undefined || files === undefined
-        ? { same: [], different: [], notComparable: [], excluded: [], withoutTimes: [], early: [] }
-        : compareFiles({ files, first, second, atFault: disturbed.early?.get(task.key), lengthMs }, reader);
+        ? { same: [], different: [], notComparable: [], excluded: [], withoutTimes: [], timeFields: [], early: [] }
+        : compareFiles({ files, first, second, atFault: disturbed.early?.get(task.key), lengthMs, times }, reader);
     const { same, ...others } = compared;
     const { paths: submitted = [] } = reference?.lease?.output?.unchanged ?? {};
     const early = others.early.filter((path) => !submitted.includes(path));
@@ -99,20 +107,22 @@ interface Versions {
   readonly second: Files | undefined;
   readonly atFault: EarlyFiles | undefined;
   readonly lengthMs: number;
+  readonly times: PerRun<MeasuredTimes>;
 }
 
 /** A log rightly tells of the restart, so its stable lines are no result. */
 const LOG_FILE = /\.log$|(^|\/)logs?(\/|\.txt$)/;
 
 function compareFiles(versions: Versions, { isExcluded, textOf }: Reader) {
-  const { files, first, second = first, atFault, lengthMs } = versions;
+  const { files, first, second = first, atFault, lengthMs, times } = versions;
   const withoutTimes: string[] = [];
+  const timeFields: string[] = [];
   const early: string[] = [];
   const same: [path: string, file: Stored][] = [];
   const different: Difference[] = [];
   const notComparable: Difference[] = [];
   const excluded: string[] = [];
-  // A name with a time or a process ID is new in each run, so no undisturbed run can have it.
+  // A name with a time or a process ID is new in each run, so no plain run can have it.
   const changingNames = new Set([...first.keys()].filter((path) => !second.has(path)).map(withoutNumbers));
   for (const path of [...new Set([...first.keys(), ...second.keys(), ...files.keys()])].sort(inOrder)) {
     const [expected = null, again = null, actual = null] = [first, second, files].map((run) => run.get(path));
@@ -123,19 +133,25 @@ function compareFiles(versions: Versions, { isExcluded, textOf }: Reader) {
       ? [actual, expected, again].map((file) => file && textOf(file))
       : [];
     if (isExcluded(path)) excluded.push(path);
-    // Whatever a file contains, it must exist if both undisturbed runs have it.
+    // Whatever a file contains, it must exist if both plain runs have it.
     else if (expected !== null && again !== null && actual === null) different.push(difference);
     else if (expected !== null && is !== null && was !== null && wasAgain !== null) {
-      const { difference: field, unknown, roundedTimes, hasNumber } = compareFields(is, was, wasAgain, lengthMs);
+      const rules = { times, lengthMs, isExcluded: (selector: string) => isExcluded(path, selector) };
+      const fields = compareFields([is, was, wasAgain], rules);
+      const { difference: field, changed, unknown, roundedTimes, varyingTimes, hasNumber } = fields;
+      for (const selector of fields.excluded) excluded.push(`${path}#${selector}`);
       const before = atFault?.get(path)?.text ?? null;
-      // Without any time in the file, each byte counts, and the first difference shows the whole line.
-      if (was === wasAgain && roundedTimes.length === 0) different.push(difference);
-      else if (field !== null) different.push({ ...difference, field });
+      // If no field is left out, each byte counts. For a field without a name, the whole line then says more.
+      const isWhole = was === wasAgain && roundedTimes.length + fields.excluded.length === 0;
+      if (isWhole && changed.every((selector) => /^line \d+$/.test(selector)))
+        different.push({ ...difference, changed });
+      else if (field !== null) different.push({ ...difference, field, changed });
       else if (unknown.length > 0 || !hasNumber) notComparable.push({ ...difference, unknown });
-      else if (before !== null && compareFields(before, was, wasAgain, lengthMs).difference === null) early.push(path);
+      else if (before !== null && compareFields([before, was, wasAgain], rules).difference === null) early.push(path);
       else {
         same.push([path, expected]);
-        withoutTimes.push(path);
+        if (roundedTimes.length + varyingTimes.length > 0) withoutTimes.push(path);
+        for (const name of varyingTimes) timeFields.push(`${path}#${name}`);
         if (roundedTimes.length > 0) notComparable.push({ ...difference, unknown: roundedTimes });
       }
     } else if (expected?.sha256 !== again?.sha256) notComparable.push(difference);
@@ -144,7 +160,7 @@ function compareFiles(versions: Versions, { isExcluded, textOf }: Reader) {
     else if (atFault?.get(path)?.sha256 === expected.sha256) early.push(path);
     else same.push([path, expected]);
   }
-  return { same, different, notComparable, excluded, withoutTimes, early };
+  return { same, different, notComparable, excluded, withoutTimes, timeFields, early };
 }
 
 const withoutNumbers = (path: string): string => path.replace(/[a-z0-9]+/gi, (word) => (/\d/.test(word) ? '#' : word));
@@ -170,12 +186,26 @@ function countWritten(
 
 export const hasDifference = ({ end, different }: TaskComparison): boolean => end !== null || different.length > 0;
 
+/** The names by which other tasks can wait for one. */
+const names = ({ task }: TaskComparison): string[] => [task.line?.id ?? '', task.key.replace(/\.\d+$/, '')];
+
+/** Returns the tasks whose results a fault could have changed: the tested ones, and those that come after them. */
+export function affectedByFault(comparisons: readonly TaskComparison[]): TaskComparison[] {
+  const reached = new Set<string>();
+  const isAffected = ({ isTested, task }: TaskComparison): boolean =>
+    isTested || task.line?.after.some((name) => reached.has(name)) === true;
+  for (let size = -1; size < reached.size; ) {
+    size = reached.size;
+    for (const name of comparisons.filter(isAffected).flatMap(names)) reached.add(name);
+  }
+  return comparisons.filter(isAffected);
+}
+
 /**
  * Returns the tested tasks of which nothing shows that their result is right. An equal exit code does not, because a
  * program that loses work usually exits with 0. The equal files of a task that comes after one count for it too.
  */
 export function withoutEvidence(comparisons: readonly TaskComparison[]): TaskComparison[] {
-  const names = ({ task }: TaskComparison): string[] => [task.line?.id ?? '', task.key.replace(/\.\d+$/, '')];
   const proven = new Set<string>();
   const hasEvidence = (one: TaskComparison): boolean => one.equal > 0 || names(one).some((name) => proven.has(name));
   for (let size = -1; size < proven.size; ) {

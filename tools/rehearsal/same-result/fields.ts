@@ -1,12 +1,14 @@
-/** Splits a result in JSON, CSV, or plain text into its words and numbers, and recognizes the times among them. Pure. */
+/** Splits a result in JSON, CSV, or plain text into its words and numbers, and marks what looks like a time. Pure. */
 
 export interface Field {
-  /** Its key, its column's header, or the word before it. The values of a list or of a column share it. */
+  /** Its key, its column's header, or the words before it. The values of a list or of a column share it. */
   readonly name: string;
   /** For the report: its path in JSON, or its line. */
   readonly place: string;
+  /** What `--exclude` calls it: its name, or its place if nothing names it. */
+  readonly selector: string;
   readonly value: string;
-  /** True if its name, its unit, or its form says that it is a time or a rate. */
+  /** True if its name, its unit, or its form suggests a time or a rate. That alone excuses no difference. */
   readonly isTime: boolean;
 }
 
@@ -16,29 +18,39 @@ export type Fields = ReadonlyMap<string, Field>;
 const DATE = String.raw`\d{4}[-/]\d\d[-/]\d\d`;
 const CLOCK = String.raw`\d{1,4}:\d\d(?::\d\d)?(?:[.,]\d{3,9})?(?:Z|[+-]\d\d:?\d\d)?`;
 const UNIT = String.raw`(?:[nuµm]?s|secs?|(?:milli)?seconds?|mins?|minutes?|hours?|[a-z]{0,12}/s(?:ec)?)(?![\p{L}\d_])`;
-const WITH_UNIT = String.raw`(?:\d{1,4}[hm] ?){0,2}\d[\d.]{0,30} ?${UNIT}`;
+const WITH_UNIT = String.raw`(?:\d{1,4}(?:[hm]| ?(?:hours?|mins?|minutes?)) ?){0,2}\d[\d.]{0,30} ?${UNIT}`;
 const TOKEN = new RegExp(String.raw`(${DATE}(?:[T ]${CLOCK})?|${CLOCK}|${WITH_UNIT})|[\p{L}\d_.+-]+|\S`, 'giu');
 const TIME_WORD =
   /^((run|wall|cpu|date)?times?|timings?|timestamps?|ts|date|seconds|secs?|ms|minutes|durations?|elapsed|took|eta|throughput)$/;
 /** Numbers become strings before the parse, which would round long ones and refuse Python's NaN. */
 const JSON_SCALAR = /"(?:[^"\\]|\\.)*"|-?Infinity|NaN|-?\d[\d.eE+-]*/g;
 
-const namesTime = (name: string): boolean =>
-  name.split(/[^a-zA-Z]+|(?<=[a-z])(?=[A-Z])/).some((word) => TIME_WORD.test(word.toLowerCase()));
+/** With one word, "lap time" and "wall time" would be the same field. */
+const MAX_LABEL_WORDS = 4;
+
+export const wordsOf = (name: string): string[] => name.split(/[^a-zA-Z]+|(?<=[a-z])(?=[A-Z])/);
+const namesTime = (name: string): boolean => wordsOf(name).some((word) => TIME_WORD.test(word.toLowerCase()));
 
 export function fieldsOf(text: string): Fields {
   const fields = new Map<string, Field>();
   const addWords = (words: string, place: string, column: string | null): void => {
-    let [label, afterLabel, others, times] = ['', 0, 0, 0];
+    let [afterLabel, others, times] = [0, 0, 0];
+    let labelWords: readonly string[] = [];
     for (const [value, time] of words.matchAll(TOKEN)) {
       const hasDigit = /\d/.test(value);
       if (hasDigit) afterLabel++;
-      const isTime = time !== undefined || (hasDigit && namesTime(column ?? (afterLabel === 1 ? label : '')));
+      const isTime =
+        time !== undefined || (hasDigit && namesTime(column ?? (afterLabel === 1 ? (labelWords.at(-1) ?? '') : '')));
+      const label = labelWords.join(' ');
       const position = label === '' ? `number ${afterLabel}` : afterLabel > 1 ? `${label} (${afterLabel})` : label;
       // Times have their own count, because "59 s" and "1 min 2 s" must not shift the fields after them.
       const key = `${place}\n${column}\n${isTime ? `time ${times++}` : others++}`;
-      fields.set(key, { name: column ?? (hasDigit ? position : 'words'), place, value, isTime });
-      if (!hasDigit && /\p{L}/u.test(value)) [label, afterLabel] = [value, 0];
+      const selector = column || (hasDigit && label !== '' ? position : place);
+      fields.set(key, { name: column ?? (hasDigit ? position : 'words'), selector, place, value, isTime });
+      if (!hasDigit && /\p{L}/u.test(value)) {
+        labelWords = afterLabel > 0 ? [value] : [...labelWords, value].slice(-MAX_LABEL_WORDS);
+        afterLabel = 0;
+      }
     }
   };
   const addJson = (value: unknown, place: string, name: string): void => {

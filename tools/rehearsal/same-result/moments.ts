@@ -42,10 +42,10 @@ const NOTICE_SHARE = { mayFinish: 0.35, other: 0.5 };
 /** The share of a task's length between two checkpoints in the run with a crash. */
 const INTERVAL_SHARE = 0.13;
 /** Limits the length of a run whose file has hundreds of lines. */
-const MAX_TARGETS_PER_STAGE = 8;
+export const MAX_TARGETS_PER_STAGE = 8;
 
 /** Null: the task is not done. */
-const lengthOf = (task: OwnTask): number | null =>
+export const lengthOf = (task: OwnTask): number | null =>
   task.lease?.state === 'done' ? (executionsOf(task, []).at(-1)?.workedMs ?? null) : null;
 
 /**
@@ -81,7 +81,7 @@ export function targetsOf(
 }
 
 /**
- * Returns shorter checkpoint intervals for the run with a crash, by the ID of the line. The default interval is longer than
+ * Returns shorter checkpoint intervals for the undisturbed run and the one with a crash, by the ID of the line. The default interval is longer than
  * a rehearsal, so the task would start from nothing, and its restore would stay untested. That also holds for a task with
  * a marker, because a node saves at most twice per interval.
  */

@@ -1,7 +1,8 @@
 /** Combines the runs of `--same-result` into one report. Pure. */
 import { columns, countText, several, wrap } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
-import { type CheckResult, type Finding, resultOf, seconds } from '../../client/checks/checks.js';
+import { shellWord } from '../../../core/text/split-command.js';
+import { type CheckResult, seconds } from '../../client/checks/checks.js';
 import type { Report } from '../../client/checks/report.js';
 import { evaluateRehearsal, type RehearsalTimeline } from '../checks/checks.js';
 import type { RunFigures } from '../report/figures.js';
@@ -10,42 +11,21 @@ import { executionsOf, wasInterrupted } from '../tasks/own/executions.js';
 import type { OwnTask } from '../tasks/own/facts.js';
 import { executionLines, ownTaskNotes } from '../tasks/own/report.js';
 import { tasksJson } from '../tasks/report.js';
-import { type Difference, hasDifference, type TaskComparison, withoutEvidence } from './compare.js';
-import { type Fault, MIN_LENGTH_MS } from './moments.js';
+import { gapName, sameResultChecks, untestedLines, VARYING_ADVICE } from './checks.js';
+import { type Difference, hasDifference, withoutEvidence } from './compare.js';
+import {
+  type Compared,
+  FAULTS,
+  type PlayedRun,
+  RUN_TEXT,
+  type RunKind,
+  runOf,
+  type SameResultFacts,
+  tasksOf,
+} from './facts.js';
 import { repeatedWork } from './repeated-work.js';
 import { LAST_LINE, LOG } from './results.js';
-
-export type RunKind = 'undisturbed' | Fault | 'repeated';
-
-export const RUN_TEXT: Readonly<Record<RunKind, { readonly name: string; readonly heading: string }>> = {
-  undisturbed: { name: 'Without a fault', heading: 'Run 1 of 3: without a fault.' },
-  notice: { name: 'With a notice', heading: 'Run 2 of 3: with an interruption notice.' },
-  crash: { name: 'With a crash', heading: 'Run 3 of 3: with a crash of a node.' },
-  repeated: {
-    name: 'Again without',
-    heading: 'Files differ. One more run without a fault shows whether they always do.',
-  },
-};
-
-export interface PlayedRun {
-  readonly kind: RunKind;
-  readonly timeline: RehearsalTimeline;
-  readonly figures: RunFigures;
-}
-
-export interface Compared extends TaskComparison {
-  /** Null: no file that both runs have is different. */
-  readonly firstDifference: { readonly path: string; readonly text: string } | null;
-}
-
-export interface SameResultFacts {
-  /** The undisturbed run is first. */
-  readonly runs: readonly PlayedRun[];
-  /** Empty if that run was not played. */
-  readonly comparisons: Readonly<Record<Fault, readonly Compared[]>>;
-  /** The shortened checkpoint intervals of the run with a crash, by the ID of the line. */
-  readonly intervals: ReadonlyMap<string, number>;
-}
+import { exclusionOf } from './settings.js';
 
 export interface SameResultReport {
   readonly report: Report;
@@ -60,19 +40,15 @@ export interface SameResultReport {
 }
 
 const WIDTH = 80;
-const FAULTS = ['notice', 'crash'] as const;
+const MAX_EXCLUSIONS = 3;
 
 export function sameResultReport(facts: SameResultFacts): SameResultReport {
   const { runs } = facts;
   const last = runs.findLast(({ kind }) => kind !== 'repeated');
   if (last === undefined) throw new RangeError('A comparison needs a run.');
   const reports = runs.map(({ kind, timeline }) => ({ kind, ...evaluateRehearsal(timeline) }));
-  const own = FAULTS.map((fault) => ({
-    id: `same-after-${fault}`,
-    text: `The result is the same after a ${fault}`,
-    finding: findingOf(fault, facts),
-  }));
-  const checks = [...own.map(resultOf), ...mergedChecks(reports)];
+  const judged = plainLast(reports).filter(({ kind }) => kind !== 'plain' || facts.needingSaves.length === 0);
+  const checks = [...sameResultChecks(facts), ...mergedChecks(judged)];
   const report: Report = {
     passed: checks.every(({ state }) => state !== 'fail'),
     checks,
@@ -97,6 +73,10 @@ export function sameResultReport(facts: SameResultFacts): SameResultReport {
   };
 }
 
+/** Programs may read the runs of the JSON by their positions, and the other runs know more about a failure. */
+const plainLast = <Run extends { readonly kind: RunKind }>(runs: readonly Run[]): Run[] =>
+  [...runs].sort((a, b) => Number(a.kind === 'plain') - Number(b.kind === 'plain'));
+
 /** A check fails if it fails in any run, and its reasons name that run. */
 function mergedChecks(reports: readonly (Report & { readonly kind: RunKind })[]): CheckResult[] {
   const merged = new Map<string, CheckResult>();
@@ -113,74 +93,6 @@ function mergedChecks(reports: readonly (Report & { readonly kind: RunKind })[])
   return [...merged.values()];
 }
 
-const tasksOf = (run: PlayedRun | undefined): readonly OwnTask[] => run?.timeline.tasks?.own?.tasks ?? [];
-const keysOf = (all: readonly TaskComparison[]): string => several(all.map(({ task }) => task.key));
-const pathsOf = (all: readonly Difference[]): string => several(all.map(({ path }) => printable(path)));
-const gapName = ({ path, unknown = [] }: Difference): string =>
-  printable(unknown.length === 0 ? path : `${path} (${several(unknown, 3)})`);
-
-const VARYING_ADVICE = 'Set the random seeds, and write the result to a file without times and IDs.';
-
-function findingOf(fault: Fault, { runs, comparisons }: SameResultFacts): Finding {
-  const all = comparisons[fault];
-  if (all.length === 0) return { figure: 'nothing was compared', because: [whyNotPlayed(runs[0])] };
-  const tested = all.filter(({ isTested }) => isTested);
-  const differing = all.filter(hasDifference);
-  if (differing.length > 0) {
-    const figure = `${differing.length} of ${countText(all.length, 'task')} ${differing.length === 1 ? 'differs' : 'differ'}`;
-    return { figure, because: differing.map(differenceText) };
-  }
-  if (tested.length === 0) return { figure: 'nothing was tested', because: [whyNotTested(fault, all)] };
-  const unproven = withoutEvidence(all);
-  // A task without a checkpoint starts again, so it has no state to lose.
-  const failing =
-    unproven.length === tested.length ? unproven : unproven.filter(({ task }) => task.checkpoint !== null);
-  if (failing.length > 0) return { figure: 'nothing to compare', because: failing.map(whyNothing) };
-  const equal = all.reduce((sum, one) => sum + one.equal, 0);
-  return { figure: `${countText(equal, 'output')}, ${countText(all.length, 'exit code')}`, because: [] };
-}
-
-function whyNotPlayed(undisturbed: PlayedRun | undefined): string {
-  if (undisturbed?.timeline.tasks?.allEndedMs == null) return 'The tasks did not end in time, even without a fault.';
-  if (!tasksOf(undisturbed).some(({ lease }) => lease?.state === 'done')) return 'No task succeeds without a fault.';
-  return `No task that succeeds runs for ${seconds(MIN_LENGTH_MS)}, so no fault can hit it. Rehearse with an input that takes 20 s or more.`;
-}
-
-function whyNotTested(fault: Fault, all: readonly TaskComparison[]): string {
-  const hit = all.filter(({ task }) => executionsOf(task, []).some(wasInterrupted));
-  const longer = 'Rehearse with an input that takes longer';
-  if (hit.length > 0) return `${keysOf(hit)} had saved nothing before the ${fault}, and started again. ${longer}.`;
-  return fault === 'crash'
-    ? `Each task ended before the crash. ${longer}.`
-    : `No notice stopped a task. A node lets a task finish that needs less time than the notice, and an On-Demand node gets none. ${longer}, or with a shorter --notice.`;
-}
-
-function whyNothing({ task, notComparable, excluded, early }: TaskComparison): string {
-  const reason =
-    notComparable.length > 0
-      ? `what it writes also differs without a fault: ${several(notComparable.map(gapName))}. ${VARYING_ADVICE}`
-      : excluded.length > 0
-        ? '--exclude leaves none of its results. Exclude less.'
-        : early.length > 0
-          ? `it had finished ${several(early.map(printable))} before the fault. Write its final result to $SYNKTI_OUTPUT_DIR too.`
-          : task.output === null
-            ? 'it prints no result and has no output folder. Add "output" to its line.'
-            : 'it writes nothing into its output folder. Write the results to $SYNKTI_OUTPUT_DIR.';
-  return `${task.key}: only its exit code is known, because ${reason}`;
-}
-
-function differenceText({ task, end, different, firstDifference }: Compared): string {
-  if (end !== null) return `${task.key} ${end.actual}. Without a fault, it ${end.expected}.`;
-  const kinds = {
-    Different: different.filter(({ expected, actual }) => expected !== null && actual !== null),
-    Missing: different.filter(({ actual }) => actual === null),
-    Added: different.filter(({ expected }) => expected === null),
-  };
-  const lists = Object.entries(kinds).flatMap(([kind, all]) => (all.length === 0 ? [] : `${kind}: ${pathsOf(all)}.`));
-  const first = firstDifference === null ? [] : [`In ${printable(firstDifference.path)}, ${firstDifference.text}.`];
-  return [`${task.key}:`, ...lists, ...first].join(' ');
-}
-
 function summaryOf({ timeline }: PlayedRun, undisturbed: PlayedRun | undefined) {
   const all = timeline.tasks?.own?.tasks ?? [];
   const done = all.filter(({ lease }) => lease?.state === 'done').length;
@@ -189,14 +101,14 @@ function summaryOf({ timeline }: PlayedRun, undisturbed: PlayedRun | undefined) 
 
 /** The tasks that seem to ignore their checkpoints. Times vary too much for a check that fails. */
 const startingOver = ({ runs }: SameResultFacts): string[] => [
-  ...new Set(runs.flatMap((run) => summaryOf(run, runs[0]).startedOver)),
+  ...new Set(runs.flatMap((run) => summaryOf(run, runOf(runs, 'undisturbed')).startedOver)),
 ];
 
 /** A save that is late only for a shortened interval is no problem of the program. */
 function notesOf({ kind, timeline: { tasks } }: PlayedRun, intervals: SameResultFacts['intervals']): string[] {
   if (tasks?.own === undefined) return [];
   const withoutOverdue = (task: OwnTask): OwnTask =>
-    kind === 'crash' && intervals.has(task.line?.id ?? '')
+    kind !== 'notice' && intervals.has(task.line?.id ?? '')
       ? { ...task, events: task.events.filter(({ code }) => code !== 'checkpoint-overdue') }
       : task;
   return ownTaskNotes({ ...tasks.own, tasks: tasks.own.tasks.map(withoutOverdue) }, tasks.leaseMs);
@@ -206,7 +118,7 @@ function textOf(facts: SameResultFacts): string {
   const { runs, intervals } = facts;
   const disturbed = runs.filter(({ kind }) => kind === 'notice' || kind === 'crash');
   const rows = runs.map((run) => {
-    const { done, interrupted, workMs, repeatedMs } = summaryOf(run, runs[0]);
+    const { done, interrupted, workMs, repeatedMs } = summaryOf(run, runOf(runs, 'undisturbed'));
     const repeated = interrupted === 0 ? '-' : `${seconds(repeatedMs)} of ${seconds(workMs)}`;
     return [RUN_TEXT[run.kind].name, `${done} of ${tasksOf(run).length}`, String(interrupted), repeated];
   });
@@ -216,7 +128,7 @@ function textOf(facts: SameResultFacts): string {
     ...(disturbed.length === 0 || intervals.size === 0
       ? []
       : [
-          `For the crash, checkpoints were saved more often: ${shortened}. On AWS, a crash repeats the work of up to your own interval.`,
+          `Without a fault and for the crash, checkpoints were saved more often: ${shortened}. On AWS, a crash repeats the work of up to your own interval.`,
         ]),
   ];
   return [
@@ -227,14 +139,24 @@ function textOf(facts: SameResultFacts): string {
     ...(disturbed.length === 0 ? [] : ['']),
     columns([['Run', 'Tasks done', 'Interrupted', 'Repeated work'], ...rows]),
     ...gapTexts(facts).flatMap((text) => wrap(text, WIDTH)),
+    ...exclusionLines(facts),
   ].join('\n');
 }
 
-/** The lines of the task file of which no task was tested with this fault. */
-function untestedLines(all: readonly TaskComparison[]): string[] {
-  const lineOf = ({ task }: TaskComparison): string => task.line?.id ?? task.key;
-  const tested = new Set(all.filter(({ isTested }) => isTested).map(lineOf));
-  return [...new Set(all.map(lineOf))].filter((line) => !tested.has(line));
+/** The flags are not wrapped, so that they can be copied. */
+function exclusionLines({ comparisons }: SameResultFacts): string[] {
+  const patterns = Object.values(comparisons)
+    .flat()
+    .flatMap(({ different }) => different)
+    .flatMap(({ path, changed = [] }) =>
+      changed.length === 0 || changed.length > MAX_EXCLUSIONS
+        ? exclusionOf(path)
+        : changed.map((field) => exclusionOf(path, field)),
+    );
+  const flags = [...new Set(patterns)]
+    .slice(0, MAX_EXCLUSIONS)
+    .map((one) => `  --exclude ${printable(shellWord(one))}`);
+  return flags.length === 0 ? [] : ['If a difference is no part of your result, leave it out:', ...flags];
 }
 
 const notComparableIn = ({ comparisons }: SameResultFacts): Difference[] =>
@@ -265,10 +187,16 @@ function gapTexts(facts: SameResultFacts): string[] {
   const withoutTimes = [...notice, ...crash].flatMap((one) => one.withoutTimes);
   const printing = onlyPrinting(facts);
   const slow = startingOver(facts);
+  const timeFields = [...notice, ...crash].flatMap((one) => one.timeFields);
   const texts = [
+    facts.needingSaves.length > 0 &&
+      `These succeed only if a retry gets their checkpoint: ${several(facts.needingSaves)}. So the run without a fault took the place of the plain one.`,
+    facts.comparisons.undisturbed.some(hasDifference) &&
+      'A save should not change a result. If a task has "pause" or "suspend", its program may notice the stop, so try it without. Otherwise, unless its result depends on chance or on timing, please report this as a bug of Synkti.',
     slow.length > 0 &&
       `With a checkpoint, these took as long as from their start: ${several(slow)}. Unless the start takes most of their time, they lose their work. Check that they load their state from $SYNKTI_CHECKPOINT_DIR.`,
     withoutTimes.length > 0 && `Equal except for times: ${names(withoutTimes)}.`,
+    timeFields.length > 0 && `These times also differ between two plain runs: ${names(timeFields)}.`,
     varying.length > 0 &&
       `Not comparable, because they are times or also differ without a fault: ${several([...new Set(varying.map(gapName))])}.`,
     shorter.length > 0 && `Of these, check ${names(shorter.map(({ path }) => path))}: a fault left fewer lines there.`,
@@ -284,7 +212,6 @@ function gapTexts(facts: SameResultFacts): string[] {
     }),
     different.some(({ path }) => path === LOG || path === LAST_LINE) &&
       `${LOG} and ${LAST_LINE} stand for what a task prints.`,
-    different.length > 0 && "If a file may differ, such as a log, leave it out: --exclude 'NAME'",
   ];
   return texts.filter((text) => text !== false);
 }
@@ -299,6 +226,7 @@ function caveatOf(facts: SameResultFacts): string | null {
   const slow = startingOver(facts);
   const printing = onlyPrinting(facts);
   const parts = [
+    ...(facts.needingSaves.length === 0 ? [] : ['nothing was compared with a run without saves']),
     ...(slow.length === 0 ? [] : [`${several(slow, 2)} may not continue from a checkpoint`]),
     ...(varying === 0
       ? []
@@ -337,10 +265,10 @@ function jsonOf({ runs, comparisons }: SameResultFacts): object {
     finishedBeforeFault: early,
   });
   return {
-    runs: runs.map((run) => ({
+    runs: plainLast(runs).map((run) => ({
       kind: run.kind,
-      ...summaryOf(run, runs[0]),
-      ...((run.kind === 'notice' || run.kind === 'crash') && { compared: comparisons[run.kind].map(comparisonOf) }),
+      ...summaryOf(run, runOf(runs, 'undisturbed')),
+      ...(run.kind !== 'plain' && run.kind !== 'repeated' && { compared: comparisons[run.kind].map(comparisonOf) }),
       ...(run.timeline.tasks && { tasks: tasksJson(run.timeline.tasks) }),
     })),
   };

@@ -61,7 +61,7 @@ export class ResultStore {
   };
 
   /**
-   * Returns the files of each task that is done. The first call must be for the undisturbed run.
+   * Returns the files of each task that is done. The first call must be for a run without a fault.
    * @param bytesBeforeEnd see endings.ts
    */
   async fetch(
@@ -111,7 +111,7 @@ export class ResultStore {
   #endingOf(log: string, { key, checkpoint }: OwnTask, bytesBeforeEnd: number | null): string[] {
     const lines = programLines(log);
     if (checkpoint === null) return lines.length > 1 ? lines : [];
-    // The undisturbed run fixes the count. Endings of different lengths would differ even if the results were equal.
+    // The first run fixes the count. Endings of different lengths would differ even if the results were equal.
     const count = this.#endingLines.get(key) ?? programLines(log.slice(bytesBeforeEnd ?? log.length)).length;
     this.#endingLines.set(key, count);
     return count > 1 ? lines.slice(-count) : [];

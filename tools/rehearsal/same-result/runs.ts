@@ -1,7 +1,9 @@
 /**
  * Plays the runs of `--same-result`, each in a new cluster:
  *
- *     undisturbed -> with notices -> with crashes -> undisturbed again, only if a file differs
+ *     plain -> undisturbed, with saves -> with notices -> with crashes -> plain again, only if a file differs
+ *
+ * All others are compared with the plain run (plain-task.ts). Without checkpoints, the undisturbed run is plain itself.
  *
  * The runs follow each other, because a user's program may need a port, a GPU, or most of the memory for itself.
  */
@@ -14,13 +16,16 @@ import type { RunFigures } from '../report/figures.js';
 import type { HeldOpen, RunOptions } from '../report/session.js';
 import { type RunEnd, run } from '../run.js';
 import type { Settings } from '../settings.js';
+import type { OwnTask } from '../tasks/own/facts.js';
+import type { Saves } from '../tasks/settings.js';
 import { REAL_NOTICE_MS } from '../timings.js';
 import { compareResults, type TaskComparison } from './compare.js';
 import { EndingWatch } from './endings.js';
+import { type PlayedRun, RUN_TEXT, type RunKind } from './facts.js';
 import { FaultPlayer } from './faults.js';
 import { firstDifference } from './first-difference.js';
-import { type Fault, shorterIntervals, type Target, targetsOf } from './moments.js';
-import { type PlayedRun, RUN_TEXT, type RunKind, type SameResultReport, sameResultReport } from './report.js';
+import { type Fault, lengthOf, shorterIntervals, type Target, targetsOf } from './moments.js';
+import { type SameResultReport, sameResultReport } from './report.js';
 import { ResultStore, type Results } from './results.js';
 
 export interface SameResultOptions extends Pick<RunOptions, 'settings' | 'bundles' | 'signal'> {
@@ -45,7 +50,7 @@ export async function runSameResult(options: SameResultOptions): Promise<SameRes
   const remove = (): void => rmSync(folder, { recursive: true, force: true });
   process.once('exit', remove);
   try {
-    return await new Runs(options, new ResultStore(folder)).playAll();
+    return await new Runs(options, folder).playAll();
   } finally {
     process.off('exit', remove);
     remove();
@@ -55,28 +60,54 @@ export async function runSameResult(options: SameResultOptions): Promise<SameRes
 class Runs {
   readonly #options: SameResultOptions;
   readonly #store: ResultStore;
+  readonly #mountPoints: string;
+  readonly #planned: readonly RunKind[];
   readonly #played = new Map<RunKind, PlayedRun>();
   readonly #results = new Map<RunKind, Results>();
   /** The end of a run that was canceled, or whose cluster did not start. */
   #failure: Exclude<RunEnd, { readonly type: 'played' }> | null = null;
 
-  constructor(options: SameResultOptions, store: ResultStore) {
+  constructor(options: SameResultOptions, folder: string) {
     this.#options = options;
-    this.#store = store;
+    this.#store = new ResultStore(folder);
+    this.#mountPoints = join(folder, 'running');
+    this.#planned = [
+      ...(options.settings.tasks?.hasCheckpoints ? ['plain' as const] : []),
+      'undisturbed',
+      'notice',
+      'crash',
+    ];
   }
 
   async playAll(): Promise<SameResultEnd> {
+    if (this.#planned.includes('plain')) await this.#play('plain');
     await this.#play('undisturbed');
     if (this.#canDisturb) {
       await this.#play('notice');
       await this.#play('crash');
-      await this.#repeatIfNeeded();
     }
+    await this.#repeatIfNeeded();
     return this.#failure ?? { type: 'compared', report: this.#report() };
   }
 
-  get #reference(): Results['tasks'] {
-    return this.#results.get('undisturbed')?.tasks ?? [];
+  #tasksOf(kind: RunKind): Results['tasks'] {
+    return this.#results.get(kind)?.tasks ?? [];
+  }
+
+  /** The keys of the tasks that fail once in both runs, and succeed only if their retry gets a checkpoint. */
+  get #needingSaves(): string[] {
+    const failed = new Set(this.#tasksOf('plain').flatMap(({ key, lease }) => (lease?.state === 'failed' ? key : [])));
+    return this.#tasksOf('undisturbed').flatMap(({ key, lease }) =>
+      failed.has(key) && lease?.state === 'done' && lease.attempts.some(({ end }) => end === 'failed') ? key : [],
+    );
+  }
+
+  get #referenceKind(): 'plain' | 'undisturbed' {
+    return this.#results.has('plain') && this.#needingSaves.length === 0 ? 'plain' : 'undisturbed';
+  }
+
+  get #intervals(): ReadonlyMap<string, number> {
+    return new Map([...shorterIntervals(this.#tasksOf('undisturbed')), ...shorterIntervals(this.#tasksOf('plain'))]);
   }
 
   get #canDisturb(): boolean {
@@ -87,11 +118,17 @@ class Runs {
   #targets(fault: Fault): Target[] {
     const { timings, sameResult } = this.#options.settings;
     const maxMs = sameResult?.hasFixedNotice === true ? timings.noticeMs : REAL_NOTICE_MS;
-    return targetsOf(this.#reference, fault, { minMs: timings.noticeMs, maxMs });
+    // The run with a notice has the user's intervals, so it must not wait for saves that only shorter ones have brought.
+    const plain = new Map(this.#tasksOf('plain').map((task) => [task.key, task]));
+    const withOwnInterval = (task: OwnTask): OwnTask =>
+      (plain.get(task.key)?.checkpoint?.intervalMs ?? 0) > (lengthOf(task) ?? 0) ? { ...task, checkpoints: [] } : task;
+    return targetsOf(this.#tasksOf('undisturbed').map(withOwnInterval), fault, { minMs: timings.noticeMs, maxMs });
   }
 
   async #repeatIfNeeded(): Promise<void> {
-    const differs = [...this.#compare('notice'), ...this.#compare('crash')].some((one) => one.different.length > 0);
+    const differs = (['undisturbed', 'notice', 'crash'] as const)
+      .flatMap((kind) => this.#compare(kind))
+      .some((one) => one.different.length > 0);
     if (differs && !this.#played.has('repeated')) await this.#play('repeated');
   }
 
@@ -99,7 +136,11 @@ class Runs {
     const { bundles, signal, newScreen, announce } = this.#options;
     if (signal.aborted) this.#failure ??= { type: 'stopped' };
     if (this.#failure !== null) return;
-    announce(RUN_TEXT[kind].heading, kind === 'undisturbed');
+    const number = this.#planned.indexOf(kind) + 1;
+    announce(
+      `${number === 0 ? '' : `Run ${number} of ${this.#planned.length}: `}${RUN_TEXT[kind].heading}`,
+      number === 1,
+    );
     const settings = this.#settingsOf(kind);
     let faults: FaultPlayer | null = null;
     const record = (timeline: RehearsalTimeline, figures: RunFigures): void => {
@@ -147,13 +188,15 @@ class Runs {
     const first = this.#played.get('undisturbed')?.timeline.tasks;
     const tookMs = first?.allEndedMs == null ? null : first.allEndedMs - first.submittedMs;
     const leastLimitMs = tookMs === null ? FIRST_LIMIT_MS : 3 * tookMs + 4 * timings.noticeMs + 3 * MINUTE_MS;
-    const intervals = kind === 'crash' ? shorterIntervals(this.#reference) : new Map<string, number>();
+    const saves = this.#savesOf(kind);
     return {
       ...settings,
+      // A booted node has a file system of its own.
+      ...(settings.boot === null && { mountPoints: this.#mountPoints }),
       tasks: tasks && {
         ...tasks,
         leastLimitMs,
-        make: (logFolder, hasChunks) => tasks.make(logFolder, hasChunks, intervals),
+        make: (logFolder, hasChunks) => tasks.make(logFolder, hasChunks, saves),
       },
       // The last notice can outlast the tasks.
       timings: { ...timings, healMs: timings.healMs + (kind === 'notice' ? REAL_NOTICE_MS : 0) },
@@ -166,11 +209,16 @@ class Runs {
     };
   }
 
-  #compare(fault: Fault): TaskComparison[] {
-    const [disturbed, undisturbed] = [this.#results.get(fault), this.#results.get('undisturbed')];
-    if (disturbed === undefined || undisturbed === undefined) return [];
-    const isExcluded = (path: string): boolean => this.#options.settings.sameResult?.isExcluded(path) === true;
-    return compareResults(disturbed, undisturbed, this.#results.get('repeated') ?? null, {
+  #savesOf(kind: RunKind): Saves {
+    if (kind === 'repeated') return this.#savesOf(this.#referenceKind);
+    return kind === 'plain' ? 'none' : kind === 'notice' ? new Map() : this.#intervals;
+  }
+
+  #compare(kind: RunKind): TaskComparison[] {
+    const [judged, reference] = [this.#results.get(kind), this.#results.get(this.#referenceKind)];
+    if (judged === undefined || reference === undefined || judged === reference) return [];
+    const isExcluded = this.#options.settings.sameResult?.isExcluded ?? (() => false);
+    return compareResults(judged, reference, this.#results.get('repeated') ?? null, {
       isExcluded,
       textOf: this.#store.textOf,
     });
@@ -178,8 +226,8 @@ class Runs {
 
   #report(): SameResultReport {
     const { pathOf } = this.#store;
-    const described = (fault: Fault) =>
-      this.#compare(fault).map((comparison) => {
+    const described = (kind: RunKind) =>
+      this.#compare(kind).map((comparison) => {
         const changed = comparison.different.find(({ expected, actual }) => expected !== null && actual !== null);
         if (changed?.expected == null || changed.actual === null) return { ...comparison, firstDifference: null };
         const text = changed.field ?? firstDifference(pathOf(changed.expected), pathOf(changed.actual));
@@ -187,8 +235,9 @@ class Runs {
       });
     return sameResultReport({
       runs: [...this.#played.values()],
-      comparisons: { notice: described('notice'), crash: described('crash') },
-      intervals: shorterIntervals(this.#reference),
+      comparisons: { undisturbed: described('undisturbed'), notice: described('notice'), crash: described('crash') },
+      intervals: this.#intervals,
+      needingSaves: this.#needingSaves,
     });
   }
 }

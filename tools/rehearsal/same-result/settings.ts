@@ -1,12 +1,12 @@
 /** Reads the flags of `--same-result`. */
-import ignore from 'ignore';
+import ignore, { type Ignore } from 'ignore';
 import { UserError } from '../../../core/text/user-error.js';
 import { type Flags, firstGiven, optionOf } from '../flags.js';
 import type { TaskSettings } from '../tasks/settings.js';
 
 export interface SameResultSettings {
-  /** Checks whether `--exclude` matches a path in an output folder. */
-  readonly isExcluded: (path: string) => boolean;
+  /** Checks whether `--exclude` matches a path in an output folder, or one field of that file. */
+  readonly isExcluded: (path: string, field?: string) => boolean;
   /** True if the user has set the length of a notice. Otherwise, it grows with the length of a task. */
   readonly hasFixedNotice: boolean;
 }
@@ -31,12 +31,27 @@ export function readSameResult(flags: Flags): SameResultSettings | null {
     throw new UserError(`Cannot combine --same-result and ${optionOf(other)}${reason}. Use one of them.`);
   }
   const patterns = (flags.exclude ?? []).map((pattern) => pattern.replace(/^\.\//, '/'));
-  const rules = ignore({ ignorecase: false, allowRelativePaths: true }).add(patterns);
+  const rulesOf = (all: string | string[]): Ignore => ignore({ ignorecase: false, allowRelativePaths: true }).add(all);
+  const rules = rulesOf(patterns);
+  // The name of a file or of a field can have a `#` too, so each one may be the separator.
+  const fieldRules = patterns.flatMap((pattern) =>
+    [...pattern.matchAll(/#/g)].map(({ index }) => ({
+      files: rulesOf(pattern.slice(0, index)),
+      name: pattern.slice(index + 1),
+    })),
+  );
   return {
-    isExcluded: (path) => rules.ignores(path),
+    isExcluded: (path, field) =>
+      field === undefined
+        ? rules.ignores(path)
+        : fieldRules.some(({ files, name }) => name === field && files.ignores(path)),
     hasFixedNotice: firstGiven(flags, ['notice', 'realTime']) !== undefined,
   };
 }
+
+/** Returns the value of `--exclude` for a file, or for one of its fields. */
+export const exclusionOf = (path: string, field?: string): string =>
+  path.replace(/[\\*[\]]|^[#!]/g, '\\$&') + (field === undefined ? '' : `#${field}`);
 
 /** A spare node lets the tasks continue at once. More nodes would only slow this machine down. */
 export const nodesFor = ({ count, perNode }: TaskSettings, most: number): number =>

@@ -1,62 +1,112 @@
 /**
- * Compares the fields of a text that are equal in both undisturbed runs. A result often has its duration beside it, and a
- * comparison of whole files could then tell nothing about it. Pure.
+ * Compares a text field by field. A result often has its duration beside it, and a comparison of whole files could then tell
+ * nothing about it. Apart from `--exclude`, a field is left out for only two reasons: its key or column differs between the
+ * two plain runs, or it is a time that the rehearsal has measured in each run (measured-times.ts). Pure.
  */
 import { printable } from '../../../core/text/printable.js';
 import { SECOND_MS } from '../../../core/units.js';
-import { type Field, type Fields, fieldsOf } from './fields.js';
+import { type Field, type Fields, fieldsOf, wordsOf } from './fields.js';
+import { isMeasuredInAll, type MeasuredTimes } from './measured-times.js';
 
 export interface FieldComparison {
   /** Describes the first stable field that has changed. Null: none has. */
   readonly difference: string | null;
+  /** The selectors of the stable fields that have changed, and of the fields that `--exclude` leaves out. */
+  readonly changed: readonly string[];
+  readonly excluded: readonly string[];
   /** The names of the fields that were left out although they may be results. */
   readonly unknown: readonly string[];
-  /** The names of the times that differ only after the fault. One of them could also be a result. */
+  /** The names of the measured times that are equal in both plain runs. One of them could also be a result. */
   readonly roundedTimes: readonly string[];
+  /** The names of the fields that differ between the plain runs, and look like times. */
+  readonly varyingTimes: readonly string[];
   /** True if a number was compared. Words alone, as in "done in 20 s", are the same for a wrong result. */
   readonly hasNumber: boolean;
+}
+
+/** A value for the judged run, and for each of the two plain runs. */
+export type PerRun<T> = readonly [actual: T, first: T, second: T];
+
+interface FieldRules {
+  readonly times: PerRun<MeasuredTimes>;
+  /** How long the task runs without a fault. */
+  readonly lengthMs: number;
+  readonly isExcluded: (selector: string) => boolean;
 }
 
 /** A measured time with this many digits does not repeat by chance, so the program has computed it. */
 const COMPUTED_DIGITS = 5;
 const SHOWN_LENGTH = 40;
+const NOTHING: FieldComparison = {
+  difference: null,
+  changed: [],
+  excluded: [],
+  unknown: [],
+  roundedTimes: [],
+  varyingTimes: [],
+  hasNumber: false,
+};
 
-/** @param lengthMs how long the task runs without a fault */
-export function compareFields(actual: string, first: string, second: string, lengthMs: number): FieldComparison {
-  const [found, expected, again] = [fieldsOf(actual), fieldsOf(first), fieldsOf(second)];
-  const varying = [...changed(expected, again), ...changed(again, expected)];
+export function compareFields(texts: PerRun<string>, { times, lengthMs, isExcluded }: FieldRules): FieldComparison {
+  const [found, expected, again] = [fieldsOf(texts[0]), fieldsOf(texts[1]), fieldsOf(texts[2])];
+  const differing = [...changedIn(expected, again), ...changedIn(again, expected)];
   // One value of a random column can be equal by chance, so the whole column is left out.
-  const unstable = new Set(varying.map(columnOf));
-  const unknown = new Set(
-    [...expected.values(), ...again.values()]
-      .filter((one) => unstable.has(columnOf(one)) && !one.isTime && !isClockReading(one, lengthMs))
-      .map(({ name }) => name),
+  const unstable = new Set(differing.filter(({ selector }) => !isExcluded(selector)).map(columnOf));
+  const varying = [...expected.values(), ...again.values()].filter((one) => unstable.has(columnOf(one)));
+  const seemsTime = (field: Field): boolean => field.isTime || isClockReading(field, lengthMs);
+  const unknown = distinct(
+    varying.filter((one) => !seemsTime(one)),
+    'name',
   );
   // If the words vary, lines may have changed their order, and equal places say nothing.
-  if (unknown.has('words')) return { difference: null, unknown: [], roundedTimes: [], hasNumber: false };
-  const roundedTimes = new Set<string>();
+  if (unknown.includes('words')) return NOTHING;
+  const [changed, excluded, roundedTimes]: [Field[], Field[], Field[]] = [[], [], []];
   let [difference, hasNumber]: [string | null, boolean] = [null, false];
   for (const [key, field] of new Map([...expected, ...found])) {
     if (unstable.has(columnOf(field))) continue;
     const [is, was] = [found.get(key)?.value, expected.get(key)?.value];
-    if (is === was) hasNumber ||= !field.isTime && /\d/.test(field.value);
-    // A rounded duration is often equal in two runs, and a resumed program rightly measures another one.
-    else if (field.isTime && !isComputed(was)) roundedTimes.add(field.name);
-    else difference ??= `${printable(field.place)} has ${shown(is)} instead of ${shown(was)}`;
+    // A count of steps that take a second each also equals the measured time, so the field must look like a time too.
+    const isMeasured = (): boolean =>
+      field.isTime &&
+      !isComputed(was) &&
+      isMeasuredInAll(
+        wordsOf(field.name),
+        times.map((one, run) => ({ value: (run === 0 ? is : was) ?? '', times: one })),
+        lengthMs,
+      );
+    if (isExcluded(field.selector)) excluded.push(field);
+    else if (is === was) hasNumber ||= /\d/.test(field.value) && !field.isTime;
+    else if (isMeasured()) roundedTimes.push(field);
+    else {
+      changed.push(field);
+      difference ??= `${printable(field.place)} has ${shown(is)} instead of ${shown(was)}`;
+    }
   }
-  return { difference, unknown: [...unknown], roundedTimes: [...roundedTimes], hasNumber };
+  return {
+    difference,
+    changed: distinct(changed, 'selector'),
+    excluded: distinct(excluded, 'selector'),
+    unknown,
+    roundedTimes: distinct(roundedTimes, 'name'),
+    varyingTimes: distinct(varying.filter(seemsTime), 'name'),
+    hasNumber,
+  };
 }
+
+const distinct = (fields: readonly Field[], key: 'name' | 'selector'): string[] => [
+  ...new Set(fields.map((field) => field[key])),
+];
 
 const columnOf = ({ name, isTime }: Field): string => `${isTime} ${name}`;
 
-const changed = (fields: Fields, others: Fields): Field[] =>
+const changedIn = (fields: Fields, others: Fields): Field[] =>
   [...fields].flatMap(([key, field]) => (others.get(key)?.value === field.value ? [] : field));
 
 const shown = (value: string | undefined): string =>
   value === undefined ? 'nothing' : `"${printable(value.slice(0, SHOWN_LENGTH))}"`;
 
 const isComputed = (value = ''): boolean =>
-  !value.includes(':') && value.replace(/\D/g, '').replace(/^0+|0+$/g, '').length >= COMPUTED_DIGITS;
+  !/:|\d[-/]\d/.test(value) && value.replace(/\D/g, '').replace(/^0+|0+$/g, '').length >= COMPUTED_DIGITS;
 
 /** Recognizes a time without a name by its size: about the task's length, or a Unix time, in seconds or a smaller unit. */
 function isClockReading({ value }: Field, lengthMs: number): boolean {

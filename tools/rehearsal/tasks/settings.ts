@@ -19,6 +19,7 @@ import { createPacker } from '../../client/tasks/workdir.js';
 import { WHOLE_LINE } from '../../files/decode.js';
 import { type Flags, firstGiven, MAX_TASKS, optionOf, readFlag } from '../flags.js';
 import { chainDigest } from '../programs/chain-rule.js';
+import { plainTask } from '../same-result/plain-task.js';
 import { imageOf } from '../service/docker.js';
 import { mostTaskMemoryMiB, NODE_MEMORY_MIB } from '../stack/adapt-spec.js';
 import type { StackSettings } from '../stack/settings.js';
@@ -44,6 +45,8 @@ export interface TaskSettings {
   readonly limitMs: number | null;
   /** The least value of that default. */
   readonly leastLimitMs?: number;
+  /** True if one of the user's tasks has checkpoints or images. */
+  readonly hasCheckpoints?: boolean;
   /** Images of tasks that are containers. */
   readonly images: readonly string[];
   /** Sentences about the files that the user's tasks get and lack. */
@@ -52,10 +55,13 @@ export interface TaskSettings {
   readonly suspend: SuspendSettings | null;
   /**
    * Creates example tasks, which record their progress in a folder, or reads the user's file.
-   * @param intervals replace the checkpoint intervals in that file, by the ID of the line
+   * @param saves changes how the tasks of that file are saved
    */
-  readonly make: (logFolder: string, hasChunks?: boolean, intervals?: ReadonlyMap<string, number>) => MadeTasks;
+  readonly make: (logFolder: string, hasChunks?: boolean, saves?: Saves) => MadeTasks;
 }
+
+/** Either no saves, or other checkpoint intervals by the ID of the line. */
+export type Saves = 'none' | ReadonlyMap<string, number>;
 
 export interface MadeTasks extends Pick<Submission, 'folders' | 'arrays' | 'localData'> {
   /** An array has one spec for all of its tasks. */
@@ -153,7 +159,10 @@ function queueOfStack(flags: Flags, { queue, cluster }: Pick<StackSettings, 'que
   return { perNode: queue.maxTasks, memoryMiB, leaseMs: queue.leaseMs, room };
 }
 
-type TaskSource = Pick<TaskSettings, 'count' | 'lengthMs' | 'chainMs' | 'images' | 'notes' | 'make'> & {
+type TaskSource = Pick<
+  TaskSettings,
+  'count' | 'lengthMs' | 'chainMs' | 'images' | 'notes' | 'make' | 'hasCheckpoints'
+> & {
   /** The tasks of the user's file. */
   readonly specs: readonly TaskSpec[];
 };
@@ -205,7 +214,7 @@ function tasksOfFile(path: string, flags: Flags, room: Room): TaskSource {
   const text = readText(path, '--task-file', WHOLE_LINE);
   const packer = createPacker();
   const lister = createDataLister();
-  const read = (hasChunks = false, intervals?: ReadonlyMap<string, number>): Pick<MadeTasks, 'specs' | 'arrays'> => {
+  const read = (hasChunks = false, saves?: Saves): Pick<MadeTasks, 'specs' | 'arrays'> => {
     const arrays = new Map<string, readonly number[]>();
     const parsed = parseSubmissions(text, basename(path), {
       ...contextAt(Date.now(), packer),
@@ -213,7 +222,9 @@ function tasksOfFile(path: string, flags: Flags, room: Room): TaskSource {
       arrays,
     });
     if (!parsed.ok) throw new UserError(parsed.error);
-    const specs = parsed.value.map((spec) => withChunks(withInterval(spec, intervals?.get(spec.id)), hasChunks));
+    const specs = parsed.value.map((spec) =>
+      withChunks(withInterval(spec, saves === 'none' ? undefined : saves?.get(spec.id)), hasChunks),
+    );
     const plan = planGates(specs, { arrays, known: new Map() });
     if (plan.ok) return { specs, arrays };
     throw new UserError(`${basename(path)}: the task ${parsed.value[plan.error.index]?.id} ${plan.error.problem}`);
@@ -229,20 +240,29 @@ function tasksOfFile(path: string, flags: Flags, room: Room): TaskSource {
   }
   const totalMs = eachTask({ specs, arrays }).reduce((sum, { expectedMs }) => sum + (expectedMs ?? GUESSED_MS), 0);
   // Read the file again at the submission, because relative deadlines start then.
-  const make: TaskSettings['make'] = (_, hasChunks, intervals) => {
-    const submission = read(hasChunks, intervals);
+  const make: TaskSettings['make'] = (_, hasChunks, saves) => {
+    const submission = read(hasChunks, saves);
     const own = submission.specs.flatMap((spec) => {
       const line = { id: spec.id, after: spec.after ?? [], hasExpectedTime: spec.expectedMs !== null };
       return eachTask({ specs: [spec], arrays }).map((task) => ({ ...ownSpecOf(task), line }));
     });
     const files = { folders: packer.folders, localData: lister.folders };
+    const submitted = saves === 'none' ? submission.specs.map(plainTask) : submission.specs;
     // The limit for repeated work follows from the user's own intervals.
-    return { ...submission, facts: eachTask({ specs, arrays }).map(factsOf), own, ...files };
+    return { ...submission, specs: submitted, facts: eachTask({ specs, arrays }).map(factsOf), own, ...files };
   };
   const images = specs.flatMap(({ work }) => (work.kind === 'container' ? [work.image] : []));
   const notes = [...[...packer.notes].map((note) => `Note: ${note}`), ...lister.folders.flatMap(localDataNotes)];
   const times = { lengthMs: Math.round(totalMs / count), chainMs: chainMs({ specs, arrays }) };
-  return { count, ...times, images, notes, make, specs };
+  return {
+    count,
+    ...times,
+    images,
+    notes,
+    make,
+    specs,
+    hasCheckpoints: specs.some(({ checkpoint }) => checkpoint !== null),
+  };
 }
 
 const withInterval = (spec: TaskSpec, intervalMs: number | undefined): TaskSpec =>

@@ -1,8 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import type { Attempt } from '../../../../core/tasks/queue/task.js';
+import type { Wait } from '../../../../tools/rehearsal/checks/waits.js';
 import type { RunFigures } from '../../../../tools/rehearsal/report/figures.js';
 import { compareResults } from '../../../../tools/rehearsal/same-result/compare.js';
-import { type RunKind, sameResultReport } from '../../../../tools/rehearsal/same-result/report.js';
+import type { RunKind } from '../../../../tools/rehearsal/same-result/facts.js';
+import { sameResultReport } from '../../../../tools/rehearsal/same-result/report.js';
 import { LAST_LINE, type Results } from '../../../../tools/rehearsal/same-result/results.js';
 import { readSameResult } from '../../../../tools/rehearsal/same-result/settings.js';
 import type { OwnTask } from '../../../../tools/rehearsal/tasks/own/facts.js';
@@ -25,7 +27,13 @@ const resultsOf = (...tasks: readonly (readonly [OwnTask, Texts])[]): Results =>
   ),
 });
 
-function judge(first: Results, disturbed: Results, second: Results | null = null, exclude: readonly string[] = []) {
+function judge(
+  first: Results,
+  disturbed: Results,
+  second: Results | null = null,
+  exclude: readonly string[] = [],
+  { waits = [] as Wait[], alsoWithoutFault = false } = {},
+) {
   const isExcluded =
     readSameResult({ sameResult: true, taskFile: 'tasks.jsonl', exclude })?.isExcluded ?? (() => false);
   const compared = compareResults(disturbed, first, second, { isExcluded, textOf: ({ sha256 }) => sha256 }).map(
@@ -36,17 +44,23 @@ function judge(first: Results, disturbed: Results, second: Results | null = null
   );
   const runOf = (kind: RunKind, { tasks }: Results) => ({
     kind,
-    timeline: { ...timelineOf(goodEvents()), tasks: { ...goodFacts(), own: { ...factsWith(), tasks } } },
+    timeline: {
+      ...timelineOf(goodEvents()),
+      lag: { waits, seesPrograms: true },
+      tasks: { ...goodFacts(), own: { ...factsWith(), tasks } },
+    },
     figures: { wallMs: 1, troubles: [] } as unknown as RunFigures,
   });
   const runs = [runOf('undisturbed', first), runOf('notice', disturbed), runOf('crash', disturbed)];
   const { report, text, caveat } = sameResultReport({
     runs,
-    comparisons: { notice: compared, crash: compared },
+    comparisons: { undisturbed: alsoWithoutFault ? compared : [], notice: compared, crash: compared },
     intervals: new Map(),
+    needingSaves: [],
   });
   const [check] = report.checks;
   return {
+    checks: report.checks,
     state: check?.state,
     why: check?.because.join('\n'),
     passed: report.passed,
@@ -117,6 +131,28 @@ describe('the comparison of results', () => {
     });
   });
 
+  it('blames Synkti if a run with saves differs without any fault', () => {
+    const plain = resultsOf([usual, { a: '2 parts' }]);
+    const { checks } = judge(plain, resultsOf([usual, { a: '1 parts' }]), plain, [], { alsoWithoutFault: true });
+    expect(checks[2]).toMatchObject({ state: 'fail', because: [expect.stringContaining('Synkti changed the result')] });
+  });
+
+  it('counts only what a fault has tested, and is BUSY if lag has kept the fault from a task', () => {
+    const checkWith = (lagMs: number, a = '1', lengthMs = 15_000) => {
+      const other = [
+        { ...undisturbed(lengthMs), key: 'two.1', line: lineOf('two') },
+        { a: '1', b: '1' },
+      ] as const;
+      const waits = [{ who: 'the rehearsal', fromMs: 0, toMs: 15_000, ms: lagMs }];
+      return judge(resultsOf([usual, { a: '1' }], other), resultsOf([interrupted(), { a }], other), null, [], { waits })
+        .checks[0];
+    };
+    expect(checkWith(100)).toMatchObject({ state: 'pass', figure: '1 output, 1 exit code' });
+    expect(checkWith(9_000)).toMatchObject({ state: 'fail', tooBusy: true });
+    expect(checkWith(9_000, '2')).not.toHaveProperty('tooBusy');
+    expect(checkWith(9_000, '1', 2_000)?.state).toBe('pass');
+  });
+
   it('fails for another exit code', () => {
     const attempts = interrupted().lease?.attempts.map((one) => ({ ...one, exitCode: 3 })) as Attempt[];
     const failed = interrupted({ lease: { state: 'failed', attempts } });
@@ -172,6 +208,58 @@ describe('a result with a time in it', () => {
   ])('finds neither a proof nor a difference in %s', (_, first, disturbed, second) =>
     expect(judgeTexts(first, disturbed, second).why).toContain('only its exit code'),
   );
+
+  // The plain runs take 15 s, and the last execution after the fault takes 5 s.
+  it.each([
+    ['{"x":1,"runtime_ms":15000}', '{"x":1,"runtime_ms":5000}'],
+    ['{"x":1,"minutes":0.2}', '{"x":1,"minutes":0.1}'],
+    ['sum 7, took 0:00:15', 'sum 7, took 0:00:04'],
+    ['sum 7 in 0 min 14 s', 'sum 7 in 0 min 17 s'],
+  ])('passes the measured time in %s', (plain, disturbed) =>
+    expect(judgeTexts(plain, disturbed, plain).state).toBe('pass'),
+  );
+
+  it.each([
+    ['{"n":1,"total_minutes":4875}', '{"n":1,"total_minutes":2000}', 'total_minutes'],
+    ['{"n":1,"total_minutes":15}', '{"n":1,"total_minutes":5}', 'total_minutes'],
+    ['{"n":1,"fit":{"eta":0.3}}', '{"n":1,"fit":{"eta":0.1}}', 'fit.eta'],
+    ['{"n":1,"seconds":15}', '{"n":1,"seconds":90}', 'seconds'],
+    ['{"n":1,"steps":15}', '{"n":1,"steps":5}', 'steps'],
+    ['{"n":1,"date":"2020-05-01"}', '{"n":1,"date":"2020-05-02"}', 'date'],
+    ['n,time\n1,40\n', 'n,time\n1,5\n', 'time'],
+    ['n 1, mean latency 12.5 ms', 'n 1, mean latency 5.5 ms', 'mean latency'],
+    ['n 1, speed 15 m/s', 'n 1, speed 5 m/s', 'speed'],
+    ['1\n12:30', '1\n12:45', 'line 2'],
+  ])('fails for %j and %j, unless the printed flag excludes the field', (plain, disturbed, field) => {
+    const pattern = `r\\[1\\]#${field}`;
+    const judged = (text: string, ...exclude: string[]) =>
+      judgeFiles({ 'r[1]': plain }, { 'r[1]': text }, undefined, exclude);
+    expect(judged(disturbed)).toMatchObject({ state: 'fail', text: expect.stringContaining(`--exclude '${pattern}'`) });
+    expect(judged(disturbed, pattern)).toMatchObject({
+      state: 'pass',
+      text: expect.stringContaining(`Excluded: r[1]#${field}.`),
+    });
+    expect(judged(disturbed.replace('1', '2'), pattern).state).toBe('fail');
+  });
+
+  it('tells a result from a varying time with a similar name', () => {
+    const text = (lap: number, wall: number) => `laps 3\nlap time ${lap} s\nwall time ${wall} s`;
+    expect(judgeTexts(text(80, 15.1), text(70, 5), text(80, 15.2)).state).toBe('fail');
+  });
+
+  it('passes a time of day that the rehearsal has seen', () => {
+    const attempts = interrupted().lease?.attempts.map((one) =>
+      one.end === 'done' ? { ...one, endedMs: 125_000 } : one,
+    );
+    const plain = resultsOf([usual, { r: 'sum 7 at 1970-01-01 00:00' }]);
+    const stateAt = (time: string) =>
+      judge(
+        plain,
+        resultsOf([interrupted({ lease: { attempts: attempts as Attempt[] } }), { r: `sum 7 at 1970-01-01 ${time}` }]),
+        plain,
+      ).state;
+    expect([stateAt('00:02'), stateAt('00:07')]).toEqual(['pass', 'fail']);
+  });
 
   it('accepts that a log with times tells of the restart', () => {
     const files = (log: string) => ({ a: '1', 'train.log': log });

@@ -11,6 +11,8 @@ export interface OwnExecution {
   /** Null: it still runs. */
   readonly end: Attempt['end'];
   readonly exitCode: number | null;
+  /** When its program started. */
+  readonly startedMs: number;
   /** Time from the start of the program until it was asked to stop, or until it ended. */
   readonly workedMs: number;
   /** Computing time that the next execution had to repeat, according to the lease. It excludes the setup. */
@@ -145,6 +147,7 @@ export function executionsOf(task: OwnTask, notices: readonly Notice[]): OwnExec
         fencingToken,
         end,
         exitCode,
+        startedMs,
         workedMs: Math.max(0, (stop?.signaledMs ?? endedMs) - startedMs),
         redoneMs: Math.max(0, redoneMs - preparedMs),
         restored: restored ?? null,

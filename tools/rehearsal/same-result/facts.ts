@@ -1,0 +1,48 @@
+/** What the runs of `--same-result` have shown. */
+import type { RehearsalTimeline } from '../checks/checks.js';
+import type { RunFigures } from '../report/figures.js';
+import type { OwnTask } from '../tasks/own/facts.js';
+import type { TaskComparison } from './compare.js';
+import type { Fault } from './moments.js';
+
+export type RunKind = 'plain' | 'undisturbed' | Fault | 'repeated';
+
+export const RUN_TEXT: Readonly<Record<RunKind, { readonly name: string; readonly heading: string }>> = {
+  plain: { name: 'Plain', heading: 'a plain run, in which Synkti saves nothing.' },
+  undisturbed: { name: 'Without a fault', heading: 'without a fault.' },
+  notice: { name: 'With a notice', heading: 'with an interruption notice.' },
+  crash: { name: 'With a crash', heading: 'with a crash of a node.' },
+  repeated: {
+    name: 'Again without',
+    heading: 'Files differ. One more run without a fault shows whether they always do.',
+  },
+};
+
+export interface PlayedRun {
+  readonly kind: RunKind;
+  readonly timeline: RehearsalTimeline;
+  readonly figures: RunFigures;
+}
+
+export interface Compared extends TaskComparison {
+  /** Null: no file that both runs have is different. */
+  readonly firstDifference: { readonly path: string; readonly text: string } | null;
+}
+
+export interface SameResultFacts {
+  /** They are in the order in which they were played. */
+  readonly runs: readonly PlayedRun[];
+  /** Empty if that run was not played, or is the reference itself. */
+  readonly comparisons: Readonly<Record<'undisturbed' | Fault, readonly Compared[]>>;
+  /** The shortened checkpoint intervals of the undisturbed run and of the one with a crash, by the ID of the line. */
+  readonly intervals: ReadonlyMap<string, number>;
+  /** The keys of the tasks that cannot succeed without saves. With one of them, the undisturbed run is the reference. */
+  readonly needingSaves: readonly string[];
+}
+
+export const FAULTS = ['notice', 'crash'] as const;
+
+export const runOf = (runs: readonly PlayedRun[], wanted: RunKind): PlayedRun | undefined =>
+  runs.find(({ kind }) => kind === wanted);
+
+export const tasksOf = (run: PlayedRun | undefined): readonly OwnTask[] => run?.timeline.tasks?.own?.tasks ?? [];
