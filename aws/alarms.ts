@@ -19,12 +19,12 @@ export async function readAlarms(
   do {
     const command = new DescribeAlarmsCommand({
       AlarmNames: [...names],
-      AlarmTypes: ['MetricAlarm', 'CompositeAlarm'],
+      AlarmTypes: ['MetricAlarm', 'CompositeAlarm', 'LogAlarm'],
       MaxRecords: MAX_ALARMS,
       NextToken,
     });
     const page = await client.send(command, options);
-    for (const alarm of [...(page.MetricAlarms ?? []), ...(page.CompositeAlarms ?? [])]) {
+    for (const alarm of [...(page.MetricAlarms ?? []), ...(page.CompositeAlarms ?? []), ...(page.LogAlarms ?? [])]) {
       const since = alarm.StateTransitionedTimestamp ?? alarm.StateUpdatedTimestamp;
       found.push({
         name: alarm.AlarmName ?? '',

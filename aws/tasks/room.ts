@@ -25,6 +25,7 @@ import { violatedRule } from '../../core/tasks/rules.js';
 import { countText, showMiB } from '../../core/text/format.js';
 import { UserError } from '../../core/text/user-error.js';
 import { deniedAction } from '../failure.js';
+import { gpuCount } from '../gpu-count.js';
 import { allOf } from '../pages.js';
 
 export interface Room {
@@ -84,9 +85,9 @@ export async function roomOf(session: { client(name: 'ec2'): Promise<EC2Client> 
       for (const info of await allOf(pages, ({ InstanceTypes = [] }) => InstanceTypes)) {
         const { InstanceType: instanceType = '', VCpuInfo, MemoryInfo, GpuInfo } = info;
         most = Math.max(most, (MemoryInfo?.SizeInMiB ?? 0) - LEFT_FREE_MIB);
-        gpus = Math.max(gpus, GpuInfo?.Gpus?.reduce((sum, { Count }) => sum + (Count ?? 0), 0) ?? 0);
+        gpus = Math.max(gpus, GpuInfo?.Gpus?.reduce((sum, gpu) => sum + gpuCount(gpu), 0) ?? 0);
         const sizes = (GpuInfo?.Gpus ?? []).flatMap((gpu) =>
-          Array<number>(gpu.Count ?? 0).fill(gpu.MemoryInfo?.SizeInMiB ?? 0),
+          Array<number>(gpuCount(gpu)).fill(gpu.MemoryInfo?.SizeInMiB ?? 0),
         );
         if (sizes.length > 0 && !sizes.includes(0)) devices.push(sizes);
         const [vCpus, totalMiB] = [VCpuInfo?.DefaultVCpus, MemoryInfo?.SizeInMiB];

@@ -63,7 +63,8 @@ export const ADVICE_BY_END_REASON: Readonly<Record<string, string>> = {
     'Usually, a customer managed key encrypts the volumes by default. Set machine.volumeKey to this key.',
   'Client.InvalidKMSKey.InvalidState':
     'EC2 cannot use the key of the volumes. If it is the default key of EBS, set machine.volumeKey to it. Check that the key is enabled, and that its policy allows the roles of EC2 Spot and EC2 Fleet.',
-  'Client.VolumeLimitExceeded': 'Request a higher EBS quota, or reduce machine.rootVolumeSize.',
+  'Client.VolumeLimitExceeded':
+    'Request a higher EBS quota, or reduce machine.rootVolumeSize, capacity.maxTaskDisk, or the --disk of tasks.',
   'Client.InstanceInitiatedShutdown':
     'The boot script failed. Set machine.keepBrokenNodes and read the console output.',
 };

@@ -35,6 +35,13 @@ export const ALLOCATION_STRATEGY = {
   'on-demand': 'lowest-price',
 } as const satisfies Readonly<Record<CapacityType, string>>;
 
+/** A pool with a volume takes up to 900 bytes. Requests of 96 kB are known to work, and EC2 refuses about 145 kB. */
+const MAX_POOLS_WITH_VOLUME = 100;
+
+/** Returns how many requests it takes to ask for this many pools. */
+export const countParts = (pools: number, diskGiB: number): number =>
+  diskGiB === 0 ? 1 : Math.max(1, Math.ceil(pools / MAX_POOLS_WITH_VOLUME));
+
 /**
  * Builds the request for a launch attempt. The draining node, its peers, and the fallback functions must all send the
  * same bytes, so that EC2 launches only one node. The request therefore contains neither the caller's identity nor the
@@ -54,12 +61,17 @@ export function launchRequest(
   const chosen = choice === null ? [] : poolsIn(choice, pools);
   const diskGiB = allowedDisk(spec.launch, choice === null ? diskOfSlot(spec, slotLaunch.slot) : (choice.diskGiB ?? 0));
   // The choice can come from a caller with another version of the spec, and match no pool of this one.
-  const overrides = (chosen.length > 0 ? chosen : ofTypes(pools, typesOfSlot(spec, slotLaunch.slot)?.at(-1)))
+  const wanted = (chosen.length > 0 ? chosen : ofTypes(pools, typesOfSlot(spec, slotLaunch.slot)?.at(-1)))
     .map(({ instanceType, subnetId, zone }) => {
       const volume = volumeFor(spec.launch, instanceType, diskGiB);
       return { instanceType, subnetId, zone, ...(volume && { volume }) };
     })
     .sort(comparePools);
+  // Both the next attempt and the next one of the same capacity type get the next part.
+  const cycle = (spec.launch.onDemandAfter ?? 0) + 1;
+  const turn = Math.floor(slotLaunch.attempt / cycle) + (slotLaunch.attempt % cycle);
+  const parts = countParts(wanted.length, diskGiB);
+  const overrides = wanted.filter((_, index) => index % parts === turn % parts);
   const token = launchToken(spec.cluster, spec.clusterUid, slotLaunch);
   const tags: [string, string][] = [
     ['Name', `synkti ${spec.cluster} slot ${slotLaunch.slot}`],

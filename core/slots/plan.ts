@@ -13,10 +13,11 @@ import type { InstanceSize } from '../hardware/instance-sizes.js';
 import { catalogOf, isSameSize, sizeOfSlot, typesOfSlot } from '../sizes/node-sizes.js';
 import type { Spec } from '../spec/spec.js';
 import type { WallMs } from '../time.js';
-import { type CapacityType, regularCapacityType } from './launch.js';
+import { type CapacityType, countParts, regularCapacityType } from './launch.js';
 import { choosePools, ofTypes, type PoolFacts, poolsIn, type WantedNode } from './pools.js';
 import type { Provisioning } from './provisioning-state.js';
-import { currentAnswers, isAbandoned, refusalFor } from './refusal.js';
+import { resetAttempt } from './provisioning-state.js';
+import { CURRENT_MS, currentAnswers, isAbandoned, refusalFor } from './refusal.js';
 import { diskOfSlot } from './volume.js';
 
 /** A plan counts only for the attempt that it names, because release 0.3.0 copies it into later records. */
@@ -36,13 +37,15 @@ export function chooseCapacityType(state: Provisioning, spec: Spec, onDemandRequ
  * @param readFacts called only when a new sequence of requests begins
  */
 export function planAttempt(
-  before: Provisioning,
+  provisioning: Provisioning,
   spec: Spec,
   readFacts: () => PoolFacts,
   wallMs: WallMs,
   onDemandRequested = false,
 ): Provisioning {
-  if (before.stage !== 'claim' || before.isCallOpen || planFor(before.plan, before.slotLaunch) !== null) return before;
+  if (provisioning.stage !== 'claim' || provisioning.isCallOpen) return provisioning;
+  const before = afterOldClaim(provisioning, spec, wallMs);
+  if (planFor(before.plan, before.slotLaunch) !== null) return before;
   // Some caller may have sent this attempt without a plan, and EC2 would reject its token with other pools.
   if (before.capacityType !== null || before.mayHaveLaunched) return before;
 
@@ -53,10 +56,14 @@ export function planAttempt(
   const { slot, generation, attempt } = state.slotLaunch;
   const capacityType = chooseCapacityType(state, spec, onDemandRequested);
   const previous = state.round?.generation === generation ? state.round : null;
+  const diskGiB = diskOfSlot(spec, slot);
   const startRound = (): NonNullable<Provisioning['round']> => {
     const isLastResort = capacityType === 'on-demand' || spec.launch.onDemandAfter === null || previous !== null;
     const facts = readFacts();
-    const choices = chooseSizedPools(spec, { slot, capacityType, isLastResort }, facts);
+    // Each attempt asks for another part of a large choice, so no pool is passed over before the fallback to on-demand.
+    const choices = chooseSizedPools(spec, { slot, capacityType, isLastResort }, facts).flatMap((choice) =>
+      Array<PoolChoice>(countParts(poolsIn(choice, spec.launch.pools).length, diskGiB)).fill(choice),
+    );
     return { generation, capacityType, choices, isMove: facts.purpose === 'move', ...(size && { size }) };
   };
   const round = previous?.capacityType === capacityType ? previous : startRound();
@@ -64,7 +71,6 @@ export function planAttempt(
   if (choice === undefined) return { ...state, stage: 'over' };
   const isNarrow = round.choices.length > 1 || round.isMove;
   // The size record can change during an attempt. Without the disk in the plan, a retry would send another request.
-  const diskGiB = diskOfSlot(spec, slot);
   const plan = { generation, attempt, ...withoutLacking(choice, state, spec), isNarrow };
   return { ...state, round, plan: diskGiB === 0 ? plan : { ...plan, diskGiB } };
 }
@@ -96,6 +102,18 @@ function afterBestEffort(state: Provisioning, spec: Spec, wallMs: WallMs): Provi
   if (state.kind !== 'required' || stored === null || !isAbandoned(stored, wallMs)) return state;
   const { bestEffortMs: _, ...refusal } = stored;
   return inNewCycle({ ...state, refusal }, spec);
+}
+
+/**
+ * A caller whose slot is removed can leave its claim behind. Minutes later, EC2 would list its node, and the search has found
+ * none. So its attempt need not be repeated, which could be for on-demand capacity although spot capacity is back.
+ */
+function afterOldClaim(state: Provisioning, spec: Spec, wallMs: WallMs): Provisioning {
+  const { otherClaim, capacityType, searchingSinceMs } = state;
+  const isOld = otherClaim !== null && wallMs - otherClaim.atMs >= CURRENT_MS;
+  if (!isOld || capacityType !== null || searchingSinceMs !== null) return state;
+  const next = inNewCycle(resetAttempt(state), spec);
+  return next.slotLaunch.attempt === state.slotLaunch.attempt ? state : next;
 }
 
 /** Moves on to the first spot attempt of a cycle. */

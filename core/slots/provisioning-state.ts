@@ -4,7 +4,7 @@ import { backoffMs } from '../backoff.js';
 import type { CloudError, LaunchPlan, LaunchRefusal, NodeView, PoolChoice } from '../cloud/calls.js';
 import type { SlotLaunch } from '../cloud/slot-generation.js';
 import type { InstanceSize } from '../hardware/instance-sizes.js';
-import { after, type Context, type MonoMs } from '../time.js';
+import { after, type Context, type MonoMs, type WallMs } from '../time.js';
 import type { CapacityType } from './launch.js';
 
 /**
@@ -84,8 +84,8 @@ interface AttemptState {
    * type, so that a lack of on-demand capacity cannot keep the slot empty.
    */
   readonly ignoresOnDemandRequest: boolean;
-  /** The version of the slot record that holds another caller's claim, and when this caller first saw it. */
-  readonly otherClaim: { readonly etag: string; readonly firstSeenMs: MonoMs } | null;
+  /** The version of the slot record that holds another caller's claim, when this caller first saw it, and the claim's time. */
+  readonly otherClaim: { readonly etag: string; readonly firstSeenMs: MonoMs; readonly atMs: WallMs } | null;
   /** True if a node may exist that nobody has reported, because a response was lost or another caller fell silent. */
   readonly mayHaveLaunched: boolean;
   /** When reading or claiming the slot record began to fail, or null if S3 works. */

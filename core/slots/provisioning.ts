@@ -219,7 +219,8 @@ function watchRecordedNode(state: Provisioning, { instanceId, atMs }: LaunchedNo
 /** Waits while another caller holds the claim. Once the claim has timed out, searches for a node that it launched. */
 function handleOtherClaim(state: Provisioning, claim: Claim, etag: string, ctx: Context): Provisioning {
   // Clocks differ, so the timeout runs from when this caller first saw this version of the record.
-  const otherClaim = state.otherClaim?.etag === etag ? state.otherClaim : { etag, firstSeenMs: ctx.nowMs };
+  const otherClaim =
+    state.otherClaim?.etag === etag ? state.otherClaim : { etag, firstSeenMs: ctx.nowMs, atMs: claim.atMs };
   const waiting: Provisioning = { ...state, otherClaim, recordUnavailableSinceMs: null };
   const hasTimedOut = ctx.nowMs - otherClaim.firstSeenMs >= CLAIM_TIMEOUT_MS;
   // A caller that is already searching has no reason to wait, and continues its search.

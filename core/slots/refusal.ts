@@ -15,7 +15,7 @@ import { MINUTE_MS } from '../units.js';
 import { ACCOUNT_LOCKS, findLock, lockAdvice, readableMessage } from './account-locks.js';
 
 /** A launch that continues is refused more often than this. An older answer belongs to an earlier use of the slot. */
-const CURRENT_MS = 3 * MINUTE_MS;
+export const CURRENT_MS = 3 * MINUTE_MS;
 const MAX_CODE_LENGTH = 80;
 
 /** Returns null for an error that says nothing about the next launch, such as a lost response. */

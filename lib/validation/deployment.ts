@@ -9,6 +9,8 @@ import type { Finding } from './finding.js';
 const MAX_ALARMS = 100;
 /** An alarm with periods of one minute needs about this long to notice the errors of the last nodes. */
 const ALARM_DELAY = Duration.minutes(3);
+/** The metrics of a load balancer reach its alarms about three minutes late. */
+const ADVISED_BAKE_TIME = Duration.minutes(6);
 
 export function* deploymentProblems(cluster: OwnCluster, { props, deployment }: Facts): Generator<Finding> {
   const { options, alarms } = deployment;
@@ -31,14 +33,18 @@ export function* deploymentProblems(cluster: OwnCluster, { props, deployment }: 
     yield `deployment has ${alarms.length} alarms, and the limit is ${MAX_ALARMS}. Combine them in a composite alarm.`;
   }
   for (const alarm of alarms) yield* placeProblems(Stack.of(cluster), alarm);
-  if (
-    alarms.length > 0 &&
-    bakeTime?.isUnresolved() !== true &&
-    (bakeTime?.toMilliseconds() ?? 0) < ALARM_DELAY.toMilliseconds()
-  ) {
+  if (alarms.length === 0 || bakeTime?.isUnresolved()) return;
+  const isBelow = (limit: Duration): boolean => (bakeTime?.toMilliseconds() ?? 0) < limit.toMilliseconds();
+  if (isBelow(ALARM_DELAY)) {
     yield [
       'synkti:shortBakeTime',
       `The deployment can succeed before its alarms have had time to fire. Set deployment.bakeTime to at least ${ALARM_DELAY.toHumanString()}, and to more than the alarms need.`,
+    ];
+  }
+  if (isBelow(ADVISED_BAKE_TIME)) {
+    yield [
+      'synkti:lateMetrics',
+      `The metrics of a load balancer reach its alarms about three minutes late. For such an alarm, set deployment.bakeTime to at least ${ADVISED_BAKE_TIME.toHumanString()}.`,
     ];
   }
 }

@@ -131,3 +131,13 @@ describe('the synth refuses', () => {
     expect(() => cluster.addDeploymentAlarm('far' as never)).toThrow('Alarm.fromAlarmName');
   });
 });
+
+it.each([
+  [3, 1],
+  [6, 0],
+])('does not warn of a bake time of %i minutes, and has %i info messages on late metrics', (minutes, count) => {
+  const { stack } = clusterWith({ deployment: { bakeTime: Duration.minutes(minutes), serverErrorAlarm: true } });
+  const annotations = Annotations.fromStack(stack);
+  expect(annotations.findWarning('*', Match.stringLikeRegexp('bakeTime'))).toEqual([]);
+  expect(annotations.findInfo('*', Match.stringLikeRegexp('bakeTime to at least 6 minutes'))).toHaveLength(count);
+});

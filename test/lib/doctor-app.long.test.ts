@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ListServiceQuotasCommand } from '@aws-sdk/client-service-quotas';
 import { PutParameterCommand } from '@aws-sdk/client-ssm';
-import { aws_ec2 as ec2, aws_kms as kms, Size, type Stack } from 'aws-cdk-lib';
+import { aws_ec2 as ec2, aws_kms as kms, Size, Stack } from 'aws-cdk-lib';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Scaling, SynktiCluster, type SynktiClusterProps, Workload } from '../../lib/index.js';
 import { exitCodeOf, readStack } from '../../tools/cli/doctor/app.js';
@@ -14,7 +14,7 @@ import { gatherAccount, type PlannedStack } from '../../tools/client/doctor/gath
 import { readQuotas } from '../../tools/client/doctor/gather-quotas.js';
 import { openSession } from '../../tools/client/session.js';
 import { startEmulator } from '../../tools/emulator/emulator.js';
-import { newApp, newStack, quickly, SUBNETS } from './synth.js';
+import { newApp, newStack, quickly, SUBNETS, WEB } from './synth.js';
 
 const DENIAL = 'User: me is not authorized to perform: ec2:Any with an explicit deny in a service control policy';
 const KEY = 'arn:aws:kms:eu-west-1:123456789012:key/0ea3fef3-80a7-4778-9d8c-1c0c6e000000';
@@ -326,4 +326,29 @@ describe('doctor --app', () => {
   it('rejects a stack for another Region', async () => {
     await expect(readStack({ app }, 'us-east-2')).rejects.toThrow('is for eu-west-1. Add --region eu-west-1.');
   });
+});
+
+it('names a zone in Tokyo that accepts no load balancer', async () => {
+  const tokyo = 'ap-northeast-1';
+  const names = [...'abc'].map((letter) => tokyo + letter);
+  const zones = names.map((name, index) => ({ name, subnetId: `subnet-${index}` }));
+  const cloud = await startEmulator({ seed: 1, region: tokyo, zones, pools: [], machine: null });
+  const session = await openSession({ endpoint: cloud.endpoint, region: tokyo }, {});
+  onTestFinished(async () => {
+    session.close();
+    await cloud.stop();
+  });
+  const examine = async (availabilityZones: string[]) => {
+    const own = newApp({ outdir: mkdtempSync(join(root, 'out-')) });
+    const stack = new Stack(own, 'Shop');
+    const vpc = new ec2.Vpc(stack, 'Vpc', { availabilityZones });
+    quickly(() => new SynktiCluster(stack, 'Web', { vpc, workload: WEB }));
+    const planned = await readStack({ app: own.synth().directory }, tokyo);
+    const findings = examineAccount(await gatherAccount(session, await readIdentity(session), planned));
+    return findings.filter(({ check }) => check === 'zones');
+  };
+  expect(await examine(names.slice(0, 2))).toMatchObject([{ level: 'fine' }]);
+  expect(await examine(names)).toMatchObject([
+    { level: 'warning', fix: expect.stringContaining(`zone !== '${tokyo}c'`) },
+  ]);
 });

@@ -1,10 +1,13 @@
 import { expect, it } from 'vitest';
+import type { LaunchRequest } from '../../../core/cloud/calls.js';
 import { readNodeTags } from '../../../core/cloud/tags.js';
 import { EMPTY_RECORD, parseRelease, releaseText } from '../../../core/release/record.js';
 import { provenSpec } from '../../../core/release/versions.js';
+import { poolName } from '../../../core/safety/check.js';
 import { launchRequest } from '../../../core/slots/launch.js';
 import { planAttempt } from '../../../core/slots/plan.js';
-import { startProvisioning } from '../../../core/slots/provisioning-state.js';
+import { handleLaunchResult } from '../../../core/slots/provisioning-launch.js';
+import { type Provisioning, startProvisioning } from '../../../core/slots/provisioning-state.js';
 import { parseSpec } from '../../../core/spec/parse.js';
 import type { LaunchSpec, Spec } from '../../../core/spec/spec.js';
 import { at, specOf } from '../fixtures.js';
@@ -58,4 +61,28 @@ it('replaces a node with the key of the version that worked, while a new key is 
 it('refuses a spec that has a limit, but no volume to enlarge', () => {
   const text = JSON.stringify(specOf({ launch: { ...specOf().launch, maxTaskDiskGiB: 100 } }));
   expect(parseSpec(text)).toEqual({ ok: false, error: expect.stringContaining('but no rootVolume') });
+});
+
+it.each([0, 3])('asks for 252 pools with volumes in three parts, from attempt %i on', (attempt) => {
+  const pools = [...'abcdef'].flatMap((letter) =>
+    Array.from({ length: 42 }, (_, i) => ({
+      instanceType: `m${i}.large`,
+      zone: `us-east-1${letter}`,
+      subnetId: `subnet-${letter}`,
+    })),
+  );
+  const spec = withLaunch({ pools, onDemandAfter: 3, balanceZones: false });
+  const error = { kind: 'capacity', code: 'InsufficientInstanceCapacity', message: '' } as const;
+  const requests: LaunchRequest[] = [];
+  let state: Provisioning = { ...startProvisioning('required', { ...FIRST, attempt }, at(0)), stage: 'claim' };
+  while (state.stage === 'claim') {
+    state = planAttempt(state, spec, () => ({ nodes: [], failedZones: [], purpose: 'fill' }), at(0).wallMs);
+    const request = launchRequest(spec, state.slotLaunch, undefined, state.plan);
+    requests.push(request);
+    state = handleLaunchResult({ ...state, capacityType: request.capacityType }, { ok: false, error }, spec, at(0));
+  }
+  const sent = requests.map(({ capacityType, overrides }) => [capacityType, overrides.length]);
+  expect(sent).toEqual(Array(3).fill([attempt === 0 ? 'spot' : 'on-demand', 84]));
+  expect(new Set(requests.flatMap(({ overrides }) => overrides.map(poolName))).size).toBe(252);
+  expect(launchRequest(withLaunch({ pools, maxTaskDiskGiB: 0 }), FIRST).overrides).toHaveLength(252);
 });

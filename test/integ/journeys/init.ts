@@ -149,6 +149,8 @@ async function deployAndRequest(user: User, project: Project): Promise<void> {
   // The emulator moves the ports that require root.
   await user.repeat(`curl --silent --noproxy '*' http://${host}:8080`, /^hello from slot [01]$/m);
   check(true, 'the service responds at the address that the deployment prints');
+  const again = user.shell(`${project.run}deploy ${DEPLOY_FLAGS}`, project);
+  check(again.includes(`http://${host}`), 'a second deployment works, and keeps the address', again);
   destroy(user, project);
 }
 

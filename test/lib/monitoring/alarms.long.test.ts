@@ -199,12 +199,13 @@ describe('each alarm fires for its cause, and no other one does', { timeout: 300
     start: () => unknown,
     interval?: number,
   ])[] = [
-    [['FailedRequests'], 'the service answers 500', 2, 3, () => Object.assign(statuses, { page: 500 })],
+    // The metrics of a load balancer are three minutes late.
+    [['FailedRequests'], 'the service answers 500', 5, 6, () => Object.assign(statuses, { page: 500 })],
     [
       ['TooFewHealthyNodes'],
       'a node fails its health check',
-      9,
-      10,
+      12,
+      13,
       () => {
         statuses.health = 503;
         return healthy(NODES - 1);
@@ -250,7 +251,7 @@ describe('each alarm fires for its cause, and no other one does', { timeout: 300
       ['EmptySlots', 'FallbackActive', 'OperatorActionRequired', 'TooFewHealthyNodes'],
       'a slot stays empty',
       10,
-      11,
+      13,
       failLaunches,
     ],
     [['OperatorActionRequired'], 'a quota', 5, 6, failLaunches],

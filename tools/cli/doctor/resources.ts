@@ -24,8 +24,17 @@ export function networkOf(stacks: readonly StackSource[], subnetIds: readonly st
     vpcs,
     subnetIds,
     internet: vpcs.length === 0 || subnetIds.length > 0 ? 'unknown' : internetOf(stacks),
+    balancerZones: balancerZonesOf(stacks),
     hasExclusion: resourcesOf(stacks, 'AWS::EC2::VPCBlockPublicAccessExclusion').length > 0,
   };
+}
+
+function balancerZonesOf(stacks: readonly StackSource[]): string[] {
+  const balancers = resourcesOf(stacks, 'AWS::ElasticLoadBalancingV2::LoadBalancer');
+  const zones = resourcesOf(stacks, 'AWS::EC2::Subnet')
+    .filter(({ id }) => balancers.some(({ text }) => text.includes(id)))
+    .map(({ properties }) => properties.AvailabilityZone);
+  return [...new Set(zones.filter((zone) => typeof zone === 'string'))];
 }
 
 function internetOf(stacks: readonly StackSource[]): PlannedNetwork['internet'] {

@@ -9,7 +9,7 @@ import { quotaNeeds, quotaRequest } from './capacity-checks.js';
 import { checksOn, type Finding } from './check.js';
 import type { AccountFacts } from './gather-account.js';
 import { SPOT_ROLE, SPOT_ROLE_FOLLOWS } from './gather-iam.js';
-import { checkDefaultKey, checkPublicAccess, checkVpcQuota } from './setting-checks.js';
+import { checkBalancerZones, checkDefaultKey, checkPublicAccess, checkVpcQuota } from './setting-checks.js';
 
 const checkOf = checksOn<AccountFacts>();
 
@@ -152,6 +152,7 @@ const CHECKS = [
   checkVpcQuota,
   checkPublicAccess,
   checkDefaultKey,
+  checkBalancerZones,
   checkHiddenLocks,
 ];
 

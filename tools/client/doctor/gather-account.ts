@@ -13,7 +13,14 @@ import { tryLaunch } from './dry-run.js';
 import { factOf, type Identity, readTypes } from './gather.js';
 import { readRoles } from './gather-iam.js';
 import { readQuotas } from './gather-quotas.js';
-import { readDefaultKey, readPublicAccess, readSubnets, readVpcQuota, readVpcs } from './gather-settings.js';
+import {
+  readDefaultKey,
+  readPublicAccess,
+  readSubnets,
+  readVpcQuota,
+  readVpcs,
+  readZoneIds,
+} from './gather-settings.js';
 
 /** What the template of a stack says about one of its clusters. */
 export interface PlannedCluster extends QuotaSpec {
@@ -30,6 +37,8 @@ export interface PlannedNetwork {
   readonly subnetIds: readonly string[];
   /** How the app uses an internet gateway: directly, only through a NAT gateway, or not at all. Unknown for an imported VPC. */
   readonly internet: 'public' | 'nat' | 'none' | 'unknown';
+  /** The zones of the subnets that the app creates for load balancers, as far as the templates name them. */
+  readonly balancerZones: readonly string[];
   /** True if the app creates an exclusion from VPC Block Public Access. */
   readonly hasExclusion: boolean;
 }
@@ -56,21 +65,33 @@ export async function gatherAccount(session: Session, identity: Identity, stack:
   const listed = fact(readSubnets(session, stack.network.subnetIds));
   const subnetId = listed.then((read) => (read.ok ? read.value[0]?.subnetId : undefined));
   const names = types.then((offered) => offered.map(({ instanceType }) => instanceType));
-  const [bootstrapVersion, clusters, quotas, roles, launch, subnets, vpcs, vpcQuota, publicAccess, defaultKey] =
-    await Promise.all([
-      fact(readBootstrapVersion(session, stack.bootstrap)),
-      sized,
-      fact(names.then((all) => readQuotas(session, all))),
-      fact(readRoles(session)),
-      fact(types.then(async (offered) => tryLaunch(session, offered, { usesSpot, subnetId: await subnetId }))),
-      listed,
-      fact(readVpcs(session)),
-      fact(readVpcQuota(session)),
-      fact(readPublicAccess(session)),
-      fact(readDefaultKey(session)),
-    ]);
+  const [
+    bootstrapVersion,
+    clusters,
+    quotas,
+    roles,
+    launch,
+    subnets,
+    vpcs,
+    vpcQuota,
+    publicAccess,
+    defaultKey,
+    zoneIds,
+  ] = await Promise.all([
+    fact(readBootstrapVersion(session, stack.bootstrap)),
+    sized,
+    fact(names.then((all) => readQuotas(session, all))),
+    fact(readRoles(session)),
+    fact(types.then(async (offered) => tryLaunch(session, offered, { usesSpot, subnetId: await subnetId }))),
+    listed,
+    fact(readVpcs(session)),
+    fact(readVpcQuota(session)),
+    fact(readPublicAccess(session)),
+    fact(readDefaultKey(session)),
+    fact(readZoneIds(session, stack.network.balancerZones)),
+  ]);
   const { region, profile } = session;
-  const settings = { subnets, vpcs, vpcQuota, publicAccess, defaultKey };
+  const settings = { subnets, vpcs, vpcQuota, publicAccess, defaultKey, zoneIds };
   return { region, profile, identity, stack, usesSpot, bootstrapVersion, clusters, quotas, roles, launch, ...settings };
 }
 

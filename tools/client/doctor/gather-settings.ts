@@ -1,5 +1,6 @@
 /** Reads what an established account has, and what its administrators have set, for `doctor --app`. */
 import {
+  DescribeAvailabilityZonesCommand,
   DescribeSubnetsCommand,
   DescribeVpcBlockPublicAccessExclusionsCommand,
   DescribeVpcBlockPublicAccessOptionsCommand,
@@ -76,4 +77,15 @@ export async function readDefaultKey(session: Session): Promise<string> {
   const { KmsKeyId } = await (await session.client('ec2')).send(new GetEbsDefaultKmsKeyIdCommand({}));
   if (KmsKeyId === undefined) throw new Error('EC2 did not return the default key of EBS.');
   return KmsKeyId;
+}
+
+/** Returns the IDs of these zones by their names, which differ between accounts. */
+export async function readZoneIds(
+  session: Session,
+  names: readonly string[],
+): Promise<Readonly<Record<string, string>>> {
+  if (names.length === 0) return {};
+  const command = new DescribeAvailabilityZonesCommand({ Filters: [{ Name: 'zone-name', Values: [...names] }] });
+  const { AvailabilityZones = [] } = await (await session.client('ec2')).send(command);
+  return Object.fromEntries(AvailabilityZones.map(({ ZoneName = '', ZoneId = '' }) => [ZoneName, ZoneId]));
 }

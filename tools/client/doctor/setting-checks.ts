@@ -82,3 +82,25 @@ export const checkDefaultKey = checkOf(
     );
   },
 );
+
+/** Older accounts see one more zone in these Regions, which accepts subnets but no load balancer. */
+const CONSTRAINED_ZONE_IDS: Readonly<Record<string, string>> = {
+  'ap-northeast-1': 'apne1-az3',
+  'us-west-1': 'usw1-az2',
+};
+
+export const checkBalancerZones = checkOf(
+  {
+    name: 'zones',
+    needs: ['zoneIds'],
+    applies: ({ region, stack }) => region in CONSTRAINED_ZONE_IDS && stack.network.balancerZones.length > 0,
+  },
+  ({ region, zoneIds }, add) => {
+    const [zone, id] = Object.entries(zoneIds).find(([, one]) => one === CONSTRAINED_ZONE_IDS[region]) ?? [];
+    if (zone === undefined) return 'No zone of the load balancer is known to refuse one.';
+    return add.warning(
+      `The load balancer has a subnet in ${zone} (${id}). That zone may accept no load balancer, and the deployment would then roll back.`,
+      `Leave it out of the VPC: availabilityZones.filter((zone) => zone !== '${zone}')`,
+    );
+  },
+);

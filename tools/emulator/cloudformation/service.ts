@@ -5,6 +5,7 @@ import {
   DescribeStackEventsCommand,
   DescribeStackResourcesCommand,
   DescribeStacksCommand,
+  GetTemplateCommand,
   ListStacksCommand,
   type Stack,
   UpdateStackCommand,
@@ -66,6 +67,13 @@ export function cloudformationService({ stacks, cloud }: CloudformationOptions):
             ? stacks.list().filter(({ status }) => status !== 'DELETE_COMPLETE')
             : [find(name, `Stack with id ${name} does not exist`)];
         return { Stacks: found.map(stackOutput) };
+      }),
+      action(GetTemplateCommand, (input) => {
+        // The emulator has no transforms, so both stages are the same.
+        const { TemplateStage: _ } = input;
+        const name = required(input, 'StackName');
+        const { request } = find(name, `Stack with id ${name} does not exist`);
+        return { TemplateBody: request.templateText, StagesAvailable: ['Original', 'Processed'] };
       }),
       action(ListStacksCommand, ({ StackStatusFilter: wanted = [], NextToken: _ }) => {
         const found = stacks.list().filter(({ status }) => wanted.length === 0 || wanted.includes(status));

@@ -24,6 +24,9 @@ const KEPT_MINUTES = 3 * 1_440;
 /** Limits the memory that a function can fill with new dimensions. */
 const MAX_METRICS_PER_MINUTE = 1_000;
 
+/** How late the metrics of a service reach alarms. AWS documents no bound, and this is what users have measured. */
+const LATE_MINUTES: ReadonlyMap<string, number> = new Map([['AWS/ApplicationELB', 3]]);
+
 /** The dimensions must match exactly, in any order. */
 const keyOf = ({ Namespace, MetricName, Dimensions }: MetricId): string =>
   JSON.stringify([Namespace, MetricName, Dimensions.map(({ Name, Value }) => `${Name}=${Value}`).sort()]);
@@ -85,10 +88,11 @@ export class Samples {
     this.#current = new Map();
   }
 
-  /** Returns null if the period has no values. @param ago 0 is the period that ends with the last complete minute */
+  /** Returns null if the period has no values. @param ago 0 is the period that ends with the last minute that has arrived */
   period(metric: MetricId, minutes: number, ago: number): Summary | null {
     const key = keyOf(metric);
-    const found = this.#ended.slice(ago * minutes, (ago + 1) * minutes).flatMap((minute) => minute.get(key) ?? []);
+    const from = ago * minutes + (LATE_MINUTES.get(metric.Namespace) ?? 0);
+    const found = this.#ended.slice(from, from + minutes).flatMap((minute) => minute.get(key) ?? []);
     return found.reduce(merge, null);
   }
 }

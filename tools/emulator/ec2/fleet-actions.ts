@@ -19,10 +19,15 @@ import { templateOf } from './model/templates.js';
 import type { Caller, Ec2Model, Fleet, FleetRequest } from './model/types.js';
 import { tagsOutput } from './output.js';
 
+/** AWS does not document this limit. The figure is Karpenter's, whose users have met it. */
+const MAX_FLEET_BYTES = 145_000;
+
 export function fleetActions(host: Ec2Host): [string, QueryAction][] {
   const { model } = host;
   return [
-    action(CreateFleetCommand, (input, { principal, launchDenial }) => {
+    action(CreateFleetCommand, (input, { principal, launchDenial, body }) => {
+      if (body.length > MAX_FLEET_BYTES)
+        throw new AwsError('InvalidInput', 'The payload for the body of the request is too large.');
       refuseByPolicy(model, 'CreateFleet', 'spot');
       // EC2 checks only the permissions of a dry run, so it ends here, before a missing template could fail it.
       refuseDryRun(input);

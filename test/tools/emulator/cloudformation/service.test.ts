@@ -9,6 +9,7 @@ import {
   DescribeStackEventsCommand,
   DescribeStackResourcesCommand,
   DescribeStacksCommand,
+  GetTemplateCommand,
   ListStacksCommand,
   UpdateStackCommand,
   waitUntilStackCreateComplete,
@@ -130,6 +131,10 @@ describe("CloudFormation's API", () => {
     ]);
     const { StackResources } = await client.send(new DescribeStackResourcesCommand({ StackName: id }));
     expect(StackResources?.map(({ PhysicalResourceId }) => PhysicalResourceId)).toEqual(['/api/one', '/api/two']);
+    const { TemplateBody = '' } = await client.send(
+      new GetTemplateCommand({ StackName: id, TemplateStage: 'Original' }),
+    );
+    expect(Object.keys(JSON.parse(TemplateBody).Resources).sort()).toEqual(['One', 'Two']);
 
     const change = { StackName: 'Whole', UsePreviousTemplate: true, Tags: [{ Key: 'team', Value: 'a' }] };
     const kept = { ParameterKey: 'Color', UsePreviousValue: true };

@@ -311,3 +311,12 @@ describe("EC2's API", () => {
     });
   });
 });
+
+test('refuses a fleet whose request is too large', async () => {
+  const Overrides = Array(1_500).fill({ InstanceType: 'm5.large', SubnetId: 'subnet-0123456789abcdef0' });
+  const command = fleet(undefined, { LaunchTemplateConfigs: [{ Overrides }] });
+  await expect(ec2.send(command)).rejects.toMatchObject({
+    name: 'InvalidInput',
+    message: expect.stringContaining('too large'),
+  });
+});
