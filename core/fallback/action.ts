@@ -37,6 +37,8 @@ export type FallbackAction =
       readonly reason?: ReplacementReason;
       /** The slots of a batch, including this one. The others launch only if the first gets a node. */
       readonly batch?: readonly number[];
+      /** The launches that follow if EC2 refuses this one. */
+      readonly otherwise?: readonly ActionOfType<'fill'>[];
     }
   /** Asks the node's agent to drain, through SSM. */
   | { readonly type: 'drain'; readonly instanceId: string }

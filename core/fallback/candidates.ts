@@ -36,7 +36,7 @@ const AGENT_HEAD_START_MS = 3 * MINUTE_MS;
  */
 export const ON_DEMAND_AT_LEAST_MS = 30 * MINUTE_MS;
 
-const slotOf = ({ slotLaunch }: NodeView): number => slotLaunch?.slot ?? -1;
+export const slotOf = ({ slotLaunch }: NodeView): number => slotLaunch?.slot ?? -1;
 /** The agents start with the lowest slot too, so both replace the same node. */
 const lowestSlotFirst = (a: NodeView, b: NodeView): number => slotOf(a) - slotOf(b);
 /** Ties are broken by the slot, so that the choice does not depend on the order of EC2's listing. */

@@ -13,6 +13,7 @@ import type { CallOf, CloudCalls, CloudError, NodeView } from '../cloud/calls.js
 import type { AnyCall, AnyOutcome, FallbackCalls } from '../cloud/fallback-calls.js';
 import { call, callAll, now, pause, type Script } from '../cloud/script.js';
 import { findNodes, isLeaving, isLiveNode, isServing, newerHolder } from '../slots/nodes.js';
+import { refusalOf } from '../slots/refusal.js';
 import type { Spec } from '../spec/spec.js';
 import type { MonoMs } from '../time.js';
 import { MINUTE_MS, SECOND_MS } from '../units.js';
@@ -81,7 +82,12 @@ function* fillInBatches(fills: readonly FillAction[], spec: Spec, options: FillO
   const hasNode = (slot?: number): boolean =>
     filled.some(({ slotLaunch, instanceId }) => slotLaunch.slot === slot && instanceId !== null);
   const allowed = followers.filter(({ batch }) => hasNode(batch?.[0]));
-  return [...filled, ...(yield* fillSlots(allowed, spec, options))];
+  // After a lost response, the launch may have a node all the same.
+  const isRefused = ({ error, slotLaunch }: FillResult): boolean =>
+    error !== null && refusalOf(error, slotLaunch) !== null;
+  const next = filled.flatMap((result, index) => (isRefused(result) ? (leaders[index]?.otherwise ?? []) : []));
+  const rest = yield* fillSlots(allowed, spec, options);
+  return [...filled, ...rest, ...(next.length === 0 ? [] : yield* fillInBatches(next, spec, options))];
 }
 
 /** These calls remove something, so they have reached their goal if it does not exist. */

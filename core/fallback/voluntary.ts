@@ -11,6 +11,7 @@ import { releaseState } from '../release/record.js';
 import { surgeOf } from '../release/surge.js';
 import { hasOnlyFailedVersion } from '../release/versions.js';
 import { checkSafety, poolName, type SafetyView } from '../safety/check.js';
+import { typesOfSlot } from '../sizes/node-sizes.js';
 import { generationOf, inSlot, isHolder, isLeaving, isLiveNode, isReclaimed, nextSlotLaunch } from '../slots/nodes.js';
 import { REPLACEMENT_REASONS, type ReplacementReason } from '../slots/replacement-reasons.js';
 import { isPaused, type Spec } from '../spec/spec.js';
@@ -25,6 +26,7 @@ import {
   onDemandNodes,
   outdatedNodes,
   oversizedBaseNodes,
+  slotOf,
   type ZoneFacts,
 } from './candidates.js';
 import { MAX_FILLS } from './fill.js';
@@ -39,6 +41,8 @@ interface Replacement {
   readonly waitsForTasks?: true;
   /** Whether `maxSurgePercent` applies. The batches of an update are the agents' job. */
   readonly surges?: true;
+  /** Whether each size has a queue of its own, because EC2 can refuse one size for days. */
+  readonly isBySize?: true;
 }
 
 /** The first row with a candidate that passes its checks gets the launch. */
@@ -62,6 +66,7 @@ const REPLACEMENTS: readonly Replacement[] = [
     exemptFrom: ['update'],
     waitsForTasks: true,
     surges: true,
+    isBySize: true,
   },
   { reason: 'smaller-node', candidates: oversizedBaseNodes, launch: 'renew', exemptFrom: [], waitsForTasks: true },
   // A move avoids the zone in which the last one failed, so it need not wait.
@@ -141,19 +146,31 @@ export function planVoluntaryReplacement(cluster: ZoneFacts, allSlotsServe: bool
   // An extra node means that some replacement is already in progress.
   if (facts.live.length !== cluster.spec.desired) return { actions: [], blocked };
   for (const row of REPLACEMENTS) {
-    const { reason, launch } = row;
-    const due = row.candidates(facts).filter((candidate) => !isPostponed(candidate, row, cluster.spec));
-    const [node, ...others] = due.map((candidate) => candidate.node);
-    if (!node?.slotLaunch) continue;
-    const obstacle = findObstacle(node, row, facts);
-    if (obstacle === null) {
-      const batch = batchOf(node, others, row, facts).flatMap(({ slotLaunch }) => slotLaunch?.slot ?? []);
-      const fill = { type: 'fill', kind: launch, reason, ...(batch.length > 1 && { batch }) } as const;
-      return { actions: batch.map((slot) => ({ ...fill, slotLaunch: nextSlotLaunch(slot, cluster.nodes) })), blocked };
-    }
-    blocked[reason] = obstacle;
+    const due = row.candidates(facts).flatMap((one) => (isPostponed(one, row, cluster.spec) ? [] : one.node));
+    const actions = fillsOf(due, row, facts);
+    if (actions.length > 0) return { actions, blocked };
+    const obstacle = due[0]?.slotLaunch ? findObstacle(due[0], row, facts) : null;
+    if (obstacle !== null) blocked[row.reason] = obstacle;
   }
   return { actions: [], blocked };
+}
+
+/** Returns the launches for the first of these nodes and for its batch. */
+function fillsOf([first, ...others]: readonly NodeView[], row: Replacement, facts: Facts): ActionOfType<'fill'>[] {
+  if (!first?.slotLaunch) return [];
+  const sizeOf = (node: NodeView): string => `${typesOfSlot(facts.spec, slotOf(node))?.at(-1)}`;
+  const ofOtherSizes = row.isBySize ? others.filter((node) => sizeOf(node) !== sizeOf(first)) : [];
+  const otherwise = fillsOf(ofOtherSizes, row, facts);
+  if (findObstacle(first, row, facts) !== null) return otherwise;
+  const batch = batchOf(first, others, row, facts).map(slotOf);
+  return batch.map((slot, index) => ({
+    type: 'fill',
+    kind: row.launch,
+    reason: row.reason,
+    slotLaunch: nextSlotLaunch(slot, facts.nodes),
+    ...(batch.length > 1 && { batch }),
+    ...(index === 0 && otherwise.length > 0 && { otherwise }),
+  }));
 }
 
 /** Adds further nodes to the first, which has passed the checks. Each is checked as if those before it were on spot. */
