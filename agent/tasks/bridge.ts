@@ -146,5 +146,6 @@ export const toPeerView = ({ id, address, meta }: Member, self: Pick<NodeState, 
   smallerCapacity: capacityIfSmaller(self.spec, self.meta.instanceType, meta.instanceType),
   freeMemoryMiB: meta.freeMemoryMiB,
   freeGpuMemoryMiB: meta.freeGpuMemoryMiB,
+  rules: meta.rules,
   cachedData: meta.cachedData ?? [],
 });

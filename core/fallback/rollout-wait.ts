@@ -15,8 +15,11 @@ export function unusedAlarmsText(rollout: RolloutSummary | null): string {
   const sentence = (names: readonly string[], why: string): string =>
     names.length === 0 ? '' : ` Ignored ${countText(names.length, 'alarm')} ${why}: ${several(names.map(printable))}.`;
   if (rollout === null) return '';
+  const { ignoredAlarms, outageAlarms } = rollout;
+  const earlier = ignoredAlarms.filter((name) => !outageAlarms.includes(name));
   return (
-    sentence(rollout.ignoredAlarms, 'that had fired before the deployment') +
+    sentence(earlier, 'that had fired before the deployment') +
+    sentence(outageAlarms, 'that fired for an outage from before the deployment') +
     sentence(rollout.missingAlarms, 'that CloudWatch does not know')
   );
 }

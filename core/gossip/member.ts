@@ -9,8 +9,31 @@ export interface Address {
 
 export type WorkloadHealth = 'starting' | 'healthy' | 'unhealthy' | 'stopped';
 
+export const TURN_PHASES = ['wait', 'try', 'pause', 'pass'] as const;
+/** A gossip record has room for two digits. */
+export const MAX_FAILED_CANARIES = 99;
+
+/** A node's part in healing a sick cluster: see node/health/canary-state.ts. */
+export interface PublishedTurn {
+  /** With `pass`, the node has passed its test as a canary. Release 0.6.0 reads that as no turn. */
+  readonly phase: (typeof TURN_PHASES)[number];
+  /** How many canaries had failed in the cluster when this node's last one did, or 0 if none of its own has. */
+  readonly failures: number;
+}
+
+/** The fields that the first release lacks: see entries.ts. */
+export interface LaterFields {
+  /** The release whose rules the node knows: see rules.ts. */
+  readonly rules?: '0.5' | undefined;
+  readonly turn?: PublishedTurn | undefined;
+  /** The smaller batch that the node asks for, because EC2 has refused its launch. */
+  readonly batchLimit?: number | undefined;
+  /** The disk that tasks may reserve on the node. The size record describes only the slot's next node. */
+  readonly diskGiB?: number | undefined;
+}
+
 /** The record that a node publishes about itself. Only the node changes it, together with its incarnation. */
-export interface Meta {
+export interface Meta extends LaterFields {
   readonly slotLaunch: SlotLaunch;
   readonly zone: string;
   readonly instanceType: string;
@@ -22,7 +45,7 @@ export interface Meta {
   readonly newestTaskAt: number;
   /**
    * Digests of cached data: at most {@link MAX_CACHED_DATA}, each with at most {@link CACHED_DATA_LENGTH} characters.
-   * The list also carries later fields, such as the entry of rules.ts.
+   * The list also keeps the fields of later releases.
    */
   readonly cachedData: readonly string[];
   /** A task will miss its deadline on spot, so new nodes use on-demand capacity. */

@@ -5,8 +5,6 @@
  */
 import type { Member } from './member.js';
 
-/** An entry in the list of cached data, which is the place for new fields: see codec.ts. */
-export const RULES_ENTRY = 'rules=0.5';
+export const RULES = '0.5';
 
-export const hasEarlierRules = (live: readonly Member[]): boolean =>
-  live.some(({ meta }) => !meta.cachedData.includes(RULES_ENTRY));
+export const hasEarlierRules = (live: readonly Member[]): boolean => live.some(({ meta }) => meta.rules !== RULES);

@@ -76,8 +76,17 @@ export interface WatchedVacancy {
   readonly dueMs: MonoMs;
 }
 
-/** The last generation that has failed in each zone. */
-type FailedGenerations = Readonly<Record<string, number>>;
+interface FailedReplacements {
+  readonly count: number;
+  /** The newest of them, and when it ended. */
+  readonly generation: number;
+  readonly atMs: MonoMs;
+  readonly specVersion: number;
+  /** The last generation that has failed in each zone. */
+  readonly zones: Readonly<Record<string, number>>;
+  /** The last generations that were healthy when a user or the sizer sent them away. They say nothing against their zones. */
+  readonly sound: readonly number[];
+}
 
 export class NodeState {
   // Fixed at the start
@@ -162,7 +171,14 @@ export class NodeState {
   /** The launches that this node is carrying out or watching, by slot. */
   readonly provisionings = new Map<number, Provisioning>();
   /** The newer nodes in this slot that have left again since the spec last changed: see own-replacement.ts. */
-  failedReplacements = { count: 0, generation: 0, atMs: LONG_AGO, specVersion: 0, zones: {} as FailedGenerations };
+  failedReplacements: FailedReplacements = {
+    count: 0,
+    generation: 0,
+    atMs: LONG_AGO,
+    specVersion: 0,
+    zones: {},
+    sound: [],
+  };
   /** How many nodes of this slot in a row failed to start before this one, or 0 once its workloads have been healthy. */
   failedStartsBefore = 0;
   /** The empty slots, by slot. */

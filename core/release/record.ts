@@ -42,6 +42,8 @@ export interface ProvenVersion {
   readonly isDormant?: boolean;
   /** True if the spec returned to this version from the one in `previous`: see rollout.ts. */
   readonly isRollback?: boolean;
+  /** True if the spec has left this version for the one in `previous`. If it comes back, it needs a new rollout. */
+  readonly isRolledBack?: boolean;
   /** The node that proved it, and when. */
   readonly instanceId: string;
   readonly atMs: WallMs;
@@ -185,12 +187,13 @@ function versionIn(field: Field): ProvenVersion {
   workloadsIn(field.at('workloads'));
   const { instanceType, zone, subnetId } = POOL;
   return {
-    ...field.rest('subnets', 'pool', 'isDormant', 'isRollback', 'rootVolume'),
+    ...field.rest('subnets', 'pool', 'isDormant', 'isRollback', 'isRolledBack', 'rootVolume'),
     ...field.fields({
       rootVolume: LAUNCH.rootVolume,
       subnets: optional((subnets) => subnets.list(1, 300).map((subnet) => subnet.fields({ zone, subnetId }))),
       isDormant: optional((flag) => flag.boolean(false)),
       isRollback: optional((flag) => flag.boolean(false)),
+      isRolledBack: optional((flag) => flag.boolean(false)),
       pool: optional((pool) => pool.fields({ instanceType, subnetId })),
     }),
     revision: name(field.at('revision')),

@@ -38,8 +38,18 @@ const ROLLOUT = {
   startedMs: time,
   /** True if no earlier version was serving, so that there is nothing with which an alarm could compare this one. */
   isFirst: (field) => field.boolean(false),
-  /** The alarms that were firing at the start. */
+  /** True if no node was healthy at the start. */
+  isInOutage: optional((field) => field.boolean(false)),
+  /** The alarms that do not stop the rollout: see alarms.ts. For release 0.6.0, they include those of the next two lists. */
   ignoredAlarms: alarms,
+  /** The alarms that began to fire soon after a start in an outage. */
+  outageAlarms: optional(alarms),
+  /** The alarms that count when the bake time ends. */
+  deferredAlarms: optional(alarms),
+  /** The ignored alarms that were firing when they were last read. */
+  firingAlarms: optional(alarms),
+  /** The alarms that have failed this rollout or an earlier one, each with a time at which it was firing for that. */
+  failedBy: optional((list) => list.list(0, MAX_ALARMS).map((one) => one.kept({ name: alarmName, atMs: time }))),
   /** The alarms that CloudWatch does not know. */
   missingAlarms: alarms,
   /** Why the alarms cannot be read. Absent: they can. */

@@ -1,19 +1,21 @@
 /**
  * Follows a version from its deployment to the end of its bake time, if the spec has a bake time or alarms:
  *
- *     replacing -> baking -> baked     It has served on all nodes for the bake time, and no alarm has fired.
- *               \-> failed             An alarm has fired, or its workloads keep failing on several nodes.
+ *     due -> replacing <-> baking -> baked     It has served on all nodes for the bake time, and no alarm has fired.
+ *                 \-----------\----> failed    An alarm has fired, or its workloads keep failing on several nodes.
+ *                  \-----------\---> dropped   The cluster has scaled to zero.
  *
  * A failure takes the proof back: the release record names the former version again, beside a failed trial. So the
  * update halts, lost nodes get the former version, and the deployment fails, all as for a version that never proved
  * itself, and with nodes of any release. The rollback then needs no trial.
  *
- * Agents write the rollout (node/release/rollout-watch.ts), and deployments and the command line read it.
+ * This file reads the state from the record, and rollout-events.ts changes it. Agents find the events
+ * (node/release/rollout-watch.ts), and deployments and the command line only read.
  */
-import { isCurrent, isSameVersion, wantedRevision } from '../spec/revision.js';
+import { isCurrent, isSameVersion } from '../spec/revision.js';
 import type { Spec } from '../spec/spec.js';
-import { after, type WallMs, wallMs } from '../time.js';
-import { isProofOf, type ReleaseRecord, releaseState, type Trial } from './record.js';
+import { after, type WallMs } from '../time.js';
+import { isProofOf, type ReleaseRecord, releaseState } from './record.js';
 import type { Rollout, RolloutResult } from './rollout-format.js';
 
 export const isWatched = ({ deployment }: Spec): boolean =>
@@ -26,12 +28,33 @@ export function currentRollout(spec: Spec, record: ReleaseRecord | null): Rollou
   return isCurrent(rollout.revision, spec) && !isRollback(spec, record) ? rollout : null;
 }
 
+/** Where the spec's version stands. */
+export type RolloutState =
+  /** It needs no rollout, or has failed its trial. */
+  | { readonly phase: 'none' }
+  /** It needs a rollout, which no agent has started yet. */
+  | { readonly phase: 'due' }
+  | { readonly phase: 'replacing'; readonly rollout: Rollout }
+  | { readonly phase: 'baking'; readonly rollout: Rollout; readonly endsMs: WallMs }
+  /** The rollout has its result. */
+  | { readonly phase: 'ended'; readonly rollout: Rollout };
+
+export function rolloutState(spec: Spec, record: ReleaseRecord | null): RolloutState {
+  if (!isWatched(spec)) return { phase: 'none' };
+  const release = releaseState(spec, record);
+  const isUnjudged = release.state === 'proven' ? release.version.isRolledBack === true : release.state === 'pending';
+  if (isUnjudged && lacksRollout(spec, record)) return { phase: 'due' };
+  const rollout = currentRollout(spec, record);
+  if (rollout?.result !== undefined) return { phase: 'ended', rollout };
+  if (rollout === null || release.state === 'failed') return { phase: 'none' };
+  if (rollout.bakingSinceMs === undefined) return { phase: 'replacing', rollout };
+  return { phase: 'baking', rollout, endsMs: after(rollout.bakingSinceMs, spec.deployment?.bakeTimeMs ?? 0) };
+}
+
 /** The rollout of the spec's version, while that version is still replacing nodes or baking. */
 export function activeRollout(spec: Spec, record: ReleaseRecord | null): Rollout | null {
-  const rollout = currentRollout(spec, record);
-  return rollout?.result === undefined && rollout !== null && releaseState(spec, record).state !== 'failed'
-    ? rollout
-    : null;
+  const state = rolloutState(spec, record);
+  return state.phase === 'replacing' || state.phase === 'baking' ? state.rollout : null;
 }
 
 /**
@@ -45,52 +68,24 @@ export const isRollback = (spec: Spec, record: ReleaseRecord | null): boolean =>
 export function isRestored(spec: Spec, record: ReleaseRecord | null): boolean {
   const { proven = null, rollout } = record ?? {};
   if (proven === null || !isProofOf(spec, proven)) return isRollback(spec, record);
-  return proven.isRollback === true || (rollout?.result === 'failed' && proven.atMs < (rollout.endedMs ?? 0));
+  if (proven.isRollback === true) return true;
+  // The next deployment can begin and end before a rollback has finished.
+  const isAbandoned = rollout !== undefined && (rollout.result === 'failed' || !isCurrent(rollout.revision, spec));
+  return isAbandoned && proven.atMs < (rollout.endedMs ?? rollout.startedMs);
 }
 
-/**
- * The rollout that the spec's version needs before it has proved itself, or null if it has one or needs none.
- *
- * @param servesOtherVersion true if a node is healthy with another version, which may not have proved itself yet
- */
-export function newRollout(
-  spec: Spec,
-  record: ReleaseRecord,
-  servesOtherVersion: boolean,
-  nowMs: WallMs,
-): Rollout | null {
-  if (!isWatched(spec) || spec.desired === 0 || isRollback(spec, record) || isForNewerSpec(spec, record)) return null;
+/** True if the spec's version, which has yet to be judged, needs a new rollout for that. */
+export function lacksRollout(spec: Spec, record: ReleaseRecord | null): boolean {
+  if (!isWatched(spec) || spec.desired === 0 || isRollback(spec, record)) return false;
   const last = currentRollout(spec, record);
-  if (last !== null && last.result === undefined) return null;
+  if (last === null || last.result === 'failed') return true;
   // A cluster for tasks forgets its proof whenever it scales to zero. Its version would otherwise bake at each start.
-  if (last !== null && last.result !== 'failed' && record.proven === null) return null;
-  return {
-    revision: wantedRevision(spec),
-    specVersion: spec.version,
-    // Any change of the spec gives a failed version another try, even `synkti scale`. The alarm that the version has
-    // caused must not count as one that was firing before.
-    startedMs: last?.result === 'failed' ? last.startedMs : wallMs(spec.changedMs ?? nowMs),
-    isFirst: !servesOtherVersion && (record.proven === null || record.proven.isDormant === true),
-    ignoredAlarms: last?.result === 'failed' ? last.ignoredAlarms : [],
-    missingAlarms: [],
-    failures: [],
-  };
+  return last.result !== undefined && record?.proven != null;
 }
 
 /** True if the rollout was written for a later spec. A parameter that was deleted and restored counts from 1 again. */
 export const isForNewerSpec = ({ version, changedMs = 0 }: Spec, { rollout }: ReleaseRecord): boolean =>
   rollout !== undefined && rollout.specVersion > version && (rollout.endedMs ?? rollout.startedMs) >= changedMs;
-
-/** Ends the rollout as failed, and makes the former version the proven one again. */
-export function failRollout(spec: Spec, record: ReleaseRecord, rollout: Rollout, trial: Trial): ReleaseRecord {
-  const { reason, atMs: endedMs } = trial;
-  return {
-    ...record,
-    ...(isProofOf(spec, record.proven) && { proven: record.previous, previous: null }),
-    trial,
-    rollout: { ...rollout, result: 'failed', reason, endedMs },
-  };
-}
 
 /**
  * True if this revision has failed its rollout. Its nodes can pass every health check, so that must neither prove it
@@ -119,29 +114,39 @@ export interface RolloutSummary {
   readonly alarm: string | null;
   readonly reason: string | null;
   readonly ignoredAlarms: readonly string[];
+  /** Those of the ignored alarms that began to fire soon after a start in an outage. */
+  readonly outageAlarms: readonly string[];
+  /** Those of the ignored alarms that are firing. */
+  readonly firingAlarms: readonly string[];
+  /** The alarms that must have cleared when the bake time ends. */
+  readonly deferredAlarms: readonly string[];
   readonly missingAlarms: readonly string[];
   readonly alarmError: string | null;
 }
 
 /** Returns null if there is no rollout, or if it was cut short by a failed trial or by another version. */
 export function describeRollout(spec: Spec, record: ReleaseRecord | null): RolloutSummary | null {
-  const rollout = record?.rollout;
-  if (rollout === undefined || (rollout.result === undefined && activeRollout(spec, record) === null)) return null;
-  const { result, bakingSinceMs, endedMs = null, alarm = null, reason = null, alarmError = null } = rollout;
-  const bakeTimeMs = spec.deployment?.bakeTimeMs ?? 0;
-  const bakeEndsMs = result === undefined && bakingSinceMs !== undefined ? after(bakingSinceMs, bakeTimeMs) : null;
-  const { ignoredAlarms, missingAlarms } = rollout;
+  const state = rolloutState(spec, record);
+  // A version that returns with its proof would otherwise look finished until an agent has read the spec.
+  const isReturning = state.phase === 'due' && isProofOf(spec, record?.proven);
+  const rollout: Partial<Rollout> = isReturning ? {} : (record?.rollout ?? {});
+  const phase = state.phase === 'replacing' || state.phase === 'baking' ? state.phase : rollout.result;
+  if (phase === undefined && !isReturning) return null;
+  const { ignoredAlarms = [], deferredAlarms = [], firingAlarms = [] } = rollout;
   return {
-    phase: result ?? (bakeEndsMs === null ? 'replacing' : 'baking'),
-    isPast: currentRollout(spec, record) === null,
-    isFirst: rollout.isFirst,
-    bakeTimeMs,
-    bakeEndsMs,
-    endedMs,
-    alarm,
-    reason,
-    ignoredAlarms,
-    missingAlarms,
-    alarmError,
+    phase: phase ?? 'replacing',
+    isPast: !isReturning && currentRollout(spec, record) === null,
+    isFirst: rollout.isFirst ?? false,
+    bakeTimeMs: spec.deployment?.bakeTimeMs ?? 0,
+    bakeEndsMs: state.phase === 'baking' ? state.endsMs : null,
+    endedMs: rollout.endedMs ?? null,
+    alarm: rollout.alarm ?? null,
+    reason: rollout.reason ?? null,
+    ignoredAlarms: ignoredAlarms.filter((name) => !deferredAlarms.includes(name)),
+    outageAlarms: rollout.outageAlarms ?? [],
+    firingAlarms: firingAlarms.filter((name) => spec.deployment?.alarms?.includes(name)),
+    deferredAlarms,
+    missingAlarms: rollout.missingAlarms ?? [],
+    alarmError: rollout.alarmError ?? null,
   };
 }

@@ -2,16 +2,22 @@
 import { catalogOf, sizeOfSlot } from '../sizes/node-sizes.js';
 import { type Spec, slotsOf } from '../spec/spec.js';
 
-/**
- * Returns `maxSurgePercent` of the slots, rounded up. Every replacement may exceed the limits of the cluster by one
- * node, because a cluster at its limit could otherwise never change. A larger batch must fit within them.
- */
+/** The most nodes that are down and get replaced at once. EC2 throttles larger bursts of launches. */
+export const MAX_TOGETHER = 50;
+
+/** Returns `maxSurgePercent` of the slots, rounded up, as far as the limits allow. */
 export function surgeOf(spec: Spec): number {
-  const { deployment, desired, scaling } = spec;
-  if (deployment?.maxSurgePercent === undefined) return 1;
-  const share = Math.ceil((desired * deployment.maxSurgePercent) / 100);
-  const freeNodes = scaling === undefined ? share : scaling.max - desired;
-  return Math.max(1, Math.min(share, freeNodes, nodesWithinVCpus(spec)));
+  const percent = spec.deployment?.maxSurgePercent;
+  return percent === undefined ? 1 : withinLimits(spec, Math.ceil((spec.desired * percent) / 100));
+}
+
+/**
+ * Returns how many of these additional nodes the cluster may have. Every replacement may exceed its limits by one node,
+ * because a cluster at its limit could otherwise never change. A larger batch must fit within them.
+ */
+export function withinLimits(spec: Spec, wanted: number): number {
+  const freeNodes = spec.scaling === undefined ? wanted : spec.scaling.max - spec.desired;
+  return Math.max(1, Math.min(wanted, freeNodes, nodesWithinVCpus(spec)));
 }
 
 /** Any slots can be in a batch, so the largest ones must fit. */

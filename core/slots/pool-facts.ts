@@ -47,17 +47,22 @@ function wasJustReclaimed(node: NodeView, successors: readonly NodeView[], wallM
 }
 
 /** Returns the zones in which a node has failed to start or two have fallen ill, and no later node has served. */
-export function findFailedZones(nodes: readonly NodeView[], spec: Spec, wallMs: WallMs): string[] {
+export const findFailedZones = (nodes: readonly NodeView[], spec: Spec, wallMs: WallMs): string[] =>
+  findZoneFailures(nodes, spec, wallMs).map(({ zone }) => zone);
+
+/** Returns the nodes that speak against their zones. */
+export function findZoneFailures(nodes: readonly NodeView[], spec: Spec, wallMs: WallMs): NodeView[] {
   const serving = nodes.filter(isServing);
   // A version that works nowhere says nothing about a zone, except to the launch that tries it once more.
   const blamesZone = ({ trial = null }: NodeView): boolean =>
     trial === null || trial === spec.launch.trial || serving.some((node) => node.trial === trial);
-  // A version gets another trial only after an interruption or a failure, even if the tags do not show that yet.
+  // A version gets another trial only after an interruption, a scale-in, or a failure, which the tags may not show yet.
   const hasFailedTrial = (node: NodeView): boolean =>
     node.trial === spec.launch.trial &&
     node.trial !== undefined &&
     node.templateVersion === spec.launch.templateVersion &&
     !isServing(node) &&
+    node.drain?.cause !== 'scale-in' &&
     !isInterrupted(node);
   const hasFailed = (node: NodeView): boolean =>
     hasFailedTrial(node) ||
@@ -75,7 +80,7 @@ export function findFailedZones(nodes: readonly NodeView[], spec: Spec, wallMs: 
   // A node that has served shows that its zone worked, so a defect of its own is more likely, until a second one fails.
   const isEvidence = (node: NodeView): boolean =>
     !(isServing(node) || node.drain?.hasServed) || failed.some((other) => other !== node && other.zone === node.zone);
-  return failed.filter(isEvidence).map(({ zone }) => zone);
+  return failed.filter(isEvidence);
 }
 
 /** The agent drains when the reconciler terminates its node, so the state tag does not show that it never served. */

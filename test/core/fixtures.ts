@@ -2,7 +2,7 @@
 import type { CloudErrorKind, NodeView, Outcome } from '../../core/cloud/calls.js';
 import type { SlotLaunch } from '../../core/cloud/slot-generation.js';
 import type { Member, Meta } from '../../core/gossip/member.js';
-import { RULES_ENTRY } from '../../core/gossip/rules.js';
+import { RULES } from '../../core/gossip/rules.js';
 import { seededRng } from '../../core/rng.js';
 import { DEFAULT_POLICY } from '../../core/spec/policy.js';
 import type { PolicySpec, Spec } from '../../core/spec/spec.js';
@@ -70,7 +70,8 @@ export function metaOf(change: Partial<Meta> = {}): Meta {
     freeMemoryMiB: 1_024,
     freeGpuMemoryMiB: 0,
     newestTaskAt: 0,
-    cachedData: [RULES_ENTRY],
+    cachedData: [],
+    rules: RULES,
     onDemandRequested: false,
     workload: 'healthy',
     runningReplicas: 0,

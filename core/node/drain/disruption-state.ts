@@ -19,6 +19,8 @@ export interface RollingUpdate {
   /** The instance ID of the last replacement that has been healthy. */
   readonly healthyId?: string;
   readonly isHalted: boolean;
+  /** How often the update has halted, and when and why it last did. A rollback keeps this while it tries again. */
+  readonly lastHalt?: { readonly count: number; readonly atMs: MonoMs; readonly reason: string } | undefined;
   /** The number of replacements that ended while they booted. */
   readonly lostReplacements: number;
   /** The zone of the first replacement that failed. The next one starts in another zone. */

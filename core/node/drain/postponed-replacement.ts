@@ -9,8 +9,9 @@ import { wantedRevision } from '../../spec/revision.js';
 import { slotsOf } from '../../spec/spec.js';
 import { after, earliest, NEVER } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
-import { launchOwnReplacement } from '../launch/own-replacement.js';
+import { launchOwnReplacement, noteSoundReplacement } from '../launch/own-replacement.js';
 import { findReplacement } from '../peers/membership.js';
+import { hasLostPlaceInBatch } from '../release/batch.js';
 import type { Step } from '../step.js';
 import { areTasksMovable, isWaitingForTasks } from './tasks.js';
 
@@ -20,7 +21,7 @@ const isPostponed = ({ spec, identity, gossip }: ReadonlyState): boolean =>
 
 export function reconcilePostponement(
   state: Writable<
-    'postponement' | 'standby' | 'failedReplacements' | 'provisionings' | 'taskWait' | 'blockedDisruption'
+    'postponement' | 'update' | 'standby' | 'failedReplacements' | 'provisionings' | 'taskWait' | 'blockedDisruption'
   >,
   step: Step,
 ): void {
@@ -37,13 +38,19 @@ export function reconcilePostponement(
     state.standby = 'release';
     state.postponement = { revision: wantedRevision(spec), cordonEndMs: NEVER };
     // The replacement has not failed, so the next launch does not back off.
-    state.failedReplacements = { ...state.failedReplacements, generation: replacement.meta.slotLaunch.generation };
+    noteSoundReplacement(state, replacement.meta.slotLaunch.generation);
     step.log('info', 'replacement-postponed', { instance: replacement.id });
   }
   if (state.postponement === null) return;
   const { revision, cordonEndMs } = state.postponement;
   const isWaiting = !areTasksMovable(state, 'replace', step);
   if (cordonEndMs === NEVER && mayWait && isWaiting && revision === wantedRevision(spec)) return;
+  // The cluster may have grown toward its limits meanwhile. The node then takes tasks again, and waits for its turn.
+  if (cordonEndMs === NEVER && hasLostPlaceInBatch(state, step)) {
+    state.postponement = null;
+    state.update = null;
+    return;
+  }
   // If no replacement comes within the boot timeout, the cordon ends. Otherwise the slot would run no tasks at all.
   const endMs = earliest(cordonEndMs, after(step.nowMs, spec.policy.bootTimeoutMs));
   state.postponement = step.scheduleIfFuture(endMs) ? { revision, cordonEndMs: endMs } : null;

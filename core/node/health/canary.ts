@@ -11,15 +11,15 @@
  */
 import { liveMembers } from '../../gossip/gossip.js';
 import { wantedRevision } from '../../spec/revision.js';
-import { after } from '../../time.js';
+import { after, type MonoMs } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { type LeaveFields, leave } from '../drain/draining.js';
 import { isInLaunchLoop } from '../drain/long-tasks.js';
 import { predecessors } from '../peers/membership.js';
 import type { Step } from '../step.js';
-import { turnOf } from './canary-state.js';
+import type { CanaryState } from './canary-state.js';
 import { areMostNodesUnhealthy } from './repair.js';
-import { failuresInCluster } from './shared-failure.js';
+import { failuresInCluster, MEMORY_FACTOR, recordFailure } from './shared-failure.js';
 
 /**
  * The length of the test, as a multiple of `provingMs`. If too much load has made the nodes sick, a new one is healthy at
@@ -29,35 +29,61 @@ const TEST_FACTOR = 3;
 
 export function reconcileCanary(state: Writable<'repair' | LeaveFields>, step: Step): void {
   if (state.phase !== 'serving') return;
-  const { repair, release, spec, timings } = state;
-  if (repair.canary === null) {
-    // A node that tries a new version has a test of its own.
-    if (release.isOnTrial) return;
-    const isRequested = predecessors(state).some(({ meta }) => turnOf(meta)?.phase === 'try');
-    if (!isRequested && !failsLikeOldNodes(state, step)) return;
-    repair.canary = { isUnderTest: true, wantedRevision: wantedRevision(spec) };
+  const { repair } = state;
+  const next = nextCanaryState(state, step);
+  if (next === null) return;
+  const isCutShort = isTestCutShort(state);
+  repair.canary = next;
+  if (next.phase === 'test') {
     step.log('info', 'canary-started', {});
-  }
-  if (!repair.canary.isUnderTest) return;
-  const { passingSinceMs } = release;
-  // A deployment may bring the fix, and the update of this slot must not wait for the test.
-  const isCutShort = repair.canary.wantedRevision !== wantedRevision(spec);
-  const hasPassed =
-    passingSinceMs !== null &&
-    (isCutShort || !step.scheduleIfFuture(after(passingSinceMs, TEST_FACTOR * timings.provingMs)));
-  if (hasPassed || predecessors(state).length === 0) {
-    repair.canary = { ...repair.canary, isUnderTest: false };
-    repair.shared.failures = failuresInCluster(state);
-    repair.shared.isOnProbation = true;
-    step.log('info', 'canary-admitted', { hasPassed });
-  } else if (
-    passingSinceMs === null &&
-    (isCutShort || !step.scheduleIfFuture(after(state.startedMs, spec.policy.bootTimeoutMs)))
-  ) {
+  } else if (next.phase === 'failed') {
     step.log('warn', 'canary-leaving', { isCutShort });
     leave(state, 'surplus', null, step);
+  } else if (next.phase === 'probation') {
+    repair.shared.failures = failuresInCluster(state);
+    step.log('info', 'canary-admitted', { hasPassed: next.hasPassed });
+  } else if (repair.shared.illness !== null) {
+    recordFailure(state, 'it fell ill after its test', step);
   }
 }
+
+/** Returns null if the state stays as it is. */
+function nextCanaryState(state: ReadonlyState, step: Step): CanaryState | null {
+  const { repair, release, spec, timings } = state;
+  const hasLasted = (sinceMs: MonoMs, forMs: number): boolean => !step.scheduleIfFuture(after(sinceMs, forMs));
+  switch (repair.canary.phase) {
+    case 'none': {
+      // A node that tries a new version has a test of its own.
+      if (release.isOnTrial) return null;
+      const isRequested = predecessors(state).some(({ meta }) => meta.turn?.phase === 'try');
+      if (!isRequested && !failsLikeOldNodes(state, step)) return null;
+      return { phase: 'test', wantedRevision: wantedRevision(spec) };
+    }
+    case 'test': {
+      const { passingSinceMs } = release;
+      const isPassing = passingSinceMs !== null;
+      const hasPassed = isPassing && hasLasted(passingSinceMs, TEST_FACTOR * timings.provingMs);
+      if (hasPassed || (isPassing && isTestCutShort(state)) || predecessors(state).length === 0)
+        return { phase: 'probation', sinceMs: step.nowMs, hasPassed };
+      if (isPassing) return null;
+      return isTestCutShort(state) || hasLasted(state.startedMs, spec.policy.bootTimeoutMs)
+        ? { phase: 'failed' }
+        : null;
+    }
+    case 'probation': {
+      const isOver =
+        repair.shared.illness !== null || hasLasted(repair.canary.sinceMs, MEMORY_FACTOR * timings.provingMs);
+      return isOver ? { phase: 'over' } : null;
+    }
+    case 'failed':
+    case 'over':
+      return null;
+  }
+}
+
+/** A deployment may bring the fix, and the update of this slot must not wait for the test. */
+const isTestCutShort = ({ repair: { canary }, spec }: ReadonlyState): boolean =>
+  canary.phase === 'test' && canary.wantedRevision !== wantedRevision(spec);
 
 /**
  * True if this node was launched for another reason, such as `synkti replace` in an outage, and has not become healthy

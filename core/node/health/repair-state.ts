@@ -19,8 +19,7 @@ export class RepairState {
   /** When this node last saw that most nodes were unhealthy, which points to a cause outside of this node. */
   lastSharedFailureMs = LONG_AGO;
   readonly shared = new SharedFailureState();
-  /** This node's test as a canary, or null if it has never been one. */
-  canary: CanaryState | null = null;
+  canary: CanaryState = { phase: 'none' };
 }
 
 /** One moment on both clocks: monotonic time for timeouts, and wall time for the repair tag. */

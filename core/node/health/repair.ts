@@ -80,11 +80,11 @@ export function reconcileRepair(state: Writable<'repair' | 'failedReplacements' 
   }
   const isWidespread = isFailureWidespread(state, step);
   reconcileSharedFailure(state, { workload: sharedWorkload, isWidespread }, step);
-  needsReplacement ||= repair.shared.attempt !== null;
+  needsReplacement ||= repair.shared.turn.phase === 'try';
   if (report?.action === 'shared' && !isWidespread) report = { ...report, action: 'replacing' };
   // A replacement that is already on its way takes over, even if the last restart has helped for a moment.
   repair.isReplacing = needsReplacement || (repair.isReplacing && isReplacementUnderWay(state));
-  if (repair.isReplacing && repair.shared.attempt === null && report?.action === 'restarted')
+  if (repair.isReplacing && repair.shared.turn.phase !== 'try' && report?.action === 'restarted')
     report = { ...report, action: 'replacing' };
   repair.wantsReplacement = isAloneOnTrial(state, step) || repair.isReplacing;
   if (repair.wantsReplacement && findReplacement(state) === null && slotsOf(state.spec).has(ownSlot(state))) {

@@ -3,23 +3,28 @@
  * nodes would then fail too. Or each has the same local defect, such as a full disk, and only new nodes help. No node
  * can tell which, so the cluster tries one additional node, the canary (canary.ts):
  *
- *     the canary passes its test  -> it replaces the sick node of its slot, and the next sick node tries one
+ *     the canary passes its test  -> it replaces the sick node of its slot, and the other sick nodes get theirs together
  *     it fails                    -> it leaves, and all nodes wait for one, two, and then four boot timeouts
  *     the sick node recovers      -> that node releases the canary like a standby node, and the backoff ends
  *
  * The sick nodes take turns through their gossip records. A node whose canary has failed goes last, so that a slot that
  * cannot be filled does not hold up the others.
  */
+
+import type { SlotLaunch } from '../../cloud/slot-generation.js';
 import { liveMembers } from '../../gossip/gossip.js';
 import type { Member } from '../../gossip/member.js';
+import { MAX_FAILED_CANARIES, type PublishedTurn } from '../../gossip/member.js';
+import { MAX_TOGETHER, withinLimits } from '../../release/surge.js';
+import type { Provisioning } from '../../slots/provisioning-state.js';
 import { slotsOf } from '../../spec/spec.js';
-import { after } from '../../time.js';
+import { after, type MonoMs } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { replacementSettledMs } from '../drain/interruption.js';
 import { findReplacement, predecessors } from '../peers/membership.js';
 import { LONG_AGO, type Step } from '../step.js';
-import { MAX_FAILURES, type Turn, turnOf } from './canary-state.js';
-import { workloadHealth } from './workload-health.js';
+import type { Turn } from './canary-state.js';
+import { countRunningTasks, workloadHealth } from './workload-health.js';
 
 /** The first canary comes after this share of the boot timeout, so that a restart or a short outage needs none. */
 const PATIENCE_SHARE = 0.5;
@@ -29,7 +34,7 @@ const MAX_PAUSE_FACTOR = 4;
  * A node forgets the failed canaries once it has been healthy for this multiple of `provingMs`. If it forgot them at
  * once, a dependency that fails again and again would never get the longer pauses.
  */
-const MEMORY_FACTOR = 30;
+export const MEMORY_FACTOR = 30;
 
 type Fields = 'repair' | 'standby' | 'failedReplacements';
 
@@ -40,21 +45,36 @@ export interface Symptoms {
   readonly isWidespread: boolean;
 }
 
-/** Updates this node's turn. While `repair.shared.attempt` is set, the caller launches the canary. */
+/** Updates this node's turn. In the phase `try`, the caller launches the canary. */
 export function reconcileSharedFailure(state: Writable<Fields>, symptoms: Symptoms, step: Step): void {
-  const { shared } = state.repair;
   trackIllness(state, symptoms.workload, step);
-  if (shared.attempt !== null) superviseAttempt(state, step);
-  // Once most nodes are healthy, new nodes are known to work.
-  const isPausing = step.scheduleIfFuture(shared.pauseEndMs) && symptoms.isWidespread;
-  const isWaiting = shared.attempt === null && !isPausing && needsCanary(state, step);
-  shared.waitingSinceMs = isWaiting ? (shared.waitingSinceMs ?? step.nowMs) : null;
-  if (isWaiting && symptoms.workload !== null && isOwnTurn(state, symptoms.isWidespread, step)) {
-    shared.attempt = { startedMs: step.nowMs, hasLaunched: false };
-    step.log('warn', 'canary-requested', { workload: symptoms.workload });
+  state.repair.shared.turn = nextTurn(state, symptoms, step);
+}
+
+function nextTurn(state: Writable<Fields>, { workload, isWidespread }: Symptoms, step: Step): Turn {
+  const { repair } = state;
+  const { shared } = repair;
+  const { turn } = shared;
+  if (turn.phase === 'try') {
+    // The slot record can still name the canary of an earlier try.
+    const hasLaunched = turn.hasLaunched || (ownLaunch(state)?.launched?.atMs ?? LONG_AGO) >= turn.sinceMs;
+    const result = resultOfTry(state, turn.sinceMs, hasLaunched, step);
+    if (result === 'unneeded' && findReplacement(state) !== null && state.standby === 'none') state.standby = 'release';
+    if (result === 'open' || result === 'unneeded') return { ...turn, hasLaunched };
+    if (result === 'failed') recordFailure(state, 'it did not pass', step);
+    if (result === 'released') endBackoff(state);
+    if (result === 'refused') goLast(state);
+    if (result !== 'passed') repair.isReplacing = false;
   }
-  const phase = shared.attempt !== null ? 'try' : isPausing ? 'pause' : isWaiting ? 'wait' : null;
-  shared.turn = phase === null ? null : { phase, failures: shared.failures };
+  // Once most nodes are healthy, new nodes are known to work.
+  if (step.scheduleIfFuture(shared.pauseEndMs) && isWidespread) return { phase: 'pause' };
+  if (!needsCanary(state, step)) return { phase: 'none' };
+  const sinceMs = turn.phase === 'wait' ? turn.sinceMs : step.nowMs;
+  // Nodes fall ill at about the same time, so gossip first needs to tell them of each other.
+  const isKnown = !step.scheduleIfFuture(after(sinceMs, state.timings.recheckMs));
+  if (workload === null || !isKnown || !isOwnTurn(state, isWidespread)) return { phase: 'wait', sinceMs };
+  step.log('warn', 'canary-requested', { workload });
+  return { phase: 'try', sinceMs: step.nowMs, hasLaunched: false };
 }
 
 /**
@@ -62,24 +82,23 @@ export function reconcileSharedFailure(state: Writable<Fields>, symptoms: Sympto
  * they could all launch their replacements at once.
  */
 export const isQueued = ({ repair: { shared } }: ReadonlyState): boolean =>
-  shared.illness !== null && shared.turn !== null;
+  shared.illness !== null && shared.turn.phase !== 'none';
 
 function trackIllness(state: Writable<Fields>, workload: string | null, step: Step): void {
   const { timings, repair } = state;
   const { shared } = repair;
   if (workload !== null) {
-    if (shared.isOnProbation) recordFailure(state, 'it fell ill after its test', step);
-    shared.spansZones =
-      (shared.illness !== null && shared.spansZones) ||
+    const spansZones =
+      shared.illness?.spansZones === true ||
       liveMembers(state.gossip).some(({ meta }) => meta.workload === 'unhealthy' && meta.zone !== state.identity.zone);
-    shared.illness = { workload, sinceMs: shared.illness?.sinceMs ?? step.nowMs };
+    shared.illness = { workload, sinceMs: shared.illness?.sinceMs ?? step.nowMs, spansZones };
   }
-  if (shared.illness === null && shared.failures === 0 && !shared.isOnProbation) return;
+  if (shared.illness === null && shared.failures === 0) return;
   const history = shared.illness === null ? undefined : repair.histories.get(shared.illness.workload);
   // A replica that has moved to the canary has not recovered here.
   const isHealthy =
     history === undefined
-      ? workloadHealth(state) === 'healthy' && (shared.illness === null || shared.attempt === null)
+      ? workloadHealth(state) === 'healthy' && (shared.illness === null || shared.turn.phase !== 'try')
       : history.unhealthySince === null;
   shared.healthySinceMs = isHealthy ? (shared.healthySinceMs ?? step.nowMs) : null;
   // A sick workload often looks healthy for a moment after a restart.
@@ -88,40 +107,37 @@ function trackIllness(state: Writable<Fields>, workload: string | null, step: St
   if (shared.illness !== null) endBackoff(state);
   shared.illness = null;
   if (step.scheduleIfFuture(after(shared.healthySinceMs, MEMORY_FACTOR * timings.provingMs))) return;
-  Object.assign(shared, { failures: 0, isOnProbation: false, healthySinceMs: null });
+  Object.assign(shared, { failures: 0, healthySinceMs: null });
 }
 
-/** Ends the attempt once the canary has passed, has failed, or is no longer needed. */
-function superviseAttempt(state: Writable<Fields>, step: Step): void {
-  const { repair, spec, identity } = state;
-  const { shared } = repair;
-  if (shared.attempt === null) return;
-  const { startedMs } = shared.attempt;
-  const provisioning = state.provisionings.get(identity.slotLaunch.slot);
-  // The slot record can still name the canary of an earlier attempt.
-  const hasLaunched = shared.attempt.hasLaunched || (provisioning?.launched?.atMs ?? LONG_AGO) >= startedMs;
-  const isUnderWay = findReplacement(state) !== null || provisioning?.launched != null || provisioning?.isCallOpen;
-  const end = (): void => {
-    shared.attempt = null;
-    repair.isReplacing = false;
-  };
-  shared.attempt = { startedMs, hasLaunched };
-  if (state.failedReplacements.atMs > startedMs || (hasLaunched && provisioning?.event === 'ended')) {
-    if (shared.illness === null) endBackoff(state);
-    else recordFailure(state, 'it did not pass', step);
-    end();
-  } else if (!step.scheduleIfFuture(replacementSettledMs(state))) {
-    // The node may still wait for its tasks, which is no reason for the other slots to stay down.
-    shared.attempt = null;
-  } else if (!mayHaveCanary(state) || (shared.illness === null && !isUnderWay)) {
-    end();
-  } else if (shared.illness === null) {
-    if (findReplacement(state) !== null && state.standby === 'none') state.standby = 'release';
-  } else if (!isUnderWay && !step.scheduleIfFuture(after(startedMs, spec.policy.bootTimeoutMs))) {
-    // EC2 has launched nothing, which says nothing about new nodes. So the next slot tries without a pause.
-    shared.failures = Math.min(MAX_FAILURES, failuresInCluster(state) + 1);
-    end();
-  }
+/**
+ * - open: the canary is being launched or tested
+ * - unneeded: it still is, but this node has recovered
+ * - released: it has left after that
+ * - passed: it takes over. This node may still wait for its tasks, which is no reason for other slots to stay down.
+ * - failed: it has ended while this node is sick
+ * - refused: EC2 has launched nothing, which says nothing about new nodes. So the next slot tries without a pause.
+ * - dropped: the reason for the request is gone
+ */
+type TryResult = 'open' | 'unneeded' | 'released' | 'passed' | 'failed' | 'refused' | 'dropped';
+
+function resultOfTry(state: ReadonlyState, sinceMs: MonoMs, hasLaunched: boolean, step: Step): TryResult {
+  const launch = ownLaunch(state);
+  const hasRecovered = state.repair.shared.illness === null;
+  const hasEnded = state.failedReplacements.atMs > sinceMs || (hasLaunched && launch?.event === 'ended');
+  if (hasEnded) return hasRecovered ? 'released' : 'failed';
+  if (!step.scheduleIfFuture(replacementSettledMs(state))) return 'passed';
+  if (!mayHaveCanary(state)) return 'dropped';
+  const isUnderWay = findReplacement(state) !== null || launch?.launched != null || launch?.isCallOpen;
+  if (hasRecovered) return isUnderWay ? 'unneeded' : 'dropped';
+  return isUnderWay || step.scheduleIfFuture(after(sinceMs, state.spec.policy.bootTimeoutMs)) ? 'open' : 'refused';
+}
+
+const ownLaunch = ({ provisionings, identity }: ReadonlyState): Provisioning | undefined =>
+  provisionings.get(identity.slotLaunch.slot);
+
+function goLast(state: Writable<'repair'>): void {
+  state.repair.shared.failures = Math.min(MAX_FAILED_CANARIES, failuresInCluster(state) + 1);
 }
 
 /**
@@ -134,10 +150,9 @@ function endBackoff(state: Writable<Fields>): void {
   state.failedReplacements = { ...state.failedReplacements, count: 0, zones: {} };
 }
 
-function recordFailure(state: Writable<'repair'>, why: string, step: Step): void {
+export function recordFailure(state: Writable<'repair'>, why: string, step: Step): void {
   const { shared } = state.repair;
-  shared.failures = Math.min(MAX_FAILURES, failuresInCluster(state) + 1);
-  shared.isOnProbation = false;
+  goLast(state);
   const pauseMs = state.spec.policy.bootTimeoutMs * Math.min(MAX_PAUSE_FACTOR, 2 ** (shared.failures - 1));
   shared.pauseEndMs = step.wakeIn(pauseMs);
   step.log('warn', 'canary-failed', { why, failures: shared.failures, pauseMs });
@@ -154,39 +169,49 @@ const mayHaveCanary = ({ spec, update, identity }: ReadonlyState): boolean =>
 function needsCanary(state: ReadonlyState, step: Step): boolean {
   const { illness } = state.repair.shared;
   if (illness === null || !mayHaveCanary(state)) return false;
-  // A repair disregards a failed trial. If that put the node into the queue, the repair would end and start in each step.
+  // A node that is being repaired beside a failed trial has no replacement yet. In the queue, its repair would end and start
+  // in each step: see the story "a sick node beside a failed trial gets its replacement".
   if (state.repair.isReplacing) return false;
   if (findReplacement(state) !== null || predecessors(state).length > 0) return false;
   return !step.scheduleIfFuture(after(illness.sinceMs, PATIENCE_SHARE * state.spec.policy.bootTimeoutMs));
 }
 
-function isOwnTurn(state: ReadonlyState, isWidespread: boolean, step: Step): boolean {
-  const { waitingSinceMs, failures } = state.repair.shared;
-  // Nodes fall ill at about the same time, so gossip first needs to tell them of each other.
-  if (step.scheduleIfFuture(after(waitingSinceMs ?? step.nowMs, state.timings.recheckMs))) return false;
+/** As in a batch of an update, nobody hands out the places: each node counts the slots that are ahead of it. */
+function isOwnTurn(state: ReadonlyState, isWidespread: boolean): boolean {
+  const { failures } = state.repair.shared;
   const { slot } = state.identity.slotLaunch;
+  const peers = peerTurns(state);
+  if (isWidespread && peers.some(({ phase }) => phase === 'pause')) return false;
   const goesFirst = (peer: PeerTurn): boolean =>
-    peer.phase === 'wait' ? (peer.failures - failures || peer.slot - slot) < 0 : peer.phase === 'try' || isWidespread;
-  return !peerTurns(state).some(goesFirst) && !hasAdditionalNode(liveMembers(state.gossip));
+    peer.phase === 'wait' ? (peer.failures - failures || peer.slot - slot) < 0 : peer.phase === 'try';
+  const live = liveMembers(state.gossip);
+  const ahead = new Set([...peers.filter(goesFirst).map((peer) => peer.slot), ...slotsWithAdditionalNode(live)]);
+  const hasTakenOver = (canary: Member): boolean =>
+    canary.meta.turn?.phase === 'pass' &&
+    canary.meta.workload === 'healthy' &&
+    live.every((other) => other === canary || other.meta.slotLaunch.slot !== canary.meta.slotLaunch.slot);
+  // A node that runs tasks still does some of its work.
+  const places = live.some(hasTakenOver) && countRunningTasks(state) === 0 ? withinLimits(state.spec, MAX_TOGETHER) : 1;
+  return !ahead.has(slot) && ahead.size < places;
 }
 
-/** True if some slot has a second node that is still being tried, or has yet to finish the drain after a try. */
-const hasAdditionalNode = (live: readonly Member[]): boolean =>
-  live.some(({ meta: { leaving, workload, slotLaunch } }) =>
+/** The slots with a second node that is still being tried, or has yet to finish the drain after a try. */
+function slotsWithAdditionalNode(live: readonly Member[]): number[] {
+  const hasNodeBefore = ({ slot, generation }: SlotLaunch): boolean =>
+    live.some(({ meta }) => meta.slotLaunch.slot === slot && meta.slotLaunch.generation < generation);
+  const isAdditional = ({ meta: { leaving, workload, slotLaunch } }: Member): boolean =>
     leaving === null
-      ? workload === 'starting' &&
-        live.some(
-          ({ meta }) => meta.slotLaunch.slot === slotLaunch.slot && meta.slotLaunch.generation < slotLaunch.generation,
-        )
-      : leaving.cause === 'repair' || leaving.cause === 'surplus',
-  );
+      ? workload === 'starting' && hasNodeBefore(slotLaunch)
+      : leaving.cause === 'repair' || leaving.cause === 'surplus';
+  return live.filter(isAdditional).map(({ meta }) => meta.slotLaunch.slot);
+}
 
-interface PeerTurn extends Turn {
+interface PeerTurn extends PublishedTurn {
   readonly slot: number;
 }
 
 const peerTurns = ({ gossip, identity }: ReadonlyState): PeerTurn[] =>
   liveMembers(gossip).flatMap(({ id, meta }) => {
-    const turn = id === identity.id || meta.leaving !== null ? null : turnOf(meta);
-    return turn === null ? [] : { ...turn, slot: meta.slotLaunch.slot };
+    const turn = id === identity.id || meta.leaving !== null ? undefined : meta.turn;
+    return turn === undefined ? [] : { ...turn, slot: meta.slotLaunch.slot };
   });

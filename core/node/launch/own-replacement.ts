@@ -37,6 +37,22 @@ export function trackFailedReplacements(state: Writable<'failedReplacements'>, s
     const isSentAway = meta.leaving?.cause === 'surplus' && state.repair.shared.illness === null;
     const blamesZone = meta.workload !== 'healthy' && !isSentAway;
     const failed = blamesZone ? { ...zones, [meta.zone]: generation } : zones;
-    state.failedReplacements = { specVersion, generation, count: count + 1, atMs: step.nowMs, zones: failed };
+    if (meta.workload === 'healthy') noteSoundReplacement(state, generation);
+    state.failedReplacements = {
+      ...state.failedReplacements,
+      generation,
+      count: count + 1,
+      atMs: step.nowMs,
+      zones: failed,
+    };
   }
+}
+
+/** Gossip forgets a node long before its slot has had this many more. */
+const MAX_SOUND = 8;
+
+/** Notes that a replacement leaves although it is healthy. Its gossip record does not show that once its workloads stop. */
+export function noteSoundReplacement(state: Writable<'failedReplacements'>, generation: number): void {
+  const sound = [...state.failedReplacements.sound, generation].slice(-MAX_SOUND);
+  state.failedReplacements = { ...state.failedReplacements, generation, sound };
 }

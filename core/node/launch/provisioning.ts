@@ -21,9 +21,11 @@ import { type Provisioning, startProvisioning, WATCH_INTERVAL_MS } from '../../s
 import type { ReplacementReason } from '../../slots/replacement-reasons.js';
 import { wantedRevision } from '../../spec/revision.js';
 import { type Spec, slotsOf } from '../../spec/spec.js';
+import { countText } from '../../text/format.js';
 import { after, NEVER } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { abandonCalls, sendAndForget, sendCall } from '../calls.js';
+import type { RollingUpdate } from '../drain/disruption-state.js';
 import { type GossipFields, joinUnknownNodes } from '../peers/gossiping.js';
 import { findReplacement, isSlotOccupied, repairsBesideTrial, unprovenGeneration } from '../peers/membership.js';
 import { trackLaunchDenial } from '../peers/own-tags.js';
@@ -240,10 +242,20 @@ function countLostReplacement(
   }
 }
 
-/** Halts this node's rolling update until the spec changes, or until another node proves the version. */
+/** Halts this node's rolling update until the spec changes, another node proves the version, or a rollback is due again. */
 export function haltUpdate(state: Writable<'update' | 'provisionings'>, logFields: LogFields, step: Step): void {
   if (!mustExist(state.update, 'Only an update that has started is halted.')) return;
-  state.update = { ...state.update, isHalted: true, specVersion: state.spec.version, deadlineMs: NEVER };
+  const lastHalt = {
+    count: (state.update.lastHalt?.count ?? 0) + 1,
+    atMs: step.nowMs,
+    reason: haltReason(state.update),
+  };
+  state.update = { ...state.update, lastHalt, isHalted: true, specVersion: state.spec.version, deadlineMs: NEVER };
   state.provisionings.delete(state.identity.slotLaunch.slot);
   step.log('error', 'update-halted', { to: state.update.targetRevision, ...logFields });
+}
+
+function haltReason({ replacementId, lostReplacements }: RollingUpdate): string {
+  if (replacementId === null) return `${countText(lostReplacements, 'replacement')} ended.`;
+  return `Its replacement ${replacementId} did not become healthy.`;
 }

@@ -34,7 +34,7 @@ export function poolFacts(state: ReadonlyState, { slot, listed }: Provisioning, 
   if (slot !== state.identity.slotLaunch.slot) return { nodes, failedZones, purpose: 'fill' };
   // If each sick node sent its canary to another zone, healing the cluster would unbalance it.
   const { isReplacing, shared } = state.repair;
-  const suspectsZone = isReplacing && !(shared.illness !== null && shared.spansZones);
+  const suspectsZone = isReplacing && shared.illness?.spansZones !== true;
   if (suspectsZone || isStoppedUnhealthy(state)) failedZones.push(state.identity.zone);
   // A new launch in this slot has no list from EC2 yet, and gossip soon forgets a node that has ended.
   const failedGenerations = ctx.nowMs - state.failedReplacements.atMs < HOUR_MS ? state.failedReplacements.zones : {};
@@ -47,15 +47,18 @@ export function poolFacts(state: ReadonlyState, { slot, listed }: Provisioning, 
     revision !== state.revision &&
     isCurrent(revision, state.spec) &&
     !hasWorked(revision, state.spec, state.release.record);
-  for (const { meta } of known) {
-    const isSuccessor = meta.slotLaunch.slot === slot && meta.slotLaunch.generation > generation;
+  const suspects = known.filter(
+    ({ meta: { slotLaunch } }) =>
+      slotLaunch.slot === slot && !state.failedReplacements.sound.includes(slotLaunch.generation),
+  );
+  for (const { meta } of suspects) {
+    const isSuccessor = meta.slotLaunch.generation > generation;
     if (isSuccessor && meta.leaving?.cause === 'stop' && !isOtherTrial(meta.revision)) failedZones.push(meta.zone);
   }
   if (state.leaving === null && state.update?.isHalted === false) {
     // A replacement that has failed drains as surplus. Gossip shows that sooner than the release record.
-    const failed = known.filter(
-      ({ meta }) =>
-        meta.slotLaunch.slot === slot && meta.leaving?.cause === 'surplus' && isCurrent(meta.revision, state.spec),
+    const failed = suspects.filter(
+      ({ meta }) => meta.leaving?.cause === 'surplus' && isCurrent(meta.revision, state.spec),
     );
     failedZones.push(...zonesFailedInUpdate(state), ...failed.map(({ meta }) => meta.zone));
   }

@@ -6,18 +6,16 @@
 import type { NodeView } from '../../cloud/calls.js';
 import { type SlotLaunch, slotLabel } from '../../cloud/slot-generation.js';
 import { isName } from '../../gossip/bytes.js';
-import { diskEntry } from '../../gossip/disk-entry.js';
 import { type GossipEvent, member, stepGossip } from '../../gossip/gossip.js';
 import { type Address, CACHED_DATA_LENGTH, MAX_CACHED_DATA, MAX_PROVISIONING, type Meta } from '../../gossip/member.js';
-import { RULES_ENTRY } from '../../gossip/rules.js';
+import { RULES } from '../../gossip/rules.js';
 import { after } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { trackImmovableTasks } from '../drain/long-tasks.js';
 import { trackPeakFreeMemory } from '../drain/safety.js';
-import { turnEntry } from '../health/canary-state.js';
+import { publishedTurn } from '../health/canary-state.js';
 import { reportedHealth } from '../health/workload-health.js';
 import type { Publication } from '../port.js';
-import { batchEntry } from '../release/batch-state.js';
 import { handleSpecVersion, publishedSpecVersion } from '../release/spec-watch.js';
 import { ownReplicaReport } from '../replicas/reported-replicas.js';
 import { trackSpotLoss } from '../scaling/scaling.js';
@@ -97,7 +95,7 @@ export function handlePublication(
     freeGpuMemoryMiB: roundMemory(report.freeGpuMemoryMiB),
     cachedData: [...new Set(report.cachedData)]
       .filter((digest) => isName(digest, CACHED_DATA_LENGTH))
-      // The last place is for `RULES_ENTRY`.
+      // The last place is for the field `rules`.
       .slice(0, MAX_CACHED_DATA - 1),
   };
   const hasNewerTask = Number.isSafeInteger(report.work) && report.work > state.newestTaskAt;
@@ -139,10 +137,6 @@ export function buildMeta(state: ReadonlyState): Meta {
   for (const { stage, slotLaunch } of provisionings.values()) {
     if (stage !== 'over' && provisioning.length < MAX_PROVISIONING) provisioning.push(slotLaunch);
   }
-  const { turn } = state.repair.shared;
-  const entries = turn === null ? [RULES_ENTRY] : [RULES_ENTRY, turnEntry(turn)];
-  if (state.batch.limit !== null) entries.push(batchEntry(state.batch.limit));
-  if (identity.diskGiB !== undefined) entries.push(diskEntry(identity.diskGiB));
   return {
     slotLaunch: identity.slotLaunch,
     zone: identity.zone,
@@ -150,7 +144,11 @@ export function buildMeta(state: ReadonlyState): Meta {
     lifecycle: identity.lifecycle,
     freeMemoryMiB: published.freeMemoryMiB,
     freeGpuMemoryMiB: published.freeGpuMemoryMiB,
-    cachedData: [...published.cachedData.slice(0, MAX_CACHED_DATA - entries.length), ...entries],
+    cachedData: published.cachedData,
+    rules: RULES,
+    turn: publishedTurn(state.repair),
+    batchLimit: state.batch.limit?.size,
+    diskGiB: identity.diskGiB,
     newestTaskAt: state.newestTaskAt,
     onDemandRequested: state.onDemandRequested,
     workload: reportedHealth(state),
@@ -179,6 +177,9 @@ function isSameMeta(a: Meta, b: Meta): boolean {
     a.revision === b.revision &&
     a.sizeRevision === b.sizeRevision &&
     a.standby === b.standby &&
+    a.turn?.phase === b.turn?.phase &&
+    a.turn?.failures === b.turn?.failures &&
+    a.batchLimit === b.batchLimit &&
     a.leaving === b.leaving &&
     a.newestTaskAt === b.newestTaskAt &&
     a.onDemandRequested === b.onDemandRequested &&

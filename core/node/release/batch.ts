@@ -22,7 +22,6 @@ import { slotsOf } from '../../spec/spec.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { findReplacement } from '../peers/membership.js';
 import type { Step } from '../step.js';
-import { batchLimitOf } from './batch-state.js';
 
 /**
  * A rollback does not wait for one trial node, because its version has worked before and the deployed one may be doing
@@ -38,7 +37,7 @@ function allowedSurge({ spec, release: { record } }: ReadonlyState): number {
 export function batchSize(state: ReadonlyState): number {
   const surge = allowedSurge(state);
   if (surge === 1) return 1;
-  const limits = liveMembers(state.gossip).map(({ meta }) => batchLimitOf(meta) ?? surge);
+  const limits = liveMembers(state.gossip).map(({ meta }) => meta.batchLimit ?? surge);
   return Math.min(surge, state.batch.limit?.size ?? surge, ...limits);
 }
 
@@ -52,7 +51,7 @@ export function mustWaitForPeers(state: ReadonlyState, isHealthy: boolean, step:
   const slots = slotsOf(state.spec);
   const size = batchSize(state);
   // A higher slot can have started while this one was down. A second node would double the share of a bad version.
-  const countsHigherSlots = allowedSurge(state) > 1 || (state.spec.deployment !== undefined && isHealthy);
+  const countsHigherSlots = allowedSurge(state) > 1 || isHealthy;
   const ahead = new Set<number>(countsHigherSlots ? slotsBeingReplaced(state) : []);
   for (const { id, meta } of liveMembers(state.gossip)) {
     const other = meta.slotLaunch.slot;
@@ -68,6 +67,12 @@ export function mustWaitForPeers(state: ReadonlyState, isHealthy: boolean, step:
   }
   return false;
 }
+
+/** True if the batch has shrunk since this healthy node joined it, and has no place for it. */
+export const hasLostPlaceInBatch = (state: ReadonlyState, step: Step): boolean =>
+  state.meta.workload === 'healthy' &&
+  batchSize(state) < (state.update?.batchSize ?? 0) &&
+  mustWaitForPeers(state, true, step);
 
 /** The other slots whose node has a replacement or launches one. A standby node replaces nothing, and can stay for long. */
 function slotsBeingReplaced({ gossip, spec, identity }: ReadonlyState): number[] {

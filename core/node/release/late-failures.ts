@@ -7,6 +7,7 @@
  */
 import { liveMembers } from '../../gossip/gossip.js';
 import type { Meta } from '../../gossip/member.js';
+import type { RolloutEvent } from '../../release/rollout-events.js';
 import { MAX_FAILURES, type NodeFailure, type Rollout } from '../../release/rollout-format.js';
 import { isCurrent } from '../../spec/revision.js';
 import { countText } from '../../text/format.js';
@@ -88,7 +89,7 @@ function isFailureLasting(
 }
 
 /** True if most nodes with other versions are unhealthy too, for example because their database is down. */
-function isSharedWithFormerVersion(state: ReadonlyState): boolean {
+export function isSharedWithFormerVersion(state: ReadonlyState): boolean {
   const others = stayingNodes(state).filter(({ revision }) => !isCurrent(revision, state.spec));
   const count = (health: Meta['workload']): number => others.filter(({ workload }) => workload === health).length;
   return count('unhealthy') > count('healthy');
@@ -97,8 +98,8 @@ function isSharedWithFormerVersion(state: ReadonlyState): boolean {
 const stayingNodes = ({ gossip }: ReadonlyState): Meta[] =>
   liveMembers(gossip).flatMap(({ meta }) => (meta.leaving === null ? meta : []));
 
-/** Returns the rollout with this node's report, or null if that adds nothing. */
-export function withFailure(rollout: Rollout, own: NodeFailure): Rollout | null {
+/** Returns this node's report, or null if that adds nothing. */
+export function failureEvent(rollout: Rollout, own: NodeFailure): RolloutEvent | null {
   const known = rollout.failures.find(({ instanceId }) => instanceId === own.instanceId);
   const isNewFailure = own.count > (known?.count ?? 0);
   if (!isNewFailure && (!own.keepsFailing || known?.keepsFailing === true)) return null;
@@ -108,8 +109,7 @@ export function withFailure(rollout: Rollout, own: NodeFailure): Rollout | null 
   const count = Math.max(own.count, known?.count ?? 0);
   const failures = [...others, { ...own, count, keepsFailing: own.keepsFailing || known?.keepsFailing === true }];
   const total = failures.reduce((sum, one) => sum + one.count, 0);
-  const { bakingSinceMs: _, ...restarted } = rollout;
-  return { ...(isNewFailure && total <= MAX_BAKE_RESTARTS ? restarted : rollout), failures };
+  return { type: 'node-failed', failures, restartsBakeTime: isNewFailure && total <= MAX_BAKE_RESTARTS };
 }
 
 /** Explains why the version has failed, or returns null if it has not. */

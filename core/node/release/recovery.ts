@@ -4,6 +4,7 @@
  */
 import { liveMembers } from '../../gossip/gossip.js';
 import { releaseState } from '../../release/record.js';
+import { MAX_TOGETHER } from '../../release/surge.js';
 import { isCurrent } from '../../spec/revision.js';
 import { slotsOf } from '../../spec/spec.js';
 import { after } from '../../time.js';
@@ -12,9 +13,6 @@ import { countRunningTasks } from '../health/workload-health.js';
 import { CRASH_LOOP_EXITS } from '../peers/own-tags.js';
 import { requestedReplicas } from '../replicas/replica-layout.js';
 import type { Step } from '../step.js';
-
-/** The limit on simultaneous replacements, as in a run of the reconciler. EC2 throttles larger bursts of launches. */
-const MAX_TOGETHER = 50;
 
 /**
  * Returns how this outdated, broken node gets its replacement now, or null if it waits for its turn:

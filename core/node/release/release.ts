@@ -23,7 +23,15 @@ import {
   releaseState,
   releaseText,
 } from '../../release/record.js';
-import { activeRollout, isRejected, isRollback, newRollout } from '../../release/rollout.js';
+import {
+  activeRollout,
+  isForNewerSpec,
+  isRejected,
+  isRollback,
+  lacksRollout,
+  rolloutState,
+} from '../../release/rollout.js';
+import { advanceRollout } from '../../release/rollout-events.js';
 import { hasWorked, subnetsOf } from '../../release/versions.js';
 import { randomInt } from '../../rng.js';
 import { isCurrent, isDisplaced, storedWorkloads } from '../../spec/revision.js';
@@ -40,7 +48,8 @@ import { areReplicasCurrent, requestedReplicas } from '../replicas/replica-layou
 import { isSizeOutdated } from '../scaling/size-record.js';
 import type { Step } from '../step.js';
 import { changedBrokenSubnets } from './broken-subnets.js';
-import { rolloutToWrite, servesOtherVersion, watchRollout } from './rollout-watch.js';
+import { isRollbackDue } from './rollback.js';
+import { rolloutToWrite, startEvent, watchRollout } from './rollout-watch.js';
 import { specReadSpreadMs } from './spec-watch.js';
 import { trialToReport } from './trial.js';
 
@@ -119,40 +128,64 @@ const hasOutdatedPeers = ({ revision, spec, gossip }: ReadonlyState): boolean =>
 function recordToWrite(state: Writable<'release'>, hasProof: boolean, step: Step): ReleaseRecord | null {
   const { record, stored } = state.release;
   const known = record ?? EMPTY_RECORD;
-  const { proven } = known;
-  const isAtZero = state.spec.desired === 0;
-  // A new node has the initial size of the spec until it has read the size record. If that size is zero, the node would
-  // wrongly record that the cluster has scaled to zero.
-  if (isAtZero && isSizeOutdated(state)) return null;
-  const unfinished = isAtZero ? activeRollout(state.spec, record) : null;
-  // Hours later, an alarm would say nothing about this version.
-  if (unfinished !== null) return { ...known, rollout: { ...unfinished, result: 'dropped', endedMs: step.wallMs } };
-  // Forget the proven version if the cluster must not return to it later: when it has only tasks, which can wait for a
-  // fix, and will restart from zero, or when agents of release 0.2.0 take it over.
-  if ((isAtZero && runsOnlyTasks(state.spec)) || isSupersededWithoutProof(state)) {
-    return proven === null ? null : { ...known, ...EMPTY_RECORD };
-  }
-  if (isAtZero)
-    return proven === null || proven.isDormant
-      ? null
-      : { ...known, proven: { ...proven, isDormant: true }, trial: null };
-  const brokenSubnets = changedBrokenSubnets(state, hasProof);
-  const noted = brokenSubnets === null ? known : { ...known, brokenSubnets };
-  if (hasProof) {
-    // A proof without its rollout would end the deployment.
-    const rollout = newRollout(state.spec, known, servesOtherVersion(state), step.wallMs);
-    const proof = { proven: describeOwnVersion(state, step), previous: known.proven, trial: null };
-    return { ...noted, ...proof, ...(rollout && { rollout }) };
-  }
-  if (brokenSubnets !== null) return noted;
-  const isServing = state.phase === 'serving' && state.meta.workload === 'healthy' && !isSizeOutdated(state);
-  if (proven?.isDormant === true && isServing) return { ...known, proven: { ...proven, isDormant: false } };
-  const trial = state.phase === 'serving' ? trialToReport(state, step) : null;
-  if (trial !== null) return { ...known, trial };
-  return rolloutToWrite(state, known, step) ?? (stored?.isLost === true ? record : null);
+  if (state.spec.desired === 0) return recordAtZero(state, known, step);
+  if (isSupersededWithoutProof(state)) return withoutVersions(known);
+  if (hasProof) return withProof(state, known, step);
+  // These changes are independent. Each gets a write of its own.
+  return (
+    withBrokenSubnets(state, known, false) ??
+    withAwakeVersion(state, known) ??
+    withTrial(state, known, step) ??
+    rolloutToWrite(state, known, step) ??
+    (stored?.isLost === true ? record : null)
+  );
 }
 
-/** True if a node of the newest version has taken over this slot without a proof, which only older agents do. */
+function recordAtZero(state: ReadonlyState, known: ReleaseRecord, step: Step): ReleaseRecord | null {
+  const { spec } = state;
+  const { proven } = known;
+  // A new node has the initial size of the spec until it has read the size record. If that size is zero, the node would
+  // wrongly record that the cluster has scaled to zero.
+  if (isSizeOutdated(state)) return null;
+  // Hours later, an alarm would say nothing about this version.
+  if (activeRollout(spec, known) !== null) return advanceRollout(spec, known, { type: 'dropped' }, step.wallMs);
+  // Tasks can wait for a fix, so their cluster always starts from zero with the newest version.
+  if (runsOnlyTasks(spec) || isSupersededWithoutProof(state)) return withoutVersions(known);
+  return proven === null || proven.isDormant ? null : { ...known, proven: { ...proven, isDormant: true }, trial: null };
+}
+
+/** Forgets the proven version, because the cluster must not return to it later. */
+const withoutVersions = (known: ReleaseRecord): ReleaseRecord | null =>
+  known.proven === null ? null : { ...known, ...EMPTY_RECORD };
+
+function withProof(state: ReadonlyState, known: ReleaseRecord, step: Step): ReleaseRecord {
+  const { spec } = state;
+  const noted = withBrokenSubnets(state, known, true) ?? known;
+  // A proof without its rollout would end the deployment.
+  const startsRollout = lacksRollout(spec, known) && !isForNewerSpec(spec, known);
+  const started = startsRollout ? advanceRollout(spec, noted, startEvent(state, step), step.wallMs) : noted;
+  return { ...started, proven: describeOwnVersion(state, step), previous: known.proven, trial: null };
+}
+
+function withBrokenSubnets(state: ReadonlyState, known: ReleaseRecord, hasProof: boolean): ReleaseRecord | null {
+  const brokenSubnets = changedBrokenSubnets(state, hasProof);
+  return brokenSubnets && { ...known, brokenSubnets };
+}
+
+function withAwakeVersion(state: ReadonlyState, known: ReleaseRecord): ReleaseRecord | null {
+  const isServing = state.phase === 'serving' && state.meta.workload === 'healthy' && !isSizeOutdated(state);
+  return known.proven?.isDormant && isServing ? { ...known, proven: { ...known.proven, isDormant: false } } : null;
+}
+
+function withTrial(state: Writable<'release'>, known: ReleaseRecord, step: Step): ReleaseRecord | null {
+  if (state.phase !== 'serving') return null;
+  if (isRollbackDue(state, step) && releaseState(state.spec, known).state === 'failed')
+    return { ...known, trial: null };
+  const trial = trialToReport(state, step);
+  return trial && { ...known, trial };
+}
+
+/** True if a node of the newest version has taken over this slot without a proof, which only agents of 0.2.0 do. */
 function isSupersededWithoutProof(state: ReadonlyState): boolean {
   const { spec, leaving, release } = state;
   if (leaving?.cause !== 'superseded' || requestedReplicas(spec).length > 0) return false;
@@ -189,7 +222,8 @@ function describeOwnVersion({ revision, spec, identity, release }: ReadonlyState
 function takePollTurn(state: Writable<'release'>, step: Step): boolean {
   const { release, timings, spec } = state;
   const verdict = releaseState(spec, release.record).state;
-  const isOpen = verdict === 'pending' || activeRollout(spec, release.record) !== null;
+  const { phase } = rolloutState(spec, release.record);
+  const isOpen = verdict === 'pending' || (phase !== 'none' && phase !== 'ended');
   const intervalMs = isOpen ? timings.recheckMs : timings.specPollMs;
   if (step.scheduleIfFuture(after(release.lastPollMs, intervalMs))) return false;
   release.lastPollMs = step.nowMs;
@@ -252,9 +286,11 @@ function adoptRecord(state: Writable<'release' | 'update' | 'replicas'>, record:
   if (current.state === 'failed') {
     const { revision, reason, check, instanceId } = current.trial;
     step.log('error', 'version-failed', { revision, reason, check, instance: instanceId });
-  } else if (current.state === 'proven') {
-    step.log('info', 'version-proven', { revision: current.version.revision, instance: current.version.instanceId });
-    // If this node had halted its update, another node has now shown that the version works after all.
-    if (state.update?.isHalted) state.update = null;
+    return;
   }
+  if (current.state === 'proven') {
+    step.log('info', 'version-proven', { revision: current.version.revision, instance: current.version.instanceId });
+  }
+  // Another node has shown that the version works after all, or a rollback gets its next trial.
+  if (state.update?.isHalted && (current.state === 'proven' || previous.state === 'failed')) state.update = null;
 }

@@ -6,14 +6,14 @@
  *
  * The first replacement counts as healthy only when its version has proved itself: see release.ts. If the version
  * fails, or a replacement does not become healthy in time, the replacement drains, and the update halts until the spec
- * changes again. A zone can be the cause too, so the first such replacement is followed by one in another zone.
+ * changes again, unless it is a rollback (rollback.ts). A zone can be the cause too, so the first such replacement is
+ * followed by one in another zone.
  */
 
 import type { Member } from '../../gossip/member.js';
 import { releaseState } from '../../release/record.js';
 import { isCurrent, wantedRevision } from '../../spec/revision.js';
 import { slotsOf } from '../../spec/spec.js';
-import { countText } from '../../text/format.js';
 import { after, NEVER } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import type { RollingUpdate } from '../drain/disruption-state.js';
@@ -30,6 +30,7 @@ import { requestedReplicas } from '../replicas/replica-layout.js';
 import type { Step } from '../step.js';
 import { batchSize, mustWaitForPeers, releaseObsoleteReplacement, shrinkRefusedBatch } from './batch.js';
 import { recoveryOf } from './recovery.js';
+import { isRollbackDue } from './rollback.js';
 
 /** Carries out this node's part in a rolling update, if the node is outdated. */
 export function reconcileUpdate(
@@ -66,10 +67,11 @@ export function reconcileUpdate(
     leave(state, 'update', null, step);
   } else if (release.state === 'failed') {
     abandonFailedVersion(state, update, release.trial.reason, step);
-  } else if (update.isHalted) {
-    blockDisruption(state, 'update', 'stopped', haltReason(update), step);
   } else {
-    superviseReplacement(state, update, release.state === 'pending', step);
+    // A rollback counts as stopped during its next tries too. Otherwise the operator's alarm would come and go.
+    const isStopped = update.isHalted || findReplacement(state)?.meta.workload !== 'healthy';
+    if (update.lastHalt && isStopped) blockDisruption(state, 'update', 'stopped', update.lastHalt.reason, step);
+    if (!update.isHalted) superviseReplacement(state, update, release.state === 'pending', step);
   }
 }
 
@@ -102,8 +104,9 @@ function currentOrNewUpdate(
   const specVersion = state.spec.version;
   // Any newer spec gives a halted update another try, because the change may have removed the cause.
   if (state.update?.isHalted && state.update.specVersion < specVersion) state.update = null;
-  if (state.update?.targetRevision === targetRevision) return state.update;
-  if (!(skipsQueue || isOwnTurn(state, step)) || !isDisruptionAllowed(state, 'replace', step)) return null;
+  const current = state.update?.targetRevision === targetRevision ? state.update : null;
+  if (current !== null && (hasVersionFailed || !isRollbackDue(state, step))) return current;
+  if (!(skipsQueue || isOwnTurn(state, step)) || !isDisruptionAllowed(state, 'replace', step)) return current;
   state.update = {
     targetRevision,
     specVersion,
@@ -112,6 +115,7 @@ function currentOrNewUpdate(
     replacementId: null,
     deadlineMs: NEVER,
     isHalted: false,
+    lastHalt: current?.lastHalt,
     lostReplacements: 0,
   };
   if (!hasVersionFailed) {
@@ -133,11 +137,6 @@ function abandonFailedVersion(
   if (replacement !== null && isCurrent(replacement.meta.revision, state.spec)) state.standby = 'release';
   if (!update.isHalted) haltUpdate(state, { reason }, step);
   blockDisruption(state, 'update', 'stopped', reason, step);
-}
-
-function haltReason({ replacementId, lostReplacements }: RollingUpdate): string {
-  if (replacementId === null) return `${countText(lostReplacements, 'replacement')} ended.`;
-  return `Its replacement ${replacementId} did not become healthy.`;
 }
 
 /** Launches the replacement, and halts the update if the replacement does not become healthy in time. */

@@ -23,8 +23,13 @@ export class RolloutWatch {
   failureCount = 0;
   /** The report of a workload that is failing now, or null if there is none. */
   failure: NodeFailure | null = null;
-  /** True once this node has resumed its halted update. */
-  hasResumedUpdate = false;
+  /**
+   * What the next halt of this node's update, or the present one, means:
+   * - resume: the update goes on, because one sick replacement says little
+   * - fail: the version fails
+   * - wait: the update goes on when the outage is over that the former version has too
+   */
+  onHalt: 'resume' | 'fail' | 'wait' = 'resume';
 
   constructor(key: string) {
     this.key = key;

@@ -3,31 +3,34 @@
  * read the alarms and keep the bake time. Each node with the version reports its own failures (late-failures.ts).
  * release.ts writes what this file decides, on condition that the record has not changed.
  */
-import type { Outcome } from '../../cloud/calls.js';
+import type { AlarmView, Outcome } from '../../cloud/calls.js';
 import { liveMembers } from '../../gossip/gossip.js';
 import type { Member } from '../../gossip/member.js';
-import { isProofOf, type ReleaseRecord, releaseState, type Trial } from '../../release/record.js';
+import { alarmReason, failingAlarms, hasLists, sortAlarms } from '../../release/alarms.js';
+import { isProofOf, type ReleaseRecord } from '../../release/record.js';
 import {
   activeRollout,
   currentRollout,
-  failRollout,
   isForNewerSpec,
+  isRollback,
   isWatched,
-  newRollout,
+  type RolloutState,
+  rolloutState,
 } from '../../release/rollout.js';
+import { advanceRollout, type RolloutEvent, type Start } from '../../release/rollout-events.js';
 import { MAX_LINE_LENGTH, type Rollout } from '../../release/rollout-format.js';
 import { rendezvousRank } from '../../rng.js';
 import { findNodes, isLiveNode } from '../../slots/nodes.js';
 import { isCurrent, wantedRevision } from '../../spec/revision.js';
-import { slotsOf } from '../../spec/spec.js';
-import { after, type WallMs, wallMs } from '../../time.js';
+import { type Spec, slotsOf } from '../../spec/spec.js';
+import { type WallMs, wallMs } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { awsTimeMs } from '../aws-time.js';
 import { isCallPending, sendCall } from '../calls.js';
 import { isCanary } from '../health/canary-state.js';
 import { runsEverywhere } from '../replicas/reported-replicas.js';
 import type { Step } from '../step.js';
-import { judgeFailures, trackFailures, withFailure } from './late-failures.js';
+import { failureEvent, isSharedWithFormerVersion, judgeFailures, trackFailures } from './late-failures.js';
 import { RolloutWatch } from './rollout-state.js';
 import { type Finding, fetchLogTail } from './trial.js';
 
@@ -37,8 +40,7 @@ const WATCHERS = 2;
 /** Makes the calls of a watcher, and follows the health of this node's workloads. */
 export function watchRollout(state: Writable<'release' | 'calls' | 'update'>, step: Step): void {
   const { spec, release } = state;
-  const last = release.record?.rollout;
-  if (!isWatched(spec) && (last === undefined || last.isPast === true)) {
+  if (!isWatched(spec) && !hasLeftRollout(spec, release.record)) {
     release.watch = null;
     return;
   }
@@ -49,19 +51,26 @@ export function watchRollout(state: Writable<'release' | 'calls' | 'update'>, st
   const isProven = rollout !== null && isProofOf(spec, release.record?.proven);
   const isJudged = isProven && state.phase === 'serving' && isCurrent(state.revision, spec);
   watch.failure = isJudged && !release.isOnTrial && !isCanary(state) ? trackFailures(state, watch, step) : null;
-  // A sick replacement can halt an update, and nobody would resume it while the deployment waits.
-  if (isProven && state.update?.isHalted && !watch.hasResumedUpdate) {
-    watch.hasResumedUpdate = true;
-    state.update = null;
-    step.wakeIn(state.timings.recheckMs);
-  }
+  if (isProven && state.update?.isHalted) handleHalt(state, watch, step);
   if (state.phase === 'checking' || step.scheduleIfFuture(watch.dueMs)) return;
   watch.dueMs = step.wakeIn(rollout === null ? state.timings.specPollMs : state.timings.recheckMs);
   watch.isWatcher = isWatcher(state);
-  if (!watch.isWatcher || rollout === null) return;
-  if (alarmsOf(state, rollout).length > 0) readAlarms(state, watch, alarmsOf(state, rollout), step);
+  if (!watch.isWatcher) return;
+  const names = alarmsToRead(state);
+  if (names.length > 0) readAlarms(state, watch, names, step);
   watch.listedIds = null;
   if (isProven && !hasOutdatedMember(state) && hasSlotWithoutMember(state)) listNodes(state, watch, step);
+}
+
+/** A sick replacement can halt an update, and nobody would resume it while the deployment waits. */
+function handleHalt(state: Writable<'update'>, watch: RolloutWatch, step: Step): void {
+  if (watch.onHalt !== 'resume' && isSharedWithFormerVersion(state)) {
+    watch.onHalt = 'wait';
+  } else if (watch.onHalt !== 'fail') {
+    watch.onHalt = 'fail';
+    state.update = null;
+    step.wakeIn(state.timings.recheckMs);
+  }
 }
 
 /** Nodes with the spec's version come first, because the others may run a release that knows no rollouts. */
@@ -73,8 +82,13 @@ function isWatcher({ gossip, spec, identity }: ReadonlyState): boolean {
   return rank >= 0 && rank < WATCHERS;
 }
 
-const alarmsOf = ({ spec }: ReadonlyState, { isFirst }: Rollout): readonly string[] =>
-  isFirst ? [] : (spec.deployment?.alarms ?? []);
+/** After the rollout, the watchers follow the ignored alarms until they clear, because `synkti status` names them. */
+function alarmsToRead({ spec, release }: ReadonlyState): readonly string[] {
+  const now = rolloutState(spec, release.record);
+  if (now.phase === 'none' || now.phase === 'due' || now.rollout.isFirst) return [];
+  const names = spec.deployment?.alarms ?? [];
+  return now.phase === 'ended' ? names.filter((name) => now.rollout.firingAlarms?.includes(name)) : names;
+}
 
 function readAlarms(state: Writable<'calls'>, watch: RolloutWatch, names: readonly string[], step: Step): void {
   if (isCallPending(state, 'alarms')) return;
@@ -97,100 +111,158 @@ function listNodes(state: Writable<'calls'>, watch: RolloutWatch, step: Step): v
 
 /** The record with what this node knows about the rollout, or null if it has nothing to add. */
 export function rolloutToWrite(state: Writable<'release'>, record: ReleaseRecord, step: Step): ReleaseRecord | null {
-  const { spec } = state;
   const { watch } = state.release;
-  if (watch === null || isForNewerSpec(spec, record)) return null;
-  const nowMs = wallMs(Math.round(awsTimeMs(state, step)));
-  const changed = (rollout: Rollout | null): ReleaseRecord | null =>
-    rollout && { ...record, rollout: { ...rollout, specVersion: spec.version } };
-  const rollout = activeRollout(spec, record);
-  if (rollout === null) return watch.isWatcher ? changed(nextRollout(state, record, nowMs)) : null;
+  if (watch === null || isForNewerSpec(state.spec, record)) return null;
+  const event = findEvent(state, watch, step);
+  return event && advanceRollout(state.spec, record, event, recordTimeMs(state, step));
+}
 
-  const fail = (finding: Finding, failed: Rollout): ReleaseRecord | null => {
-    const log = finding.workload === null ? [] : fetchLogTail(state, finding.workload, step);
-    const reason = finding.reason.slice(0, MAX_LINE_LENGTH);
-    const facts = { revision: wantedRevision(spec), specVersion: spec.version, atMs: nowMs };
-    const trial: Trial | null = log && { ...facts, ...finding, reason, log };
-    return trial && failRollout(spec, record, { ...failed, specVersion: spec.version }, trial);
-  };
-  const judged = watch.isWatcher ? withAlarms(state, watch, rollout, step) : rollout;
-  const alarm = watch.isWatcher ? findFiringAlarm(state, watch, judged) : undefined;
-  if (alarm !== undefined) {
-    const reason = `The alarm ${alarm.name} fired. ${alarm.reason}`.trimEnd();
-    return fail({ ...WITHOUT_NODE, reason }, { ...judged, alarm: alarm.name });
+const recordTimeMs = (state: ReadonlyState, step: Step): WallMs => wallMs(Math.round(awsTimeMs(state, step)));
+
+function findEvent(state: Writable<'release'>, watch: RolloutWatch, step: Step): RolloutEvent | null {
+  const { spec } = state;
+  const { record } = state.release;
+  const now = rolloutState(spec, record);
+  const isRunning = now.phase === 'replacing' || now.phase === 'baking';
+  if (!watch.isWatcher) return isRunning ? findOwnFailure(state, watch, now.rollout, step) : null;
+  switch (now.phase) {
+    case 'none':
+      return hasLeftRollout(spec, record) ? { type: 'left' } : null;
+    case 'due':
+      return startEvent(state, step);
+    case 'replacing':
+    case 'baking':
+      return (
+        findAlarmChange(state, watch, now.rollout, step) ??
+        findFailingAlarm(state, watch, now.rollout, false, step) ??
+        findOwnFailure(state, watch, now.rollout, step) ??
+        (isProofOf(spec, record?.proven) ? findProgress(state, watch, now, step) : null)
+      );
+    case 'ended':
+      return findClearedAlarm(watch, now.rollout);
   }
-  if (!isProofOf(spec, record.proven)) return judged === rollout ? null : changed(judged);
-  const reported = (watch.failure && withFailure(judged, watch.failure)) ?? judged;
-  const finding = (watch.failure && judgeFailures(state, reported, watch.failure)) ?? explainSecondHalt(state, watch);
-  if (finding !== null) return fail(finding, reported);
-  const next = watch.isWatcher && reported === judged ? withBakeTime(state, watch, judged, nowMs) : reported;
-  return next === rollout ? null : changed(next);
+}
+
+/** True if the record has yet to say that the spec has left the version of the last rollout, or has rolled one back. */
+function hasLeftRollout(spec: Spec, record: ReleaseRecord | null): boolean {
+  if (record?.rollout === undefined || currentRollout(spec, record) !== null) return false;
+  if (record.rollout.isPast !== true) return true;
+  return isWatched(spec) && isRollback(spec, record) && record.proven !== null && record.proven.isRolledBack !== true;
+}
+
+export function startEvent(state: ReadonlyState, step: Step): Start {
+  const { gossip, spec, phaseTag, unhealthySinceMs } = state;
+  const healthy = liveMembers(gossip).filter(({ meta }) => meta.workload === 'healthy');
+  // Agents read a spec up to a minute late, and an outage since then can be the work of the deployment.
+  const lastHealthyMs = awsTimeMs(state, step) - (step.nowMs - (unhealthySinceMs ?? step.nowMs));
+  const hasServedSince = phaseTag.hasServed && spec.changedMs !== undefined && lastHealthyMs > spec.changedMs;
+  return {
+    type: 'started',
+    servesOtherVersion: healthy.some(({ meta }) => !isCurrent(meta.revision, spec)),
+    isInOutage: healthy.length === 0 && !hasServedSince,
+  };
 }
 
 const WITHOUT_NODE = { hasFailed: true, workload: null, check: null, instanceId: null } as const;
 
-/** Starts the rollout of a new version, or notes that the spec has left the version of the last one. */
-function nextRollout(state: ReadonlyState, record: ReleaseRecord, nowMs: WallMs): Rollout | null {
-  const { spec } = state;
-  const started =
-    releaseState(spec, record).state === 'pending' ? newRollout(spec, record, servesOtherVersion(state), nowMs) : null;
-  const { rollout: last } = record;
-  if (started !== null || last === undefined || last.isPast === true) return started;
-  return currentRollout(spec, record) === null ? { ...last, isPast: true } : null;
+/** Returns null while the host reads the log of the workload. */
+function failedEvent(
+  state: Writable<'release'>,
+  finding: Finding,
+  alarms: readonly AlarmView[],
+  step: Step,
+): RolloutEvent | null {
+  const log = finding.workload === null ? [] : fetchLogTail(state, finding.workload, step);
+  const reason = finding.reason.slice(0, MAX_LINE_LENGTH);
+  const facts = {
+    revision: wantedRevision(state.spec),
+    specVersion: state.spec.version,
+    atMs: recordTimeMs(state, step),
+  };
+  return log && { type: 'failed', trial: { ...facts, ...finding, reason, log }, alarms };
 }
 
-export const servesOtherVersion = ({ gossip, spec }: ReadonlyState): boolean =>
-  liveMembers(gossip).some(({ meta }) => meta.workload === 'healthy' && !isCurrent(meta.revision, spec));
+function findOwnFailure(
+  state: Writable<'release'>,
+  watch: RolloutWatch,
+  rollout: Rollout,
+  step: Step,
+): RolloutEvent | null {
+  const report = watch.failure && failureEvent(rollout, watch.failure);
+  if (report !== null) return report;
+  const finding = explainFailure(state, watch, rollout);
+  return finding && failedEvent(state, finding, [], step);
+}
+
+/** Before the proof, trial.ts judges the version. */
+function explainFailure(state: ReadonlyState, watch: RolloutWatch, rollout: Rollout): Finding | null {
+  if (!isProofOf(state.spec, state.release.record?.proven)) return null;
+  return (watch.failure && judgeFailures(state, rollout, watch.failure)) ?? explainSecondHalt(state, watch);
+}
 
 /** Replacements that do not boot cannot report that, so the outdated node that launched them does. */
 function explainSecondHalt({ update, identity }: ReadonlyState, watch: RolloutWatch): Finding | null {
-  if (update?.isHalted !== true || !watch.hasResumedUpdate) return null;
+  if (update?.isHalted !== true || watch.onHalt !== 'fail') return null;
   const reason = `Several nodes with this version did not become healthy in place of ${identity.id}.`;
   return { ...WITHOUT_NODE, reason, instanceId: update.replacementId };
 }
 
-/** Notes the alarms that do not count, and why none can be read. Returns the same object if nothing has changed. */
-function withAlarms(state: ReadonlyState, { alarms, alarmError }: RolloutWatch, rollout: Rollout, step: Step): Rollout {
+/** Finds news about the alarms that do not count, or about why none can be read. */
+function findAlarmChange(
+  state: ReadonlyState,
+  { alarms, alarmError }: RolloutWatch,
+  rollout: Rollout,
+  step: Step,
+): RolloutEvent | null {
   if (alarms === null) {
     const isLasting = alarmError !== null && step.nowMs - alarmError.sinceMs >= state.timings.brokenMs;
-    if (!isLasting || rollout.alarmError !== undefined) return rollout;
-    return { ...rollout, alarmError: alarmError.text.slice(0, MAX_LINE_LENGTH) };
+    if (!isLasting || rollout.alarmError !== undefined) return null;
+    return { type: 'alarms-unreadable', error: alarmError.text.slice(0, MAX_LINE_LENGTH) };
   }
-  const { names, found } = alarms;
-  // Such an alarm stays ignored if it clears. The former version still serves, and can make it fire again.
-  const earlier = found.filter(({ isFiring, sinceMs }) => isFiring && sinceMs <= rollout.startedMs);
-  const ignoredAlarms = names.filter(
-    (name) => rollout.ignoredAlarms.includes(name) || earlier.some((alarm) => alarm.name === name),
-  );
-  const missingAlarms = names.filter((name) => !found.some((alarm) => alarm.name === name));
-  const { alarmError: recorded, ...readable } = rollout;
-  const isKnown =
-    `${ignoredAlarms}` === `${rollout.ignoredAlarms}` && `${missingAlarms}` === `${rollout.missingAlarms}`;
+  const lists = sortAlarms(alarms.names, alarms.found, rollout);
   // The watchers read at different times, so only a new response may overrule what the other one has written.
   const isNew = awsTimeMs(state, step) - alarms.atMs < state.timings.proofPollMs;
-  const addsIgnored = ignoredAlarms.some((name) => !rollout.ignoredAlarms.includes(name));
-  if (!addsIgnored && (!isNew || (isKnown && recorded === undefined))) return rollout;
-  return { ...readable, ignoredAlarms, missingAlarms };
+  const isKnown = hasLists(rollout, lists) && rollout.alarmError === undefined;
+  const addsIgnored = lists.ignoredAlarms.some((name) => !rollout.ignoredAlarms.includes(name));
+  return addsIgnored || (isNew && !isKnown) ? { type: 'alarms-read', lists } : null;
 }
 
-function findFiringAlarm(state: ReadonlyState, { alarms }: RolloutWatch, rollout: Rollout) {
-  const counts = (name: string): boolean =>
-    alarmsOf(state, rollout).includes(name) && !rollout.ignoredAlarms.includes(name);
-  return alarms?.found.find(({ name, isFiring }) => isFiring && counts(name));
+function findFailingAlarm(
+  state: Writable<'release'>,
+  watch: RolloutWatch,
+  rollout: Rollout,
+  isBakeOver: boolean,
+  step: Step,
+): RolloutEvent | null {
+  // The spec may have lost an alarm since the last call.
+  const alarms = failingAlarms(watch.alarms?.found ?? [], rollout, isBakeOver).filter(({ name }) =>
+    alarmsToRead(state).includes(name),
+  );
+  const [first] = alarms;
+  return first ? failedEvent(state, { ...WITHOUT_NODE, reason: alarmReason(first, rollout) }, alarms, step) : null;
 }
 
-/** Starts, resets, or ends the bake time. Returns the same object if nothing has changed. */
-function withBakeTime(state: ReadonlyState, watch: RolloutWatch, rollout: Rollout, nowMs: WallMs): Rollout {
-  const { bakingSinceMs, ...replacing } = rollout;
-  if (hasOutdatedMember(state)) return bakingSinceMs === undefined ? rollout : replacing;
-  if (bakingSinceMs === undefined) {
-    return servesEverywhere(state, watch, rollout) ? { ...rollout, bakingSinceMs: nowMs } : rollout;
-  }
+function findClearedAlarm({ alarms }: RolloutWatch, { firingAlarms: known = [] }: Rollout): RolloutEvent | null {
+  const firingAlarms = known.filter((name) => alarms?.found.some((one) => one.name === name && one.isFiring) ?? true);
+  return firingAlarms.length < known.length ? { type: 'alarms-read', lists: { firingAlarms } } : null;
+}
+
+/** Starts, resets, or ends the bake time. */
+function findProgress(
+  state: Writable<'release'>,
+  watch: RolloutWatch,
+  now: RolloutState & { readonly phase: 'replacing' | 'baking' },
+  step: Step,
+): RolloutEvent | null {
+  const { rollout } = now;
+  if (hasOutdatedMember(state)) return now.phase === 'baking' ? { type: 'outdated-node-found' } : null;
+  if (now.phase === 'replacing') return servesEverywhere(state, watch, rollout) ? { type: 'serves-everywhere' } : null;
   // An alarm can fire in the last second, and one that cannot be read may be firing.
-  const endMs = after(bakingSinceMs, state.spec.deployment?.bakeTimeMs ?? 0);
-  const checkedMs = alarmsOf(state, rollout).length === 0 ? nowMs : (watch.alarms?.atMs ?? 0);
-  if (checkedMs < endMs || !servesEverywhere(state, watch, rollout)) return rollout;
-  return { ...rollout, result: 'baked', endedMs: nowMs };
+  const checkedMs = alarmsToRead(state).length === 0 ? awsTimeMs(state, step) : (watch.alarms?.atMs ?? 0);
+  if (checkedMs < now.endsMs || !servesEverywhere(state, watch, rollout)) return null;
+  // The report of that failure only waits for its log.
+  if (explainFailure(state, watch, rollout) !== null) return null;
+  return findFailingAlarm(state, watch, rollout, true, step) ?? { type: 'baked' };
 }
 
 /** A node that drains counts too, because it can run its workloads for as long as its tasks take. */

@@ -1,5 +1,3 @@
-/** Runs the sizer (scaling/sizer.ts) on the deciding node of a cluster that scales with its tasks. */
-import { diskOf } from '../../gossip/disk-entry.js';
 import type { Member } from '../../gossip/member.js';
 import { hasEarlierRules } from '../../gossip/rules.js';
 import type { TaskDemand } from '../../scaling/demand.js';
@@ -65,7 +63,7 @@ export function planForTasks(
     id,
     slot: meta.slotLaunch.slot,
     instanceType: meta.instanceType,
-    diskGiB: diskOf(meta),
+    diskGiB: meta.diskGiB ?? 0,
     isLeaving: meta.leaving !== null,
     isDown: meta.workload !== 'healthy',
     isReplacement: meta.slotLaunch.generation > (oldest.get(meta.slotLaunch.slot) ?? meta.slotLaunch.generation),

@@ -106,6 +106,7 @@ describe('the gossip wire format', () => {
         freeMemoryMiB: WHOLE_MAX,
         freeGpuMemoryMiB: WHOLE_MAX,
         newestTaskAt: WHOLE_MAX,
+        rules: undefined,
         // Later releases may send longer entries.
         cachedData: Array.from({ length: MAX_CACHED_DATA }, () => 'x'.repeat(64)),
         onDemandRequested: true,
@@ -125,7 +126,10 @@ describe('the gossip wire format', () => {
     const meta = { ...plainMeta(0), cachedData: ['x'.repeat(CACHED_DATA_LENGTH + 1)] };
     const member = { id: 'i-0', address: { host: 'h', port: 1 }, incarnation: 1, status: 'alive', meta } as const;
     expect(unsendable(member)).toContain('digest');
-    const many = { ...member, meta: { ...meta, cachedData: Array.from({ length: 12 }, (_, n) => `d${n}`) } };
+    const many = {
+      ...member,
+      meta: { ...meta, rules: undefined, cachedData: Array.from({ length: 12 }, (_, n) => `d${n}`) },
+    };
     const back = decodeMessages(encodeMessages([{ type: 'alive', member: many }]));
     expect(back.ok && back.value[0]?.type === 'alive' && back.value[0].member.meta.cachedData).toHaveLength(
       MAX_CACHED_DATA,

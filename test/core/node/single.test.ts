@@ -230,11 +230,14 @@ describe("the zone of a node's replacement", () => {
     expect(firstZones(host)).toEqual(['us-east-1b']);
   });
 
-  it('is not that of an earlier replacement that was stopped', () => {
+  it.each([
+    ['unhealthy', 'us-east-1b'],
+    ['healthy', 'us-east-1a'],
+  ] as const)('after a replacement in zone a that was stopped while %s, is %s', (workload, zone) => {
     const host = servingHost();
     const leaving = { cause: 'stop', deadlineMs: wallMs(0) } as const;
-    host.receive(memberOf('i-6', { slotLaunch: slotLaunchOf(1, 5), zone: 'us-east-1a', leaving }));
-    expect(firstZones(host)).toEqual(['us-east-1b']);
+    host.receive(memberOf('i-6', { slotLaunch: slotLaunchOf(1, 5), zone: 'us-east-1a', leaving, workload }));
+    expect(firstZones(host)).toEqual([zone]);
   });
 });
 

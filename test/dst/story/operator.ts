@@ -50,6 +50,12 @@ export const OPERATOR: Commands = {
       part !== undefined,
     );
   },
+  /** Deploys the version before the current one again, as a pipeline does that repeats a failed job. `back=2` goes further. */
+  redeploy({ world, words }) {
+    const earlier = world.deployments.at(-1 - (words.number('back') ?? 1));
+    if (earlier !== undefined)
+      world.stack.update(earlier, earlier.launch.templateDigest !== world.spec.launch.templateDigest);
+  },
   /** Returns to the last earlier deployment without a defect. */
   rollback({ world }) {
     const former = world.deployments

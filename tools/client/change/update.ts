@@ -13,7 +13,7 @@ import type { Cluster } from '../open.js';
 import type { Session } from '../session.js';
 import { trialLog } from '../view/release-issues.js';
 import { bakeRemainingMs, isRollingOut, rolloutJson, rolloutText } from '../view/rollout.js';
-import { versionLines } from '../view/versions.js';
+import { isRollingBack, versionLines } from '../view/versions.js';
 import { awaitedSpec, type ClusterView, type Issue, type NodeRow } from '../view/view.js';
 import { type ActionPlan, type Progress, servingProgress } from './plan.js';
 import { checkSafetyInOrder, type Safety } from './safety.js';
@@ -76,9 +76,11 @@ export async function updatePlan(
     ],
     safety: rolling ? WATCHING : checkSafetyInOrder('replace', old, view),
     undo:
-      rolling && back === now
-        ? 'Deploy the former version.'
-        : `synkti update --to ${back} --cluster ${cluster.name} rolls back in the same way${again ? '. The copy remains and costs nothing' : ''}.`,
+      rolling && isRollingBack(view)
+        ? 'This only watches the rollback, and changes nothing.'
+        : rolling && back === now
+          ? 'Deploy the former version.'
+          : `synkti update --to ${back} --cluster ${cluster.name} rolls back in the same way${again ? '. The copy remains and costs nothing' : ''}.`,
     notes: [
       ...(rolling ? versionLines(view) : []),
       ...(pools.length === 0 ? ['The spec has no capacity pool, so nodes cannot launch.'] : []),

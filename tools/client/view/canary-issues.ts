@@ -16,7 +16,7 @@ export function findCanaryIssues({ nodes: rows, ended, spec }: Observed): Issue[
     sick.some((row) => isReplacement(node.slotLaunch, row.node.slotLaunch));
   const running = rows.find(({ node }) => isHolder(node) && isCanary(node));
   if (running !== undefined) {
-    const text = `The cluster tries the additional node ${running.node.instanceId}. If that stays healthy, the unhealthy nodes are replaced one at a time.`;
+    const text = `The cluster tries the additional node ${running.node.instanceId}. If that stays healthy, the unhealthy nodes are replaced.`;
     return [issueOf('canary', text, [running])];
   }
   // Only a sick node knows whether its canary was of this outage, and whether it has failed or was not needed.

@@ -7,7 +7,7 @@ import { neededAfterLoss, poolName, possibleLossesOf } from '../../../core/safet
 import { slotRange } from '../../../core/scaling/scaler.js';
 import { scaledTasks } from '../../../core/sizes/node-sizes.js';
 import { attemptCapacityType } from '../../../core/slots/launch.js';
-import { partitionedNodes } from '../../../core/slots/nodes.js';
+import { hasFailedToBoot, isInterrupted, partitionedNodes } from '../../../core/slots/nodes.js';
 import { isSpotQuota, refusalProblem, refusalSummary } from '../../../core/slots/refusal.js';
 import { isPaused, runsOnlyTasks, type Spec, slotsOf } from '../../../core/spec/spec.js';
 import { countText, elapsedText, timeText } from '../../../core/text/format.js';
@@ -21,7 +21,7 @@ import { findNodeIssues } from './node-issues.js';
 import { findReleaseIssues } from './release-issues.js';
 import { findReplicaIssues } from './replica-issues.js';
 import { findRolloutIssues } from './rollout.js';
-import { isRollingBack } from './versions.js';
+import { delayedRollbackText, isRollingBack } from './versions.js';
 import {
   awaitedSpec,
   type Issue,
@@ -306,6 +306,11 @@ function findUpdateIssues(view: Observed, hold: string, changedMs: number | null
     const reason = lost === null ? '' : ` Its last replacement ${lost.instanceId} terminated.`;
     return [stopIssue(view, next, `No node was replaced for ${elapsedText(quietMs)}.${reason}`)];
   }
+  const failed = isRollingBack(view) ? failedReplacement(view, old, changedMs ?? 0) : undefined;
+  if (failed !== undefined) {
+    const cause = `The new node ${failed.instanceId} has not become healthy.`;
+    return [issueOf('update', delayedRollbackText(view, cause) + hold, old)];
+  }
   const { templateVersion } = spec.launch;
   const sameTemplate = old.every(({ node }) => node.templateVersion === templateVersion);
   const wanted = sameTemplate ? 'the new workloads' : `template version ${templateVersion}`;
@@ -317,10 +322,23 @@ function findUpdateIssues(view: Observed, hold: string, changedMs: number | null
   return [issueOf('update', text, old)];
 }
 
+/** An agent halts its update only after two boot timeouts, which is too long to call a rollback in progress. */
+const failedReplacement = ({ nodes, ended }: Observed, old: readonly NodeRow[], sinceMs: number): OpsNode | undefined =>
+  [...nodes.map(({ node }) => node), ...ended].find(
+    (node) =>
+      node.launchTimeMs >= sinceMs &&
+      (node.crashLoop != null || hasFailedToBoot(node) || (node.drain?.hasServed === false && !isInterrupted(node))) &&
+      old.some((row) => isReplacement(node.slotLaunch, row.node.slotLaunch)),
+  );
+
 function stopIssue(view: Observed, row: NodeRow, reason: string): Issue {
   const { instanceId, slotLaunch, templateVersion } = row.node;
   const failed = /\bi-[0-9a-f]{8,17}\b/.exec(reason)?.[0] ?? null;
   const output = failed === null ? `synkti logs ${instanceId}` : `synkti logs ${failed} --workload`;
+  if (isRollingBack(view)) {
+    const cause = `Slot ${slotLaunch?.slot}, ${instanceId}: ${reason}`;
+    return issueOf('update-stopped', `${delayedRollbackText(view, cause)} For the cause: ${output}`, [row]);
+  }
   const { cluster, launch } = view.spec;
   const back =
     templateVersion === null || templateVersion === launch.templateVersion

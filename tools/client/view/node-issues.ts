@@ -18,7 +18,8 @@ export function findNodeIssues(row: NodeRow, spec: Spec): Issue[] {
     found.push(issueOf('no-slot', text, [row]));
   }
   const bad = row.health.filter(({ isHealthy }) => !isHealthy);
-  const logs = `synkti logs ${node.slotLaunch?.slot ?? node.instanceId}`;
+  // The number of the slot would select its newest node, which may soon be a canary.
+  const logs = `synkti logs ${node.instanceId}`;
   const output = (workload = suspectWorkload(bad, spec)): string =>
     workload === undefined ? logs : `${logs} --workload ${workload}`;
   const add = (kind: Issue['kind'], text: string, cause: string, command: string): void =>

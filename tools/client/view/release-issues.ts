@@ -7,10 +7,12 @@ import { digestOf, workloadsDigest } from '../../../core/spec/revision.js';
 import { isPaused, type Spec } from '../../../core/spec/spec.js';
 import { several } from '../../../core/text/format.js';
 import { wallMs } from '../../../core/time.js';
+import { delayedRollbackText, isRollingBack } from './versions.js';
 import { type Issue, issueOf, type Observed } from './view.js';
 
 /** Returns no issue if the version has proved itself, or if the first nodes of the cluster still start. */
-export function findReleaseIssues({ release, nodes, spec, atMs }: Observed): Issue[] {
+export function findReleaseIssues(view: Observed): Issue[] {
+  const { release, nodes, spec, atMs } = view;
   if (release === null || release.state === 'proven' || spec.desired === 0) return [];
   const { trial, former } = release;
   const problem = trial === null ? '' : ` ${describeTrialProblem(trial).text.replace(/\.?$/, '.')}`;
@@ -18,6 +20,10 @@ export function findReleaseIssues({ release, nodes, spec, atMs }: Observed): Iss
   const tried = nodes.filter(
     ({ node, old, condition }) => node.trial != null && old !== true && condition !== 'ending',
   );
+  if (trial !== null && isRollingBack(view)) {
+    const kind = release.state === 'failed' ? 'version-failed' : 'version-on-trial';
+    return [issueOf(kind, delayedRollbackText(view, problem.trimStart()), tried)];
+  }
   if (release.state === 'failed') {
     // Only `synkti update` sets `exactVersion`, and a deployment of the unchanged app would not undo it.
     const undo =

@@ -26,7 +26,7 @@ export function rolloutText(view: View): string {
   if (rollout?.phase === 'failed') return failureText(rollout);
   const leftMs = bakeRemainingMs(view);
   if (rollout === null || leftMs === null) return '';
-  const { phase, bakeTimeMs, ignoredAlarms } = rollout;
+  const { phase, bakeTimeMs, ignoredAlarms, outageAlarms, deferredAlarms } = rollout;
   const total = showDuration(bakeTimeMs);
   // Whole minutes, because `synkti update` prints a line for each change of this text.
   const left =
@@ -37,14 +37,21 @@ export function rolloutText(view: View): string {
     phase === 'baking'
       ? `The new version is baking: ${left} of ${total} left.`
       : `The bake time of ${total} starts when the new version serves on all nodes.`;
-  const ignored = `Alarms that were already firing are ignored: ${namesText(ignoredAlarms)}.`;
+  const earlier = ignoredAlarms.filter((name) => !outageAlarms.includes(name));
+  const alarms = [
+    ...naming('Alarms that were already firing are ignored', earlier),
+    ...naming('Nothing served at the start, so these alarms are ignored', outageAlarms),
+    ...naming('Alarms that failed an earlier deployment must clear before the rollout ends', deferredAlarms),
+  ];
   const hasAlarms = (view.spec.deployment?.alarms?.length ?? 0) > 0;
   const first = rollout.isFirst && hasAlarms ? 'Alarms do not count, because no other version was serving.' : [];
-  return [bakeTimeMs > 0 ? bake : [], first, ignoredAlarms.length > 0 ? ignored : []].flat().join(' ');
+  return [bakeTimeMs > 0 ? bake : [], first, alarms].flat().join(' ');
 }
 
 const roundUp = (ms: number): number => Math.ceil(ms / MINUTE_MS) * MINUTE_MS;
 const namesText = (alarms: readonly string[]): string => several(alarms.map(printable));
+const naming = (text: string, alarms: readonly string[]): string[] =>
+  alarms.length === 0 ? [] : [`${text}: ${namesText(alarms)}.`];
 
 function failureText({ isPast, endedMs, alarm, reason }: RolloutSummary): string {
   const when = endedMs === null ? '' : ` at ${timeText(endedMs)} UTC`;
@@ -54,8 +61,17 @@ function failureText({ isPast, endedMs, alarm, reason }: RolloutSummary): string
   return isPast && reason !== null ? `${what}. ${printable(reason)}` : `${what}.`;
 }
 
+export const findRolloutIssues = (view: View): Issue[] => [...unwatchedAlarms(view), ...firingAlarms(view)];
+
+/** An ignored alarm may be about the new version too. Without nodes, nobody would notice that it has cleared. */
+function firingAlarms({ rollout, nodes }: View): Issue[] {
+  if (rollout == null || rollout.isPast || nodes.length === 0) return [];
+  const texts = naming('The last deployment has ignored these alarms, and they still fire', rollout.firingAlarms);
+  return texts.map((text) => issueOf('ignored-alarm', text));
+}
+
 /** An alarm that the agents cannot read protects nothing. */
-export function findRolloutIssues(view: View): Issue[] {
+function unwatchedAlarms(view: View): Issue[] {
   if (view.rollout == null || !isRollingOut(view)) return [];
   const { missingAlarms, alarmError } = view.rollout;
   const missing = `CloudWatch does not know these alarms of the deployment, so they cannot stop the rollout: ${namesText(missingAlarms)}.`;

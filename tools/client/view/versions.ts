@@ -47,16 +47,24 @@ export function versionsOf({ spec, nodes, release }: View): VersionRow[] {
   ];
 }
 
-/** True while nodes of the version that was rolled back remain. A node can also be outdated by its type or its subnet. */
-export const isRollingBack = ({ spec, nodes, isRestored }: View): boolean =>
-  isRestored === true &&
-  nodes.some(
+/** The nodes of the version that was rolled back. A node can also be outdated by its type or its subnet. */
+const rejectedNodes = ({ spec, nodes, isRestored }: View): NodeRow[] =>
+  nodes.filter(
     ({ node, old, condition }) =>
+      isRestored === true &&
       old === true &&
       condition !== 'ending' &&
       ((node.workloads ?? node.trial ?? workloadsDigest(spec)) !== workloadsDigest(spec) ||
         !isTemplateCurrent(node, spec.launch)),
   );
+
+export const isRollingBack = (view: View): boolean => rejectedNodes(view).length > 0;
+
+/** @param cause whole sentences */
+export function delayedRollbackText(view: View, cause: string): string {
+  const left = countText(rejectedNodes(view).length, 'node still has', 'nodes still have');
+  return `The rollback is delayed, and ${left} the rejected version. ${cause} The agents keep trying, with pauses.`;
+}
 
 /** The words for the version of the spec, and for the others. After a failure, "new" and "old" would mislead. */
 function labelsOf(view: View): readonly [current: string, other: string] {

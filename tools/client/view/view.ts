@@ -179,6 +179,7 @@ const ISSUE_LEVELS = {
   'version-failed': 'risk',
   'version-on-trial': 'waiting',
   'unwatched-alarm': 'risk',
+  'ignored-alarm': 'waiting',
   'scale-in': 'waiting',
   'kept-node': 'waiting',
   'on-demand': 'waiting',

@@ -1,6 +1,12 @@
 /** Finds the issues of a cluster's zones. */
+
+import type { NodeView } from '../../../core/cloud/calls.js';
+import { splitFailedCheck } from '../../../core/cloud/tags.js';
+import { isLiveNode } from '../../../core/slots/nodes.js';
+import { findZoneFailures } from '../../../core/slots/pool-facts.js';
 import { balancesZones } from '../../../core/slots/pools.js';
 import { countText } from '../../../core/text/format.js';
+import { wallMs } from '../../../core/time.js';
 import { type Issue, issueOf, type Observed } from './view.js';
 
 export const findZoneIssues = (view: Observed): Issue[] => [
@@ -9,15 +15,32 @@ export const findZoneIssues = (view: Observed): Issue[] => [
   ...avoidedZones(view),
 ];
 
-const brokenZones = ({ zones }: Observed): Issue[] =>
-  zones.flatMap(({ zone, broken, avoided, brokenSubnet }) => {
+const brokenZones = (view: Observed): Issue[] =>
+  view.zones.flatMap(({ zone, broken, avoided, brokenSubnet }) => {
     if (brokenSubnet !== undefined) {
       const text = `Nodes fail in the subnet ${brokenSubnet.subnetId} in ${zone}, which a deployment added, so the cluster runs without that zone. Check the routes, the NAT gateway, and the network ACL of the subnet, or remove it from the cluster. This message stays until a node serves there.`;
       return [issueOf('broken-subnet', text)];
     }
-    const text = `New nodes avoid ${zone} as broken, because a node failed to boot or to stay healthy there. This ends when a later node serves there, or after about an hour. If it recurs, check the routes and the NAT gateway of its subnet.`;
-    return broken && !avoided ? [issueOf('broken-zone', text)] : [];
+    return broken && !avoided ? brokenZone(zone, view) : [];
   });
+
+/** A database that is down, or a task that crashes its node, looks like a broken zone. So this says only what the node did. */
+function brokenZone(zone: string, { nodes, ended, spec, atMs }: Observed): Issue[] {
+  const [last] = findZoneFailures([...nodes.map(({ node }) => node), ...ended], spec, wallMs(atMs))
+    .filter((node) => node.zone === zone)
+    .sort((a, b) => b.launchTimeMs - a.launchTimeMs);
+  if (last === undefined) return [];
+  const text = `New nodes avoid ${zone}, because ${last.instanceId} ${failureOf(last)}. The zone may not be the cause. This ends when a later node serves there, or after about an hour. For its log: synkti logs ${last.instanceId}`;
+  return [issueOf('broken-zone', text)];
+}
+
+function failureOf(node: NodeView): string {
+  const { check } = splitFailedCheck(node.failedCheck);
+  if (node.crashLoop != null) return `kept restarting ${node.crashLoop} there`;
+  if (check) return `was not healthy there (${check})`;
+  if (node.repair != null) return 'did not stay healthy there';
+  return isLiveNode(node) ? 'has not become healthy there' : 'ended there without reporting that it served';
+}
 
 function imbalance(view: Observed): Issue[] {
   const zones = view.zones.filter(({ wanted, avoided, broken }) => wanted && !avoided && !broken);

@@ -2,7 +2,7 @@
  * Tells the gates (gates/gate.ts) about the tasks that have ended on this node, which releases those that wait for
  * them. One pass runs at a time, and covers all endings so far. If the node fails first, the reconciler catches up.
  */
-import { RULES_ENTRY } from '../../../gossip/rules.js';
+import { RULES } from '../../../gossip/rules.js';
 import { randomBetween } from '../../../rng.js';
 import { after, type MonoMs } from '../../../time.js';
 import { type Advance, advanceGates, listGates } from '../../gates/advance.js';
@@ -49,7 +49,7 @@ export function reconcileGates(state: WorkerState): void {
   const endings = new Map(updates.endings);
   updates.isRunning = true;
   updates.startedMs = state.nowMs;
-  const mayDefer = state.peers.every(({ cachedData }) => cachedData.includes(RULES_ENTRY));
+  const mayDefer = state.peers.every(({ rules }) => rules === RULES);
   // A failed write may have released tasks all the same, so the pass after it looks for their open objects.
   runScript(state, pass([...endings.values()], updates.failures > 0, { wallMs: state.wallMs, mayDefer }), (result) => {
     updates.isRunning = false;

@@ -69,9 +69,13 @@ describe('a workload that stays unhealthy', () => {
     expect(lastTag(scene)).toMatch(/^shared api /);
   });
 
-  it.each(['canary=wait:0', 'canary=try:0', 'canary=pause:1'])('launches no canary beside a peer with %s', (entry) => {
+  it.each([
+    ['wait', 0],
+    ['try', 0],
+    ['pause', 1],
+  ] as const)('launches no canary beside a peer in the phase %s', (phase, failures) => {
     const scene = serving();
-    scene.peers['i-1'] = { slotLaunch: slotLaunchOf(0), workload: 'unhealthy', cachedData: [entry] };
+    scene.peers['i-1'] = { slotLaunch: slotLaunchOf(0), workload: 'unhealthy', turn: { phase, failures } };
     scene.pass(40, SICK);
     expect(scene.launches()).toEqual([]);
   });
@@ -131,7 +135,7 @@ describe('a canary whose workload only the load balancer checks', () => {
     const workloads = OLD.workloads.map((workload) => ({ ...workload, health: null }));
     const spec = { ...OLD, workloads, policy: policyOf({ bootTimeoutMs: 60_000 }) };
     const scene = new Scene(spec, recordOf(spec));
-    scene.peers['i-3'] = { slotLaunch: slotLaunchOf(1, 3), workload: 'unhealthy', cachedData: ['canary=try:0'] };
+    scene.peers['i-3'] = { slotLaunch: slotLaunchOf(1, 3), workload: 'unhealthy', turn: { phase: 'try', failures: 0 } };
     return scene;
   }
 

@@ -32,7 +32,8 @@ describe('the published record of a node', () => {
     expect(host.state.gossip.self.meta).toMatchObject({
       freeMemoryMiB: 960,
       freeGpuMemoryMiB: 128,
-      cachedData: ['a', 'b', 'rules=0.5'],
+      cachedData: ['a', 'b'],
+      rules: '0.5',
       newestTaskAt: 7,
       onDemandRequested: true,
     });

@@ -28,14 +28,14 @@ describe('the status of an outage', () => {
       'Down: None of the 6 slots serves.',
       'Down: Slots 0, 1, 2, 3, 4, 5: Not healthy: GET /health on port 8080: status',
       ' 500. To see why, run:',
-      ' synkti logs 0 --workload api --endpoint http://127.0.0.1:4566',
+      expect.stringContaining(` synkti logs ${idOf(0)} --workload api`),
     ]);
     expect(lines.length).toBeLessThanOrEqual(24);
     expect(lines.join('\n')).not.toMatch(/POOL|,:/);
     expect(linesOf(seen, true).join('\n')).toContain('POOL');
     // Scripts still get an issue for each node.
     const commands = statusJson(seen, suggest).issues.flatMap(({ command }) => command ?? []);
-    expect(commands).toEqual(seen.slots.map(({ slot }) => suggest(`synkti logs ${slot} --workload api`)));
+    expect(commands).toEqual(seen.slots.map(({ slot }) => suggest(`synkti logs ${idOf(slot)} --workload api`)));
   });
 
   it('names a crash loop instead of the health check that it fails, and keeps different causes apart', () => {
@@ -44,9 +44,13 @@ describe('the status of an outage', () => {
       {
         level: 'down',
         text: 'Slots 0, 2: The agent restarts web again and again.',
-        command: 'synkti logs 0 --workload web',
+        command: `synkti logs ${idOf(0)} --workload web`,
       },
-      { level: 'down', text: `Slot 1 (${idOf(1)}): Not healthy: ${CHECK}.`, command: 'synkti logs 1 --workload api' },
+      {
+        level: 'down',
+        text: `Slot 1 (${idOf(1)}): Not healthy: ${CHECK}.`,
+        command: `synkti logs ${idOf(1)} --workload api`,
+      },
     ]);
   });
 
@@ -78,7 +82,9 @@ describe('a broken zone', () => {
   it('is named, instead of the imbalance that it causes', () => {
     const seen = view(nodes, {}, spec);
     expect(linesOf(seen)).toContain('Nodes per zone: 2 in 1a, 0 in 1b (broken)');
-    expect(seen.issues.find(({ kind }) => kind === 'broken-zone')?.text).toMatch(/^New nodes avoid us-east-1b as/);
+    expect(seen.issues.find(({ kind }) => kind === 'broken-zone')?.text).toContain(
+      `New nodes avoid us-east-1b, because ${idOf(1)} ended there`,
+    );
     expect(kinds(seen)).not.toContain('unbalanced');
   });
 

@@ -1,0 +1,23 @@
+/**
+ * A halted update waits for the next deployment, because its version may be bad. A rollback cannot wait: its version has
+ * worked, nobody will deploy it again, and the nodes that remain have the rejected one. So it backs off like a repair.
+ */
+import { releaseState } from '../../release/record.js';
+import { isRestored } from '../../release/rollout.js';
+import { pauseAfterFailuresMs } from '../../slots/nodes.js';
+import { isSameVersion, wantedRevision } from '../../spec/revision.js';
+import { after } from '../../time.js';
+import type { ReadonlyState } from '../access.js';
+import type { Step } from '../step.js';
+
+/** True if this node has halted a rollback, and its pause is over. */
+export function isRollbackDue({ update, spec, release, revision }: ReadonlyState, step: Step): boolean {
+  if (!update?.isHalted || update.lastHalt === undefined || !isRestored(spec, release.record)) return false;
+  // A node can also be outdated by its type or its subnet.
+  if (update.targetRevision !== wantedRevision(spec) || isSameVersion(revision, update.targetRevision)) return false;
+  const { count, atMs } = update.lastHalt;
+  // A deployment that waits for the trial must get to see its failure.
+  const isProven = releaseState(spec, release.record).state === 'proven';
+  const pauseMs = isProven ? pauseAfterFailuresMs(count + 1, spec.policy) : spec.policy.bootTimeoutMs;
+  return !step.scheduleIfFuture(after(atMs, pauseMs));
+}

@@ -1,0 +1,79 @@
+/**
+ * Decides which alarms judge a rollout. The first row that applies to a firing alarm gives it its role:
+ *
+ *     nothing served at the start, and it fires within ten minutes   ignored: it is about the outage that the version may fix
+ *     it has fired without a break since it failed a rollout         deferred: it must have cleared when the bake time ends
+ *     it was firing at the start                                     ignored: the version cannot be its cause
+ *     any other                                                      it fails the rollout
+ *
+ * An alarm keeps its role if it clears, because the former version still serves, and can make it fire again.
+ */
+import type { AlarmView } from '../cloud/calls.js';
+import { MAX_ALARMS } from '../spec/deployment.js';
+import { MINUTE_MS } from '../units.js';
+import type { Rollout } from './rollout-format.js';
+
+/** An alarm needs several periods, and the metrics of a load balancer are minutes late. */
+const OUTAGE_ALARM_MS = 10 * MINUTE_MS;
+
+type Role = 'outage' | 'deferred' | 'earlier' | 'counts';
+
+function roleOf({ name, isFiring, sinceMs }: AlarmView, rollout: Rollout): Role {
+  if (rollout.outageAlarms?.includes(name)) return 'outage';
+  if (rollout.deferredAlarms?.includes(name)) return 'deferred';
+  if (rollout.ignoredAlarms.includes(name)) return 'earlier';
+  if (!isFiring) return 'counts';
+  const { startedMs, isInOutage = false, failedBy = [] } = rollout;
+  if (sinceMs > startedMs) return isInOutage && sinceMs <= startedMs + OUTAGE_ALARM_MS ? 'outage' : 'counts';
+  const hasFailedRollout = failedBy.some((failure) => failure.name === name && sinceMs <= failure.atMs);
+  return hasFailedRollout && !isInOutage ? 'deferred' : 'earlier';
+}
+
+const LISTS = ['ignoredAlarms', 'outageAlarms', 'deferredAlarms', 'firingAlarms', 'missingAlarms'] as const;
+
+export type AlarmLists = Readonly<Record<(typeof LISTS)[number], readonly string[]>>;
+
+/** @param found those of the named alarms that CloudWatch knows */
+export function sortAlarms(names: readonly string[], found: readonly AlarmView[], rollout: Rollout): AlarmLists {
+  const find = (name: string): AlarmView | undefined => found.find((alarm) => alarm.name === name);
+  const quiet = { isFiring: false, sinceMs: rollout.startedMs, reason: '' };
+  const withRole = (...roles: readonly Role[]): string[] =>
+    names.filter((name) => roles.includes(roleOf(find(name) ?? { name, ...quiet }, rollout)));
+  return {
+    ignoredAlarms: withRole('outage', 'deferred', 'earlier'),
+    outageAlarms: withRole('outage'),
+    deferredAlarms: withRole('deferred'),
+    firingAlarms: withRole('outage', 'earlier').filter((name) => find(name)?.isFiring),
+    missingAlarms: names.filter((name) => find(name) === undefined),
+  };
+}
+
+export const hasLists = (rollout: Rollout, lists: AlarmLists): boolean =>
+  LISTS.every((list) => `${rollout[list] ?? []}` === `${lists[list]}`);
+
+/** Returns the alarms that fail the rollout now. */
+export const failingAlarms = (found: readonly AlarmView[], rollout: Rollout, isBakeOver: boolean): AlarmView[] =>
+  found.filter((alarm) => {
+    const role = alarm.isFiring ? roleOf(alarm, rollout) : null;
+    return role === 'counts' || (role === 'deferred' && (isBakeOver || isNewInBakeTime(alarm, rollout)));
+  });
+
+/** No other version serves in the bake time, so only this one can make an alarm fire again. */
+const isNewInBakeTime = ({ sinceMs }: AlarmView, { bakingSinceMs }: Rollout): boolean =>
+  bakingSinceMs !== undefined && sinceMs > bakingSinceMs;
+
+export function alarmReason({ name, sinceMs, reason }: AlarmView, { startedMs }: Rollout): string {
+  if (sinceMs > startedMs) return `The alarm ${name} fired. ${reason}`.trimEnd();
+  return `The alarm ${name} fired in an earlier deployment, and still fires at the end of the bake time. If this version is not the cause, deploy it without that alarm.`;
+}
+
+/** Returns `failedBy` with these alarms. Release 0.6.0 records only the name of one alarm, and the end of the rollout. */
+export function failuresByAlarms(
+  rollout: Rollout,
+  alarms: readonly AlarmView[] = [],
+): NonNullable<Rollout['failedBy']> {
+  const { alarm, endedMs, failedBy } = rollout;
+  const known = failedBy ?? (alarm === undefined || endedMs === undefined ? [] : [{ name: alarm, atMs: endedMs }]);
+  const others = known.filter(({ name }) => !alarms.some((one) => one.name === name));
+  return [...others, ...alarms.map(({ name, sinceMs }) => ({ name, atMs: sinceMs }))].slice(-MAX_ALARMS);
+}
