@@ -8,11 +8,10 @@ it('counts a branch also for the stories in which V8 has merged it with its func
     return { startOffset, endOffset: startOffset + text.length, count };
   };
   const file = new FileCoverage(source);
-  file.add([range(source, 7), range('two();', 0)]);
-  file.add([range('one();', 0), range(source, 1), range('two();', 0)]);
-  file.add([range(source, 0)]);
+  file.add([{ ranges: [range(source, 7), range('two();', 0)] }]);
+  file.add([{ ranges: [range(source, 1), range('one();', 0), range('two();', 0)] }]);
+  file.add([{ ranges: [range(source, 0)] }]);
   expect(file.branches).toMatchObject([
-    { line: 1, stories: 2 },
     { line: 2, text: 'one();', stories: 1 },
     { line: 3, text: 'two();', stories: 0 },
   ]);

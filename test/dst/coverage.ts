@@ -23,14 +23,20 @@ export class FileCoverage {
   readonly #stories: Uint32Array;
   /** The end of each block that V8 has reported, by its start. */
   readonly #blocks = new Map<number, number>();
+  readonly #functionStarts = new Set<number>();
 
   constructor(source: string) {
     this.#source = source;
     this.#stories = new Uint32Array(source.length);
   }
 
-  /** @param weight the number of stories for which these ranges count */
-  add(ranges: readonly Profiler.CoverageRange[], weight = 1): void {
+  /** @param weight the number of stories for which this run counts */
+  add(functions: readonly Pick<Profiler.FunctionCoverage, 'ranges'>[], weight = 1): void {
+    for (const {
+      ranges: [whole],
+    } of functions)
+      if (whole !== undefined) this.#functionStarts.add(whole.startOffset);
+    const ranges = functions.flatMap((one) => one.ranges);
     const taken = new Uint8Array(this.#source.length);
     const outerFirst = ranges.toSorted((a, b) => a.startOffset - b.startOffset || b.endOffset - a.endOffset);
     for (const { startOffset, endOffset, count } of outerFirst) {
@@ -45,6 +51,8 @@ export class FileCoverage {
     return [...this.#blocks]
       .sort(([a], [b]) => a - b)
       .flatMap(([start, end]) => {
+        // V8 can omit an optimized function, so only a count of zero is exact. The branch that calls it has its own.
+        if (this.#functionStarts.has(start) && this.#stories[start] !== 0) return [];
         const text = this.#source.slice(start, end).replace(/^(\s|\}|\/\/.*)+/, '');
         const line = this.#source.slice(0, end - text.length).split('\n').length;
         return text === '' ? [] : { line, text: text.replace(/\s+/g, ' '), stories: this.#stories[start] ?? 0 };
@@ -74,10 +82,7 @@ export class Coverage {
       // The loader replaces types with spaces, so the positions are those of the file.
       const file = this.#files.get(path) ?? new FileCoverage(readFileSync(new URL(url), 'utf8'));
       this.#files.set(path, file);
-      file.add(
-        functions.flatMap(({ ranges }) => ranges),
-        weight,
-      );
+      file.add(functions, weight);
     }
   }
 

@@ -76,8 +76,16 @@ export const brokenZones = (ill: readonly Node[]): Cause[] =>
     isNamedBy: ({ kind, text }) => (kind === 'broken-zone' || kind === 'broken-subnet') && text.includes(zone),
   }));
 
+/** True if a rollback is deployed, and new nodes would work with its version. Its earlier failures then excuse nothing. */
+export function canRollBack(world: World): boolean {
+  const { pools, templateDigest = '' } = world.spec.launch;
+  if (!world.checks.rollouts.isRollingBack || !world.isSound(world.spec) || world.isDatabaseDown) return false;
+  return pools.every(({ zone, instanceType }) => world.defectAt(zone, instanceType, templateDigest) === undefined);
+}
+
 /** An update stops until the next deployment if nodes with its version do not work. */
 export function failedRelease(world: World): Cause[] {
+  if (canRollBack(world)) return [];
   const failed = world.checks.versions.harmedNodes();
   const text = `the new version has not worked on ${names(failed) || 'any node'}`;
   return causeIf(!world.isSound(world.spec) || failed.length > 0 || world.checks.rollouts.hasFailed, text, ({ kind }) =>

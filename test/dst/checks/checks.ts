@@ -21,6 +21,7 @@ import type { Machine } from '../world/machine.js';
 import type { Node } from '../world/node.js';
 import type { World } from '../world/world.js';
 import { type Bounds, boundsOf, callsPerMinute, launchesPerSlotAndHour } from './bounds.js';
+import { CanaryChecks } from './canaries.js';
 import type { Concern } from './concern.js';
 import { Disturbances } from './disturbances.js';
 import { healingConcerns } from './healing.js';
@@ -60,6 +61,7 @@ export class Checks {
   readonly leases: LeaseChecks;
   readonly launches: LaunchChecks;
   readonly surge: SurgeChecks;
+  readonly canaries: CanaryChecks;
   readonly versions: VersionChecks;
   readonly rollouts: RolloutChecks;
   readonly disturbances: Disturbances;
@@ -92,6 +94,7 @@ export class Checks {
     this.rollouts = new RolloutChecks(world);
     this.disturbances = new Disturbances(world.queue);
     this.launches = new LaunchChecks(world);
+    this.canaries = new CanaryChecks(world);
     this.surge = new SurgeChecks(world);
   }
 
@@ -100,6 +103,11 @@ export class Checks {
     this.disturbances.onChange(hit);
     this.surge.observe();
     this.launches.observe();
+  }
+
+  everySecond(): void {
+    this.nodes.everySecond();
+    this.rollouts.everySecond();
   }
 
   /** True if a fault can explain why this node has not done its job. */
@@ -142,6 +150,7 @@ export class Checks {
     checkRequestsOnLaunch(launched, this.#world);
     this.launches.onLaunch(launched);
     this.surge.onLaunch(launched);
+    this.canaries.onLaunch(launched);
     const { nodes, setup, machines } = this.#world;
     for (const machine of machines.filter(({ node }) => node.slot === slot)) {
       const isOptional = launchedBy === 'reconciler' || machine.node.record.rebalanceNoticeMs !== null;
@@ -213,6 +222,7 @@ export class Checks {
       ...taskConcerns(situation),
       ...healingConcerns(situation),
       ...illnessConcerns(situation),
+      ...this.canaries.concerns(situation),
       ...this.rollouts.concerns(),
     ];
     const keyOf = ({ check, text, progress }: Concern): string => `${check}: ${text} ${progress ?? ''}`;

@@ -6,6 +6,7 @@ import { type Node, names } from '../world/node.js';
 import type { World } from '../world/world.js';
 import {
   brokenZones,
+  canRollBack,
   failedRelease,
   failedReplacements,
   lackingSlots,
@@ -14,6 +15,7 @@ import {
   waitForTasks,
 } from './causes.js';
 import type { Cause, Concern, Situation } from './concern.js';
+import { runs } from './deployments.js';
 import { hasCapacity, isPausedNow, poolsOfSlot, wouldLaunch } from './supply.js';
 import { hasSoundVersion } from './versions.js';
 
@@ -74,14 +76,17 @@ function obstacles(situation: Situation, due: readonly Node[], all: readonly Nod
   const { world, pools } = situation;
   const canLaunch = ({ slot }: Node): boolean =>
     !world.isDatabaseDown && poolsOfSlot(world, slot, pools).some((pool) => wouldLaunch(world, pool, world.live, slot));
+  const isRollback = canRollBack(world) && due.every((node) => !runs(node, world.spec));
   const slots = [
     ...lackingSlots(world),
-    ...world.live.filter(({ isIll }) => isIll).map(({ slot }) => slot),
+    ...world.live
+      .filter(({ isIll, firstServedMs }) => isIll && !(isRollback && firstServedMs === null))
+      .map(({ slot }) => slot),
     ...due.filter((node) => !canLaunch(node)).map(({ slot }) => slot),
   ];
   return [
     ...troubleIn(situation, slots),
-    ...failedReplacements(situation, due),
+    ...(isRollback ? [] : failedReplacements(situation, due)),
     ...waitForTasks(
       world,
       world.live.filter((node) => all.includes(node) || node.dispensableMs !== null),

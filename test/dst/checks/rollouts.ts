@@ -2,18 +2,17 @@
  * Judges the deployments of a cluster with a bake time or alarms by what has happened in the world:
  *
  * - One that succeeds without a reservation has served on all nodes for the bake time, without an alarm or a late death.
- * - A rollout fails only by an alarm that began to fire after its start, or by workloads that fail on its nodes.
+ * - A rollout fails only by an alarm that counts, or by workloads that fail on its nodes and not on the others.
+ * - A version that is deployed again is judged like a new one.
  * - Neither a first deployment nor a rollback is judged by an alarm.
  * - A deployment does not keep waiting while an alarm fires, while its nodes are dead, or after its bake time.
  */
 
-import { TAG } from '../../../core/cloud/tags.js';
 import { NOT_BAKED } from '../../../core/fallback/rollout-wait.js';
 import type { StackResponse } from '../../../core/fallback/stack.js';
 import { NODE_TIMINGS } from '../../../core/node/timings.js';
 import type { ReleaseRecord } from '../../../core/release/record.js';
 import type { Rollout } from '../../../core/release/rollout-format.js';
-import { withoutImage, workloadsDigest } from '../../../core/spec/revision.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import { MINUTE_MS } from '../../../core/units.js';
 import { timeText } from '../story/words.js';
@@ -22,19 +21,15 @@ import type { Node } from '../world/node.js';
 import { FLAW_MS, flawIn } from '../world/services.js';
 import type { Deployment } from '../world/stack.js';
 import type { World } from '../world/world.js';
+import { causeIf } from './causes.js';
 import type { Concern } from './concern.js';
+import { DeploymentFacts, runs, versionOf } from './deployments.js';
 import { Violation } from './violation.js';
 
 /** An agent reads the alarms and writes its verdict, and the deployment reads that. */
 const REACTION_MS = MINUTE_MS;
-
-/** A new machine image alone replaces only one node. */
-const versionOf = ({ launch, workloads }: Spec): string =>
-  `${withoutImage(launch.templateDigest)} ${workloadsDigest({ workloads })}`;
-
-const runs = ({ record, machine }: Node, spec: Spec): boolean =>
-  machine !== null &&
-  `${withoutImage(record.tags[TAG.templateDigest])} ${workloadsDigest(machine)}` === versionOf(spec);
+/** After a start in an outage, the manual ignores the alarms of this time. */
+const OUTAGE_ALARM_MS = 10 * MINUTE_MS;
 
 const hasFlaw = ({ workloads }: Spec, ...flaws: readonly string[]): boolean =>
   workloads.some((workload) => flaws.includes(flawIn(workload) ?? ''));
@@ -44,6 +39,9 @@ export class RolloutChecks {
   readonly #failed = new Set<string>();
   /** The deployments that began while no node had served with a version that the agents had accepted. */
   readonly #first = new Set<Deployment>();
+  /** The alarms that have failed a rollout, and those that were firing beside them. */
+  readonly #fatal = new Map<Firing, 'named' | 'beside'>();
+  readonly #facts = new Map<Deployment, DeploymentFacts>();
   readonly #world: World;
   #lastFailureMs: number | undefined;
 
@@ -56,6 +54,24 @@ export class RolloutChecks {
     return this.#failed.has(versionOf(this.#world.spec));
   }
 
+  /** True if the last deployment has brought back a version that was accepted, in place of one that was accepted too. */
+  get isRollingBack(): boolean {
+    const { stack, checks } = this.#world;
+    const [before, last] = [stack.history.at(-2), stack.history.at(-1)];
+    if (before === undefined || last === undefined || !checks.hasKeptRecords) return false;
+    const { kind } = this.#factsOf(last);
+    return kind === 'rollback' || (kind === 'accepted' && this.#failed.has(versionOf(before.spec)));
+  }
+
+  onDeployment(deployment: Deployment): void {
+    this.#facts.set(deployment, new DeploymentFacts(this.#world, deployment, [...this.#facts.values()]));
+  }
+
+  everySecond(): void {
+    const last = this.#world.stack.history.at(-1);
+    if (last !== undefined) this.#factsOf(last).observe();
+  }
+
   onRecord(record: ReleaseRecord | null): void {
     const rollout = record?.rollout;
     if (rollout?.result !== 'failed' || rollout.endedMs === this.#lastFailureMs) return;
@@ -64,22 +80,62 @@ export class RolloutChecks {
   }
 
   #checkFailure({ alarm, failures, reason }: Rollout): void {
-    const { stack, alarms, nodes, checks } = this.#world;
+    const { stack, alarms } = this.#world;
     // An agent may not have read the newest spec yet.
     const recent = stack.history.filter((_, i) => (stack.history[i + 1]?.startedMs ?? this.#nowMs) >= this.#knownMs);
-    const isJustified = (deployment: Deployment): boolean => {
-      const { spec } = deployment;
-      if (alarm === undefined) {
-        const harmed = [...nodes.values()].filter((node) => checks.wasHarmed(node) && this.#mayRun(node, spec));
-        return hasFlaw(spec, 'dies', 'crashes') || harmed.length >= (this.#isAlone(failures.at(-1)?.workload) ? 1 : 2);
-      }
-      const startedMs = this.#startOf(deployment);
-      const hasFired = alarms.firings.some(({ name, fromMs }) => name === alarm && fromMs > startedMs);
-      return hasFired && stack.history.indexOf(deployment) > 0 && !this.#restoresBakedVersion(deployment);
-    };
-    const justified = recent.filter(isJustified);
+    const justified = recent.filter((one) =>
+      alarm === undefined ? this.#isAtFault(one, failures.at(-1)?.workload) : this.#mayFailBy(one, alarm),
+    );
     if (justified.length === 0) throw new Violation('Progress', `a rollout fails without a true reason (${reason})`);
     for (const { spec } of justified) this.#failed.add(versionOf(spec));
+    for (const firing of alarms.firings.filter(({ untilMs }) => alarm !== undefined && untilMs === null))
+      this.#fatal.set(firing, firing.name === alarm ? 'named' : (this.#fatal.get(firing) ?? 'beside'));
+  }
+
+  /** True if the version has a flaw, or if faults have singled out its nodes, so that nobody could tell them from one. */
+  #isAtFault(deployment: Deployment, workload: string | undefined): boolean {
+    const { nodes, live, checks, stack } = this.#world;
+    const { spec } = deployment;
+    if (hasFlaw(spec, 'dies', 'crashes')) return true;
+    const { sinceMs } = this.#factsOf(deployment);
+    const ill = stack.history.flatMap((one) => (one.startedMs >= sinceMs ? [...this.#factsOf(one).suspects] : []));
+    const wasBlind = checks.disturbances.lastBlindMs >= sinceMs;
+    const isSuspect = (node: Node): boolean =>
+      ill.includes(node) || (wasBlind ? checks.wasHarmed(node) : node.wasHit && !node.hasBeenWell);
+    const suspects = [...nodes.values()].filter((node) => this.#mayRun(node, spec) && isSuspect(node));
+    if (this.#isAlone(workload)) return suspects.length > 0;
+    const zones = new Set(suspects.map(({ record }) => record.zone));
+    const worksElsewhere = live.some(
+      (node) => runs(node, spec) && node.hasBeenWell && node.isStaying && !node.wasHit && !zones.has(node.record.zone),
+    );
+    const isZoneAtFault =
+      workload === 'web' && zones.size === 1 && worksElsewhere && suspects.every((one) => one.hasBeenWell);
+    return suspects.length > 1 && !isZoneAtFault;
+  }
+
+  #mayFailBy(deployment: Deployment, alarm: string): boolean {
+    const { stack, alarms } = this.#world;
+    if (stack.history[0] === deployment || this.#restoresBakedVersion(deployment)) return false;
+    const { sinceMs, isInOutage } = this.#factsOf(deployment);
+    const hasBaked = this.#nowMs - sinceMs >= (deployment.spec.deployment?.bakeTimeMs ?? 0);
+    const counts = (firing: Firing): boolean =>
+      firing.fromMs > sinceMs + (isInOutage ? OUTAGE_ALARM_MS : 0) ||
+      (this.#fatal.has(firing) && hasBaked && !isInOutage);
+    return alarms.firings.some((firing) => firing.name === alarm && counts(firing));
+  }
+
+  /** The status names an alarm that has fired throughout a deployment that has succeeded. */
+  *#ignoredAlarms(): Iterable<Concern> {
+    const { stack, alarms, live, spec } = this.#world;
+    const last = stack.history.at(-1);
+    if (!last?.response?.reason.includes('has served on all nodes') || live.length === 0) return;
+    if (!this.#isNew(last) || !this.#isJudgedByAlarms(last)) return;
+    for (const { name, fromMs, untilMs } of alarms.firings) {
+      if (untilMs !== null || fromMs > last.startedMs || !spec.deployment?.alarms?.includes(name)) continue;
+      const text = `the ignored alarm ${name} fires`;
+      const causes = causeIf(true, text, (issue) => issue.kind === 'ignored-alarm' && issue.text.includes(name));
+      yield { check: 'No silence', text, boundMs: 2 * REACTION_MS, causes };
+    }
   }
 
   onResponse(deployment: Deployment, { status, reason }: StackResponse): void {
@@ -95,6 +151,9 @@ export class RolloutChecks {
     if (servedMs < bakeTimeMs - REACTION_MS / 2) fail(`after ${timeText(servedMs)} on all nodes`);
     const missed = this.#countingAlarms(deployment).find(({ fromMs }) => fromMs < this.#nowMs - REACTION_MS);
     if (missed?.untilMs === null) fail(`although an alarm fires (${missed.name})`);
+    const lasting = [...this.#fatal].find(([{ untilMs }, role]) => role === 'named' && untilMs === null)?.[0];
+    if (lasting !== undefined && this.#isJudgedByAlarms(deployment) && !this.#factsOf(deployment).mayBeInOutage)
+      fail(`although the alarm of a failed rollout still fires (${lasting.name})`);
     const isOld = (node: Node): boolean => this.#nowMs - (node.firstServedMs ?? this.#nowMs) > FLAW_MS + REACTION_MS;
     const old = this.#world.live.filter((node) => runs(node, spec) && isOld(node));
     if (
@@ -116,6 +175,7 @@ export class RolloutChecks {
   *concerns(): Iterable<Concern> {
     const world = this.#world;
     const { current } = world.stack;
+    yield* this.#ignoredAlarms();
     if (current === null) return;
     if (world.checks.versions.proven === null && world.queue.nowMs - current.startedMs <= REACTION_MS)
       this.#first.add(current);
@@ -173,14 +233,20 @@ export class RolloutChecks {
     return slots.size <= 1 || (workload?.kind !== 'tasks' && workload?.replicas === 1);
   }
 
-  /** True if the deployment brings other workloads or another template than all before it. */
   #isNew(deployment: Deployment): boolean {
-    return this.#startOf(deployment) === deployment.startedMs && this.#world.checks.hasKeptRecords;
+    return this.#factsOf(deployment).kind === 'new' && this.#world.checks.hasKeptRecords;
   }
 
-  #startOf(deployment: Deployment): number {
-    const first = this.#world.stack.history.find(({ spec }) => versionOf(spec) === versionOf(deployment.spec));
-    return first?.startedMs ?? deployment.startedMs;
+  #factsOf(deployment: Deployment): DeploymentFacts {
+    return this.#facts.get(deployment) as DeploymentFacts;
+  }
+
+  #isJudgedByAlarms(deployment: Deployment): boolean {
+    const { stack, setup } = this.#world;
+    // A cluster for tasks forgets its version whenever it has no nodes.
+    return (
+      stack.history[0] !== deployment && !this.#first.has(deployment) && (setup.scale === 'never' || setup.min > 0)
+    );
   }
 
   #restoresBakedVersion(deployment: Deployment): boolean {
@@ -196,15 +262,14 @@ export class RolloutChecks {
 
   /** The times in which an alarm has fired that was quiet at the start of the deployment. */
   #countingAlarms(deployment: Deployment): Firing[] {
-    const { alarms, stack, spec, setup } = this.#world;
-    // A cluster for tasks forgets its version whenever it has no nodes.
-    if (stack.history[0] === deployment || this.#first.has(deployment) || (setup.scale !== 'never' && setup.min === 0))
-      return [];
+    const { alarms, spec } = this.#world;
+    if (!this.#isJudgedByAlarms(deployment)) return [];
     // The spec can change again before an agent has read it, and that change then counts as the start.
     const startMs = Math.max(deployment.startedMs, (this.#world.cloud.parameter?.changedMs ?? 0) - this.#world.epochMs);
+    const quietMs = startMs + (this.#factsOf(deployment).mayBeInOutage ? OUTAGE_ALARM_MS : 0);
     const wasQuiet = (name: string): boolean =>
       !alarms.firings.some(
-        (one) => one.name === name && one.fromMs <= startMs && (one.untilMs ?? startMs) >= deployment.startedMs,
+        (one) => one.name === name && one.fromMs <= quietMs && (one.untilMs ?? startMs) >= deployment.startedMs,
       );
     return alarms.firings.filter(
       ({ name, fromMs }) => fromMs > startMs && wasQuiet(name) && spec.deployment?.alarms?.includes(name),

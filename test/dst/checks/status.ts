@@ -1,8 +1,12 @@
 /** `synkti status` blames only what has happened, and names each node that has fallen ill. */
+
+import { MINUTE_MS } from '../../../core/units.js';
 import type { Issue } from '../../../tools/client/view/view.js';
+import type { Node } from '../world/node.js';
 import type { World } from '../world/world.js';
 import { causeIf, ILLNESSES, listedNodes } from './causes.js';
 import type { Concern, Situation } from './concern.js';
+import { runs } from './deployments.js';
 import { Violation } from './violation.js';
 
 export function checkClaims(world: World, issues: readonly Issue[]): void {
@@ -30,6 +34,21 @@ function isTrue({ kind, text, nodes }: Issue, world: World): boolean {
       // Task workers also fail their checks if their calls get lost.
       if (world.setup.maxTasks > 0 && checks.disturbances.lastBlindMs >= 0) return true;
       return [...world.nodes.values()].filter(({ lastIllMs }) => lastIllMs !== null).length > 1;
+    case 'update-stopped':
+      // After a rollback, the former version is the rejected one.
+      return (
+        !checks.rollouts.isRollingBack ||
+        !/To return to the former/.test(text) ||
+        nodes.every((id) => runs(world.nodes.get(id) as Node, spec))
+      );
+    case 'ignored-alarm': {
+      const sinceMs = Math.min(world.queue.nowMs, ...world.live.map(({ launchedMs }) => launchedMs));
+      const isRecent = (ms: number): boolean => world.queue.nowMs - ms < 3 * MINUTE_MS;
+      if (world.machines.length === 0 || isRecent(Math.max(sinceMs, checks.disturbances.lastBlindMs))) return true;
+      return world.alarms.firings.some(
+        ({ name, untilMs }) => text.includes(name) && (untilMs === null || isRecent(untilMs)),
+      );
+    }
     case 'crash-loop':
     case 'repair':
       return nodes.every((id) => world.nodes.get(id)?.lastIllMs != null || checks.disturbances.lastBlindMs >= 0);

@@ -3,6 +3,7 @@ import { isSameVersion, wantedRevision } from '../../../core/spec/revision.js';
 import { MINUTE_MS } from '../../../core/units.js';
 import { type Node, names } from '../world/node.js';
 import type { World } from '../world/world.js';
+import { hasCapacity } from './supply.js';
 import { Violation } from './violation.js';
 
 /** A launch can follow from a size, a spec, or a view of the other nodes that is this old. */
@@ -33,6 +34,8 @@ export class SurgeChecks {
   readonly #world: World;
   #exchanges: Exchange[] = [];
   #recent: { readonly atMs: number; readonly surge: number }[] = [];
+  /** The last time at which a pool had no Spot node to give, however few nodes ran. */
+  #shortageMs = Number.NEGATIVE_INFINITY;
   readonly #proven = new Set<string>();
 
   constructor(world: World) {
@@ -44,6 +47,8 @@ export class SurgeChecks {
     const { queue, releaseRecord } = this.#world;
     const recent = this.#recent.filter(({ atMs }) => queue.nowMs - atMs < STALE_MS);
     this.#recent = [...recent, { atMs: queue.nowMs, surge: promisedSurge(this.#world) }];
+    if (!this.#world.spec.launch.pools.every((pool) => hasCapacity(this.#world, pool, 'spot', [])))
+      this.#shortageMs = queue.nowMs;
     // A proof can arrive after the next deployment, which some nodes have yet to read.
     if (releaseRecord?.proven != null) this.#proven.add(releaseRecord.proven.revision);
   }
@@ -88,5 +93,9 @@ export class SurgeChecks {
       const replaced = names(batch.map((one) => one.old));
       throw new Violation('No waste', `a batch exceeds the surge (${replaced} are replaced at once, not ${limit})`);
     }
+    const leavesSpot = isUpdate && old.record.lifecycle === 'spot' && next.record.lifecycle === 'on-demand';
+    const hasOtherCause = queue.nowMs - Math.max(this.#shortageMs, checks.disturbances.pressedUntilMs) < STALE_MS;
+    if (leavesSpot && batch.length > 1 && !hasOtherCause)
+      throw new Violation('No waste', `a batch falls back to On-Demand for the Spot quota (${next.name})`);
   }
 }

@@ -10,6 +10,8 @@ export interface Sabotage {
   /** Occurs once in the file. Neither text may contain a type, because the loader sees the file without its types. */
   readonly from: string;
   readonly to: string;
+  /** The seeds whose stories match are played first. This only saves time. */
+  readonly hint?: RegExp;
 }
 
 export const SABOTAGES: readonly Sabotage[] = [
@@ -19,13 +21,15 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/node/health/repair.ts',
     from: 'return unhealthy > 1 && unhealthy > healthy;',
     to: 'return true;',
+    hint: /sicken(?!.*all)/,
   },
   {
     name: 'a sick cluster tries no node',
     breaks: 'runbook.md: if most nodes are unhealthy, the cluster tries one more',
     file: 'core/node/health/shared-failure.ts',
-    from: 'const isWaiting = shared.attempt === null &&',
-    to: 'const isWaiting = false &&',
+    from: 'if (!needsCanary(state, step)) return',
+    to: 'return',
+    hint: /sicken disk all/,
   },
   {
     name: 'a sick node is never replaced',
@@ -33,6 +37,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/node/health/repair.ts',
     from: 'if (!isBeyondRestarts) return null;',
     to: 'return null;',
+    hint: /sicken(?!.*all)/,
   },
   {
     name: 'repairs ignore repair: false',
@@ -40,6 +45,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/node/health/repair.ts',
     from: 'if (!state.spec.policy.repair) return',
     to: 'if (false) return',
+    hint: /no-repair/,
   },
   {
     name: 'a good release is called failed',
@@ -61,6 +67,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/release/versions.ts',
     from: 'if (former === null) return withoutAvoidedZones(spec, record);',
     to: 'return newestSpec(spec, record);',
+    hint: /deploy web=exits/,
   },
   {
     name: 'a batch is larger than the surge',
@@ -68,6 +75,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/node/release/batch.ts',
     from: 'if (ahead.size >= size) return true;',
     to: 'if (ahead.size >= size + Number(size > 1)) return true;',
+    hint: /nodes=[5-8] surge/,
   },
   {
     name: 'a batch does not wait for the trial',
@@ -75,6 +83,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/node/release/batch.ts',
     from: '|| hasWorked ?',
     to: "|| verdict.state === 'pending' ?",
+    hint: /nodes=[4-8] surge/,
   },
   {
     name: 'old nodes are not renewed',
@@ -82,6 +91,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/fallback/candidates.ts',
     from: 'return maxNodeAgeMs === undefined ? [] :',
     to: 'return true ? [] :',
+    hint: /cluster age=/,
   },
   {
     name: 'On-Demand nodes never return to Spot',
@@ -89,6 +99,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/fallback/candidates.ts',
     from: 'if (spec.launch.onDemandAfter === 0) return [];',
     to: 'return [];',
+    hint: /shortage spot for=4m/,
   },
   {
     name: 'a failed release blocks the reconciler',
@@ -96,6 +107,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/fallback/voluntary.ts',
     from: "text.startsWith(STOPPED_UPDATE) && reason !== 'update'",
     to: 'false',
+    hint: /deploy web=exits/,
   },
   {
     name: 'the base starts on Spot',
@@ -103,6 +115,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/slots/launch.ts',
     from: 'slotLaunch.slot < (spec.launch.onDemandBase ?? 0)',
     to: 'false',
+    hint: /base=/,
   },
   {
     name: 'a scale-in removes the base first',
@@ -110,6 +123,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/node/scaling/scaling.ts',
     from: '(spec.launch.onDemandBase ?? 0) ? 3 : 0;',
     to: '(spec.launch.onDemandBase ?? 0) ? -3 : 0;',
+    hint: /base=1 nodes=2/,
   },
   {
     name: 'launches try On-Demand first',
@@ -124,6 +138,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/slots/launch.ts',
     from: "if (onDemandAfter === null) return 'spot';",
     to: "if (onDemandAfter !== 0) return 'spot';",
+    hint: /shortage spot/,
   },
   {
     name: 'launches do not spread',
@@ -138,6 +153,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/slots/pools.ts',
     from: ' && !reclaimedPools.has(poolName(pool))',
     to: '',
+    hint: /interrupt/,
   },
   {
     name: 'the balance never returns',
@@ -145,6 +161,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/fallback/candidates.ts',
     from: 'if (!balancesZones(spec)) return [];',
     to: 'return [];',
+    hint: /zone=a all/,
   },
   {
     name: 'an avoided zone is used',
@@ -152,6 +169,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/release/versions.ts',
     from: 'if (avoidedZones.length === 0) return spec;',
     to: 'return spec;',
+    hint: /avoid-zone/,
   },
   {
     name: 'a scale-in does not wait for the other slots',
@@ -159,6 +177,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/node/drain/interruption.ts',
     from: 'if (isIdle && !isPaused(state.spec.policy, step.wallMs)) return true;',
     to: 'if (!isPaused(state.spec.policy, step.wallMs)) return true;',
+    hint: /scale nodes=1/,
   },
   {
     name: 'a drain waits for tasks without a limit',
@@ -166,6 +185,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/node/drain/tasks.ts',
     from: 'if (!step.scheduleIfFuture(after(sinceMs, spec.policy.taskWaitMs))) return true;',
     to: '',
+    hint: /work=90m/,
   },
   {
     name: 'a drain does not wait for tasks',
@@ -173,6 +193,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/node/drain/tasks.ts',
     from: 'if (immovableTasks === 0 ||',
     to: 'if (true ||',
+    hint: /id=long/,
   },
   {
     name: 'a stateful worker stops at once',
@@ -180,6 +201,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/drain/stop-order.ts',
     from: "workload.stopWhen !== 'replacement-is-ready' || workload.isReplaced",
     to: 'true',
+    hint: /worker/,
   },
   {
     name: 'a cluster does not shrink',
@@ -187,6 +209,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/scaling/scaler.ts',
     from: 'if (shrunk < desired && max > 0) return',
     to: 'if (false) return',
+    hint: /load requests/,
   },
   {
     name: 'a cluster does not grow',
@@ -194,6 +217,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/scaling/scaler.ts',
     from: 'if (grown > desired) return',
     to: 'if (false) return',
+    hint: /load requests/,
   },
   {
     name: 'a singleton needs no lock',
@@ -201,6 +225,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/node/replicas/singletons.ts',
     from: 'return singleton.holdsLock;',
     to: 'return true;',
+    hint: /singleton/,
   },
   {
     name: 'a lease is taken before it expires',
@@ -208,6 +233,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/tasks/worker/queue/observed.ts',
     from: 'state.options.workload.leaseMs + S3_CLOCK_RESOLUTION_MS',
     to: 'state.options.workload.leaseMs / 5',
+    hint: /submit/,
   },
   {
     name: 'the status hides why a slot is empty',
@@ -215,6 +241,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'tools/client/view/issues.ts',
     from: 'const why = isStuck',
     to: 'const why = false',
+    hint: /(shortage|quota)(?!.*for=)/,
   },
   {
     name: 'the status blames a quota for each task that waits',
@@ -222,6 +249,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'tools/client/view/waiting-tasks.ts',
     from: 'reason: reason.kind }',
     to: "reason: 'quota' }",
+    hint: /types=mixed/,
   },
   {
     name: 'a pause holds nothing back',
@@ -229,27 +257,30 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/node/drain/safety.ts',
     from: 'if (isPaused(policy, step.wallMs)) {',
     to: 'if (false) {',
+    hint: /pause.*\n.*scale nodes/,
   },
   {
     name: 'the bake time ends at its start',
     breaks: 'updates.md: cdk deploy succeeds only when the version has served on all nodes for the bake time',
     file: 'core/node/release/rollout-watch.ts',
-    from: 'checkedMs < endMs ||',
+    from: 'checkedMs < now.endsMs ||',
     to: '',
   },
   {
     name: 'an alarm that was firing before a deployment fails it',
     breaks: 'updates.md: an alarm that is firing when the deployment starts is ignored',
-    file: 'core/node/release/rollout-watch.ts',
-    from: 'isFiring && sinceMs <= rollout.startedMs',
-    to: 'false',
+    file: 'core/release/alarms.ts',
+    from: "? 'deferred' : 'earlier'",
+    to: "? 'deferred' : 'counts'",
+    hint: /alarm name=other\n.* deploy/,
   },
   {
     name: 'no alarm fails a deployment',
     breaks: 'updates.md: if an alarm fires, the deployment fails',
-    file: 'core/node/release/rollout-watch.ts',
-    from: 'isFiring && counts(name)',
+    file: 'core/release/alarms.ts',
+    from: "role === 'counts'",
     to: 'false',
+    hint: /alarm name/,
   },
   {
     name: 'a single sick node fails a version in its bake time',
@@ -257,6 +288,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/node/release/late-failures.ts',
     from: 'const failsAlone = hosts === 1 &&',
     to: 'const failsAlone = true ||',
+    hint: /bake=15m/,
   },
   {
     name: 'a release that dies late stays',
@@ -264,6 +296,71 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/node/release/late-failures.ts',
     from: 'if (!own.keepsFailing) return null;',
     to: 'return null;',
+    hint: /web=dies/,
+  },
+  {
+    name: 'an outage that the old nodes share fails the version',
+    breaks: 'design/rollouts.md: an outage of a dependency does not count if the previous version fails too',
+    file: 'core/node/release/late-failures.ts',
+    from: 'if (isSharedWithFormerVersion(state)) {',
+    to: 'if (false) {',
+    hint: /proven .* database-down/,
+  },
+  {
+    name: 'no pause follows a failed canary',
+    breaks: 'design/failover.md: after a failed canary, the cluster backs off',
+    file: 'core/node/health/shared-failure.ts',
+    from: 'step.wakeIn(pauseMs)',
+    to: 'step.nowMs',
+    hint: /\n\S+ database-down for=\d\dm/,
+  },
+  {
+    name: 'a refused batch does not shrink',
+    breaks: 'design/rollouts.md: only a batch of one falls back to On-Demand because of the Spot quota',
+    file: 'core/node/release/batch.ts',
+    from: '!isRefused(state, own)',
+    to: 'true',
+    hint: /surge=100\n.* quota/,
+  },
+  {
+    name: 'sick nodes take turns after a canary has passed',
+    breaks: 'design/failover.md: the other unhealthy nodes are replaced together',
+    file: 'core/node/health/shared-failure.ts',
+    from: 'withinLimits(state.spec, MAX_TOGETHER)',
+    to: '1',
+    hint: /nodes=[45]\n.* all/,
+  },
+  {
+    name: 'a rollback that has stopped stays so',
+    breaks: 'design/rollouts.md: a rollback is tried again until no node has the rejected version',
+    file: 'core/node/release/rollback.ts',
+    from: '!step.scheduleIfFuture(after(atMs, pauseMs))',
+    to: 'false',
+    hint: /rollback .* break/,
+  },
+  {
+    name: 'a version that returns after its rollback does not bake',
+    breaks: 'design/rollouts.md: a version that was rolled back is judged again',
+    file: 'core/release/rollout.ts',
+    from: 'release.version.isRolledBack === true',
+    to: 'false',
+    hint: /rollback\n.* redeploy/,
+  },
+  {
+    name: 'the alarm of a failed release lets the next one pass',
+    breaks: 'design/rollouts.md: an alarm that has failed a deployment must clear before the bake time ends',
+    file: 'core/release/alarms.ts',
+    from: 'hasFailedRollout && !isInOutage',
+    to: 'false',
+    hint: /alarm name=errors/,
+  },
+  {
+    name: 'an alarm about an outage fails its fix',
+    breaks: 'design/rollouts.md: if nothing served at the start, the alarms of ten minutes are ignored',
+    file: 'core/release/alarms.ts',
+    from: 'return isInOutage &&',
+    to: 'return false &&',
+    hint: /sicken all\n.* deploy/,
   },
   {
     name: 'a request for a GPU model accepts any',
@@ -271,6 +368,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/hardware/resources.ts',
     from: '(model) => gpuModels.includes(model)',
     to: '() => true',
+    hint: /gpus=\w+:/,
   },
   {
     name: 'a request for disk takes no room from others',
@@ -278,5 +376,6 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/hardware/resources.ts',
     from: '(free.diskGiB ?? 0) - need.diskGiB',
     to: 'free.diskGiB',
+    hint: / disk=\d/,
   },
 ];

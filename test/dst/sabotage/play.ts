@@ -13,7 +13,10 @@ const { Violation } = await import('../checks/violation.js');
 const { generate } = await import('../story/generate.js');
 const { failureOf } = await import('../story/shrink.js');
 
-for (let seed = 1; seed <= Number(seeds); seed++) {
+const all = Array.from({ length: Number(seeds) }, (_, index) => index + 1);
+const likely = all.filter((seed) => sabotage.hint?.test(generate(seed).lines.join('\n')));
+
+for (const seed of new Set([...likely, ...all])) {
   const failure = await failureOf(generate(seed));
   if (failure === null) continue;
   // A sabotage that makes the product throw proves nothing about the checks.

@@ -8,6 +8,7 @@ import { Dice, words } from './dice.js';
 import { calmStory } from './generate-calm.js';
 import { narrowStory } from './generate-narrow.js';
 import { optionsLine } from './generate-options.js';
+import { phaseStory } from './generate-phases.js';
 import { rareLines } from './generate-rare.js';
 import { withRequests } from './generate-requests.js';
 import { taskLines } from './generate-tasks.js';
@@ -37,7 +38,7 @@ const GROUPS: readonly (readonly string[])[] = [
 ];
 
 export function generate(seed: number): Story {
-  const narrow = calmStory(seed) ?? narrowStory(seed);
+  const narrow = calmStory(seed) ?? phaseStory(seed) ?? narrowStory(seed);
   if (narrow !== null) return narrow;
   const dice = new Dice(seed);
   const hasTasks = dice.chance(0.5);

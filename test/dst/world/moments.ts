@@ -10,11 +10,31 @@ export const MOMENTS = [
   'resize',
   'task-start',
   'version-failed',
+  'trial',
+  'version-proven',
+  'baking',
+  'halt',
+  'rollback',
+  'repair',
+  'canary',
+  'canary-admitted',
+  'postponement',
   'poll',
   'claim',
 ] as const;
 
 export type Moment = (typeof MOMENTS)[number];
+
+export const MOMENTS_BY_LOG_CODE: Readonly<Record<string, Moment>> = {
+  leaving: 'draining',
+  'trial-started': 'trial',
+  'version-proven': 'version-proven',
+  'update-halted': 'halt',
+  'repair-replacing': 'repair',
+  'canary-started': 'canary',
+  'canary-admitted': 'canary-admitted',
+  'replacement-postponed': 'postponement',
+};
 
 export function momentOfRequest(call: StoreCall): Moment | null {
   if (call.op === 'list' && call.prefix === OPEN) return 'poll';

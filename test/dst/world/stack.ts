@@ -59,6 +59,8 @@ export class Stack {
     const deployment = { spec, startedMs: queue.nowMs, isRollback, response: null };
     deployments.push(spec);
     this.history.push(deployment);
+    this.#world.checks.rollouts.onDeployment(deployment);
+    if (isRollback || this.#world.checks.rollouts.isRollingBack) this.#world.announce('rollback');
     // The stack of an earlier release has neither a bake time nor alarms.
     const knowsRollouts = this.#world.releaseOf(spec.launch.templateVersion) === thisRelease;
     this.current = isWatched(spec) && knowsRollouts && !isRollback ? deployment : null;

@@ -6,6 +6,7 @@ import type { Outcome } from '../../../core/cloud/calls.js';
 import { launchFromTags, TAG } from '../../../core/cloud/tags.js';
 import type { NodeEffect } from '../../../core/node/port.js';
 import { RELEASE_KEY, type ReleaseRecord, releaseIn, releaseState } from '../../../core/release/record.js';
+import { rolloutState } from '../../../core/release/rollout.js';
 import { forkRng, seededRng } from '../../../core/rng.js';
 import { parseSize, SIZE_KEY, type SizeRecord, sizedSpec } from '../../../core/scaling/size.js';
 import { launchRequest, regularCapacityType } from '../../../core/slots/launch.js';
@@ -27,7 +28,7 @@ import { Cloud } from './cloud.js';
 import { Functions } from './functions.js';
 import { Machine } from './machine.js';
 import type { Moment } from './moments.js';
-import { momentOfRequest } from './moments.js';
+import { MOMENTS_BY_LOG_CODE, momentOfRequest } from './moments.js';
 import { CLEAR_WEATHER, Network } from './network.js';
 import { Node } from './node.js';
 import { EventQueue } from './queue.js';
@@ -232,10 +233,9 @@ export class World {
     const effects = this.#options.tamper?.(original, machine, this) ?? [original];
     for (const effect of effects) {
       if (effect.type === 'log') this.log(machine.node.name, effect.code, effect.fields);
-      if (effect.type === 'log' && effect.code === 'leaving') {
-        machine.node.cause = String(effect.fields.cause);
-        this.announce('draining', machine.node);
-      }
+      if (effect.type === 'log' && effect.code === 'leaving') machine.node.cause = String(effect.fields.cause);
+      const moment = effect.type === 'log' ? MOMENTS_BY_LOG_CODE[effect.code] : undefined;
+      if (moment !== undefined) this.announce(moment, machine.node);
       this.checks.nodes.onEffect(machine, effect);
     }
     return effects;
@@ -359,6 +359,7 @@ export class World {
       this.checks.rollouts.onRecord(this.releaseRecord);
       this.log(by, 'release', { state: this.verdict, reason: this.releaseRecord?.trial?.reason });
       if (this.verdict === 'failed') this.announce('version-failed');
+      if (rolloutState(this.spec, this.releaseRecord).phase === 'baking') this.announce('baking');
     }
   }
 
@@ -375,7 +376,7 @@ export class World {
     }
     const isComplete = serving >= this.slots.size && this.servingSlots === this.slots.size;
     if (this.outageSeconds !== null || isComplete) this.outageSeconds = (this.outageSeconds ?? 0) + Number(!isComplete);
-    this.checks.nodes.everySecond();
+    this.checks.everySecond();
   }
 
   /** Adds a line to the timeline if the cluster has changed. */

@@ -1,0 +1,84 @@
+/** What the world knows about each deployment: whether it is a rollback, when it began, and whether anything served then. */
+import { TAG } from '../../../core/cloud/tags.js';
+import { isProofOf } from '../../../core/release/record.js';
+import { withoutImage, workloadsDigest } from '../../../core/spec/revision.js';
+import type { Spec } from '../../../core/spec/spec.js';
+import { MINUTE_MS } from '../../../core/units.js';
+import type { Node } from '../world/node.js';
+import type { Deployment } from '../world/stack.js';
+import type { World } from '../world/world.js';
+
+/** A new machine image alone replaces only one node. */
+export const versionOf = ({ launch, workloads }: Spec): string =>
+  `${withoutImage(launch.templateDigest)} ${workloadsDigest({ workloads })}`;
+
+export const runs = ({ record, machine }: Node, spec: Spec): boolean =>
+  machine !== null &&
+  `${withoutImage(record.tags[TAG.templateDigest])} ${workloadsDigest(machine)}` === versionOf(spec);
+
+/** Health checks and gossip show an outage within this time. */
+const DETECTION_MS = 45_000;
+/** Agents that have read a spec have acted on it after this time. */
+const NOTED_MS = 20_000;
+
+export class DeploymentFacts {
+  /**
+   * - new: its version must be judged, for the first time or again
+   * - same: it keeps the version of the deployment before it
+   * - rollback: it returns to the version that was accepted before the current one
+   * - accepted: it returns to the current one, because its successor has failed or has not been accepted yet
+   */
+  readonly kind: 'new' | 'same' | 'rollback' | 'accepted';
+  /** When the version was deployed. A spec that no agent has read does not interrupt it. */
+  readonly sinceMs: number;
+  /** True if the agents may have found no healthy node when they read the spec. */
+  mayBeInOutage = false;
+  /** The nodes with the version that were ill while those of other versions were not. */
+  readonly suspects = new Set<Node>();
+  readonly #deployment: Deployment;
+  readonly #world: World;
+  /** The nodes at the start, if all of them had been sick for a while. */
+  readonly #sick: readonly Node[];
+  #knownForMs = 0;
+
+  constructor(world: World, deployment: Deployment, earlier: readonly DeploymentFacts[]) {
+    const { spec, startedMs } = deployment;
+    this.#world = world;
+    this.#deployment = deployment;
+    const hasVersion = (one: DeploymentFacts): boolean => versionOf(one.#deployment.spec) === versionOf(spec);
+    const lastOther = earlier.findLastIndex((one) => !hasVersion(one) && one.#knownForMs >= NOTED_MS);
+    const continued = earlier.slice(lastOther + 1).find(hasVersion);
+    this.sinceMs = continued?.sinceMs ?? startedMs;
+    // versions.ts checks which versions the record accepts.
+    const { proven, previous } = world.releaseRecord ?? {};
+    if (continued !== undefined) this.kind = 'same';
+    else if (isProofOf(spec, proven)) this.kind = earlier[lastOther]?.kind === 'rollback' ? 'new' : 'accepted';
+    else this.kind = isProofOf(spec, previous) && !proven?.isRollback ? 'rollback' : 'new';
+    const isDown = ({ machine, lastServedMs }: Node): boolean =>
+      machine?.isSick === true && startedMs - (lastServedMs ?? startedMs) > DETECTION_MS;
+    this.#sick = world.live.every(isDown) ? world.live : [];
+  }
+
+  get isInOutage(): boolean {
+    const { startedMs } = this.#deployment;
+    const hasStayedDown = this.#sick.every(({ lastServedMs }) => (lastServedMs ?? 0) < startedMs);
+    const wasSeen = this.#world.checks.disturbances.lastBlindMs < startedMs - MINUTE_MS;
+    return this.kind === 'new' && this.#sick.length > 0 && hasStayedDown && wasSeen;
+  }
+
+  /** Runs once per second while this is the last deployment. */
+  observe(): void {
+    const { machines, live, checks, queue } = this.#world;
+    const { spec } = this.#deployment;
+    if (this.#knownForMs < NOTED_MS) {
+      const isBlind = checks.disturbances.lastBlindMs > queue.nowMs - DETECTION_MS;
+      const isRead = machines.length > 0 && machines.every(({ controller }) => controller.spec.version >= spec.version);
+      if (isRead && !isBlind && this.#world.slots.size > 0) this.#knownForMs += 1_000;
+      this.mayBeInOutage ||= isBlind || !machines.some(({ controller }) => controller.meta.workload === 'healthy');
+    }
+    if (!live.some(({ isIll }) => isIll)) return;
+    const former = live.filter((node) => node.machine !== null && node.isStaying && !runs(node, spec));
+    if (former.length > 0 && former.every(({ machine, hasBeenWell }) => machine?.isSick && hasBeenWell)) return;
+    for (const node of live) if (node.isIll && (node.machine === null || runs(node, spec))) this.suspects.add(node);
+  }
+}

@@ -1,0 +1,208 @@
+/**
+ * Stories whose faults wait for a phase. The rules for a rollback or a canary apply for a few minutes, and only after other
+ * things have happened, so a fault at a random time hardly ever meets them.
+ *
+ * A seed takes an activity with random settings, one of its twists, and up to two further faults in random phases of it.
+ * The twists take turns, so that a few hundred seeds have each several times. `npm run dst -- --coverage` shows what is left.
+ */
+import { MINUTE_MS } from '../../../core/units.js';
+import type { Moment } from '../world/moments.js';
+import { Dice, words } from './dice.js';
+import type { Story } from './play.js';
+import { timeText } from './words.js';
+
+/** One seed in this many has such a story. */
+const PERIOD = 3;
+
+class Writer extends Dice {
+  /** The first version has been accepted by then. */
+  readonly #startMs = this.ms(200, 260);
+
+  /** Returns the time this many minutes after the start of the activity. */
+  at(minutes = 0): string {
+    return timeText(this.#startMs + minutes * MINUTE_MS);
+  }
+
+  when(moment: Moment, leastSeconds = 0, mostSeconds = 20): string {
+    return `${this.at()} when ${moment} +${timeText(this.ms(leastSeconds, mostSeconds))}`;
+  }
+
+  lasting(leastMinutes: number, mostMinutes: number): string {
+    return `for=${timeText(this.ms(60 * leastMinutes, 60 * mostMinutes))}`;
+  }
+}
+
+/** The words of a later `cluster` line replace those of an earlier one. */
+type Lines = (w: Writer) => string[];
+
+interface Activity {
+  readonly settings: Lines;
+  readonly phases: readonly Moment[];
+  readonly twists: Readonly<Record<string, Lines>>;
+}
+
+const deploy = (w: Writer, kind = 'good', minutes = 0): string =>
+  words(w.at(minutes), `deploy web=${kind}`, w.chance(0.3) && 'template=good');
+
+const serviceSettings = (w: Writer): string =>
+  words(
+    `cluster nodes=${w.integer(2, 4)}`,
+    w.chance(0.3) && `surge=${w.pick(25, 50, 100)}`,
+    w.chance(0.7) && `boot-timeout=${w.pick(3, 4)}m`,
+    w.chance(0.3) && w.pick('zones=a', 'zones=a,b', 'health=none', 'spot-only', 'base=1', 'worker', 'replicas=1,2'),
+  );
+
+const RELEASE: Activity = {
+  settings: (w) => [serviceSettings(w), `cluster bake=${w.integer(1, 4)}m alarms=errors,other`, 'aws stages=3'],
+  phases: ['trial', 'version-proven', 'baking', 'version-failed', 'rollback', 'halt'],
+  twists: {
+    'new nodes fail in a rollback': (w) => [
+      'cluster boot-timeout=3m',
+      deploy(w),
+      `${w.when('baking')} ${w.pick('alarm name=other for=2m', 'rollback')}`,
+      `${w.when('rollback', 0, 0)} break how=${w.pick('exits', 'stalls', 'boot')} ${w.lasting(12, 16)}`,
+    ],
+    'a version returns during its rollback': (w) => [
+      'aws boot=60s',
+      deploy(w),
+      `${w.when('baking', 0, 40)} rollback`,
+      `${w.when('rollback', 85, 120)} redeploy`,
+    ],
+    'an alarm outlasts its release': (w) => [
+      deploy(w, w.pick('good', 'errors')),
+      `${w.when('version-proven')} alarm name=errors ${w.chance(0.7) ? '' : w.lasting(3, 6)}`.trim(),
+      `${w.when('rollback', 60, 150)} ${w.pick('redeploy', 'deploy web=good', 'deploy web=errors')}`,
+    ],
+    'a fix comes in an outage': (w) => [
+      ...(w.chance(0.8) ? ['cluster scale=load nodes=3 min=3 max=3'] : []),
+      `${w.at()} sicken all`,
+      deploy(w, 'good', 1.5),
+      `${w.at(w.integer(2, 4))} alarm name=other ${w.lasting(8, 12)}`,
+    ],
+    'old and new nodes share an outage': (w) => [
+      'cluster nodes=5 surge=34',
+      deploy(w),
+      `${w.when('version-proven', 10, 40)} database-down ${w.lasting(2, 5)}`,
+    ],
+    'later nodes fail': (w) => [
+      'cluster nodes=3 surge=25 boot-timeout=3m',
+      deploy(w),
+      `${w.when('version-proven', 0, 5)} break how=${w.pick('boot', 'boot', 'boot', 'exits')} ${w.lasting(15, 20)}`,
+    ],
+    'a zone falls ill in the bake time': (w) => [
+      'cluster nodes=4 zones=a,b bake=4m',
+      deploy(w),
+      `${w.when('baking', 45, 90)} ${w.pick('sicken', 'crash-loop of=web')} zone=${w.pick('a', 'b')} all`,
+    ],
+    'a release fails late': (w) => [
+      words(`cluster bake=6m nodes=${w.pick(1, 1, 2)}`, w.chance(0.3) && 'no-repair'),
+      deploy(w, w.pick('dies', 'crashes')),
+    ],
+    'EC2 refuses a batch': (w) => [
+      'cluster nodes=4 surge=100',
+      `${w.at()} quota spot=${w.pick(10, 12)} on-demand=${w.pick(0, 32, 32)}`,
+      deploy(w),
+    ],
+    'a rollout outlasts its deployment': (w) => [
+      'cluster nodes=2',
+      'aws stages=1',
+      deploy(w),
+      `${w.when('version-proven', 0, 5)} ${w.pick('outage of=cloudwatch', 'shortage', 'pause')} ${w.lasting(14, 16)}`,
+      `${w.at(15)} alarm name=other ${w.lasting(3, 8)}`,
+    ],
+  },
+};
+
+const ILLNESS: Activity = {
+  settings: (w) => [serviceSettings(w)],
+  phases: ['canary', 'canary-admitted', 'repair', 'draining'],
+  twists: {
+    'each node has a local defect': (w) => [
+      `cluster nodes=${w.integer(4, 5)}`,
+      `${w.at()} ${w.pick('sicken', 'sicken disk', 'sicken disk', 'crash-loop of=web')} all`,
+    ],
+    'a dependency is down': (w) => [
+      'cluster boot-timeout=3m',
+      `${w.at()} database-down ${w.lasting(12, 24)}`,
+      ...(w.chance(0.4) ? [`${w.at(1)} replace`] : []),
+    ],
+    'a canary falls ill after its test': (w) => [
+      'cluster nodes=2',
+      `${w.at()} sicken all`,
+      `${w.when('canary-admitted', 25, 40)} sicken it`,
+    ],
+    'a canary waits for capacity and meets a fix': (w) => [
+      'cluster boot-timeout=3m',
+      `${w.at()} sicken all`,
+      `${w.at()} shortage ${w.lasting(7, 9)}`,
+      `${w.when('canary', 0, 60)} deploy web=good`,
+    ],
+  },
+};
+
+const PLACES: Activity = {
+  settings: (w) => [serviceSettings(w)],
+  phases: ['launch', 'serving', 'draining', 'trial'],
+  twists: {
+    'a new subnet is broken': (w) => [
+      'cluster nodes=3 zones=a,b',
+      `${w.at()} break zone=c how=${w.pick('exits', 'stalls', 'boot')}`,
+      `${w.at()} deploy zones=b,c web=good`,
+    ],
+    'the account refuses launches': (w) => [
+      `${w.at()} lacks families=${w.pick('m7g', 'c7g')}`,
+      words(
+        w.at(),
+        `lock by=${w.pick('verification', 'free-plan', 'policy')}`,
+        w.chance(0.5) && 'per-pool',
+        w.lasting(2, 7),
+      ),
+      `${w.at(0.1)} ${w.pick('interrupt', 'crash', 'interrupt all')}`,
+    ],
+  },
+};
+
+const SIZES: Activity = {
+  settings: (w) => [`cluster scale=tasks types=c7g.large,c7g.8xlarge max=${w.integer(3, 5)} idle=1m`],
+  phases: ['launch', 'resize', 'cordon', 'task-start', 'postponement'],
+  twists: {
+    'only one size gets Spot capacity back': (w) => [
+      '0s shortage spot size=8xlarge',
+      `0s shortage spot size=large ${w.lasting(8, 20)}`,
+      '1s submit id=large cpus=32 work=85m checkpoint=10m',
+      `${w.at()} submit id=small cpus=2 work=82m checkpoint=10m`,
+    ],
+    'an update waits for long tasks': (w) => [
+      'cluster types=c7g.large,c7g.xlarge surge=100 max=4',
+      `1s submit id=long count=2 cpus=4 work=${w.integer(14, 18)}m abrupt`,
+      `${w.at()} deploy tasks=good`,
+      `${w.when('postponement', 30, 120)} submit id=more count=${w.integer(1, 3)} cpus=4 work=8m`,
+    ],
+  },
+};
+
+const TWISTS = [RELEASE, ILLNESS, PLACES, SIZES].flatMap((activity) =>
+  Object.values(activity.twists).map((twist) => ({ activity, twist })),
+);
+
+const anyFault = (w: Writer): string =>
+  w.pick(
+    ...['interrupt', 'crash', 'restart', 'drain', 'warn', 'replace'],
+    `redeploy back=${w.integer(1, 2)}`,
+    `partition ${w.lasting(0.5, 1)}`,
+    `${w.pick('shortage', 'shortage spot', 'pause', 'outage of=s3')} ${w.lasting(1, 3)}`,
+  );
+
+/** Returns null for most seeds. */
+export function phaseStory(seed: number): Story | null {
+  const chosen = seed % PERIOD === 0 ? TWISTS[(seed / PERIOD) % TWISTS.length] : undefined;
+  if (chosen === undefined) return null;
+  const { activity, twist } = chosen;
+  const w = new Writer(seed, 'phases');
+  const lines = [`aws seed=${seed} boot=${w.integer(1, 30)}s`, ...activity.settings(w), ...twist(w)];
+  const faults = Array.from(
+    { length: w.pick(0, 0, 1, 2) },
+    () => `${w.when(w.pick(...activity.phases), 0, 60)} ${anyFault(w)}`,
+  );
+  return { title: `seed ${seed}`, lines: [...lines, ...faults] };
+}
