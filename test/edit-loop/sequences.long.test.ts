@@ -1,5 +1,5 @@
 /** Random sequences of a researcher's commands: see player.ts. SYNKTI_TEST_SEEDS=7,8 plays other seeds. */
-import { it, onTestFinished } from 'vitest';
+import { it, onTestFinished, vi } from 'vitest';
 import { openLab } from './lab.js';
 import { Player } from './player.js';
 
@@ -8,6 +8,8 @@ const SEEDS = process.env.SYNKTI_TEST_SEEDS?.split(',').map(Number) ?? Array.fro
 it.each(SEEDS)('gives the results of the model, or says why not, with the seed %i', async (seed) => {
   const lab = await openLab(seed % 2 === 0 ? 'whole files' : 'chunks');
   onTestFinished(() => lab.close());
+  vi.stubEnv('RATE', '2');
+  onTestFinished(() => void vi.unstubAllEnvs());
   const player = new Player(lab, seed);
   try {
     await player.play(8);
