@@ -114,6 +114,9 @@ export function slotsInBatch(state: ReadonlyState): readonly number[] {
 export function shrinkRefusedBatch(state: Writable<'update' | 'batch' | 'provisionings'>, step: Step): void {
   const { update, batch, spec, identity } = state;
   if (batch.limit?.revision !== wantedRevision(spec) || isCurrent(state.revision, spec)) batch.limit = null;
+  // A place seems free for a moment if gossip brings the end of a peer's launch before its new node.
+  if (batch.limit !== null && update === null && slotsBeingReplaced(state).length >= batchSize(state))
+    batch.limit = { ...batch.limit, retryMs: step.wakeIn(state.timings.recheckMs) };
   if (update === null || update.batchSize === 1) return;
   const own = state.provisionings.get(identity.slotLaunch.slot);
   // The launch first writes its result to the slot record. Otherwise its claim would delay the next caller.

@@ -52,6 +52,9 @@ export function trackFailures(state: ReadonlyState, watch: RolloutWatch, step: S
     }
     noteFailure(state, watch, history, step);
     const isLasting = isFailureLasting(state, history, status.exits ?? 0, step);
+    // Only a workload that runs on every node shows whether a failure is limited to one zone, so a replica must not hide it.
+    if (failing !== null && runsEverywhere(state.spec, failing.workload) && !runsEverywhere(state.spec, workload))
+      continue;
     if (isLasting || (history.wasHealthy && failing === null)) failing = { workload, isLasting };
   }
   if (failing === null) return null;

@@ -1,39 +1,13 @@
-/**
- * Stories whose faults wait for a phase. The rules for a rollback or a canary apply for a few minutes, and only after other
- * things have happened, so a fault at a random time hardly ever meets them.
- *
- * A seed takes an activity with random settings, one of its twists, and up to two further faults in random phases of it.
- * The twists take turns, so that a few hundred seeds have each several times. `npm run dst -- --coverage` shows what is left.
- */
-import { MINUTE_MS } from '../../../core/units.js';
 import type { Moment } from '../world/moments.js';
-import { Dice, words } from './dice.js';
+import { words } from './dice.js';
+import { SEQUELS } from './generate-sequels.js';
 import type { Story } from './play.js';
-import { timeText } from './words.js';
+import { isSetupLine } from './play.js';
+import { type Lines, Writer } from './writer.js';
 
-/** One seed in this many has such a story. */
-const PERIOD = 3;
-
-class Writer extends Dice {
-  /** The first version has been accepted by then. */
-  readonly #startMs = this.ms(200, 260);
-
-  /** Returns the time this many minutes after the start of the activity. */
-  at(minutes = 0): string {
-    return timeText(this.#startMs + minutes * MINUTE_MS);
-  }
-
-  when(moment: Moment, leastSeconds = 0, mostSeconds = 20): string {
-    return `${this.at()} when ${moment} +${timeText(this.ms(leastSeconds, mostSeconds))}`;
-  }
-
-  lasting(leastMinutes: number, mostMinutes: number): string {
-    return `for=${timeText(this.ms(60 * leastMinutes, 60 * mostMinutes))}`;
-  }
-}
-
-/** The words of a later `cluster` line replace those of an earlier one. */
-type Lines = (w: Writer) => string[];
+/** The seeds with these remainders have such a story. */
+const PERIOD = 12;
+const REMAINDERS = [0, 3, 6, 9, 10];
 
 interface Activity {
   readonly settings: Lines;
@@ -166,6 +140,36 @@ const SIZES: Activity = {
   settings: (w) => [`cluster scale=tasks types=c7g.large,c7g.8xlarge max=${w.integer(3, 5)} idle=1m`],
   phases: ['launch', 'resize', 'cordon', 'task-start', 'postponement'],
   twists: {
+    'a size has no Spot capacity': (w) => [
+      'cluster types=mixed max=4',
+      `0s shortage spot size=${w.pick('4xlarge', '8xlarge')}`,
+      '0s shortage spot size=8xlarge',
+      `1s submit id=many count=${w.integer(7, 8)} cpus=4 work=4m`,
+    ],
+    'a size does not boot': (w) => [
+      `0s break type=c7g.8xlarge how=boot ${w.lasting(8, 12)}`,
+      '1s submit id=small cpus=1 work=12m',
+      `${w.at()} submit id=large cpus=16 work=1m`,
+    ],
+    'the limits shrink under tasks': (w) => [
+      words('cluster max=4 vcpus=70 surge=50', w.chance(0.5) && 'base=1 min=1'),
+      `1s submit id=large count=2 cpus=32 work=8m ${w.pick('abrupt', 'checkpoint=1m')}`,
+      '1s submit id=small count=2 cpus=2 work=6m',
+      `${w.at()} scale max=${w.integer(1, 2)}`,
+      `${w.at(1)} deploy tasks=good`,
+    ],
+    'a task needs more than the base leaves': (w) => [
+      `cluster base=1 min=1 max=${w.pick(1, 1, 2)} vcpus=32`,
+      `1s submit id=small cpus=1 work=${w.integer(1, 6)}m`,
+      `${w.at()} submit id=large cpus=32 work=2m`,
+    ],
+    'the only worker is lost': (w) => [
+      'cluster boot-timeout=3m criu=fails',
+      `1s submit id=small cpus=1 work=6m checkpoint=1m`,
+      '1s submit id=frozen cpus=1 work=1m suspend',
+      `${w.at()} cut-off all ${w.lasting(8, 10)}`,
+      `${w.at(0.5)} restart all`,
+    ],
     'only one size gets Spot capacity back': (w) => [
       '0s shortage spot size=8xlarge',
       `0s shortage spot size=large ${w.lasting(8, 20)}`,
@@ -193,16 +197,26 @@ const anyFault = (w: Writer): string =>
     `${w.pick('shortage', 'shortage spot', 'pause', 'outage of=s3')} ${w.lasting(1, 3)}`,
   );
 
+const inTurn = (twists: Activity['twists'], turn: number): Lines =>
+  Object.values(twists)[turn % Object.keys(twists).length] as Lines;
+
 /** Returns null for most seeds. */
 export function phaseStory(seed: number): Story | null {
-  const chosen = seed % PERIOD === 0 ? TWISTS[(seed / PERIOD) % TWISTS.length] : undefined;
+  const place = REMAINDERS.indexOf(seed % PERIOD);
+  const turn = Math.floor(seed / PERIOD) * REMAINDERS.length + place;
+  const chosen = place < 0 ? undefined : TWISTS[turn % TWISTS.length];
   if (chosen === undefined) return null;
   const { activity, twist } = chosen;
-  const w = new Writer(seed, 'phases');
+  // The first version has been accepted after three minutes.
+  const w = new Writer(seed, 'phases', 3);
   const lines = [`aws seed=${seed} boot=${w.integer(1, 30)}s`, ...activity.settings(w), ...twist(w)];
   const faults = Array.from(
     { length: w.pick(0, 0, 1, 2) },
     () => `${w.when(w.pick(...activity.phases), 0, 60)} ${anyFault(w)}`,
   );
-  return { title: `seed ${seed}`, lines: [...lines, ...faults] };
+  const sequel = activity === SIZES ? [] : inTurn(SEQUELS, turn)(new Writer(seed, 'sequel', 28));
+  return {
+    title: `seed ${seed}`,
+    lines: [...sequel.filter(isSetupLine), ...lines, ...faults, ...sequel.filter((line) => !isSetupLine(line))],
+  };
 }
