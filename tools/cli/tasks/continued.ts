@@ -1,7 +1,7 @@
 /** What `synkti submit` prints about the tasks that continue others. */
 import { differenceLines } from '../../../core/tasks/continuation/differences.js';
 import { countText, several, wrap } from '../../../core/text/format.js';
-import type { Comparison } from '../../client/tasks/continue/plan.js';
+import type { Comparison } from '../../client/tasks/continue/plan-types.js';
 
 /** The tasks of a file mostly have the same differences, which are printed once. */
 const MAX_BLOCKS = 5;

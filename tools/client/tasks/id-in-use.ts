@@ -11,7 +11,8 @@ import { UserError } from '../../../core/text/user-error.js';
 import { adviceForLines, findVersions, isUnfinished } from './continue/advice.js';
 import { fromBeginning } from './continue/local-checkpoint.js';
 import { findNewerWork, newestOf } from './continue/newer-work.js';
-import { type Submitted as Continuing, type Place, planContinuations } from './continue/plan.js';
+import { type Submitted as Continuing, planContinuations } from './continue/plan.js';
+import type { Place } from './continue/plan-types.js';
 import { FILES, type OtherWork, VALUES } from './same-work.js';
 
 type Submitted = Omit<Continuing, 'fromStart'>;

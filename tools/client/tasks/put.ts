@@ -22,7 +22,7 @@ import { LEASES, leaseKey, openKey, parseArrayKey, parseLeaseKey } from '../../.
 import { reservationFor } from '../../../core/tasks/queue/reservation.js';
 import type { Run, TaskSpec } from '../../../core/tasks/queue/task.js';
 import { doublesInGates, type PutGate, putGate, withdrawGate } from './after.js';
-import type { CarriedPart } from './continue/plan.js';
+import type { CarriedPart } from './continue/plan-types.js';
 import { changedIds, doublesInQueue, runsOf } from './taken-ids.js';
 
 export type PutEnd =

@@ -46,11 +46,9 @@ export async function readNextStep(
   views: readonly TaskView[],
   spec: TaskSpec | null,
 ): Promise<NextStep> {
-  // Only work that has ended can be continued, and a single task must not have succeeded at once.
-  const mayBeContinued = views.some(
-    (view) => view.run > 1 || isUnfinished(view) || (view.array !== null && isFinal(view.state)),
-  );
-  const all = (await findNewerWork(queue, mayBeContinued ? [name] : [])).get(name) ?? [];
+  // Guesses cost a second reading of the queue, and Synkti advises new IDs mostly after a failure.
+  const guesses = views.some(isUnfinished) ? undefined : 0;
+  const all = (await findNewerWork(queue, [name], guesses)).get(name) ?? [];
   const [text, newest] = [newerText(name, all), newestOf(all)];
   const facts: [string, string][] = [];
   if (text !== null) facts.push(['Newer', `${text} To see it: synkti tasks show ${(newest ?? all[0])?.id}`]);

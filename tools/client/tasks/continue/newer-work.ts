@@ -60,13 +60,15 @@ export function newestOf(all: readonly NewerWork[] = []): NewerWork | undefined 
   return ends.findLast(isDone) ?? ends.at(-1);
 }
 
+/** @param guesses how many advised IDs to try besides the hints. With none, a name without hints costs one request. */
 export async function findNewerWork(
   queue: Queue,
   names: readonly string[],
+  guesses = GUESSED_VERSIONS,
 ): Promise<ReadonlyMap<string, readonly NewerWork[]>> {
   const direct = new Map<string, readonly NewerWork[]>();
   for (let level = names; level.length > 0; ) {
-    const found = await findDirect(queue, [...new Set(level)]);
+    const found = await findDirect(queue, [...new Set(level)], guesses);
     for (const [name, newer] of found) direct.set(name, newer);
     level = found.flatMap(([, newer]) => newer.map(({ id }) => id)).filter((id) => !direct.has(id));
   }
@@ -82,7 +84,11 @@ export async function findNewerWork(
 }
 
 /** Returns the IDs that may have continued each name, one of its members, or its array. */
-async function findCandidates(store: QueueStore, names: readonly string[]): Promise<ReadonlyMap<string, string[]>> {
+async function findCandidates(
+  store: QueueStore,
+  names: readonly string[],
+  guesses: number,
+): Promise<ReadonlyMap<string, string[]>> {
   const prefixes = [...new Set(names.map(hintPrefix))];
   const listings = await inParallel(prefixes.length > MAX_LISTINGS ? [HINTS] : prefixes, (one) => store.list(one));
   const [ofName, ofMembers] = [new Map<string, string[]>(), new Map<string, string[]>()];
@@ -91,7 +97,7 @@ async function findCandidates(store: QueueStore, names: readonly string[]): Prom
     ofName.get(old)?.push(id) ?? ofName.set(old, [id]);
     ofMembers.get(withoutIndex(old))?.push(id) ?? ofMembers.set(withoutIndex(old), [id]);
   }
-  const idsOf = (name: string): string[] => [...(ofName.get(name) ?? []), ...laterVersions(name, 0, GUESSED_VERSIONS)];
+  const idsOf = (name: string): string[] => [...(ofName.get(name) ?? []), ...laterVersions(name, 0, guesses)];
   return new Map(
     names.map((name) => [
       name,
@@ -100,9 +106,14 @@ async function findCandidates(store: QueueStore, names: readonly string[]): Prom
   );
 }
 
-async function findDirect({ store, reader }: Queue, names: readonly string[]): Promise<[string, NewerWork[]][]> {
-  const candidates = await findCandidates(store, names);
+async function findDirect(
+  { store, reader }: Queue,
+  names: readonly string[],
+  guesses: number,
+): Promise<[string, NewerWork[]][]> {
+  const candidates = await findCandidates(store, names, guesses);
   const ids = [...new Set([...candidates.values()].flat())];
+  if (ids.length === 0) return names.map((name) => [name, []]);
   const { tasks } = await reader.read([...names, ...ids]);
   const find = byName(tasks);
   const firstRuns = new Map(tasks.toReversed().map((view) => [view.id, view]));

@@ -18,7 +18,7 @@ import { wallMs } from '../../../../core/time.js';
 import { findOutdated, readPipeline } from '../outdated.js';
 import { distinct, partOf } from './compare.js';
 import { asSource, findOrigins, type Origin } from './origins.js';
-import type { CarriedPart, Place, Plan } from './plan.js';
+import type { CarriedPart, Place, Plan } from './plan-types.js';
 import { freshStart, type Request, refusal, refuseUnusable } from './refusals.js';
 
 /** A member of the new array, and the member of the old one that had its work. */

@@ -4,9 +4,7 @@ import { inParallel } from '../../../../aws/parallel.js';
 import { specOf } from '../../../../aws/tasks/end.js';
 import { byName, pick } from '../../../../aws/tasks/ids.js';
 import { endedMs, type TaskView } from '../../../../aws/tasks/view.js';
-import type { Transfer } from '../../../../aws/transfer.js';
 import { droppedRequests } from '../../../../core/tasks/continuation/changes.js';
-import type { Difference } from '../../../../core/tasks/continuation/differences.js';
 import { groupSources, withoutContinuation } from '../../../../core/tasks/queue/continuation.js';
 import { localDataOf } from '../../../../core/tasks/queue/data-urls.js';
 import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
@@ -15,56 +13,16 @@ import { several, wrap } from '../../../../core/text/format.js';
 import { UserError } from '../../../../core/text/user-error.js';
 import { SECOND_MS } from '../../../../core/units.js';
 import type { HashedData } from '../local-data.js';
-import type { TaskQueue } from '../named-tasks.js';
 import { specReader } from '../same-work.js';
 import type { Submission } from '../submission.js';
 import { distinct, findDifferences, partOf } from './compare.js';
 import { TaskFiles } from './files.js';
 import { newerText } from './newer-notes.js';
-import { findNewerWork, type NewerWork } from './newer-work.js';
+import { findNewerWork } from './newer-work.js';
 import { asSource, findOrigins, type Origin } from './origins.js';
 import { planArray } from './plan-array.js';
+import type { CarriedPart, Comparison, Continuations, Place, Plan } from './plan-types.js';
 import { type Request, refuseUnsuitable, refuseUnusable } from './refusals.js';
-
-export interface Place extends TaskQueue {
-  readonly transfer: Pick<Transfer, 'get'>;
-}
-
-/** Members of an array that nodes copy. They wait neither for other tasks nor for a turn. */
-export interface CarriedPart {
-  readonly task: TaskSpec;
-  readonly indexes: readonly number[];
-}
-
-/** How a submitted task or array relates to the one that it continues. */
-export interface Comparison {
-  readonly id: string;
-  readonly name: string;
-  readonly differences: readonly Difference[];
-  /** The carried members that ran before the last run of the predecessor `cause`. */
-  readonly outdated?: { readonly ids: readonly string[]; readonly cause: string } | undefined;
-  /** The other tasks that have continued the old one. */
-  readonly newer: readonly NewerWork[];
-}
-
-export interface Continuations {
-  /** The submitted tasks, with their sources. */
-  readonly tasks: readonly TaskSpec[];
-  readonly carried: readonly CarriedPart[];
-  /** Sentences that tell the user what continues, and what does not. */
-  readonly notes: readonly string[];
-  readonly comparisons: readonly Comparison[];
-  /** The local data to upload, with the times that these tasks need. */
-  readonly data: readonly HashedData[];
-}
-
-/** The plan for one task or array. */
-export interface Plan extends Pick<Continuations, 'carried' | 'notes'>, Pick<Comparison, 'outdated'> {
-  readonly task: TaskSpec;
-  /** The runs whose checkpoints or results it takes over. */
-  readonly kept: readonly Origin[];
-  readonly members: readonly Difference[];
-}
 
 export interface Submitted extends Pick<Submission, 'tasks' | 'arrays' | 'fromStart' | 'folders' | 'commandWith'> {
   readonly data?: readonly HashedData[];

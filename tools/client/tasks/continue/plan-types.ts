@@ -1,0 +1,49 @@
+/** What the planning of `submit --continue` needs and returns. */
+
+import type { Transfer } from '../../../../aws/transfer.js';
+import type { Difference } from '../../../../core/tasks/continuation/differences.js';
+import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
+import type { HashedData } from '../local-data.js';
+import type { TaskQueue } from '../named-tasks.js';
+import type { NewerWork } from './newer-work.js';
+import type { Origin } from './origins.js';
+
+export interface Place extends TaskQueue {
+  readonly transfer: Pick<Transfer, 'get'>;
+}
+
+/** Members of an array that nodes copy. They wait neither for other tasks nor for a turn. */
+export interface CarriedPart {
+  readonly task: TaskSpec;
+  readonly indexes: readonly number[];
+}
+
+/** How a submitted task or array relates to the one that it continues. */
+export interface Comparison {
+  readonly id: string;
+  readonly name: string;
+  readonly differences: readonly Difference[];
+  /** The carried members that ran before the last run of the predecessor `cause`. */
+  readonly outdated?: { readonly ids: readonly string[]; readonly cause: string } | undefined;
+  /** The other tasks that have continued the old one. */
+  readonly newer: readonly NewerWork[];
+}
+
+export interface Continuations {
+  /** The submitted tasks, with their sources. */
+  readonly tasks: readonly TaskSpec[];
+  readonly carried: readonly CarriedPart[];
+  /** Sentences that tell the user what continues, and what does not. */
+  readonly notes: readonly string[];
+  readonly comparisons: readonly Comparison[];
+  /** The local data to upload, with the times that these tasks need. */
+  readonly data: readonly HashedData[];
+}
+
+/** The plan for one task or array. */
+export interface Plan extends Pick<Continuations, 'carried' | 'notes'>, Pick<Comparison, 'outdated'> {
+  readonly task: TaskSpec;
+  /** The runs whose checkpoints or results it takes over. */
+  readonly kept: readonly Origin[];
+  readonly members: readonly Difference[];
+}
