@@ -133,8 +133,8 @@ it('reads the checksums from the end of an archive', () => {
   const whole = zip(['a', 'b'].map((path) => ({ path, bytes: Buffer.from(path) })));
   expect(zipListing(whole.subarray(40), 40)).toEqual(
     new Map([
-      ['a', { checksum: '1 3904355907', rank: 0 }],
-      ['b', { checksum: '1 1908338681', rank: 0 }],
+      ['a', { checksum: '1 3904355907', rank: 0, isExecutable: true }],
+      ['b', { checksum: '1 1908338681', rank: 0, isExecutable: true }],
     ]),
   );
 });
