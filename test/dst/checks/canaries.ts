@@ -2,6 +2,7 @@
 import { NODE_TIMINGS } from '../../../core/node/timings.js';
 import { isCurrent } from '../../../core/spec/revision.js';
 import { MINUTE_MS } from '../../../core/units.js';
+import * as current from '../../formats/core.js';
 import { timeText } from '../story/words.js';
 import type { Node } from '../world/node.js';
 import type { World } from '../world/world.js';
@@ -49,6 +50,8 @@ export class CanaryChecks {
     const { live, setup, spec } = world;
     const canaries = this.#undisturbed();
     const hasPassed = canaries.some(({ sick }) => sick.cause === 'repair' && sick.endedMs !== null);
+    // Nodes of earlier releases take turns, or try no canary at all.
+    if (world.machines.some(({ release }) => release !== current)) return;
     if (!hasPassed || setup.scale !== 'never' || setup.maxTasks > 0) return;
     const waiting = live.filter((node) => isSick(node) && live.every((one) => one === node || one.slot !== node.slot));
     const wouldWork = ({ slot }: Node): boolean =>

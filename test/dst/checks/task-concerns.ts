@@ -1,6 +1,5 @@
 /** Progress, waste, and silence of tasks: each one starts if it can, and no node stays without work. */
 
-import { isCordoned } from '../../../core/node/drain/tasks.js';
 import { findRefusal } from '../../../core/scaling/refused-sizes.js';
 import { slotRange } from '../../../core/scaling/scaler.js';
 import { sizedSpec } from '../../../core/scaling/size.js';
@@ -13,6 +12,7 @@ import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { SAVE_WAIT_MS } from '../../../core/tasks/worker/drain/stop-times.js';
 import type { Issue } from '../../../tools/client/view/view.js';
 import { poolKey } from '../../../tools/emulator/ec2/model/state.js';
+import { takesNoTasks } from '../world/bridge.js';
 import { type Node, names } from '../world/node.js';
 import { behaviorOf } from '../world/program.js';
 import { priceOf, sizeOf } from '../world/setup.js';
@@ -65,7 +65,7 @@ function mayLaunchFor(spec: TaskSpec, { instanceType }: PoolSpec, world: World):
 function hasFreeNode(spec: TaskSpec, busy: readonly Node[], world: World): boolean {
   const isTaking = (node: Node): boolean =>
     node.machine?.isWorking === true && node.isStaying && world.slots.has(node.slot) && !busy.includes(node);
-  const isOpen = ({ machine }: Node): boolean => machine !== null && !isCordoned(machine.controller);
+  const isOpen = ({ machine }: Node): boolean => machine !== null && !takesNoTasks(machine.controller);
   return world.live.some(
     (node) => isTaking(node) && isOpen(node) && fits(spec, node.record.instanceType, world, node.diskGiB),
   );
@@ -256,7 +256,7 @@ function* idleNodes(situation: Situation): Iterable<Concern> {
     if (isAboveMinimum && live.some(isStoppingSlowly)) {
       yield { ...lasting, text: `${node.name} is idle during a drain`, boundMs: boundMs + bounds.slowStopMs };
     } else if (isAboveMinimum) yield { text: `${node.name} is idle`, ...lasting };
-    else if (node.machine !== null && isCordoned(node.machine.controller)) {
+    else if (node.machine !== null && takesNoTasks(node.machine.controller)) {
       yield { text: `${node.name} is idle and cordoned`, ...lasting };
     }
   }

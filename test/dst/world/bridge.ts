@@ -4,6 +4,7 @@ import { liveMembers } from '../../../core/gossip/gossip.js';
 import type { Member, WorkloadHealth } from '../../../core/gossip/member.js';
 import { isCordoned, taskDeadlineMs } from '../../../core/node/drain/tasks.js';
 import { workerRole } from '../../../core/node/scaling/sizing.js';
+import type { NodeState } from '../../../core/node/state.js';
 import type { WorkerEffect, WorkerEvent } from '../../../core/tasks/worker/port.js';
 import { openTasksIn, summarizeWorker } from '../../../core/tasks/worker/summary.js';
 import { countUnsettledTasks } from '../../../core/tasks/worker/worker.js';
@@ -13,6 +14,15 @@ import type { World } from './world.js';
 
 /** The workload is unhealthy after this many failures in a row to list the queue. */
 const MAX_LIST_FAILURES = 5;
+
+/** The worker is of this release even beside the controller of an earlier one, which has at most a flag for its canary. */
+export function takesNoTasks(state: NodeState): boolean {
+  const canary: { readonly phase?: string; readonly isUnderTest?: boolean } | null | undefined = state.repair?.canary;
+  if (canary?.phase !== undefined) return isCordoned(state);
+  return isCordoned(
+    Object.create(state, { repair: { value: { canary: { phase: canary?.isUnderTest ? 'test' : 'none' } } } }),
+  );
+}
 
 export class Bridge {
   readonly worker: Worker;
@@ -45,7 +55,7 @@ export class Bridge {
     }
     // The state of an earlier release lacks this field.
     state.postponement ??= null;
-    const cordon = isCordoned(state);
+    const cordon = takesNoTasks(state);
     if (this.#isNews('cordon', [cordon])) {
       this.#push({ type: 'cordon', isCordoned: cordon });
       if (cordon) this.#world.announce('cordon', this.#machine.node);
