@@ -97,6 +97,7 @@ export async function compare(comparison: Comparison, { onTestFinished }: TestCo
     expect(log.replace(CHECKPOINT_LINES, '').slice(-printed.length), context).toBe(printed);
     expect(lastLineInTail(lease).line, context).toBe(printed.split('\n').at(-1));
   }
+  if (program.traits.includes('writes-result')) expect(lease.resultFile?.text, context).toBe(plain?.output.stdout);
   const startCount = log.match(START_LINE)?.length;
   const restored = second?.log().find(({ code }) => code === 'task-started')?.fields.restored;
   if (mode === 'checkpoint') {

@@ -29,6 +29,8 @@ const TRAITS = [
   'saves-beside',
   /** It also logs its result, with which the log of the task must end. */
   'logs-result',
+  /** It also writes its result to `$SYNKTI_RESULT_FILE`. */
+  'writes-result',
   /** It saves at SIGUSR1. No process of another program may get that signal. */
   'notified',
   /** Its runtime catches SIGUSR1 without saving, so a drain would wait in vain. It runs with `notify: none`. */
