@@ -79,7 +79,7 @@ function featureLines(dice: Dice): string[] {
     ],
     () => [`cluster singleton=${dice.pick('plain', 'served')} worker`],
     () => several(dice.integer(4, 9), () => `${someTime(dice)} drain ${dice.pick('draining', 'draining', 'staying')}`),
-    () => ['cluster preset=local'],
+    () => [words('cluster preset=local', dice.seed % 2 === 1 && 'pace=50')],
   ];
   const permissions = Object.entries(UNVERIFIED_BEHAVIOR).flatMap(([name, values]) =>
     /^fleet(Token|Pool)/.test(name) ? [] : `${name}=${dice.pick<string>(...values)}`,

@@ -38,7 +38,7 @@ export function rareLines(seed: number, shape: Shape): string[] {
     ...sometimes('local', scale === 'never' && stormMs <= 3 * MINUTE_MS ? 0.15 : 0, (dice) => [
       words(
         'cluster preset=local',
-        dice.pick('', 'pace=50'),
+        dice.chance(0.5) && 'pace=50',
         hasTasks ? `lease=${dice.pick(3, 5, 9)}s` : 'timeouts=short',
       ),
     ]),
