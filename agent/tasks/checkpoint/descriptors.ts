@@ -13,7 +13,7 @@ import { openRegularFileSync } from '../files/open-folder.js';
  * Each kind of file gets a descriptor only while all snapshots together use less than this share of the limit. A small file
  * is cheap to copy, a large one is not, and one that the task is changing has no alternative. Sockets need the last quarter.
  */
-const SHARES = { small: 0.25, large: 0.5, busy: 0.75 } as const;
+const SHARES = { small: 0.5, large: 0.625, busy: 0.75 } as const;
 export type FileKind = keyof typeof SHARES;
 
 /** Each descriptor slows the start of a child process, so a higher limit than that of a node is not used. */

@@ -102,6 +102,12 @@ export class SnapshotKeeper {
     this.#acquired = null;
     if (outcome === 'saved') this.#savedMarkerId = snapshot.marker?.id ?? null;
     if (outcome === 'damaged' && this.#latestConfirmed === snapshot) this.#latestConfirmed = null;
+    if (outcome === 'saved' && this.#latestConfirmed === snapshot) {
+      this.#latestConfirmed = {
+        ...snapshot,
+        files: snapshot.files.map((file) => snapshot.staging.releaseUploaded(file)),
+      };
+    }
     this.#deleteIfUnused(snapshot);
   }
 
@@ -191,7 +197,7 @@ export class SnapshotKeeper {
     return result;
   }
 
-  #deleteIfUnused(snapshot: Snapshot): void {
-    if (snapshot !== this.#latestConfirmed && snapshot !== this.#acquired) void snapshot.staging.remove();
+  #deleteIfUnused({ staging }: Snapshot): void {
+    if (staging !== this.#latestConfirmed?.staging && staging !== this.#acquired?.staging) void staging.remove();
   }
 }

@@ -1,9 +1,16 @@
-/** Collects the contents of tiny files in one file of the agent. To create a file for each would take several times as long. */
+/** Collects the contents of small files in one file of the agent. To create a file for each would take several times as long. */
 import { appendFileSync, lstatSync, readSync, writeFileSync } from 'node:fs';
+import { MIB } from '../../../core/units.js';
 
 /** To copy a file up to this size costs less than to open it a second time. */
 export const TINY_FILE_BYTES = 16_384;
-const BUFFER_BYTES = 16 * TINY_FILE_BYTES;
+/** This is also the largest file. */
+const BUFFER_BYTES = MIB;
+/** Beyond this size, a spool takes only tiny files, because reflinks of the others need no space. */
+const MAX_BYTES = 256 * MIB;
+
+export const fitsInto = (spool: Spool | null, bytes: number): boolean =>
+  bytes <= ((spool?.bytes ?? 0) < MAX_BYTES ? BUFFER_BYTES : TINY_FILE_BYTES);
 
 export class Spool {
   readonly path: string;
@@ -18,12 +25,16 @@ export class Spool {
     this.inode = lstatSync(path, { bigint: true }).ino;
   }
 
+  get bytes(): number {
+    return this.#writtenBytes + this.#bufferedBytes;
+  }
+
   /** Appends the first bytes of an open file. Returns their offset, or null if the file is shorter. */
   add(fd: number, bytes: number): number | null {
     if (this.#bufferedBytes + bytes > BUFFER_BYTES) this.flush();
     if (readSync(fd, this.#buffer, this.#bufferedBytes, bytes, 0) < bytes) return null;
     this.#bufferedBytes += bytes;
-    return this.#writtenBytes + this.#bufferedBytes - bytes;
+    return this.bytes - bytes;
   }
 
   /** The file has all added contents only after this call. */

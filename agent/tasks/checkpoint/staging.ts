@@ -6,7 +6,7 @@
  *     2. A copy in the agent's folder, which is a reflink on a node (copies.ts). Only a copy survives a write into the file.
  *     3. Nothing, if the disk has no room. The upload reads the file by its name, and fails if it has changed.
  *
- * Many tiny files skip the first step, and share one copy (spool.ts).
+ * Small files share one copy (spool.ts), and many tiny ones skip the first step.
  *
  * A copy counts only if the file's times are the same before and after it. But the times cannot show every write. A task
  * can set the modification time back, and deleting or renaming a file updates its change time as a write does. So the
@@ -25,7 +25,7 @@ import { childPath } from '../files/scan.js';
 import { type FolderPaths, TaskFolder } from '../files/task-folder.js';
 import { copyPlainly, readRange, reflink, startsWithCopy } from './copies.js';
 import { CAN_SHARE_DESCRIPTORS, Descriptor, hasSpareDescriptor } from './descriptors.js';
-import { Spool, TINY_FILE_BYTES } from './spool.js';
+import { fitsInto, Spool, TINY_FILE_BYTES } from './spool.js';
 
 interface Held {
   readonly kind: 'held';
@@ -123,9 +123,13 @@ export class Staging {
     try {
       if (!matchesStats(file, descriptor.stats) && !(original instanceof Descriptor)) throw changed(file);
       const kind = original instanceof Descriptor ? 'busy' : file.bytes > SMALL_FILE_BYTES ? 'large' : 'small';
-      const fitsSpool = file.bytes <= Math.min(TINY_FILE_BYTES, this.#spareBytes);
+      const isTiny = file.bytes <= TINY_FILE_BYTES;
+      const fitsSpool =
+        file.bytes <= this.#spareBytes &&
+        fitsInto(this.#spool, file.bytes) &&
+        (isTiny || !this.#options.hasProgramEnded);
       const isSettled = !wasJustChanged(file);
-      const prefersSpool = fitsSpool && isSettled && this.#holdCount >= MAX_SAMPLES;
+      const prefersSpool = fitsSpool && isTiny && isSettled && this.#holdCount >= MAX_SAMPLES;
       if (!prefersSpool && CAN_SHARE_DESCRIPTORS && hasSpareDescriptor(kind)) return this.#hold(file, descriptor);
       // The times would not show a write between the copy and the end of this tick.
       if (!isSettled) await sleep(CLOCK_TICK_MS);
@@ -176,6 +180,14 @@ export class Staging {
     } finally {
       folder.close();
     }
+  }
+
+  /** Lets go of a file whose content is in the bucket, so that the task frees its disk space if it deletes the file. */
+  releaseUploaded(file: StagedFile): StagedFile {
+    // Each save reads a volatile file again.
+    if (file.source?.kind !== 'held' || file.isVolatile === true) return file;
+    if (this.#held.delete(file.source)) file.source.descriptor.release();
+    return { ...file, source: null };
   }
 
   /** Returns the files whose staged content the task may have changed. */
@@ -263,7 +275,7 @@ export class Staging {
   async #copyOrName(file: FileInfo, descriptor: Descriptor): Promise<Source> {
     // A version that the task has replaced has no name to fall back on.
     const needsCopy = !this.#options.hasProgramEnded || descriptor.stat().nlink === 0n;
-    const copy = needsCopy ? await this.#copy(file, descriptor, file.bytes <= SAMPLE_BYTES, false) : null;
+    const copy = needsCopy ? await this.#copy(file, descriptor, false, false) : null;
     return copy ?? { kind: 'named' };
   }
 

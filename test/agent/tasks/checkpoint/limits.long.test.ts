@@ -19,7 +19,7 @@ describe.each(['XFS', 'ext4'] as const)('on %s', { tags: ['xfs'], skip: MKFS_XFS
     const args = ['--nofile=4096', ...node, mountDisk(context, type, '2G'), String(count)];
     const { rightFiles, mostDescriptors } = JSON.parse((await promisify(execFile)('prlimit', args)).stdout);
     expect(rightFiles).toEqual([count, count]);
-    expect(mostDescriptors).toBeLessThan(2_048);
+    expect(mostDescriptors).toBeLessThan(2_560);
   });
 
   it.for(FORMATS)('a marked file without room for a copy outlives its name, in %s', async (format, context) => {

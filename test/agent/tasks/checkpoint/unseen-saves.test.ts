@@ -102,6 +102,17 @@ describe.skipIf(process.platform !== 'linux').each(FORMATS)('in %s', (format) =>
     expect(seen[0]).toBe('1 false');
   });
 
+  it('a marked file is let go after its upload, and its state can be saved again', async () => {
+    const { place } = open();
+    place.write('model', 'old');
+    place.marker();
+    place.checkpoints.onProgramEnded();
+    await saved(place, 1);
+    expect(heldBelow(place.folder)).toEqual([]);
+    rmSync(join(place.folder, 'model'));
+    expect((await saved(place, 2)).bytes).toBe(3);
+  });
+
   it('a file that is read by its name is not reached through a link', async () => {
     let count = 0;
     const { place } = open(() => {
