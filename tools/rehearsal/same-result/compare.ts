@@ -136,7 +136,7 @@ function compareFiles(versions: Versions, { isExcluded, textOf }: Reader) {
     // Whatever a file contains, it must exist if both plain runs have it.
     else if (expected !== null && again !== null && actual === null) different.push(difference);
     else if (expected !== null && is !== null && was !== null && wasAgain !== null) {
-      const rules = { times, lengthMs, isExcluded: (selector: string) => isExcluded(path, selector) };
+      const rules = { path, times, lengthMs, isExcluded: (selector: string) => isExcluded(path, selector) };
       const fields = compareFields([is, was, wasAgain], rules);
       const { difference: field, changed, unknown, roundedTimes, varyingTimes, hasNumber } = fields;
       for (const selector of fields.excluded) excluded.push(`${path}#${selector}`);

@@ -31,6 +31,11 @@ const MAX_LABEL_WORDS = 4;
 export const wordsOf = (name: string): string[] => name.split(/[^a-zA-Z]+|(?<=[a-z])(?=[A-Z])/);
 const namesTime = (name: string): boolean => wordsOf(name).some((word) => TIME_WORD.test(word.toLowerCase()));
 
+/** Returns true if anything around a value hints at a time, such as a short key, or the name of its file. */
+export const hintsAtTime = (surroundings: string): boolean =>
+  namesTime(surroundings) ||
+  wordsOf(surroundings).some((word) => /^(wall|(wall)?clock|dur|[dp]?t|s|mins)$/i.test(word));
+
 export function fieldsOf(text: string): Fields {
   const fields = new Map<string, Field>();
   const addWords = (words: string, place: string, column: string | null): void => {

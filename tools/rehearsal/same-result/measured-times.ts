@@ -13,6 +13,9 @@ export interface MeasuredTimes {
 /** A program starts its clock after its imports. In a short task, so much tolerance would accept any small number. */
 const TOLERANCE = { minMs: SECOND_MS, maxMs: 5 * SECOND_MS, shareOfLength: 1 / 3 };
 
+/** No program runs longer than it was measured, but a lease knows the time of a crash only roughly. */
+const MAX_EXCESS_MS = 2 * SECOND_MS;
+
 const UNITS: readonly (readonly [RegExp, number])[] = [
   [/^ns$/, 1e-6],
   [/^[uµ]s$/, 1e-3],
@@ -45,11 +48,11 @@ interface Reading {
 
 const stepOf = (digits: string): number => 10 ** -(digits.split('.')[1]?.length ?? 0);
 
-/** Reads `31`, `0.5 min`, `1m 2s`, `0:31`, and `0:00:31`. */
+/** Reads `31`, `0.5 min`, `1m 2s`, `0:31`, `0:00:31`, and `PT31S`. */
 function asDuration(value: string, bareUnitMs: number): Reading | null {
   const parts = /^[\d.]+(:[\d.]+){1,2}$/.test(value)
     ? value.split(':').map((digits, at, { length }) => ({ digits, unitMs: SECOND_MS * 60 ** (length - 1 - at) }))
-    : [...value.matchAll(/([\d.]+) ?([^\d\s.]*) ?/gy)].map(([, digits = '', unit]) => ({
+    : [...value.replace(/^PT/, '').matchAll(/([\d.]+) ?([^\d\s.]*) ?/gy)].map(([, digits = '', unit]) => ({
         digits,
         unitMs: unit ? (unitOf(unit) ?? Number.NaN) : bareUnitMs,
       }));
@@ -85,7 +88,7 @@ export function isMeasuredInAll(
   // A program can round a duration, or cut its digits off.
   const matches = (reading: Reading | null, measuredMs: number): boolean =>
     reading !== null &&
-    measuredMs >= reading.ms - reading.stepMs / 2 - toleranceMs &&
+    measuredMs >= reading.ms - reading.stepMs / 2 - Math.min(toleranceMs, MAX_EXCESS_MS) &&
     measuredMs <= reading.ms + reading.stepMs + toleranceMs;
   const stated = words.flatMap((word) => unitOf(word) ?? []);
   const isDuration = (stated.length > 0 ? stated : [SECOND_MS, 1]).some((unitMs) =>

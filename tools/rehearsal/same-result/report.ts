@@ -40,7 +40,9 @@ export interface SameResultReport {
 }
 
 const WIDTH = 80;
-const MAX_EXCLUSIONS = 3;
+const MAX_EXCLUSIONS = 8;
+/** A file with more differing fields is better left out as a whole. */
+const MAX_FIELDS = 3;
 
 export function sameResultReport(facts: SameResultFacts): SameResultReport {
   const { runs } = facts;
@@ -143,20 +145,30 @@ function textOf(facts: SameResultFacts): string {
   ].join('\n');
 }
 
+/** Returns the values of `--exclude` that leave out a difference. */
+const exclusionsOf = ({ path, changed = [] }: Difference): string[] =>
+  changed.length === 0 || changed.length > MAX_FIELDS
+    ? [exclusionOf(path)]
+    : changed.map((field) => exclusionOf(path, field));
+
 /** The flags are not wrapped, so that they can be copied. */
 function exclusionLines({ comparisons }: SameResultFacts): string[] {
-  const patterns = Object.values(comparisons)
+  const all = Object.values(comparisons)
     .flat()
-    .flatMap(({ different }) => different)
-    .flatMap(({ path, changed = [] }) =>
-      changed.length === 0 || changed.length > MAX_EXCLUSIONS
-        ? exclusionOf(path)
-        : changed.map((field) => exclusionOf(path, field)),
-    );
-  const flags = [...new Set(patterns)]
-    .slice(0, MAX_EXCLUSIONS)
-    .map((one) => `  --exclude ${printable(shellWord(one))}`);
-  return flags.length === 0 ? [] : ['If a difference is no part of your result, leave it out:', ...flags];
+    .flatMap(({ different }) => different);
+  const flagsOf = (one: Difference): string =>
+    exclusionsOf(one)
+      .map((pattern) => `--exclude ${printable(shellWord(pattern))}`)
+      .join(' ');
+  const distinct = [...new Map(all.map((one) => [flagsOf(one), one.field]))];
+  const hidden = distinct.length - MAX_EXCLUSIONS;
+  return [
+    ...(all.length === 0 ? [] : ['If a difference is no part of your result, leave it out:']),
+    ...distinct
+      .slice(0, MAX_EXCLUSIONS)
+      .flatMap(([flags, values]) => [`  ${flags}`, ...(values === undefined ? [] : wrap(values, WIDTH, '      '))]),
+    ...(hidden > 0 ? [`For ${countText(hidden, 'more file')}, add --json.`] : []),
+  ];
 }
 
 const notComparableIn = ({ comparisons }: SameResultFacts): Difference[] =>
@@ -258,6 +270,7 @@ function jsonOf({ runs, comparisons }: SameResultFacts): object {
     differentEnd: end,
     equal,
     different: paths(different),
+    differences: different.map((one) => ({ path: one.path, text: one.field ?? null, exclude: exclusionsOf(one) })),
     firstDifference,
     notComparable: paths(notComparable),
     excluded,

@@ -5,7 +5,7 @@
  */
 import { printable } from '../../../core/text/printable.js';
 import { SECOND_MS } from '../../../core/units.js';
-import { type Field, type Fields, fieldsOf, wordsOf } from './fields.js';
+import { type Field, type Fields, fieldsOf, hintsAtTime, wordsOf } from './fields.js';
 import { isMeasuredInAll, type MeasuredTimes } from './measured-times.js';
 
 export interface FieldComparison {
@@ -16,7 +16,7 @@ export interface FieldComparison {
   readonly excluded: readonly string[];
   /** The names of the fields that were left out although they may be results. */
   readonly unknown: readonly string[];
-  /** The names of the measured times that are equal in both plain runs. One of them could also be a result. */
+  /** The names and values of the measured times that are equal in both plain runs. One of them could also be a result. */
   readonly roundedTimes: readonly string[];
   /** The names of the fields that differ between the plain runs, and look like times. */
   readonly varyingTimes: readonly string[];
@@ -28,6 +28,7 @@ export interface FieldComparison {
 export type PerRun<T> = readonly [actual: T, first: T, second: T];
 
 interface FieldRules {
+  readonly path: string;
   readonly times: PerRun<MeasuredTimes>;
   /** How long the task runs without a fault. */
   readonly lengthMs: number;
@@ -47,12 +48,13 @@ const NOTHING: FieldComparison = {
   hasNumber: false,
 };
 
-export function compareFields(texts: PerRun<string>, { times, lengthMs, isExcluded }: FieldRules): FieldComparison {
+export function compareFields(
+  texts: PerRun<string>,
+  { path, times, lengthMs, isExcluded }: FieldRules,
+): FieldComparison {
   const [found, expected, again] = [fieldsOf(texts[0]), fieldsOf(texts[1]), fieldsOf(texts[2])];
-  const differing = [...changedIn(expected, again), ...changedIn(again, expected)];
-  // One value of a random column can be equal by chance, so the whole column is left out.
-  const unstable = new Set(differing.filter(({ selector }) => !isExcluded(selector)).map(columnOf));
-  const varying = [...expected.values(), ...again.values()].filter((one) => unstable.has(columnOf(one)));
+  const isVarying = findVarying(expected, again, { lengthMs, isExcluded });
+  const varying = [...expected, ...again].flatMap(([key, field]) => (isVarying(key, field) ? field : []));
   const seemsTime = (field: Field): boolean => field.isTime || isClockReading(field, lengthMs);
   const unknown = distinct(
     varying.filter((one) => !seemsTime(one)),
@@ -60,14 +62,16 @@ export function compareFields(texts: PerRun<string>, { times, lengthMs, isExclud
   );
   // If the words vary, lines may have changed their order, and equal places say nothing.
   if (unknown.includes('words')) return NOTHING;
+  const header = /^[^\d\n]{1,200}\n/.exec(texts[1])?.[0] ?? '';
   const [changed, excluded, roundedTimes]: [Field[], Field[], Field[]] = [[], [], []];
   let [difference, hasNumber]: [string | null, boolean] = [null, false];
   for (const [key, field] of new Map([...expected, ...found])) {
-    if (unstable.has(columnOf(field))) continue;
+    if (isVarying(key, field)) continue;
     const [is, was] = [found.get(key)?.value, expected.get(key)?.value];
     // A count of steps that take a second each also equals the measured time, so the field must look like a time too.
     const isMeasured = (): boolean =>
-      field.isTime &&
+      (field.isTime ||
+        hintsAtTime(`${path} ${field.name} ${field.value} ${field.selector.startsWith('line ') ? header : ''}`)) &&
       !isComputed(was) &&
       isMeasuredInAll(
         wordsOf(field.name),
@@ -76,7 +80,7 @@ export function compareFields(texts: PerRun<string>, { times, lengthMs, isExclud
       );
     if (isExcluded(field.selector)) excluded.push(field);
     else if (is === was) hasNumber ||= /\d/.test(field.value) && !field.isTime;
-    else if (isMeasured()) roundedTimes.push(field);
+    else if (isMeasured()) roundedTimes.push({ ...field, name: `${field.name}: ${is} instead of ${was}` });
     else {
       changed.push(field);
       difference ??= `${printable(field.place)} has ${shown(is)} instead of ${shown(was)}`;
@@ -99,8 +103,28 @@ const distinct = (fields: readonly Field[], key: 'name' | 'selector'): string[] 
 
 const columnOf = ({ name, isTime }: Field): string => `${isTime} ${name}`;
 
-const changedIn = (fields: Fields, others: Fields): Field[] =>
-  [...fields].flatMap(([key, field]) => (others.get(key)?.value === field.value ? [] : field));
+/**
+ * One value of a random column can be equal by chance, so the whole column varies. But a table of names and values has its
+ * running time among the results. If that is the only value of a column that differs, the others are stable.
+ */
+function findVarying(
+  first: Fields,
+  second: Fields,
+  { lengthMs, isExcluded }: Pick<FieldRules, 'lengthMs' | 'isExcluded'>,
+): (key: string, field: Field) => boolean {
+  /** For each column that differs, the key of its running time, or null if all of it varies. */
+  const columns = new Map<string, string | null>();
+  for (const [key, field] of [...first, ...second]) {
+    if (first.get(key)?.value === second.get(key)?.value || isExcluded(field.selector)) continue;
+    const known = columns.get(columnOf(field));
+    const isLoneTime = (known === undefined || known === key) && !field.isTime && isClockReading(field, lengthMs);
+    columns.set(columnOf(field), isLoneTime ? key : null);
+  }
+  return (key, field) => {
+    const varying = columns.get(columnOf(field));
+    return varying === null || varying === key;
+  };
+}
 
 const shown = (value: string | undefined): string =>
   value === undefined ? 'nothing' : `"${printable(value.slice(0, SHOWN_LENGTH))}"`;

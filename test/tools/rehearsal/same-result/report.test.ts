@@ -169,6 +169,8 @@ describe('a result with a time in it', () => {
     ['nested JSON', (x, s) => JSON.stringify({ x: [x], timing: { fit: s / 100 } })],
     ['JSON lines', (x, s) => `{"loss": NaN, "stepTime": ${s / 100}}\n{"loss": ${x}, "stepTime": 1}\n`],
     ['CSV', (x, s) => `step,x,elapsed\n1,5,0.1\n2,${x},${s / 100}\n`],
+    ['names and values', (x, s) => `metric,value\nsum,${x}\nelapsed,${s}\n`],
+    ['a list', (x, s) => `[${s}, ${x}]`],
     ['a sentence', (x, s) => `result ${x} in ${s / 100} s\ndone\n`],
     ['bare numbers', (x, s) => `${x} ${s} ${1_800_000_000 + s}\n`],
     ['dated lines', (x, s) => `2026-01-02 10:00:${Math.round(s)},123 sum=${x}\n`],
@@ -185,9 +187,9 @@ describe('a result with a time in it', () => {
   });
 
   it('passes with a rounded duration that is equal without a fault, and names it', () => {
-    const result = judgeTexts('{"x":1,"seconds":15}', '{"x":1,"seconds":9}', '{"x":1,"seconds":15}');
+    const result = judgeTexts('{"x":1,"seconds":15}', '{"x":1,"seconds":4}', '{"x":1,"seconds":15}');
     expect(result).toMatchObject({ state: 'pass', caveat: '1 output of one.1 could not be compared' });
-    expect(result.text).toContain('r (seconds)');
+    expect(result.text).toContain('r (seconds: 4 instead of 15)');
   });
 
   it.each([
@@ -213,6 +215,9 @@ describe('a result with a time in it', () => {
   it.each([
     ['{"x":1,"runtime_ms":15000}', '{"x":1,"runtime_ms":5000}'],
     ['{"x":1,"minutes":0.2}', '{"x":1,"minutes":0.1}'],
+    ['{"x":1,"wall_clock":15}', '{"x":1,"wall_clock":5}'],
+    ['sum 7, Time (s): 15, PT15S', 'sum 7, Time (s): 5, PT5S'],
+    ['| sum | seconds |\n| 7 | 15 |', '| sum | seconds |\n| 7 | 5 |'],
     ['sum 7, took 0:00:15', 'sum 7, took 0:00:04'],
     ['sum 7 in 0 min 14 s', 'sum 7 in 0 min 17 s'],
   ])('passes the measured time in %s', (plain, disturbed) =>
