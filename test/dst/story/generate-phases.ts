@@ -48,6 +48,8 @@ const RELEASE: Activity = {
       `${w.when('rollback', 60, 150)} ${w.pick('redeploy', 'deploy web=good', 'deploy web=errors')}`,
     ],
     'a fix comes in an outage': (w) => [
+      // An outage in the first bake time would leave no version with which an alarm could compare the fix.
+      'cluster bake=1m',
       ...(w.chance(0.8) ? ['cluster scale=load nodes=3 min=3 max=3'] : []),
       `${w.at()} sicken all`,
       deploy(w, 'good', 1.5),
