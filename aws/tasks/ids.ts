@@ -36,6 +36,18 @@ export function refuseUsed(tasks: readonly TaskSpec[], known: readonly TaskView[
   throw new UserError(`Task "${first.id}"${others} ${what}`);
 }
 
+/** Returns the IDs of those single tasks that a known array has too. Such a task would hide the array from each command. */
+export function idsOfArrays(singles: readonly Pick<TaskSpec, 'id'>[], known: readonly TaskView[]): string[] {
+  const arrays = new Set(known.map(({ array }) => array));
+  return singles.map(({ id }) => id).filter((id) => arrays.has(id));
+}
+
+/** @throws UserError if one of these single tasks has the ID of an array */
+export function refuseArrayIds(singles: readonly TaskSpec[], known: readonly TaskView[]): void {
+  const [id] = idsOfArrays(singles, known);
+  if (id !== undefined) throw new UserError(`The array "${id}" exists. Use another ID for a single task.`);
+}
+
 /**
  * Returns the tasks of each array that do not exist yet. So a submission that stopped halfway can be repeated.
  * @throws UserError if all exist

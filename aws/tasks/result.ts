@@ -2,6 +2,7 @@
  * The result of a task that is done is the JSON in its result file or, without that file, on the last line that its program
  * has printed. Step Functions, the commands, the library, and the live page all get it from here.
  */
+import { stripVTControlCharacters } from 'node:util';
 import { nestingDepth } from '../../core/tasks/queue/fields.js';
 import { logKey, resultKey } from '../../core/tasks/queue/keys.js';
 import { type Lease, MAX_TAIL } from '../../core/tasks/queue/task.js';
@@ -104,4 +105,9 @@ function withoutNotes(log: string): string {
 }
 
 /** A progress bar that erases itself ends with a carriage return, so the next text is on its line. */
-const lastLine = (text: string): string => text.slice(Math.max(text.lastIndexOf('\n'), text.lastIndexOf('\r')) + 1);
+function lastLine(text: string): string {
+  const line = text.slice(text.lastIndexOf('\n') + 1);
+  const end = line.slice(line.lastIndexOf('\r') + 1);
+  // If only a terminal's codes follow, they may have erased a result, and the whole line lets `resultIn` say so.
+  return end.length < MAX_TAIL && stripVTControlCharacters(end).trim() === '' ? line : end;
+}

@@ -137,3 +137,17 @@ it('tells apart two folders with the same name', async () => {
   expect((await submit('new', ...flags, '--continue', 'old')).said).toContain('Data: $SYNKTI_DATA_DIR/1/a (changed)');
   await lab.settle();
 });
+
+it('treats data that takes the place of other data as another version', async () => {
+  const build = '[ -e result -a ! "$SYNKTI_DATA_DIR/0/x" -nt result ] || cat "$SYNKTI_DATA_DIR/0/x" > result';
+  lab.write({ 'run.sh': `${build}; ${STOP}; cp result out`, 'data/x': 'A', 'more/x': 'B' });
+  await submit('old', ...WHOLE, '--data', 'job/more');
+  await lab.settle();
+  lab.write({ fixed: '' });
+  await submit('swapped', '--data', 'job/more', ...WHOLE, '--continue', 'old');
+  await lab.settle();
+  expect((await lab.get('swapped')).files).toEqual({ result: 'B' });
+  const { said } = await submit('replaced', '--data', 'task:swapped', ...WHOLE, '--continue', 'old');
+  expect(said).toMatch(/another version of \$SYNKTI_DATA_DIR\/0.* can keep outdated results/);
+  await lab.settle();
+});

@@ -102,7 +102,7 @@ it.each(['with', 'without'])(
     }
     fix();
     const { said, advice } = await submit(`--id c --continue b ${sweep}`);
-    expect(said).toContain('b ran before the last run of input, so these carried tasks are outdated: c-0.');
+    expect(said).toContain('outdated, because their programs ran before the last run of input: c-0.');
     const { tasks } = await run(advice.find((words) => words.includes('retry'))?.join(' ') ?? '');
     expect([tasks.get('c-0')?.run, tasks.get('c-1')?.run]).toEqual([2, 1]);
   },
@@ -114,4 +114,39 @@ it('says that a retry from the start still has the local checkpoint', async () =
   lab.write({ 'ckpt/steps': 'local' });
   expect((await submit('--id a')).said).toContain('which are sent: ckpt/steps. Each task will resume');
   expect((await run('tasks retry a --from-start')).said).toContain('will resume from them: ckpt/steps.');
+  expect((await submit('--id b --continue a --from-start')).said).toContain('b starts from your local checkpoint.');
+});
+
+it('never advises a part of a sweep in place of the whole', async () => {
+  await submit('--id p --each X=good,bad');
+  await run('submit --id sum --data task:p -- true');
+  const part = await submit('--id p-v2 --continue p --each X=bad');
+  expect(part.said).toContain('A successor of p-v2 would not get p-0.');
+  const shown = await run('tasks show p');
+  expect(shown.said).toContain('p-v2 has already continued p, but without p-0.');
+  expect((await submit('--id p --each X=bad --env A=1')).said).toContain('--continue p-v2');
+  for (const { said } of [
+    part,
+    shown,
+    await run('tasks show sum'),
+    await run('submit --id late --data task:p -- true'),
+    await run('submit --id sum --data task:p -- false'),
+    await submit('--id p --each X=good,bad --env A=1'),
+    await submit('--id whole --continue p --each X=good,bad'),
+  ])
+    expect(said).not.toMatch(/(task:|--continue |name )p-v2/);
+  expect((await run('tasks show sum')).said).toContain('--data task:whole');
+});
+
+it('does not let a continuation that never ran hide the newer work', async () => {
+  await submit('--id a');
+  await submit('--id worked --continue a');
+  await submit('--id idle --continue a --after a');
+  await run('tasks cancel idle');
+  expect((await run('tasks show a')).said).toMatch(/worked has already continued a.*--continue worked/);
+});
+
+it('says that a carried member still had a dropped variable', async () => {
+  await submit('--id a --each X=good,bad --env OK=1');
+  expect((await submit('--id b --continue a --each X=good,bad')).said).toContain('the removal of the variable OK.');
 });

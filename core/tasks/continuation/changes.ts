@@ -18,9 +18,12 @@ export function changesBetween(old: TaskSpec, task: TaskSpec): string[] {
   const lists = differences
     .filter(({ kind, name }) => kind === 'option' && !SCHEDULING.test(name))
     .map((one) => `the ${one.name} ${beforeAndAfter(one)}`);
-  const changed = [...new Set(differences.flatMap(({ kind, name }) => (kind === 'option' ? [] : name)))];
-  const variables =
-    changed.length === 0 ? [] : [`the ${changed.length === 1 ? 'variable' : 'variables'} ${several(changed, 12)}`];
+  const others = differences.filter(({ kind }) => kind !== 'option');
+  const given = new Set(others.flatMap(({ change, name }) => (change === 'removed' ? [] : name)));
+  const removed = new Set(others.flatMap(({ name }) => (given.has(name) ? [] : name)));
+  const phrase = (start: string, names: ReadonlySet<string>): string[] =>
+    names.size === 0 ? [] : [`${start} ${names.size === 1 ? 'variable' : 'variables'} ${several([...names], 12)}`];
+  const variables = [...phrase('the', given), ...phrase('the removal of the', removed)];
   return [...lists, ...variables].map((text) => text.slice(0, MAX_LACK_LENGTH));
 }
 

@@ -17,6 +17,9 @@ export interface PlacedFile {
 /** The files of local data by the paths at which the program finds them. Two folders can have the same name. */
 export type PlacedData = ReadonlyMap<string, PlacedFile>;
 
+/** A program finds each file here, also one that has a link. */
+const numberedPath = ({ entry, file }: PlacedFile): string => `$SYNKTI_DATA_DIR/${entry}/${file.path}`;
+
 /** @param listings the listing of each entry of `data` that is local */
 export function placeData({ workdir }: TaskSpec, listings: readonly (LocalListing | null)[]): PlacedData {
   const links = new Map(workdir?.dataLinks?.map(({ path, target }) => [target, path]));
@@ -33,7 +36,7 @@ export function placeData({ workdir }: TaskSpec, listings: readonly (LocalListin
         entry,
         file,
       } as const;
-      placed.set(link ?? `$SYNKTI_DATA_DIR/${entry}/${file.path}`, one);
+      placed.set(link ?? numberedPath(one), one);
     }
   }
   return placed;
@@ -49,10 +52,18 @@ const EDIT_SPAN_MS = 200;
  * wins, because that can only repeat work.
  * @param sources the data of each source, of which there is at least one
  * @param editedMs a time after the last write of all sources
+ * @param oldEntries the length of the sources' longest `data`. No old result can come from a position behind it.
  */
-export function withContinuedTimes(data: PlacedData, sources: readonly PlacedData[], editedMs: number): PlacedFile[] {
+export function withContinuedTimes(
+  data: PlacedData,
+  sources: readonly PlacedData[],
+  editedMs: number,
+  oldEntries: number,
+): PlacedFile[] {
+  const numbered = sources.map((source) => new Map([...source.values()].map((one) => [numberedPath(one), one])));
   const files = [...data].map(([path, placed]) => {
     const old = sources.map((source) => source.get(path));
+    if (placed.entry < oldEntries) old.push(...numbered.map((source) => source.get(numberedPath(placed))));
     const isSame = old.every((one) => one?.checksum === placed.checksum);
     return { placed, oldMs: isSame ? Math.max(...old.map((one) => one?.file.modifiedMs ?? 0)) : null };
   });

@@ -42,9 +42,9 @@ export function continuedJson(comparisons: readonly Comparison[] = []): object {
 }
 
 export function outdatedText(comparisons: readonly Comparison[] = []): string {
-  const notes = comparisons.map(({ id, name, outdated }) => {
+  const notes = comparisons.map(({ id, outdated }) => {
     if (outdated === undefined) return '';
-    const text = `Note: ${name} ran before the last run of ${outdated.cause}, so these carried tasks are outdated: ${several(outdated.ids)}. To run them again once they are copied:`;
+    const text = `Note: these carried tasks are outdated, because their programs ran before the last run of ${outdated.cause}: ${several(outdated.ids)}. To run them again once they are copied:`;
     return `${wrap(text, 80).join('\n')}\n  synkti tasks retry --from-start ${id}\n`;
   });
   return notes.join('');

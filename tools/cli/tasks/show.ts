@@ -1,5 +1,6 @@
 /** Shows all information about a task. */
 
+import type { ExactJson } from '../../../aws/tasks/exact-json.js';
 import { isOutputLost, OUTPUT_LOST, outputUriOf } from '../../../aws/tasks/output.js';
 import { endedMs, isFinal, reusedIdText, type TaskView } from '../../../aws/tasks/view.js';
 import { realRunText } from '../../../core/tasks/continuation/carried.js';
@@ -21,6 +22,7 @@ import { failureCause } from '../../client/tasks/failure.js';
 import { type Kept, keptCommand, runName } from '../../client/tasks/kept-files.js';
 import type { NoticeWarning } from '../../client/tasks/notice-warning.js';
 import { readableLog } from '../../client/tasks/readable-log.js';
+import { fieldText, resultFields } from '../../client/tasks/results.js';
 import { gpuText, totalUsage } from '../../client/tasks/total-usage.js';
 import type { WaitReason } from '../../client/tasks/wait-reason.js';
 import { workText } from '../../client/tasks/work-text.js';
@@ -54,6 +56,7 @@ export function showText(
   options: ShowOptions & {
     readonly waiting?: WaitReason | null;
     readonly notes?: readonly string[];
+    readonly result?: ExactJson | null;
     readonly kept?: Kept | undefined;
     readonly lastSave?: SaveCost | null;
   } = {},
@@ -80,6 +83,8 @@ export function showText(
   if (failureCause(lease) === 'out of memory') facts.push(['Fix', `synkti tasks retry ${task.id} --memory SIZE`]);
   if (failureCause(lease) === 'probably out of disk')
     facts.push(['Fix', 'Submit it again with --disk, or a larger one.']);
+  // A printed result is in the last lines of the log.
+  if (lease?.resultFile !== undefined && options.result) facts.push(...resultFacts(options.result));
   facts.push(...outputFacts(task, spec, bucket), ...keptFacts(options.kept));
   const progress = lease?.progress ?? lease?.checkpoint?.progress ?? null;
   if (progress !== null && task.state !== 'done') facts.push(['Progress', showPercent(progress)]);
@@ -111,6 +116,12 @@ export function showText(
   if (lease !== null && lease.tail !== '')
     lines.push('', c.bold('Last lines of the log'), readableLog(lease.tail).trimEnd());
   return `${lines.join('\n')}\n`;
+}
+
+function resultFacts(result: ExactJson): Fact[] {
+  const fields = [...resultFields(result)].map(([name, value]) => printable(`${name}: ${fieldText(value)}`));
+  const lines = fields.length > 0 ? fields : ['no field with a value'];
+  return lines.map((text, index): Fact => [index === 0 ? 'Result' : '', text, 'literal']);
 }
 
 /** Says why work was repeated, for the latest executions whose node has recorded that. */

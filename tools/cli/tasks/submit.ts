@@ -110,6 +110,10 @@ async function submit(operands: readonly string[], argv: readonly string[], flag
 const countTasks = ({ tasks, arrays }: Accepted): number =>
   tasks.reduce((sum, { id }) => sum + (arrays.get(id)?.length ?? 1), 0);
 
+/** Once all tasks are written, only checks remain, and nodes may have started the tasks. */
+const tooLateText = ({ tasks }: Accepted): string =>
+  `The submission was already complete, so no task is withdrawn. To cancel:\n  synkti tasks cancel ${tasks.map(({ id }) => id).join(' ')}\n`;
+
 function submitWithProgress(
   session: CommandSession,
   accepted: Accepted,
@@ -120,7 +124,7 @@ function submitWithProgress(
   const isTerminal = process.stderr.isTTY === true;
   const live = isTerminal && total > 100;
   const words = {
-    first: 'Canceling. Tasks that are already in the queue are withdrawn. Press Ctrl-C again to leave them there.',
+    first: 'Trying to withdraw the tasks. Press Ctrl-C again to leave them in the queue.',
     second: session.suggest(
       `Canceled. Some of the ${countText(total, 'task')} may be in the queue. To list them: synkti tasks --cluster ${name}`,
     ),
@@ -142,6 +146,7 @@ function submitWithProgress(
       },
     }).finally(clear);
     if (live) writeOver('');
+    if (signal.aborted && result.type === 'put') writeError(session.suggest(tooLateText(accepted)));
     return result;
   }, words);
 }

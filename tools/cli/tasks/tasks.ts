@@ -308,6 +308,7 @@ async function show(place: Place, ids: readonly string[], flags: Flags): Promise
       showText(task, spec, cost, nowMs, session.colors, store.bucket, noticeWarning, {
         ...options,
         notes: resultProblem === undefined ? notes : [...notes, `The task has no result: ${resultProblem}.`],
+        result,
         kept: kept[0],
         lastSave,
       }) + asParagraph(warning),

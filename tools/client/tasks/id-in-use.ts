@@ -10,7 +10,7 @@ import { several, wrap } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { adviceForLines, findVersions, isUnfinished } from './continue/advice.js';
 import { fromBeginning } from './continue/local-checkpoint.js';
-import { findNewerWork, newestOf } from './continue/newer-work.js';
+import { findNewerWork, isPartial, type NewerWork, newestOf, seenFrom } from './continue/newer-work.js';
 import { type Submitted as Continuing, planContinuations } from './continue/plan.js';
 import type { Place } from './continue/plan-types.js';
 import { FILES, type OtherWork, VALUES } from './same-work.js';
@@ -36,7 +36,8 @@ export async function otherWorkText(place: Place, other: OtherWork, submission: 
   const { free: id, newest } = await findVersions(place, task.id);
   const what = differences.includes(FILES) ? 'files' : 'task';
   const lines = [...wrap(head, WIDTH), ...changes.flatMap((line) => wrap(line, WIDTH, '  '))];
-  const old = newestOf((await findNewerWork(place, [task.id])).get(task.id))?.id ?? newest ?? task.id;
+  const newer = seenFrom(task, submission.arrays.get(task.id), (await findNewerWork(place, [task.id])).get(task.id));
+  const old = newestOf(newer)?.id ?? unlessPartial(newest, newer) ?? task.id;
   const kept = await findKeptWork(place, other, submission, old);
   if (commandWith === undefined) {
     const more =
@@ -103,6 +104,9 @@ async function findKeptWork(
   return null;
 }
 
+const unlessPartial = (id: string | null, newer: readonly NewerWork[] = []): string | null =>
+  newer.some((one) => one.id === id && isPartial(one)) ? null : id;
+
 const MAX_LOOKED_UP = 10;
 
 /** A new ID changes nothing about the steps that the task waits for, although the user's edit may belong to one of them. */
@@ -111,8 +115,11 @@ async function oldInputLines(place: Place, names: readonly string[]): Promise<st
   // The other steps are new in this submission.
   const after = names.filter((name) => find(name).length > 0);
   if (after.length === 0) return [];
-  const found = await inParallel(after.slice(0, MAX_LOOKED_UP), (name) => findVersions(place, name));
-  const newer = found.flatMap(({ newest }) => newest ?? []);
+  const found = await inParallel(after.slice(0, MAX_LOOKED_UP), async (name) => {
+    const { newest } = await findVersions(place, name);
+    return newest && unlessPartial(newest, (await findNewerWork(place, [name])).get(name));
+  });
+  const newer = found.filter((id) => id !== null);
   const fix =
     newer.length === 0
       ? 'If your edit belongs to an earlier step, submit that step with a new ID first, and name that ID.'

@@ -103,8 +103,9 @@ export async function putTasks(store: QueueStore, tasks: readonly TaskSpec[], op
   let end: PutEnd;
   try {
     hold = await reserve(store, reservationFor(tasks), options);
+    const singles = tasks.filter(({ id }) => arrays?.has(id) !== true);
     // A single task can also have taken the ID of an array itself.
-    const duplicates = await changedIds(reader, [...tasks, ...runsOf(tasks, arrays)], basis);
+    const duplicates = await changedIds(reader, [...tasks, ...runsOf(tasks, arrays)], basis, singles);
     end =
       duplicates.length > 0
         ? { ...NOTHING_PUT, why: 'overtaken', duplicates }

@@ -1,7 +1,7 @@
 /** Submits tasks: checks all of them against the cluster, uploads their files, and adds them to the queue. */
 
 import type { S3Client } from '@aws-sdk/client-s3';
-import { freshRuns, missingMembers, refuseUsed } from '../../../aws/tasks/ids.js';
+import { freshRuns, missingMembers, refuseArrayIds, refuseUsed } from '../../../aws/tasks/ids.js';
 import type { QueueReader } from '../../../aws/tasks/reader.js';
 import { roomOf, whyUnfit } from '../../../aws/tasks/room.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
@@ -102,6 +102,10 @@ export async function checkTasks(
     if (asEarlier !== null) return checkTasks(session, access, asEarlier, hashing);
     if (other !== null) throw new UserError(await otherWorkText(place, other, submission));
     refuseUsed(tasks, known.tasks, name);
+    refuseArrayIds(
+      tasks.filter(({ id }) => !arrays.has(id)),
+      known.tasks,
+    );
     arrays = missingMembers(arrays, known.tasks, name);
     tasks = freshRuns(tasks, known.leftovers);
     const named = new Set(members);

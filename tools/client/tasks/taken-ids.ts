@@ -1,5 +1,6 @@
 /** Finds the IDs that another command has taken: before a submission or a retry writes its tasks, and afterwards. */
 import { inParallel } from '../../../aws/parallel.js';
+import { idsOfArrays } from '../../../aws/tasks/ids.js';
 import type { QueueReader } from '../../../aws/tasks/reader.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { expandOpenKey, parseArrayPart } from '../../../core/tasks/queue/arrays.js';
@@ -14,14 +15,26 @@ export const runsOf = (tasks: readonly TaskSpec[], arrays?: ReadonlyMap<string, 
 /**
  * Returns the IDs whose latest run is not the one that the command saw when it made its plan. An upload can lie in between.
  * @param basis sorted by run. The other IDs of `runs` were free.
+ * @param singles the tasks that are no arrays
  */
-export async function changedIds(reader: QueueReader, runs: readonly Run[], basis: readonly Run[]): Promise<string[]> {
+export async function changedIds(
+  reader: QueueReader,
+  runs: readonly Run[],
+  basis: readonly Run[],
+  singles: readonly Run[],
+): Promise<string[]> {
   const ids = [...new Set([...runs, ...basis].map(({ id }) => id))];
   const { tasks, leftovers } = await reader.read(ids);
   const [before, now, planned] = [latestRuns(basis), latestRuns(tasks), latestRuns(runs)];
   // The canceled lease of a withdrawn task would end a new task with the same run.
   const isCanceled = (id: string): boolean => (leftovers.get(id) ?? 0) === planned.get(id);
-  return ids.filter((id) => before.get(id) !== now.get(id) || isCanceled(id));
+  const ofArrays = new Set(
+    idsOfArrays(
+      singles.filter(({ id }) => !before.has(id)),
+      tasks,
+    ),
+  );
+  return ids.filter((id) => before.get(id) !== now.get(id) || isCanceled(id) || ofArrays.has(id));
 }
 
 const latestRuns = (runs: readonly Run[]): ReadonlyMap<string, number> => new Map(runs.map(({ id, run }) => [id, run]));

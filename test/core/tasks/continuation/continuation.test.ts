@@ -126,5 +126,10 @@ it('names the changes of a submission, without the values of variables', () => {
   expect(changesBetween(old, old)).toEqual([]);
   expect(
     changesBetween(old, specOf({ command: ['run', 'a b'], data: 's3://abc', env: { A: '1', B: 'hunter2', D: '' } })),
-  ).toEqual(["the command run 'a b' (was: run)", 'the data s3://abc (was: none)', 'the variables B, C, D']);
+  ).toEqual([
+    "the command run 'a b' (was: run)",
+    'the data s3://abc (was: none)',
+    'the variables B, D',
+    'the removal of the variable C',
+  ]);
 });

@@ -56,6 +56,12 @@ describe('putTasks', () => {
     );
   });
 
+  it('writes no single task if an array has taken its ID since the check', async () => {
+    const queue = new FakeQueue();
+    for (const [key, part] of arrayParts(specOf('a'), [0, 1])) queue.put(key, JSON.stringify(part));
+    expect(await put(queue, [specOf('a')])).toMatchObject({ why: 'overtaken', duplicates: ['a'] });
+  });
+
   it('withdraws its tasks when it is stopped', async () => {
     const queue = new FakeQueue();
     const stop = new AbortController();

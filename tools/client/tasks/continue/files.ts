@@ -86,7 +86,8 @@ export class TaskFiles {
   async withDataTimes(task: TaskSpec, sources: readonly TaskSpec[], editedMs: number): Promise<TaskSpec> {
     if (sources.length === 0) return task;
     const old = await Promise.all(new Set(sources.map(this.dataOf)));
-    const timed = withContinuedTimes(await this.dataOf(task), old, editedMs);
+    const entries = sources.reduce((most, { data }) => Math.max(most, data.length), 0);
+    const timed = withContinuedTimes(await this.dataOf(task), old, editedMs, entries);
     const listings = await Promise.all(task.data.map(this.#listingOf));
     const data = task.data.map((url, index) => {
       const [local, upload] = [localDataOf(url), this.uploadOf(url)];

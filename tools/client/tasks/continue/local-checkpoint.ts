@@ -26,6 +26,12 @@ const checkpointFiles = (task: TaskSpec, paths: Iterable<string>): string[] =>
 const packedOf = ({ workdir }: TaskSpec, folders: readonly PackedFolder[]): PackedFolder | undefined =>
   folders.find(({ sha256 }) => sha256 === workdir?.sha256);
 
+export const BEGINNING = 'the beginning';
+
+/** Says from where a task starts that gets no checkpoint of another task. */
+export const startText = (task: TaskSpec, folders: readonly PackedFolder[]): string =>
+  checkpointFiles(task, packedOf(task, folders)?.paths ?? []).length > 0 ? 'your local checkpoint' : BEGINNING;
+
 const ignoreRule = (task: TaskSpec): string => `/${folderOf(task)?.replace(/[*?[\]]/g, '\\$&')}/`;
 
 const onePerFolder = (tasks: readonly TaskSpec[]): TaskSpec[] => [

@@ -17,14 +17,23 @@ type Queue = Pick<TaskQueue, 'store' | 'reader'>;
 const paragraph = (text: string): string => `${wrap(text, 80).join('\n')}\n`;
 const hasEnded = ({ views }: NewerWork): boolean => views.every(({ state }) => isFinal(state));
 
+const lackText = ({ lacks }: NewerWork): string =>
+  several(
+    lacks.map(({ id }) => id),
+    3,
+  );
+
 /** A file can continue thousands of tasks. */
 const MAX_NOTES = 5;
 
 /** Returns null if nothing has continued the task or array. */
 export function newerText(name: string, all: readonly NewerWork[] = []): string | null {
   const newest = newestOf(all);
-  const parts = all.flatMap(({ id, continues, isPartial }) => (isPartial ? `${id} has continued ${continues}` : []));
+  const parts = all.flatMap(({ id, continues, isOfMember }) => (isOfMember ? `${id} has continued ${continues}` : []));
   const sentences = parts.length === 0 ? [] : [`${several(parts, 3)}.`];
+  const smaller = all.findLast(({ lacks }) => lacks.length > 0);
+  if (smaller !== undefined)
+    sentences.unshift(`${smaller.id} has already continued ${name}, but without ${lackText(smaller)}.`);
   if (newest !== undefined) {
     const state = hasEnded(newest) ? stateText(newest.views.find(isUnfinished)?.state ?? 'done') : 'has not ended';
     const through = newest.continues === name ? '' : ` through ${newest.continues}`;
@@ -111,14 +120,20 @@ export async function successorNotes({ store, reader }: Queue, tasks: readonly T
     }
   }
   const shown = [...waiting].slice(0, MAX_NOTES);
-  // A member of a sweep can have another index in the new one.
-  const members = await findNewerWork(
+  // A member of a sweep can have another index in the new one, or be left out.
+  const newer = await findNewerWork(
     { store, reader },
-    shown.flatMap(([name]) => (newIds.has(name) ? [] : name)),
+    shown.map(([name]) => name),
   );
   const notes = shown.map(([name, [...ids]]) => {
-    const id = newIds.get(name) ?? newestOf(members.get(name))?.id;
+    const id = newIds.get(name) ?? newestOf(newer.get(name))?.id;
     const [waits, it] = ids.length === 1 ? ['waits', 'it'] : ['wait', 'them'];
+    const smaller = newer.get(name)?.find((one) => one.id === id && one.lacks.length > 0);
+    if (smaller !== undefined) {
+      return paragraph(
+        `Note: ${several(ids, 3)} still ${waits} for ${name}. A successor of ${id} would not get ${lackText(smaller)}. If it needs all outputs, continue ${name} with all its tasks.`,
+      );
+    }
     const text = `Note: ${id} has continued ${name}, but ${several(ids, 3)} still ${waits} for ${name}. Cancel ${it}, and submit ${it} under a new ID, with --data task:${id} or --after ${id}:`;
     return id === undefined ? '' : `${paragraph(text)}  synkti tasks cancel ${ids.join(' ')}\n`;
   });

@@ -9,8 +9,9 @@ import type { TaskView } from '../../../../aws/tasks/view.js';
 import type { Transfer } from '../../../../aws/transfer.js';
 import { matchMembers } from '../../../../core/tasks/continuation/members.js';
 import type { Blockage } from '../../../../core/tasks/gates/blockage.js';
+import { taskValues } from '../../../../core/tasks/queue/each.js';
 import { WORKDIRS } from '../../../../core/tasks/queue/keys.js';
-import { splitMemberId, withoutIndex } from '../../../../core/tasks/queue/member-id.js';
+import { memberId, splitMemberId, withoutIndex } from '../../../../core/tasks/queue/member-id.js';
 import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
 import type { TaskQueue } from '../named-tasks.js';
 import { specReader } from '../same-work.js';
@@ -47,15 +48,48 @@ export interface NewerWork {
   /** The latest run of each of its tasks. */
   readonly views: readonly TaskView[];
   /** It is true if it has continued only one member of the array in question. */
-  readonly isPartial: boolean;
+  readonly isOfMember: boolean;
+  /** The members of the array in question that it has left out. */
+  readonly lacks: readonly TaskView[];
 }
+
+type Link = Omit<NewerWork, 'lacks'>;
+
+/** Such work cannot stand for the array: a successor would miss outputs, and a continuation would repeat members. */
+export const isPartial = ({ isOfMember, lacks }: NewerWork): boolean => isOfMember || lacks.length > 0;
+
+const asMember = (view: TaskView) => ({ index: splitMemberId(view.id)?.index ?? 0, values: view.values, view });
+
+function leftOut(old: readonly TaskView[], views: readonly TaskView[]): TaskView[] {
+  const matched = matchMembers(views.map(asMember), old.map(asMember));
+  return old.filter((view) => !matched.has(asMember(view).index));
+}
+
+/** Returns the work as a new array sees it, which does not miss the members that it leaves out too. */
+export function seenFrom(task: TaskSpec, indexes: readonly number[] = [], all: readonly NewerWork[] = []): NewerWork[] {
+  if (all.length === 0) return [];
+  const members = indexes.map((index) => ({ index, values: taskValues(task, memberId(task.id, index)) }));
+  return all.map((one) => ({
+    ...one,
+    lacks: [...matchMembers(one.lacks.map(asMember), members).values()].map(({ view }) => view),
+  }));
+}
+
+const isCanceledUnstarted = ({ views }: NewerWork): boolean =>
+  views.some(({ state }) => state === 'canceled') &&
+  views.every(
+    ({ state, run, lease, carriedFrom }) =>
+      carriedFrom !== undefined || (state === 'canceled' && run === 1 && (lease?.attempts.length ?? 0) === 0),
+  );
 
 export const isDone = ({ views }: NewerWork): boolean => views.every(({ state }) => state === 'done');
 
 /** Returns the end of the chain. Of several ends, one that is done comes first, and then the latest. */
 export function newestOf(all: readonly NewerWork[] = []): NewerWork | undefined {
-  const whole = all.filter(({ isPartial }) => !isPartial);
-  const ends = whole.filter(({ id }) => !whole.some(({ continues }) => continues === id));
+  const whole = all.filter((one) => !isPartial(one));
+  // A task that never ran has no work, and must not hide one that has.
+  const useful = whole.every(isCanceledUnstarted) ? whole : whole.filter((one) => !isCanceledUnstarted(one));
+  const ends = useful.filter(({ id }) => !useful.some(({ continues }) => continues === id));
   ends.sort((a, b) => (a.views[0]?.submittedMs ?? 0) - (b.views[0]?.submittedMs ?? 0));
   return ends.findLast(isDone) ?? ends.at(-1);
 }
@@ -66,19 +100,26 @@ export async function findNewerWork(
   names: readonly string[],
   guesses = GUESSED_VERSIONS,
 ): Promise<ReadonlyMap<string, readonly NewerWork[]>> {
-  const direct = new Map<string, readonly NewerWork[]>();
+  const direct = new Map<string, readonly Link[]>();
+  const members = new Map<string, readonly TaskView[]>();
   for (let level = names; level.length > 0; ) {
     const found = await findDirect(queue, [...new Set(level)], guesses);
-    for (const [name, newer] of found) direct.set(name, newer);
+    for (const [name, newer, own] of found) {
+      direct.set(name, newer);
+      members.set(name, own);
+    }
     level = found.flatMap(([, newer]) => newer.map(({ id }) => id)).filter((id) => !direct.has(id));
   }
   const allAfter = (name: string): NewerWork[] => {
     const all = new Map(direct.get(name)?.map((one) => [one.id, one]));
     // The iteration also visits the entries that it adds.
-    for (const { id, isPartial } of all.values()) {
-      for (const next of direct.get(id) ?? []) all.set(next.id, { ...next, isPartial: isPartial || next.isPartial });
+    for (const { id, isOfMember } of all.values()) {
+      for (const next of direct.get(id) ?? []) all.set(next.id, { ...next, isOfMember: isOfMember || next.isOfMember });
     }
-    return [...all.values()];
+    return [...all.values()].map((one) => ({
+      ...one,
+      lacks: one.isOfMember ? [] : leftOut(members.get(name) ?? [], one.views),
+    }));
   };
   return new Map(names.map((name) => [name, allAfter(name)]));
 }
@@ -110,10 +151,10 @@ async function findDirect(
   { store, reader }: Queue,
   names: readonly string[],
   guesses: number,
-): Promise<[string, NewerWork[]][]> {
+): Promise<[name: string, newer: Link[], members: readonly TaskView[]][]> {
   const candidates = await findCandidates(store, names, guesses);
   const ids = [...new Set([...candidates.values()].flat())];
-  if (ids.length === 0) return names.map((name) => [name, []]);
+  if (ids.length === 0) return names.map((name) => [name, [], []]);
   const { tasks } = await reader.read([...names, ...ids]);
   const find = byName(tasks);
   const firstRuns = new Map(tasks.toReversed().map((view) => [view.id, view]));
@@ -125,18 +166,21 @@ async function findDirect(
       return [id, first && (await readSpec(first))?.continues?.id] as const;
     }),
   );
-  const asMember = (view: TaskView) => ({ index: splitMemberId(view.id)?.index ?? 0, values: view.values, view });
-  const relate = (name: string, id: string): NewerWork[] => {
+  const relate = (name: string, id: string): Link[] => {
     const [continues, views, own] = [sources.get(id), find(id), firstRuns.get(name)];
     if (continues === undefined) return [];
     if (continues === name || firstRuns.get(continues)?.array === name) {
-      return [{ id, continues, views, isPartial: continues !== name }];
+      return [{ id, continues, views, isOfMember: continues !== name }];
     }
     if (own?.array !== continues) return [];
     const [match] = matchMembers(views.map(asMember), [asMember(own)]).values();
-    return match === undefined ? [] : [{ id: match.view.id, continues: name, views: [match.view], isPartial: false }];
+    return match === undefined ? [] : [{ id: match.view.id, continues: name, views: [match.view], isOfMember: false }];
   };
-  return [...candidates].map(([name, own]) => [name, own.flatMap((id) => relate(name, id))]);
+  return [...candidates].map(([name, own]) => [
+    name,
+    own.flatMap((id) => relate(name, id)),
+    find(name).filter(({ id, key }) => id !== name && key !== name),
+  ]);
 }
 
 /** Adds `continuedBy` to the obstacles of tasks that wait in vain. That is only advice, so a failed read leaves it out. */

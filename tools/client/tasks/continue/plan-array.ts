@@ -17,6 +17,7 @@ import { printable } from '../../../../core/text/printable.js';
 import { wallMs } from '../../../../core/time.js';
 import { findOutdated, readPipeline } from '../outdated.js';
 import { distinct, partOf } from './compare.js';
+import { BEGINNING, startText } from './local-checkpoint.js';
 import { asSource, findOrigins, type Origin } from './origins.js';
 import type { CarriedPart, Place, Plan } from './plan-types.js';
 import { freshStart, type Request, refusal, refuseUnusable } from './refusals.js';
@@ -93,11 +94,12 @@ export async function planArray(
   const kept = new Set([...carried, ...continued]);
   const added = idsOf(missing.flatMap((index) => (matched.has(index) ? [] : { index })));
   const removed = leftOut(old, matched);
+  const start = startText(task, request.folders);
   const groups: readonly (readonly [what: string, ids: readonly string[]])[] = [
     ['Done, and carried over with the results of the old files', idsOf(carried)],
     ['Continuing from their last checkpoints', idsOf(continued)],
     [
-      `Starting from the beginning${fromStart ? '' : ', without a checkpoint'}`,
+      `Starting from ${start}${fromStart || start !== BEGINNING ? '' : ', without a checkpoint'}`,
       idsOf(matches.filter((one) => !kept.has(one) && one.origin.view.state !== 'done')),
     ],
     ['Done, but running again, because the output folder differs', idsOf(done.filter((one) => !kept.has(one)))],

@@ -6,7 +6,7 @@ import { byName, pick } from '../../../../aws/tasks/ids.js';
 import { endedMs, type TaskView } from '../../../../aws/tasks/view.js';
 import { droppedRequests } from '../../../../core/tasks/continuation/changes.js';
 import { groupSources, withoutContinuation } from '../../../../core/tasks/queue/continuation.js';
-import { localDataOf } from '../../../../core/tasks/queue/data-urls.js';
+import { dataIdentity, localDataOf } from '../../../../core/tasks/queue/data-urls.js';
 import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
 import { checkpointPathOf, unsavedOutputOf } from '../../../../core/tasks/queue/task-folders.js';
 import { several, wrap } from '../../../../core/text/format.js';
@@ -17,8 +17,9 @@ import { specReader } from '../same-work.js';
 import type { Submission } from '../submission.js';
 import { distinct, findDifferences, partOf } from './compare.js';
 import { TaskFiles } from './files.js';
+import { startText } from './local-checkpoint.js';
 import { newerText } from './newer-notes.js';
-import { findNewerWork } from './newer-work.js';
+import { findNewerWork, seenFrom } from './newer-work.js';
 import { asSource, findOrigins, type Origin } from './origins.js';
 import { planArray } from './plan-array.js';
 import type { CarriedPart, Comparison, Continuations, Place, Plan } from './plan-types.js';
@@ -64,7 +65,7 @@ export async function planContinuations(
     const request = { ...submission, task, name, indexes, fromStart, files, runsOf };
     const old = find(name);
     // An array can be submitted in several ranges.
-    const newer = (newerWork.get(name) ?? []).filter((one) => one.id !== id);
+    const newer = seenFrom(task, indexes, newerWork.get(name)).filter((one) => one.id !== id);
     const plan = await planOne(place, request, old, missing.get(id)).catch((error) => {
       const text = newerText(name, newer);
       throw error instanceof UserError && text !== null
@@ -136,7 +137,7 @@ async function planSingle(place: Place, request: Request, old: readonly TaskView
   const reason = fromStart ? '' : `, because ${name} has saved no checkpoint`;
   const start =
     origin === undefined
-      ? `starts from the beginning${reason}`
+      ? `starts from ${startText(task, request.folders)}${reason}`
       : `continues from the last checkpoint of ${origin.spec.id}`;
   const continues = { id: name, sources };
   return { task: { ...task, continues }, carried: [], notes: [`${task.id} ${start}.`], kept: origins, members: [] };
@@ -144,16 +145,21 @@ async function planSingle(place: Place, request: Request, old: readonly TaskView
 
 /** The result mixes two versions of the data, which matters more than other differences. */
 function dataNote({ data }: TaskSpec, origins: readonly Origin[]): string[] {
-  const old = distinct(origins, ({ spec }) => partOf(spec)).map(({ spec }) =>
-    spec.data.flatMap((url) => localDataOf(url) ?? []),
-  );
-  const changed = data
-    .flatMap((url) => localDataOf(url) ?? [])
-    .filter(({ name, content }) =>
-      old.some((all) => all.some((one) => one.name === name) && all.every((one) => one.content !== content)),
-    );
+  const old = distinct(origins, ({ spec }) => partOf(spec)).map(({ spec }) => spec.data);
+  const changed = data.flatMap((url, entry) => {
+    const name = localDataOf(url)?.name;
+    const differs = (other: string): boolean => dataIdentity(other) !== dataIdentity(url);
+    const isEdited = (all: readonly string[]): boolean =>
+      all.some((one) => localDataOf(one)?.name === name) && all.every(differs);
+    if (name !== undefined && old.some(isEdited)) return { path: `./${name}`, isLocal: true };
+    const isReplaced = old.some((all) => differs(all[entry] ?? url));
+    return isReplaced ? { path: `$SYNKTI_DATA_DIR/${entry}`, isLocal: name !== undefined } : [];
+  });
   if (changed.length === 0) return [];
-  return [`The saved work was done with another version of ${several(changed.map(({ name }) => `./${name}`))}.`];
+  const times = changed.every(({ isLocal }) => isLocal)
+    ? ''
+    : ' Data from S3 or from a task keeps its own times, so a tool such as make can keep outdated results. To drop the saved work, submit with a new ID and --from-start.';
+  return [`The saved work was done with another version of ${several(changed.map(({ path }) => path))}.${times}`];
 }
 
 /** A program that writes results outside its checkpoint, and skips them when it resumes, would give a partial output. */

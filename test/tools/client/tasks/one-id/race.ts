@@ -1,7 +1,7 @@
 /** Commands and real workers share a bucket in virtual time. Each request takes a random time there and back. */
 
 import { sweepGates } from '../../../../../aws/tasks/gates.js';
-import { freshRuns, missingMembers, refuseUsed } from '../../../../../aws/tasks/ids.js';
+import { freshRuns, missingMembers, refuseArrayIds, refuseUsed } from '../../../../../aws/tasks/ids.js';
 import { queueReader } from '../../../../../aws/tasks/reader.js';
 import type { QueueStore } from '../../../../../aws/tasks/store.js';
 import type { StoreCall, StoreOutcome } from '../../../../../core/cloud/store-calls.js';
@@ -80,6 +80,10 @@ export class Race {
         const known = await reader.read([...specs.map(({ id }) => id), ...ids]);
         if (await findOtherWork(store, specs, listed.arrays, known.tasks)) throw new UserError('The work differs.');
         refuseUsed(specs, known.tasks, 'c');
+        refuseArrayIds(
+          specs.filter(({ id }) => !listed.arrays.has(id)),
+          known.tasks,
+        );
         const arrays = missingMembers(listed.arrays, known.tasks, 'c');
         const tasks = freshRuns(specs, known.leftovers);
         const plan = await planTasks({ store, reader }, tasks, { arrays, subjectOf: String });
