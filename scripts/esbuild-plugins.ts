@@ -66,6 +66,14 @@ export const sdkSchemas: Plugin = {
       contents: withInlineTexts(await readFile(path, 'utf8')),
       loader: 'js',
     }));
+    // Each of hundreds of error classes restores its own prototype, which only matters if classes are compiled to functions.
+    build.onLoad(
+      { filter: /@aws-sdk[\\/]client-.+[\\/]models[\\/](errors|\w+ServiceException)\.js$/ },
+      async ({ path }) => ({
+        contents: (await readFile(path, 'utf8')).replace(/Object\.setPrototypeOf\(this, \w+\.prototype\);/g, ''),
+        loader: 'js',
+      }),
+    );
     // Each client imports its whole package.json, and reads only the version.
     build.onLoad({ filter: /@aws-sdk[\\/]client-[^\\/]+[\\/]package\.json$/ }, async ({ path }) => ({
       contents: JSON.stringify(JSON.parse(await readFile(path, 'utf8')), ['version']),
