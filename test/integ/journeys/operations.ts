@@ -77,7 +77,7 @@ async function operate(user: User): Promise<void> {
   user.write('broken', '');
   const status = await user.repeat('synkti status --cluster web', /restarts\s+main\s+again\s+and\s+again/);
   check(
-    /synkti\s+logs\s+\d\s+--workload/.test(status),
+    /synkti\s+logs\s+i-[0-9a-f]+\s+--workload/.test(status),
     'status reports the crash loop, and how to find its cause',
     status,
   );
