@@ -25,6 +25,8 @@ const SOURCES = {
   'systemctl.sh': { path: 'emulator/machines/scripts/systemctl.sh' },
   'journalctl.sh': { path: 'emulator/machines/scripts/journalctl.sh' },
   'node-init.sh': { path: 'rehearsal/boot/node-init.sh' },
+  'run-start.sh': { path: 'client/run/node/start.sh' },
+  'run-install.py': { path: 'client/run/node/install.py' },
 } as const satisfies Record<string, Source>;
 
 export type EmbeddedName = keyof typeof SOURCES;

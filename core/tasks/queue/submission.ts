@@ -56,6 +56,8 @@ export interface SubmissionContext extends InputContext {
   readonly arrays?: Map<string, readonly number[]>;
   /** The parser adds the ID of each task with `fromStart`. The submitter then chooses the sources: see continuation.ts. */
   readonly fromStart?: Set<string>;
+  /** If this is true, the submitter tells the user which files an interruption has kept out of the output `.`. */
+  readonly reportsLostFiles?: boolean;
 }
 
 /** Parses all tasks in a file. */
@@ -201,7 +203,7 @@ function toTaskSpec(written: TaskInput, ctx: SubmissionContext): TaskSpec {
     work: toTaskWork(input),
     workdir,
     ...storedOptions(input),
-    ...storedFolders(input),
+    ...storedFolders(input, ctx),
     ...imageCheckpoint(input),
     continues: input.continue === undefined ? undefined : { id: input.continue, sources: [] },
     combinations: indexes !== null && indexes.length < combinations ? combinations : undefined,
@@ -218,13 +220,16 @@ function gpusForModels({ gpuModels, gpus, gpuMemory }: TaskInput): Pick<TaskInpu
   return { gpus: gpus ?? 1 };
 }
 
-function storedFolders({ checkpoint, output, image, workdir }: TaskInput): Pick<TaskSpec, 'checkpoint' | 'output'> {
+function storedFolders(
+  { checkpoint, output, image, workdir }: TaskInput,
+  ctx: SubmissionContext,
+): Pick<TaskSpec, 'checkpoint' | 'output'> {
   if ((checkpoint?.folder === '.' || output === '.') && image !== undefined && workdir === undefined) {
     throw new Problem(
       'has the folder ".", but a container without a "workdir" works in a folder of its image. Add a "workdir", or name a subfolder.',
     );
   }
-  if (output === '.' && checkpoint !== null && checkpoint.folder !== '.') {
+  if (output === '.' && checkpoint !== null && checkpoint.folder !== '.' && ctx.reportsLostFiles !== true) {
     throw new Problem(
       `has the output ".", but an interruption would keep only ${show(checkpoint.folder)}, and lose the other files. Use the checkpoint "." too, or a subfolder as the output.`,
     );

@@ -14,7 +14,7 @@ import { MIB } from '../../../core/units.js';
 import { decodeText, WHOLE_LINE } from '../../files/decode.js';
 import { createDataLister, type ListedData } from './local-data.js';
 import { firstGivenFlag, flagWords, lineOfFlags, type TaskFlags } from './task-flags.js';
-import { createPacker, type PackedFolder } from './workdir.js';
+import { createPacker, type PackedFolder, type ProjectFiles } from './workdir.js';
 
 export interface Submission {
   readonly tasks: readonly TaskSpec[];
@@ -53,14 +53,21 @@ export function submissionOf(lines: readonly unknown[]): Submission {
   return { ...found, placeOf: (index) => `Task ${index + 1}` };
 }
 
+/** Creates the task of `synkti run`. @param word the start of a generated ID. @throws UserError */
+export function projectSubmission(line: object, word: string, project: ProjectFiles, isFlags: boolean): Submission {
+  const parse = (ctx: SubmissionContext) => [good(taskFrom(line, 'The task', { ...ctx, reportsLostFiles: true }))];
+  return { ...collect(word, Date.now(), parse, isFlags, project), placeOf: () => 'The task' };
+}
+
 /** @param word the start of generated IDs */
 function collect(
   word: string,
   nowMs: number,
   parse: (ctx: SubmissionContext) => readonly TaskSpec[],
   isFlags = false,
+  project?: ProjectFiles,
 ): Omit<Submission, 'placeOf'> {
-  const packer = createPacker(isFlags);
+  const packer = createPacker(isFlags, project);
   const lister = createDataLister();
   const arrays = new Map<string, readonly number[]>();
   const madeUpIds = new Set<string>();
@@ -157,7 +164,7 @@ function fromCommand(command: readonly string[] | null, flags: TaskFlags, nowMs:
 }
 
 /** A change to undefined removes a flag. */
-function changesText(flags: TaskFlags, changes: TaskFlags): string {
+export function changesText(flags: TaskFlags, changes: TaskFlags): string {
   const added = flagWords(changes).map(shellWord);
   const removed = Object.entries(changes).filter(([name, value]) => value === undefined && flags[name] !== undefined);
   const names = flagWords(Object.fromEntries(removed.map(([name]) => [name, true])));

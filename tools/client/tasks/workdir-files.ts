@@ -74,6 +74,9 @@ interface Walk extends Selection {
   readonly recordFolders: Map<string, readonly Rules[]>;
 }
 
+/** `synkti run` downloads into this folder, so no submission sends it. */
+export const RESULTS_FOLDER = 'synkti-results';
+
 const MAX_LIST_BYTES = 256 * MIB;
 
 /**
@@ -123,7 +126,7 @@ export function withoutData(selection: Selection, links: readonly string[]): Sel
 function visit(walk: Walk, folder: string, rules: readonly Rules[], around: Exception | null): void {
   const { root } = walk;
   for (const name of namesIn(walk, folder, rules, around)) {
-    if (name === '.git') continue;
+    if (name === '.git' || name === RESULTS_FOLDER) continue;
     const source = join(folder, name);
     let stats: Stats = lstatSync(source);
     const path = relative(root, source).split(sep).join('/');

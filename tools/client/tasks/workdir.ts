@@ -56,6 +56,14 @@ export interface PackedFolder extends Workdir {
   readonly crlfScripts: readonly string[];
 }
 
+/** How `synkti run` changes the contents of a folder's archive. */
+export interface ProjectFiles {
+  /** Takes the place of `selectFiles`. */
+  readonly select: (used: readonly string[]) => Selection;
+  /** Our own files, which no check reads and no message counts. */
+  readonly added: readonly ZipEntry[];
+}
+
 const MAX_FILES = 20_000;
 /** Programs create these folders when they need them, so the user is not told that they are left out. */
 const CACHE = /(^|\/)(__pycache__|\.snakemake)(\/|$)/;
@@ -64,7 +72,8 @@ const CACHE = /(^|\/)(__pycache__|\.snakemake)(\/|$)/;
  * Packs each folder once for each set of virtual environments and data that tasks use, and keeps the results.
  * @param isFlags advice names the flag `--data`, and not the key of a task file
  */
-export function createPacker(isFlags = false) {
+export function createPacker(isFlags = false, project?: ProjectFiles) {
+  const select = (root: string, used: readonly string[]): Selection => project?.select(used) ?? selectFiles(root, used);
   const plain = new Map<string, Result<Selection>>();
   const packed = new Map<string, Result<PackedFolder>>();
   const finders = new Map<string, ReturnType<typeof missingInputFinder>>();
@@ -83,7 +92,7 @@ export function createPacker(isFlags = false) {
       output?: string,
       { checkpoint, links = [] }: { readonly checkpoint?: string | undefined; readonly links?: readonly string[] } = {},
     ): Result<Workdir> {
-      const selection = plain.get(folder) ?? reading(folder, (root) => ({ ok: true, value: selectFiles(root) }));
+      const selection = plain.get(folder) ?? reading(folder, (root) => ({ ok: true, value: select(root, []) }));
       plain.set(folder, selection);
       if (!selection.ok) return selection;
       // Data in an ignored folder does not change the archive, so tasks with different parts of it share one.
@@ -103,8 +112,8 @@ export function createPacker(isFlags = false) {
       const result =
         packed.get(key) ??
         reading(folder, (root) => {
-          const all = used.length === 0 ? selection.value : selectFiles(root, used);
-          return pack(folder, withoutData(all, left), used, isWorkflow);
+          const all = used.length === 0 ? selection.value : select(root, used);
+          return pack(folder, withoutData(all, left), used, isWorkflow, project?.added);
         });
       packed.set(key, result);
       if (!result.ok) return result;
@@ -165,7 +174,7 @@ const SACRIFICES = ([[], ['tracked'], ['environment'], ['tracked', 'environment'
 );
 
 const bytesOf = (files: readonly Found[]): number => files.reduce((sum, { bytes }) => sum + bytes, 0);
-const pathsOf = (files: readonly Found[]): string[] => files.map(({ path }) => path);
+const pathsOf = (files: readonly Pick<Found, 'path'>[]): string[] => files.map(({ path }) => path);
 
 /** @param isWorkflow the task can continue from results in the folder, so it needs to know which are outdated */
 function pack(
@@ -173,14 +182,17 @@ function pack(
   selection: Selection,
   used: readonly string[],
   isWorkflow: boolean,
+  added: readonly ZipEntry[] = [],
 ): Result<PackedFolder> {
   const { skipped, environments, otherCase } = selection;
   const records = isWorkflow ? selection.records : [];
   const selected = new Set(pathsOf(selection.files));
   const files = [...selection.files, ...records.filter(({ path, isExcluded }) => !isExcluded && !selected.has(path))];
-  if (files.length === 0) return failure(`${folder} contains no files to send`);
+  if (files.length + added.length === 0) return failure(`${folder} contains no files to send`);
   const choices = SACRIFICES.map((gone) => files.filter(({ exception }) => !gone.some((one) => one === exception)));
-  const found = choices.find((one) => one.length > 0 && one.length <= MAX_FILES && bytesOf(one) <= BOUNDS.workdirBytes);
+  const found = choices.find(
+    (one) => one.length + added.length > 0 && one.length <= MAX_FILES && bytesOf(one) <= BOUNDS.workdirBytes,
+  );
   if (found === undefined) {
     const least = choices.findLast((one) => one.length > 0) ?? files;
     return failure(tooLarge(folder, least, bytesOf(least)));
@@ -190,7 +202,7 @@ function pack(
   const unnamable = found.find(({ path }) => path.includes('\\'));
   if (unnamable !== undefined) return failure(nameProblem(unnamable.path, 'has a backslash'));
   const entries = readEntries(found, isWorkflow);
-  const body = zip(entries);
+  const body = zip([...entries, ...added.map((entry) => ({ ...entry, ...(isWorkflow && { rank: 1 }) }))]);
   const sha256 = createHash('sha256').update(body).digest('hex');
   const sent = new Set(found);
   const omitted = files.filter((file) => !sent.has(file)).map(shownPath);
@@ -208,7 +220,15 @@ function pack(
   };
   return {
     ok: true,
-    value: { folder, files: found.length, paths: pathsOf(found), sha256, bytes: body.length, body, ...notes },
+    value: {
+      folder,
+      files: found.length,
+      paths: pathsOf([...found, ...added]),
+      sha256,
+      bytes: body.length,
+      body,
+      ...notes,
+    },
   };
 }
 
@@ -220,7 +240,7 @@ const shownPath = ({ path, exception }: Found): string =>
  * Returns the topmost folders without a file. An archive has only files: entries for folders would change the digest of
  * unchanged work, nodes before 0.6.0 would drop them, and a program that creates such a folder would fail.
  */
-function emptyFolders(folders: readonly string[], files: readonly Found[]): string[] {
+export function emptyFolders(folders: readonly string[], files: readonly Found[]): string[] {
   const filled = withFolders(files).add('.');
   return folders
     .filter((path) => !filled.has(path) && filled.has(posix.dirname(path)) && !CACHE.test(path))

@@ -1,0 +1,113 @@
+/**
+ * Makes a project's own package importable from the files that are sent, as an editable installation does. If its
+ * pyproject.toml tells all, that needs no build, so an edit of the code repeats no setup.
+ */
+import { posix } from 'node:path';
+import { parse } from 'smol-toml';
+import { messageOf } from '../../../core/text/error-message.js';
+import { UserError } from '../../../core/text/user-error.js';
+import type { Project } from './project.js';
+
+export type Table = Readonly<Record<string, unknown>>;
+
+/** Returns the value at a path of keys, such as `tool.uv.sources`. */
+export const valueAt = (value: unknown, path: string): unknown =>
+  path.split('.').reduce((inner, key) => (inner as Table | undefined)?.[key], value);
+export const listAt = (value: unknown, path: string): unknown[] => [valueAt(value, path) ?? []].flat();
+export const textsAt = (value: unknown, path: string): string[] =>
+  listAt(value, path).filter((one) => typeof one === 'string');
+export const tableAt = (value: unknown, path: string): Table => ({ ...(valueAt(value, path) as Table) });
+
+/** @throws UserError */
+export function parseToml(text: string, name: string): Table {
+  try {
+    return parse(text);
+  } catch (error) {
+    throw new UserError(`Cannot read ${name}: ${messageOf(error).trimEnd()}`, { cause: error });
+  }
+}
+
+export interface OwnPackage {
+  readonly pyproject: Table;
+  readonly name: string | undefined;
+  /** The folders from which Python imports it, relative to the project. */
+  readonly roots: readonly string[];
+  /** True if only a build tells its metadata, or creates some of its files. */
+  readonly needsBuild: boolean;
+}
+
+const PURE_BACKEND = /^(setuptools|hatchling|flit_core|poetry\.|pdm\.|uv_build)/;
+/** These backends put compiled modules outside the sources, which would hide them from Python. */
+const BUILDS_ELSEWHERE = /^(mesonpy|scikit_build_core)/;
+const BUILD_STEPS = [
+  'tool.setuptools.ext-modules',
+  'tool.setuptools-rust',
+  'tool.hatch.build.hooks',
+  'tool.hatch.build.targets.wheel.hooks',
+  'tool.poetry.build',
+];
+const ROOT_SETTINGS = [
+  // The key of the root package is empty.
+  'tool.setuptools.package-dir.',
+  'tool.setuptools.packages.find.where',
+  'tool.uv.build-backend.module-root',
+  'tool.pdm.build.package-dir',
+  'tool.maturin.python-source',
+];
+/** `package_dir={"": "lib"}` in setup.py, or the same in setup.cfg. */
+const PACKAGE_DIR = /package_dir\s*=\s*(?:\{\s*(?:""|'')\s*:\s*["']|=\s*)([\w./-]+)/;
+
+/** Returns null if the folder is no package. Many have a pyproject.toml only for the settings of tools. */
+export function readPackage(project: Project, folder: string): OwnPackage | null {
+  const at = (name: string): string => posix.join(folder, name);
+  const read = (name: string): string => (project.has(at(name)) ? project.read(at(name)) : '');
+  const pyproject = parseToml(read('pyproject.toml'), at('pyproject.toml'));
+  const hasScript = /\b(setuptools|distutils)\b/.test(read('setup.py'));
+  const isDeclared = (pyproject.project ?? valueAt(pyproject, 'tool.poetry')) !== undefined;
+  if (!isDeclared && !hasScript && !/^\[options\]/m.test(read('setup.cfg'))) return null;
+  const [backend = 'setuptools'] = textsAt(pyproject, 'build-system.build-backend');
+  const declared = [
+    ...ROOT_SETTINGS.flatMap((path) => textsAt(pyproject, path)),
+    ...listAt(pyproject, 'tool.poetry.packages').map((one) => textsAt(one, 'from')[0] ?? '.'),
+    ...textsAt(pyproject, 'tool.hatch.build.targets.wheel.packages').map(posix.dirname),
+    ...(PACKAGE_DIR.exec(read('setup.py') + read('setup.cfg'))?.slice(1) ?? []),
+  ];
+  const hasSources = project.hasFolder(at('src')) && !project.has(at('src/__init__.py'));
+  const roots = declared.length > 0 ? declared : [...(hasSources ? ['src'] : []), '.'];
+  const [name] = [...textsAt(pyproject, 'project.name'), ...textsAt(pyproject, 'tool.poetry.name')];
+  const isDynamic = textsAt(pyproject, 'project.dynamic').includes('version') && versionOf(pyproject) === undefined;
+  const hasSteps = BUILD_STEPS.some((path) => valueAt(pyproject, path) !== undefined);
+  return {
+    pyproject,
+    name,
+    roots: BUILDS_ELSEWHERE.test(backend) ? [] : roots.map(at),
+    needsBuild: !isDeclared || hasScript || isDynamic || hasSteps || !PURE_BACKEND.test(backend),
+  };
+}
+
+const versionOf = (pyproject: Table): string | undefined =>
+  [...textsAt(pyproject, 'project.version'), ...textsAt(pyproject, 'tool.poetry.version')][0];
+
+/** Returns what an installation would add: the metadata for `importlib.metadata` in `lib/`, and commands in `bin/`. */
+export function installedFiles({ pyproject, name }: OwnPackage): Record<string, string> {
+  const version = versionOf(pyproject);
+  if (name === undefined || version === undefined) return {};
+  const scripts = { ...tableAt(pyproject, 'tool.poetry.scripts'), ...tableAt(pyproject, 'project.scripts') };
+  const plugins = { ...tableAt(pyproject, 'tool.poetry.plugins'), ...tableAt(pyproject, 'project.entry-points') };
+  const entryPoints = Object.entries({ ...plugins, console_scripts: scripts }).flatMap(([group, entries]) => [
+    `[${group}]\n`,
+    ...Object.entries(entries).map(([key, target]) => `${key} = ${target}\n`),
+  ]);
+  const info = `lib/${name.replace(/\W+/g, '_')}-${version.replace(/[^\w.]/g, '_')}.dist-info`;
+  const files = {
+    [`${info}/METADATA`]: `Metadata-Version: 2.1\nName: ${name}\nVersion: ${version}\n`,
+    [`${info}/entry_points.txt`]: entryPoints.join(''),
+  };
+  for (const [command, target] of Object.entries(scripts)) {
+    const [, module, top, rest] = /^([\w.]+)\s*:\s*(\w+)([\w.]*)/.exec(String(target)) ?? [];
+    if (module === undefined || !/^\w[\w.-]*$/.test(command)) continue;
+    files[`bin/${command}`] =
+      `#!/usr/bin/env python3\nfrom ${module} import ${top}\nif __name__ == "__main__":\n    raise SystemExit(${top}${rest}())\n`;
+  }
+  return files;
+}

@@ -1,0 +1,124 @@
+/** The folder that `synkti run` sends: the files of a working folder, without the private ones. */
+import { existsSync, readFileSync, realpathSync, statSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { dirname, join, posix, sep } from 'node:path';
+import { isCredentialFile } from '../../../core/tasks/queue/credential-files.js';
+import { isAtOrBelow } from '../../../core/tasks/queue/file-names.js';
+import { messageOf } from '../../../core/text/error-message.js';
+import { several } from '../../../core/text/format.js';
+import { UserError } from '../../../core/text/user-error.js';
+import { MIB } from '../../../core/units.js';
+import { decodeText } from '../../files/decode.js';
+import { SECRETS_FILE } from '../tasks/odd-files.js';
+import { type Found, rulesOf, type Selection, selectFiles, verdictOn } from '../tasks/workdir-files.js';
+
+/** The folder of our own files in a task's working folder. They count as provided, so they are no results. */
+export const OWN_FOLDER = '.synkti-run';
+export const PRIVATE_CHECKPOINT = '.synkti-checkpoint';
+
+/** Projects keep credentials under these names, in addition to those that tools use in a home folder. */
+const PROJECT_CREDENTIALS =
+  /(^|\/)(\.envrc|id_(rsa|dsa|ecdsa|ed25519)|(kaggle|credentials|client_secret[^/]*)\.json|\.?secrets\.(toml|ya?ml|json)|[^/]*accessKeys\.csv)$/;
+const MAX_KEY_BYTES = 16_384;
+/** Documents can name a function without calling it. */
+const DOCUMENT = /\.(md|rst|txt|html|log)$/i;
+
+const hasPrivateName = (path: string): boolean =>
+  SECRETS_FILE.test(path) || isCredentialFile(path) || PROJECT_CREDENTIALS.test(path);
+
+/** A certificate has the same endings as a key, so the content decides. */
+const isPrivateKey = ({ path, source, bytes }: Found): boolean =>
+  /\.(pem|key|json)$/.test(path) && bytes <= MAX_KEY_BYTES && readFileSync(source).includes('PRIVATE KEY-----');
+
+/** Returns the folder's path without links. @throws UserError unless it can be a project */
+export function projectRoot(folder: string): string {
+  if (!existsSync(folder) || !statSync(folder).isDirectory()) throw new UserError(`${folder} is not a folder.`);
+  const root = realpathSync(folder);
+  const home = existsSync(homedir()) ? realpathSync(homedir()) : homedir();
+  if (!join(home, sep).startsWith(join(root, sep))) return root;
+  throw new UserError(
+    `${root} ${root === home ? 'is' : 'contains'} your home folder, and all of it would be sent.\nMove your program into a folder of its own, and run it there.`,
+  );
+}
+
+export class Project {
+  readonly root: string;
+  readonly selection: Selection;
+  /** Sentences that name what stays on this machine. */
+  readonly notes: string[] = [];
+  readonly #withheld: ReadonlySet<string>;
+  readonly #paths: ReadonlySet<string>;
+
+  /** @throws UserError */
+  constructor(folder: string, checkpoint: string = PRIVATE_CHECKPOINT) {
+    this.root = projectRoot(folder);
+    try {
+      const all = selectFiles(this.root);
+      const find = (isPrivate: (file: Found) => boolean): string[] =>
+        all.files.filter((file) => isPrivate(file) && !this.#isIncluded(file.source)).map(({ path }) => path);
+      const secret = find((file) => hasPrivateName(file.path) || isPrivateKey(file));
+      const saved = this.#isIncluded(join(this.root, checkpoint), true)
+        ? []
+        : find(({ path }) => path.startsWith(`${checkpoint}/`) && !/\/\.(keep|git\w+)$/.test(path));
+      this.#withheld = new Set([...secret, ...saved]);
+      this.selection = this.#withoutPrivate(all);
+      this.#describe([...secret, ...all.ignoredByGit.filter(hasPrivateName)], saved.length > 0 ? checkpoint : null);
+    } catch (error) {
+      throw new UserError(`Cannot read ${folder}: ${messageOf(error)}.`, { cause: error });
+    }
+    this.#paths = new Set(this.selection.files.map(({ path }) => path));
+  }
+
+  /** @param used the virtual environments that the task uses */
+  readonly select = (used: readonly string[]): Selection =>
+    used.length === 0 ? this.selection : this.#withoutPrivate(selectFiles(this.root, used));
+
+  /** True if this file is sent. */
+  has(path: string): boolean {
+    return this.#paths.has(posix.normalize(path));
+  }
+
+  hasFolder(path: string): boolean {
+    return path === '.' || this.selection.files.some((file) => file.path.startsWith(`${path}/`));
+  }
+
+  /** Returns the text of a file with LF, also of one that is not sent. @throws UserError */
+  read(path: string): string {
+    const source = join(this.root, path);
+    if (!existsSync(source)) throw new UserError(`${path} does not exist.`);
+    const text = decodeText(readFileSync(source));
+    if (!text.ok) throw new UserError(`Cannot read ${path}: ${text.error}.`);
+    return text.value.replaceAll('\r\n', '\n');
+  }
+
+  /** Returns the path of the first file of code that has a match. */
+  findInCode(pattern: RegExp): string | undefined {
+    return this.selection.files.find(
+      ({ path, source, bytes }) => bytes <= MIB && !DOCUMENT.test(path) && pattern.test(readFileSync(source, 'latin1')),
+    )?.path;
+  }
+
+  #isIncluded(source: string, isFolder = false): boolean {
+    const rules = [];
+    for (let at = dirname(source); at.length >= this.root.length; at = dirname(at)) rules.push(...rulesOf(at));
+    return verdictOn(source, isFolder, rules, 'own') === 'included';
+  }
+
+  #withoutPrivate(all: Selection): Selection {
+    const files = all.files.filter(({ path }) => !this.#withheld.has(path) && !isAtOrBelow(path, OWN_FOLDER));
+    return { ...all, files };
+  }
+
+  #describe(secret: readonly string[], checkpoint: string | null): void {
+    if (secret.length > 0) {
+      this.notes.push(
+        `not sent, because they can hold credentials: ${several(secret, 20)}. To pass a value, use --secret NAME or --env NAME. To send a file, add a line such as !/${secret[0]} to .synktiignore.`,
+      );
+    }
+    if (checkpoint !== null) {
+      this.notes.push(
+        `your local checkpoint in ${checkpoint}/ is not sent. To resume from it, add the line !/${checkpoint}/ to .synktiignore.`,
+      );
+    }
+  }
+}

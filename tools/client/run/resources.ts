@@ -1,0 +1,31 @@
+/** The vCPUs and the memory of a task of `synkti run` that does not name them. */
+import { misfit, type Room } from '../../../aws/tasks/room.js';
+import { gpusText } from '../../../core/tasks/node-types.js';
+import type { TaskSpec } from '../../../core/tasks/queue/task.js';
+import { countText, showMiB } from '../../../core/text/format.js';
+import type { Table } from './own-package.js';
+
+export const DEFAULT_RESOURCES = { cpus: 2, memory: 4_096 } as const;
+const STEP_MIB = 128;
+
+/** Lowers the defaults until a node holds the task. If none does, the submission gives the reason. */
+export function fitted(task: TaskSpec, given: Table, room: Room): TaskSpec {
+  const leastMiB = given.memory === undefined ? STEP_MIB : task.memoryMiB;
+  for (let { memoryMiB } = task; memoryMiB >= leastMiB; memoryMiB -= STEP_MIB) {
+    const candidates = [{ ...task, memoryMiB }, ...(given.cpus === undefined ? [{ ...task, memoryMiB, cpus: 1 }] : [])];
+    const found = candidates.find((one) => misfit(one, room, '') === null);
+    if (found !== undefined) return found;
+  }
+  return task;
+}
+
+export const resourcesText = (task: TaskSpec): string =>
+  [
+    task.cpus === undefined ? [] : countText(task.cpus, 'vCPU'),
+    `${showMiB(task.memoryMiB)} of memory`,
+    gpusText(task) ?? [],
+    task.gpuMemoryMiB === 0 ? [] : `${showMiB(task.gpuMemoryMiB)} of GPU memory`,
+    task.diskGiB === undefined ? [] : `${task.diskGiB} GiB of disk`,
+  ]
+    .flat()
+    .join(', ');
