@@ -1,28 +1,15 @@
 /**
  * The app whose stack `synkti rehearse` deploys, unless the user has one. The build synthesizes it, so users need no CDK.
- * `tools/rehearsal/stack/default-stack.ts` edits the template for each rehearsal.
+ * `tools/rehearsal/stack/default-stack.ts` edits the template for each rehearsal. The second stack is that of `--local`.
  */
 import { App, DefaultStackSynthesizer, aws_ec2 as ec2, aws_iam as iam, RemovalPolicy, Stack } from 'aws-cdk-lib';
 import { SynktiCluster, Workload } from '../lib/index.js';
-import { ALL_ZONES, CLUSTER, STACK, subnetOf, TYPES } from '../tools/rehearsal/pools.js';
+import { ALL_ZONES, CLUSTER, LOCAL_STACK, STACK, subnetOf, TYPES } from '../tools/rehearsal/pools.js';
 
 /** @param outdir receives the template and the asset manifest, which names the bundles in `dist` */
 export function synthesizeRehearsed(outdir: string): void {
   const app = new App({ outdir, treeMetadata: false, context: { 'aws:cdk:disable-asset-staging': true } });
-  const stack = new Stack(app, STACK, {
-    env: { region: 'us-east-1' },
-    // A trace can move the stack to another Region, so the name of the bucket contains none.
-    synthesizer: new DefaultStackSynthesizer({
-      fileAssetsBucketName: 'cdk-assets',
-      generateBootstrapVersionRule: false,
-    }),
-  });
-  const vpc = ec2.Vpc.fromVpcAttributes(stack, 'Vpc', {
-    vpcId: 'vpc-00000000000000001',
-    vpcCidrBlock: '10.0.0.0/16',
-    availabilityZones: [...ALL_ZONES],
-    privateSubnetIds: ALL_ZONES.map(subnetOf),
-  });
+  const { stack, vpc } = stackIn(app, STACK);
   const cluster = new SynktiCluster(stack, 'Cluster', {
     vpc,
     clusterName: CLUSTER,
@@ -39,5 +26,30 @@ export function synthesizeRehearsed(outdir: string): void {
       resources: ['*'],
     }),
   );
+  const local = stackIn(app, LOCAL_STACK);
+  new SynktiCluster(local.stack, 'Cluster', {
+    vpc: local.vpc,
+    clusterName: 'local',
+    capacity: { desired: 1, instanceTypes: [new ec2.InstanceType('m7g.large')] },
+    workload: Workload.tasks({ containers: false, chunkedCheckpoints: true }),
+  });
   app.synth();
+}
+
+function stackIn(app: App, name: string): { readonly stack: Stack; readonly vpc: ec2.IVpc } {
+  const stack = new Stack(app, name, {
+    env: { region: 'us-east-1' },
+    // A trace can move the stack to another Region, so the name of the bucket contains none.
+    synthesizer: new DefaultStackSynthesizer({
+      fileAssetsBucketName: 'cdk-assets',
+      generateBootstrapVersionRule: false,
+    }),
+  });
+  const vpc = ec2.Vpc.fromVpcAttributes(stack, 'Vpc', {
+    vpcId: 'vpc-00000000000000001',
+    vpcCidrBlock: '10.0.0.0/16',
+    availabilityZones: [...ALL_ZONES],
+    privateSubnetIds: ALL_ZONES.map(subnetOf),
+  });
+  return { stack, vpc };
 }

@@ -19,6 +19,7 @@ import type { Device } from '../../core/sizes/gpus.js';
 import { volumeFor } from '../../core/slots/volume.js';
 import type { Spec, TasksWorkload } from '../../core/spec/spec.js';
 import { CRIU_PROBLEMS } from '../../core/tasks/queue/keys.js';
+import { NEW_WORK_SIGNAL } from '../../core/tasks/worker/port.js';
 import { admitIfSafe } from '../../core/tasks/worker/queue/admission.js';
 import { messageOf } from '../../core/text/error-message.js';
 import { SECOND_MS } from '../../core/units.js';
@@ -104,7 +105,7 @@ export async function loadTasks({ devices, ...options }: LoadOptions): Promise<T
   );
 
   const queue = queueStore(new PersistentS3Client(s3Options(clientConfig, 1), NODE_RETRIES), spec.bucket);
-  return new TasksHost({
+  const host = new TasksHost({
     ...options,
     controller,
     bucket: spec.bucket,
@@ -119,6 +120,8 @@ export async function loadTasks({ devices, ...options }: LoadOptions): Promise<T
     users,
     needsImage: (image) => isServiceImage(options.node()?.spec ?? spec, image),
   });
+  if (options.rehearsal?.shared) process.on(NEW_WORK_SIGNAL, () => host.push({ type: 'work-announced' }));
+  return host;
 }
 
 /** Returns undefined if the node cannot suspend tasks. If it should, it stores the reason for `synkti status`. */

@@ -18,7 +18,8 @@ const GIB_PER_VCPU: readonly (readonly [families: RegExp, gib: number])[] = [
   [/^c[34]$/, 1.875],
   [/^c5n$/, 2.625],
   [/^(c[5-9][a-z]*(-flex)?|g5g)$/, 2],
-  [/^(m[4-9][a-z]*(-flex)?|t(2|3|3a|4g)|d3en|h1|im4gn|g4dn|g5|g6|g7)$/, 4],
+  // `local` is the user's own machine, as the node of the local cluster.
+  [/^(m[4-9][a-z]*(-flex)?|t(2|3|3a|4g)|d3en|h1|im4gn|g4dn|g5|g6|g7|local)$/, 4],
   [/^is4gen$/, 6],
   [/^(i3|r4)$/, 7.625],
   [/^(r[5-9][a-z]*(-flex)?|i3en|i[4-9][gi]e?|d3|z1d|g6e|gr6|g7e|p3dn)$/, 8],

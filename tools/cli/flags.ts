@@ -16,8 +16,14 @@ export interface ClusterFlags extends SessionFlags, ClusterAccess {}
 
 export type Colors = ReturnType<typeof pc.createColors>;
 
+/** `status` and `logs` take `--local` because messages of the others suggest them. In `drill`, it has another meaning. */
+const LOCAL_COMMANDS = ['run', 'submit', 'tasks', 'ui', 'secrets', 'down', 'status', 'logs'];
+
 /** Adds `--profile`, `--region`, `--endpoint`, `--json`, and `--no-color` as a group at the end of the help. */
 export function addSessionOptions(command: Command): Command {
+  if ([command, command.parent].some((one) => LOCAL_COMMANDS.includes(one?.name() ?? ''))) {
+    command.option('--local', 'Use the cluster on this machine, without AWS.');
+  }
   return command
     .optionsGroup('AWS:')
     .option('--profile <name>', 'Profile in ~/.aws/config and ~/.aws/credentials (or AWS_PROFILE).')

@@ -1,5 +1,6 @@
 /** The AWS session of a command, and its output. */
 import { wrap } from '../../core/text/format.js';
+import type { LocalOptions } from '../client/local/connect.js';
 import { openSession, type Session } from '../client/session.js';
 import { completeCommands } from '../client/suggestions.js';
 import { type Colors, colorsOf, type SessionFlags } from './flags.js';
@@ -18,8 +19,13 @@ export const printResult = ({ json }: CommandSession, result: object, text: () =
   writeOut(json ? `${JSON.stringify({ format: 1, ...result }, null, 2)}\n` : text());
 
 /** Opens a session for one command. It reduces an error of the SDK to a short message. */
-export async function withSession<T>(flags: SessionFlags, work: (session: CommandSession) => Promise<T>): Promise<T> {
-  const session = Object.assign(await openSession(flags, process.env, { askForCode: codePrompt() }), {
+export async function withSession<T>(
+  flags: SessionFlags,
+  work: (session: CommandSession) => Promise<T>,
+  { submits }: Pick<LocalOptions, 'submits'> = {},
+): Promise<T> {
+  const onNote = (text: string): void => writeError(`${wrap(text, 80).join('\n')}\n`);
+  const session = Object.assign(await openSession(flags, process.env, { askForCode: codePrompt(), submits, onNote }), {
     json: flags.json === true,
     colors: colorsOf(flags),
     suggest: (text: string) => completeCommands(text, flags),

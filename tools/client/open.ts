@@ -17,6 +17,7 @@ import { suggestion } from '../../core/text/nearest.js';
 import { UserError } from '../../core/text/user-error.js';
 import type { SpecChange, SpecEdit } from './change/spec.js';
 import type { Incidents, Wanted } from './incidents/read.js';
+import { LOCAL_CLUSTER } from './local/place.js';
 import { type Access, openSession, type Session } from './session.js';
 import type { Known } from './view/read.js';
 import type { ClusterView } from './view/view.js';
@@ -28,6 +29,7 @@ export interface ClusterAccess extends Access {
 
 /** Returns null if no name is set. @throws UserError */
 export function clusterNameIn(access: ClusterAccess, env: NodeJS.ProcessEnv = process.env): string | null {
+  if (access.local === true) return LOCAL_CLUSTER;
   const name = access.cluster ?? (env.SYNKTI_CLUSTER || undefined);
   if (name === undefined) return null;
   if (/^[a-z][a-z0-9-]{0,23}$/.test(name)) return name;

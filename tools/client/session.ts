@@ -22,6 +22,8 @@ import { USER_RETRIES } from '../../aws/retry.js';
 import { isLoopback } from '../../core/loopback.js';
 import { suggestion } from '../../core/text/nearest.js';
 import { UserError } from '../../core/text/user-error.js';
+import type { LocalConnection, LocalOptions } from './local/connect.js';
+import { LOCAL_CLUSTER, LOCAL_REGION } from './local/place.js';
 import { readSettingFiles, regionConflict } from './region.js';
 import { keysFor, type UserAccess, userClientOptions, userS3Options } from './user-client.js';
 
@@ -30,12 +32,14 @@ export interface Access {
   readonly profile?: string;
   readonly region?: string;
   readonly endpoint?: string;
+  /** True for the cluster on this machine. The user's settings for AWS then have no effect. */
+  readonly local?: boolean;
 }
 
 /** Asks the user for the current code of an MFA device, until the signal ends the question. */
 export type CodePrompt = (device: string, signal: AbortSignal) => Promise<string>;
 
-interface SessionOptions {
+interface SessionOptions extends LocalOptions {
   /** Messages name options as `the option profile` for programs, and as `--profile` otherwise. */
   readonly byProgram?: boolean;
   /** Without it, a profile with MFA fails at the first call. */
@@ -65,6 +69,8 @@ export interface Session {
   readonly profile: string | null;
   /** Says that the Region is one of two that the user's settings name. Absent or null: it is the only one. */
   readonly regionNote?: string | null;
+  /** This is set if the session is with the local cluster. */
+  readonly local?: LocalConnection | undefined;
   /** Returns the same client on every call. It is for the session's Region, unless another one is given. */
   client<K extends keyof Clients>(name: K, region?: string): Promise<Clients[K]>;
   /** The calls so far, at most {@link MAX_CALLS}. */
@@ -113,9 +119,11 @@ type ClientOptions = Omit<ReturnType<typeof userClientOptions>, 'credentials'> &
 export async function openSession(
   access: Access,
   env: NodeJS.ProcessEnv = process.env,
-  { byProgram = false, askForCode }: SessionOptions = {},
+  { byProgram = false, askForCode, ...localOptions }: SessionOptions = {},
 ): Promise<Session> {
-  const resolved = { ...(await resolve(access, env, byProgram)), byProgram };
+  const local = access.local === true ? await connectToLocal(access, localOptions, byProgram) : undefined;
+  const target = local ? { endpoint: local.endpoint, region: LOCAL_REGION } : access;
+  const resolved = { ...(await resolve(target, local ? {} : env, byProgram)), byProgram };
   // The SDK asks again shortly before the keys expire, and once more afterwards. Only the last question stays open.
   let question: AbortController | undefined;
   const mfaCodeProvider =
@@ -139,6 +147,7 @@ export async function openSession(
     endpoint: resolved.endpoint,
     profile: resolved.profile,
     regionNote: resolved.regionNote,
+    local,
     client<K extends keyof Clients>(name: K, region = resolved.region): Promise<Clients[K]> {
       let client = clients.get(`${name} ${region}`) as Promise<Clients[K]> | undefined;
       if (client === undefined) {
@@ -162,9 +171,27 @@ export async function openSession(
     explain: (error) => explain(error, resolved),
     close: () => {
       question?.abort();
+      local?.close();
       for (const client of made) client.destroy();
     },
   };
+}
+
+/** @throws UserError */
+async function connectToLocal(access: Access, options: LocalOptions, byProgram: boolean): Promise<LocalConnection> {
+  refuseBesideLocal(access, byProgram);
+  return (await import('./local/connect.js')).openLocal(options);
+}
+
+/** @throws UserError if an option selects another cluster than the local one */
+export function refuseBesideLocal(access: Access & { readonly cluster?: string }, byProgram = false): void {
+  const given = { ...access, cluster: access.cluster === LOCAL_CLUSTER ? undefined : access.cluster };
+  const other = (['cluster', 'endpoint', 'profile', 'region'] as const).find((name) => given[name] !== undefined);
+  if (other === undefined) return;
+  const dashes = byProgram ? '' : '--';
+  throw new UserError(
+    `${dashes}local selects the cluster on this machine, so ${dashes}${other} does not apply. Leave out one of them.`,
+  );
 }
 
 async function resolve(

@@ -7,7 +7,7 @@ import { shellWord } from '../../core/text/split-command.js';
 import type { ClusterAccess } from './open.js';
 
 /** The flags that select a cluster, as far as the user has given them. */
-export type Selection = { readonly [K in keyof ClusterAccess]: string | undefined };
+export type Selection = { readonly [K in keyof ClusterAccess]: ClusterAccess[K] | undefined };
 
 /** The commands that take `--cluster`. A test compares them with the command line. */
 export const CLUSTER_COMMANDS =
@@ -72,6 +72,12 @@ export function completeCommands(text: string, selection: Selection, env = proce
       ? { profile, region, 'endpoint-url': endpoint }
       : { cluster: command.includes('synkti verify-aws') ? undefined : cluster, profile, region, endpoint };
     const npx = command.startsWith('synkti ') && runsInNpx(env) ? 'npx ' : '';
+    if (selection.local === true && !command.startsWith('aws ')) {
+      // The flag comes first, because all words after the program of `run` are the program's.
+      const plain = command.replace(/ --cluster local(?= |$)/, '');
+      const local = / --local( |$)/.test(plain) ? plain : plain.replace(/(?<=synkti run)|$/, ' --local');
+      return [`${npx}${local}`, ...program].join(' -- ');
+    }
     return [`${npx}${command}${flagsText(flags, command)}`, ...program].join(' -- ');
   };
   return splitAtCommands(text, args)

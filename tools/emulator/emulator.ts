@@ -147,6 +147,7 @@ async function startParts(
   const { bus, deliverer } = events;
   const s3 = createS3({
     directory: `${run.dir.path}/objects`,
+    durable: options.durable,
     wallClock: clock.wall,
     uploadBytesPerSecond: run.faults.options.uploads.bytesPerSecond,
     onChange: (change) => {

@@ -242,7 +242,7 @@ export class Instances {
     const { instances, options } = this.#run.model;
     const record = instances.get(instanceId)?.record;
     if (record === undefined || record.metadata.HttpEndpoint === 'disabled') return null;
-    return imdsTree({ record, options, role: this.#roleOf(record) });
+    return imdsTree({ record, options, role: this.#machine?.hidesRole === true ? null : this.#roleOf(record) });
   }
 
   #roleOf(record: InstanceRecord): ImdsSubject['role'] {

@@ -7,6 +7,7 @@ import { type FaultInput, faultOptions } from './faults/options.js';
 import type { RoleCredentials } from './imds/credentials.js';
 import type { ContainerEngine } from './machines/containers.js';
 import type { EmulatorEvent } from './run.js';
+import type { DurableObjects } from './s3/journal.js';
 
 export interface EmulatorOptions {
   readonly seed: number | string;
@@ -30,6 +31,8 @@ export interface EmulatorOptions {
   readonly runDir?: string;
   /** Keep the run's directory, with the nodes' logs, after the emulator stops. Default false. */
   readonly keepFiles?: boolean;
+  /** Objects of S3 that the next emulator has too. Default: none. */
+  readonly durable?: DurableObjects;
   readonly faults?: FaultInput;
   /** Behavior that AWS does not document. Default: the first value of each setting. */
   readonly behavior?: Partial<AwsBehavior>;
@@ -63,6 +66,8 @@ export interface MachineOptions {
   readonly unit?: string;
   /** Containers with this label end with their machine. Default: machines start no containers. */
   readonly containers?: ContainerEngine | undefined;
+  /** True if the metadata service gives nobody the credentials of the instance's role. Default false. */
+  readonly hidesRole?: boolean;
   /** Exit codes of the main process after which the machine powers off. Default: none. */
   readonly powerOffExitCodes?: readonly number[];
   /** Returns the programs of a booting instance, instead of `command`. A failure terminates the instance. */

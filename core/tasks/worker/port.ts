@@ -298,3 +298,9 @@ export type PeerMessage =
   | { readonly type: 'keep'; readonly task: string }
   | { readonly type: 'release'; readonly task: string }
   | { readonly type: 'ok' };
+
+/**
+ * The local cluster sends this signal to its agent after a submission, in place of a peer's `work-announced`. A process
+ * ignores it by default, so it does no harm to an agent that is still starting.
+ */
+export const NEW_WORK_SIGNAL = 'SIGURG';

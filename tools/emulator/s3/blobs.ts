@@ -17,11 +17,13 @@ export class BlobStore {
   readonly #directory: string;
   readonly #memoryBytes: number;
   readonly #inlineBytes: number;
+  readonly #isDurable: boolean;
   #used = 0;
   #made = false;
 
-  /** `directory` is created on demand. */
-  constructor(directory: string, memoryBytes: number, inlineBytes: number) {
+  /** `directory` is created on demand. If the store is durable, the data in memory has a file too. */
+  constructor(directory: string, memoryBytes: number, inlineBytes: number, isDurable = false) {
+    this.#isDurable = isDurable;
     this.#directory = directory;
     this.#memoryBytes = memoryBytes;
     this.#inlineBytes = inlineBytes;
@@ -29,16 +31,19 @@ export class BlobStore {
 
   /** Stores data with one reference. Rejects with the system's error, such as `ENOSPC`. */
   async put(data: Buffer): Promise<Blob> {
-    if (data.length <= this.#inlineBytes && this.#used + data.length <= this.#memoryBytes) {
-      this.#used += data.length;
-      // Copy the data, because the request's buffer may be a small part of a large one.
-      return { size: data.length, data: Buffer.from(data), path: null, users: 1 };
-    }
+    const isInline = data.length <= this.#inlineBytes && this.#used + data.length <= this.#memoryBytes;
+    const path = isInline && !this.#isDurable ? null : await this.#write(data);
+    if (isInline) this.#used += data.length;
+    // Copy the data, because the request's buffer may be a small part of a large one.
+    return { size: data.length, data: isInline ? Buffer.from(data) : null, path, users: 1 };
+  }
+
+  async #write(data: Buffer): Promise<string> {
     if (!this.#made) mkdirSync(this.#directory, { recursive: true });
     this.#made = true;
     const path = join(this.#directory, randomUUID());
     await writeFile(path, data);
-    return { size: data.length, data: null, path, users: 1 };
+    return path;
   }
 
   retain(blobs: readonly Blob[]): void {

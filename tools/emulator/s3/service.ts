@@ -3,6 +3,7 @@ import { isObject } from '../json.js';
 import { AwsError } from '../wire/error.js';
 import type { Principal, Service, WireRequest, WireResponse } from '../wire/service.js';
 import { type Blob, BlobStore, loadBlobs } from './blobs.js';
+import { blobsFolder, type DurableObjects, Journal } from './journal.js';
 import { listBuckets, listMultipartUploads, listObjects, listObjectsV2, listObjectVersions } from './lists.js';
 import { abortUpload, completeUpload, createUpload, listParts, uploadPart } from './multipart.js';
 import { copyObject, deleteObject, deleteObjects, putObject, readObject } from './objects.js';
@@ -18,6 +19,8 @@ import { Uplink } from './uplink.js';
 interface S3Options {
   /** Directory for data that does not fit in memory. Created on demand. */
   readonly directory: string;
+  /** If this is set, all data is in its folder instead. */
+  readonly durable?: DurableObjects | undefined;
   /** Maximum memory for data, in bytes; default 64 MiB. */
   readonly memoryBytes?: number;
   /** Larger objects are stored in files, in bytes; default 1 MiB. */
@@ -67,8 +70,14 @@ export interface S3 {
 
 export function createS3(options: S3Options): S3 {
   const now = options.wallClock ?? (() => Date.now());
-  const { directory, memoryBytes = 64 * MIB, inlineBytes = MIB } = options;
-  const store = new S3Store(new BlobStore(directory, memoryBytes, inlineBytes));
+  const { directory, durable, memoryBytes = 64 * MIB, inlineBytes = MIB } = options;
+  const blobs = new BlobStore(
+    durable ? blobsFolder(durable) : directory,
+    memoryBytes,
+    inlineBytes,
+    durable !== undefined,
+  );
+  const store = new S3Store(blobs, durable && new Journal(durable));
   const uplinkOf = uplinks(options.uploadBytesPerSecond ?? null);
   const callOf = (request: WireRequest, { bucket, key }: Place): S3Call => ({
     store,

@@ -1,6 +1,7 @@
 import { type Blob, type BlobStore, sizeOf } from './blobs.js';
 import type { Checksum, ChecksumAlgorithm } from './checksums.js';
 import { isConditional, refusesWrite, type WriteCondition } from './conditions.js';
+import type { Journal } from './journal.js';
 import { s3Error } from './response.js';
 
 /** A stored object. It is immutable: a write replaces it. */
@@ -69,8 +70,10 @@ const MAX_COMPLETED = 1_000;
 export class S3Store {
   readonly buckets = new Map<string, Bucket>();
   readonly blobs: BlobStore;
+  readonly #journal: Journal | undefined;
 
-  constructor(blobs: BlobStore) {
+  constructor(blobs: BlobStore, journal?: Journal) {
+    this.#journal = journal;
     this.blobs = blobs;
   }
 
@@ -93,12 +96,13 @@ export class S3Store {
       });
     }
     if (this.buckets.size >= MAX_BUCKETS) throw s3Error('TooManyBuckets', `At most ${MAX_BUCKETS} buckets`);
+    const restored = this.#journal?.take(name) ?? [];
     this.buckets.set(name, {
       name,
       createdMs: nowMs,
       tags: new Map(),
-      objects: new Map(),
-      sorted: [],
+      objects: new Map(restored.map((object) => [object.key, object])),
+      sorted: restored.map(({ key }) => key).sort(compareKeys),
       uploads: new Map(),
       completed: new Map(),
       intents: new Set(),
@@ -151,6 +155,7 @@ export class S3Store {
     const refusal = refusesWrite(condition, current, key);
     if (refusal !== null) throw refusal;
     const stored: StoredObject = { ...object, key, size: sizeOf(object.blobs) };
+    this.#journal?.put(bucket.name, stored);
     bucket.objects.set(key, stored);
     if (current === undefined) bucket.sorted.splice(firstIndex(bucket.sorted, key), 0, key);
     else this.blobs.release(current.blobs);
@@ -163,6 +168,7 @@ export class S3Store {
     const refusal = refusesWrite(condition, current, key);
     if (refusal !== null) throw refusal;
     if (current === undefined) return null;
+    this.#journal?.remove(bucket.name, key);
     bucket.objects.delete(key);
     const at = firstIndex(bucket.sorted, key);
     if (compareKeys(bucket.sorted[at] ?? '', key) === 0) bucket.sorted.splice(at, 1);

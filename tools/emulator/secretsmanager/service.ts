@@ -61,6 +61,11 @@ export class Secrets {
     this.#adopted.set(name, arn);
   }
 
+  /** Returns the names of the secrets that are not scheduled for deletion. */
+  names(): string[] {
+    return [...this.#secrets.values()].flatMap(({ name, deleted }) => (deleted === null ? name : []));
+  }
+
   /** Finds a secret by its name or ARN. The ARN can lack the six characters that Secrets Manager adds. */
   find(id: string): Secret | null {
     const hasArn = ({ arn }: Secret): boolean => arn === id || arn.replace(SUFFIX, '') === id;

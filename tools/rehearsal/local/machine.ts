@@ -1,0 +1,68 @@
+/** What the one node of the local cluster gets from this machine. */
+import { spawnSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { existsSync, lstatSync, mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
+import { availableParallelism, tmpdir, totalmem } from 'node:os';
+import { delimiter, isAbsolute, join } from 'node:path';
+import { shellWord } from '../../../core/text/split-command.js';
+import { MIB } from '../../../core/units.js';
+import type { Interpreter, LocalFiles } from '../../client/local/place.js';
+
+export interface LocalNode {
+  readonly instanceType: string;
+  readonly maxTasks: number;
+  readonly memoryMiB: number;
+  readonly gpuMemoryMiB: number;
+}
+
+/** The rest is for the user's other programs. */
+const MEMORY_SHARE = 0.85;
+const MAX_TASKS = 256;
+
+export function localNode(cores = availableParallelism()): LocalNode {
+  const args = ['--query-gpu=memory.total', '--format=csv,noheader,nounits'];
+  const { stdout, status } = spawnSync('nvidia-smi', args, { encoding: 'utf8', timeout: 30_000 });
+  const gpusMiB = status === 0 ? stdout.split('\n').map((line) => Number(line) || 0) : [];
+  const bytes = Math.min(totalmem(), process.constrainedMemory() || totalmem());
+  return {
+    // The names of sizes count vCPUs in fours.
+    instanceType: `local.${cores <= 2 ? '' : cores <= 4 ? 'x' : `${Math.ceil(cores / 4)}x`}large`,
+    maxTasks: Math.min(MAX_TASKS, Math.max(4, cores)),
+    memoryMiB: Math.floor((MEMORY_SHARE * bytes) / MIB),
+    gpuMemoryMiB: gpusMiB.reduce((sum, one) => sum + one, 0),
+  };
+}
+
+/** In a company's network, a setup reaches no packages without these. */
+const NETWORK =
+  /^((https?|no)_proxy|PIP_(INDEX_URL|CERT|TRUSTED_HOST)|UV_(DEFAULT_INDEX|INDEX_URL)|SSL_CERT_DIR|CURL_CA_BUNDLE)$/i;
+
+export const networkVariables = (env: NodeJS.ProcessEnv): Record<string, string> =>
+  Object.fromEntries(Object.entries(env).flatMap(([name, value = '']) => (NETWORK.test(name) ? [[name, value]] : [])));
+
+/**
+ * Returns a PATH that starts with this Python. It lacks the caller's virtual environment, whose commands would otherwise
+ * reach the tasks of all later projects.
+ */
+export function pathWith(python: Interpreter | null, folder: string, path = ''): string {
+  const kept = path.split(delimiter).filter((one) => isAbsolute(one) && !existsSync(join(one, '..', 'pyvenv.cfg')));
+  if (python === null) return kept.join(delimiter);
+  mkdirSync(folder, { recursive: true });
+  // Some builds of Python do not find their library if a virtual environment was made through a link to them.
+  for (const name of ['python', 'python3', `python${python.version}`]) {
+    writeFileSync(join(folder, name), `#!/bin/sh\nexec ${shellWord(python.path)} "$@"\n`, { mode: 0o755 });
+  }
+  return [folder, ...kept].join(delimiter);
+}
+
+/**
+ * Returns the folder in which tasks run. It keeps its name, because checkpoints can contain paths. It is outside of the home
+ * folder, because programs such as uv and pytest take settings from the folders above them.
+ */
+export function scratchFolder({ folder }: LocalFiles): string {
+  const path = join(tmpdir(), `synkti-local-${createHash('sha256').update(folder).digest('hex').slice(0, 8)}`);
+  if (lstatSync(path, { throwIfNoEntry: false }) === undefined) mkdirSync(path, { mode: 0o700 });
+  const found = lstatSync(path);
+  // Another user can have taken the name.
+  return found.isDirectory() && found.uid === process.getuid?.() ? path : mkdtempSync(`${path}-`);
+}
