@@ -18,8 +18,8 @@ export type Turn =
 export type CanaryState =
   /** The node has never been a canary. */
   | { readonly phase: 'none' }
-  /** It is under test. `wantedRevision` is what the spec asked for when the test began. */
-  | { readonly phase: 'test'; readonly wantedRevision: string }
+  /** It is under test. */
+  | { readonly phase: 'test' }
   /** It has failed the test, and drains. */
   | { readonly phase: 'failed' }
   /** It has the slot, with or without the whole test. If it falls ill too, that counts as a failed canary. */

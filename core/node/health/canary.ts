@@ -10,7 +10,7 @@
  * agent counts as healthy from its start, even if its database is down.
  */
 import { liveMembers } from '../../gossip/gossip.js';
-import { wantedRevision } from '../../spec/revision.js';
+import { isCurrent } from '../../spec/revision.js';
 import { after, type MonoMs } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { type LeaveFields, leave } from '../drain/draining.js';
@@ -32,12 +32,11 @@ export function reconcileCanary(state: Writable<'repair' | LeaveFields>, step: S
   const { repair } = state;
   const next = nextCanaryState(state, step);
   if (next === null) return;
-  const isCutShort = isTestCutShort(state);
   repair.canary = next;
   if (next.phase === 'test') {
     step.log('info', 'canary-started', {});
   } else if (next.phase === 'failed') {
-    step.log('warn', 'canary-leaving', { isCutShort });
+    step.log('warn', 'canary-leaving', { isCutShort: isTestCutShort(state) });
     leave(state, 'surplus', null, step);
   } else if (next.phase === 'probation') {
     repair.shared.failures = failuresInCluster(state);
@@ -55,9 +54,7 @@ function nextCanaryState(state: ReadonlyState, step: Step): CanaryState | null {
     case 'none': {
       // A node that tries a new version has a test of its own.
       if (release.isOnTrial) return null;
-      const isRequested = predecessors(state).some(({ meta }) => meta.turn?.phase === 'try');
-      if (!isRequested && !failsLikeOldNodes(state, step)) return null;
-      return { phase: 'test', wantedRevision: wantedRevision(spec) };
+      return isRequested(state) || failsLikeOldNodes(state, step) ? { phase: 'test' } : null;
     }
     case 'test': {
       const { passingSinceMs } = release;
@@ -81,9 +78,14 @@ function nextCanaryState(state: ReadonlyState, step: Step): CanaryState | null {
   }
 }
 
-/** A deployment may bring the fix, and the update of this slot must not wait for the test. */
-const isTestCutShort = ({ repair: { canary }, spec }: ReadonlyState): boolean =>
-  canary.phase === 'test' && canary.wantedRevision !== wantedRevision(spec);
+const isRequested = (state: ReadonlyState): boolean =>
+  predecessors(state).some(({ meta }) => meta.turn?.phase === 'try');
+
+/**
+ * A deployment may bring the fix, and the update of this slot must not wait for the test of the former version. The sick
+ * node withdraws its request when its update starts.
+ */
+const isTestCutShort = (state: ReadonlyState): boolean => !isCurrent(state.revision, state.spec) && !isRequested(state);
 
 /**
  * True if this node was launched for another reason, such as `synkti replace` in an outage, and has not become healthy

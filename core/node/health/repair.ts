@@ -128,7 +128,9 @@ function updateHistory(
   if ((isHealthy || !workload.isRestartable) && !histories.has(name)) {
     histories.set(name, newHistory(step.nowMs - workload.startedMs, exits));
   }
-  if (!histories.has(name) && state.repair.hasServedBefore && runsEverywhere(state.spec, name)) {
+  // The reconciler spares a node that has reported that it serves, also under an earlier agent process or as a canary.
+  const hasServed = state.repair.hasServedBefore || state.phaseTag.hasServed;
+  if (!histories.has(name) && hasServed && runsEverywhere(state.spec, name)) {
     histories.set(name, { ...newHistory(0, exits), loadingSinceMs: state.startedMs });
   }
   // A replica starts after its node has reported that it serves, so the reconciler does not notice that it fails.

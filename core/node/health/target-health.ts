@@ -3,6 +3,7 @@
  * account, so a node asks only until its version has passed, and for workloads that the agent does not check itself.
  */
 import type { Outcome, TargetHealth } from '../../cloud/calls.js';
+import { hasWorked } from '../../release/versions.js';
 import { randomInt } from '../../rng.js';
 import { after } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
@@ -53,10 +54,22 @@ function handleTargetHealth(
   if (outcome.ok) {
     target.health = outcome.value;
     target.wasHealthy ||= isPassing(outcome.value);
+    target.isOverdue = isStartOverdue(state, target.workload, step);
   } else if (outcome.error.kind === 'configuration') {
     target.health = { state: 'unknown', reason: outcome.error.code, description: 'The node cannot read it' };
     target.healthDueMs = after(step.nowMs, state.timings.targetPollMs);
   }
+}
+
+/** Without a check of the agent, a node reports that it serves from its start, so the reconciler would never replace it. */
+function isStartOverdue(
+  { targets, workloads, revision, spec, release }: ReadonlyState,
+  name: string,
+  { nowMs }: Step,
+): boolean {
+  if (targets.some(({ workload, wasHealthy }) => workload === name && wasHealthy)) return false;
+  const startedMs = workloads.get(name)?.startedMs ?? nowMs;
+  return nowMs - startedMs > spec.policy.bootTimeoutMs && hasWorked(revision, spec, release.record);
 }
 
 /**

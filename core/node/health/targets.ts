@@ -38,6 +38,7 @@ export function addNewTargets({ spec, workloads, targets }: Writable<'targets'>,
         health: null,
         healthDueMs: nowMs,
         wasHealthy: false,
+        isOverdue: false,
       });
     }
   }
@@ -96,11 +97,12 @@ export const isUnprovenTarget = ({ revision, spec, release }: ReadonlyState, { w
 export const isCheckedByLoadBalancerOnly = ({ workloads }: ReadonlyState, name: string): boolean =>
   workloads.get(name)?.hasHealthCheck === false;
 
-/** True if only the load balancer checks the workload, and now reports it as unhealthy after it was healthy before. */
+/** True if only the load balancer checks the workload, and now reports it as unhealthy after its start should be over. */
 export function failsAtLoadBalancer(state: ReadonlyState, name: string): boolean {
   if (!isCheckedByLoadBalancerOnly(state, name)) return false;
   for (const target of state.targets) {
-    const isFailing = target.workload === name && target.wasHealthy && target.health?.state === 'unhealthy';
+    const isFailing =
+      target.workload === name && (target.wasHealthy || target.isOverdue) && target.health?.state === 'unhealthy';
     if (isFailing && isInSpec(state, target)) return true;
   }
   return false;

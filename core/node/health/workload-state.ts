@@ -78,4 +78,6 @@ export interface Target {
   healthDueMs: MonoMs;
   /** True once the target has passed the load balancer's health check. */
   wasHealthy: boolean;
+  /** True if its workload has passed no such check within the boot timeout, although its version has worked elsewhere. */
+  isOverdue: boolean;
 }
