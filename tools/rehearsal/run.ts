@@ -197,7 +197,7 @@ async function cleanUp(
   display.freeze();
   if (settings.keep) {
     display.rest();
-    await hold({ cloud, url, spec: deployed.spec }, timeline, figures);
+    await hold({ cloud, url, spec: deployed.spec, isDeleted: deployed.isDeleted }, timeline, figures);
   }
   if (settings.checksDeletion) {
     if (!deployed.isDeleted) display.note('>> deletion of the stack, to check what remains');

@@ -102,7 +102,7 @@ export class User {
   async during(rehearse: string, act: (shown: string) => Promise<void> | void, cwd?: string): Promise<string> {
     const rehearsal = this.start(`${rehearse} --keep`, cwd);
     try {
-      const shown = await rehearsal.shows(/The cluster runs until you press Ctrl-C[\s\S]*get-parameter/);
+      const shown = await rehearsal.shows(/runs until you press Ctrl-C[\s\S]*(get-parameter|describe-stacks)/);
       for (const [, name = '', value] of shown.matchAll(/^ {2}export (\w+)=(.*)$/gm)) this.environment[name] = value;
       await act(shown);
     } finally {

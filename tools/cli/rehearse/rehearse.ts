@@ -232,17 +232,21 @@ const tasksHint = (cluster: string): string[] => [
 
 const ALARMS = "'MetricAlarms[].[StateValue,AlarmName]'";
 
-function heldText({ cloud, url, spec }: HeldOpen, settings: Settings): string {
+function heldText({ cloud, url, spec, isDeleted }: HeldOpen, settings: Settings): string {
   const [targetGroupArn] = spec.workloads.flatMap((one) => one.targetGroupArns);
-  return [
+  const access = [
     '',
-    pc.bold('The cluster runs until you press Ctrl-C.'),
+    pc.bold(`The ${isDeleted ? 'emulator' : 'cluster'} runs until you press Ctrl-C.`),
     `AWS endpoint: ${cloud.endpoint}`,
-    ...(url === null ? [] : [`Service:      ${url}`]),
+    ...(url === null || isDeleted ? [] : [`Service:      ${url}`]),
     ...(settings.keepLogs === null ? [`Logs:         ${cloud.runDir} (deleted at the end)`] : []),
     '',
     'To inspect it from another terminal:',
     ...exportLines(cloud),
+  ];
+  if (isDeleted) return [...access, '  aws cloudformation describe-stacks'].join('\n');
+  return [
+    ...access,
     "  aws ec2 describe-instances --query 'Reservations[].Instances[].[InstanceId,State.Name,Placement.AvailabilityZone]' --output text",
     ...(targetGroupArn === undefined
       ? []

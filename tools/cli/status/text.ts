@@ -8,7 +8,7 @@ import { contextNotes } from '../../client/view/context-notes.js';
 import { type Diagnosis, diagnose, diagnosisText } from '../../client/view/diagnosis.js';
 import { trialLog } from '../../client/view/release-issues.js';
 import { rolloutText } from '../../client/view/rollout.js';
-import { versionLines } from '../../client/view/versions.js';
+import { rejectedNodes, versionLines } from '../../client/view/versions.js';
 import {
   type ClusterView,
   type Level,
@@ -17,6 +17,7 @@ import {
   type PoolRow,
   priceWithVolume,
   type SlotRow,
+  servesOnTrial,
 } from '../../client/view/view.js';
 import type { Colors } from '../flags.js';
 import { type Column, paragraphs, tableLines } from '../table.js';
@@ -144,6 +145,7 @@ function nodeLines(view: ClusterView, options: StatusOptions): string[] {
 
 function nodeColumns(view: ClusterView, colors: Colors): Column<Line>[] {
   const region = view.region;
+  const rejected = new Set(rejectedNodes(view));
   const groups = targetGroupsOf(view.spec.workloads);
   return [
     {
@@ -162,7 +164,11 @@ function nodeColumns(view: ClusterView, colors: Colors): Column<Line>[] {
       value: ({ row }) => row?.node.lifecycle ?? '',
       style: (text, { row }) => (row?.node.lifecycle === 'on-demand' ? colors.yellow(text) : text),
     },
-    { head: 'STATE', value: conditionText, style: (text, line) => toneOf(line, colors)(text) },
+    {
+      head: 'STATE',
+      value: (line) => conditionText(line, rejected),
+      style: (text, line) => toneOf(line, colors)(text),
+    },
     { head: 'AGE', dropOrder: 3, value: ({ row }) => (row === null ? '' : elapsedText(row.ageMs)), right: true },
     {
       head: 'USD/H',
@@ -185,10 +191,12 @@ function nodeColumns(view: ClusterView, colors: Colors): Column<Line>[] {
   ];
 }
 
-function conditionText({ slot, row }: Line): string {
+function conditionText({ slot, row }: Line, rejected: ReadonlySet<NodeRow>): string {
   if (row === null) return 'empty';
   const { condition } = row;
   const { progress = null } = row.node;
+  if (servesOnTrial(row)) return `serving (${rejected.has(row) ? 'rejected' : 'on trial'})`;
+  if (condition === 'serving' && rejected.has(row)) return 'serving (rejected)';
   if (condition === 'booting' && progress !== null) return `preparing (${showMiB(progress.writtenMiB)})`;
   const old = row.old === true && condition === 'serving' ? ' (old)' : '';
   const newer =
@@ -234,7 +242,7 @@ function poolLines(view: ClusterView, { colors, width, all }: StatusOptions): st
 function zoneLines({ zones, region }: ClusterView, { width }: StatusOptions): string[] {
   const counts = zones.map(
     ({ zone, nodes, avoided, broken }) =>
-      `${nodes} in ${shortZone(zone, region)}${avoided ? ' (avoided)' : broken ? ' (broken)' : ''}`,
+      `${nodes} in ${shortZone(zone, region)}${avoided ? ' (avoided)' : broken ? ' (a node failed)' : ''}`,
   );
   return wrap(`Nodes per zone: ${counts.join(', ')}`, width);
 }

@@ -54,7 +54,9 @@ export async function updatePlan(
   // agents would take it for a new one, replace its nodes too, and let it bake.
   const digest = again || wanted === now ? view.spec.launch.templateDigest : (restored?.templateDigest ?? undefined);
   const title = rolling
-    ? `Watch the update of cluster "${cluster.name}" to version ${wanted} of ${templateId}`
+    ? isRollingBack(view)
+      ? `Watch the rollback of cluster "${cluster.name}"`
+      : `Watch the update of cluster "${cluster.name}" to version ${wanted} of ${templateId}`
     : wanted === now
       ? `Update cluster "${cluster.name}": every node to version ${now} of ${templateId}`
       : `Update cluster "${cluster.name}" from version ${now} to ${wanted} of ${templateId}`;
@@ -62,7 +64,11 @@ export async function updatePlan(
   const surge = surgeOf(view.spec);
   const pace = surge === 1 ? 'one slot at a time' : `up to ${surge} at a time`;
   const bake = 'Wait until the version has served on all nodes for the bake time, and no alarm has fired.';
-  const roll = `Replace ${countText(old.length, 'node')} of another version, ${pace}. Each node drains when its replacement serves, and not before a node has stayed healthy with the new version. If a replacement is not healthy in time, the agents terminate it and stop the update.`;
+  const [goal, onFailure] =
+    isRollback || (rolling && isRollingBack(view))
+      ? ['previous', 'try again after a pause']
+      : ['new', 'stop the update'];
+  const roll = `Replace ${countText(old.length, 'node')} of another version, ${pace}. Each node drains when its replacement serves, and not before a node has stayed healthy with the ${goal} version. If a replacement is not healthy in time, the agents terminate it and ${onFailure}.`;
   const { pools } = view.spec.launch;
   // To undo an update in progress, return to the version of the remaining nodes.
   const back = rolling ? (oldestVersion(old) ?? now) : now;
@@ -169,7 +175,14 @@ export function rolled(view: ClusterView): Progress {
     old.length === 0
       ? ''
       : `; remaining: ${slots.length === 1 ? 'slot' : 'slots'} ${slots.slice(0, 8).join(', ')}${slots.length > 8 ? ', ...' : ''}`;
-  const text = `${live.length - old.length} of ${countText(live.length, 'node')} at version ${launch.templateVersion}, ${serving} of ${countText(desired, 'slot')} serving${rest}.`;
+  // The number of the template says nothing if only the workloads differ.
+  const hasOneTemplate = old.length > 0 && old.every(({ node }) => node.templateVersion === launch.templateVersion);
+  const goal = isRollingBack(view)
+    ? 'on the previous version'
+    : hasOneTemplate
+      ? 'up to date'
+      : `at version ${launch.templateVersion}`;
+  const text = `${live.length - old.length} of ${countText(live.length, 'node')} ${goal}, ${serving} of ${countText(desired, 'slot')} serving${rest}.`;
   const failure = view.issues.find(({ kind }) => kind === 'version-failed');
   if (failure !== undefined)
     return { done: false, hasFailed: true, text: [failure.text, ...trialLog(view)].join('\n') };

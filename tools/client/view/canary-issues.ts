@@ -4,7 +4,7 @@ import { splitFailedCheck } from '../../../core/cloud/tags.js';
 import { hasSharedFailure } from '../../../core/fallback/cluster-events.js';
 import { isHolder, isInterrupted } from '../../../core/slots/nodes.js';
 import type { OpsNode } from './answers.js';
-import { type Issue, isReplacement, issueOf, type Observed } from './view.js';
+import { type Issue, isReplacement, issueOf, logCommand, type Observed } from './view.js';
 
 export function findCanaryIssues({ nodes: rows, ended, spec }: Observed): Issue[] {
   const sick = rows.filter(({ node }) => isHolder(node) && hasSharedFailure(node));
@@ -29,5 +29,5 @@ export function findCanaryIssues({ nodes: rows, ended, spec }: Observed): Issue[
     .sort((a, b) => b.launchTimeMs - a.launchTimeMs);
   if (failed === undefined) return [];
   const text = `The additional node ${failed.instanceId} did not take over, so the old nodes stay, and the next try backs off. Look for what all nodes need, such as a database.`;
-  return [{ ...issueOf('canary', text), command: `synkti logs ${failed.instanceId}` }];
+  return [{ ...issueOf('canary', text), command: logCommand(failed) }];
 }

@@ -28,6 +28,7 @@ import {
   isReplacement,
   issueOf,
   LEVELS,
+  logCommand,
   type NodeRow,
   type Observed,
   type SlotRow,
@@ -327,14 +328,19 @@ const failedReplacement = ({ nodes, ended }: Observed, old: readonly NodeRow[], 
   [...nodes.map(({ node }) => node), ...ended].find(
     (node) =>
       node.launchTimeMs >= sinceMs &&
-      (node.crashLoop != null || hasFailedToBoot(node) || (node.drain?.hasServed === false && !isInterrupted(node))) &&
+      ((node.crashLoop ?? node.failedCheck) != null ||
+        hasFailedToBoot(node) ||
+        (node.drain?.hasServed === false && !isInterrupted(node))) &&
       old.some((row) => isReplacement(node.slotLaunch, row.node.slotLaunch)),
   );
 
 function stopIssue(view: Observed, row: NodeRow, reason: string): Issue {
   const { instanceId, slotLaunch, templateVersion } = row.node;
   const failed = /\bi-[0-9a-f]{8,17}\b/.exec(reason)?.[0] ?? null;
-  const output = failed === null ? `synkti logs ${instanceId}` : `synkti logs ${failed} --workload`;
+  const ended = view.ended.find((node) => node.instanceId === failed);
+  const output = ended
+    ? logCommand(ended, ' --workload')
+    : `synkti logs ${failed === null ? instanceId : `${failed} --workload`}`;
   if (isRollingBack(view)) {
     const cause = `Slot ${slotLaunch?.slot}, ${instanceId}: ${reason}`;
     return issueOf('update-stopped', `${delayedRollbackText(view, cause)} For the cause: ${output}`, [row]);

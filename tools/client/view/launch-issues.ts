@@ -5,7 +5,7 @@ import { findDelayedReplacements } from '../../../core/fallback/voluntary.js';
 import { generationOf, hasFailedToBoot, isHolder, needsRepair } from '../../../core/slots/nodes.js';
 import { refusalText } from '../../../core/slots/refusal.js';
 import { wallMs } from '../../../core/time.js';
-import { type Issue, issueOf, type Observed } from './view.js';
+import { type Issue, issueOf, logCommand, type Observed } from './view.js';
 
 export function findLaunchIssues({ spec, nodes: rows, ended, atMs, refusals, zones }: Observed): Issue[] {
   const nodes = [...rows.map(({ node }) => node), ...ended];
@@ -15,7 +15,7 @@ export function findLaunchIssues({ spec, nodes: rows, ended, atMs, refusals, zon
     if (!last?.slotLaunch || loop.every(hasFailedToBoot)) return [];
     const { slot } = last.slotLaunch;
     const text = `Slot ${slot} launches nodes in a loop: the last ${loop.length} left before they served, so its launches back off.`;
-    return { ...issueOf('launch-loop', text), slots: [slot], command: `synkti logs ${last.instanceId}` };
+    return { ...issueOf('launch-loop', text), slots: [slot], command: logCommand(last) };
   });
   const cluster = { spec, nodes, wallMs: wallMs(atMs), specChangedMs: wallMs(0) };
   const delayed = findDelayedReplacements(cluster).map(({ node, text }) =>

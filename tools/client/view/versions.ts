@@ -1,9 +1,9 @@
 /** Counts the nodes of each version. A version is a launch template together with the workloads. */
 import { digestOf, isTemplateCurrent, workloadsDigest } from '../../../core/spec/revision.js';
 import { countText } from '../../../core/text/format.js';
-import type { NodeRow, Observed } from './view.js';
+import { type NodeRow, type Observed, servesOnTrial } from './view.js';
 
-type View = Pick<Observed, 'spec' | 'nodes' | 'release' | 'rollout' | 'isRestored'>;
+type View = Pick<Observed, 'spec' | 'nodes' | 'release' | 'rollout' | 'isRestored' | 'provenVersions'>;
 
 export interface VersionRow {
   /** True for the version of the spec. */
@@ -18,16 +18,21 @@ export interface VersionRow {
 }
 
 /** The version of the spec comes first, even without nodes. The others follow from the newest template to the oldest. */
-export function versionsOf({ spec, nodes, release }: View): VersionRow[] {
+export function versionsOf({ spec, nodes, release, provenVersions }: View): VersionRow[] {
   const live = nodes.filter(({ condition }) => condition !== 'ending');
   const count = (rows: readonly NodeRow[]): Pick<VersionRow, 'nodes' | 'serving'> => ({
     nodes: rows.length,
-    serving: rows.filter(({ condition }) => condition === 'serving').length,
+    serving: rows.filter((row) => row.condition === 'serving' || servesOnTrial(row)).length,
   });
   // A node reports its workloads only when it serves. Until a version has proved itself, only its trial nodes get it.
-  const former = release !== null && release.state !== 'proven' ? release.former : null;
+  const former = (release?.state === 'proven' ? provenVersions?.[1] : release?.former) ?? null;
+  const provenMs = release?.state === 'proven' ? release.version.atMs : Number.POSITIVE_INFINITY;
   const isFormer = ({ node, condition }: NodeRow): boolean =>
-    former !== null && condition === 'booting' && node.workloads == null && node.trial == null;
+    former !== null &&
+    condition === 'booting' &&
+    node.workloads == null &&
+    node.trial == null &&
+    node.launchTimeMs < provenMs;
   const formerDigest = former === null ? null : digestOf(former.revision);
   const originOf = (row: NodeRow): Pick<VersionRow, 'templateVersion' | 'workloads'> => ({
     templateVersion: row.node.templateVersion,
@@ -48,7 +53,7 @@ export function versionsOf({ spec, nodes, release }: View): VersionRow[] {
 }
 
 /** The nodes of the version that was rolled back. A node can also be outdated by its type or its subnet. */
-const rejectedNodes = ({ spec, nodes, isRestored }: View): NodeRow[] =>
+export const rejectedNodes = ({ spec, nodes, isRestored }: View): NodeRow[] =>
   nodes.filter(
     ({ node, old, condition }) =>
       isRestored === true &&

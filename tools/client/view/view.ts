@@ -1,10 +1,12 @@
 /** The state of a cluster for operators: slots, nodes, pools, workloads, and issues. */
 
 import type { HealthState, SpotPrice } from '../../../aws/describe.js';
+import type { NodeView } from '../../../core/cloud/calls.js';
 import type { SlotGeneration, SlotLaunch } from '../../../core/cloud/slot-generation.js';
 import type { ProvenVersion, ReleaseState } from '../../../core/release/record.js';
 import type { RolloutSummary } from '../../../core/release/rollout.js';
 import { withAwaitedSlots } from '../../../core/scaling/empty-slots.js';
+import { isLiveNode } from '../../../core/slots/nodes.js';
 import { type MeasuredLoad, type Spec, slotsOf } from '../../../core/spec/spec.js';
 import type { WaitReason } from '../tasks/wait-reason.js';
 import type { Answers, OpsNode, ReportHead, Unseen } from './answers.js';
@@ -62,6 +64,16 @@ export const awaitedSpec = ({ spec, nodes }: { readonly spec: Spec; readonly nod
   withAwaitedSlots(spec, (slot) =>
     nodes.some(({ node, condition }) => condition !== 'ending' && node.slotLaunch?.slot === slot),
   );
+
+/** A node on trial reports that it serves only after the proof, but the load balancer sends it requests before that. */
+export const servesOnTrial = ({ node, condition, health }: NodeRow): boolean =>
+  condition === 'booting' && node.trial != null && health.length > 0 && health.every(({ isHealthy }) => isHealthy);
+
+/** The command that shows what a node has logged. An agent uploads its final log only at the end of its drain. */
+export const logCommand = (node: NodeView, flags = ''): string =>
+  isLiveNode(node) || node.phase === 'drained'
+    ? `synkti logs ${node.instanceId}${flags}`
+    : `aws ec2 get-console-output --instance-id ${node.instanceId} --output text`;
 
 /** The node drains, or it terminates. */
 export const isLeaving = ({ condition }: NodeRow): boolean =>

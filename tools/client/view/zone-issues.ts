@@ -7,7 +7,7 @@ import { findZoneFailures } from '../../../core/slots/pool-facts.js';
 import { balancesZones } from '../../../core/slots/pools.js';
 import { countText } from '../../../core/text/format.js';
 import { wallMs } from '../../../core/time.js';
-import { type Issue, issueOf, type Observed } from './view.js';
+import { type Issue, issueOf, logCommand, type Observed } from './view.js';
 
 export const findZoneIssues = (view: Observed): Issue[] => [
   ...brokenZones(view),
@@ -18,21 +18,27 @@ export const findZoneIssues = (view: Observed): Issue[] => [
 const brokenZones = (view: Observed): Issue[] =>
   view.zones.flatMap(({ zone, broken, avoided, brokenSubnet }) => {
     if (brokenSubnet !== undefined) {
-      const text = `Nodes fail in the subnet ${brokenSubnet.subnetId} in ${zone}, which a deployment added, so the cluster runs without that zone. Check the routes, the NAT gateway, and the network ACL of the subnet, or remove it from the cluster. This message stays until a node serves there.`;
+      const last = lastFailureIn(zone, view);
+      const evidence =
+        last === undefined ? '' : ` ${last.instanceId} ${failureOf(last)}. For its log: ${logCommand(last)}`;
+      const text = `Nodes fail in the subnet ${brokenSubnet.subnetId} in ${zone}, which a deployment added, so the cluster runs without that zone. The cause is unknown. Compare the subnet with one that works, or remove it from the cluster. This message stays until a node serves there.${evidence}`;
       return [issueOf('broken-subnet', text)];
     }
     return broken && !avoided ? brokenZone(zone, view) : [];
   });
 
 /** A database that is down, or a task that crashes its node, looks like a broken zone. So this says only what the node did. */
-function brokenZone(zone: string, { nodes, ended, spec, atMs }: Observed): Issue[] {
-  const [last] = findZoneFailures([...nodes.map(({ node }) => node), ...ended], spec, wallMs(atMs))
-    .filter((node) => node.zone === zone)
-    .sort((a, b) => b.launchTimeMs - a.launchTimeMs);
+function brokenZone(zone: string, view: Observed): Issue[] {
+  const last = lastFailureIn(zone, view);
   if (last === undefined) return [];
-  const text = `New nodes avoid ${zone}, because ${last.instanceId} ${failureOf(last)}. The zone may not be the cause. This ends when a later node serves there, or after about an hour. For its log: synkti logs ${last.instanceId}`;
+  const text = `New nodes avoid ${zone}, because ${last.instanceId} ${failureOf(last)}. The zone may not be the cause. This ends when a later node serves there, or after about an hour. For its log: ${logCommand(last)}`;
   return [issueOf('broken-zone', text)];
 }
+
+const lastFailureIn = (zone: string, { nodes, ended, spec, atMs }: Observed): NodeView | undefined =>
+  findZoneFailures([...nodes.map(({ node }) => node), ...ended], spec, wallMs(atMs))
+    .filter((node) => node.zone === zone)
+    .sort((a, b) => b.launchTimeMs - a.launchTimeMs)[0];
 
 function failureOf(node: NodeView): string {
   const { check } = splitFailedCheck(node.failedCheck);

@@ -26,6 +26,8 @@ export interface HeldOpen {
   /** Null: no workload serves requests. */
   readonly url: string | null;
   readonly spec: Spec;
+  /** True if the scenario has deleted the stack, so that only the emulator is left. */
+  readonly isDeleted: boolean;
 }
 
 export interface RunOptions {

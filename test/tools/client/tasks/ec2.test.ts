@@ -104,6 +104,14 @@ describe('roomOf', () => {
     });
   });
 
+  it('counts the part of a GPU that g6f has as one GPU', async () => {
+    const GpuInfo = { Gpus: [{ Count: 0, LogicalGpuCount: 1, MemoryInfo: { SizeInMiB: 2_861 } }] };
+    const session = sessionWith(() => ({ InstanceTypes: [{ MemoryInfo: { SizeInMiB: 8_192 }, GpuInfo }] }));
+    const room = await roomOf(session, spec({ gpuMemoryMiB: 2_861 }));
+    const task = taskOf('a', { gpuMemoryMiB: 2_048, work: { kind: 'process', command: ['a'], gpus: 1 } });
+    expect([room.gpus, misfit(task, room, 'web')]).toEqual([1, null]);
+  });
+
   it('returns null when the permission is missing or the instance type is unknown', async () => {
     for (const answer of [denied, () => ({ InstanceTypes: [] })]) {
       expect(await roomOf(sessionWith(answer), spec({}))).toMatchObject({ memoryMiB: null, gpus: null });

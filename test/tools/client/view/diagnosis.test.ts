@@ -81,11 +81,20 @@ describe('a broken zone', () => {
 
   it('is named, instead of the imbalance that it causes', () => {
     const seen = view(nodes, {}, spec);
-    expect(linesOf(seen)).toContain('Nodes per zone: 2 in 1a, 0 in 1b (broken)');
+    expect(linesOf(seen)).toContain('Nodes per zone: 2 in 1a, 0 in 1b (a node failed)');
     expect(seen.issues.find(({ kind }) => kind === 'broken-zone')?.text).toContain(
       `New nodes avoid us-east-1b, because ${idOf(1)} ended there`,
     );
     expect(kinds(seen)).not.toContain('unbalanced');
+  });
+
+  it.each([
+    ['drained', 'synkti logs'],
+    ['draining', 'aws ec2 get-console-output --instance-id'],
+  ] as const)('advises a final log only after a whole drain: %s', (phase, command) => {
+    const sick = opsNode(1, 1, { ...failed, phase, failedCheck: CHECK, zone: 'us-east-1b' });
+    const { issues } = view([opsNode(0), sick, opsNode(1, 2)], {}, spec);
+    expect(issues.find(({ kind }) => kind === 'broken-zone')?.text).toContain(`For its log: ${command} ${idOf(1)}`);
   });
 
   it.each([

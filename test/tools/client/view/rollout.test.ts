@@ -131,7 +131,7 @@ it('names the alarms that cannot stop the rollout, as plain text', () => {
   expect(textOf(now)).toMatch(/ignored: slow\?\[2J\.[\s\S]*stop the rollout: gone\.[\s\S]*cannot read .*: Denied\./);
 });
 
-it('says which version has failed, before and during the rollback', () => {
+it('says which version has failed, before and during the rollback', async () => {
   const nodes = [...nodesOf(NEW, 0, 2, 2), ...nodesOf(OLD, 2, 3)];
   const restored = { proven: { ...provenOf(OLD), atMs: wallMs(NOW_MS - 1) }, previous: null };
   const failed = view(nodes, recordWith(ALARM, { ...restored, trial: trialOf(NEW) }), NEW);
@@ -140,6 +140,31 @@ it('says which version has failed, before and during the rollback', () => {
   expect(textOf(rollingBack)).toMatch(/^Previous version .*: 1 node.*\nFailed version .*: 2 nodes/m);
   expect(textOf(rollingBack)).toContain('Rollback in progress: 2 of 3 nodes not yet on the previous version.');
   expect(statusJson(rollingBack).rollout.isRollingBack).toBe(true);
+  expect(textOf(rollingBack, 80).match(/serving \(rejected\)/g)).toHaveLength(2);
+  const plan = await planOf(rollingBack);
+  expect(plan.title).toBe('Watch the rollback of cluster "web"');
+  expect(plan.steps[0]).toContain('terminate it and try again');
+  expect(plan.progress?.(rollingBack).text).toContain('1 of 3 nodes on the previous version');
+  const failing = opsNode(0, 3, { phase: null, failedCheck: 'status 500', launchTimeMs: wallMs(NOW_MS) });
+  const delayed = view([...nodes, failing], recordWith({ ...ALARM, isPast: true }, restored), OLD);
+  expect(textOf(delayed)).toContain('The rollback is delayed, and 2 nodes still have the rejected version.');
+});
+
+it('shows that a node on trial gets requests', () => {
+  const trial = opsNode(0, 2, { trial: workloadsDigest(NEW) });
+  const seen = view([...nodesOf(OLD), trial], recordWith({}, { proven: provenOf(OLD), previous: null }), NEW);
+  const nodes = seen.nodes.map((row) => (row.node === trial ? { ...row, condition: 'booting' as const } : row));
+  expect(textOf({ ...seen, nodes, slots: [] })).toMatch(
+    /^New version .*: 1 node, 1 serving$[\s\S]*serving \(on trial\)/m,
+  );
+});
+
+it('counts a canary from before the proof as one of the former version', () => {
+  const booting = [-1, 1].map((ms, slot) =>
+    opsNode(slot, 2, { phase: null, launchTimeMs: wallMs(provenOf(NEW).atMs + ms) }),
+  );
+  const now = view([...nodesOf(OLD), ...booting], recordWith(), NEW);
+  expect(statusJson(now).rollout.versions.map(({ nodes }) => nodes)).toEqual([1, 4]);
 });
 
 it('counts a node that boots before the proof as one of the former version', () => {
