@@ -13,6 +13,13 @@ interface CommandFile {
 const GROUPS: Readonly<Record<string, readonly CommandFile[]>> = {
   'Start a project:': [
     {
+      names: {
+        up: 'Create or change a cluster for tasks, without an app.',
+        down: 'Delete a cluster that up has deployed.',
+      },
+      load: () => import('./up/commands.js'),
+    },
+    {
       names: { init: 'Write a CDK app for batch tasks or for a web service.' },
       load: () => import('./init/init.js'),
     },

@@ -105,18 +105,19 @@ function withOwnFlag(text: string, { options }: Command): string {
 const withVersion = (argv: readonly string[]): string[] =>
   /^(-v|-V|version)$/.test(argv.join(' ')) ? ['--version'] : [...argv];
 
-const DEPLOY = 'A cluster is a construct in your AWS CDK app. To deploy it, run:\n  npx cdk deploy';
+const DEPLOY = 'To deploy a cluster for tasks, run:\n  synkti up\nTo deploy your AWS CDK app, run:\n  npx cdk deploy';
 const START = `A cluster is a construct in an AWS CDK app. To write an app, run one of these:
   npx synkti init tasks
   npx synkti init service`;
 /** In the wrong account or Region, `cdk destroy` itself reports success while the cluster keeps running. */
-const DESTROY = 'A cluster is a construct in your AWS CDK app. To delete its stack, run:\n  npx synkti cdk-destroy';
+const DESTROY =
+  'To delete a cluster of up, run:\n  synkti down\nTo delete the stack of your AWS CDK app, run:\n  npx synkti cdk-destroy';
 
 /** Commands that users know from other tools, with the way that works here. */
 const OF_THE_CDK: ReadonlyMap<string, string> = new Map([
-  ...['deploy', 'up', 'apply', 'launch'].map((name) => [name, DEPLOY] as const),
+  ...['deploy', 'apply', 'launch'].map((name) => [name, DEPLOY] as const),
   ...['new', 'create'].map((name) => [name, START] as const),
-  ...['destroy', 'down', 'delete'].map((name) => [name, DESTROY] as const),
+  ...['destroy', 'delete'].map((name) => [name, DESTROY] as const),
 ]);
 
 const SUBMIT = `To run a batch task, enter its command after --:

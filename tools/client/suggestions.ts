@@ -11,12 +11,12 @@ export type Selection = { readonly [K in keyof ClusterAccess]: ClusterAccess[K] 
 
 /** The commands that take `--cluster`. A test compares them with the command line. */
 export const CLUSTER_COMMANDS =
-  'status ui incidents incident savings forecast doctor drain replace scale update pause resume avoid-zone drill exec logs submit tasks secrets'.split(
+  'up down status ui incidents incident savings forecast doctor drain replace scale update pause resume avoid-zone drill exec logs submit tasks secrets'.split(
     ' ',
   );
 
-const SYNKTI = `(?<![\\w/"-]|\\b(?:of|with|like) )(?:npx )?synkti (?:${CLUSTER_COMMANDS.join('|')}|verify-aws)(?![\\w-])`;
-const AWS = '(?<=^|: |&& )aws (?:s3 rm|[a-z0-9-]+ [a-z]+-)';
+const SYNKTI = `(?<![\\w/"-]|\\b(?:of|with|like) )(?:npx )?synkti (?:${CLUSTER_COMMANDS.join('|')}|verify-aws|init tasks --from)(?![\\w-])`;
+const AWS = '(?<=^|: |&& )aws (?:s3 (?:rm|rb|sync)|[a-z0-9-]+ [a-z]+-)';
 /** A command ends with its line or its clause. The words after ` -- ` belong to another program. */
 const END = '(?: -- .*|(?=$|(?<! )[.,](?: |$)|[`)\\u001b]| \\(| (?:to|and|or|rolls|&&) ))';
 /** Messages put a user's text into quotes. An apostrophe within a word starts no quotation. */
@@ -70,7 +70,7 @@ export function completeCommands(text: string, selection: Selection, env = proce
     const [command = '', ...program] = whole.split(' -- ');
     const flags = command.startsWith('aws ')
       ? { profile, region, 'endpoint-url': endpoint }
-      : { cluster: command.includes('synkti verify-aws') ? undefined : cluster, profile, region, endpoint };
+      : { cluster: /synkti (verify-aws|init)/.test(command) ? undefined : cluster, profile, region, endpoint };
     const npx = command.startsWith('synkti ') && runsInNpx(env) ? 'npx ' : '';
     if (selection.local === true && !command.startsWith('aws ')) {
       // The flag comes first, because all words after the program of `run` are the program's.

@@ -1,7 +1,16 @@
 import { join } from 'node:path';
 import type { ClientConfig } from '../../aws/client.js';
 import { UserError } from '../../core/text/user-error.js';
-import { AddressError, type AwsEmulator, EmulatorError, type EmulatorEvent, startEmulator } from '../emulator/index.js';
+import { ALL_TYPES } from '../client/up/instance-types.js';
+import {
+  AddressError,
+  type AwsEmulator,
+  CATALOGUE,
+  EmulatorError,
+  type EmulatorEvent,
+  examplePrices,
+  startEmulator,
+} from '../emulator/index.js';
 import { BOOTED_SHUTDOWN_MS, planOfBoot } from './boot/node.js';
 import type { Bundles } from './bundles.js';
 import { NODE_MACHINE, planFromUserData } from './node/boot.js';
@@ -70,6 +79,7 @@ export async function openCloud(
       ...(settings.keepLogs === null ? {} : { runDir: settings.keepLogs, keepFiles: true }),
       onEvent,
     });
+    if (settings.keep && settings.stack === null) offerTypesOfUp(cloud);
     for (const { zone, nodes } of settings.scenario.atStart) cloud.setCapacity({ zone, capacityType: 'spot' }, nodes);
     return cloud;
   } catch (error) {
@@ -78,6 +88,15 @@ export async function openCloud(
     }
     if (error instanceof AddressError) throw new UserError(error.message);
     throw error;
+  }
+}
+
+/** Users can practice `synkti up` beside the rehearsal's own cluster, and that command asks which types the Region has. */
+export function offerTypesOfUp(cloud: AwsEmulator): void {
+  for (const instanceType of ALL_TYPES.filter((type) => CATALOGUE.has(type))) {
+    for (const zone of cloud.zones()) {
+      cloud.addPool({ instanceType, zone, ...examplePrices(instanceType, zone), capacity: null });
+    }
   }
 }
 

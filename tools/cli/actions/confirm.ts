@@ -4,11 +4,14 @@ import type { CommandSession } from '../session.js';
 import { writeOut } from '../terminal.js';
 
 /** Asks for consent on the terminal. Only `y` and `yes` count as consent. @throws UserError when there is no terminal */
-export async function confirm(session: CommandSession, question: string, signal: AbortSignal): Promise<boolean> {
+export async function confirm(
+  session: CommandSession,
+  question: string,
+  signal: AbortSignal,
+  advice = 'Use --yes to continue, or --dry-run to see the plan.',
+): Promise<boolean> {
   if (session.json || process.stdin.isTTY !== true || process.stdout.isTTY !== true) {
-    throw new UserError(
-      'Cannot ask for confirmation because this is not a terminal. Use --yes to continue, or --dry-run to see the plan.',
-    );
+    throw new UserError(`Cannot ask for confirmation because this is not a terminal. ${advice}`);
   }
   const prompt = createInterface({ input: process.stdin, output: process.stdout });
   // At this prompt, Ctrl-C reaches the readline interface, not the process.

@@ -30,11 +30,14 @@ export const diagnose = (flags: ClusterFlags): Promise<number> =>
     return findings.some(({ level }) => level === 'problem') ? 1 : 0;
   });
 
-export function doctorText(findings: readonly Finding[], width: number, colors: Colors): string {
+export const doctorText = (findings: readonly Finding[], width: number, colors: Colors): string =>
+  `${findingLines(findings, width, colors).join('\n')}\n\n${reportText(findings, width, colors)}\n`;
+
+export function findingLines(findings: readonly Finding[], width: number, colors: Colors): string[] {
   const tones = { fine: colors.green, warning: colors.yellow, problem: colors.red, unknown: colors.dim };
   const checkWidth = Math.max(0, ...findings.map(({ check }) => check.length)) + 2;
   const problems = findings.filter(({ level }) => level === 'problem');
-  const lines = [...problems, ...findings.filter(({ level }) => level !== 'problem')].flatMap(
+  return [...problems, ...findings.filter(({ level }) => level !== 'problem')].flatMap(
     ({ check, level, text, fix }) => {
       const head = `${level.padEnd(LEVEL_WIDTH)}${check.padEnd(checkWidth)}`;
       const [first = '', ...rest] =
@@ -45,7 +48,6 @@ export function doctorText(findings: readonly Finding[], width: number, colors: 
       return fix === null ? shown : [...shown, ...fixLines(fix, width, colors)];
     },
   );
-  return `${lines.join('\n')}\n\n${reportText(findings, width, colors)}\n`;
 }
 
 /** Wraps sentences but not commands, because users copy commands. */

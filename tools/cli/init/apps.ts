@@ -19,6 +19,8 @@ export interface App {
   readonly scripts: Readonly<Record<'rehearse' | 'deploy' | 'destroy', string>>;
   /** The command that gives the first result after the deployment. */
   readonly firstUse: readonly [command: string, comment?: string];
+  /** This names the account and the Region, if `up` has deployed the cluster. */
+  readonly deployedIn?: string;
 }
 
 const NAME_LINE = /^const name = '(.*)';$/m;

@@ -7,12 +7,15 @@ import { packageRoot } from '../../client/own-files.js';
 
 export interface OwnPackage {
   readonly root: string;
+  readonly version: string;
   /** The name of the file that `npm pack` writes. */
   readonly packedName: string;
   /** The packages that the construct imports, with the ranges of versions that it accepts. */
   readonly peers: Readonly<Record<string, string>>;
   /** All other packages that an app needs, with ranges of versions. */
   readonly companions: Readonly<Record<string, string>>;
+  /** These are the exact versions of the CDK's packages with which this release was tested. */
+  readonly pinnedCdk: Readonly<Record<string, string>>;
 }
 
 export function ownPackage(): OwnPackage {
@@ -20,7 +23,10 @@ export function ownPackage(): OwnPackage {
   const { version, peerDependencies, devDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   const programs = ['aws-cdk', 'tsx'].map((name) => [name, `^${devDependencies[name]}`]);
   const companions = { ...peerDependencies, ...Object.fromEntries(programs) };
-  return { root, packedName: `synkti-${version}.tgz`, peers: peerDependencies, companions };
+  const pinnedCdk = Object.fromEntries(
+    ['aws-cdk', ...Object.keys(peerDependencies)].map((name) => [name, devDependencies[name]]),
+  );
+  return { root, version, packedName: `synkti-${version}.tgz`, peers: peerDependencies, companions, pinnedCdk };
 }
 
 /**

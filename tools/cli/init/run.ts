@@ -32,8 +32,13 @@ const NPM_INSTALL = 'npm install --no-audit --no-fund';
 type Change = readonly [path: string, what: string];
 
 /** @throws UserError */
-export async function initialize(kind: AppKind, folder: string, json: boolean, own = ownPackage()): Promise<void> {
-  const app = appOf(kind, folder, own.root);
+export async function initialize(
+  kind: AppKind,
+  folder: string,
+  json: boolean,
+  own = ownPackage(),
+  app = appOf(kind, folder, own.root),
+): Promise<void> {
   const at = (path: string): string => join(folder, path);
   const textOf = (path: string): string | null => (existsSync(at(path)) ? readText(at(path), 'the file') : null);
   const files = missingFiles(app, folder, kind);
@@ -69,11 +74,11 @@ export async function initialize(kind: AppKind, folder: string, json: boolean, o
     throw new UserError(`Cannot write the app: ${messageOf(error)}.\nFix that, and run this command again.`);
   }
   const result = { format: 1, cluster: app.cluster, files: changes.map(([path]) => path), scripts };
-  writeOut(json ? `${JSON.stringify(result, null, 2)}\n` : summary(app, changes, prefix, await regionText(app)));
+  writeOut(json ? `${JSON.stringify(result, null, 2)}\n` : summary(app, changes, prefix, await placeText(app)));
 }
 
 /** Returns the files that the folder lacks. @throws UserError if it has something else in the place of one */
-function missingFiles({ files }: App, folder: string, kind: AppKind): AppFile[] {
+function missingFiles({ files, cluster, deployedIn }: App, folder: string, kind: AppKind): AppFile[] {
   const exists = (path: string): boolean => lstatSync(join(folder, path), { throwIfNoEntry: false }) !== undefined;
   const statOf = (path: string) => statSync(join(folder, path), { throwIfNoEntry: false });
   const isSame = ({ path, text }: AppFile): boolean =>
@@ -86,9 +91,9 @@ function missingFiles({ files }: App, folder: string, kind: AppKind): AppFile[] 
   if (obstacles.length === 0) return files.filter(({ path }) => !exists(path));
   const problem = `Nothing was written, because this folder already has a different ${new Intl.ListFormat('en').format(obstacles)}.`;
   // Outside the project, npx would look for Synkti on npm.
-  const advice = `Use a subfolder, whose name becomes the name of the cluster:
+  const advice = `Use a subfolder${deployedIn ? '' : ', whose name becomes the name of the cluster'}:
   mkdir NAME && cd NAME
-  synkti init ${kind === 'gpu-tasks' ? 'tasks --gpu' : kind}`;
+  synkti init ${kind === 'gpu-tasks' ? 'tasks --gpu' : kind}${deployedIn ? ` --from ${cluster}` : ''}`;
   throw new UserError([...wrap(problem, 72), withNpx(advice)].join('\n'));
 }
 
@@ -108,7 +113,12 @@ async function regionText({ cluster }: App): Promise<string> {
 
 const SAME_NAME = 'A deployment replaces any app of the same name in that Region. To rename this app, edit app.ts.';
 
-function summary({ firstUse }: App, changes: readonly Change[], prefix: string, region: string): string {
+const placeText = async (app: App): Promise<string> =>
+  app.deployedIn === undefined
+    ? `${await regionText(app)} ${SAME_NAME}`
+    : `This is the app of the cluster "${app.cluster}" in ${app.deployedIn}. If these are not your defaults, set AWS_PROFILE and AWS_REGION. Its deployment replaces nothing. From then on, up and down refuse the cluster.`;
+
+function summary({ firstUse }: App, changes: readonly Change[], prefix: string, place: string): string {
   const step = (command: string, comment?: string): string =>
     `  ${comment === undefined ? command : `${command.padEnd(prefix.length + 20)}# ${comment}`}`;
   const script = (name: string, comment: string): string => step(`npm run ${prefix}${name}`, comment);
@@ -116,7 +126,7 @@ function summary({ firstUse }: App, changes: readonly Change[], prefix: string, 
     changes.length === 0 ? 'This folder already has the app. Nothing was changed.' : 'Wrote an app that you can edit:',
     ...changes.map(([path, what]) => `  ${path.padEnd(18)} ${what}`),
     '',
-    ...wrap(`${region} ${SAME_NAME}`, 80),
+    ...wrap(place, 80),
     ...(prefix === '' ? [] : [`The names of the scripts start with "${prefix}", because package.json has others.`]),
     '',
     'Next, run:',

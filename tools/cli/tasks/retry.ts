@@ -22,6 +22,7 @@ import { dataNotes, outdatedNote, stepNames } from '../../client/tasks/outdated.
 import { putTasks } from '../../client/tasks/put.js';
 import { alreadyRetried, earlyFollowers, planRetry, type RetrySelection } from '../../client/tasks/retry.js';
 import { renewFolders } from '../../client/tasks/workdir.js';
+import { adviceWithoutApp } from '../../client/up/origin.js';
 import { type CommandSession, printResult } from '../session.js';
 import { writeError } from '../terminal.js';
 import { RESERVED_TEXT } from './progress.js';
@@ -65,7 +66,8 @@ export async function retry(
     const room = await roomOf(session, place.spec);
     for (const run of runs) {
       const problem = misfit(run, room, cluster);
-      if (problem !== null) throw new UserError(`${run.id} ${problem}`);
+      if (problem !== null)
+        throw new UserError(`${run.id} ${await adviceWithoutApp({ session, spec: place.spec }, run, problem)}`);
     }
   }
   const unsupported = await findUnsupported(session, cluster, runs);

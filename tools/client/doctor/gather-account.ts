@@ -111,11 +111,7 @@ async function readBootstrapVersion(session: Session, bootstrap: PlannedStack['b
 /** Returns the cluster with the types that it would launch in this Region, and with those that the Region lacks. */
 async function readClusterTypes(session: Session, cluster: PlannedCluster) {
   const wanted = typeof cluster.types === 'string' ? await selectTypes(session, cluster.types) : cluster.types;
-  const ec2 = await session.client('ec2');
-  const inRegion = await allOf(
-    (NextToken) => ec2.send(new DescribeInstanceTypeOfferingsCommand({ MaxResults: 1_000, NextToken })),
-    ({ InstanceTypeOfferings = [] }) => InstanceTypeOfferings.map(({ InstanceType }) => String(InstanceType)),
-  );
+  const inRegion = await readOfferedTypes(session);
   const names = wanted.filter((type) => inRegion.includes(type));
   const described = await readTypes(session, names);
   const offered = names.flatMap((instanceType) => {
@@ -125,6 +121,14 @@ async function readClusterTypes(session: Session, cluster: PlannedCluster) {
     return size === null ? [] : { instanceType, vCpus: size.vCpus, isArm };
   });
   return { ...cluster, offered, lacking: wanted.filter((type) => !names.includes(type)) };
+}
+
+export async function readOfferedTypes(session: Session): Promise<string[]> {
+  const ec2 = await session.client('ec2');
+  return allOf(
+    (NextToken) => ec2.send(new DescribeInstanceTypeOfferingsCommand({ MaxResults: 1_000, NextToken })),
+    ({ InstanceTypeOfferings = [] }) => InstanceTypeOfferings.map(({ InstanceType }) => String(InstanceType)),
+  );
 }
 
 /** Makes the same selection as a deployment. */

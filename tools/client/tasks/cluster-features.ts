@@ -26,7 +26,7 @@ export async function findUnsupported(
 ): Promise<{ readonly index: number; readonly problem: string } | null> {
   if (tasks.every(({ requires }) => requires === undefined)) return null;
   const parameter = attributesParameterName(cluster);
-  const offered = await readFeatures(await session.client('ssm'), parameter);
+  const offered = await readAttribute(await session.client('ssm'), cluster, 'features');
   for (const [index, { id, requires = [] }] of tasks.entries()) {
     // The cluster itself has chosen chunks, so a user who may not read its features has no reason to doubt that one.
     const missing = requires.find((name) => !(offered?.includes(name) ?? name === 'chunks'));
@@ -47,11 +47,11 @@ export async function findUnsupported(
   return null;
 }
 
-/** Returns null if the permission is missing. */
-async function readFeatures(ssm: SSMClient, Name: string): Promise<readonly string[] | null> {
+/** Returns the words of one item of a cluster's attributes, or null if the permission is missing. */
+export async function readAttribute(ssm: SSMClient, cluster: string, item: string): Promise<readonly string[] | null> {
   try {
-    const { Parameter } = await ssm.send(new GetParameterCommand({ Name }));
-    return /,features=([^,]*)/.exec(Parameter?.Value ?? '')?.[1]?.split(' ') ?? [];
+    const { Parameter } = await ssm.send(new GetParameterCommand({ Name: attributesParameterName(cluster) }));
+    return new RegExp(`,${item}=([^,]*)`).exec(Parameter?.Value ?? '')?.[1]?.split(' ') ?? [];
   } catch (error) {
     if (deniedAction(error) !== null) return null;
     if (classify(error).code === 'ParameterNotFound') return [];

@@ -15,6 +15,7 @@ import type { Run, TaskSpec } from '../../../core/tasks/queue/task.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { type ClusterAccess, openCluster } from '../open.js';
 import type { Session } from '../session.js';
+import { adviceWithoutApp } from '../up/origin.js';
 import { planTasks } from './after.js';
 import { findUnsupported } from './cluster-features.js';
 import { writeHints } from './continue/newer-work.js';
@@ -77,10 +78,11 @@ export async function checkTasks(
   const { store, reader } = await cluster.tasks();
   const { givenIds, folders } = listed;
   const room = await roomOf(session, spec);
-  listed.tasks.forEach((task, index) => {
+  for (const [index, task] of listed.tasks.entries()) {
     const problem = whyUnfit(task, spec, room);
-    if (problem !== null) throw new UserError(`${nameOfTask(listed, index)} ${problem}`);
-  });
+    if (problem === null) continue;
+    throw new UserError(`${nameOfTask(listed, index)} ${await adviceWithoutApp(cluster, task, problem)}`);
+  }
   const client = await session.client('s3');
   const transfer = transferWith(client, spec.bucket);
   const tooNew =

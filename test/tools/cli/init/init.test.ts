@@ -112,11 +112,11 @@ it.each([{}, { deploy: 'mine' }])(
 
 it('does not take --region for a typo of --version', async () => {
   const spy = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-  await main(['init', 'tasks', '--region', 'eu-west-1']);
+  await main(['completion', 'bash', '--region', 'eu-west-1']);
   const result = [process.exitCode, spy.mock.calls.map(([text]) => text).join('')];
   spy.mockRestore();
   process.exitCode = undefined;
-  expect(result).toEqual([2, "synkti: unknown option '--region'; see: synkti help init\n"]);
+  expect(result).toEqual([2, "synkti: unknown option '--region'; see: synkti help completion\n"]);
 });
 
 it('does not write through a link to a missing file', async () => {

@@ -1,0 +1,29 @@
+/** `synkti init tasks --from NAME`: the app of a cluster that `up` has deployed. */
+import { readIdentity } from '../../client/doctor/gather.js';
+import { clusterNameIn } from '../../client/open.js';
+import { upgradeFirst } from '../../client/up/plan.js';
+import { isDeployed, recordOf, requireUpStack } from '../../client/up/stack.js';
+import type { SessionFlags } from '../flags.js';
+import { withSession } from '../session.js';
+import { appContext, appSource } from '../up/app.js';
+import { type App, appOf } from './apps.js';
+import type { OwnPackage } from './own-package.js';
+
+/** @throws UserError */
+export function appOfCluster(name: string, flags: SessionFlags, { root, version }: OwnPackage): Promise<App> {
+  const cluster = clusterNameIn({ cluster: name }) ?? name;
+  return withSession(flags, async (session) => {
+    const { account } = await readIdentity(session);
+    const found = await requireUpStack(session, cluster, account);
+    const record = recordOf(found, version);
+    // The first deployment of the app would otherwise be an upgrade, which replaces the nodes.
+    if (isDeployed(found) && record.release !== version) throw upgradeFirst(cluster, record.release, version);
+    const deployed = { cluster, account, region: session.region, record };
+    const usual = appOf('tasks', cluster, root);
+    const files = [
+      ...usual.files.map((file) => (file.path === 'app.ts' ? { ...file, text: appSource(deployed, root) } : file)),
+      { path: 'cdk.context.json', text: appContext(deployed), purpose: 'the zones of the cluster; commit it' },
+    ];
+    return { ...usual, cluster, files, deployedIn: `account ${account}, Region ${session.region}` };
+  });
+}

@@ -1,0 +1,66 @@
+/** `synkti down`: deletes the stack of `up`, and says what stays. */
+import { OUTPUTS } from '../../../core/tasks/queue/keys.js';
+import { countText, several } from '../../../core/text/format.js';
+import { readIdentity } from '../../client/doctor/gather.js';
+import { clusterNameIn } from '../../client/open.js';
+import { deleteStack, keptBucket } from '../../client/up/delete.js';
+import { DEFAULT_NAME } from '../../client/up/settings.js';
+import { readOpenTasks, requireUpStack } from '../../client/up/stack.js';
+import type { ClusterFlags } from '../flags.js';
+import { type CommandSession, printResult, withSession } from '../session.js';
+import { stoppable } from '../signals.js';
+import { agrees, placeText, tell } from './dialog.js';
+
+export interface DownFlags extends ClusterFlags {
+  readonly yes?: boolean;
+}
+
+/** @returns the exit code */
+export const down = (flags: DownFlags): Promise<number> =>
+  withSession(flags, async (session) => {
+    const cluster = clusterNameIn(flags) ?? DEFAULT_NAME;
+    const { account } = await readIdentity(session);
+    const found = await requireUpStack(session, cluster, account);
+    const bucket = await keptBucket(session, found);
+    tell(session, `The cluster "${cluster}" is in ${placeText(session, account)}.`);
+    const openTasks = await tellOpenTasks(session, cluster);
+    if (bucket !== null) tell(session, 'Its bucket stays, with the results and checkpoints of tasks.');
+    return stoppable(async (signal) => {
+      if (flags.yes !== true && !(await agrees(session, 'Delete the cluster?', signal)))
+        return signal.aborted ? 130 : 1;
+      // An app can have taken the stack over while the question was open.
+      await requireUpStack(session, cluster, account);
+      tell(session, 'Deleting the cluster. This can take several minutes.');
+      const isDeleted = await deleteStack(session, found, signal);
+      tell(session, isDeleted ? `Deleted the cluster "${cluster}".` : 'CloudFormation continues the deletion.');
+      if (bucket !== null) tell(session, ...keptLines(cluster, bucket, session.region));
+      printResult(
+        session,
+        { cluster, account, region: session.region, deleted: isDeleted, bucket, openTasks },
+        () => '',
+      );
+      return isDeleted ? 0 : 130;
+    });
+  });
+
+/** Returns their IDs, or null if they are unknown. A damaged cluster must not keep its owner from deleting it. */
+async function tellOpenTasks(session: CommandSession, cluster: string): Promise<string[] | null> {
+  try {
+    const ids = (await readOpenTasks(session, cluster)).map(({ id }) => id);
+    const some = `${countText(ids.length, 'open task')}, which will never finish: ${several(ids, 10)}`;
+    tell(session, `It has ${ids.length === 0 ? 'no open tasks' : some}.`);
+    return ids;
+  } catch (error) {
+    tell(session, `Its open tasks are unknown. ${session.explain(error).message}`);
+    return null;
+  }
+}
+
+const keptLines = (cluster: string, bucket: string, region: string): string[] => [
+  '',
+  'You pay for its bucket until you delete it. To download the results:',
+  `  aws s3 sync s3://${bucket}/${OUTPUTS} synkti-results/${cluster} --region ${region}`,
+  'To delete the bucket, with all results and checkpoints:',
+  `  aws s3 rb --force s3://${bucket} --region ${region}`,
+  `Secrets that you have set stay in Secrets Manager, under synkti/${cluster}/tasks/.`,
+];

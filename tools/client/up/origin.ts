@@ -1,0 +1,85 @@
+/** Tells whether `synkti up` deployed a cluster, and how to change it then. It needs only the rights of `grantSubmit`. */
+import { gpuModelOf, knownGpuModel } from '../../../core/hardware/gpu-models.js';
+import { needsGpu } from '../../../core/sizes/gpus.js';
+import type { Spec } from '../../../core/spec/spec.js';
+import { taskNeed } from '../../../core/tasks/need.js';
+import { launchable } from '../../../core/tasks/node-types.js';
+import type { TaskSpec } from '../../../core/tasks/queue/task.js';
+import { PYTHON } from '../../../core/tasks/rules.js';
+import type { Session } from '../session.js';
+import { readAttribute } from '../tasks/cluster-features.js';
+import { candidatesFor, GPU_MODELS, sizeOf, typeHolds } from './instance-types.js';
+import { NODE_PYTHONS, type UpSettings, upCommand } from './settings.js';
+
+/** The stacks of `up` add this item to the attributes of the cluster. A deployment of another app removes it. */
+export const UP_ATTRIBUTE = 'up';
+/** The advice for a task that names no model prefers this one, which many Regions have. */
+const USUAL_MODEL = 'L4';
+
+interface OpenCluster {
+  readonly session: Session;
+  readonly spec: Spec;
+}
+
+export interface ClusterOrigin {
+  /** This is a version such as `3.12`, or null if the app names none, so that tasks get the Python of the AMI. */
+  readonly python: string | null;
+  readonly isFromUp: boolean;
+  /** Returns null if `up` did not deploy the cluster, or if nodes cannot have that Python. */
+  upCommand(change: Partial<UpSettings>): string | null;
+}
+
+export async function originOf({ session, spec }: OpenCluster): Promise<ClusterOrigin> {
+  const marks = await readAttribute(await session.client('ssm'), spec.cluster, UP_ATTRIBUTE);
+  const isFromUp = marks !== null && marks.length > 0;
+  return {
+    python: spec.workloads.find(({ kind }) => kind === 'tasks')?.environment[PYTHON] ?? null,
+    isFromUp,
+    upCommand: (change) =>
+      isFromUp && (change.python === undefined || NODE_PYTHONS.includes(change.python))
+        ? upCommand(spec.cluster, change)
+        : null,
+  };
+}
+
+/**
+ * The usual advice names options of the construct, but the users of `up` and of `--local` have no app.
+ * @param problem why the cluster refuses the task, as the end of a sentence
+ */
+export async function adviceWithoutApp(cluster: OpenCluster, task: TaskSpec, problem: string): Promise<string> {
+  if (cluster.session.local) {
+    const advice =
+      task.gpuModels === undefined ? 'request less, or leave out the option' : 'use --gpus 1 without a model';
+    return `${problem.replace(/\. [A-Z].*/, '.')}\nThe local cluster is this machine: ${advice}.`;
+  }
+  return (await originOf(cluster)).isFromUp ? upAdvice(cluster.spec, task, problem) : problem;
+}
+
+function upAdvice({ cluster, launch, scaling }: Spec, task: TaskSpec, problem: string): string {
+  const misspelled = task.gpuModels?.find((name) => knownGpuModel(name) === undefined);
+  if (misspelled !== undefined) {
+    return `names the unknown GPU model ${misspelled}.\nThe models: ${GPU_MODELS.join(', ')}.`;
+  }
+  const { gpuModels: present } = launchable(launch);
+  const limit = scaling?.totalVCpuMax ?? 0;
+  const wanted = task.gpuModels ?? (needsGpu(taskNeed(task)) ? [USUAL_MODEL, ...GPU_MODELS] : []);
+  // A higher limit comes before another model, and a small node before a large one.
+  const [type] = [present, ...wanted.map((model) => [model])].flatMap((models) =>
+    candidatesFor(models)
+      .filter((one) => typeHolds(one, task))
+      .sort((a, b) => sizeOf(a).vCpus - sizeOf(b).vCpus),
+  );
+  if (type !== undefined) {
+    const [model, { vCpus }] = [gpuModelOf(type), sizeOf(type)];
+    const higher = vCpus > limit ? { maxVcpus: vCpus } : {};
+    if (model !== undefined && !present.includes(model)) {
+      const has = present.length === 0 ? 'no GPUs' : `only ${present.join(', ')}`;
+      const command = upCommand(cluster, { gpus: [...present, model].sort(), ...higher });
+      return `needs a GPU ${task.gpuModels ? 'of the model' : 'such as the'} ${model}, but "${cluster}" has ${has}.\nTo add it, run:\n  ${command}`;
+    }
+    if (vCpus > limit) {
+      return `needs a node with ${vCpus} vCPUs, but the limit of "${cluster}" is ${limit}.\nRequest less, or raise the limit:\n  ${upCommand(cluster, higher)}`;
+    }
+  }
+  return `${problem}\nThe cluster has no app yet. To write one with all options, run:\n  synkti init tasks --from ${cluster}`;
+}

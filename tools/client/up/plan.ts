@@ -1,0 +1,70 @@
+/** Decides what `synkti up` would deploy. It changes nothing. */
+
+import { isDeepStrictEqual } from 'node:util';
+import { DescribeAvailabilityZonesCommand } from '@aws-sdk/client-ec2';
+import type { TaskView } from '../../../aws/tasks/view.js';
+import { several } from '../../../core/text/format.js';
+import { UserError } from '../../../core/text/user-error.js';
+import { readOfferedTypes } from '../doctor/gather-account.js';
+import type { Session } from '../session.js';
+import { chooseTypes } from './instance-types.js';
+import { DEFAULTS, NODE_PYTHONS, type UpSettings, upCommand } from './settings.js';
+import { findUpStack, isDeployed, readOpenTasks, recordOf, type UpRecord } from './stack.js';
+
+export interface UpRequest {
+  readonly cluster: string;
+  readonly named: Partial<UpSettings>;
+  /** This is the release of the command. */
+  readonly release: string;
+  /** This is null if the user has no Python. */
+  readonly ownPython: string | null;
+}
+
+export interface UpPlan {
+  readonly action: 'create' | 'change' | 'upgrade' | 'none';
+  /** This is null without a stack. After a creation that failed, it has the settings of that attempt. */
+  readonly before: UpRecord | null;
+  readonly after: UpRecord;
+  readonly openTasks: readonly TaskView[];
+}
+
+/** @throws UserError */
+export async function planUp(session: Session, { cluster, named, release, ownPython }: UpRequest): Promise<UpPlan> {
+  const found = await findUpStack(session, cluster);
+  const before = found && recordOf(found, release);
+  const exists = found !== null && isDeployed(found);
+  const isUpgrade = exists && found.stored.release !== release;
+  if (isUpgrade && Object.keys(named).length > 0) throw upgradeFirst(cluster, found.stored.release, release);
+
+  const defaults = { ...DEFAULTS, python: NODE_PYTHONS.find((one) => one === ownPython) ?? DEFAULTS.python };
+  const { gpus, maxVcpus, python } = { ...(before ?? defaults), ...named };
+  const zones = before?.zones ?? (await readZones(session));
+  const types =
+    before?.maxVcpus === maxVcpus && isDeepStrictEqual(before.gpus, gpus)
+      ? before.types
+      : chooseTypes(gpus, maxVcpus, { region: session.region, zones, types: await readOfferedTypes(session) });
+  const after = { release, gpus, maxVcpus, python, zones, types };
+  if (!exists) return { action: 'create', before, after, openTasks: [] };
+  if (isDeepStrictEqual(before, after)) return { action: 'none', before, after, openTasks: [] };
+
+  const openTasks = await readOpenTasks(session, cluster);
+  if (python !== before?.python && openTasks.length > 0) {
+    throw new UserError(
+      `Python cannot change while tasks are open: ${several(openTasks.map(({ id }) => id))}.\nThey would continue on ${python}, but were submitted for ${before?.python}.\nWait for them, or cancel them. To list them, run:\n  synkti tasks --cluster ${cluster}`,
+    );
+  }
+  return { action: isUpgrade ? 'upgrade' : 'change', before, after, openTasks };
+}
+
+export const upgradeFirst = (cluster: string, deployed: string, release: string): UserError =>
+  new UserError(
+    `The cluster "${cluster}" has Synkti ${deployed}, but this command has ${release}.\nAn upgrade is a step of its own. Run it, and then this command again:\n  ${upCommand(cluster)}`,
+  );
+
+/** Like the app of `init tasks`, it leaves out Local Zones, such as us-east-1-bos-1a. */
+async function readZones(session: Session): Promise<string[]> {
+  const { AvailabilityZones = [] } = await (await session.client('ec2')).send(new DescribeAvailabilityZonesCommand({}));
+  return AvailabilityZones.flatMap(({ ZoneName = '', State }) =>
+    State === 'available' && !/\d-/.test(ZoneName) ? ZoneName : [],
+  ).sort();
+}

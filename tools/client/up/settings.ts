@@ -1,0 +1,71 @@
+/** The settings of `synkti up`: their flags, their limits, and the command that changes them. Pure. */
+import { knownGpuModel } from '../../../core/hardware/gpu-models.js';
+import { shellWord } from '../../../core/text/split-command.js';
+import { UserError } from '../../../core/text/user-error.js';
+import { GPU_MODELS } from './instance-types.js';
+
+export interface UpSettings {
+  /** The GPU models are sorted, and spelled as EC2 does. */
+  readonly gpus: readonly string[];
+  /** All nodes together have at most this many vCPUs. */
+  readonly maxVcpus: number;
+  readonly python: string;
+}
+
+export type SettingFlags = { readonly [K in keyof UpSettings]?: string };
+
+export const DEFAULT_NAME = 'default';
+/** These are the settings of the app of `init tasks`. */
+export const DEFAULTS: UpSettings = { gpus: [], maxVcpus: 128, python: '3.12' };
+export const MAX_NODES = 20;
+/** Amazon Linux 2023 has packages of these versions. */
+export const NODE_PYTHONS: readonly string[] = ['3.11', '3.12', '3.13', '3.14'];
+/** The largest type has 192 vCPUs, so a higher limit would never apply. */
+const MOST_VCPUS = MAX_NODES * 192;
+
+export const gpusText = (gpus: readonly string[]): string => gpus.join(',') || 'none';
+
+/** Returns the command that changes these settings of a cluster, and keeps its others. */
+export const upCommand = (cluster: string, { gpus, maxVcpus, python }: Partial<UpSettings> = {}): string =>
+  [
+    `synkti up --cluster ${cluster}`,
+    ...(gpus === undefined ? [] : [`--gpus ${shellWord(gpusText(gpus))}`]),
+    ...(maxVcpus === undefined ? [] : [`--max-vcpus ${maxVcpus}`]),
+    ...(python === undefined ? [] : [`--python ${shellWord(python)}`]),
+  ].join(' ');
+
+/** Returns only the settings that the flags name. @throws UserError */
+export const namedSettings = ({ gpus, maxVcpus, python }: SettingFlags): Partial<UpSettings> => ({
+  ...(gpus !== undefined && { gpus: readModels(gpus) }),
+  ...(maxVcpus !== undefined && { maxVcpus: readLimit(maxVcpus) }),
+  ...(python !== undefined && { python: readPython(python) }),
+});
+
+function readModels(text: string): readonly string[] {
+  if (text.toLowerCase() === 'none') return [];
+  const models = text.split(',').map((word) => {
+    const model = knownGpuModel(word.trim());
+    if (model !== undefined && GPU_MODELS.includes(model)) return model;
+    if (model !== undefined) {
+      throw new UserError(
+        `--gpus ${model} needs an app with its own instance types. To write one, run:\n  synkti init tasks --gpu`,
+      );
+    }
+    const count = /(^|:)\d+$/.test(word) ? ' Each task names its own number of GPUs.' : '';
+    throw new UserError(
+      `--gpus takes models, such as L4 or L4,A10G, or none, not "${word.slice(0, 40)}".${count}\nThe models: ${GPU_MODELS.join(', ')}.`,
+    );
+  });
+  return [...new Set(models)].sort();
+}
+
+function readLimit(text: string): number {
+  const limit = Number(text);
+  if (/^\d+$/.test(text) && limit >= 2 && limit <= MOST_VCPUS) return limit;
+  throw new UserError(`--max-vcpus must be a whole number from 2 to ${MOST_VCPUS}, not "${text.slice(0, 40)}".`);
+}
+
+function readPython(text: string): string {
+  if (NODE_PYTHONS.includes(text)) return text;
+  throw new UserError(`Nodes cannot have --python "${text.slice(0, 40)}". Use one of ${NODE_PYTHONS.join(', ')}.`);
+}

@@ -1,0 +1,112 @@
+/**
+ * Reads the stack of `synkti up`. Its settings are in the metadata of its template, and not in tags or outputs: a
+ * deployment of another app removes them there, a rollback restores them, and a stack whose creation failed has them too.
+ */
+import { GetTemplateCommand, type Stack } from '@aws-sdk/client-cloudformation';
+import { z } from 'zod';
+import { deniedAction } from '../../../aws/failure.js';
+import { isFinal, type TaskView } from '../../../aws/tasks/view.js';
+import { several } from '../../../core/text/format.js';
+import { jsonIn } from '../../../core/text/json.js';
+import { UserError } from '../../../core/text/user-error.js';
+import { listClusters, openCluster } from '../open.js';
+import type { Session } from '../session.js';
+import { findStack } from '../stacks.js';
+import type { UpSettings } from './settings.js';
+
+export const METADATA_KEY = 'Synkti::Up';
+
+/** All that the app of a cluster follows from. Later releases may add fields, but must keep `release`. */
+export interface UpRecord extends UpSettings {
+  readonly release: string;
+  /** The zones and the types are stored, so that additions to the Region change nothing that the user has not named. */
+  readonly zones: readonly string[];
+  readonly types: readonly string[];
+}
+
+/** These words become part of a program. */
+const word = z.string().regex(/^[\w.+ -]+$/);
+const marked = z.object({ Metadata: z.object({ [METADATA_KEY]: z.looseObject({ release: word }) }) });
+const record = z.object({
+  release: word,
+  gpus: z.array(word),
+  maxVcpus: z.int().positive(),
+  python: word,
+  zones: z.array(word).min(1),
+  types: z.array(word).min(1),
+});
+
+export interface UpStack {
+  readonly cluster: string;
+  readonly stack: Stack;
+  readonly stored: { readonly release: string };
+}
+
+export const stackNameOf = (cluster: string): string => `synkti-${cluster}`;
+
+/** Returns null if the name is free. @throws UserError if the stack or the cluster is that of an app */
+export async function findUpStack(session: Session, cluster: string): Promise<UpStack | null> {
+  const cloudformation = await session.client('cloudformation');
+  const stack = await findStack(cloudformation, stackNameOf(cluster));
+  if (stack === null && !(await clusterNames(session)).includes(cluster)) return null;
+  if (stack !== null) {
+    const { TemplateBody = '' } = await cloudformation.send(new GetTemplateCommand({ StackName: stack.StackId }));
+    const parsed = marked.safeParse(jsonIn(TemplateBody));
+    if (parsed.success) return { cluster, stack, stored: parsed.data.Metadata[METADATA_KEY] };
+  }
+  const what = stack === null ? `cluster "${cluster}"` : `stack ${stack.StackName}`;
+  throw new UserError(
+    `The ${what} in ${session.region} belongs to an app:\n"synkti up" did not deploy it last. Name another cluster, or use that app,\nfor example with npm run deploy or npm run destroy.`,
+  );
+}
+
+/** @throws UserError */
+export async function requireUpStack(session: Session, cluster: string, account: string): Promise<UpStack> {
+  const found = await findUpStack(session, cluster);
+  if (found !== null) return found;
+  const names = await clusterNames(session);
+  const others = names.length === 0 ? '' : `\nThe clusters there: ${several(names, 10)}.`;
+  throw new UserError(
+    `There is no cluster "${cluster}" in account ${account}, Region ${session.region}.${others}\nIf you deployed it elsewhere, it still runs there. Use --profile or --region.`,
+  );
+}
+
+/** Without the permission, CloudFormation still refuses a second cluster of the same name. */
+export const clusterNames = (session: Session): Promise<string[]> =>
+  listClusters(session).catch((error: unknown) => {
+    if (deniedAction(error) === null) throw error;
+    return [];
+  });
+
+/** A candidate such as 0.8.0-rc.1 comes before its release. */
+const sortable = (release: string): string => (release.includes('-') ? release : `${release}z`);
+
+/** @param release that of this command. @throws UserError if it cannot write the app of the stack */
+export function recordOf({ cluster, stored }: UpStack, release: string): UpRecord {
+  if (sortable(stored.release).localeCompare(sortable(release), 'en', { numeric: true }) > 0) {
+    throw new UserError(
+      `The cluster "${cluster}" has Synkti ${stored.release}, but this command has ${release}.\nInstall ${stored.release} or later.`,
+    );
+  }
+  const parsed = record.safeParse(stored);
+  if (parsed.success) return parsed.data;
+  const field = String(parsed.error.issues[0]?.path[0]);
+  throw new UserError(
+    `"${field}" in the metadata ${METADATA_KEY} of the stack ${stackNameOf(cluster)} is invalid.\nRestore its template, or delete the cluster:\n  synkti down --cluster ${cluster}`,
+  );
+}
+
+/** Returns false after a creation that failed, which the CDK can repeat. @throws UserError if no deployment can start */
+export function isDeployed({ cluster, stack: { StackName, StackStatus: status } }: UpStack): boolean {
+  if (status?.endsWith('_COMPLETE')) return status !== 'ROLLBACK_COMPLETE';
+  const advice = status?.endsWith('_IN_PROGRESS')
+    ? 'Wait until CloudFormation has finished, and run this command again.'
+    : `Repair it in the console of CloudFormation, or delete it:\n  synkti down --cluster ${cluster}`;
+  throw new UserError(`The stack ${StackName} is in the state ${status}.\n${advice}`);
+}
+
+/** Returns the tasks that run, wait, or are blocked. */
+export async function readOpenTasks(session: Session, cluster: string): Promise<TaskView[]> {
+  const { reader } = await (await openCluster({ cluster }, session, { needsSize: false })).tasks();
+  return (await reader.readOpen()).tasks.filter(({ state }) => !isFinal(state));
+}
