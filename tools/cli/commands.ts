@@ -11,7 +11,8 @@ interface CommandFile {
 
 /** The files of the commands by the heading of their group in the help. */
 const GROUPS: Readonly<Record<string, readonly CommandFile[]>> = {
-  'Start a project:': [
+  'Batch tasks:': [
+    { names: { run: 'Run a program of this folder, and download its results.' }, load: () => import('./run/run.js') },
     {
       names: {
         up: 'Create or change a cluster for tasks, without an app.',
@@ -19,14 +20,9 @@ const GROUPS: Readonly<Record<string, readonly CommandFile[]>> = {
       },
       load: () => import('./up/commands.js'),
     },
-    {
-      names: { init: 'Write a CDK app for batch tasks or for a web service.' },
-      load: () => import('./init/init.js'),
-    },
-    {
-      names: { 'cdk-destroy': 'Run cdk destroy, and fail if a stack is not found.' },
-      load: () => import('./destroy/command.js'),
-    },
+    { names: { submit: 'Submit batch tasks to a cluster.' }, load: () => import('./tasks/submit.js') },
+    { names: { tasks: 'List, show, follow, cancel, and retry tasks.' }, load: () => import('./tasks/tasks.js') },
+    { names: { secrets: 'Set, list, and delete the secrets of tasks.' }, load: () => import('./secrets/secrets.js') },
   ],
   'Inspect a cluster:': [
     {
@@ -47,6 +43,11 @@ const GROUPS: Readonly<Record<string, readonly CommandFile[]>> = {
       load: () => import('./forecast/command.js'),
     },
     { names: { doctor: "Check the cluster's AWS setup and suggest fixes." }, load: () => import('./doctor/doctor.js') },
+    { names: { exec: 'Run a command on nodes through SSM.' }, load: () => import('./nodes/exec.js') },
+    {
+      names: { logs: 'Show logs of agents and workloads, also of terminated nodes.' },
+      load: () => import('./nodes/logs.js'),
+    },
   ],
   'Change a cluster:': [
     {
@@ -63,27 +64,15 @@ const GROUPS: Readonly<Record<string, readonly CommandFile[]>> = {
     },
     { names: { drill: 'Interrupt nodes on purpose and check the result.' }, load: () => import('./drill/drill.js') },
   ],
-  'Inspect nodes:': [
-    { names: { exec: 'Run a command on nodes through SSM.' }, load: () => import('./nodes/exec.js') },
+  'CDK apps, simulations, and tools:': [
     {
-      names: { logs: 'Show logs of agents and workloads, also of terminated nodes.' },
-      load: () => import('./nodes/logs.js'),
-    },
-  ],
-  'Batch tasks:': [
-    { names: { submit: 'Submit batch tasks to a cluster.' }, load: () => import('./tasks/submit.js') },
-    { names: { tasks: 'List, show, follow, cancel, and retry tasks.' }, load: () => import('./tasks/tasks.js') },
-    { names: { secrets: 'Set, list, and delete the secrets of tasks.' }, load: () => import('./secrets/secrets.js') },
-    {
-      names: { 'snakemake-profile': 'Print the folder of the profile for Snakemake.' },
-      load: () => import('./tasks/snakemake.js'),
+      names: { init: 'Write a CDK app for batch tasks or for a web service.' },
+      load: () => import('./init/init.js'),
     },
     {
-      names: { 'bundle-criu': 'Download CRIU, with which nodes suspend tasks.' },
-      load: () => import('./tasks/bundle-criu.js'),
+      names: { 'cdk-destroy': 'Run cdk destroy, and fail if a stack is not found.' },
+      load: () => import('./destroy/command.js'),
     },
-  ],
-  'Without an AWS account:': [
     {
       names: { rehearse: 'Rehearse spot interruptions on this machine.' },
       load: () => import('./rehearse/rehearse.js'),
@@ -93,8 +82,14 @@ const GROUPS: Readonly<Record<string, readonly CommandFile[]>> = {
       load: () => import('./simulate/simulate.js'),
     },
     { names: { sweep: 'Simulate costs for every combination of a grid.' }, load: () => import('./simulate/sweep.js') },
-  ],
-  'Synkti itself:': [
+    {
+      names: { 'snakemake-profile': 'Print the folder of the profile for Snakemake.' },
+      load: () => import('./tasks/snakemake.js'),
+    },
+    {
+      names: { 'bundle-criu': 'Download CRIU, with which nodes suspend tasks.' },
+      load: () => import('./tasks/bundle-criu.js'),
+    },
     {
       names: { 'verify-aws': 'Test undocumented API behavior in your own account.' },
       load: () => import('./verify-aws.js'),

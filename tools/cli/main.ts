@@ -10,25 +10,19 @@ import { writeError } from './terminal.js';
 
 declare const SYNKTI_VERSION: string | undefined;
 
-const EXAMPLES = `
-Examples:
-  # Rehearse interruptions on this machine, without an AWS account.
-  synkti rehearse
-  # Write an app for batch tasks into this folder.
-  synkti init tasks
-  # Rehearse your CDK app, and then deploy it with the CDK.
-  synkti rehearse --app && npx cdk deploy
-  # Watch a cluster in AWS.
-  synkti status --watch
-  # Open a live page of it in the browser.
-  synkti ui
-  # Find problems and the commands that fix them.
-  synkti doctor
-  # Show the options of a command.
-  synkti help rehearse
+const USAGE = `Usage: synkti run train.py           Run a program on EC2 Spot Instances.
+       synkti run --local train.py   Run it on this machine, without AWS.
+       synkti help <command>         Show the examples and flags of a command.`;
 
-Exit codes: 0 success; 1 failure or issue found; 2 invalid arguments,
-credentials, or permissions; 130 canceled (Ctrl-C).`;
+/** The parser's own list would fill a third screen of 24 lines. */
+function overview({ commands }: Command): string {
+  const width = Math.max(...commands.map((one) => one.name().length));
+  const lines = commands.flatMap((one, at) => [
+    ...(one.helpGroup() === commands[at - 1]?.helpGroup() ? [] : ['', one.helpGroup()]),
+    `  ${one.name().padEnd(width)} ${one.summary()}`,
+  ]);
+  return `${[USAGE, ...lines].join('\n')}\n\nManual: ${packagePath('docs')}\nSample projects: ${packagePath('examples')}\n`;
+}
 
 /**
  * Runs the command line. Exit codes: 0 success; 1 failure or issue found; 2 invalid arguments, credentials, or permissions;
@@ -66,12 +60,7 @@ export async function programFor(wanted: string | null): Promise<Command> {
     .description('Run services and batch tasks on EC2 Spot Instances.')
     .version(typeof SYNKTI_VERSION === 'string' ? SYNKTI_VERSION : 'source', '--version', 'Print the version.')
     .helpOption('-h, --help', 'Print this help.')
-    .commandsGroup('Synkti itself:')
     .helpCommand('help [command]', 'Print the help of a command.')
-    .addHelpText(
-      'after',
-      () => `${EXAMPLES}\n\nManual: ${packagePath('docs')}\nSample projects: ${packagePath('examples')}`,
-    )
     .showSuggestionAfterError(true)
     .exitOverride()
     .configureHelp({
@@ -91,7 +80,7 @@ export async function programFor(wanted: string | null): Promise<Command> {
     const help = `synkti help ${command.name()}`;
     command.configureOutput({ outputError: (text, write) => write(complaint(own(text), help)) });
   }
-  return program;
+  return program.configureHelp({ ...program.configureHelp(), formatHelp: overview });
 }
 
 /** Points from the flag of another tool to ours, if the command has it. */
@@ -129,7 +118,7 @@ const SWEEP = `The command "sweep" simulates costs. To run your program with eac
 
 /** Commands that users expect for batch tasks, with the command that has this job. */
 const OF_TASKS: ReadonlyMap<string, string> = new Map([
-  ...['run', 'sbatch'].map((name) => [name, SUBMIT] as const),
+  ['sbatch', SUBMIT],
   ...['cancel', 'retry', 'follow', 'show', 'get'].map(
     (name) => [name, `For a batch task, run:\n  synkti tasks ${name} ID`] as const,
   ),

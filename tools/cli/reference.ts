@@ -99,9 +99,11 @@ function notesOf(command: Command): { examples: string[]; notes: string[] } {
   command.setOptionValue('helpAll', true).outputHelp();
   // The help has the path on this machine. The page must be the same everywhere.
   const grid = 'examples/grid.json';
-  const [, after] = text.replace(shellWord(packagePath(grid)), `node_modules/synkti/${grid}`).split('\nExamples:\n');
+  // The examples can also come before the options.
+  const around = text.startsWith('Examples:') ? `\n${text.replace(command.helpInformation(), '')}` : text;
+  const [, after] = around.replace(shellWord(packagePath(grid)), `node_modules/synkti/${grid}`).split('\nExamples:\n');
   if (after === undefined) return { examples: [], notes: [] };
-  const [examples = '', ...notes] = after.trimEnd().split('\n\n');
+  const [examples = '', ...notes] = after.trimEnd().split(/\n\n+/);
   return {
     examples: examples.replace(/^ {2}/gm, '').split('\n'),
     notes: notes.map((note) => plain(withoutUsualCodes(note.replace(/\n(?=\S)/g, ' ')))),

@@ -11,7 +11,7 @@ export type Selection = { readonly [K in keyof ClusterAccess]: ClusterAccess[K] 
 
 /** The commands that take `--cluster`. A test compares them with the command line. */
 export const CLUSTER_COMMANDS =
-  'up down status ui incidents incident savings forecast doctor drain replace scale update pause resume avoid-zone drill exec logs submit tasks secrets'.split(
+  'up down status ui incidents incident savings forecast doctor drain replace scale update pause resume avoid-zone drill exec logs run submit tasks secrets'.split(
     ' ',
   );
 
@@ -78,7 +78,7 @@ export function completeCommands(text: string, selection: Selection, env = proce
       const local = / --local( |$)/.test(plain) ? plain : plain.replace(/(?<=synkti run)|$/, ' --local');
       return [`${npx}${local}`, ...program].join(' -- ');
     }
-    return [`${npx}${command}${flagsText(flags, command)}`, ...program].join(' -- ');
+    return [`${npx}${command.replace(/(?<=synkti run)|$/, () => flagsText(flags, command))}`, ...program].join(' -- ');
   };
   return splitAtCommands(text, args)
     .map((part, index) => (index % 2 === 1 ? complete(part) : part))

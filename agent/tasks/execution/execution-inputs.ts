@@ -1,7 +1,10 @@
 /** Fetches what the program of one execution needs from outside: its variables, credentials, data, and working folder. */
+import { join } from 'node:path';
 import { success } from '../../../core/result.js';
 import { secretsOfTask } from '../../../core/tasks/cluster-secrets.js';
 import { localDataOf } from '../../../core/tasks/queue/data-urls.js';
+import { setupLogKey } from '../../../core/tasks/queue/keys.js';
+import { liveLogDelayMs, setupLogDelayMs } from '../../../core/tasks/queue/live-log.js';
 import type { TaskSpec, Workdir } from '../../../core/tasks/queue/task.js';
 import { withConsistentRegion } from '../../base/region.js';
 import { readSecrets } from '../../base/secrets.js';
@@ -13,7 +16,8 @@ import { cacheName, type Fill, markIncomplete } from '../inputs/folder-cache.js'
 import { readsOutputs, writeInputsFile } from '../inputs/inputs-file.js';
 import { fillWithLocalData, localDataBytes } from '../inputs/local-data.js';
 import type { OutputFolder } from '../inputs/producers.js';
-import { prepareWorkdir } from '../inputs/workdir.js';
+import { prepareWorkdir, SETUP_LOG } from '../inputs/workdir.js';
+import { LiveLog } from '../output/live-log.js';
 import type { ProgramExit } from '../program/program.js';
 import { stampData } from './data-links.js';
 import type { ExecutionContext } from './execution-options.js';
@@ -84,7 +88,7 @@ export class ExecutionInputs {
     const data = [];
     for (const { url, fill, version, localName } of sources) {
       // The URL of local data contains its version already.
-      const folder = await this.#acquireCachedFolder(url, fill, localName === undefined ? version : '');
+      const { folder } = await this.#acquireCachedFolder(url, fill, localName === undefined ? version : '');
       data.push({ folder, version });
       if (localName !== undefined && spec.work.kind === 'process' && !users.isEnabled) {
         this.#writableData.push({ folder, name: localName, stamps: await stampData(folder) });
@@ -117,7 +121,8 @@ export class ExecutionInputs {
     const { downloader, users, processPath } = this.#options;
     const access = await this.requestAccess('host', sharedVariables);
     const environment = { ...sharedVariables, ...access.environment };
-    const acquire = this.#acquireCachedFolder.bind(this);
+    const acquire = async (source: string, fill: Fill, runsSetup: boolean): Promise<string> =>
+      runsSetup ? this.#acquireSetup(source, fill) : (await this.#acquireCachedFolder(source, fill)).folder;
     return prepareWorkdir({ workdir, downloader, users, environment }, acquire, target, processPath);
   }
 
@@ -151,12 +156,33 @@ export class ExecutionInputs {
     return secrets.value;
   }
 
-  async #acquireCachedFolder(source: string, fill: Fill, version = ''): Promise<string> {
+  /** Copies the output of the setup to the bucket, also if it runs for another task. */
+  async #acquireSetup(source: string, fill: Fill): Promise<string> {
+    const { spec, fencingToken, cache } = this.#options;
+    const options = { ...this.#options, logPath: join(cache.pathOf(cacheName(source)), SETUP_LOG) };
+    // Each copy costs a request, and an array can have 100,000 members.
+    const isSingle = spec.array === undefined;
+    const delayMs = isSingle ? setupLogDelayMs : liveLogDelayMs;
+    const live = new LiveLog(options, { key: setupLogKey(spec, fencingToken), delayMs });
+    try {
+      const { folder, warm } = await this.#acquireCachedFolder(source, fill);
+      if (warm) live.close();
+      if (warm && isSingle)
+        await new LiveLog(options, { key: setupLogKey(spec, fencingToken, true), delayMs }).finish();
+      return folder;
+    } finally {
+      // A drain has no time for the upload.
+      if (this.#signal.aborted) live.close();
+      await live.finish();
+    }
+  }
+
+  async #acquireCachedFolder(source: string, fill: Fill, version = ''): Promise<{ folder: string; warm: boolean }> {
     const name = cacheName(source, version);
     const { folder, warm } = await this.#options.cache.acquire(name, fill, this.#signal);
     this.#cacheNames.push(name);
     this.cachedFolders.push(folder);
     this.isWarm &&= warm;
-    return folder;
+    return { folder, warm };
   }
 }

@@ -98,6 +98,8 @@ export function createFolderCache(options: FolderCacheOptions) {
   return {
     release,
 
+    pathOf: (name: string): string => join(root, name),
+
     /**
      * Returns a complete folder, which the caller must release after use. `warm` is true if the node already had it.
      * Tasks that need the same folder share one fill, which is aborted only when none of them needs it any longer.

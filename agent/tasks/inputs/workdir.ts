@@ -57,12 +57,14 @@ type Files = ReturnType<typeof unzip>;
 
 /** The files of `setupFiles`. Equal files give an equal archive, because it has no times. */
 const SETUP_ARCHIVE = 'setup.zip';
+/** The output of the setup stays in its folder, for the tasks that use the folder later. */
+export const SETUP_LOG = 'setup.log';
 const MAX_OUTPUT_BYTES = MIB;
 /** The time between SIGTERM and SIGKILL when a setup is canceled because no task needs the folder any longer. */
 const STOP_TIMEOUT_MS = 5 * SECOND_MS;
 
 /** Returns the path of a folder in the node's cache, and fills it first if the cache lacks it. */
-type Acquire = (name: string, fill: Fill) => Promise<string>;
+type Acquire = (name: string, fill: Fill, runsSetup: boolean) => Promise<string>;
 
 /** Gives an execution its copy of the working folder. Returns the variables that activate the virtual environment. */
 export async function prepareWorkdir(
@@ -72,16 +74,21 @@ export async function prepareWorkdir(
   searchPath?: string,
 ): Promise<Readonly<Record<string, string>>> {
   const { setup, setupFiles } = options.workdir;
-  const unpacked = await acquire(workdirName(options.workdir), fillWithWorkdir(options));
+  const unpacked = await acquire(
+    workdirName(options.workdir),
+    fillWithWorkdir(options),
+    setup !== undefined && setupFiles === undefined,
+  );
   const variables = await copyWorkdir(unpacked, target, searchPath);
   if (setup === undefined || setupFiles === undefined) return variables;
   const archive = await readFile(join(unpacked, SETUP_ARCHIVE));
   const digest = createHash('sha256').update(archive).digest('hex');
-  const prepared = await acquire(`setup ${digest} ${setup}`, async (fillTarget) => {
+  const fill: Fill = async (fillTarget) => {
     workloadPidFile(fillTarget.scratch, 'task').killOrphans();
     await writeFiles(unzip(archive), join(fillTarget.folder, 'work'));
     await runSetup(setup, options, fillTarget);
-  });
+  };
+  const prepared = await acquire(`setup ${digest} ${setup}`, fill, true);
   // This copy comes second, because only a setup can create links, and a later copy would follow them.
   return copyWorkdir(prepared, target, searchPath);
 }
@@ -144,8 +151,7 @@ async function runSetup(setup: string, options: WorkdirOptions, target: FillTarg
   const workFolder = join(folder, 'work');
   const venvFolder = join(folder, 'python');
   const cacheFolder = join(folder, 'cache');
-  const logPath = join(scratch, 'setup.log');
-  await rm(logPath, { force: true });
+  const logPath = join(folder, SETUP_LOG);
   for (const path of [venvFolder, cacheFolder]) await mkdir(path);
   const user = await options.users.acquire();
   try {
@@ -169,6 +175,7 @@ async function runSetup(setup: string, options: WorkdirOptions, target: FillTarg
     if (user !== null) {
       await cleanUpUser(user);
       // Another task will get the same user later, and must not be able to change these folders.
+      await chmod(logPath, 0o600).catch(() => {});
       await reclaimFolders(workFolder, venvFolder, cacheFolder).finally(() => options.users.release(user));
     }
     await rm(cacheFolder, { recursive: true, force: true });

@@ -17,19 +17,29 @@ export interface LiveLogOptions {
   readonly log: Log['write'];
 }
 
+/** Where and when the copies of another log go, which is stored even while it is empty. */
+interface OtherLog {
+  readonly key: string;
+  readonly delayMs: (runningMs: number) => number;
+}
+
 const UPLOAD_TIMEOUT_MS = 20 * SECOND_MS;
 
 export class LiveLog {
   readonly #options: LiveLogOptions;
+  readonly #other: OtherLog | undefined;
   readonly #abortController = new AbortController();
   readonly #startedMs = performance.now();
   #timer: NodeJS.Timeout | undefined;
   /** The header of the copy that the bucket has. An empty log needs none. */
   #stored = liveLogHeader({ part: 0, endByte: 0 });
   #hasWarned = false;
+  #scheduledUpload: Promise<void> | undefined;
 
-  constructor(options: LiveLogOptions) {
+  constructor(options: LiveLogOptions, other?: OtherLog) {
     this.#options = options;
+    this.#other = other;
+    if (other !== undefined) this.#stored = '';
     this.#schedule();
   }
 
@@ -37,6 +47,14 @@ export class LiveLog {
   close(): void {
     clearTimeout(this.#timer);
     this.#abortController.abort();
+  }
+
+  /** Stores the last copy. It waits for an earlier one, which could otherwise replace it. */
+  async finish(): Promise<void> {
+    await this.#scheduledUpload;
+    clearTimeout(this.#timer);
+    await this.upload();
+    this.close();
   }
 
   /** It never rejects, because the task does not depend on the copy, and the next one makes up for a failure. */
@@ -49,7 +67,10 @@ export class LiveLog {
       if (header === this.#stored || closed.aborted) return;
       const body = Buffer.concat([Buffer.from(header), bytes]);
       await withDeadline(UPLOAD_TIMEOUT_MS, closed, (signal) =>
-        transfer.put(liveLogKey(spec, fencingToken), body, { contentType: 'text/plain; charset=utf-8', signal }),
+        transfer.put(this.#other?.key ?? liveLogKey(spec, fencingToken), body, {
+          contentType: 'text/plain; charset=utf-8',
+          signal,
+        }),
       );
       this.#stored = header;
     } catch (error) {
@@ -61,7 +82,9 @@ export class LiveLog {
 
   #schedule(): void {
     if (this.#abortController.signal.aborted) return;
-    const delayMs = liveLogDelayMs(performance.now() - this.#startedMs);
-    this.#timer = setTimeout(() => void this.upload().then(() => this.#schedule()), delayMs);
+    const delayMs = (this.#other?.delayMs ?? liveLogDelayMs)(performance.now() - this.#startedMs);
+    this.#timer = setTimeout(() => {
+      this.#scheduledUpload = this.upload().then(() => this.#schedule());
+    }, delayMs);
   }
 }

@@ -14,6 +14,7 @@
  *     tasks/unsaved/<time>-<task>.json                         a report of a missed checkpoint (unsaved.ts)
  *     tasks/logs/<task>/<token>.log                            the full output, if it exceeds the lease's tail
  *     tasks/logs/<task>/<token>.live                           the end of the output so far (live-log.ts)
+ *     tasks/logs/<task>/<token>.setup[-reused]                 the same for the setup, or for one that had run before
  *     tasks/logs/<task>/<token>.notes                          what the node tells the user (notes.ts)
  *     tasks/logs/<task>/<token>.result                         a result file that exceeds the lease (result-file.ts)
  *     tasks/logs/usage/<ID>/<instance>-<n>.json                what executions have used (usage-report.ts)
@@ -97,6 +98,9 @@ export const failedKey = (task: Run): string => `${FAILED}${taskKey(task)}.json`
 export const logKey = (task: Run, fencingToken: number): string => `${LOGS}${taskKey(task)}/${fencingToken}.log`;
 
 export const liveLogKey = (task: Run, fencingToken: number): string => `${LOGS}${taskKey(task)}/${fencingToken}.live`;
+
+export const setupLogKey = (task: Run, fencingToken: number, isReused = false): string =>
+  `${LOGS}${taskKey(task)}/${fencingToken}.setup${isReused ? '-reused' : ''}`;
 
 export const notesKey = (task: Run, fencingToken: number): string => `${LOGS}${taskKey(task)}/${fencingToken}.notes`;
 

@@ -15,6 +15,9 @@ export const LIVE_LOG_BYTES = MIB / 4;
 export const liveLogDelayMs = (runningMs: number): number =>
   Math.min(30 * SECOND_MS, Math.max(5 * SECOND_MS, runningMs / 2));
 
+/** A user waits for the output of a setup, and a node runs few of them. */
+export const setupLogDelayMs = (runningMs: number): number => Math.min(30 * SECOND_MS, SECOND_MS + runningMs / 10);
+
 const PLACE = {
   /** This is 0 at first, and changes each time the node empties the log file, whose size is limited. */
   part: (field) => field.integer(0, Number.MAX_SAFE_INTEGER),

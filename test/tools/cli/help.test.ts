@@ -38,7 +38,7 @@ it.each([
   ['cancel', 2, 'synkti tasks cancel ID'],
   ['cancel train', 2, 'synkti tasks cancel train'],
   ['sweep --each A=1,2 -- true', 2, 'synkti submit --workdir . --each'],
-  ['run train.py', 2, 'synkti submit --workdir . --'],
+  ['sbatch train.py', 2, 'synkti submit --workdir . --'],
   ['help sweep', 0, '--each'],
 ])('points from synkti %s to the command for tasks', async (words, code, command) => {
   expect(await run(...words.split(' '))).toEqual({ code, text: expect.stringContaining(command) });

@@ -31,7 +31,7 @@ it('every command and subcommand has examples, exit codes, and --json', async ()
     let text = '';
     command.configureOutput({ writeOut: (part) => (text += part) });
     command.outputHelp();
-    const lacks = ['\nExamples:\n', '  synkti ', '\nExit codes: ', '--json'].filter((part) => !text.includes(part));
+    const lacks = ['Examples:\n', '  synkti ', '\nExit codes: ', '--json'].filter((part) => !text.includes(part));
     expect({ command: command.name(), lacks }).toEqual({ command: command.name(), lacks: [] });
   }
 });

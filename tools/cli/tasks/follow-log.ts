@@ -5,57 +5,37 @@ import { deniedAction } from '../../../aws/failure.js';
 import { pause } from '../../../aws/pause.js';
 import { specOf } from '../../../aws/tasks/end.js';
 import type { QueueReader } from '../../../aws/tasks/reader.js';
-import { etagOf, type QueueStore } from '../../../aws/tasks/store.js';
 import { isFinal, isStuck, type TaskView } from '../../../aws/tasks/view.js';
-import { liveLogKey } from '../../../core/tasks/queue/keys.js';
-import type { LogPlace } from '../../../core/tasks/queue/live-log.js';
 import { UserError } from '../../../core/text/user-error.js';
-import { readChunk, taskLog } from '../../client/change/live-log.js';
 import { withContinuedObstacles } from '../../client/tasks/continue/newer-work.js';
-import { bytesAfter, readLiveLog, readLog } from '../../client/tasks/logs.js';
 import { readNotes } from '../../client/tasks/notes.js';
-import { readableChunks } from '../../client/tasks/readable-log.js';
-import type { CommandSession } from '../session.js';
 import { change } from './follow.js';
+import { LogPrinter, type PrinterOptions } from './log-printer.js';
 import { notesText } from './logs.js';
 import type { WaitReporter } from './wait-reasons.js';
 
-interface FollowLogOptions {
-  readonly session: CommandSession;
-  readonly store: QueueStore;
+interface FollowLogOptions extends PrinterOptions {
   readonly reader: QueueReader;
-  readonly signal: AbortSignal;
-  /** False or absent: the log of the current execution starts near its end. */
-  readonly fromStart?: boolean;
-  /** True for a terminal: control characters are replaced with `?`. */
-  readonly terminal: boolean;
-  readonly write: (text: string) => Promise<void>;
-  /** Prints messages to the user, separate from the log. */
-  readonly say: (text: string) => void;
   readonly whyWaiting: WaitReporter;
 }
 
 const POLL_MS = 2_000;
-/** Number of characters that identify the end of the printed output in the complete log. */
-const SEEN = 400;
+/** `synkti run` starts with this pause, and lengthens it with the time, so that a short program returns at once. */
+const FIRST_POLL_MS = 50;
+/** A command on a node takes longer than a short program, so `synkti run` sends none in this time. */
+const SHORT_MS = 1_500;
 
 /** @returns the final state of the task, or null if the user canceled or the task was deleted */
 export async function followLog(first: TaskView, options: FollowLogOptions): Promise<TaskView | null> {
-  const { session, store, reader, signal, write, say, whyWaiting } = options;
+  const { session, store, reader, signal, say, whyWaiting, isRun = false } = options;
   const spec = await specOf(store, first);
+  const hasSetup = spec?.workdir?.setup !== undefined;
+  const startedMs = performance.now();
   let task = first;
-  let position = null as { readonly fencingToken: number; readonly byte: number } | null;
-  /** One decoder reads all chunks of an execution, because the bytes of a character can span two of them. */
-  let decoder = new TextDecoder();
-  const readable = readableChunks();
-  let seen = '';
+  let printer = null as LogPrinter | null;
   let problem = '';
   let mayReadNodes = true;
-  /** The part of the log file to which `position` refers, if the output comes from the bucket. */
-  let part: LogPlace['part'] = 0;
-  /** Identifies the last copy that was read from the bucket. */
-  let copied = '';
-  const sayNewNotes = followNotes(options, () => /[^\n]$/.test(seen));
+  const sayNewNotes = followNotes(options, () => printer?.isLineOpen === true);
 
   /** The task continues in any case, so a temporary problem of AWS only delays the next lines. */
   function tolerate(error: unknown): null {
@@ -74,80 +54,60 @@ export async function followLog(first: TaskView, options: FollowLogOptions): Pro
     say(`Without the permission ${denied.action}, the log is up to 30 s behind.\n`);
   }
 
-  async function print(text: string): Promise<void> {
-    if (text === '') return;
-    seen = (seen + text).slice(-SEEN);
-    await write(options.terminal ? readable(text) : text);
-  }
-
-  function startExecution(): void {
-    seen = '';
-    decoder = new TextDecoder();
-  }
-
-  /** Prints new output of the current execution from the copy that its node keeps in the bucket. */
-  async function pollBucket(fencingToken: number): Promise<void> {
-    const etag = await etagOf(store, liveLogKey(task, fencingToken));
-    const copy =
-      etag === null || `${fencingToken}${etag}` === copied ? null : await readLiveLog(store, task, fencingToken);
-    if (copy === null) return;
-    const read = position?.fencingToken === fencingToken ? { part, endByte: position.byte } : null;
-    if (read === null) startExecution();
-    const start = { bytes: copy.bytes, hasGap: copy.part > 0 || copy.endByte > copy.bytes.length };
-    const { bytes, hasGap } = read === null ? start : bytesAfter(copy, read);
-    if (hasGap) say(`Some output is left out here. When the task has ended, see: synkti tasks logs ${task.id}\n`);
-    position = { fencingToken, byte: copy.endByte };
-    part = copy.part;
-    copied = `${fencingToken}${etag}`;
-    await print(decoder.decode(bytes, { stream: true }));
-  }
-
-  /** Prints new output of the current execution from its node. */
-  async function poll(instanceId: string, fencingToken: number): Promise<void> {
-    const source = taskLog(task.key, fencingToken, spec?.work.kind ?? 'process');
-    if (position !== null && position.fencingToken !== fencingToken) startExecution();
-    for (let more = true; more && !signal.aborted; ) {
-      const from =
-        position?.fencingToken === fencingToken
-          ? position.byte
-          : position === null && options.fromStart !== true
-            ? null
-            : 0;
-      const read = await readChunk(session, instanceId, source, from, signal);
-      if (read.type === 'failed' && read.why !== problem) say(`${read.why}\n`);
-      problem = read.type === 'failed' ? read.why : '';
-      if (read.type !== 'read') return;
-      const { chunk } = read;
-      more = chunk.more;
-      position = { fencingToken, byte: chunk.nextByte };
-      await print(decoder.decode(chunk.bytes, { stream: true }));
+  /** Moves on to the latest execution, through those that have begun and ended between two polls. */
+  async function catchUp(): Promise<void> {
+    const attempts = task.lease?.attempts ?? [];
+    for (const { fencingToken } of printer === null && options.fromStart !== true ? attempts.slice(-1) : attempts) {
+      if (fencingToken <= (printer?.fencingToken ?? 0)) continue;
+      const earlier = attempts.find((one) => one.fencingToken === printer?.fencingToken);
+      if (isRun && earlier !== undefined) {
+        await printer?.finishEarlier(task, earlier).catch(tolerate);
+        const how = spec?.checkpoint == null ? 'starts over' : 'goes on from its last checkpoint, if it has one';
+        say(`The log restarts here: the program ${how}.\n`);
+      }
+      printer = new LogPrinter(
+        task,
+        fencingToken,
+        hasSetup,
+        printer === null ? options : { ...options, fromStart: true },
+      );
     }
+  }
+
+  async function poll(current: LogPrinter, instanceId: string): Promise<void> {
+    await current.pollSetup().catch(tolerate);
+    if (mayReadNodes) {
+      await current.pollNode(instanceId, spec?.work.kind ?? 'process').then((why) => {
+        if (why !== '' && why !== problem) say(`${why}\n`);
+        problem = why;
+      }, handlePollError);
+    }
+    if (!mayReadNodes) await current.pollBucket().catch(tolerate);
+    await sayNewNotes(task).catch(tolerate);
   }
 
   if (!isFinal(task.state)) say(`${change(undefined, task, Date.now()) ?? `${task.id} is waiting for a node`}\n`);
   for (;;) {
+    await catchUp();
     if (isFinal(task.state)) {
-      const log = await readLog(store, task);
-      const isSameExecution = position?.fencingToken === task.lease?.attempts.at(-1)?.fencingToken;
-      await print(isSameExecution ? rest(log, seen, position?.byte ?? 0) : log);
+      await (printer ?? new LogPrinter(task, 0, false, options)).finish(task);
       await sayNewNotes(task).catch(tolerate);
       return task;
     }
     if (isStuck(task)) return (await withContinuedObstacles(options, [task]))[0] ?? task;
     const attempt = task.lease?.attempts.at(-1);
-    if (task.state === 'running' && attempt !== undefined && attempt.end === null) {
-      if (mayReadNodes) await poll(attempt.instanceId, attempt.fencingToken).catch(handlePollError);
-      if (!mayReadNodes) await pollBucket(attempt.fencingToken).catch(tolerate);
-      await sayNewNotes(task).catch(tolerate);
+    const ageMs = isRun ? performance.now() - startedMs : Number.POSITIVE_INFINITY;
+    if (task.state === 'running' && attempt?.end === null && printer !== null && ageMs > SHORT_MS) {
+      await poll(printer, attempt.instanceId);
     }
-    await pause(POLL_MS, signal);
+    await pause(Math.min(POLL_MS, FIRST_POLL_MS + ageMs / 10), signal);
     if (signal.aborted) return null;
     const snapshot = await reader.read([task.key]).catch(tolerate);
     if (snapshot === null) continue;
     const next = snapshot.tasks.find(({ key }) => key === task.key);
     if (next === undefined) return null;
-    const line = change(task, next, snapshot.nowMs) ?? (await whyWaiting([next], snapshot.nowMs));
-    if (line !== null && !isFinal(next.state)) say(`${line}\n`);
+    const lines = [change(task, next, snapshot.nowMs), await whyWaiting([next], snapshot.nowMs)];
+    for (const line of lines) if (line !== null && !isFinal(next.state)) say(`${line}\n`);
     task = next;
   }
 }
@@ -165,13 +125,4 @@ function followNotes({ session, store, say, terminal }: FollowLogOptions, isLine
       fromToken = token;
     }
   };
-}
-
-/** Returns the part of a log after the text that was already printed, which ends at `byte` unless the log was cut. */
-function rest(log: string, seen: string, byte: number): string {
-  // The position comes first: if the printed text repeats later, a search would skip all lines up to its last match.
-  const before = new TextDecoder().decode(Buffer.from(log).subarray(0, byte), { stream: true });
-  if (before.endsWith(seen)) return log.slice(before.length);
-  const at = log.lastIndexOf(seen);
-  return at < 0 ? log : log.slice(at + seen.length);
 }

@@ -1,5 +1,6 @@
 /** `synkti tasks get`: downloads the files of a task. */
 
+import { existsSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { valuesText } from '../../../core/tasks/queue/each.js';
 import { unchangedText } from '../../../core/tasks/queue/unchanged-files.js';
@@ -7,6 +8,7 @@ import { columns, countText, several, showBytes } from '../../../core/text/forma
 import { printable } from '../../../core/text/printable.js';
 import { type GetOptions, type Got, getFiles, subfolderOf } from '../../client/tasks/get.js';
 import { sampleKept } from '../../client/tasks/kept-files.js';
+import { findTasks } from '../../client/tasks/named-tasks.js';
 import { type CommandSession, printResult } from '../session.js';
 import { stoppable } from '../signals.js';
 import { writeError } from '../terminal.js';
@@ -29,7 +31,10 @@ export interface GetFlags {
 export async function get(place: Place, operands: readonly string[], flags: GetFlags): Promise<number> {
   const { session, cluster } = place;
   const [name = '', folder = name] = operands;
-  const what = flags.checkpoint === true ? 'checkpoint' : flags.failed === true ? 'kept files' : 'output';
+  const what =
+    flags.checkpoint === true ? 'checkpoint' : flags.failed === true ? 'kept files' : await defaultFiles(place, name);
+  // Users name a folder, or download an output, to go on with those files. Kept files are only for a look.
+  const staysHere = what === 'kept files' && operands.length === 1 && !existsSync(folder);
   const client = await session.client('s3');
   const progress = startProgress(`Downloading ${name}`);
   const options = { ...place, client, name, folder, what, force: flags.force === true } as const;
@@ -42,6 +47,10 @@ export async function get(place: Place, operands: readonly string[], flags: GetF
   if (got === null) {
     writeError(`synkti: Canceled.${what === 'checkpoint' ? '' : ' The same command downloads the missing files.'}\n`);
     return 130;
+  }
+  if (staysHere && !existsSync(join(folder, '.synktiignore'))) {
+    writeFileSync(join(folder, '.synktiignore'), '*\n');
+    writeError(`No submission sends these files, unless you delete ${join(folder, '.synktiignore')}.\n`);
   }
   const { files, bytes, unchanged, unchangedOutput, missing, kept, exposures } = got;
   const tasks = got.tasks.map(({ id, run, values, carriedFrom }) => ({ id, run, values, carriedFrom }));
@@ -70,10 +79,19 @@ export async function get(place: Place, operands: readonly string[], flags: GetF
   return 1;
 }
 
+/** A task that is done, but wrote only beside its output folder, has its results in the kept files. */
+async function defaultFiles(place: Place, name: string): Promise<GetOptions['what']> {
+  const { tasks } = await findTasks(place, [name]);
+  const isEmpty = tasks.every(({ state, lease }) => state === 'done' && lease?.output?.files === 0);
+  if (!isEmpty || !(await sampleKept(place.store, tasks)).some(({ files }) => files > 0)) return 'output';
+  writeError(`The output folder of ${name} is empty, so you get the other files that it wrote.\n`);
+  return 'kept files';
+}
+
 const MOST_ROWS = 50;
 
 /** Says which folder has the results of which values. Returns an empty text unless the tasks belong to a sweep. */
-function valuesTable({ tasks }: Got, name: string, folder: string, { suggest }: CommandSession): string {
+export function valuesTable({ tasks }: Got, name: string, folder: string, { suggest }: CommandSession): string {
   const rows = tasks
     .filter(({ values }) => values !== undefined)
     .sort(byIndex)

@@ -1,10 +1,11 @@
 /** Shows the output of tasks. */
 import { inParallel } from '../../../aws/parallel.js';
+import { specOf } from '../../../aws/tasks/end.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { isFinal, type TaskView } from '../../../aws/tasks/view.js';
 import { visible } from '../../../core/text/printable.js';
 import { UserError } from '../../../core/text/user-error.js';
-import { copyLog, readLog } from '../../client/tasks/logs.js';
+import { copyLog, readLog, readSetupLog } from '../../client/tasks/logs.js';
 import { readNotes, selectWithNotes } from '../../client/tasks/notes.js';
 import { readableChunks, readableLog } from '../../client/tasks/readable-log.js';
 import { jsonLines } from './json-lines.js';
@@ -45,6 +46,31 @@ export async function writeLog(store: QueueStore, task: TaskView, options: LogOp
   if (!hasOutput) say(`${whyEmpty(task)}\n`);
   const notes = await readNotes(store, task, fencingToken);
   if (notes.length > 0) say(suggest(notesText(notes)));
+}
+
+/** @param tasks one task, or the members of one array. @throws UserError */
+export async function writeSetupLog(store: QueueStore, tasks: readonly TaskView[], options: LogOptions): Promise<void> {
+  const { fencingToken, terminal, write, say } = options;
+  const [task] = tasks;
+  if (task === undefined || new Set(tasks.map(({ array, id }) => array ?? id)).size > 1) {
+    throw new UserError('--setup is for one task or one array. Name only one.');
+  }
+  const copy = await readSetupLog(store, tasks, fencingToken);
+  if (copy === null) throw new UserError(`Task "${task.id}" ${await whyNoSetupLog(store, task, tasks.length === 1)}`);
+  if (copy.part > 0 || copy.endByte > copy.bytes.length) say('The start of the output is left out.\n');
+  if (copy.bytes.length === 0) say('The setup has written nothing.\n');
+  else await write(terminal ? readableLog(copy.bytes.toString()) : copy.bytes);
+}
+
+async function whyNoSetupLog(store: QueueStore, task: TaskView, isOnly: boolean): Promise<string> {
+  const spec = await specOf(store, task);
+  if (spec?.workdir?.setup === undefined) return 'has no setup.';
+  if (spec.suspend === true) return 'runs its setup itself, so its log has that output. Leave out --setup.';
+  if (!hasRun(task)) return 'has not run yet.';
+  if (task.array === null)
+    return 'has stored no output of its setup. It has not come that far, or its node has a release before 0.7.';
+  const advice = isOnly ? ` For that of its array: synkti tasks logs ${task.array} --setup` : '';
+  return `has stored no output of its setup. Its node had run it for another task, or has a release before 0.7.${advice}`;
 }
 
 /** Writes the logs of several tasks one after the other. Each line names its task. */

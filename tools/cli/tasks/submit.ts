@@ -8,48 +8,42 @@ import { checkpointPathOf } from '../../../core/tasks/queue/task-folders.js';
 import { countText, several, showBytes, wrap } from '../../../core/text/format.js';
 import { shellWord } from '../../../core/text/split-command.js';
 import { UserError } from '../../../core/text/user-error.js';
+import { commandOf } from '../../client/run/layout.js';
 import { completeCommands } from '../../client/suggestions.js';
 import { adviceAfterFailure } from '../../client/tasks/continue/advice.js';
 import { localCheckpointNotes } from '../../client/tasks/continue/local-checkpoint.js';
 import { passedOverNotes, successorNotes } from '../../client/tasks/continue/newer-notes.js';
 import { localDataNotes } from '../../client/tasks/local-data.js';
+import { uninstalledNotes } from '../../client/tasks/missing-module.js';
 import { crlfNote } from '../../client/tasks/odd-files.js';
 import { dataNotes, predecessorNotes } from '../../client/tasks/outdated.js';
 import type { PutEnd } from '../../client/tasks/put.js';
 import { readSubmission, type Submission } from '../../client/tasks/submission.js';
 import { type Accepted, checkAndSubmit, checkTasks, submitTasks } from '../../client/tasks/submit.js';
-import { isRepeatable, repeatedFlagNotes, TASK_FLAGS, type TaskFlags } from '../../client/tasks/task-flags.js';
+import { repeatedFlagNotes, type TaskFlags } from '../../client/tasks/task-flags.js';
 import type { PackedFolder } from '../../client/tasks/workdir.js';
-import { addClusterOptions, type ClusterFlags, collect, splitOperands } from '../flags.js';
+import { addClusterOptions, type ClusterFlags, splitOperands } from '../flags.js';
 import { type CommandSession, withSession } from '../session.js';
 import { stoppable } from '../signals.js';
 import { writeError, writeOut, writeOver } from '../terminal.js';
 import { continuedJson, differencesText, outdatedText } from './continued.js';
 import { dataProgress } from './data-progress.js';
+import { addTaskOptions, startWithExamples } from './options.js';
 import { progressText, RESERVED_TEXT } from './progress.js';
 import { waitForTasks } from './wait.js';
 
-const EXAMPLES = `
-Each line of a file is a task:
-  {"id": "a", "command": ["python", "a.py"], "memory": "4GiB", "checkpoint": "ck"}
-  {"image": "trainer:3", "args": ["--seed", "7"], "gpus": 1, "priority": 7}
-
-Examples:
-  synkti submit tasks.jsonl --cluster training
-  make-tasks | synkti submit - --cluster training
-  # Send the current folder, and install packages once per node.
-  synkti submit --workdir . --setup 'pip install -r requirements.txt' -- python train.py
-  # Also upload a folder of data. The next submission sends only its changes.
-  synkti submit --workdir . --data ./data -- python train.py
-  # 200 tasks with SYNKTI_ARRAY_INDEX from 0 to 199.
-  synkti submit --workdir . --array 0-199 -- python train.py
+const EXAMPLES = `  # Send the current folder, and install packages once per node.
+  synkti submit --workdir . --setup 'pip install numpy' -- python train.py
   # Four tasks, with each combination of the variables LR and SEED.
-  synkti submit --workdir . --each LR=0.1,0.01 --each SEED=1,2 -- python train.py
+  synkti submit --workdir . --each LR=0.1,0.01 --each SEED=1,2 -- python fit.py
   # Continue after interruptions, keep the model, and wait for it.
-  synkti submit --workdir . --checkpoint ckpt --output model --wait -- python train.py
-  # The task fit has failed. Run the corrected files from its last checkpoint.
-  synkti submit --continue fit --workdir . --checkpoint ckpt --output model -- python train.py
+  synkti submit --workdir . --checkpoint ck --output model --wait -- ./train.sh
+  # Each line is a task: {"id": "a", "command": ["python", "a.py"], "cpus": 4}
+  synkti submit tasks.jsonl --cluster training
+  make-tasks | synkti submit - --cluster training`;
 
+const NOTES = `
+The flags of a task apply only to a command after --, and not to a file.
 In a value of --each, write a comma as \\, and put the argument in quotes.
 Synkti checks all tasks first. If one is invalid, or if it cannot submit all of
 them, it submits none.
@@ -68,16 +62,9 @@ export function register(program: Command): void {
     .usage('[options] <file> | - | -- <command...>')
     .argument('[file]', 'File with one JSON object per task and line, or - for standard input.')
     .argument('[command...]', 'Program and arguments after --, run without a shell.')
-    .option('--wait', 'Follow the tasks until they end, and exit with their status.')
-    .optionsGroup('Options for a command after --:');
-  for (const flag of TASK_FLAGS) {
-    const [usage, help] = flag;
-    if (isRepeatable(flag)) command.option(usage, help, collect);
-    else command.option(usage, help);
-  }
-  command.optionsGroup('Cluster:');
-  addClusterOptions(command)
-    .addHelpText('after', EXAMPLES)
+    .option('--wait', 'Follow the tasks until they end, and exit with their status.');
+  startWithExamples(addClusterOptions(addTaskOptions(command)), EXAMPLES)
+    .addHelpText('after', NOTES)
     .action(async (_file: unknown, _rest: unknown, flags: SubmitFlags, ran: Command) => {
       process.exitCode = await submit(ran.args, process.argv, flags);
     });
@@ -94,17 +81,27 @@ async function submit(operands: readonly string[], argv: readonly string[], flag
   if (file !== undefined && flags.workdir === undefined && flags.image === undefined) {
     writeError(`Tasks start in an empty folder, without your ${file}. To send this folder, add --workdir .\n`);
   }
+  writeNotes(submission, argv);
+  const work = async (session: CommandSession): Promise<number> => {
+    const accepted = await send(session, submission, flags, words.length > 0);
+    return accepted === null ? 130 : conclude(session, accepted, submission, flags);
+  };
+  return await withSession(flags, work, { submits: true });
+}
+
+/** Prints what the user should read before the upload starts. */
+export function writeNotes(submission: Submission, argv: readonly string[]): void {
   const notes = new Set([
     ...localCheckpointNotes(submission.tasks, submission.folders),
     ...submission.folders.flatMap(({ crlfScripts }) => (crlfScripts.length === 0 ? [] : crlfNote(crlfScripts))),
     ...repeatedFlagNotes(argv),
     ...submission.notes,
+    ...submission.tasks.slice(0, MAX_NOTES).flatMap((task) => uninstalledNotes(task, submission.folders)),
     ...submission.tasks.flatMap((task) => sweepNotes(task, submission)),
   ]);
   for (const note of [...notes].slice(0, MAX_NOTES)) writeError(`${wrap(`Note: ${note}`, 80).join('\n')}\n`);
   if (notes.size > MAX_NOTES) writeError(`... and ${countText(notes.size - MAX_NOTES, 'more note')}\n`);
   for (const note of submission.localData.flatMap(localDataNotes)) writeError(`${wrap(note, 80).join('\n')}\n`);
-  return await withSession(flags, (session) => send(session, submission, flags, words.length > 0));
 }
 
 const countTasks = ({ tasks, arrays }: Accepted): number =>
@@ -151,12 +148,13 @@ function submitWithProgress(
   }, words);
 }
 
-async function send(
+/** Checks and submits the tasks, and prints the notes on them. @returns null after Ctrl-C */
+export async function send(
   session: CommandSession,
   submission: Submission,
   flags: SubmitFlags,
   isFile: boolean,
-): Promise<number> {
+): Promise<Accepted | null> {
   const { onRead, ...progress } = dataProgress(submission);
   const { accepted, end } = await checkAndSubmit(
     () => checkTasks(session, flags, submission, { onRead }).finally(progress.clear),
@@ -178,6 +176,18 @@ async function send(
   writeError(session.suggest(await successorNotes(accepted, tasks).catch(() => '')));
   writeError(session.suggest(await predecessorNotes(accepted, tasks).catch(() => '')));
   writeError(await dataNotes(accepted, tasks).catch(() => ''));
+  return accepted;
+}
+
+/** @returns the exit code */
+async function conclude(
+  session: CommandSession,
+  accepted: Accepted,
+  submission: Submission,
+  flags: SubmitFlags,
+): Promise<number> {
+  const { cluster: name, tasks } = accepted;
+  const total = countTasks(accepted);
   if (flags.wait === true) {
     if (!session.json) writeError(`${queuedText(name, tasks, total)}\n`);
     const code = await waitForTasks(session, accepted, flags);
@@ -193,7 +203,7 @@ function sweepNotes({ id, each, work }: TaskSpec, { arrays }: Submission): strin
   if (each === undefined) return [];
   const [count, all] = [arrays.get(id)?.length ?? 0, countCombinations(each)];
   const notes = count < all ? [`the array selects ${count} of the ${all} combinations.`] : [];
-  const words = work.kind === 'process' ? work.command : [];
+  const words = work.kind === 'process' ? commandOf({ work }) : [];
   const name = Object.keys(each).find((one) => words.some((word) => new RegExp(`\\$\\{?${one}\\b`).test(word)));
   if (name === undefined || words.some((word) => /^(ba|da|z)?sh$/.test(basename(word)))) return notes;
   return [
@@ -278,8 +288,8 @@ function textOf(cluster: string, tasks: readonly TaskSpec[], total: number, flag
   return `${queuedText(cluster, tasks, total)}\n\n${commands}\n`;
 }
 
-/** Reports the tasks that remain after an incomplete submission. @returns the exit code of Ctrl-C */
-function notPut(session: CommandSession, end: Exclude<PutEnd, { type: 'put' }>, all: number, cluster: string): number {
+/** Reports the tasks that remain after an incomplete submission. It returns only after Ctrl-C. */
+function notPut(session: CommandSession, end: Exclude<PutEnd, { type: 'put' }>, all: number, cluster: string): null {
   const { withdrawn, standing, unsure } = end;
   const none = standing.length + unsure.length === 0;
   const stands = [
@@ -297,7 +307,7 @@ function notPut(session: CommandSession, end: Exclude<PutEnd, { type: 'put' }>, 
   switch (end.why) {
     case 'stopped':
       writeError(`synkti: Canceled: ${what}${session.suggest(stands)}\n`);
-      return 130;
+      return null;
     case 'overtaken':
     case 'duplicate':
       throw new UserError(

@@ -17,6 +17,7 @@ import { readNextStep } from '../../client/tasks/continue/newer-notes.js';
 import { withContinuedObstacles } from '../../client/tasks/continue/newer-work.js';
 import { costOf } from '../../client/tasks/cost.js';
 import { sampleKept } from '../../client/tasks/kept-files.js';
+import { missingModuleAdvice } from '../../client/tasks/missing-module.js';
 import { type FindOptions, findTasks } from '../../client/tasks/named-tasks.js';
 import { readNotes } from '../../client/tasks/notes.js';
 import { readLastSave, readNoticeWarning } from '../../client/tasks/notice-fit.js';
@@ -37,7 +38,7 @@ import { type GetFlags, get } from './get.js';
 import { jsonLines } from './json-lines.js';
 import { inIndexOrder, inOrder, listText, readStates, tasksWithLines, unknownText } from './list.js';
 import { writeTasksJson } from './list-json.js';
-import { writeLog, writeLogs } from './logs.js';
+import { writeLog, writeLogs, writeSetupLog } from './logs.js';
 import { type RetryFlags, readMemory, retry } from './retry.js';
 import { showJson, showText } from './show.js';
 import { arrayJson, arrayText } from './show-array.js';
@@ -120,6 +121,7 @@ export function register(program: Command): void {
       .description('Show the output of tasks, also while they run.')
       .argument('<id...>', 'IDs of tasks or arrays. With several tasks, each line starts with its ID.')
       .option('-f, --follow', 'Print new output until the task ends.')
+      .addOption(new Option('--setup', 'Show the output of the setup instead.').conflicts('follow'))
       .option('--execution <number>', 'Number of an execution, from tasks show (default: the last).')
       // This is the name of --execution in earlier releases.
       .addOption(new Option('--fence <number>').hideHelp().conflicts('execution')),
@@ -159,6 +161,7 @@ interface Flags extends ClusterFlags, GetFlags, PriceFlags, RetryFlags {
   readonly interval?: string;
   readonly execution?: string;
   readonly fence?: string;
+  readonly setup?: boolean;
   readonly follow?: boolean;
   readonly olderThan?: string;
   readonly dryRun?: boolean;
@@ -307,7 +310,11 @@ async function show(place: Place, ids: readonly string[], flags: Flags): Promise
     write(
       showText(task, spec, cost, nowMs, session.colors, store.bucket, noticeWarning, {
         ...options,
-        notes: resultProblem === undefined ? notes : [...notes, `The task has no result: ${resultProblem}.`],
+        notes: [
+          ...notes,
+          ...(resultProblem === undefined ? [] : [`The task has no result: ${resultProblem}.`]),
+          ...missingModuleAdvice(task, spec),
+        ],
         result,
         kept: kept[0],
         lastSave,
@@ -335,7 +342,7 @@ async function logs(place: Place, ids: readonly string[], flags: Flags): Promise
   const { tasks } = await findTasks(place, ids, finding(flags));
   const [task] = tasks;
   const terminal = process.stdout.isTTY === true && !session.json;
-  if (task === undefined || tasks.length > 1) {
+  if (task === undefined || (tasks.length > 1 && flags.setup !== true)) {
     if (flags.follow === true || readExecution(flags) !== null) {
       const option = flags.follow === true ? '--follow' : '--execution';
       throw new UserError(`${option} is for one task, but these are ${tasks.length}. Name one, such as ${task?.id}.`);
@@ -352,7 +359,8 @@ async function logs(place: Place, ids: readonly string[], flags: Flags): Promise
   const lines = session.json ? jsonLines({ id: task.id, run: task.run }, (text) => writeWhole(visible(text))) : null;
   const output = { terminal, write: lines?.feed ?? writeWhole, say: writeError };
   if (flags.follow !== true) {
-    await writeLog(store, task, { ...output, suggest: session.suggest, fencingToken: readExecution(flags) });
+    const options = { ...output, suggest: session.suggest, fencingToken: readExecution(flags) };
+    await (flags.setup === true ? writeSetupLog(store, tasks, options) : writeLog(store, task, options));
     await lines?.end();
     return 0;
   }

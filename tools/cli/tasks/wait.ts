@@ -5,11 +5,12 @@ import type { QueueStore } from '../../../aws/tasks/store.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
 import { DISCARDED_LINE } from '../../../core/tasks/queue/discarded-files.js';
 import { unchangedText } from '../../../core/tasks/queue/unchanged-files.js';
-import { countText, several } from '../../../core/text/format.js';
+import { countText, several, wrap } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
 import { completeCommands } from '../../client/suggestions.js';
 import { withContinuedObstacles } from '../../client/tasks/continue/newer-work.js';
 import { sampleKept } from '../../client/tasks/kept-files.js';
+import { missingModuleAdvice } from '../../client/tasks/missing-module.js';
 import { findTasks } from '../../client/tasks/named-tasks.js';
 import { readNotes, selectWithNotes } from '../../client/tasks/notes.js';
 import type { Accepted } from '../../client/tasks/submit.js';
@@ -23,7 +24,7 @@ import { followLog } from './follow-log.js';
 import { writeTasksJson } from './list-json.js';
 import { notesText } from './logs.js';
 import { credentialsNote, exposuresIn, keptAdvice } from './stored-files.js';
-import { reportWaits } from './wait-reasons.js';
+import { reportWaits, type WaitReporter } from './wait-reasons.js';
 
 const INTERVAL_MS = 2_000;
 const MAX_NAMES = 20;
@@ -33,7 +34,9 @@ export async function waitForTasks(session: CommandSession, accepted: Accepted, 
   const { cluster, store, tasks: specs } = accepted;
   const complete = (text: string): string => completeCommands(text, { ...flags, cluster });
   const suggest = (text: string): void => writeError(complete(text));
-  const end = await stoppable((signal) => followAll(session, accepted, signal));
+  const end = await stoppable((signal) =>
+    followAll(session, accepted, { signal, whyWaiting: reportWaits(session, accepted) }),
+  );
   if (end === null) {
     const ids = specs.length <= 3 ? specs.map(({ id }) => id).join(' ') : 'ID...';
     suggest(`synkti: Stopped waiting. The tasks continue. To cancel them:\n  synkti tasks cancel ${ids}\n`);
@@ -41,8 +44,7 @@ export async function waitForTasks(session: CommandSession, accepted: Accepted, 
   }
   const { tasks, deleted } = end;
   if (session.json) await writeTasksJson(store, { cluster, tasks, deleted, ...continuedJson(accepted.comparisons) });
-  if (tasks.length > 1 || deleted.length > 0)
-    suggest(notDoneText({ deleted, tasks: await withContinuedObstacles(accepted, tasks) }));
+  suggest(await endNotes(session, accepted, end));
   const folders = new Map(specs.map(({ id, output }) => [id, output]));
   const lost = tasks.filter(({ id, array, lease }) => isOutputLost(folders.get(array ?? id), lease));
   if (lost.length > 0) {
@@ -51,8 +53,6 @@ export async function waitForTasks(session: CommandSession, accepted: Accepted, 
   }
   const unchanged = unchangedIn(tasks);
   if (unchanged !== undefined) writeError(`synkti: ${unchangedText(unchanged)}\n`);
-  // The notes of a single task have come with its log. A failed read of them must not change the exit code.
-  if (!showsLog(session, accepted)) suggest(await firstNotes(store, tasks).catch(() => ''));
   const left = await sampleKept(store, tasks);
   const isOneOfMany = tasks.length > 1;
   writeError(
@@ -63,6 +63,22 @@ export async function waitForTasks(session: CommandSession, accepted: Accepted, 
     suggest(`To download the output:\n  synkti tasks get ${kept.array ?? kept.id}\n`);
   }
   return exitCodeOf(tasks) || (deleted.length + lost.length > 0 ? 1 : 0);
+}
+
+/** Says which tasks are not done, and what is known about the cause. */
+export async function endNotes(
+  session: CommandSession,
+  accepted: Accepted,
+  { tasks, deleted }: Followed,
+): Promise<string> {
+  const isMany = tasks.length > 1 || deleted.length > 0;
+  const notDone = isMany ? notDoneText({ deleted, tasks: await withContinuedObstacles(accepted, tasks) }) : '';
+  // The notes of a single task have come with its log. A failed read of them must not change the exit code.
+  const notes = showsLog(session, accepted) ? '' : await firstNotes(accepted.store, tasks).catch(() => '');
+  const failed = tasks.find(({ state }) => state === 'failed');
+  const spec = accepted.tasks.find(({ id }) => id === (failed?.array ?? failed?.id)) ?? null;
+  const advice = failed === undefined ? [] : missingModuleAdvice(failed, spec).flatMap((text) => wrap(text, 80));
+  return notDone + notes + advice.map((line) => `${line}\n`).join('');
 }
 
 const showsLog = ({ json }: CommandSession, { tasks, arrays }: Accepted): boolean =>
@@ -87,17 +103,29 @@ async function firstNotes(store: QueueStore, tasks: readonly TaskView[]): Promis
   return notesText(notes, first.id) + more;
 }
 
-async function followAll(session: CommandSession, accepted: Accepted, signal: AbortSignal): Promise<Followed | null> {
+interface Following {
+  readonly signal: AbortSignal;
+  readonly whyWaiting: WaitReporter;
+  /** If this is true, stdout gets nothing but a program's log. */
+  readonly isRun?: boolean;
+}
+
+/** @returns null if the user canceled */
+export async function followAll(
+  session: CommandSession,
+  accepted: Accepted,
+  following: Following,
+): Promise<Followed | null> {
   const { cluster, store, reader, tasks } = accepted;
   const ids = tasks.map(({ id }) => id);
-  const whyWaiting = reportWaits(session, accepted);
+  const { signal, whyWaiting, isRun } = following;
   if (!showsLog(session, accepted)) {
-    const output = session.json ? { write: () => {} } : { write: writeOut, whyWaiting };
+    const output = session.json && !isRun ? { write: () => {} } : { write: isRun ? writeError : writeOut, whyWaiting };
     return follow(reader, { ...output, cluster, ids, intervalMs: INTERVAL_MS, signal, explain: session.explain });
   }
   const [first] = (await findTasks(accepted, ids)).tasks;
   const output = { terminal: process.stdout.isTTY === true, write: writeWhole, say: writeError };
-  const options = { ...output, session, store, reader, signal, whyWaiting, fromStart: true };
+  const options = { ...output, ...following, session, store, reader, fromStart: true };
   const last = first === undefined ? null : await followLog(first, options);
   if (last === null) return signal.aborted ? null : { tasks: [], deleted: ids };
   writeError(session.suggest(endText(last)));

@@ -3,8 +3,9 @@ import { spawnSync } from 'node:child_process';
 import { posix } from 'node:path';
 import { UserError } from '../../../core/text/user-error.js';
 import { embeddedFile } from '../../embedded/files.js';
+import { OWN_FOLDER } from './layout.js';
 import { installedFiles, readPackage, type Table } from './own-package.js';
-import { OWN_FOLDER, type Project } from './project.js';
+import type { Project } from './project.js';
 import { OUR_PACKAGES } from './requirements.js';
 import { findSource, fromRequirements, ignoredSourceNotes, PACKAGE_FILES, type Source } from './sources.js';
 

@@ -1,10 +1,6 @@
 /**
  * Turns a folder and a command into an ordinary task, for `synkti run` and for the Python API. It prints nothing and
- * changes nothing. All that the task needs beyond the user's files is in one folder of its archive:
- *
- *     .synkti-run/start.sh, project.sh      set HOME and the paths, and start the program
- *     .synkti-run/install.py, steps.json    the setup
- *     .synkti-run/lib/, bin/                on PYTHONPATH and on PATH
+ * changes nothing.
  */
 import { existsSync, realpathSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join, posix, relative, resolve, sep } from 'node:path';
@@ -18,10 +14,12 @@ import { shellWord } from '../../../core/text/split-command.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { embeddedFile } from '../../embedded/files.js';
 import { projectSubmission, type Submission } from '../tasks/submission.js';
+import { TASK_FLAGS } from '../tasks/task-flags.js';
 import { emptyFolders } from '../tasks/workdir.js';
+import { OWN_FOLDER, PRIVATE_CHECKPOINT, START } from './layout.js';
 import { type Table, tableAt, textsAt } from './own-package.js';
 import { type Packages, planPackages } from './packages.js';
-import { OWN_FOLDER, PRIVATE_CHECKPOINT, Project } from './project.js';
+import { Project } from './project.js';
 import { DEFAULT_RESOURCES, fitted, resourcesText } from './resources.js';
 
 type Files = Readonly<Record<string, string | Buffer>>;
@@ -99,7 +97,13 @@ export async function planRun(request: RunRequest, room?: Room): Promise<RunPlan
   const task = room === undefined ? wished : fitted(wished, given, room);
   const isLowered = task.cpus !== wished.cpus || task.memoryMiB !== wished.memoryMiB;
   const retries = task.retries === 0 ? 'no retry' : countText(task.retries, 'retry', 'retries');
-  const notes = new Set([...project.notes, ...packages.notes, ...outsideNotes(project, command), ...parsed.notes]);
+  const notes = new Set([
+    ...project.notes,
+    ...packages.notes,
+    ...(request.isFlags ? lateFlagNotes(project, command, script) : []),
+    ...outsideNotes(project, command),
+    ...parsed.notes,
+  ]);
   const folders = parsed.folders.map((one) => (isImage ? one : { ...one, emptyFolders: [] }));
   return {
     submission: { ...parsed, tasks: [task], notes, folders },
@@ -112,12 +116,6 @@ export async function planRun(request: RunRequest, room?: Room): Promise<RunPlan
     },
   };
 }
-
-const START = `${OWN_FOLDER}/start.sh`;
-
-/** Returns the command as the user wrote it, apart from `python` before a script. */
-export const commandOf = ({ work }: TaskSpec): readonly string[] =>
-  work.kind === 'container' ? work.args : work.command.slice(work.command[1] === START ? 2 : 0);
 
 interface Program {
   readonly command: readonly string[];
@@ -168,6 +166,16 @@ function projectScript({ root, selection }: Project, { roots, variables = {} }: 
     ...(empty.length === 0 ? [] : [`mkdir -p -- ${empty.map(shellWord).join(' ')} 2>/dev/null`]),
   ];
   return `${lines.join('\n')}\n`;
+}
+
+/** `run train.py --local` would run in AWS. A flag that the code knows is most likely meant for it. */
+function lateFlagNotes(project: Project, command: readonly string[], script: string | undefined): string[] {
+  const ours = ['--local', '--dry-run', '--cluster', ...TASK_FLAGS.map(([usage]) => usage.split(' ')[0])];
+  const late = command
+    .map((word) => word.replace(/=.*/s, ''))
+    .filter((word) => ours.includes(word) && project.findInCode(new RegExp(`${word}\\b`)) === undefined);
+  if (script === undefined || late.length === 0) return [];
+  return [`${script} gets ${several(late)}. A flag for Synkti goes before the program.`];
 }
 
 /** Such a command can work with `--local`, and then fail in AWS. */

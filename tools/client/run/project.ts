@@ -11,10 +11,7 @@ import { MIB } from '../../../core/units.js';
 import { decodeText } from '../../files/decode.js';
 import { SECRETS_FILE } from '../tasks/odd-files.js';
 import { type Found, rulesOf, type Selection, selectFiles, verdictOn } from '../tasks/workdir-files.js';
-
-/** The folder of our own files in a task's working folder. They count as provided, so they are no results. */
-export const OWN_FOLDER = '.synkti-run';
-export const PRIVATE_CHECKPOINT = '.synkti-checkpoint';
+import { OWN_FOLDER, PRIVATE_CHECKPOINT } from './layout.js';
 
 /** Projects keep credentials under these names, in addition to those that tools use in a home folder. */
 const PROJECT_CREDENTIALS =

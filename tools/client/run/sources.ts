@@ -4,8 +4,9 @@ import { join, posix } from 'node:path';
 import { stringify } from 'smol-toml';
 import { messageOf } from '../../../core/text/error-message.js';
 import { UserError } from '../../../core/text/user-error.js';
+import { OWN_FOLDER } from './layout.js';
 import { listAt, type OwnPackage, parseToml, type Table, tableAt, textsAt, valueAt } from './own-package.js';
-import { OWN_FOLDER, type Project } from './project.js';
+import type { Project } from './project.js';
 import { isOurs, readRequirements } from './requirements.js';
 
 /** What node/install.py does, in this order. */

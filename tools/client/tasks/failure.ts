@@ -23,6 +23,18 @@ const CAUSES: readonly (readonly [line: RegExp, name: string])[] = [
 /** A note about the checkpoint can follow the cause. */
 const LAST_LINES = 2;
 
+const SETUP_END = 'the setup (?:exited with code|was ended by|did not start)';
+/** The lines with which a node explains a failure at the end of the tail. Some follow an open line of the program. */
+const NODE_LINES = new RegExp(
+  `(?:(?:${SETUP_END}|the node ran out of memory|the task (?:used more than|filled the disk)|The task (?:reached its time limit|failed because it|was ended by the signal)|Exit code \\d+ usually means|The node has no \\w+\\. For a recipe).*\\n){1,3}$`,
+);
+
+/** `isOfSetup` is true if the program has never started, so that the rest of the log is the output of the setup. */
+export function splitNodeLines(tail: string): { readonly ofNode: string; readonly isOfSetup: boolean } {
+  const ofNode = NODE_LINES.exec(tail)?.[0] ?? '';
+  return { ofNode, isOfSetup: new RegExp(SETUP_END).test(ofNode) };
+}
+
 /** Returns a few words, such as `out of memory` or `SIGSEGV`. Null: the task has not failed, or has exited by itself. */
 export function failureCause(lease: Lease | null): string | null {
   if (lease?.state !== 'failed') return null;

@@ -5,7 +5,7 @@
 
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
-import { LOGS, liveLogKey, logKey } from '../../../core/tasks/queue/keys.js';
+import { LOGS, liveLogKey, logKey, setupLogKey } from '../../../core/tasks/queue/keys.js';
 import { type LogPlace, parseLiveLogHeader } from '../../../core/tasks/queue/live-log.js';
 import type { Run } from '../../../core/tasks/queue/task.js';
 import { UserError } from '../../../core/text/user-error.js';
@@ -47,21 +47,44 @@ export async function copyLog(
   return true;
 }
 
-/** Returns the log of the last execution as one text. */
-export async function readLog(store: QueueStore, task: TaskView): Promise<string> {
+/** Returns the log of an execution as one text, by default that of the last one. */
+export async function readLog(store: QueueStore, task: TaskView, fencingToken: number | null = null): Promise<string> {
   const chunks: Uint8Array[] = [];
-  await copyLog(store, task, null, async (chunk) => void chunks.push(Buffer.from(chunk)));
+  await copyLog(store, task, fencingToken, async (chunk) => void chunks.push(Buffer.from(chunk)));
   return Buffer.concat(chunks).toString('utf8');
 }
 
 /** Returns null if the node has sent no copy, or none that this release can read. */
-export async function readLiveLog(
+export const readLiveLog = (
   store: Pick<QueueStore, 'copy'>,
   task: Run,
   fencingToken: number,
+): Promise<LiveCopy | null> => readCopy(store, liveLogKey(task, fencingToken));
+
+/**
+ * Returns the output of the setup that an execution has used, by default the last one that has any. Null: there is none.
+ * Of an array, only the members that have waited for the setup have it.
+ */
+export async function readSetupLog(
+  store: QueueStore,
+  tasks: readonly TaskView[],
+  fencingToken: number | null,
 ): Promise<LiveCopy | null> {
+  const [first] = tasks;
+  const prefix = tasks.length === 1 ? `${first?.key}/` : `${first?.array}-`;
+  const stored = new Set((await store.list(`${LOGS}${prefix}`)).entries.map(({ key }) => key));
+  const keys = tasks.flatMap((task) =>
+    (fencingToken === null ? (task.lease?.attempts ?? []) : [{ fencingToken }]).flatMap((one) =>
+      [false, true].map((isReused) => setupLogKey(task, one.fencingToken, isReused)),
+    ),
+  );
+  const key = keys.findLast((one) => stored.has(one));
+  return key === undefined ? null : readCopy(store, key);
+}
+
+export async function readCopy(store: Pick<QueueStore, 'copy'>, key: string): Promise<LiveCopy | null> {
   const chunks: Uint8Array[] = [];
-  await store.copy(liveLogKey(task, fencingToken), async (chunk) => void chunks.push(chunk));
+  await store.copy(key, async (chunk) => void chunks.push(chunk));
   const body = Buffer.concat(chunks);
   const headerBytes = body.indexOf('\n') + 1;
   const header = parseLiveLogHeader(body.toString('utf8', 0, headerBytes));

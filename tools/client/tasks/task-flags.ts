@@ -34,7 +34,7 @@ export const firstGivenFlag = (flags: TaskFlags, candidates: readonly TaskFlag[]
  * The flags of `synkti submit` that are not options of the task. Those that select the cluster come first, so that
  * suggestions.ts finds them in a command whatever the later values contain.
  */
-const OTHER_FLAGS = ['cluster', 'profile', 'region', 'endpoint', 'json', 'wait'].map(
+const OTHER_FLAGS = ['local', 'cluster', 'profile', 'region', 'endpoint', 'json', 'wait'].map(
   (name): TaskFlag => [`--${name}`, ''],
 );
 
@@ -56,14 +56,14 @@ export function repeatedFlagNotes(argv: readonly string[]): string[] {
     .map((name) => `${name} takes one value, so only the last one counts.`);
 }
 
-/** @throws UserError */
-export function lineOfFlags(flags: TaskFlags): Record<string, unknown> {
+/** @param hasFolder true if the caller supplies the checkpoint folder that the flags lack. @throws UserError */
+export function lineOfFlags(flags: TaskFlags, hasFolder = false): Record<string, unknown> {
   const line: Record<string, unknown> = {};
   for (const [name, { flag, parts }] of TASK_OPTIONS) {
     if (flag === undefined) continue;
     const value = readFlag(flag, flags);
     if (parts === undefined) line[name] = value;
-    else if (value !== undefined) {
+    else if (value !== undefined || (hasFolder && firstGivenFlag(flags, Object.values(parts)) !== undefined)) {
       const others = Object.entries(parts).map(([key, part]) => [key, readFlag(part, flags)]);
       line[name] = { folder: value, ...Object.fromEntries(others) };
     } else {

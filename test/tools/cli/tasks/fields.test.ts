@@ -43,7 +43,10 @@ describe('the fields of a task file', () => {
   it('are the flags of synkti submit, which all reach the task', () => {
     const program = new Command();
     register(program);
-    const options = program.commands[0]?.options.filter((one) => one.helpGroupHeading?.includes('after --')) ?? [];
+    const options =
+      program.commands[0]?.options.filter(
+        (one) => !['', 'Cluster:', 'AWS:', 'Output:'].includes(one.helpGroupHeading ?? ''),
+      ) ?? [];
     const flags = options.map((one) => one.attributeName());
     const parts = ['checkpointInterval', 'checkpointPause', 'notify', 'secret', 'setupFile'];
     expect([...flags].sort()).toEqual(

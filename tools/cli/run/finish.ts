@@ -1,0 +1,109 @@
+/** The second half of `synkti run`: follows the task, downloads its files, and says what they lack. */
+import { constants } from 'node:os';
+import { resolve } from 'node:path';
+import type { TaskView } from '../../../aws/tasks/view.js';
+import type { Spec } from '../../../core/spec/spec.js';
+import type { TaskSpec } from '../../../core/tasks/queue/task.js';
+import { checkpointPathOf, unsavedOutputOf } from '../../../core/tasks/queue/task-folders.js';
+import { unchangedText } from '../../../core/tasks/queue/unchanged-files.js';
+import { countText, several, showBytes, wrap } from '../../../core/text/format.js';
+import { downloadResults, type Results } from '../../client/run/results.js';
+import { failureCause } from '../../client/tasks/failure.js';
+import type { Accepted } from '../../client/tasks/submit.js';
+import { RESULTS_FOLDER } from '../../client/tasks/workdir-files.js';
+import type { CommandSession } from '../session.js';
+import { stoppable } from '../signals.js';
+import { continuedJson } from '../tasks/continued.js';
+import { carriedLines } from '../tasks/follow.js';
+import { valuesTable } from '../tasks/get.js';
+import { writeTasksJson } from '../tasks/list-json.js';
+import { startProgress } from '../tasks/progress.js';
+import { credentialsNote, leftOutNote } from '../tasks/stored-files.js';
+import { endNotes, exitCodeOf, followAll } from '../tasks/wait.js';
+import { reportWaits } from '../tasks/wait-reasons.js';
+import { writeError } from '../terminal.js';
+import { withLaunches } from './launches.js';
+
+/** @returns the exit code */
+export async function finish(session: CommandSession, accepted: Accepted, spec: Spec): Promise<number> {
+  const { cluster, store } = accepted;
+  const task = accepted.tasks[0] as TaskSpec;
+  const { id } = task;
+  const get = `synkti tasks get ${id} ${RESULTS_FOLDER}/${id}`;
+  const reasons = reportWaits(session, accepted);
+  const whyWaiting = session.local ? reasons : withLaunches(session, spec, writeError, reasons);
+  const goesOn = session.suggest(
+    `The task continues. To cancel it:\n  synkti tasks cancel ${id}\nTo wait for it, and then get its results:\n  synkti tasks follow ${id}\n  ${get}\n`,
+  );
+  const end = await stoppable((signal) => followAll(session, accepted, { signal, whyWaiting, isRun: true })).catch(
+    (error) => {
+      // Credentials often expire before a long task ends.
+      writeError(goesOn);
+      throw error;
+    },
+  );
+  if (end === null) {
+    writeError(`synkti: Stopped waiting. ${goesOn}`);
+    return 130;
+  }
+  const { tasks, deleted } = end;
+  writeError(session.suggest(await endNotes(session, accepted, end)));
+  const progress = startProgress(`Downloading ${id}`);
+  const results = await stoppable((signal) =>
+    downloadResults({ ...accepted, name: id, signal, onProgress: progress.update }, tasks)
+      .finally(progress.clear)
+      .catch((error) => {
+        const flag = tasks.some(({ state }) => state === 'done') ? '' : ' --failed';
+        writeError(session.suggest(`The download is incomplete. To get the files:\n  ${get}${flag}\n`));
+        if (signal.aborted) return null;
+        throw error;
+      }),
+  );
+  if (results === null) return 130;
+  writeError(carriedLines(tasks) + resumedNote(task, tasks));
+  for (const one of results) writeError(resultsText(session, one, accepted));
+  if (results.length === 0 && tasks.some(({ state }) => state === 'done'))
+    writeError('There are no files to download.\n');
+  if (session.json) {
+    const downloads = results.map(({ folder, what, files, bytes }) => ({
+      folder: resolve(folder),
+      what,
+      files,
+      bytes,
+    }));
+    const more = { downloads, ...continuedJson(accepted.comparisons) };
+    await writeTasksJson(store, { cluster, tasks, deleted, ...more });
+  }
+  // A shell reports a signal in this way.
+  const signal: number | undefined = constants.signals[failureCause(tasks[0]?.lease ?? null) as NodeJS.Signals];
+  return signal === undefined ? exitCodeOf(tasks) || Math.min(1, deleted.length) : 128 + signal;
+}
+
+function resultsText(session: CommandSession, results: Results, { store, tasks, arrays }: Accepted): string {
+  const { folder, what, files, bytes, unchangedOutput } = results;
+  const hasFailed = results.tasks.some(({ state }) => state === 'failed');
+  const label = what === 'output' ? 'Results' : hasFailed ? 'Files that the failure left' : 'Files outside the output';
+  return [
+    `${label}: ${folder} (${countText(files, 'file')}, ${showBytes(bytes)})\n`,
+    unchangedOutput === null ? '' : `${unchangedText(unchangedOutput)}\n`,
+    valuesTable(results, tasks[0]?.id ?? '', folder, session),
+    leftOutNote(results.kept, arrays.size > 0),
+    credentialsNote(results.exposures, store.bucket, session.suggest),
+  ].join('');
+}
+
+/** A program that skips its finished steps does not write their files again. */
+export function resumedNote(task: TaskSpec, views: readonly TaskView[]): string {
+  const folder = checkpointPathOf(task);
+  if (folder === undefined || task.suspend === true || unsavedOutputOf(task) === undefined) return '';
+  const resumed = views.filter(
+    ({ lease, carriedFrom }) =>
+      carriedFrom === undefined && ((lease?.attempts.length ?? 0) > 1 || (task.continues?.sources.length ?? 0) > 0),
+  );
+  if (resumed.length === 0) return '';
+  const text = `Note: ${several(
+    resumed.map(({ id }) => id),
+    3,
+  )} resumed earlier work. Files that were written outside ${folder}/ before that are not in the results. To keep all files, use --checkpoint .`;
+  return `${wrap(text, 80).join('\n')}\n`;
+}

@@ -1,0 +1,61 @@
+/** Shows the nodes that start while the task of `synkti run` waits. */
+import type { Spec } from '../../../core/spec/spec.js';
+import { showSpan } from '../../../core/text/format.js';
+import { HOUR_MS, SECOND_MS } from '../../../core/units.js';
+import { readOnDemand } from '../../client/savings/read.js';
+import type { Session } from '../../client/session.js';
+import { dollarText } from '../../client/tasks/cost.js';
+import type { OpsNode } from '../../client/view/answers.js';
+import { costOf, NO_PRICES, readSpotHistory } from '../../client/view/prices.js';
+import { readNodes } from '../../client/view/read.js';
+import type { WaitReporter } from '../tasks/wait-reasons.js';
+
+const LOOK_MS = 3 * SECOND_MS;
+const MAX_LOOK_MS = 30 * SECOND_MS;
+/** A sweep can launch hundreds of nodes. */
+const MAX_NODES = 10;
+
+async function priceText(session: Session, node: OpsNode, nowMs: number): Promise<string> {
+  const book =
+    node.lifecycle === 'spot'
+      ? { ...NO_PRICES, spot: await readSpotHistory(session, [node], nowMs, nowMs) }
+      : { ...NO_PRICES, onDemand: await readOnDemand(session, [node.instanceType], NO_PRICES.onDemand, []) };
+  const usd = costOf(node, nowMs, nowMs + HOUR_MS, book);
+  return usd === null ? '' : `, ${dollarText(usd)} per hour${session.endpoint === null ? '' : ' (emulated)'}`;
+}
+
+/** Prints each launch and the end of its boot, and then asks `next`. */
+export function withLaunches(
+  session: Session,
+  spec: Spec,
+  say: (text: string) => void,
+  next: WaitReporter,
+): WaitReporter {
+  const states = new Map<string, 'booting' | 'booted'>();
+  let [dueMs, wasWaiting] = [0, false];
+  return async (tasks, nowMs) => {
+    const waiting = tasks.find(({ state, blocked }) => state === 'waiting' && blocked === undefined);
+    // A node can take the task before the next look is due.
+    if (waiting === undefined ? wasWaiting : nowMs >= dueMs) {
+      const sinceMs = tasks[0]?.submittedMs ?? nowMs;
+      dueMs = nowMs + Math.min(MAX_LOOK_MS, Math.max(LOOK_MS, (nowMs - sinceMs) / 20));
+      // Users who may only submit tasks cannot see nodes, which the reason for the wait tells them.
+      for (const node of await readNodes(session, spec).catch(() => [])) {
+        const { instanceId: id, instanceType, zone, lifecycle, launchTimeMs, phase, state } = node;
+        if (state !== 'pending' && state !== 'running') continue;
+        const isUp = phase === 'serving' || tasks.some(({ lease }) => lease?.holder === id);
+        const isNew = launchTimeMs >= sinceMs - SECOND_MS || (!isUp && phase !== 'draining');
+        if (!states.has(id) && isNew && states.size < MAX_NODES) {
+          const price = await priceText(session, node, nowMs).catch(() => '');
+          say(`Launched ${instanceType} (${lifecycle}) in ${zone}${price}\n${id} is booting\n`);
+          states.set(id, 'booting');
+        }
+        if (!isUp || states.get(id) !== 'booting') continue;
+        say(`${id} is ready, ${showSpan(Math.max(0, nowMs - launchTimeMs))} after its launch\n`);
+        states.set(id, 'booted');
+      }
+    }
+    wasWaiting = waiting !== undefined;
+    return next(tasks, nowMs);
+  };
+}

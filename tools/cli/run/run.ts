@@ -1,0 +1,140 @@
+/** `synkti run`: submits the current folder, waits, and downloads the results. */
+import type { Command } from 'commander';
+import { roomOf } from '../../../aws/tasks/room.js';
+import { wrap } from '../../../core/text/format.js';
+import { shellWord } from '../../../core/text/split-command.js';
+import { UserError } from '../../../core/text/user-error.js';
+import { type Cluster, openCluster } from '../../client/open.js';
+import { planRun, type RunPlan } from '../../client/run/plan.js';
+import { projectRoot } from '../../client/run/project.js';
+import { prepareResults } from '../../client/run/results.js';
+import { type Inherited, readInherited, type Settings, withSettings } from '../../client/run/settings.js';
+import { withNpx } from '../../client/suggestions.js';
+import { adviceAfterFailure } from '../../client/tasks/continue/advice.js';
+import { changesText, type Submission } from '../../client/tasks/submission.js';
+import { checkTasks } from '../../client/tasks/submit.js';
+import { flagWords, lineOfFlags, type TaskFlags } from '../../client/tasks/task-flags.js';
+import { addClusterOptions, type ClusterFlags } from '../flags.js';
+import { type CommandSession, withSession } from '../session.js';
+import { addTaskOptions, startWithExamples } from '../tasks/options.js';
+import { send, writeNotes } from '../tasks/submit.js';
+import { writeError, writeOut } from '../terminal.js';
+import { finish } from './finish.js';
+
+const EXAMPLES = `  # On this machine, without an AWS account.
+  synkti run --local train.py --lr 0.1
+  # In AWS, with a GPU, a folder of data, and a token.
+  synkti run --gpus L4:1 --data ./data --secret API_TOKEN train.py
+  # One task for each value of the variable LR.
+  synkti run --each LR=0.1,0.01 train.py
+  # The task fit has failed. Run your fix from its last checkpoint.
+  synkti run --continue fit`;
+
+const NOTES = `
+The packages come from the first of these: the script's inline metadata,
+uv.lock, poetry.lock, environment.yml, requirements.txt, pyproject.toml.
+Exit codes: that of the program; 1 the task ended without one; 2 invalid
+arguments; 130 stopped waiting (Ctrl-C).`;
+
+/** The help of the flags whose defaults differ from those of `submit`. */
+const HELP = {
+  continue: 'Continue this failed or canceled task with your new files, and with the settings that you do not name.',
+  image: 'Container image; the program is its arguments.',
+  cpus: 'Number of vCPUs to reserve, and of threads for libraries (default: 2).',
+  memory: 'Memory on the node, such as 16G (default: 4GiB).',
+  output: 'Download only this folder (default: all files that the program writes).',
+  retries: 'Number of retries after a failure (default: 0).',
+  workdir: 'Send this folder, and run the program in it (default: the current one).',
+  setup: "Shell command that installs the packages, in place of the project's files.",
+};
+
+type RunFlags = ClusterFlags & TaskFlags & { readonly dryRun?: boolean; readonly continue?: string };
+
+export function register(program: Command): void {
+  const command = program
+    .enablePositionalOptions()
+    .command('run')
+    .description(
+      'Sends the current folder, installs its packages, runs a program, and downloads the files that it wrote into synkti-results/.',
+    )
+    .usage('[options] <program> [its arguments...]')
+    .argument('[program...]', "A .py file, or any command. All later words are the program's.")
+    .passThroughOptions()
+    .option('--dry-run', 'Show the choices, and submit nothing.');
+  // `run` always waits, but it takes each flag of `submit`.
+  command.addOption(command.createOption('--wait').hideHelp());
+  startWithExamples(addClusterOptions(addTaskOptions(command, HELP)), EXAMPLES)
+    .addHelpText('after', NOTES)
+    .action(async (words: readonly string[], flags: RunFlags) => {
+      if (words.length === 0 && flags.continue === undefined && flags.image === undefined) {
+        throw new UserError('Name a program, for example: synkti run train.py');
+      }
+      projectRoot(String(flags.workdir ?? '.'));
+      const named = { command: words, fields: lineOfFlags(flags, true) };
+      process.exitCode = await withSession(flags, (session) => run(session, named, flags), { submits: true });
+    });
+}
+
+/** @returns the exit code. @throws UserError, AwsFailure */
+async function run(session: CommandSession, named: Settings, flags: RunFlags): Promise<number> {
+  const cluster = await openCluster(flags, session, { needsSize: false });
+  const settings =
+    flags.continue === undefined
+      ? { ...named, kept: [] }
+      : await readInherited({ cluster: cluster.name, ...(await cluster.tasks()) }, flags.continue, named);
+  const folder = String(settings.fields.workdir ?? '.');
+  const plan = await planRun({ ...settings, folder, isFlags: true }, await roomOf(session, cluster.spec));
+  const submission: Submission = {
+    ...plan.submission,
+    tasks: [withSettings(plan.task, settings.fields)],
+    commandWith: (changes) => commandWith(flags, settings, changes),
+  };
+  writeError(choicesText(cluster, plan, settings.kept));
+  writeNotes(submission, process.argv.slice(0, process.argv.length - named.command.length));
+  const access = { ...flags, cluster: cluster.name };
+  if (flags.dryRun === true) {
+    await checkTasks(session, access, submission);
+    const result = { format: 1, cluster: cluster.name, ...plan.choices, kept: settings.kept };
+    if (session.json) writeOut(`${JSON.stringify(result, null, 2)}\n`);
+    writeError('This was a dry run, so nothing was submitted.\n');
+    return 0;
+  }
+  prepareResults();
+  const accepted = await send(session, submission, access, false);
+  if (accepted === null) return 130;
+  const code = await finish(session, accepted, cluster.spec);
+  if (code === 0 || code === 130 || session.json) return code;
+  // The next command takes the program and all other flags from this task.
+  const { cluster: name, profile, region, endpoint, local } = flags;
+  const selection = { cluster: name, profile, region, endpoint, local };
+  const short = (changes: TaskFlags): string => commandWith(selection, { command: [], kept: [] }, changes);
+  writeError(
+    withNpx(await adviceAfterFailure(accepted, accepted.tasks, { ...submission, commandWith: short }).catch(() => '')),
+  );
+  return code;
+}
+
+function choicesText({ name, session }: Cluster, { choices }: RunPlan, kept: readonly string[]): string {
+  const place = session.endpoint === null ? `in AWS, ${session.region}` : `at ${session.endpoint}`;
+  const rows = {
+    Program: choices.program,
+    'Runs on': session.local ? 'this machine' : `cluster ${name} ${place}`,
+    Packages: choices.packages,
+    Resources: choices.resources,
+    Interruption: choices.interruption,
+    ...(kept.length > 0 && { 'As before': kept.join(', ') }),
+  };
+  return `${Object.entries(rows)
+    .flatMap(([label, text]) => wrap(text, 80, label.padEnd(14)))
+    .join('\n')}\n`;
+}
+
+function commandWith(flags: TaskFlags, { command, kept }: Omit<Inherited, 'fields'>, changes: TaskFlags): string {
+  const changed = { ...flags, ...changes };
+  if (changed.continue === undefined && kept.length > 0) {
+    return `${changesText(flags, changes)}, and name the settings under "As before"`;
+  }
+  // A value of --env can be a secret, which must not reach a build log.
+  if ([flags.env ?? []].flat().some((variable) => String(variable).includes('='))) return changesText(flags, changes);
+  return ['synkti', 'run', ...flagWords(changed), ...command].map(shellWord).join(' ');
+}

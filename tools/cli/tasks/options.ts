@@ -1,0 +1,39 @@
+/** The flags and the form of the help that `synkti run` and `synkti submit` share. */
+import type { Command } from 'commander';
+import { TASK_OPTIONS, type TaskInput } from '../../../core/tasks/queue/task-options.js';
+import { isRepeatable } from '../../client/tasks/task-flags.js';
+import { collect } from '../flags.js';
+
+type Key = keyof TaskInput;
+
+/** The options by the need that they meet. A test checks that no flag is missing. */
+const GROUPS: Readonly<Record<string, readonly Key[]>> = {
+  'Resources:': ['cpus', 'memory', 'gpus', 'gpuMemory', 'disk'],
+  'Files and variables:': ['workdir', 'data', 'output', 'env', 'secrets'],
+  'Packages:': ['setup', 'setupFiles', 'image'],
+  'Sweeps and pipelines:': ['id', 'each', 'array', 'after', 'priority'],
+  'Failures:': ['retries', 'continue', 'fromStart'],
+  'Interruptions:': ['checkpoint', 'stopTimeout', 'suspend', 'suspendInterval'],
+  'Time and cost:': ['timeLimit', 'timeLimitFor', 'expected', 'deadline'],
+};
+
+/** @param helps replace the usual texts */
+export function addTaskOptions(command: Command, helps: Partial<Record<Key, string>> = {}): Command {
+  const options = new Map(TASK_OPTIONS);
+  for (const [heading, keys] of Object.entries(GROUPS)) {
+    command.optionsGroup(heading);
+    for (const key of keys) {
+      const { flag: main, parts = {} } = options.get(key) ?? {};
+      for (const flag of main === undefined ? [] : [main, ...Object.values(parts)]) {
+        const [usage, help] = flag;
+        if (isRepeatable(flag)) command.option(usage, helps[key] ?? help, collect);
+        else command.option(usage, helps[key] ?? help);
+      }
+    }
+  }
+  return command.optionsGroup('Cluster:');
+}
+
+/** The flags fill several screens, so the examples come before them. */
+export const startWithExamples = (command: Command, examples: string): Command =>
+  command.addHelpText('before', `Examples:\n${examples}\n`);

@@ -1,0 +1,66 @@
+/** Downloads what the tasks of `synkti run` have written, into a folder that did not exist before. */
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { TaskView } from '../../../aws/tasks/view.js';
+import { messageOf } from '../../../core/text/error-message.js';
+import { UserError } from '../../../core/text/user-error.js';
+import { type GetOptions, type Got, getFiles } from '../tasks/get.js';
+import { sampleKept } from '../tasks/kept-files.js';
+import { RESULTS_FOLDER } from '../tasks/workdir-files.js';
+
+/** Returns false if the entry exists. Two commands that run at once cannot both get true. */
+function isCreatedBy(create: () => void): boolean {
+  try {
+    create();
+    return true;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'EEXIST') return false;
+    throw error;
+  }
+}
+
+/** The folder has its own rules, so the user's files stay as they are. @throws UserError */
+export function prepareResults(): void {
+  try {
+    mkdirSync(RESULTS_FOLDER, { recursive: true });
+    isCreatedBy(() => writeFileSync(join(RESULTS_FOLDER, '.gitignore'), '*\n', { flag: 'wx' }));
+  } catch (error) {
+    throw new UserError(`Cannot create the folder for the results: ${messageOf(error)}`, { cause: error });
+  }
+}
+
+/** An ID can come again, in another cluster or after its record has expired. */
+function newFolder(name: string): string {
+  prepareResults();
+  for (let count = 1; ; count++) {
+    const folder = join(RESULTS_FOLDER, count === 1 ? name : `${name}_${count}`);
+    if (isCreatedBy(() => mkdirSync(folder))) return folder;
+  }
+}
+
+export interface Results extends Got {
+  readonly folder: string;
+  readonly what: GetOptions['what'];
+}
+
+/** Kept files get a folder of their own if there are outputs too, so that nobody takes them for finished results. */
+export async function downloadResults(
+  options: Omit<GetOptions, 'folder' | 'what' | 'force'>,
+  tasks: readonly TaskView[],
+): Promise<Results[]> {
+  const results: Results[] = [];
+  const download = async (what: Results['what']): Promise<void> => {
+    const folder = newFolder(results.length === 0 ? options.name : `${options.name}_kept`);
+    results.push({ ...(await getFiles({ ...options, folder, what, force: false })), folder, what });
+  };
+  if (tasks.some(({ lease }) => (lease?.output?.files ?? 0) > 0)) await download('output');
+  // The sample has a limit, so the failed tasks get one of their own.
+  const samples = ['failed', 'done'].map((one) =>
+    sampleKept(
+      options.store,
+      tasks.filter(({ state }) => state === one),
+    ),
+  );
+  if ((await Promise.all(samples)).flat().some(({ files }) => files > 0)) await download('kept files');
+  return results;
+}

@@ -1,0 +1,95 @@
+/**
+ * What `synkti run --continue` takes over. A spec cannot tell a default from a choice, or the path of uploaded data, so
+ * it carries the fields as the user gave them. Nodes of all releases keep a key that they do not know.
+ */
+import { specOf } from '../../../aws/tasks/end.js';
+import { secretsOfTask } from '../../../core/tasks/cluster-secrets.js';
+import { sharedEnvironment } from '../../../core/tasks/queue/arrays.js';
+import { withoutContinuation } from '../../../core/tasks/queue/continuation.js';
+import type { TaskSpec } from '../../../core/tasks/queue/task.js';
+import { TASK_OPTIONS, type TaskFlag, type TaskInput } from '../../../core/tasks/queue/task-options.js';
+import { shellWord } from '../../../core/text/split-command.js';
+import { UserError } from '../../../core/text/user-error.js';
+import { findTasks, type TaskQueue } from '../tasks/named-tasks.js';
+import { commandOf } from './layout.js';
+import { type Table, tableAt, valueAt } from './own-package.js';
+
+type Key = keyof TaskInput;
+
+/** These belong to one submission. The spec itself has the variables, with the values that they had in the shell. */
+const NOT_STORED: readonly Key[] = ['id', 'deadline', 'continue', 'fromStart', 'env', 'secrets'];
+const OF_ARRAYS: readonly Key[] = ['each', 'array', 'count'];
+/** An option that the new command names also replaces these, with which it would be refused. */
+const REPLACED: Partial<Record<Key, readonly Key[]>> = {
+  checkpoint: ['suspend', 'suspendInterval'],
+  suspend: ['checkpoint'],
+  image: ['setup', 'setupFiles'],
+};
+/** The record of each member repeats the settings. The user is asked to repeat a longer sweep. */
+const MAX_SWEEP_TEXT = 8_192;
+
+const without = (table: Table, keys: readonly string[]): Table =>
+  Object.fromEntries(Object.entries(table).filter(([key, value]) => value !== undefined && !keys.includes(key)));
+
+export function withSettings(task: TaskSpec, fields: Table): TaskSpec & { readonly runSettings: Table } {
+  const isLong = JSON.stringify([fields.each, fields.array]).length > MAX_SWEEP_TEXT;
+  return { ...task, runSettings: without(fields, [...NOT_STORED, ...(isLong ? OF_ARRAYS : [])]) };
+}
+
+export interface Settings {
+  readonly command: readonly string[];
+  readonly fields: Table;
+}
+
+export interface Inherited extends Settings {
+  /** What comes from the old task, as flags. A variable has only its name, because its value can be a secret. */
+  readonly kept: readonly string[];
+}
+
+/** @throws UserError */
+export async function readInherited(queue: TaskQueue, name: string, named: Settings): Promise<Inherited> {
+  const { tasks } = await findTasks(queue, [name]);
+  const view = tasks.find(({ state }) => state !== 'done') ?? tasks[0];
+  const spec = view === undefined ? null : await specOf(queue.store, view);
+  if (spec !== null && valueAt(spec, 'runSettings') !== undefined) {
+    return inherit(withoutContinuation(spec), view?.array === name, named);
+  }
+  throw new UserError(
+    `"${name}" is no task of "synkti run", so its paths and settings are unknown.\nRepeat its submission with --continue ${name}`,
+  );
+}
+
+/** @param isArray false if the user continues a single task, or one member, which then keeps its values */
+export function inherit(old: TaskSpec, isArray: boolean, named: Settings): Inherited {
+  const given = without(named.fields, []);
+  const variables = ['env', 'secrets', 'each'].flatMap((key) => Object.keys(tableAt(given, key)));
+  const shared = { ...sharedEnvironment(old), ...(!isArray && sharedEnvironment({ ...old, each: {} })) };
+  const replaced = Object.keys(given).flatMap((key) => REPLACED[key as Key] ?? []);
+  const before = {
+    ...without(tableAt(old, 'runSettings'), [...replaced, ...(isArray ? [] : OF_ARRAYS)]),
+    env: without(shared, variables),
+    secrets: without(secretsOfTask(old), variables),
+  };
+  const fields: Record<string, unknown> = { ...given };
+  const kept = named.command.length === 0 ? ['the program'] : [];
+  for (const [key, { flag, parts = {} }] of TASK_OPTIONS) {
+    const value = valueAt(before, key);
+    if (value == null || flag === undefined) continue;
+    if (typeof value === 'object' && !Array.isArray(value)) {
+      const own = without(tableAt(given, key), []);
+      const merged = { ...value, ...own };
+      if (Object.keys(merged).length > 0) fields[key] = merged;
+      for (const [name, inner] of Object.entries(without(value as Table, Object.keys(own)))) {
+        if (key === 'checkpoint') kept.push(flagText(parts[name] ?? flag, inner));
+        else kept.push(flagText(flag, key === 'each' ? `${name}=${inner}` : name));
+      }
+    } else if (given[key] === undefined) {
+      fields[key] = value;
+      kept.push(...[value].flat().map((one) => flagText(flag, one)));
+    }
+  }
+  return { command: named.command.length === 0 ? commandOf(old) : named.command, fields, kept };
+}
+
+const flagText = ([usage]: TaskFlag, value: unknown): string =>
+  `${usage.split(' ')[0]}${value === true ? '' : ` ${shellWord(String(value))}`}`;
