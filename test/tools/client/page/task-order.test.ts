@@ -39,6 +39,17 @@ it.each(['duration', 'cost'] as const)('sorts by the %s, and not by its text', a
   expect(rows).toMatchObject(['1h 40m', '20m', '9m', ''].map((duration) => ({ duration })));
 });
 
+it('gives an array the time in which any of its tasks ran', async () => {
+  const queue = new FakeQueue();
+  const records = [60, 58, 55, 10].map((minutes, index) => {
+    const spec = { ...pythonTask(`grid-${index}`), array: 'grid' };
+    const attempts = [attemptOf(1, { startedMs: ago(minutes), endedMs: ago(minutes - 10), end: 'done' })];
+    return { spec, lease: leaseOf(spec, 'done', { attempts }) };
+  });
+  archive(queue, records);
+  expect((await (await openBoard(queue)).table({})).rows).toMatchObject([{ name: 'grid', duration: '25m' }]);
+});
+
 it('has columns for the results of the arrays that are unfolded', async () => {
   const { table } = await openBoard(researchQueue());
   expect((await table()).fields).toEqual([]);

@@ -265,6 +265,14 @@ describe('an incident', () => {
     },
   );
 
+  it('is no scale-in, and stays behind many of them', () => {
+    const scaleIns = Array.from({ length: 30 }, (_, i) => reportOf(10 + i, NOW_MS - 60_000, { cause: 'scale-in' }));
+    const reports = new Map([reportOf(0, NOW_MS - 600_000), ...scaleIns].map((one) => [one.instanceId, one]));
+    const leaving = opsNode(3, 1, { phase: 'draining' });
+    const history = new ClusterHistory(at(0, [opsNode(0, 2), ...others, leaving]), reports);
+    expect(pictureIn(history).parts.incidents.map(({ node }) => node)).toEqual([idOf(0)]);
+  });
+
   it('does not include a launch that never served', () => {
     const history = new ClusterHistory(at(0, [...HEALTHY, opsNode(3, 1, { phase: null })]), NONE);
     history.update(at(10, [...HEALTHY, opsNode(3, 1, { phase: null, state: 'terminated' })]), NONE);

@@ -112,7 +112,9 @@ export class ClusterPoller {
     const listed = heads === null && !read.unseen.some(({ what }) => what === REPORTS);
     if (listed) this.#heads = { value: read.reports, atMs: nowMs };
     const newest = newestOf((this.#heads?.value ?? []).filter(({ writtenMs }) => nowMs - writtenMs < DAY_MS));
-    const reports = await this.#readReports(session, spec, newest.slice(0, MAX_INCIDENTS));
+    // Only a report tells that it is of a scale-in, so each poll looks further back for the incidents behind those.
+    const scaleIns = [...this.#reports.values()].filter((report) => report?.cause === 'scale-in').length;
+    const reports = await this.#readReports(session, spec, newest.slice(0, MAX_INCIDENTS + scaleIns));
     const unseen = [...read.unseen, ...[unseenTasks, traffic.unseen].filter((one) => one !== null)];
     return {
       view: { ...read, unseen },

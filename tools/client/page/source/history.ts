@@ -7,7 +7,7 @@ import type { OpsNode } from '../../view/answers.js';
 import type { ClusterView, NodeRow } from '../../view/view.js';
 import { type LogLine, MAX_LINES } from '../picture.js';
 import { type PageState, type RemovedNode, WORDS } from './picture.js';
-import { isAnnounced, TerminationTracker } from './termination-tracker.js';
+import { isAnnounced, REPORT_TIMEOUT_MS, TerminationTracker } from './termination-tracker.js';
 import { MINUTES } from './traffic.js';
 
 /** How long a removed node stays visible. */
@@ -57,8 +57,10 @@ export class ClusterHistory {
       this.losses.all.filter(({ report }) => report !== null).map(({ instanceId }) => instanceId),
     );
     this.losses.update(view, reports);
-    for (const { instanceId, slotLaunch, report } of this.losses.all) {
+    for (const { instanceId, slotLaunch, report, before } of this.losses.all) {
       if (report === null || reported.has(instanceId)) continue;
+      // An old incident that a later poll finds behind scale-ins is no news.
+      if (before && view.atMs - report.detectedMs > REPORT_TIMEOUT_MS) continue;
       this.line(`slot ${slotLaunch.slot} (${instanceId}) reported: ${report.cause}`, view.atMs);
     }
   }

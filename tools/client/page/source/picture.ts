@@ -33,7 +33,7 @@ import {
   type ZoneCard,
 } from '../picture.js';
 import type { TaskParts } from '../tasks/board.js';
-import { incidentCard, isAnnounced, type Loss, withoutRequests } from './termination-tracker.js';
+import { incidentCard, isAnnounced, isScaleIn, type Loss, withoutRequests } from './termination-tracker.js';
 import { MINUTES, type Traffic } from './traffic.js';
 
 /** A removed node in its last known state. */
@@ -79,6 +79,7 @@ export function pictureOf(state: PageState, nowMs: number): Picture {
       board,
       issues: issueCards(view, shown.length, state.flags),
       incidents: losses
+        .filter((loss) => !isScaleIn(loss, slotsOf(view.spec)))
         .slice(0, MAX_INCIDENTS)
         .map((loss) => incidentCard(loss, slotsOf(view.spec), view.region))
         .map((card) => (runsOnlyTasks(view.spec) ? withoutRequests(card) : card)),

@@ -38,7 +38,7 @@ export interface Loss {
 type Draft = { -readonly [K in keyof Loss]: Loss[K] };
 
 /** Reports appear within seconds of the termination. After this time, no report is expected. */
-const REPORT_TIMEOUT_MS = 300_000;
+export const REPORT_TIMEOUT_MS = 300_000;
 
 export class TerminationTracker {
   readonly #drafts = new Map<string, Draft>();
@@ -75,7 +75,10 @@ export class TerminationTracker {
     this.#live.clear();
     for (const { node } of view.nodes) this.#live.add(node.instanceId);
     this.#first = false;
-    for (const { instanceId } of this.all.slice(MAX_INCIDENTS)) this.#drafts.delete(instanceId);
+    // A cluster for tasks scales in all day, which must not push out its incidents.
+    const rank = ({ report }: Loss): number => Number(report?.cause === 'scale-in');
+    const byImportance = this.all.toSorted((a, b) => rank(a) - rank(b));
+    for (const { instanceId } of byImportance.slice(MAX_INCIDENTS)) this.#drafts.delete(instanceId);
   }
 
   #open(node: OpsNode, seenMs: number, announced: boolean): void {
@@ -121,6 +124,10 @@ export const beganMs = ({ report, seenMs }: Pick<Loss, 'report' | 'seenMs'>): nu
 
 /** The node reported its drain. Its tags keep this state after the termination. */
 export const isAnnounced = ({ phase }: OpsNode): boolean => phase === 'draining' || phase === 'drained';
+
+/** A scale-in is no incident. Until its report arrives, it shows as the drain of a slot that the cluster no longer has. */
+export const isScaleIn = ({ report, announced, slotLaunch }: Loss, slots: ReadonlySet<number>): boolean =>
+  report === null ? announced && !slots.has(slotLaunch.slot) : report.cause === 'scale-in';
 
 const isOut = ({ health }: NodeRow): boolean =>
   health.length > 0 && health.every(({ state }) => state === null || state === 'draining');

@@ -19,7 +19,7 @@ import {
   type TaskTable,
 } from '../task-cards.js';
 import { numberOrText, type SortKey, sortedBy } from './order.js';
-import { countInterruptions, durationMs } from './timeline.js';
+import { busyMs, countInterruptions } from './timeline.js';
 
 /** A task that was submitted alone, or the tasks of an array. */
 export interface TaskGroup {
@@ -205,9 +205,7 @@ const interruptionsOf = (tasks: readonly TaskView[]): number =>
 
 /** Returns null if none of the tasks has started. */
 const durationOf = (tasks: readonly TaskView[], nowMs: number): number | null =>
-  tasks.some(({ lease }) => (lease?.attempts.length ?? 0) > 0)
-    ? tasks.reduce((sum, task) => sum + durationMs(task, nowMs), 0)
-    : null;
+  tasks.some(({ lease }) => (lease?.attempts.length ?? 0) > 0) ? busyMs(tasks, nowMs) : null;
 
 function durationText(tasks: readonly TaskView[], nowMs: number): string {
   const ms = durationOf(tasks, nowMs);

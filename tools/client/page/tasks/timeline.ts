@@ -24,10 +24,24 @@ export const countInterruptions = (lease: Lease | null): number =>
   lease?.attempts.filter(({ end }) => end === 'interrupted' || end === 'handed-off' || end === 'lost').length ?? 0;
 
 /** Returns the time of all executions, as the timeline draws them. */
-export const durationMs = (task: TaskView, nowMs: number): number =>
+const durationMs = (task: TaskView, nowMs: number): number =>
   task.lease?.realRun?.durationMs ??
   task.lease?.attempts.reduce((sum, attempt) => sum + lengthOf(attempt, task, nowMs), 0) ??
   0;
+
+/** Returns the time in which at least one of the tasks ran. A result that was carried over has only a duration. */
+export function busyMs(tasks: readonly TaskView[], nowMs: number): number {
+  const spans = tasks
+    .filter(({ lease }) => lease?.realRun === undefined)
+    .flatMap((task) => (task.lease?.attempts ?? []).map((one) => [one.startedMs, lengthOf(one, task, nowMs)] as const))
+    .sort(([a], [b]) => a - b);
+  let [totalMs, untilMs] = [0, 0];
+  for (const [startMs, lengthMs] of spans) {
+    totalMs += Math.max(0, startMs + lengthMs - Math.max(startMs, untilMs));
+    untilMs = Math.max(untilMs, startMs + lengthMs);
+  }
+  return tasks.reduce((most, task) => Math.max(most, durationMs(task, nowMs)), totalMs);
+}
 
 const isCurrent = (attempt: Attempt, { state, lease }: TaskView): boolean =>
   attempt.end === null && state === 'running' && attempt === lease?.attempts.at(-1);
