@@ -9,6 +9,7 @@ import { assignDevices, idleDevices } from '../../core/sizes/gpus.js';
 import type { Spec, TasksWorkload } from '../../core/spec/spec.js';
 import { taskNeed } from '../../core/tasks/need.js';
 import {
+  ADD_GPUS,
   type AllowedTypes,
   type Launchable,
   LEFT_FREE_MIB,
@@ -148,10 +149,7 @@ export function misfit(task: TaskSpec, room: Room, cluster: string): string | nu
   if (gpuMemoryMiB > room.gpuMemoryMiB || (gpus > 0 && room.gpuMemoryMiB === 0)) {
     const needs = gpuMemoryMiB > 0 ? `${showMiB(gpuMemoryMiB)} of GPU memory` : `${gpus} GPU${gpus > 1 ? 's' : ''}`;
     const has = room.gpuMemoryMiB === 0 ? 'no GPU for tasks' : `${showMiB(room.gpuMemoryMiB)} of it`;
-    const wayOut =
-      room.gpuMemoryMiB === 0
-        ? 'Submit it to a cluster with GPUs, or deploy this one with GPU types in capacity.instanceTypes, and with gpuMemory in Workload.tasks.'
-        : gpuMemoryAdvice(task, offered, lacksDevices);
+    const wayOut = room.gpuMemoryMiB === 0 ? ADD_GPUS : gpuMemoryAdvice(task, offered, lacksDevices);
     return `needs ${needs}, but a node of "${cluster}" has ${has}. ${wayOut}`;
   }
   if (room.gpus !== null && gpus > room.gpus) {

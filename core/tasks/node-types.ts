@@ -96,10 +96,14 @@ export function whyNoLaunch(task: TaskSpec, offered: Launchable, cluster: string
   return lackingModelsText(gpuModels, offered, cluster);
 }
 
+/** A spec does not tell whether its types come from `largestTask`. The synth fails unless the app gets all of these edits. */
+export const ADD_GPUS =
+  'Submit it to a cluster with GPUs, or deploy this one with three edits. In capacity, remove any largestTask or requirements. List types in capacity.instanceTypes, such as g6.xlarge for L4, and with Scaling.queue also m6i.xlarge for other tasks. Set gpuMemory in Workload.tasks, such as Size.gibibytes(22) for L4.';
+
 export function lackingModelsText(lacking: readonly string[], { gpuModels }: Launchable, cluster: string): string {
   const names = `names the GPU ${lacking.length === 1 ? 'model' : 'models'} ${lacking.join(', ')}`;
   return gpuModels.length === 0
-    ? `${names}, but "${cluster}" has no instance type with a known GPU model. Add one to capacity.instanceTypes, such as g6.xlarge for L4.`
+    ? `${names}, but "${cluster}" has no instance type with a known GPU model. ${ADD_GPUS}`
     : `${names}, but "${cluster}" has only ${gpuModels.join(', ')}. Name one of these, or add a type to capacity.instanceTypes.`;
 }
 

@@ -21,7 +21,7 @@ export function parseManifest(text: string | null): Members {
   return manifest;
 }
 
-const membersIn = (manifest: Members, field: string): Members => (manifest[field] ?? {}) as Members;
+export const membersIn = (manifest: Members, field: string): Members => (manifest[field] ?? {}) as Members;
 
 export const dependsOn = (manifest: Members, name: string): boolean =>
   DEPENDENCY_FIELDS.some((field) => name in membersIn(manifest, field));

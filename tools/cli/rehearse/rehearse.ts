@@ -34,6 +34,7 @@ import { crowdedHint, exitText, serviceHint, withoutAgentLog } from '../../rehea
 import { ignoringNotices, readSettings, type Settings } from '../../rehearsal/settings.js';
 import { otherProtocolHint } from '../../rehearsal/stack/protocols.js';
 import { collect } from '../flags.js';
+import { deployCommandIn } from '../init/deploy-command.js';
 import { onSignals } from '../signals.js';
 import { writeOut } from '../terminal.js';
 import { addHelpLevels } from './help.js';
@@ -91,7 +92,9 @@ async function rehearse(flags: Flags): Promise<number> {
     const report = sameResult?.report ?? evaluateRehearsal(timeline);
     const hasNotice = report.incidents.some(({ kind }) => kind === 'announced');
     const wasTooBusy = !report.passed && report.checks.every(({ state, tooBusy }) => state !== 'fail' || tooBusy);
-    const next = wasTooBusy ? AFTER_BUSY : nextStepText(flags, settings, report.passed, hasNotice);
+    const next = wasTooBusy
+      ? AFTER_BUSY
+      : nextStepText(flags, settings, report.passed, hasNotice, deployCommandIn('.'));
     const options: ReportOptions = {
       verbose: flags.verbose === true,
       next: held === undefined ? next : HELD_NEXT,

@@ -50,7 +50,7 @@ export async function adviceWithoutApp(cluster: OpenCluster, task: TaskSpec, pro
   if (cluster.session.local) {
     const advice =
       task.gpuModels === undefined ? 'request less, or leave out the option' : 'use --gpus 1 without a model';
-    return `${problem.replace(/\. [A-Z].*/, '.')}\nThe local cluster is this machine: ${advice}.`;
+    return `${problem.replace(/\. [A-Z].*/s, '.')}\nThe local cluster is this machine: ${advice}.`;
   }
   return (await originOf(cluster)).isFromUp ? upAdvice(cluster.spec, task, problem) : problem;
 }

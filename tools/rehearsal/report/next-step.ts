@@ -7,8 +7,6 @@ import { isShortened } from '../timings.js';
 /** A longer command would fill the last screen. */
 const MAX_COMMAND = 150;
 
-const DEPLOY = 'Next, deploy the app:\n  npx cdk deploy';
-
 const wordsOf = (flags: Flags): string[] =>
   Object.entries(flags).flatMap(([name, given]) =>
     [given ?? []].flat().flatMap((value) => {
@@ -21,7 +19,14 @@ const wordsOf = (flags: Flags): string[] =>
 export const AFTER_BUSY = 'Next, run the same command again when this machine is less busy.';
 
 /** @param hasInterruption true if `--compare` would show a difference */
-export function nextStepText(flags: Flags, settings: Settings, passed: boolean, hasInterruption: boolean): string {
+export function nextStepText(
+  flags: Flags,
+  settings: Settings,
+  passed: boolean,
+  hasInterruption: boolean,
+  deployCommand = 'npx cdk deploy',
+): string {
+  const deploy = `Next, deploy the app:\n  ${deployCommand}`;
   const again = (purpose: string, more: Flags): string => {
     const command = ['synkti rehearse', ...wordsOf({ ...flags, ...more })].join(' ');
     // The value of a variable can be a secret, which must not appear in the log of a build.
@@ -41,12 +46,12 @@ export function nextStepText(flags: Flags, settings: Settings, passed: boolean, 
   if (!passed)
     return again('repeat it with all details and the logs', { seed, verbose: true, keepLogs: 'rehearsal-logs' });
   // `--real-time` would test nothing here: with the notice of AWS, a node lets a task of a rehearsal's length finish.
-  if (settings.sameResult !== null && stack !== null) return DEPLOY;
+  if (settings.sameResult !== null && stack !== null) return deploy;
   if (stack !== null) {
     const stubbed = stack.imagesNotRun.length > 0 && flags.stub === undefined;
     if (stubbed) return again('run your real containers', { docker: true });
     if (isShortened(timings)) return again('use the times of AWS', { notice: undefined, realTime: true });
-    return DEPLOY;
+    return deploy;
   }
   if (hasInterruption && !settings.compares && settings.sameResult === null && !settings.ui)
     return again('compare it with a cluster that does not react to notices', { compare: true });

@@ -8,6 +8,7 @@ import type { Recorder } from '../checks/recorder.js';
 import { isUpdateHalted, lastLogLines } from '../service/service-log.js';
 import type { Timings } from '../timings.js';
 import { denialText } from './facts.js';
+import { PYTHON_DIFFERENCE } from './python.js';
 import { unhealthyText } from './rollback.js';
 import { StackRun, type StackRunOptions } from './stack-run.js';
 import { changesToCheck, checkContainers, type Rollout } from './upgrade.js';
@@ -27,7 +28,10 @@ export async function deployStack(options: StackRunOptions, signal: AbortSignal)
     if (kindOfCode(code) === 'quota' && !isOver) timer ??= setTimeout(() => report(QUOTA_NOTE), AFTER_DENIAL_MS);
   });
   try {
-    return await unlessHopeless(deploying, recorder, signal);
+    const run = await unlessHopeless(deploying, recorder, signal);
+    // The user can then install the right Python before tasks have run for minutes on another.
+    for (const text of run.notes.flatMap((note) => PYTHON_DIFFERENCE.exec(note) ?? [])) report(text);
+    return run;
   } catch (error) {
     givenUp = true;
     throw error;

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { type AppKind, appOf } from '../../../../tools/cli/init/apps.js';
+import { deployCommandIn } from '../../../../tools/cli/init/deploy-command.js';
 import { ownPackage } from '../../../../tools/cli/init/own-package.js';
 import { initialize } from '../../../../tools/cli/init/run.js';
 import { main, programFor } from '../../../../tools/cli/main.js';
@@ -109,6 +110,16 @@ it.each([{}, { deploy: 'mine' }])(
     expect(text.replaceAll('\n', ' ')).toContain('replaces any app of the same name');
   },
 );
+
+it.each([
+  [{}, 'npm run deploy'],
+  [{ deploy: 'make release' }, 'npm run synkti:deploy'],
+])('lets a rehearsal name its script for the deployment, beside the scripts %j', async (scripts, command) => {
+  write('package.json', JSON.stringify({ ...INSTALLED, scripts }));
+  expect([deployCommandIn(parent), deployCommandIn(folder)]).toEqual([undefined, undefined]);
+  await init();
+  expect(deployCommandIn(folder)).toBe(command);
+});
 
 it('does not take --region for a typo of --version', async () => {
   const spy = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
