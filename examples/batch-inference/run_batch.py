@@ -10,6 +10,7 @@ finished only if its line is complete, so every copy of that file is a valid che
 """
 
 import argparse
+import codecs
 import hashlib
 import http.client
 import json
@@ -46,6 +47,9 @@ def read_requests(path: Path):
     """Yields each request. A line without an ID of its own could get no result, so it ends the program."""
     seen = set()
     with path.open("rb") as file:
+        start = file.peek(2)[:2]
+        if start in (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE) or b"\0" in start:
+            sys.exit(f"{path} is in UTF-16. Save it as UTF-8, for example with: iconv -f UTF-16 -t UTF-8")
         for number, line in enumerate(file, 1):
             if not line.strip():
                 continue

@@ -1,8 +1,8 @@
 /** Reads the options that make a task an array: its indexes in the syntax of Slurm, and the variables of a sweep. */
-import { Field, Problem } from '../../spec/field.js';
+import { type Field, Problem } from '../../spec/field.js';
 import { countCombinations, type Each } from './each.js';
 import { BOUNDS } from './fields.js';
-import { readText, readVariableNames } from './task-input.js';
+import { readVariableNames, readVariableValue } from './task-input.js';
 
 export interface ArrayInput {
   /** The indexes in ascending order. They are null for a limit alone, such as `%5`. */
@@ -47,13 +47,7 @@ export function readEach(field: Field): Each | undefined {
 
 function readValues(field: Field): readonly string[] {
   if (!Array.isArray(field.json) || field.json.length === 0) throw field.wrong('a list such as ["0.1", "0.01"]');
-  return field.list(1, MAX_TASKS).map((value) => {
-    const { name, json } = value;
-    if (typeof json !== 'number') return readText(value);
-    // JSON has already rounded a larger integer, such as a seed of 64 bits.
-    if (Math.abs(json) <= Number.MAX_SAFE_INTEGER) return readText(new Field(name, String(json)));
-    throw new Problem(`${name} is too large for a number. Put it in quotes.`);
-  });
+  return field.list(1, MAX_TASKS).map(readVariableValue);
 }
 
 interface ArrayOptions {

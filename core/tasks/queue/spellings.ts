@@ -19,6 +19,7 @@ export function spellingNotes(written: Field, task: TaskInput): string[] {
   return [
     arrayNote(String(written.at('array').json), task.array?.indexes ?? []),
     ...durations.map(durationNote),
+    ...['disk', 'memory', 'gpuMemory'].map((key) => thousandsNote(written.at(key))),
     ...Object.entries(task.each ?? {}).map(([name, values]) => {
       const slip = findSlip(values);
       return slip && `the sweep's variable ${name} has ${slip}.`;
@@ -29,6 +30,14 @@ export function spellingNotes(written: Field, task: TaskInput): string[] {
     ...task.data.map(dataNote),
     commandNote(task.command ?? []),
   ].filter((note) => note !== null);
+}
+
+/** Many languages write a thousand as 1.000. Eighths such as 1.125 are more likely meant as fractions. */
+function thousandsNote({ json }: Field): string | null {
+  const [written, amount = '', unit] =
+    /^([1-9]\d{0,2}\.(?![16]25|[38]75)\d{3}) ?([a-z]+)$/i.exec(String(json).trim()) ?? [];
+  if (written === undefined) return null;
+  return `the size ${written} means ${Number(amount)} ${unit}, because the period is a decimal point. For thousands, write ${amount.replace('.', '')}${unit}.`;
 }
 
 function arrayNote(text: string, indexes: readonly number[]): string | null {

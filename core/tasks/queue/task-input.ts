@@ -45,6 +45,15 @@ export function readCommand(field: Field): readonly string[] {
 export const readArguments = (field: Field): readonly string[] =>
   readList(field, BOUNDS.arguments, `a list of at most ${BOUNDS.arguments} strings`).map(readText);
 
+/** A variable is text, but users may write a number. */
+export function readVariableValue(value: Field): string {
+  const { name, json } = value;
+  if (typeof json !== 'number') return readText(value);
+  // JSON has already rounded a larger integer, such as a seed of 64 bits.
+  if (Math.abs(json) <= Number.MAX_SAFE_INTEGER) return readText(new Field(name, String(json)));
+  throw new Problem(`${name} is too large for a number. Put it in quotes.`);
+}
+
 /** A variable whose value is null takes its value from the user's environment. */
 export function readEnvironment(field: Field, ctx: InputContext): Readonly<Record<string, string>> {
   return Object.fromEntries(
@@ -54,7 +63,7 @@ export function readEnvironment(field: Field, ctx: InputContext): Readonly<Recor
       if (given.json === null && value === undefined) {
         throw new Problem(`${field.name}: the variable ${name} is not set here. Set it, or specify its value.`);
       }
-      return [name, readText(new Field(given.name, value))];
+      return [name, readVariableValue(new Field(given.name, value))];
     }),
   );
 }

@@ -10,21 +10,34 @@ const TOKENS = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*|[{}:]/g;
 /** @param value the result of parsing `json` */
 export function withSpellings(value: unknown, json: string, note: Note = () => {}): unknown {
   noteRepeatedKeys(json, note);
-  if (!isObject(value) || !isObject(value.each)) return value;
+  if (!isObject(value)) return value;
+  const { each, env } = value;
+  const hasNumbers = isObject(env) && Object.values(env).some((one) => typeof one === 'number');
+  if (!isObject(each) && !hasNumbers) return value;
   const quoted = json.replace(TOKENS, (token) => (/^[-\d]/.test(token) ? `"${token}"` : token));
-  const spelled = (JSON.parse(quoted) as { each: Record<string, readonly string[]> }).each;
-  const each = Object.entries(value.each).map(([name, values]) => [
+  const spelled = JSON.parse(quoted) as { each: Record<string, readonly string[]>; env: Record<string, string> };
+  const ofSweep = ([name, values]: [string, unknown]): [string, unknown] => [
     name,
-    Array.isArray(values) ? readNumbers(name, values, spelled[name] ?? [], note) : values,
-  ]);
-  return { ...value, each: Object.fromEntries(each) };
+    Array.isArray(values)
+      ? readNumbers(`the sweep's variable ${name}`, values, spelled.each[name] ?? [], note)
+      : values,
+  ];
+  const ofEnv = ([name, one]: [string, unknown]): [string, unknown] => [
+    name,
+    readNumbers(`the variable ${name}`, [one], [spelled.env[name] ?? ''], note)[0],
+  ];
+  return {
+    ...value,
+    ...(isObject(each) && { each: Object.fromEntries(Object.entries(each).map(ofSweep)) }),
+    ...(hasNumbers && { env: Object.fromEntries(Object.entries(env).map(ofEnv)) }),
+  };
 }
 
 /**
  * A variable is text. `3.10` keeps its zero, which changes no number, but makes it another version. Other numbers get
  * their shortest form, because a program that reads an integer would fail at `10.0` or `1e3`.
  */
-function readNumbers(name: string, values: readonly unknown[], spellings: readonly string[], note: Note): unknown[] {
+function readNumbers(what: string, values: readonly unknown[], spellings: readonly string[], note: Note): unknown[] {
   const read = values.map((value, at) =>
     typeof value === 'number' && !Number.isInteger(value) && /\.\d*0$/.test(spellings[at] ?? '')
       ? spellings[at]
@@ -36,9 +49,7 @@ function readNumbers(name: string, values: readonly unknown[], spellings: readon
       : [],
   );
   if (readings.length > 0)
-    note(
-      `the sweep's variable ${name} gets the number ${several(readings)}. To choose the spelling, put numbers in quotes.`,
-    );
+    note(`${what} gets the number ${several(readings)}. To choose the spelling, put numbers in quotes.`);
   return read;
 }
 

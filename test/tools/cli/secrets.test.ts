@@ -61,11 +61,13 @@ it('sets a secret again directly after its deletion, and never prints a value', 
 
 describe('the commands', { skip: !LONG }, () => {
   it.each([
-    ['\uFEFF a b \r\n', ' a b '],
-    ['BEGIN\nkey\nEND\n', 'BEGIN\nkey\nEND\n'],
-    ['é'.repeat(32_768), 'é'.repeat(32_768)],
-  ])('store input %#', async (input, value) => {
-    expect([(await synkti('secrets set TEXT', input)).code, stored('TEXT')]).toEqual([0, value]);
+    ['\uFEFF a b \r\n', ' a b ', 'ends with a space'],
+    ['token\r\n\r\n', 'token\r\n\r\n', 'ends with a blank line'],
+    ['BEGIN\nkey\nEND\n', 'BEGIN\nkey\nEND\n', undefined],
+    ['é'.repeat(32_768), 'é'.repeat(32_768), undefined],
+  ])('store input %#', async (input, value, note) => {
+    const { code, err } = await synkti('secrets set TEXT', input);
+    expect([code, stored('TEXT'), /Note: the value (.*),/.exec(err)?.[1]]).toEqual([0, value, note]);
   });
 
   it.each<[string, string | Buffer, string]>([

@@ -13,7 +13,18 @@ export async function readValue(name: string): Promise<string | null> {
   const value = process.stdin.isTTY === true ? await prompt(name) : textOf(await readInput());
   if (value === '') throw new UserError(`The value of ${name} is empty, so nothing was stored.`);
   if (Buffer.byteLength(value ?? '') > MAX_BYTES) throw tooLong();
+  const padding = paddingOf(value ?? '');
+  if (padding !== null) {
+    writeError(`Note: the value ${padding}, which tasks get too.\nIf that is a slip, set the secret again.\n`);
+  }
   return value;
+}
+
+/** Such characters come from copying, and make a token invalid. They stay, because a password can have them. */
+function paddingOf(value: string): string | null {
+  if (/\n[ \t\r]*\n$/.test(value)) return 'ends with a blank line';
+  if (/[^\S\r\n](\r?\n)?$/.test(value)) return 'ends with a space';
+  return /^\s/.test(value) ? 'starts with a space or a blank line' : null;
 }
 
 const tooLong = (): UserError => new UserError(`The value is too long. Secrets Manager holds ${MAX_BYTES} bytes.`);

@@ -138,8 +138,8 @@ export function createPacker(isFlags = false, project?: ProjectFiles) {
       if (links.length > 0) {
         const findLinks = linkFinders.get(finderKey) ?? unfollowedLinkFinder(withoutData(selection.value, left));
         linkFinders.set(finderKey, findLinks);
-        if (findLinks(texts)) {
-          notes.add(`the task gets the files of ${links[0]} as links, which "find -type f" skips. Write "find -L".`);
+        for (const advice of findLinks(texts)) {
+          notes.add(`the task gets the files of ${links[0]} as links, which ${advice}.`);
         }
       }
       const skipped = output === undefined ? null : findSkippedRule(texts[0] ?? '', output, selection.value.files);

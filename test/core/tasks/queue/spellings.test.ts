@@ -143,6 +143,21 @@ it.each([
   expect(notes).toEqual(note === null ? [] : [expect.stringContaining(note)]);
 });
 
+it('reads numbers in env like those of a sweep', () => {
+  const { task, notes } = readLine('"env": {"LR": 0.001, "PY": 3.10, "TEXT": "1.0"}');
+  expect(task?.environment).toEqual({ LR: '0.001', PY: '3.10', TEXT: '1.0' });
+  expect(notes).toEqual([expect.stringContaining('the variable PY gets the number 3.10 as "3.10"')]);
+  expect(() => readLine('"env": {"SEED": 18446744073709551615}')).toThrow('Put it in quotes');
+});
+
+it.each([
+  [{ disk: '1.000GB' }, /1\.000GB means 1 GB, .* write 1000GB\.$/],
+  [{ memory: '16.384MiB' }, /write 16384MiB\.$/],
+  [{ disk: '1.5TB', memory: '1.125GiB' }, /^$/],
+])('says whether the period in %j could separate thousands', (flags, note) => {
+  expect([...submit(flags).notes].join()).toMatch(note);
+});
+
 it('takes numbers in quotes in a file, and notes a key that is repeated', () => {
   const { task, notes } = readLine(
     '"cpus": "2", "retries": "0", "memory": "4096", "env": {"id": "1"}, "id": "a", "env": {}',

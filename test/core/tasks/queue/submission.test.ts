@@ -184,7 +184,7 @@ describe('a submission', () => {
       '"data[0]" must be a folder such as "./data", an S3 URL such as "s3://bucket/prefix", or "task:ID", not "http://x".',
     ],
     [{ ...C, env: { 'a-b': '1' } }, '"env": "a-b" is not a valid variable name.'],
-    [{ ...C, env: { A: 1 } }, '"env.A" must be text, not 1.'],
+    [{ ...C, env: { A: true } }, '"env.A" must be text, not true.'],
     [{ ...C, env: { A: null } }, '"env": the variable A is not set here. Set it, or specify its value.'],
     [{ ...C, secrets: { 'a-b': 'x' } }, '"secrets": "a-b" is not a valid variable name.'],
     [{ ...C, env: { A: '1' }, secrets: { A: SECRET } }, '"secrets" and "env" both set A. Remove one of them.'],
