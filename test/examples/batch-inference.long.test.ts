@@ -126,6 +126,12 @@ describe.skipIf(PYTHON === null)('batch inference', { tags: ['python'], timeout:
     expect(lines('ckpt0/results.jsonl')).toEqual([]);
   });
 
+  it('names UTF-16 as the reason for a refusal', () => {
+    const { at, merge } = batch([]);
+    writeFileSync(at('requests.jsonl'), `\uFEFF${JSON.stringify(request('a'))}\r\n`, 'utf16le');
+    expect(merge()).toMatchObject({ status: 1, stderr: expect.stringContaining('is in UTF-16. Save it as UTF-8') });
+  });
+
   it('refuses a file that has an ID twice', async () => {
     const { start, lines } = batch([request('a'), request('a')]);
     expect(await start(0).ended).toMatchObject({ code: 1, output: expect.stringMatching(/^Line 2 .*custom_id/) });

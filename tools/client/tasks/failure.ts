@@ -3,7 +3,7 @@ import type { Lease } from '../../../core/tasks/queue/task.js';
 
 /**
  * These patterns must match the lines of core/tasks/worker/running/{ending,next-lease}.ts,
- * agent/tasks/program/{out-of-memory,container}.ts, and agent/tasks/execution/full-disk.ts.
+ * agent/tasks/program/{out-of-memory,container}.ts, and agent/tasks/execution/{full-disk,execution-inputs}.ts.
  */
 const CAUSES: readonly (readonly [line: RegExp, name: string])[] = [
   [/^The task reached its time limit of .*/, 'time limit'],
@@ -15,6 +15,7 @@ const CAUSES: readonly (readonly [line: RegExp, name: string])[] = [
     /^the (?:data|checkpoint|data and the checkpoint) ha(?:s|ve) .*, but the disk of the node has room for .*/,
     'out of disk',
   ],
+  [/.* of the data .* was changed, but data is read-only .*/, 'changed its data'],
   [/^The task was ended by the signal (SIG\w+)\.$/, '$1'],
   [/^Exit code \d+ usually means that the signal (SIG\w+) ended the task\.$/, 'probably $1'],
   // This line is the program's own, which may have freed the space again before the agent looked.

@@ -1,5 +1,6 @@
 /** The results in the page's table, and the order of its rows. */
 import { expect, it } from 'vitest';
+import { arrayMemberSpec } from '../../../../core/tasks/queue/arrays.js';
 import { logKey, notesKey } from '../../../../core/tasks/queue/keys.js';
 import { MAX_TAIL } from '../../../../core/tasks/queue/task.js';
 import type { Sort, TaskTable } from '../../../../tools/client/page/task-cards.js';
@@ -42,7 +43,7 @@ it.each(['duration', 'cost'] as const)('sorts by the %s, and not by its text', a
 it('gives an array the time in which any of its tasks ran', async () => {
   const queue = new FakeQueue();
   const records = [60, 58, 55, 10].map((minutes, index) => {
-    const spec = { ...pythonTask(`grid-${index}`), array: 'grid' };
+    const spec = arrayMemberSpec({ task: pythonTask('grid') }, `grid-${index}`, '');
     const attempts = [attemptOf(1, { startedMs: ago(minutes), endedMs: ago(minutes - 10), end: 'done' })];
     return { spec, lease: leaseOf(spec, 'done', { attempts }) };
   });
