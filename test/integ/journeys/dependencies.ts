@@ -8,9 +8,9 @@ import { check, journey, ROOT, type User } from './shell.js';
 
 const PAGE = readFileSync(join(ROOT, 'docs/dependencies.md'), 'utf8');
 
-function commandBelow(heading: string, index = 0): string {
+function commandBelow(heading: string): string {
   const [section = ''] = PAGE.split(`\n## ${heading}\n`)[1]?.split('\n## ') ?? [];
-  const command = [...section.matchAll(/^```sh\n([\s\S]*?)\n```/gm)][index]?.[1];
+  const command = [...section.matchAll(/^```sh\n([\s\S]*?)\n```/gm)][0]?.[1];
   if (command === undefined) throw new Error(`The page has no command below "${heading}".`);
   return command;
 }
@@ -30,9 +30,6 @@ version = "1.2.3"
 readme = "README.md"
 requires-python = ">=3.10"
 dependencies = ["six==1.17.0"]
-
-[project.scripts]
-train = "forecast:main"
 
 [build-system]
 requires = ["hatchling"]
@@ -65,10 +62,6 @@ interface Recipe {
 
 const RECIPES: Readonly<Record<string, Recipe>> = {
   pip: { command: commandBelow('requirements.txt'), files: { 'requirements.txt': 'six==1.17.0\n' } },
-  editable: {
-    command: commandBelow('requirements.txt', 1).replace('--setup-file', '--setup-file base.txt --setup-file'),
-    files: { 'requirements.txt': '-e .\n-r base.txt\n', 'base.txt': 'six==1.17.0\n' },
-  },
   uv: { command: commandBelow('uv'), lock: 'uv lock' },
   poetry: { command: commandBelow('Poetry'), lock: 'uvx poetry lock' },
   conda: {
@@ -92,8 +85,6 @@ function follow(user: User, name: string, { command, files, lock }: Recipe): voi
   const first = run('first', command);
   check(/\/python\/lib\/python3\.\d+\/site-packages\/six\.py \d+$/.test(first), `${name}: the setup installs`, first);
   check(run('edited', command) === first, `${name}: an edit installs nothing again`);
-  const installing = command.replace(/ {2}--wait .*/, () => commandBelow('A project that must be installed'));
-  check(run('installed', installing) === first, `${name}: the project's own script uses the same dependencies`);
 }
 
 await journey(async (user) => {

@@ -1,5 +1,5 @@
 /**
- * A researcher has a uv project with a package, ignored data, and a token, and types the commands of docs/own-project.md
+ * A researcher has a uv project with a package, ignored data, and a token, and types the commands of docs/run.md
  * against the unchanged app of `synkti init`. It needs a package registry and Python 3.
  */
 import { createHash, randomBytes } from 'node:crypto';
@@ -11,7 +11,7 @@ import { PIECES } from '../../../core/tasks/queue/local-data.js';
 import { check, journey, ROOT, type User } from './shell.js';
 
 const TOKEN = 'token-7c1f-of-the-journey';
-const PAGE = readFileSync(join(ROOT, 'docs/own-project.md'), 'utf8');
+const PAGE = readFileSync(join(ROOT, 'docs/run.md'), 'utf8');
 
 const PYPROJECT = `[project]
 name = "my-project"
@@ -41,7 +41,7 @@ def main():
         "token": hashlib.sha256(os.environ["API_TOKEN"].encode()).hexdigest(),
         "installed": [yaml.__file__, str(os.stat(yaml.__file__).st_ctime_ns)],
     }
-    json.dump(result, open("model/result.json", "w"))
+    json.dump(result, open("result.json", "w"))
 `;
 const SOURCE = 'my-project/src/my_project/__init__.py';
 const IMAGE_BYTES = 9_000_000;
@@ -67,8 +67,10 @@ function commandsOf(user: User, heading: string): string {
 }
 
 async function followPage(user: User, shown: string): Promise<void> {
-  const type = (commands: string): string => user.shell(`set -e\n${commandsOf(user, 'Go to your project')}${commands}`);
-  const resultOf = (id: string) => JSON.parse(readFileSync(join(user.folder, 'results', id, 'result.json'), 'utf8'));
+  const type = (commands: string): string =>
+    user.shell(`set -e\n${commandsOf(user, 'Put the command on your PATH')}${commands}`);
+  const resultOf = (id: string) =>
+    JSON.parse(readFileSync(join(user.folder, 'my-project/synkti-results', id, 'result.json'), 'utf8'));
   const { AWS_ENDPOINT_URL: endpoint = '', AWS_REGION: region = '' } = user.environment;
   const { AWS_ACCESS_KEY_ID: accessKeyId = '', AWS_SECRET_ACCESS_KEY: secretAccessKey = '' } = user.environment;
   const credentials = { accessKeyId, secretAccessKey };
@@ -77,13 +79,20 @@ async function followPage(user: User, shown: string): Promise<void> {
   const pieces = async (): Promise<string[]> =>
     (await store.list(PIECES)).entries.map(({ key, modifiedMs }) => `${key} ${modifiedMs}`);
 
+  const cold = type(`mkdir ../empty && cd ../empty && synkti run true`);
+  check(
+    /Launched \w+\.\w+ .*\$[\d.]+ per hour.*\n.* is booting[\s\S]* is ready/.test(cold),
+    'the launch is shown',
+    cold,
+  );
+
   // A rehearsal shortens the idle time, so this task keeps the node between the runs.
   const forgetful = type('synkti submit --workdir . --memory 16M -- sleep 3600');
   check(/may read data\/[\s\S]*--data data[\s\S]*!data\//.test(forgetful), 'ignored data is named', forgetful);
 
   user.write('token.txt', `${TOKEN}\n`);
-  type(`exec < ../token.txt\n${commandsOf(user, 'Store the token')}`);
-  const output = type(commandsOf(user, 'Run the program') + commandsOf(user, 'Download the result'));
+  const commands = commandsOf(user, 'Send data and a token');
+  const output = type(`exec < ../token.txt\n${commands}`);
   const first = resultOf('fit');
   const token = createHash('sha256').update(TOKEN).digest('hex');
   const isRight = first.value === 6 && first.bytes === IMAGE_BYTES && first.token === token;
@@ -92,12 +101,12 @@ async function followPage(user: User, shown: string): Promise<void> {
   const stored = await pieces();
   check(stored.length === 3, 'the data is in the bucket', stored.join('\n'));
 
-  for (const [factor, id, heading] of [
-    [2, 'fit-v2', 'Edit and run again'],
-    [3, 'fit-v3', 'Run a script of an installed project'],
+  for (const [factor, id, program] of [
+    [2, 'fit-v2', 'train.py'],
+    [3, 'fit-v3', 'train'],
   ] as const) {
     user.edit(SOURCE, [[`FACTOR = ${factor - 1}`, `FACTOR = ${factor}`]]);
-    const again = type(commandsOf(user, heading));
+    const again = type(commands.replace(/.*\n/, '').replace('fit', id).replace('train.py', program));
     const result = resultOf(id);
     check(result.value === 6 * factor, `${id} shows the edit`, JSON.stringify(result));
     check(
@@ -110,8 +119,8 @@ async function followPage(user: User, shown: string): Promise<void> {
   }
 
   user.write('my-project/data/rows.yaml', '[10]');
-  type(`rm -r ../results/fit\nsynkti tasks retry fit --from-start\nsynkti tasks follow fit`);
-  type(commandsOf(user, 'Download the result'));
+  type(`rm -r synkti-results/fit\nsynkti tasks retry fit --from-start\nsynkti tasks follow fit`);
+  type('synkti tasks get fit synkti-results/fit');
   check(resultOf('fit').value === 6, 'a retry has the code and the data of its submission');
   for (const { key } of (await store.list('')).entries) {
     if ((await store.get(key))?.body.includes(TOKEN)) throw new Error(`${key} contains the token.`);

@@ -87,3 +87,14 @@ it('has examples that can be pasted into a shell', async () => {
   // A gap inside a line starts a remark without `#`, and a line without indentation is prose.
   expect(lines.filter((line) => !/^ {2}/.test(line) || /^ +[^# ][^#]*\S {2,}[^# ]/.test(line))).toEqual([]);
 });
+
+it('fits on two screens, and starts with run', async () => {
+  const lines = (await run('help')).text.split('\n');
+  expect(lines[0]).toContain('synkti run');
+  expect(lines.length).toBeLessThanOrEqual(48);
+  expect(lines.filter((line) => line.length > 80 && !line.includes(': /'))).toEqual([]);
+});
+
+it.each(['run', 'submit'])('starts the help of %s with examples', async (name) => {
+  expect((await run('help', name)).text).toMatch(/^Examples:\n[\s\S]*\nResources:\n {2}--cpus/);
+});

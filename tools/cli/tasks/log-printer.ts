@@ -17,7 +17,7 @@ export interface PrinterOptions {
   readonly signal: AbortSignal;
   /** False or absent: the log of the current execution starts near its end. */
   readonly fromStart?: boolean;
-  /** If this is true, the output of the setup and the node's lines about a failure go to `say`. */
+  /** If this is true, the output of the setup and the node's own lines go to `say`. */
   readonly isRun?: boolean;
   /** True for a terminal: control characters are replaced with `?`. */
   readonly terminal: boolean;
@@ -30,6 +30,10 @@ export interface PrinterOptions {
 const SEEN = 400;
 const START: LogPlace = { part: 0, endByte: 0 };
 const TRUNCATED = /^\(truncated\)\n/;
+/** `synkti run` has no output folder of which its user knows, and says this in its own words. */
+const EMPTY_OUTPUT = /^The output folder is empty.*\n/m;
+/** A node adds such a line while the program runs, for example about a missed checkpoint. */
+const NODE_LINE = /^synkti: .*\n/gm;
 /** A node uploads a log only after it has recorded the end of the execution. These are the pauses between the looks. */
 const UPLOAD_WAITS_MS = [100, 200, 400, 800, 1_500, 3_000, 6_000];
 
@@ -122,11 +126,11 @@ export class LogPrinter {
     const isNew = this.#options.fromStart === true || this.#place !== null;
     if (isCut && isNew && task.state !== 'canceled' && !(await this.#awaitLog(UPLOAD_WAITS_MS.length))) this.#sayGap();
     const log = await readLog(store, task);
-    if (isRun !== true || task.state !== 'failed') return this.#printRest(log);
+    if (isRun !== true) return this.#printRest(log);
     const { ofNode, isOfSetup } = splitNodeLines(tail);
     const own = log.endsWith(ofNode) ? log.slice(0, log.length - ofNode.length) : log;
     if (!isOfSetup) await this.#printRest(own);
-    say(`${isOfSetup && this.#setupPlace === null ? own : ''}${ofNode}`);
+    say(`${isOfSetup && this.#setupPlace === null ? own : ''}${ofNode.replace(EMPTY_OUTPUT, '')}`);
   }
 
   /** Returns true if the bucket has the whole log. */
@@ -155,7 +159,10 @@ export class LogPrinter {
     await this.pollSetup().catch(() => {});
     this.#mayRunSetup = false;
     this.#seen = (this.#seen + text).slice(-SEEN);
-    await this.#options.write(this.#options.terminal ? this.#readable(text) : text);
+    const { isRun, terminal, write, say } = this.#options;
+    const own = isRun === true ? text.replace(NODE_LINE, '') : text;
+    await write(terminal ? this.#readable(own) : own);
+    if (own !== text) say(text.match(NODE_LINE)?.join('') ?? '');
   }
 
   async #readChanged(key: string): Promise<LiveCopy | null> {

@@ -81,7 +81,12 @@ export function readPackage(project: Project, folder: string): OwnPackage | null
     pyproject,
     name,
     roots: BUILDS_ELSEWHERE.test(backend) ? [] : roots.map(at),
-    needsBuild: !isDeclared || hasScript || isDynamic || hasSteps || !PURE_BACKEND.test(backend),
+    needsBuild:
+      !isDeclared ||
+      (hasScript && backend.startsWith('setuptools')) ||
+      isDynamic ||
+      hasSteps ||
+      !PURE_BACKEND.test(backend),
   };
 }
 

@@ -25,10 +25,18 @@ const CAUSES: readonly (readonly [line: RegExp, name: string])[] = [
 const LAST_LINES = 2;
 
 const SETUP_END = 'the setup (?:exited with code|was ended by|did not start)';
-/** The lines with which a node explains a failure at the end of the tail. Some follow an open line of the program. */
-const NODE_LINES = new RegExp(
-  `(?:(?:${SETUP_END}|the node ran out of memory|the task (?:used more than|filled the disk)|The task (?:reached its time limit|failed because it|was ended by the signal)|Exit code \\d+ usually means|The node has no \\w+\\. For a recipe).*\\n){1,3}$`,
-);
+/** The starts of the lines that a node adds to the end of the tail. Some follow an open line of the program. */
+const NODE_STARTS = [
+  SETUP_END,
+  'the node ran out of memory',
+  'the task (?:used more than|filled the disk)',
+  'cannot (?:upload the output folder|restore the checkpoint): ',
+  'The task (?:reached its time limit|failed because|failed soon after|also failed with|was ended by the signal)',
+  'Exit code \\d+ usually means',
+  'The node has no \\w+\\. For a recipe',
+  'The output (?:folder is empty|lacks (?:\\d|entries))',
+];
+const NODE_LINES = new RegExp(`(?:(?:${NODE_STARTS.join('|')}).*\\n){1,4}$`);
 
 /** `isOfSetup` is true if the program has never started, so that the rest of the log is the output of the setup. */
 export function splitNodeLines(tail: string): { readonly ofNode: string; readonly isOfSetup: boolean } {

@@ -102,8 +102,10 @@ def install(steps: dict[str, Any], prefix: Path, scratch: Path) -> None:
     excluded, forbidden = scratch / "excluded.txt", scratch / "forbidden.txt"
     excluded.write_text("\n".join(steps["excluded"]))
     forbidden.write_text("\n".join(f"{name}<0" for name in steps["excluded"]))
-    # Tasks cannot write bytecode into the environment, so each would compile its imports again.
-    os.environ.update(UV_PYTHON=str(python), UV_PYTHON_DOWNLOADS="never", UV_COMPILE_BYTECODE="1", UV_SYSTEM_CERTS="1")
+    os.environ.update(UV_PYTHON=str(python), UV_PYTHON_DOWNLOADS="never", UV_SYSTEM_CERTS="1")
+    # In AWS, tasks cannot write bytecode into the environment, so each would compile its imports again.
+    if not os.environ.get("SYNKTI_INSTANCE_TYPE", "").startswith("local."):
+        os.environ["UV_COMPILE_BYTECODE"] = "1"
     pip: list[str | Path] = [uv, "pip", "install", "--excludes", excluded, "--build-constraints", forbidden]
     if "build" in steps and "name" in steps["build"]:
         name = re.sub(r"[-_.]+", "_", steps["build"]["name"]).upper()

@@ -1,0 +1,127 @@
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { homedir, tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import type { Room } from '../../../../aws/tasks/room.js';
+import { unzip } from '../../../../aws/zip.js';
+import { namedTypes } from '../../../../core/tasks/node-types.js';
+import { planRun, type RunRequest } from '../../../../tools/client/run/plan.js';
+
+async function plan(files: Record<string, string | Buffer>, request: Partial<RunRequest> = {}, room?: Room) {
+  const folder = mkdtempSync(join(tmpdir(), 'synkti-plan-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  for (const [path, content] of Object.entries({ 'a.py': '', ...files })) {
+    mkdirSync(dirname(join(folder, path)), { recursive: true });
+    writeFileSync(join(folder, path), content);
+  }
+  const { submission, task, choices } = await planRun({ folder, command: ['a.py'], isFlags: true, ...request }, room);
+  const entries = submission.folders.flatMap(({ body }) => unzip(body));
+  const sent = Object.fromEntries(entries.map(({ path, bytes }) => [path, String(bytes)]));
+  const own = Object.keys(sent).filter((path) => !path.startsWith('.synkti'));
+  const ofSetup = task.workdir?.setupFiles?.map((path) => sent[path]);
+  return { task, choices, sent, own, ofSetup, notes: [...submission.notes].join(' ') };
+}
+
+const PYPROJECT = '[project]\nname = "p"\nversion = "1"\n';
+const INLINE = '\ufeff# /// script\r\n# dependencies = ["six"]\r\n# ///\r\n';
+const SOURCES = Object.entries({
+  'a.py': INLINE,
+  'uv.lock': '',
+  'poetry.lock': '',
+  'environment.yml': 'dependencies: [six]',
+  'requirements.txt': 'six',
+  'pyproject.toml': PYPROJECT,
+});
+
+it.each(SOURCES.map(([name], at) => [name, at] as const))(
+  'prefers %s, and repeats no setup after an edit',
+  async (name, at) => {
+    const files = Object.fromEntries(SOURCES.slice(at));
+    const { choices, ofSetup } = await plan(files);
+    expect(choices.packages.split(' (')[0]).toContain(name);
+    expect(ofSetup).toBeDefined();
+    const edited = await plan({ ...files, 'a.py': `${files['a.py'] ?? ''}print(1)` }, { files: { 'x.py': 'x' } });
+    expect(edited.ofSetup).toEqual(ofSetup);
+    expect(edited.sent['.synkti-run/lib/x.py']).toBe('x');
+  },
+);
+
+it.each([
+  'synkti',
+  'Synkti[all]>=0.7 ; python_version > "3"',
+  'synkti==0.7.0 \\\n  --hash=sha256:00',
+  'synkti @ file:///wheels/synkti-0.7.0-py3-none-any.whl',
+  '../wheels/synkti-0.7.0-py3-none-any.whl',
+])('does not install %s', async (line) => {
+  const included = Buffer.from(`\ufeff${line}\r\nsynktify # other\r\n`, 'utf16le');
+  const { sent } = await plan({ 'requirements.txt': '-r more/b.txt\nsix', 'more/b.txt': included });
+  expect(sent['.synkti-run/requirements.txt']).toBe('synktify\nsix\n');
+});
+
+it.each([
+  '--extra-index-url https://example.com/x',
+  '-i https://example.com',
+  '--pre',
+  'x @ git+https://example.com/x',
+  '-e git+https://example.com/x#egg=x',
+  'x[a]==1',
+])('takes %s for no path', async (line) => {
+  expect((await plan({ 'requirements.txt': line })).sent['.synkti-run/requirements.txt']).toBe(`${line}\n`);
+});
+
+it.each([
+  [{}, { folder: homedir() }, 'is your home folder'],
+  [{}, { folder: '/' }, 'your home folder'],
+  [{}, { command: ['b.py'] }, 'b.py does not exist'],
+  [{ '.gitignore': 'a.py' }, {}, 'Add the line !/a.py'],
+  [{ 'requirements.txt': '-e ../lib' }, {}, 'needs ../lib'],
+  [{ 'requirements.txt': '-r b.txt' }, {}, 'b.txt does not exist'],
+  [{ 'pyproject.toml': '[project' }, {}, 'Cannot read pyproject.toml'],
+  [{ 'environment.yml': 'a: [' }, {}, 'Cannot read environment.yml'],
+])('refuses %j with %j', async (files, request, text) => {
+  await expect(plan(files, request)).rejects.toThrow(text);
+});
+
+it('names the private files, and sends them only with the lines that it advises', async () => {
+  const files = {
+    '.env': '',
+    '.env.example': '',
+    'k/a.pem': 'PRIVATE KEY-----',
+    'k/ca.pem': '',
+    '.netrc': '',
+    'ck/state': '',
+  };
+  const request = { fields: { checkpoint: './ck/' } };
+  const { own, notes } = await plan(files, request);
+  expect(own.sort()).toEqual(['.env.example', 'a.py', 'k/ca.pem']);
+  expect(notes).toContain('.env, .netrc, k/a.pem');
+  const allowed = await plan({ ...files, '.synktiignore': notes.match(/!\S+/g)?.join('\n') ?? '' }, request);
+  expect(allowed.own.filter((path) => !own.includes(path))).toEqual(['.env', 'ck/state']);
+});
+
+it.each([
+  ['b.py', 'synkti.checkpoint.save(1)', true],
+  ['b.py', 'from synkti import (\n  report,\n  checkpoint,\n)', true],
+  ['b.py', 'import synkti as sk\nsk.checkpoint.save(1)', true],
+  ['b.sh', 'cd $SYNKTI_CHECKPOINT_DIR', true],
+  ['b.py', 'from synkti import report\ncheckpoint = 1', false],
+  ['README.md', 'synkti.checkpoint', false],
+])('decides on a checkpoint for %s with %j', async (path, code, has) => {
+  expect((await plan({ [path]: code })).task.checkpoint !== null).toBe(has);
+});
+
+it.each([
+  ['m7g.large', {}, 2, 4_096],
+  ['c7g.large', {}, 2, 2_816],
+  ['r7g.medium', {}, 1, 4_096],
+  ['m7g.medium', { cpus: 2, memory: '4G' }, 2, 4_096],
+])('lowers only the defaults that %s does not hold', async (type, fields, cpus, memoryMiB) => {
+  const allowed = { types: namedTypes([type]) ?? [], memoryMiB: null };
+  const room = { memoryMiB: null, gpuMemoryMiB: 0, gpus: null, source: '', allowed };
+  expect((await plan({}, { fields }, room)).task).toMatchObject({ cpus, memoryMiB, retries: 0 });
+});
+
+it('names a flag of ours after the program, unless the code knows it', async () => {
+  const { notes } = await plan({ 'a.py': 'add_argument("--gpus")' }, { command: ['a.py', '--local', '--gpus', '1'] });
+  expect(notes).toContain('a.py gets --local.');
+});
