@@ -65,6 +65,7 @@ export function register(program: Command): void {
   addCommonOptions(down)
     .addHelpText('after', DOWN_EXAMPLES)
     .action(async (cluster: string | undefined, flags: DownFlags) => {
-      process.exitCode = await (await import('./down.js')).down(withCluster(cluster, flags));
+      const end = flags.local === true ? (await import('./down-local.js')).downLocal : (await import('./down.js')).down;
+      process.exitCode = await end(withCluster(cluster, flags));
     });
 }

@@ -26,6 +26,7 @@ export async function costOf(
   nowMs: number,
   givenPrices = NO_PRICES.onDemand,
 ): Promise<Cost> {
+  if (session.local !== undefined) return { usd: 0, without: null };
   const spot = attempts.filter(({ lifecycle }) => lifecycle === 'spot');
   const onDemand = attempts.filter(({ lifecycle }) => lifecycle !== 'spot');
   const endOf = ({ endedMs }: Attempt): number => endedMs ?? nowMs;

@@ -15,7 +15,7 @@ import {
 } from 'node:fs';
 import { basename, join } from 'node:path';
 import type { Blob } from './blobs.js';
-import type { StoredObject } from './store.js';
+import type { Journal, StoredObject } from './store.js';
 
 /** The objects that last, and the folder that has them. Only one emulator at a time may use it. */
 export interface DurableObjects {
@@ -33,7 +33,7 @@ type Line = Saved | Pick<Saved, 'key'>;
 
 export const blobsFolder = ({ directory }: DurableObjects): string => join(directory, 'blobs');
 
-export class Journal {
+export class FileJournal implements Journal {
   readonly #durable: DurableObjects;
   readonly #path: string;
   #restored: readonly StoredObject[];
@@ -61,7 +61,6 @@ export class Journal {
     for (const name of readdirSync(folder)) if (!blobs.has(name)) rmSync(join(folder, name));
   }
 
-  /** Returns the objects with which a new bucket starts. */
   take(bucket: string): readonly StoredObject[] {
     if (bucket !== this.#durable.bucket) return [];
     const objects = this.#restored;

@@ -3,7 +3,7 @@ import { isObject } from '../json.js';
 import { AwsError } from '../wire/error.js';
 import type { Principal, Service, WireRequest, WireResponse } from '../wire/service.js';
 import { type Blob, BlobStore, loadBlobs } from './blobs.js';
-import { blobsFolder, type DurableObjects, Journal } from './journal.js';
+import { blobsFolder, type DurableObjects, FileJournal } from './journal.js';
 import { listBuckets, listMultipartUploads, listObjects, listObjectsV2, listObjectVersions } from './lists.js';
 import { abortUpload, completeUpload, createUpload, listParts, uploadPart } from './multipart.js';
 import { copyObject, deleteObject, deleteObjects, putObject, readObject } from './objects.js';
@@ -77,7 +77,7 @@ export function createS3(options: S3Options): S3 {
     inlineBytes,
     durable !== undefined,
   );
-  const store = new S3Store(blobs, durable && new Journal(durable));
+  const store = new S3Store(blobs, durable && new FileJournal(durable));
   const uplinkOf = uplinks(options.uploadBytesPerSecond ?? null);
   const callOf = (request: WireRequest, { bucket, key }: Place): S3Call => ({
     store,

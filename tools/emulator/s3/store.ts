@@ -1,7 +1,6 @@
 import { type Blob, type BlobStore, sizeOf } from './blobs.js';
 import type { Checksum, ChecksumAlgorithm } from './checksums.js';
 import { isConditional, refusesWrite, type WriteCondition } from './conditions.js';
-import type { Journal } from './journal.js';
 import { s3Error } from './response.js';
 
 /** A stored object. It is immutable: a write replaces it. */
@@ -49,6 +48,14 @@ export interface Bucket {
   readonly intents: Set<Intent>;
   /** S3 sends an event to EventBridge for each new object. */
   sendsEvents: boolean;
+}
+
+/** Keeps objects for the next emulator: see journal.ts. */
+export interface Journal {
+  /** Returns the objects with which a new bucket starts. */
+  take(bucket: string): readonly StoredObject[];
+  put(bucket: string, object: StoredObject): void;
+  remove(bucket: string, key: string): void;
 }
 
 /** A write in progress. */

@@ -22,7 +22,7 @@ const MAX_TASKS = 256;
 export function localNode(cores = availableParallelism()): LocalNode {
   const args = ['--query-gpu=memory.total', '--format=csv,noheader,nounits'];
   const { stdout, status } = spawnSync('nvidia-smi', args, { encoding: 'utf8', timeout: 30_000 });
-  const gpusMiB = status === 0 ? stdout.split('\n').map((line) => Number(line) || 0) : [];
+  const gpusMiB = status === 0 ? stdout.split('\n').map(Number).filter(Number.isFinite) : [];
   const bytes = Math.min(totalmem(), process.constrainedMemory() || totalmem());
   return {
     // The names of sizes count vCPUs in fours.

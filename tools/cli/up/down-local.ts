@@ -1,0 +1,52 @@
+/** `synkti down --local`: ends the cluster on this machine, and says what stays. */
+import { existsSync } from 'node:fs';
+import { countText, several } from '../../../core/text/format.js';
+import { shellWord } from '../../../core/text/split-command.js';
+import { connectLocal } from '../../client/local/connect.js';
+import { LOCAL_CLUSTER, localFiles } from '../../client/local/place.js';
+import { openCluster } from '../../client/open.js';
+import { refuseBesideLocal } from '../../client/session.js';
+import { cancelNamed } from '../../client/tasks/named-tasks.js';
+import { readOpenTasks } from '../../client/up/stack.js';
+import { withSession } from '../session.js';
+import { stoppable } from '../signals.js';
+import { writeOut } from '../terminal.js';
+import { agrees, linesText, tell } from './dialog.js';
+import type { DownFlags } from './down.js';
+
+/** @returns the exit code */
+export async function downLocal(flags: DownFlags): Promise<number> {
+  refuseBesideLocal(flags);
+  const local = await connectLocal();
+  const openTasks = local?.isBusy === true ? await cancelOpenTasks(flags) : [];
+  if (typeof openTasks === 'number') return openTasks;
+  await local?.stop();
+  const { folder } = localFiles();
+  const kept = [
+    'Its results, logs, and secrets stay. To list its tasks:',
+    '  synkti tasks --local',
+    'To delete all of that:',
+    `  rm -r ${shellWord(folder)}`,
+  ];
+  const lines = [
+    local === null ? 'No local cluster runs.' : 'The local cluster has ended.',
+    ...(existsSync(folder) ? kept : []),
+  ];
+  const result = { format: 1, cluster: LOCAL_CLUSTER, deleted: local !== null, folder, openTasks };
+  writeOut(flags.json === true ? `${JSON.stringify(result, null, 2)}\n` : linesText(lines));
+  return 0;
+}
+
+/** They would otherwise start again with the next command. Returns their IDs, or the exit code if the user declines. */
+const cancelOpenTasks = (flags: DownFlags): Promise<readonly string[] | number> =>
+  withSession(flags, async (session) => {
+    const ids = (await readOpenTasks(session, LOCAL_CLUSTER)).map(({ id }) => id);
+    if (ids.length === 0) return ids;
+    tell(session, `The local cluster has ${countText(ids.length, 'open task')} to cancel: ${several(ids, 10)}.`);
+    return stoppable(async (signal) => {
+      if (flags.yes !== true && !(await agrees(session, 'End the cluster?', signal))) return signal.aborted ? 130 : 1;
+      const cluster = await openCluster(flags, session);
+      await cancelNamed({ cluster: cluster.name, ...(await cluster.tasks()) }, ids, { ignoreUnknown: true });
+      return ids;
+    });
+  });
