@@ -77,8 +77,8 @@ interface Group {
 
 const groups: readonly Group[] = [
   {
-    entry: ['bin/synkti.ts', 'tools/rehearsal/local/main.ts'],
-    out: ['synkti.mjs', 'local-cluster.mjs'],
+    entry: ['bin/synkti.ts', 'tools/rehearsal/local/main.ts', 'tools/cli/python/main.ts'],
+    out: ['synkti.mjs', 'local-cluster.mjs', 'python-bridge.mjs'],
     // Split into chunks, so that each command loads only its own code.
     options: {
       banner: { js: `${START}\n${REQUIRE_BANNER}` },

@@ -1,9 +1,9 @@
 /**
- * Builds the Python wheel, and prints its path: `npm run wheel [-- FOLDER]`. The default folder is `wheels/`.
- * With `--no-build`, it uses the results of `npm run build` and `npm run jsii` that exist.
+ * Builds both Python wheels, and prints the path of the full one: `npm run wheel [-- FOLDER]`. The default folder is
+ * `wheels/`. With `--no-build`, it uses the results of `npm run build` and `npm run jsii` that exist.
  */
 import { spawnSync } from 'node:child_process';
-import { appendFileSync, copyFileSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { messageOf } from '../core/text/error-message.js';
@@ -23,7 +23,7 @@ function run(failure: string, program: string, ...words: readonly string[]): voi
   if (spawnSync(program, words, { cwd: root, stdio: ['ignore', 2, 2] }).status !== 0) throw new Error(failure);
 }
 
-function buildWheel(work: string): string {
+function buildWheels(work: string): string {
   const venv = join(work, 'venv');
   announce('Creating a virtual environment');
   run('The wheel needs python3 with venv. On Debian, run: apt-get install python3-venv', 'python3', '-m', 'venv', venv);
@@ -36,27 +36,50 @@ function buildWheel(work: string): string {
   const pacmak = join(root, 'node_modules/.bin/jsii-pacmak');
   announce('Generating the Python package');
   run('jsii-pacmak failed.', pacmak, '--target', 'python', '--code-only', '--outdir', work);
-  const command = join(work, 'python/src/synkti/_jsii/bin/synkti');
-  if (!existsSync(command)) throw new Error(`jsii-pacmak did not generate ${command}.`);
-  copyFileSync(join(root, 'scripts/wheel-command.py'), command);
-  copyFileSync(join(root, 'scripts/wheel-dicts.py'), join(work, 'python/src/synkti/_dicts.py'));
-  appendFileSync(
-    join(work, 'python/src/synkti/__init__.py'),
-    '\nfrom ._dicts import accept_dicts as _accept_dicts\n\n_accept_dicts(globals())\n',
-  );
-  const built = join(work, 'built');
-  const pip = ['wheel', '--quiet', '--disable-pip-version-check', '--no-deps', '--wheel-dir', built];
-  announce('Building the wheel');
-  run('pip cannot build the wheel.', join(venv, 'bin/pip'), ...pip, join(work, 'python'));
-  const [name = ''] = readdirSync(built);
-  mkdirSync(output, { recursive: true });
-  copyFileSync(join(built, name), join(output, name));
-  return join(output, name);
+  const [light, full] = (['light', 'full'] as const).map((kind) => {
+    const [source, built] = [join(work, kind), join(work, `${kind}-built`)];
+    writeSources(kind, join(work, 'python'), source);
+    const pip = ['wheel', '--quiet', '--disable-pip-version-check', '--no-deps', '--wheel-dir', built];
+    announce(`Building the ${kind} wheel`);
+    run('pip cannot build the wheel.', join(venv, 'bin/pip'), ...pip, source);
+    cpSync(built, output, { recursive: true });
+    return join(output, readdirSync(built)[0] ?? '');
+  });
+  announce(`The wheel without the construct is ${light}`);
+  return full ?? '';
+}
+
+/** Joins python/ with what jsii-pacmak has generated: the npm package, and for the full wheel, the construct. */
+function writeSources(kind: 'light' | 'full', generated: string, target: string): void {
+  const read = (path: string): string => readFileSync(join(generated, path), 'utf8');
+  const edit = (path: string, old: string, text: string): void => {
+    const before = readFileSync(join(target, path), 'utf8');
+    if (!before.includes(old)) throw new Error(`${path} lacks the text ${old}`);
+    writeFileSync(join(target, path), before.replace(old, text));
+  };
+  const copy = (from: string, to: string): void => cpSync(join(generated, from), join(target, to));
+  cpSync(join(root, 'python'), target, { recursive: true, filter: (path) => !/(cache|cache__|tests)$/.test(path) });
+  for (const name of ['README.md', 'LICENSE']) copy(name, name);
+  const { version, install_requires: requirements } = JSON.parse(read('setup.py').split('"""')[1] ?? '');
+  const construct = read('src/synkti/__init__.py');
+  const names = /^__all__ = (\[[^\]]+\])/m.exec(construct)?.[1];
+  if (names === undefined) throw new Error('The module of jsii-pacmak has no list of its names.');
+  edit('synkti/__init__.py', '_CONSTRUCT = []', `_CONSTRUCT = ${names}`);
+  edit('pyproject.toml', 'version = "0"', `version = "${version}"`);
+  const archive = `synkti@${version}.jsii.tgz`;
+  copy(`src/synkti/_jsii/${archive}`, `synkti/${kind === 'full' ? '_jsii' : '_npm'}/${archive}`);
+  if (kind === 'light') return;
+  edit('pyproject.toml', '"synkti-light"', '"synkti"');
+  edit('pyproject.toml', 'dependencies = [', `dependencies = ${JSON.stringify(requirements).slice(0, -1)}, `);
+  copy('src/synkti/_jsii/__init__.py', 'synkti/_jsii/__init__.py');
+  const withDicts = '\nfrom ._dicts import accept_dicts as _accept_dicts\n\n_accept_dicts(globals())\n';
+  writeFileSync(join(target, 'synkti/_construct.py'), construct + withDicts);
+  edit('synkti/_construct.py', '__path__ = extend_path(__path__, __name__)', '');
 }
 
 const work = mkdtempSync(join(tmpdir(), 'synkti-wheel-'));
 try {
-  process.stdout.write(`${buildWheel(work)}\n`);
+  process.stdout.write(`${buildWheels(work)}\n`);
 } catch (error) {
   process.stderr.write(`${messageOf(error)}\n`);
   process.exitCode = 1;

@@ -39,7 +39,7 @@ jobs:
       - uses: actions/upload-artifact@v4
         with:
           name: wheels
-          path: ${{ runner.temp }}/python/wheels/synkti-*.whl
+          path: ${{ runner.temp }}/python/wheels/synkti*.whl
           if-no-files-found: error
   pypi:
     runs-on: ubuntu-latest

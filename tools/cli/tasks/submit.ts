@@ -237,7 +237,7 @@ function memoryNote(ids: readonly string[]): string {
   return `${wrap(text, 80).join('\n')}\n`;
 }
 
-function uploadedText(packed: PackedFolder, isNew: boolean): string {
+export function uploadedText(packed: PackedFolder, isNew: boolean): string {
   const { folder, files, body, environments, sensitive } = packed;
   const what = `${countText(files, 'file')}, ${showBytes(body.length)}`;
   const lines = [isNew ? `Uploaded ${folder}: ${what}.` : `The bucket already has ${folder}: ${what}.`];

@@ -50,7 +50,13 @@ export interface RunPlan {
 }
 
 /** The files that each task can import. */
-const libraryFiles = (): Files => ({});
+const libraryFiles = (): Files =>
+  Object.fromEntries(
+    (['__init__', '_errors', '_report', 'checkpoint'] as const).map((name) => [
+      `synkti/${name}.py`,
+      embeddedFile(`synkti-${name}.py`),
+    ]),
+  );
 
 const USES_CHECKPOINTS =
   /SYNKTI_CHECKPOINT_DIR|\bsynkti\.checkpoint\b|\bfrom\s+synkti\s+import\s+(\([^)]{0,500}|.{0,200})\bcheckpoint\b|\bimport\s+synkti\s+as\s+(\w+)\b[\s\S]*\b\2\.checkpoint\b/;

@@ -4,7 +4,7 @@ import { UserError } from '../../../core/text/user-error.js';
 import type { Project } from './project.js';
 
 /** An index has a stranger's packages under these names. Tasks get our module with their files instead. */
-export const OUR_PACKAGES: readonly string[] = ['synkti'];
+export const OUR_PACKAGES: readonly string[] = ['synkti', 'synkti-light'];
 
 /** Matches a requirement, a path, or a URL of one of our wheels. */
 const NAMES = OUR_PACKAGES.join('|').replaceAll('-', '[-_.]');

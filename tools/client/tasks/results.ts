@@ -42,7 +42,7 @@ export async function* withResults(
   for (let at = 0; at < tasks.length; at += LOGS_AT_ONCE) {
     const read = await inParallel(tasks.slice(at, at + LOGS_AT_ONCE), async (task) => ({
       task,
-      text: await readText(store, task),
+      text: await readResultText(store, task),
     }));
     // A parsed result can take thirty times the memory of its text, so only one is parsed at a time.
     for (const { task, text } of read) yield { ...task, ...resultOf(task, text) };
@@ -50,12 +50,15 @@ export async function* withResults(
 }
 
 export const readResult = async (store: Pick<QueueStore, 'get'>, task: TaskView): Promise<FoundResult> =>
-  resultOf(task, await readText(store, task));
+  resultOf(task, await readResultText(store, task));
 
 const resultOf = ({ state, lease }: TaskView, text: string | null): FoundResult =>
   state === 'done' && lease !== null ? resultIn(text, lease) : NO_RESULT;
 
-async function readText(store: Pick<QueueStore, 'get'>, { state, lease }: TaskView): Promise<string | null> {
+export async function readResultText(
+  store: Pick<QueueStore, 'get'>,
+  { state, lease }: TaskView,
+): Promise<string | null> {
   if (state !== 'done' || lease === null) return null;
   for (let polls = 0; ; polls++) {
     const text = await resultTextOf(store, lease);

@@ -1,18 +1,18 @@
-#!/usr/bin/env python
-"""The `synkti` command of the Python package.
+"""Starts the programs of the npm package that the wheel contains, such as the `synkti` command.
 
 jsii's own launcher runs the command as a child of Python, which kills it shortly after Ctrl-C, before a rehearsal has
 cleaned up. This one unpacks the npm package once, and replaces itself with Node.js.
 """
 
 import hashlib
-import importlib.util
 import os
 import shutil
 import sys
 import tarfile
 import tempfile
 from pathlib import Path
+
+from ._errors import UsageError
 
 
 def unpack(archive: Path) -> Path:
@@ -34,19 +34,28 @@ def unpack(archive: Path) -> Path:
     return target
 
 
-def main() -> str:
-    """Returns an error message, and only if the command cannot start."""
+def node_command(program: str) -> list[str]:
+    """Returns the command that runs a file of the package's dist/."""
     node = shutil.which(os.environ.get("JSII_NODE") or "node")
     if node is None:
-        return "Node.js is not on the PATH. Like the AWS CDK, Synkti needs it. Install version 20.19 or later."
-    # An import of the package would load the whole CDK.
-    module = Path(importlib.util.find_spec("synkti").origin).parent
+        raise UsageError(
+            "Node.js is not on the PATH. Like the AWS CDK, Synkti needs it. Install version 20.19 or later."
+        )
+    module = Path(__file__).parent
+    archive = next(module.glob("_*/*.tgz"), None)
     try:
-        package = unpack(next(module.glob("_jsii/*.tgz")))
+        # In a checkout, this module lies in the npm package.
+        package = module.parent.parent if archive is None else unpack(archive)
     except OSError as error:
-        return f"Cannot unpack the command: {error}. Set XDG_CACHE_HOME to a writable directory."
-    os.execv(node, [node, "--", str(package / "dist" / "synkti.mjs"), *sys.argv[1:]])
+        raise UsageError(f"Cannot unpack the command: {error}. Set XDG_CACHE_HOME to a writable directory.") from None
+    return [node, "--", str(package / "dist" / program)]
 
 
-print(f"synkti: {main()}", file=sys.stderr)
-sys.exit(2)
+def main() -> int:
+    """Returns only if the command cannot start."""
+    try:
+        command = node_command("synkti.mjs")
+    except UsageError as error:
+        print(f"synkti: {error}", file=sys.stderr)
+        return 2
+    os.execv(command[0], [*command, *sys.argv[1:]])

@@ -1,0 +1,52 @@
+"""Forms batches from waiting calls, and waves from batches."""
+
+from __future__ import annotations
+
+import math
+from collections import deque
+from dataclasses import dataclass, field
+
+from .outcomes import Call
+
+
+@dataclass
+class Batch:
+    """A member of the Executor's array, until the scheduler has read its end."""
+
+    index: int
+    # The calls for which it still owes an outcome.
+    positions: set[int]
+    submitted: float
+    # It is empty if an earlier program has submitted the batch.
+    function: str = ""
+    # If it had failed or was canceled before this program attached, its calls run again.
+    had_ended: bool = False
+    seen_files: list[str] = field(default_factory=list)
+    seconds: list[float] = field(default_factory=list)
+
+
+def packs_of(calls: list[Call]) -> set[int]:
+    return {segment.pack for call in calls for segment in call.segments}
+
+
+def take_wave(waiting: deque[Call], size: int, most_batches: int, max_packs: int) -> list[list[Call]]:
+    """Removes the first calls, and deals them out like cards, so that they end in about their order.
+
+    All tasks of a wave download all of its packs. So a wave ends after the batch that has used several of them.
+    """
+    calls: list[Call] = []
+    packs: set[int] = set()
+    max_batch = waiting[0].max_batch
+    size = min(size, max_batch or size)
+    while waiting and len(calls) < size * most_batches and waiting[0].max_batch == max_batch:
+        more = packs_of([waiting[0]]) - packs
+        is_between_batches = len(calls) % size == 0
+        if calls and more and (len(packs | more) > max_packs or (is_between_batches and len(packs) > 1)):
+            break
+        call = waiting.popleft()
+        if call.future.running() or call.future.set_running_or_notify_cancel():
+            calls.append(call)
+            packs |= more
+    calls.sort(key=lambda call: call.position)
+    count = math.ceil(len(calls) / size)
+    return [calls[first::count] for first in range(count)]

@@ -1,0 +1,65 @@
+"""Keeps the modules on a node close to those of this program."""
+
+from __future__ import annotations
+
+import functools
+import importlib.metadata
+import json
+import sys
+from pathlib import Path
+
+import cloudpickle
+
+from .._bridge import say
+
+PYTHON = f"{sys.version_info.major}.{sys.version_info.minor}"
+
+
+def node_files() -> dict[str, str]:
+    """Returns what a task imports to run calls. A pickle loads only with the cloudpickle that wrote it."""
+    ours = [Path(__file__).with_name(f"{name}.py") for name in ("__init__", "formats", "pace", "task", "worker")]
+    theirs = sorted(Path(cloudpickle.__file__).parent.glob("*.py"))
+    return {
+        **{f"synkti/_calls/{path.name}": path.read_text("utf-8") for path in ours},
+        **{f"cloudpickle/{path.name}": path.read_text("utf-8") for path in theirs},
+    }
+
+
+def import_paths(project: Path) -> list[str]:
+    """Returns the folders of the project from which this program imports, such as that of its script."""
+    paths = [Path(entry).resolve() for entry in sys.path]
+    return [str(path.relative_to(project)) for path in paths if path.is_relative_to(project)]
+
+
+def pinned(requirement: str) -> str:
+    """Gives a bare name the version that is installed here."""
+    version = _version(requirement.partition("[")[0]) if not set(requirement) & set("<>=@/; ") else None
+    return requirement if version is None else f"{requirement}=={version}"
+
+
+@functools.cache
+def _version(package: str) -> str | None:
+    try:
+        # No index has a local version, such as 2.1+cpu.
+        return importlib.metadata.version(package).partition("+")[0]
+    except (importlib.metadata.PackageNotFoundError, ValueError):
+        return None
+
+
+@functools.cache
+def _modules(package: str) -> set[str]:
+    return {path.parts[0].partition(".")[0] for path in importlib.metadata.files(package) or []}
+
+
+def name_other_versions(body: bytes) -> None:
+    """Reads a record of the kind IMPORTED."""
+    found = json.loads(body)
+    # Each Python with setuptools imports a private module of it.
+    imported = {name for name in found["modules"] if not name.startswith("_")}
+    for package, theirs in found["packages"].items():
+        ours = _version(package)
+        if ours not in (None, theirs.partition("+")[0]) and _modules(package) & imported:
+            name = package.replace("_", "-")
+            say(
+                f"Calls use {name} {theirs} on the node, but this program has {ours}.\nTo get the same results, require {name}=={ours}."
+            )

@@ -1,0 +1,323 @@
+"""The thread that submits the calls of an Executor and collects their outcomes."""
+
+from __future__ import annotations
+
+import enum
+import math
+import queue
+import shutil
+import statistics
+import threading
+import time
+from collections import deque
+from concurrent.futures import BrokenExecutor, CancelledError
+from dataclasses import dataclass
+from pathlib import Path
+
+from .._bridge import Target, bridge, say
+from .._errors import CallFailed, SynktiError, UsageError
+from .._polling import Outage, poll_seconds
+from .._tasks import TaskState
+from .batches import Batch, packs_of, take_wave
+from .formats import FORMAT, OUTCOMES, WAVE, Kind, ListedBatch, Record, Wave, read_records, write_wave
+from .outcomes import Call, settle
+from .pace import Pace, Split, split
+from .packing import Packer
+from .progress import Progress
+from .project import PYTHON, name_other_versions
+
+# A loop of `submit` is one burst, which ends with this pause or after this time.
+PAUSE_S = 0.05
+BURST_S = 3
+
+
+class Phase(enum.IntEnum):
+    """An Executor only moves on to later phases."""
+
+    OPEN = 0
+    # It takes no more calls, and ends when all have outcomes.
+    FINISHING = 1
+    # It also cancels the calls that no task has.
+    DROPPING = 2
+    # It cancels the tasks too. Named work instead goes on without this program.
+    LEAVING = 3
+
+
+@dataclass(frozen=True)
+class Work:
+    """What is fixed when an Executor opens."""
+
+    target: Target
+    id: str
+    spool: Path
+    paths: list[str]
+    is_named: bool
+    has_checkpoints: bool
+    # How many calls can run at once, and how many tasks may be open.
+    width: int
+    max_open: int
+    max_packs: int
+    cancel_command: str
+
+
+class Scheduler(threading.Thread):
+    """Other threads only add to the inbox and advance the phase. All else belongs to this one."""
+
+    def __init__(self, work: Work, earlier: list[Batch]) -> None:
+        super().__init__(name=f"synkti-{work.id}", daemon=True)
+        self.work = work
+        self.packer = Packer(work.spool, work.max_packs)
+        # A call is pickled and added under this lock, so that none can come after the end.
+        self.admission = threading.RLock()
+        self.inbox: queue.SimpleQueue[Call | None] = queue.SimpleQueue()
+        self.phase = Phase.OPEN
+        self.breakage: BaseException | None = None
+        # Ctrl-C during `join` would make some versions of Python take the thread for ended.
+        self.ended = threading.Event()
+        self._bridge = bridge()
+        self._waiting: dict[str, deque[Call]] = {}
+        self._sent: dict[int, Call] = {}
+        self._batches = {batch.index: batch for batch in earlier}
+        self._next_index = max(self._batches, default=-1) + 1
+        # An earlier program has submitted these calls, and this one has not made them yet.
+        self._unclaimed: dict[int, Record | None] = {
+            position: None for batch in earlier for position in batch.positions
+        }
+        self._paces: dict[str, Pace] = {}
+        self._progress = Progress(work.id)
+
+    def advance(self, phase: Phase) -> None:
+        with self.admission:
+            if phase > self.phase:
+                if phase == Phase.LEAVING and not self.work.is_named:
+                    self._bridge.abort(self)
+                self.phase = phase
+        self.inbox.put(None)
+
+    def run(self) -> None:
+        try:
+            self._serve()
+        except BaseException as error:
+            self.breakage = error
+        try:
+            self._leave()
+        finally:
+            self.packer.close()
+            self._bridge.tell({"method": "closeExecutor", "params": {"spool": self.work.spool}})
+            shutil.rmtree(self.work.spool, ignore_errors=True)
+            self.ended.set()
+
+    def _serve(self) -> None:
+        outage = Outage()
+        due = 0.0
+        while True:
+            phase = self.phase
+            self._receive(0)
+            if phase == Phase.LEAVING:
+                return
+            if phase == Phase.DROPPING:
+                self._drop_waiting()
+            if phase > Phase.OPEN and not (self._sent or self._waiting):
+                return
+            if self._bridge.has_ended:
+                raise SynktiError("The Node.js process of Synkti has ended.")
+            refusal = None
+            with outage:
+                try:
+                    if self._batches and time.monotonic() >= due:
+                        due = math.inf
+                        self._collect()
+                    refusal = self._submit() if self.phase < Phase.DROPPING else None
+                except SynktiError:
+                    if self.phase != Phase.LEAVING:
+                        raise
+            if refusal is not None:
+                raise refusal
+            self._progress.show(len(self._sent) + sum(map(len, self._waiting.values())))
+            now = time.monotonic()
+            ages = [now - batch.submitted for batch in self._batches.values()]
+            pause = 5 if outage.since else poll_seconds(statistics.median_low(ages or [0]))
+            due = min(due, now + pause) if due > now else now + pause
+            if self._sent or self._waiting:
+                self._receive(due - now)
+            elif self.phase == Phase.OPEN:
+                self._receive(None)
+
+    def _receive(self, timeout: float | None) -> None:
+        """Waits for a burst of calls, or for another phase."""
+        end = math.inf
+        while time.monotonic() < end or self.phase > Phase.OPEN:
+            try:
+                call = self.inbox.get(timeout=timeout)
+            except queue.Empty:
+                # A large argument can take longer than the pause.
+                if end == math.inf or not self._is_pickling():
+                    return
+                continue
+            if call is not None:
+                self._admit(call)
+            timeout = 0 if call is None else PAUSE_S
+            end = min(end, time.monotonic() + BURST_S)
+
+    def _is_pickling(self) -> bool:
+        is_free = self.admission.acquire(blocking=False)
+        if is_free:
+            self.admission.release()
+        return not is_free
+
+    def _admit(self, call: Call) -> None:
+        self._progress.add()
+        if call.position not in self._unclaimed:
+            self._waiting.setdefault(call.function, deque()).append(call)
+        elif (record := self._unclaimed.pop(call.position)) is not None:
+            settle(call, record)
+        else:
+            self._sent[call.position] = call
+
+    def _submit(self) -> UsageError | None:
+        """Returns the error if the cluster refuses the tasks, which no further attempt would change."""
+        work = self.work
+        for function, waiting in sorted(self._waiting.items(), key=lambda entry: entry[1][0].position):
+            pace = self._paces.get(function)
+            size, horizon = (
+                Split(1, None) if work.has_checkpoints else split(len(waiting), work.width, pace, work.is_named)
+            )
+            while waiting and (room := work.max_open - len(self._batches)) > 0:
+                if self.phase >= Phase.DROPPING and not work.is_named:
+                    return None
+                batches = take_wave(waiting, size, room, work.max_packs)
+                try:
+                    if batches:
+                        self._submit_wave(batches, horizon)
+                except BaseException as error:
+                    waiting.extendleft(call for calls in batches for call in calls)
+                    if isinstance(error, UsageError):
+                        return error
+                    raise
+            if not waiting:
+                del self._waiting[function]
+        return None
+
+    def _submit_wave(self, batches: list[list[Call]], horizon: float | None) -> None:
+        work = self.work
+        # A failed submission can have left tasks, so its indexes are never used again.
+        indexed = dict(enumerate(batches, self._next_index))
+        path = work.spool / f"{self._next_index}{WAVE}"
+        self._next_index += len(batches)
+        listed = {
+            str(index): ListedBatch(
+                horizon=horizon, calls=[(one.position, one.fingerprint, one.segments) for one in calls]
+            )
+            for index, calls in indexed.items()
+        }
+        write_wave(
+            path,
+            Wave(format=FORMAT, python=PYTHON, paths=work.paths, has_checkpoints=work.has_checkpoints, batches=listed),
+        )
+        packs = [self.packer.seal(pack) for pack in sorted(set().union(*map(packs_of, batches)))]
+        work.target.ask("submitWave", spool=work.spool, indexes=list(indexed), paths=[path, *packs])
+        for index, calls in indexed.items():
+            self._sent.update((call.position, call) for call in calls)
+            self._batches[index] = Batch(index, {call.position for call in calls}, time.monotonic(), calls[0].function)
+
+    def _collect(self) -> None:
+        batches = list(self._batches.values())
+        watched = [{"index": batch.index, "seen": batch.seen_files} for batch in batches]
+        states: list[TaskState | None] = self.work.target.ask("collect", spool=self.work.spool, batches=watched)
+        for batch, state in zip(batches, states, strict=True):
+            for path in sorted((self.work.spool / str(batch.index)).glob("[0-9]*")):
+                if path.name not in batch.seen_files:
+                    batch.seen_files.append(path.name)
+                    self._read(batch, path)
+            if state is None or state["state"] == "done" or state["failure"]:
+                del self._batches[batch.index]
+                self._end(batch, state)
+
+    def _read(self, batch: Batch, path: Path) -> None:
+        least_seconds = 0.0
+        for record in read_records(path):
+            if record.kind in OUTCOMES and record.position in batch.positions:
+                batch.positions.remove(record.position)
+                batch.seconds.append(record.seconds)
+                if (call := self._sent.pop(record.position, None)) is not None:
+                    settle(call, record)
+                elif record.position in self._unclaimed:
+                    self._unclaimed[record.position] = record
+            elif record.kind == Kind.RELEASED:
+                least_seconds = record.seconds
+                self._requeue(self._take(batch, {one for one in batch.positions if one >= record.position}))
+            elif record.kind == Kind.IMPORTED:
+                name_other_versions(record.body())
+            elif record.kind == Kind.NOTE:
+                say(record.body().decode())
+        if batch.seconds or least_seconds:
+            first, *later = batch.seconds or [least_seconds]
+            self._paces[batch.function] = Pace(first, max(least_seconds, statistics.fmean(later or [first])))
+        if not self._unclaimed:
+            path.unlink()
+
+    def _take(self, batch: Batch, positions: set[int]) -> list[Call]:
+        """Takes calls away from their batch."""
+        batch.positions = batch.positions - positions
+        for position in positions:
+            self._unclaimed.pop(position, None)
+        return [self._sent.pop(position) for position in sorted(positions) if position in self._sent]
+
+    def _requeue(self, calls: list[Call]) -> None:
+        for function in {call.function for call in calls}:
+            waiting = [*self._waiting.get(function, ()), *(call for call in calls if call.function == function)]
+            self._waiting[function] = deque(sorted(waiting, key=lambda call: call.position))
+
+    def _end(self, batch: Batch, state: TaskState | None) -> None:
+        calls = self._take(batch, batch.positions)
+        if batch.had_ended:
+            self._requeue(calls)
+        elif state is not None and state["cause"] is not None and len(calls) > 1:
+            # One of the calls has taken the whole task down. Smaller batches find it.
+            for call in calls:
+                call.max_batch = math.ceil(len(calls) / 8)
+            self._requeue(calls)
+        else:
+            text = (state and state["failure"]) or f"{self.work.id}-{batch.index} has left no outcome for the call."
+            for call in calls:
+                call.future.set_exception(CallFailed(text))
+            if calls and state is not None and state["state"] == "canceled":
+                # The user would otherwise have to cancel each later batch too.
+                raise RuntimeError(text)
+
+    def _drop_waiting(self) -> None:
+        waiting, self._waiting = self._waiting, {}
+        for calls in waiting.values():
+            for call in calls:
+                self._give_up(call)
+
+    def _give_up(self, call: Call) -> None:
+        if self.breakage is None:
+            call.future.cancel()
+        if call.future.running() or call.future.set_running_or_notify_cancel():
+            call.future.set_exception(CancelledError() if self.breakage is None else self.broken_error())
+
+    def broken_error(self) -> BrokenExecutor:
+        error = BrokenExecutor(str(self.breakage))
+        error.__cause__ = self.breakage
+        return error
+
+    def _leave(self) -> None:
+        work = self.work
+        with self.admission:
+            self.phase = Phase.LEAVING
+        self._receive(0)
+        self._progress.close()
+        try:
+            if not work.is_named and (self._sent or self._waiting):
+                work.target.ask("cancel", id=work.id)
+            elif work.is_named and self.breakage is None and (refusal := self._submit()):
+                raise refusal
+            if work.is_named and (self._sent or None in self._unclaimed.values()):
+                say(f"{work.id} goes on. Run the program again to attach to it.\nTo cancel it: {work.cancel_command}")
+        except SynktiError as error:
+            say(f"{error}\nTasks may still run. To cancel them: {work.cancel_command}")
+        finally:
+            self._drop_waiting()
+            while self._sent:
+                self._give_up(self._sent.popitem()[1])

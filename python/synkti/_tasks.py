@@ -1,0 +1,181 @@
+"""Submits commands as tasks, and follows them."""
+
+from __future__ import annotations
+
+import json
+import math
+import os
+import time
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any, Literal, TypedDict
+
+from ._bridge import Target, task_fields
+from ._errors import TaskFailed, UsageError
+from ._polling import Outage, poll_seconds
+
+State = Literal["waiting", "running", "done", "failed", "canceled"]
+# An array has the first of these states that one of its members has.
+_PRECEDENCE: tuple[State, ...] = ("running", "waiting", "failed", "canceled", "done")
+
+
+class TaskState(TypedDict):
+    """tools/cli/python/tasks.ts has the same fields."""
+
+    id: str
+    state: State
+    array: str | None
+    values: dict[str, str]
+    exitCode: int | None
+    cause: str | None
+    failure: str | None
+
+
+def submit(
+    command: Sequence[str | float | os.PathLike[str]] = (),
+    *,
+    workdir: str | os.PathLike[str] | None = None,
+    cluster: str | None = None,
+    endpoint: str | None = None,
+    local: bool = False,
+    **fields: Any,
+) -> Task:
+    """Submits a command, such as `["python", "train.py"]`.
+
+    The keywords are the fields of a task in docs/task-reference.md, such as `cpus`, `time_limit`, or `continue_`. The
+    folder `workdir` is sent, and its packages are installed, as with `synkti run`.
+    """
+    if callable(command):
+        raise TypeError("synkti.submit takes a command. For a function, use synkti.Executor().submit.")
+    if isinstance(command, (str, os.PathLike)):
+        raise TypeError(f"The command must be a list, such as {str(command).split()!r}. It runs without a shell.")
+    words = [str(word) for word in [*command, *fields.pop("args", ())]]
+    file = next((word for word in words if not os.path.isabs(word) and os.path.isfile(word)), None)
+    if file is not None and workdir is None and "image" not in fields:
+        raise UsageError(f'Tasks start in an empty folder, without your {file}. To send this folder, add workdir="."')
+    for name in ("after", "continue_"):
+        fields[name] = _ids(fields.get(name))
+    if isinstance(fields.get("checkpoint"), bool):
+        fields["checkpoint"] = {} if fields["checkpoint"] else None
+    target = Target(cluster=cluster, endpoint=endpoint, local=local)
+    folder = None if workdir is None else os.path.abspath(workdir)
+    return Task(target.ask("submit", folder=folder, command=words, fields=task_fields(fields)), target)
+
+
+def _ids(value: Any) -> Any:
+    if isinstance(value, (list, tuple)):
+        return [_ids(one) for one in value]
+    return value.id if isinstance(value, Task) else value
+
+
+def task(id: str, *, cluster: str | None = None, endpoint: str | None = None, local: bool = False) -> Task:
+    """Finds a task or an array, whoever has submitted it."""
+    found = Task(id, Target(cluster=cluster, endpoint=endpoint, local=local))
+    found._states()
+    return found
+
+
+class Task:
+    """A task or an array. Each property asks the cluster."""
+
+    def __init__(self, id: str, target: Target) -> None:
+        self.id = id
+        self._target = target
+
+    def __repr__(self) -> str:
+        return f"<synkti.Task {self.id}>"
+
+    @property
+    def state(self) -> State:
+        """An array is done when all its members are."""
+        return min((one["state"] for one in self._states()), key=_PRECEDENCE.index)
+
+    @property
+    def members(self) -> list[Task]:
+        """The tasks of an array, in the order of their indexes. A single task has none."""
+        return [Task(one["id"], self._target) for one in self._states() if one["array"] == self.id]
+
+    @property
+    def values(self) -> dict[str, str]:
+        """The variables that `each` has given to this member of a sweep."""
+        return self._single("values")["values"]
+
+    @property
+    def exit_code(self) -> int | None:
+        return self._single("exit_code")["exitCode"]
+
+    @property
+    def cost(self) -> float:
+        """The task's share of its nodes so far, in US dollars."""
+        return float(self._target.ask("cost", id=self.id))
+
+    def wait(self, timeout: float | None = None) -> Task:
+        """Returns the task when it is done. An array first waits for all its members.
+
+        Raises TaskFailed or TimeoutError. Neither a timeout nor Ctrl-C cancels the task.
+        """
+        self._wait(timeout)
+        return self
+
+    def result(self, timeout: float | None = None) -> Any:
+        """Waits, and returns what the program gave to `synkti.report`, or None. For an array, this is a list."""
+        is_array = self._wait(timeout)[0]["array"] == self.id
+        results = [None if text is None else json.loads(text) for text in self._target.ask("results", id=self.id)]
+        return results if is_array else results[0]
+
+    def log(self) -> str:
+        """Returns the output of the last execution so far. For an array, each line starts with the ID of its task."""
+        logs: list[tuple[str, str]] = self._target.ask("logs", id=self.id)
+        if len(logs) == 1:
+            return logs[0][1]
+        return "".join(f"{id}: {line}\n" for id, log in logs for line in log.splitlines())
+
+    def download(
+        self,
+        folder: str | os.PathLike[str],
+        *,
+        checkpoint: bool = False,
+        kept: bool = False,
+        force: bool = False,
+    ) -> Path:
+        """Downloads the output, the last checkpoint, or the files that a failure has left, like `synkti tasks get`."""
+        if checkpoint and kept:
+            raise UsageError("Use either checkpoint or kept.")
+        what = "checkpoint" if checkpoint else "kept files" if kept else "output"
+        self._target.ask("download", id=self.id, folder=os.path.abspath(folder), what=what, force=force)
+        return Path(folder)
+
+    def cancel(self) -> bool:
+        """Returns False if the task had already ended."""
+        return bool(self._target.ask("cancel", id=self.id))
+
+    def _states(self, waits: bool = False) -> list[TaskState]:
+        states: list[TaskState] = self._target.ask("states", id=self.id, waits=waits)
+        return states
+
+    def _single(self, name: str) -> TaskState:
+        first = self._states()[0]
+        if first["array"] == self.id:
+            raise UsageError(f"{self.id} is an array. Each of its members has the property {name}.")
+        return first
+
+    def _wait(self, timeout: float | None) -> list[TaskState]:
+        started = time.monotonic()
+        outage = Outage()
+        while True:
+            with outage:
+                states = self._states(waits=True)
+                if all(one["state"] == "done" or one["failure"] for one in states):
+                    break
+            waited = time.monotonic() - started
+            left = math.inf if timeout is None else timeout - waited
+            if left <= 0:
+                raise TimeoutError(f"{self.id} has not ended within {timeout} s. It goes on.")
+            # All threads wake at the same instants, so that one reading of the queue serves them.
+            pause = 2.0 ** math.floor(math.log2(poll_seconds(waited)))
+            time.sleep(min(left, pause - time.monotonic() % pause))
+        failures = [one["failure"] for one in states if one["failure"]]
+        if failures:
+            count = f"{len(failures)} of {len(states)} tasks of {self.id} are not done. " if len(states) > 1 else ""
+            raise TaskFailed(f"{count}{failures[0]}")
+        return states

@@ -1,0 +1,72 @@
+"""The tests share one local cluster, in a home folder of their own. They need `npm run build`."""
+
+import os
+import subprocess
+import sys
+import tempfile
+import textwrap
+import time
+from pathlib import Path
+
+import pytest
+from synkti._command import node_command
+
+
+def cli(*words):
+    return subprocess.run([*node_command("synkti.mjs"), *words], text=True, capture_output=True)
+
+
+def until(condition):
+    while not (value := condition()):
+        time.sleep(0.1)
+    return value
+
+
+@pytest.fixture(scope="session", autouse=True)
+def home():
+    with tempfile.TemporaryDirectory() as folder, pytest.MonkeyPatch.context() as patch:
+        for name in [name for name in os.environ if name.startswith(("AWS_", "SYNKTI_CLUSTER"))]:
+            patch.delenv(name)
+        patch.setenv("HOME", folder)
+        patch.setenv("PATH", str(Path(sys.executable).parent), prepend=os.pathsep)
+        patch.setenv("PYTHONPATH", str(Path(__file__).parents[1]))
+        yield
+        cli("down", "--local", "--yes")
+
+
+@pytest.fixture
+def project(tmp_path, monkeypatch):
+    folder = tmp_path / "project"
+    folder.mkdir()
+    monkeypatch.chdir(folder)
+    return folder
+
+
+@pytest.fixture
+def start(project):
+    """Starts a script of the project. Without a text, it starts the last one again."""
+    started = []
+
+    def start(text=None, *args, **variables):
+        if text is not None:
+            (project / "main.py").write_text(textwrap.dedent(text))
+        pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
+        started.append(subprocess.Popen([sys.executable, "main.py", *args], env=os.environ | variables, **pipes))
+        return started[-1]
+
+    yield start
+    for process in started:
+        process.kill()
+
+
+@pytest.fixture
+def run(start):
+    """Runs such a script, which must succeed, and returns its stdout."""
+
+    def run(*args, **variables):
+        process = start(*args, **variables)
+        out, err = process.communicate()
+        assert process.returncode == 0, err
+        return out.strip()
+
+    return run

@@ -1,0 +1,61 @@
+import math
+from concurrent.futures import ThreadPoolExecutor
+from datetime import timedelta
+
+import pytest
+import synkti
+from conftest import cli
+
+TRAIN = """
+import os, synkti
+from synkti import Executor
+step = synkti.checkpoint.load(0)
+synkti.checkpoint.save(step + 1)
+assert step == 1
+open("model/weights", "w").write("w")
+synkti.report(loss=float("nan"), seed=2**70)
+print("trained")
+"""
+
+
+def test_a_task_resumes_reports_and_is_downloaded(project):
+    (project / "train.py").write_text(TRAIN)
+    options = {"output": "model", "time_limit": timedelta(hours=1), "local": True}
+    task = synkti.submit(["python", "train.py"], workdir=".", **options)
+    assert (task.wait().download("model") / "weights").read_text() == "w"
+    found = synkti.task(task.id, local=True)
+    assert math.isnan(found.result()["loss"]) and found.result()["seed"] == 2**70
+    assert (found.state, found.exit_code, found.log(), found.cost) == ("done", 0, "trained\n", 0)
+    assert (found.members, found.cancel()) == ([], False)
+
+
+def test_an_array_has_its_members(project):
+    code = "import os, synkti; synkti.report(6 // int(os.environ['N']))"
+    sweep = synkti.submit(["python", "-c", code], each={"N": range(3)}, retries=0, local=True)
+    after = synkti.submit(["true"], after=[sweep], local=True)
+    with pytest.raises(synkti.TaskFailed, match="(?s)1 of 3 tasks.*ZeroDivisionError"):
+        sweep.wait()
+    with ThreadPoolExecutor() as threads:
+        assert list(threads.map(lambda one: (one.values["N"], one.result()), sweep.members[1:])) == [("1", 6), ("2", 3)]
+    assert sweep.state == "failed"
+    with pytest.raises(synkti.TaskFailed, match="cannot start"):
+        after.wait()
+    assert after.cancel()
+
+
+def test_a_timeout_leaves_the_task(project):
+    task = synkti.submit(["sleep", 1000], local=True)
+    with pytest.raises(TimeoutError):
+        task.wait(0)
+    assert task.cancel() and task.state == "canceled"
+
+
+def test_errors_have_the_words_of_the_command_line(project):
+    with pytest.raises(synkti.UsageError) as caught:
+        synkti.submit(["true"], cpus=4000, local=True)
+    assert cli("submit", "--local", "--cpus", "4000", "--", "true").stderr == f"synkti: {caught.value}\n"
+    with pytest.raises(synkti.UsageError, match="nothing"):
+        synkti.task("nothing", local=True)
+    (project / "a.py").touch()
+    with pytest.raises(synkti.UsageError, match='add workdir="."'):
+        synkti.submit(["python", "a.py"], local=True)

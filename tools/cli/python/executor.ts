@@ -1,0 +1,212 @@
+/**
+ * What `synkti.Executor` asks for. Its work is one ordinary array, which grows by a member for each batch of calls. The
+ * calls are the local data of the members, and their outcomes are the output. python/synkti/_calls has the formats.
+ */
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { inParallel } from '../../../aws/parallel.js';
+import { madeUpId, pickKnown } from '../../../aws/tasks/ids.js';
+import { isFinal, type TaskView } from '../../../aws/tasks/view.js';
+import { BOUNDS } from '../../../core/tasks/queue/fields.js';
+import { memberId } from '../../../core/tasks/queue/member-id.js';
+import type { TaskSpec } from '../../../core/tasks/queue/task.js';
+import { UserError } from '../../../core/text/user-error.js';
+import { wallMs } from '../../../core/time.js';
+import { type EarlierBatch, readEarlierWork } from '../../client/calls/earlier-work.js';
+import { callsAtOnce, refuseOtherPython } from '../../client/calls/fit.js';
+import type { RunRequest } from '../../client/run/plan.js';
+import { uploadData } from '../../client/tasks/data-upload.js';
+import { FolderDownload } from '../../client/tasks/download.js';
+import { createDataLister, type HashedData, hashData } from '../../client/tasks/local-data.js';
+import { listCheckpoint, listOutput, ObjectGone } from '../../client/tasks/remote-files.js';
+import type { Submission } from '../../client/tasks/submission.js';
+import { checkTasks } from '../../client/tasks/submit.js';
+import { type Context, type Target, withPlace } from './places.js';
+import { plan, put, stateOf, TASK_METHODS, type TaskState } from './tasks.js';
+
+interface OpenRequest extends RunRequest {
+  /** The Executor's temporary folder, which also identifies it. */
+  readonly spool: string;
+  readonly name: string | null;
+  readonly python: string;
+  readonly maxWorkers: number | null;
+  /** If this is true, the checkpoint of a task is that of its call, and has no outcomes. */
+  readonly hasCheckpoints: boolean;
+}
+
+interface Opened {
+  readonly id: string;
+  readonly callsAtOnce: number;
+  readonly maxPacks: number;
+  readonly earlier: readonly EarlierBatch[];
+  readonly cancelCommand: string;
+}
+
+interface Work extends Pick<OpenRequest, 'spool' | 'name' | 'hasCheckpoints'> {
+  readonly target: Target;
+  readonly submission: Submission;
+  readonly template: TaskSpec;
+  /** The URL of each file that is in the bucket. */
+  readonly uploaded: Map<string, string>;
+  /** The checkpoint of each open task that was downloaded last. */
+  readonly manifests: Map<string, string>;
+}
+
+/** Batches that share their data, and so one submission. */
+interface Wave {
+  readonly spool: string;
+  readonly indexes: readonly number[];
+  readonly paths: readonly string[];
+}
+
+interface Watched {
+  readonly index: number;
+  /** The names of the files of outcomes that the program has. */
+  readonly seen: readonly string[];
+}
+
+/** The folder of outcomes. python/synkti/_calls/task.py replaces the marker, and stops on SIGTERM. */
+const OUTCOMES = '.synkti-outcomes';
+const works = new Map<string, Work>();
+
+export const EXECUTOR_METHODS = {
+  async openExecutor(context: Context, request: OpenRequest): Promise<Opened> {
+    const { session, cluster, store, signal, target, note, suggest } = context;
+    const { spool, name, maxWorkers, hasCheckpoints } = request;
+    const fields = {
+      cpus: 1,
+      ...request.fields,
+      id: name ?? madeUpId('calls'),
+      // Named work goes on without its program, so the queue has to keep the limit.
+      array: name === null || maxWorkers === null ? '0-1' : `0-1%${Math.min(maxWorkers, BOUNDS.maxRunning)}`,
+      output: OUTCOMES,
+      checkpoint: hasCheckpoints ? {} : { folder: OUTCOMES, interval: 'none', notify: 'none' },
+      // This file stands for the calls, so that the cluster is checked for all that they need.
+      data: [...[request.fields?.data ?? []].flat(), join(spool, 'calls')],
+    };
+    const { submission, task, choices } = await plan(context, { ...request, fields });
+    await refuseOtherPython(cluster, task, request.python);
+    const accepted = await checkTasks(
+      session,
+      { cluster: cluster.name },
+      { ...submission, givenIds: false },
+      { signal },
+    );
+    const template = { ...task, data: accepted.tasks[0]?.data.slice(0, -1) ?? [] };
+    const members = name === null ? [] : pickKnown([name], (await context.read([name])).tasks).tasks;
+    const earlier = await readEarlierWork(store, members, { template, project: submission.folders[0], spool });
+    for (const data of accepted.data.slice(0, -1)) await uploadData(accepted, data, { signal });
+    works.set(spool, {
+      spool,
+      name,
+      hasCheckpoints,
+      target,
+      submission,
+      template,
+      uploaded: new Map(),
+      manifests: new Map(),
+    });
+    const where = session.local ? 'this machine' : `cluster ${cluster.name} (${session.endpoint ?? session.region})`;
+    note(
+      `${task.id} runs on ${where}.\nEach call: ${choices.resources.split(';')[0]}.\nPackages: ${choices.packages}.`,
+    );
+    return {
+      id: task.id,
+      callsAtOnce: callsAtOnce(cluster.spec, task),
+      maxPacks: BOUNDS.data - task.data.length,
+      earlier,
+      cancelCommand: suggest(`synkti tasks cancel ${task.id}`),
+    };
+  },
+
+  async submitWave(context: Context, { spool, indexes, paths }: Wave): Promise<void> {
+    const work = works.get(spool) as Work;
+    const { template, submission } = work;
+    if (Math.max(...indexes) > BOUNDS.arrayIndex) {
+      throw new UserError(
+        `An Executor has at most ${BOUNDS.arrayIndex + 1} tasks. Open another one for further calls.`,
+      );
+    }
+    const urls = await inParallel(paths, (path) => upload(context, work, path), { atOnce: 4 });
+    const task = { ...template, submittedMs: wallMs(Date.now()), data: [...template.data, ...urls] };
+    const arrays = new Map([[task.id, indexes]]);
+    await put(context, { ...submission, tasks: [task], arrays, localData: [], givenIds: work.name !== null });
+  },
+
+  /** Downloads the new outcomes of each batch into the folder with its index, and then returns its state. */
+  async collect(
+    context: Context,
+    { spool, batches }: { spool: string; batches: readonly Watched[] },
+  ): Promise<readonly (TaskState | null)[]> {
+    const work = works.get(spool) as Work;
+    const ids = batches.map(({ index }) => memberId(work.template.id, index));
+    const snapshot = await context.read(ids);
+    const { tasks } = pickKnown(ids, snapshot.tasks);
+    const byId = new Map(tasks.map((task) => [task.id, task]));
+    if (tasks.every(({ state }) => state === 'waiting'))
+      context.note((await context.whyWaiting(tasks, snapshot.nowMs)) ?? '');
+    return inParallel(batches, async (batch, at) => {
+      const task = byId.get(ids[at] ?? '');
+      if (task !== undefined) await downloadOutcomes(context, work, task, batch);
+      return task === undefined ? null : stateOf(context, task);
+    });
+  },
+};
+
+export function closeExecutor({ spool }: { readonly spool: string }): void {
+  works.delete(spool);
+}
+
+/** Nobody could ever read the results of an Executor without a name whose program was killed. */
+export async function cancelUnnamedWork(): Promise<void> {
+  for (const { name, target, template, spool, uploaded } of works.values()) {
+    if (name === null && uploaded.size > 0)
+      await withPlace(target, {}, (place) => TASK_METHODS.cancel(place, template)).catch(() => {});
+    await rm(spool, { recursive: true, force: true });
+  }
+}
+
+/** Returns the URL of a file as local data. The file is deleted, because later batches need only that URL. */
+async function upload(
+  { session, store, signal }: Context,
+  { template, uploaded }: Work,
+  path: string,
+): Promise<string> {
+  const known = uploaded.get(path);
+  if (known !== undefined) return known;
+  const lister = createDataLister();
+  const added = lister.add(path, undefined);
+  if (!added.ok) throw new UserError(`Cannot send the calls: ${added.error}.`);
+  const { tasks, data } = await hashData([{ ...template, data: [added.value.url] }], lister.folders, { signal });
+  await uploadData({ store, client: await session.client('s3') }, data[0] as HashedData, { signal });
+  const url = tasks[0]?.data[0] as string;
+  uploaded.set(path, url);
+  await rm(path);
+  return url;
+}
+
+async function downloadOutcomes(
+  { session, store, signal }: Context,
+  work: Work,
+  task: TaskView,
+  { index, seen }: Watched,
+): Promise<void> {
+  const output = task.state === 'done' ? task.lease?.output : undefined;
+  const saved = work.hasCheckpoints ? null : task.lease?.checkpoint;
+  const isNew = saved != null && saved.manifest !== work.manifests.get(task.id);
+  const folder = join(work.spool, String(index));
+  const options = { client: await session.client('s3'), bucket: store.bucket, folder, signal };
+  const download = new FolderDownload({ ...options, force: true, isAtomic: true, onProgress: () => {} });
+  try {
+    const remote = output ? await listOutput(store, task, output) : isNew ? await listCheckpoint(store, saved) : null;
+    if (remote !== null)
+      await download.download({ ...remote, files: remote.files.filter(({ path }) => !seen.includes(path)) });
+    if (isFinal(task.state)) work.manifests.delete(task.id);
+    else if (isNew) work.manifests.set(task.id, saved.manifest);
+  } catch (error) {
+    // A newer checkpoint or the output has replaced this one, and has all of its files.
+    if (output !== undefined || !(error instanceof ObjectGone)) throw error;
+  } finally {
+    download.close();
+  }
+}

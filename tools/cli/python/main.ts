@@ -1,0 +1,72 @@
+/**
+ * The one Node.js process of a program that uses the Python API: python/synkti/_bridge.py starts it. Each line of stdin is
+ * a request, and each line of stdout is a reply or a note. It ends with its stdin, so also when the program is killed.
+ */
+import { createInterface } from 'node:readline';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { messageOf } from '../../../core/text/error-message.js';
+import { printable } from '../../../core/text/printable.js';
+import { UserError } from '../../../core/text/user-error.js';
+import { MINUTE_MS } from '../../../core/units.js';
+import { completeCommands } from '../../client/suggestions.js';
+import { cancelUnnamedWork, closeExecutor, EXECUTOR_METHODS } from './executor.js';
+import { type Place, type Target, withPlace } from './places.js';
+import { TASK_METHODS } from './tasks.js';
+
+const METHODS = { ...TASK_METHODS, ...EXECUTOR_METHODS };
+/** These add tasks, so the local cluster must have the program's Python. */
+const SUBMITTING: readonly (keyof typeof METHODS)[] = ['submit', 'openExecutor'];
+
+interface Request {
+  readonly id: number;
+  /** The last two need no cluster, and get no reply. */
+  readonly method: keyof typeof METHODS | 'abort' | 'closeExecutor';
+  readonly target: Target;
+  /** The program's variables, if they have changed since its last request. */
+  readonly environment?: NodeJS.ProcessEnv;
+  readonly params: never;
+}
+
+const send = (message: object): void => void process.stdout.write(`${JSON.stringify(message)}\n`);
+const running = new Map<number, { readonly abort: AbortController; readonly end: Promise<void> }>();
+
+async function answer(
+  { id, target, params }: Request,
+  method: keyof typeof METHODS,
+  signal: AbortSignal,
+): Promise<void> {
+  const suggest = (text: string): string => printable(completeCommands(text, target.access));
+  const note = (text: string): void => send({ note: suggest(text) });
+  try {
+    const work = (place: Place): Promise<unknown> => METHODS[method]({ ...place, signal, note, suggest }, params);
+    send({
+      id,
+      value: (await withPlace(target, { submits: SUBMITTING.includes(method), onNote: note }, work)) ?? null,
+    });
+  } catch (error) {
+    send({ id, error: suggest(messageOf(error)), isUsage: error instanceof UserError });
+  }
+  running.delete(id);
+}
+
+process.stdout.on('error', () => {});
+for await (const line of createInterface({ input: process.stdin })) {
+  // A program that is killed can leave half of a line, so each whole one ends with a tab.
+  if (!line.endsWith('\t')) break;
+  const request = JSON.parse(line) as Request;
+  const { id, method, environment } = request;
+  if (environment !== undefined) {
+    for (const name of Object.keys(process.env)) delete process.env[name];
+    Object.assign(process.env, environment, { AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED: 'true' });
+  }
+  const abort = new AbortController();
+  if (method === 'abort') running.get(id)?.abort.abort();
+  else if (method === 'closeExecutor') closeExecutor(request.params);
+  else running.set(id, { abort, end: answer(request, method, abort.signal) });
+}
+for (const { abort } of running.values()) abort.abort();
+await Promise.race([
+  Promise.all([...running.values()].map(({ end }) => end)).then(cancelUnnamedWork),
+  sleep(MINUTE_MS),
+]);
+process.exit();

@@ -1,0 +1,117 @@
+/** Shares one session among the requests of a Python program, and one reading of the queue among all that wait. */
+import type { Snapshot } from '../../../aws/tasks/reader.js';
+import type { QueueStore } from '../../../aws/tasks/store.js';
+import { SECOND_MS } from '../../../core/units.js';
+import type { LocalOptions } from '../../client/local/connect.js';
+import { type Cluster, type ClusterAccess, openCluster } from '../../client/open.js';
+import { openSession, type Session } from '../../client/session.js';
+import type { TaskQueue } from '../../client/tasks/named-tasks.js';
+import { readCurrentWaitReason } from '../../client/tasks/waiting.js';
+import { type WaitReporter, waitReporter } from '../tasks/wait-reasons.js';
+
+export interface Target {
+  readonly access: ClusterAccess;
+  /** The variables that select a cluster, as they were when the program named it. */
+  readonly variables: NodeJS.ProcessEnv;
+  readonly python: string;
+}
+
+export interface Place {
+  readonly target: Target;
+  readonly session: Session;
+  readonly cluster: Cluster;
+  readonly store: QueueStore;
+  /** Returns a queue with a reader of its own, because one reader cannot serve two requests at once. */
+  queue(): Promise<TaskQueue>;
+  read(names: readonly string[]): Promise<Snapshot>;
+  readonly whyWaiting: WaitReporter;
+}
+
+/** What a method gets besides its parameters. */
+export interface Context extends Place {
+  /** It aborts at Ctrl-C, and at the program's end. */
+  readonly signal: AbortSignal;
+  note(text: string): void;
+  suggest(text: string): string;
+}
+
+interface Shared {
+  readonly place: Promise<Place>;
+  readonly submits: boolean;
+  users: number;
+  timer?: NodeJS.Timeout;
+}
+
+/** An open session would keep the local cluster alive for as long as a notebook is open. */
+const IDLE_MS = 20 * SECOND_MS;
+const sessions = new Map<string, Shared>();
+
+export async function withPlace<T>(
+  target: Target,
+  options: LocalOptions,
+  work: (place: Place) => Promise<T>,
+): Promise<T> {
+  const key = JSON.stringify(target);
+  const submits = options.submits === true || target.access.local !== true;
+  const forget = (one: Shared): void => {
+    if (sessions.get(key) === one) sessions.delete(key);
+    if (one.users === 0) one.place.then(({ session }) => session.close()).catch(() => {});
+  };
+  const earlier = sessions.get(key);
+  if (submits && earlier?.submits === false) forget(earlier);
+  const shared = sessions.get(key) ?? { place: open(target, options), submits, users: 0 };
+  sessions.set(key, shared);
+  shared.users++;
+  clearTimeout(shared.timer);
+  try {
+    const place = await shared.place;
+    if (place.session.local?.isOpen() !== false) {
+      return await work(place).catch((error: unknown) => Promise.reject(place.session.explain(error)));
+    }
+    forget(shared);
+    return await withPlace(target, options, work);
+  } catch (error) {
+    // The next request reads the credentials and the spec again, which the user may have corrected by then.
+    forget(shared);
+    throw error;
+  } finally {
+    if (--shared.users === 0)
+      shared.timer = setTimeout(() => forget(shared), sessions.get(key) === shared ? IDLE_MS : 0);
+  }
+}
+
+async function open(target: Target, options: LocalOptions): Promise<Place> {
+  const { access, variables, python } = target;
+  const { AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN } = process.env;
+  const env = { AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN, ...variables };
+  const session = await openSession(access, env, { ...options, python, byProgram: true });
+  try {
+    const named = variables.SYNKTI_CLUSTER ? { cluster: variables.SYNKTI_CLUSTER, ...access } : access;
+    const cluster = await openCluster(named, session, { needsSize: false });
+    const queue = async (): Promise<TaskQueue> => ({ cluster: cluster.name, ...(await cluster.tasks()) });
+    const { store, reader } = await queue();
+    const whyWaiting = waitReporter(async (task) => readCurrentWaitReason(session, await queue(), task));
+    return { target, session, cluster, store, queue, whyWaiting, read: coalesced((names) => reader.read(names)) };
+  } catch (error) {
+    session.close();
+    throw session.explain(error);
+  }
+}
+
+/** The calls that come during a reading share the next one. So each gets a state that is at least as new as itself. */
+export function coalesced<T>(read: (names: readonly string[]) => Promise<T>): (names: readonly string[]) => Promise<T> {
+  const wanted = new Set<string>();
+  let last: Promise<unknown> = Promise.resolve();
+  let next: Promise<T> | null = null;
+  return (names) => {
+    for (const name of names) wanted.add(name);
+    next ??= last.then(() => {
+      const all = [...wanted];
+      wanted.clear();
+      next = null;
+      return read(all);
+    });
+    last = next.catch(() => {});
+    return next;
+  };
+}

@@ -1,0 +1,163 @@
+/** What `synkti.submit` and `synkti.Task` ask for. */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { inParallel } from '../../../aws/parallel.js';
+import { pick } from '../../../aws/tasks/ids.js';
+import { resultIn } from '../../../aws/tasks/result.js';
+import { roomOf } from '../../../aws/tasks/room.js';
+import { isStuck, type TaskView } from '../../../aws/tasks/view.js';
+import { several } from '../../../core/text/format.js';
+import { UserError } from '../../../core/text/user-error.js';
+import { planRun, type RunPlan, type RunRequest } from '../../client/run/plan.js';
+import { costOf } from '../../client/tasks/cost.js';
+import { failureCause } from '../../client/tasks/failure.js';
+import { type GetOptions, getFiles } from '../../client/tasks/get.js';
+import { localDataNotes } from '../../client/tasks/local-data.js';
+import { readLog } from '../../client/tasks/logs.js';
+import { cancelNamed } from '../../client/tasks/named-tasks.js';
+import { readResultText } from '../../client/tasks/results.js';
+import type { Submission } from '../../client/tasks/submission.js';
+import { type Accepted, checkAndSubmit, checkTasks, submitTasks } from '../../client/tasks/submit.js';
+import { lineOfFlags } from '../../client/tasks/task-flags.js';
+import { whyBlocked } from '../../client/tasks/wait-reason.js';
+import { differencesText } from '../tasks/continued.js';
+import { endText } from '../tasks/follow.js';
+import { byIndex } from '../tasks/list.js';
+import { uploadedText } from '../tasks/submit.js';
+import type { Context } from './places.js';
+
+interface Named {
+  readonly id: string;
+}
+
+/** A task gets the defaults of its fields, and not those of `synkti run`. */
+const PLAIN = { cpus: null, memory: null, retries: null, output: null };
+
+export const TASK_METHODS = {
+  async submit(
+    context: Context,
+    request: Omit<RunRequest, 'folder'> & { readonly folder: string | null },
+  ): Promise<string> {
+    const empty = await mkdtemp(join(tmpdir(), 'synkti-'));
+    try {
+      const fields = { ...PLAIN, ...request.fields };
+      const { submission, task, choices } = await plan(context, {
+        ...request,
+        fields,
+        folder: request.folder ?? empty,
+      });
+      if (task.workdir?.setup !== undefined) context.note(`Packages: ${choices.packages}.`);
+      const { continued = [], comparisons = [] } = await put(context, submission);
+      for (const text of [...continued, differencesText(comparisons)]) context.note(text);
+      return task.id;
+    } finally {
+      await rm(empty, { recursive: true });
+    }
+  },
+
+  async states(context: Context, { id, waits }: Named & { readonly waits: boolean }): Promise<readonly TaskState[]> {
+    const { tasks, nowMs } = await find(context, id);
+    if (waits) context.note((await context.whyWaiting(tasks, nowMs)) ?? '');
+    return tasks.map((task) => stateOf(context, task));
+  },
+
+  /** Python parses the text itself, which keeps NaN and long integers. */
+  results: async (context: Context, { id }: Named): Promise<readonly (string | null)[]> =>
+    inParallel((await find(context, id)).tasks, async (task) => {
+      const text = await readResultText(context.store, task);
+      const { result, resultProblem } = resultIn(text, task.lease ?? {});
+      if (resultProblem !== undefined) context.note(`${task.id} has no result: ${resultProblem}.`);
+      return result === null ? null : (text ?? '').trim();
+    }),
+
+  logs: async (context: Context, { id }: Named): Promise<readonly (readonly [id: string, log: string])[]> =>
+    inParallel((await find(context, id)).tasks, async (task) => [task.id, await readLog(context.store, task)] as const),
+
+  async cost(context: Context, { id }: Named): Promise<number> {
+    const { tasks, nowMs } = await find(context, id);
+    const attempts = tasks.flatMap(({ lease }) => lease?.attempts ?? []);
+    const { usd, without } = await costOf(context.session, attempts, nowMs);
+    if (without !== null) context.note(`The cost of ${id} leaves out these executions: ${without}.`);
+    return usd;
+  },
+
+  async download(
+    context: Context,
+    { id, ...wanted }: Named & Pick<GetOptions, 'folder' | 'what' | 'force'>,
+  ): Promise<void> {
+    const { session, signal } = context;
+    const options = { ...(await context.queue()), client: await session.client('s3'), signal, onProgress: () => {} };
+    const { missing } = await getFiles({ ...options, ...wanted, name: id });
+    if (missing.length === 0) return;
+    throw new Error(
+      `The folder lacks the ${wanted.what} of ${several(missing.map((one) => one.id))}. ${missing[0]?.why}`,
+    );
+  },
+
+  async cancel({ queue }: Pick<Context, 'queue'>, { id }: Named): Promise<boolean> {
+    const { ends } = await cancelNamed(await queue(), [id], { ignoreUnknown: true });
+    return ends.some(({ end }) => end.type === 'canceled');
+  },
+};
+
+/** @throws UserError */
+async function find({ read, cluster }: Context, id: string): Promise<{ tasks: readonly TaskView[]; nowMs: number }> {
+  const { tasks, otherIds, nowMs } = await read([id]);
+  return { tasks: [...pick([id], tasks, cluster.name, otherIds)].sort(byIndex), nowMs };
+}
+
+export interface TaskState extends Pick<TaskView, 'id' | 'state' | 'array' | 'values'> {
+  readonly exitCode: number | null;
+  readonly cause: string | null;
+  /** Why the task will not be done. It is null if it is done, or still can be. */
+  readonly failure: string | null;
+}
+
+const TAIL_LINES = 20;
+
+export function stateOf({ suggest }: Context, task: TaskView): TaskState {
+  const { id, state, array, values = {}, lease, blocked } = task;
+  const tail = (lease?.tail ?? '').trimEnd().split('\n').slice(-TAIL_LINES).join('\n');
+  const ended = state === 'failed' || state === 'canceled' ? `${suggest(endText(task))}${tail}`.trimEnd() : null;
+  const failure = blocked && isStuck(task) ? suggest(`${id} cannot start. ${whyBlocked(blocked).text}`) : ended;
+  return {
+    id,
+    state,
+    array,
+    values,
+    exitCode: lease?.attempts.at(-1)?.exitCode ?? null,
+    cause: failureCause(lease),
+    failure,
+  };
+}
+
+/** Plans a task as `synkti run` does, and passes on its notes. @throws UserError */
+export async function plan({ session, cluster, note }: Context, request: RunRequest): Promise<RunPlan> {
+  const gpus = request.fields?.gpus;
+  const fields = { ...request.fields, ...(typeof gpus === 'string' && { gpus: lineOfFlags({ gpus }).gpus }) };
+  const planned = await planRun({ ...request, fields }, await roomOf(session, cluster.spec));
+  const { notes, localData, folders } = planned.submission;
+  for (const text of [...notes, ...localData.flatMap(localDataNotes)]) note(text);
+  // The first line only counts the files.
+  for (const folder of folders) note(uploadedText(folder, true).replace(/.*\n/, ''));
+  return planned;
+}
+
+/** Submits all tasks or none. @throws UserError, AwsFailure */
+export async function put({ session, cluster, signal }: Context, submission: Submission): Promise<Accepted> {
+  const { accepted, end } = await checkAndSubmit(
+    () => checkTasks(session, { cluster: cluster.name }, submission, { signal }),
+    (checked) => submitTasks(checked, { signal }),
+  );
+  if (end.type === 'put') return accepted;
+  if (end.duplicates.length > 0) {
+    throw new UserError(
+      `Another program submitted the same IDs at the same time (${several(end.duplicates)}). Use other IDs.`,
+    );
+  }
+  const error = end.why === 'failed' ? session.explain(end.error) : new Error('Canceled.');
+  const left = [...end.standing, ...end.unsure];
+  if (left.length > 0) error.message += ` ${several(left)} may be in the queue. To check, run: synkti tasks`;
+  throw error;
+}

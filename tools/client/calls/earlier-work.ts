@@ -1,0 +1,111 @@
+/** Finds what an earlier program has submitted under the name of an Executor, and refuses it if it is other work. */
+import { existsSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
+import { inParallel } from '../../../aws/parallel.js';
+import { specOf } from '../../../aws/tasks/end.js';
+import type { QueueStore } from '../../../aws/tasks/store.js';
+import { isFinal, type TaskView } from '../../../aws/tasks/view.js';
+import { unzip } from '../../../aws/zip.js';
+import { sharedEnvironment } from '../../../core/tasks/queue/arrays.js';
+import { dataIdentity, localDataOf } from '../../../core/tasks/queue/data-urls.js';
+import { workdirKey } from '../../../core/tasks/queue/keys.js';
+import { listingKey, parseListing, pieceKey } from '../../../core/tasks/queue/local-data.js';
+import { splitMemberId } from '../../../core/tasks/queue/member-id.js';
+import type { TaskSpec } from '../../../core/tasks/queue/task.js';
+import { several } from '../../../core/text/format.js';
+import { UserError } from '../../../core/text/user-error.js';
+import { OWN_FOLDER } from '../run/layout.js';
+import type { PackedFolder } from '../tasks/workdir.js';
+
+export interface EarlierBatch {
+  readonly index: number;
+  /** The downloaded file that lists its calls. */
+  readonly wave: string;
+  readonly hasEnded: boolean;
+}
+
+interface NewWork {
+  readonly template: TaskSpec;
+  readonly project: PackedFolder | undefined;
+  readonly spool: string;
+}
+
+/** python/synkti/_calls/formats.py names the files that an Executor adds to the data. */
+const isWave = (url: string): boolean => localDataOf(url)?.name.endsWith('.synkti-wave') === true;
+/** No call reads these, and Jupyter saves a notebook all the time. */
+const UNCOMPARED = /(^|\/)(\.synktiignore|\.gitignore|nohup\.out)$|\.ipynb$|(^|\/)\.ipynb_checkpoints\//;
+
+/** @throws UserError */
+export async function readEarlierWork(
+  store: QueueStore,
+  members: readonly TaskView[],
+  work: NewWork,
+): Promise<readonly EarlierBatch[]> {
+  const { id } = work.template;
+  const read = async (key: string): Promise<Buffer> => {
+    const chunks: Uint8Array[] = [];
+    if (await store.copy(key, async (chunk) => void chunks.push(chunk))) return Buffer.concat(chunks);
+    throw new UserError(`The files of the work "${id}" have expired. Use another name.`);
+  };
+  const specs = await inParallel(members, (task) => specOf(store, task));
+  const [first] = specs;
+  if (first === undefined) return [];
+  if (first === null || specs.includes(null)) throw new Error(`A task of "${id}" has just ended. Try again.`);
+  const listings = specs.map((spec) => localDataOf(spec?.data.find(isWave) ?? '')?.listing ?? '');
+  if (listings.includes(''))
+    throw new UserError(`A task that no Executor has submitted has the ID "${id}". Use another name.`);
+  const files = await changedFiles(first, work.project, read);
+  const changes = [...changedOptions(first, work.template), ...files];
+  if (changes.length > 0) {
+    const ignore = files.length === 0 ? '' : ' If no call reads a file, add it to .synktiignore.';
+    throw new UserError(
+      `Cannot attach to the work "${id}", because this has changed since its start: ${several(changes)}.\nUndo that, or use another name.${ignore}\nTo cancel what still runs: synkti tasks cancel ${id}`,
+    );
+  }
+  await inParallel([...new Set(listings)], async (digest) => {
+    const listing = parseListing(String(await read(listingKey(digest))));
+    if (!listing.ok) throw new Error(`Cannot read the calls of "${id}": ${listing.error}`);
+    const keys = listing.value.files.flatMap(({ pieces }) => pieces.map(pieceKey));
+    await writeFile(join(work.spool, digest), await inParallel(keys, read));
+  });
+  return members.map((task, at) => ({
+    index: splitMemberId(task.id)?.index ?? 0,
+    wave: join(work.spool, listings[at] ?? ''),
+    hasEnded: isFinal(task.state),
+  }));
+}
+
+/** Resources may change, because they do not change a result. */
+function changedOptions(old: TaskSpec, now: TaskSpec): string[] {
+  const compared = {
+    env: [sharedEnvironment(old), now.environment],
+    data: [old.data.slice(0, old.data.findIndex(isWave)).map(dataIdentity), now.data.map(dataIdentity)],
+    setup: [old.workdir?.setup, now.workdir?.setup],
+    checkpoint: [old.checkpoint?.folder, now.checkpoint?.folder],
+  };
+  const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value ?? null));
+  return Object.entries(compared).flatMap(([name, [a, b]]) =>
+    isDeepStrictEqual(plain(a), plain(b)) ? [] : `the option ${name}`,
+  );
+}
+
+async function changedFiles(
+  { workdir }: TaskSpec,
+  project: PackedFolder | undefined,
+  read: (key: string) => Promise<Buffer>,
+): Promise<string[]> {
+  if (workdir === undefined || project === undefined || workdir.sha256 === project.sha256) return [];
+  const filesOf = (archive: Buffer) => new Map(unzip(archive).map(({ path, bytes }) => [path, bytes]));
+  const [before, after] = [filesOf(await read(workdirKey(workdir.sha256))), filesOf(project.body)];
+  const names = [...new Set([...before.keys(), ...after.keys()])].flatMap((path) => {
+    const [old, now] = [before.get(path), after.get(path)];
+    if (UNCOMPARED.test(path) || (old && now?.equals(old))) return [];
+    // Our own programs change with each release.
+    if (path.startsWith(`${OWN_FOLDER}/`)) return /^[^/]+\/[^/]+\.txt$/.test(path) ? 'the packages' : [];
+    // A file that exists but is no longer sent is one that the user has declared irrelevant.
+    return now === undefined && existsSync(join(project.folder, path)) ? [] : path;
+  });
+  return [...new Set(names)];
+}

@@ -1,0 +1,49 @@
+/** Whether the calls of Python's Executor can run on a cluster, and how many of them at once. */
+import { tasksOf } from '../../../aws/tasks/room.js';
+import { instanceSize, taskCapacity, unknownSize } from '../../../core/hardware/instance-sizes.js';
+import type { Spec } from '../../../core/spec/spec.js';
+import type { TaskSpec } from '../../../core/tasks/queue/task.js';
+import { UserError } from '../../../core/text/user-error.js';
+import type { Cluster } from '../open.js';
+import { originOf } from '../up/origin.js';
+import { NODE_PYTHONS } from '../up/settings.js';
+
+/** A cluster plans its nodes for this many waiting tasks. */
+const MOST_AT_ONCE = 1_000;
+
+/** This only sizes the batches, so an estimate will do. */
+export function callsAtOnce(spec: Spec, { cpus = 1, memoryMiB, work }: TaskSpec): number {
+  const queue = tasksOf(spec);
+  const { max = spec.desired, totalVCpuMax = Number.POSITIVE_INFINITY } = spec.scaling ?? {};
+  const counts = spec.launch.pools.map(({ instanceType }) => {
+    const size = instanceSize(instanceType);
+    const { vCpus } = size ?? unknownSize(instanceType);
+    const offeredMiB = queue.memoryMiB ?? (size === null ? Number.POSITIVE_INFINITY : taskCapacity(size).memoryMiB);
+    const byGpus = size !== null && work.gpus ? [size.gpus / work.gpus] : [];
+    const perNode = Math.floor(Math.min(queue.maxTasks, vCpus / cpus, offeredMiB / memoryMiB, ...byGpus));
+    return perNode * Math.min(max, Math.floor(totalVCpuMax / vCpus));
+  });
+  return Math.min(MOST_AT_ONCE, Math.max(1, ...counts));
+}
+
+/** A pickled function is bytecode, which can crash another version of Python. @throws UserError */
+export async function refuseOtherPython(cluster: Cluster, { work }: TaskSpec, python: string): Promise<void> {
+  // An environment of conda, which `run` starts with bash, brings its own Python. Only the node can check that one.
+  if (work.kind === 'process' && work.command[0] === 'bash') return;
+  const origin = await originOf(cluster);
+  // Without the option, the nodes of a rehearsal have the Python of this machine.
+  if (origin.python === python || (origin.python === null && cluster.session.endpoint !== null)) return;
+  const theirs = origin.python === null ? 'the Python of its AMI (3.9 by default)' : `Python ${origin.python}`;
+  const change =
+    origin.upCommand({ python }) ?? `Workload.tasks({ python: '${python}' }) in its app, and then: npx cdk deploy`;
+  const lines = [
+    `This program runs on Python ${python}, but cluster "${cluster.name}" has ${theirs}. A function runs only on the version that sent it.`,
+    ...(NODE_PYTHONS.includes(python)
+      ? [`To change the cluster: ${change}`]
+      : [`Nodes can have ${NODE_PYTHONS.join(', ')}.`]),
+    ...(origin.python === null
+      ? []
+      : [`Or run this program in a new environment: python${origin.python} -m venv .venv-${origin.python}`]),
+  ];
+  throw new UserError(lines.join('\n'));
+}
