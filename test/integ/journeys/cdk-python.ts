@@ -75,6 +75,10 @@ await journey(async (user) => {
   ]);
   const version = user.shell('.venv/bin/synkti --version', { cwd });
   check(/^\d+\.\d+\.\d+/.test(version), "the wheel's command runs", version);
+  const loaded = user.shell(`.venv/bin/python -c "import sys, synkti; synkti.Executor; print('jsii' in sys.modules)"`, {
+    cwd,
+  });
+  check(loaded === 'False\n', 'the API of the full wheel loads no CDK', loaded);
   const report = user.shell('source .venv/bin/activate && synkti rehearse --app --verbose', { ...REHEARSED, cwd });
   checkReport('the app of cdk init', report);
   check(/^Your image was not run: .*nginx:1\.29/m.test(report), 'the report names the image that was not run', report);

@@ -9,6 +9,7 @@ import { printable } from '../../../core/text/printable.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { MINUTE_MS } from '../../../core/units.js';
 import { completeCommands } from '../../client/suggestions.js';
+import { writeOut } from '../terminal.js';
 import { cancelUnnamedWork, closeExecutor, EXECUTOR_METHODS } from './executor.js';
 import { type Place, type Target, withPlace } from './places.js';
 import { TASK_METHODS } from './tasks.js';
@@ -27,7 +28,9 @@ interface Request {
   readonly params: never;
 }
 
-const send = (message: object): void => void process.stdout.write(`${JSON.stringify(message)}\n`);
+/** With escapes, the control characters of a log or a result reach Python unchanged. */
+const escaped = (char: string): string => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`;
+const send = (message: object): void => writeOut(`${JSON.stringify(message).replace(/[^ -~]/g, escaped)}\n`);
 const running = new Map<number, { readonly abort: AbortController; readonly end: Promise<void> }>();
 
 async function answer(

@@ -58,7 +58,7 @@ export class FileJournal implements Journal {
       return blob;
     };
     this.#restored = saved.map(({ files, ...object }) => ({ ...object, blobs: files.map(use) }));
-    for (const name of readdirSync(folder)) if (!blobs.has(name)) rmSync(join(folder, name));
+    for (const name of readdirSync(folder)) if (!blobs.has(name)) rmSync(join(folder, name), { force: true });
   }
 
   take(bucket: string): readonly StoredObject[] {

@@ -1,0 +1,93 @@
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, it, onTestFinished } from 'vitest';
+import { connectLocal, reasonToRestart } from '../../../../tools/client/local/connect.js';
+import { localFiles } from '../../../../tools/client/local/place.js';
+import { completeCommands } from '../../../../tools/client/suggestions.js';
+import { localNode, pathWith } from '../../../../tools/rehearsal/local/machine.js';
+import { serveLocal } from '../../../../tools/rehearsal/local/server.js';
+
+function setUp() {
+  const home = mkdtempSync(join(tmpdir(), 'synkti-'));
+  onTestFinished(() => rmSync(home, { recursive: true }));
+  const files = localFiles(home);
+  mkdirSync(files.folder, { recursive: true });
+  const world = { starts: 0, stops: 0, looks: 0, hasTasks: true };
+  const start = async () => {
+    world.starts++;
+    const hasOpenTasks = async () => ++world.looks > 0 && world.hasTasks;
+    return { endpoint: 'here', python: null, hasOpenTasks, stop: async () => void world.stops++ };
+  };
+  const serve = () => serveLocal({ files, idleMs: 5, signal: new AbortController().signal, start });
+  const someLooks = async () => {
+    for (const end = world.looks + 4; world.looks < end && world.stops === 0; ) await sleep(5);
+  };
+  return { files, world, serve, someLooks };
+}
+
+it('ends only when no task is open and no command is connected', async () => {
+  const { files, world, serve, someLooks } = setUp();
+  const ended = serve();
+  await someLooks();
+  const local = await connectLocal(files);
+  expect(local).toMatchObject({ endpoint: 'here', isBusy: true });
+  world.hasTasks = false;
+  await someLooks();
+  expect(world.stops).toBe(0);
+  local?.close();
+  await ended;
+  expect([world.stops, await connectLocal(files)]).toEqual([1, null]);
+});
+
+it('starts one cluster for several commands, also where a killed one has left its socket', async () => {
+  const { files, world, serve } = setUp();
+  writeFileSync(files.socket, '');
+  const [first, ...others] = [serve(), serve(), serve()];
+  await Promise.all(others);
+  await (await connectLocal(files))?.stop();
+  await first;
+  expect(world).toMatchObject({ starts: 1, stops: 1 });
+});
+
+it('leaves the files of a cluster on another machine alone', async () => {
+  const { files, serve } = setUp();
+  writeFileSync(join(files.folder, 'host'), 'login-2');
+  await expect(serve()).rejects.toThrow('runs on login-2');
+});
+
+it.each([
+  [false, '/a', '3.12', '1', null],
+  [false, '/b', '3.12', '1', 'you have Python 3.12 (/b)'],
+  [false, '/a', '3.12', '2', 'has Synkti 1'],
+  [true, '/b', '3.12', '2', null],
+  [true, '/b', '3.13', '1', 'you have Python 3.13'],
+])('busy: %s, for %s with %s and release %s', (isBusy, path, version, release, reason) => {
+  const running = {
+    type: 'running',
+    endpoint: '',
+    release: '1',
+    python: { path: '/a', version: '3.12' },
+    isBusy,
+  } as const;
+  expect(reasonToRestart(running, { path, version }, release)).toEqual(reason && expect.stringContaining(reason));
+});
+
+it('gives the node all cores, and none of the commands of a virtual environment', () => {
+  expect([1, 4, 10].map((cores) => localNode(cores).instanceType)).toEqual([
+    'local.large',
+    'local.xlarge',
+    'local.3xlarge',
+  ]);
+  const { folder } = setUp().files;
+  writeFileSync(join(folder, 'pyvenv.cfg'), '');
+  expect(pathWith(null, '', `${folder}/bin:.:/usr/bin`)).toBe('/usr/bin');
+});
+
+it('suggests only commands for the local cluster', () => {
+  const text = '  synkti tasks get a --cluster local\n  synkti run train.py --lr 1\n  synkti tasks --local';
+  expect(completeCommands(text, { local: true, cluster: 'local' }, {}, [])).toBe(
+    '  synkti tasks get a --local\n  synkti run --local train.py --lr 1\n  synkti tasks --local',
+  );
+});
