@@ -66,6 +66,7 @@ it('fails a task that writes to its data without a user of its own, and gives th
   await submit('writer', ...DATA);
   expect(await stateOf('writer')).toBe('failed');
   expect((await lab.synkti('tasks', 'show', 'writer')).said).toContain('of the data ./data was changed');
+  expect((await lab.synkti('tasks', 'list', 'writer', '--json')).said).toContain('"cause": "changed its data"');
   await submit('reader', ...DATA);
   expect(await stateOf('reader')).toBe('done');
   expect((await lab.get('reader')).files).toEqual({ a: 'first' });

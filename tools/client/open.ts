@@ -185,7 +185,9 @@ async function onlyCluster(session: Session): Promise<string> {
   const [first] = names;
   if (first === undefined) {
     await checkForLostSpec(session, null);
-    throw new UserError(`No cluster found in ${session.region}. Use --region to select the cluster's Region.`);
+    throw new UserError(
+      `No cluster found in ${session.region}. Use --region to select the cluster's Region.\nTo create one for tasks, run: synkti up`,
+    );
   }
   if (names.length === 1) return first;
   const shown = names.slice(0, 10).join(', ');

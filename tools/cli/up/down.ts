@@ -33,7 +33,7 @@ export const down = (flags: DownFlags): Promise<number> =>
       tell(session, 'Deleting the cluster. This can take several minutes.');
       const isDeleted = await deleteStack(session, found, signal);
       tell(session, isDeleted ? `Deleted the cluster "${cluster}".` : 'CloudFormation continues the deletion.');
-      if (bucket !== null) tell(session, ...keptLines(cluster, bucket, session.region));
+      if (bucket !== null) tell(session, ...keptLines(cluster, bucket, session));
       printResult(
         session,
         { cluster, account, region: session.region, deleted: isDeleted, bucket, openTasks },
@@ -46,7 +46,7 @@ export const down = (flags: DownFlags): Promise<number> =>
 /** Returns their IDs, or null if they are unknown. A damaged cluster must not keep its owner from deleting it. */
 async function tellOpenTasks(session: CommandSession, cluster: string): Promise<string[] | null> {
   try {
-    const ids = (await readOpenTasks(session, cluster)).map(({ id }) => id);
+    const ids = (await readOpenTasks(session, cluster)).tasks.map(({ id }) => id);
     const some = `${countText(ids.length, 'open task')}, which will never finish: ${several(ids, 10)}`;
     tell(session, `It has ${ids.length === 0 ? 'no open tasks' : some}.`);
     return ids;
@@ -56,11 +56,11 @@ async function tellOpenTasks(session: CommandSession, cluster: string): Promise<
   }
 }
 
-const keptLines = (cluster: string, bucket: string, region: string): string[] => [
+const keptLines = (cluster: string, bucket: string, { region, suggest }: CommandSession): string[] => [
   '',
   'You pay for its bucket until you delete it. To download the results:',
-  `  aws s3 sync s3://${bucket}/${OUTPUTS} synkti-results/${cluster} --region ${region}`,
+  `  ${suggest(`aws s3 sync s3://${bucket}/${OUTPUTS} synkti-results/${cluster} --region ${region}`)}`,
   'To delete the bucket, with all results and checkpoints:',
-  `  aws s3 rb --force s3://${bucket} --region ${region}`,
+  `  ${suggest(`aws s3 rb --force s3://${bucket} --region ${region}`)}`,
   `Secrets that you have set stay in Secrets Manager, under synkti/${cluster}/tasks/.`,
 ];

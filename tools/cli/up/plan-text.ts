@@ -1,7 +1,6 @@
 /** Describes what `synkti up` would do. Pure. */
 import { countText, several } from '../../../core/text/format.js';
 import type { UpCost } from '../../client/up/cost.js';
-import { sizeOf, typeHolds } from '../../client/up/instance-types.js';
 import type { UpPlan, UpRequest } from '../../client/up/plan.js';
 import { gpusText, MAX_NODES } from '../../client/up/settings.js';
 import type { UpRecord } from '../../client/up/stack.js';
@@ -20,12 +19,11 @@ export function planLines(request: UpRequest, plan: UpPlan, place: string, cost:
   const gpus = value((record) => gpusText(record.gpus));
   const limit = value(({ maxVcpus }) => String(maxVcpus));
   const release = value((record) => record.release);
-  const largest = value(({ types }) => String(Math.max(...types.map((type) => sizeOf(type).vCpus))));
   const nodes = countText(Math.min(MAX_NODES, Math.floor(after.maxVcpus / 2)), 'node');
   return [
     `${HEADS[action]} the cluster "${request.cluster}" in ${place}:`,
     row('GPUs', gpus),
-    row('vCPUs', `${limit} at most, on up to ${nodes} with up to ${largest} each`),
+    row('vCPUs', `${limit} at most, on up to ${nodes}`),
     row('Python', value(({ python }) => python) + pythonReason(request, plan)),
     row('Synkti', release),
     row('Idle', `about $${cost.idleUsdPerMonth.toFixed(2)} a month, and the files that you store`),
@@ -44,11 +42,8 @@ function pythonReason({ named, ownPython }: UpRequest, { before, after }: UpPlan
   return ownPython === after.python ? ', like yours' : `, because nodes cannot have your ${ownPython}`;
 }
 
-function taskLines({ openTasks, after }: UpPlan): string[] {
+function taskLines({ openTasks, unfit }: UpPlan): string[] {
   if (openTasks.length === 0) return [];
-  const unfit = openTasks.flatMap(({ id, spec }) =>
-    spec === null || after.types.some((type) => typeHolds(type, spec)) ? [] : id,
-  );
   return [
     `It has ${countText(openTasks.length, 'open task')}. If this replaces the node of a task, the task continues from its checkpoint, or starts over without one.`,
     ...(unfit.length === 0 ? [] : [`Warning: no new node could run ${several(unfit)}.`]),

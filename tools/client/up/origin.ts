@@ -62,9 +62,9 @@ function upAdvice({ cluster, launch, scaling }: Spec, task: TaskSpec, problem: s
   }
   const { gpuModels: present } = launchable(launch);
   const limit = scaling?.totalVCpuMax ?? 0;
-  const wanted = task.gpuModels ?? (needsGpu(taskNeed(task)) ? [USUAL_MODEL, ...GPU_MODELS] : []);
+  const wanted = (task.gpuModels ?? [USUAL_MODEL, ...GPU_MODELS]).map((model) => [model]);
   // A higher limit comes before another model, and a small node before a large one.
-  const [type] = [present, ...wanted.map((model) => [model])].flatMap((models) =>
+  const [type] = (needsGpu(taskNeed(task)) ? [present, ...wanted] : [[]]).flatMap((models) =>
     candidatesFor(models)
       .filter((one) => typeHolds(one, task))
       .sort((a, b) => sizeOf(a).vCpus - sizeOf(b).vCpus),

@@ -2,12 +2,15 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { DescribeAvailabilityZonesCommand } from '@aws-sdk/client-ec2';
+import { inParallel } from '../../../aws/parallel.js';
+import { specOf } from '../../../aws/tasks/end.js';
+import type { QueueStore } from '../../../aws/tasks/store.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
 import { several } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { readOfferedTypes } from '../doctor/gather-account.js';
 import type { Session } from '../session.js';
-import { chooseTypes } from './instance-types.js';
+import { chooseTypes, typeHolds } from './instance-types.js';
 import { DEFAULTS, NODE_PYTHONS, type UpSettings, upCommand } from './settings.js';
 import { findUpStack, isDeployed, readOpenTasks, recordOf, type UpRecord } from './stack.js';
 
@@ -26,6 +29,8 @@ export interface UpPlan {
   readonly before: UpRecord | null;
   readonly after: UpRecord;
   readonly openTasks: readonly TaskView[];
+  /** No node could run these open tasks and arrays after the change. */
+  readonly unfit: readonly string[];
 }
 
 /** @throws UserError */
@@ -44,16 +49,27 @@ export async function planUp(session: Session, { cluster, named, release, ownPyt
       ? before.types
       : chooseTypes(gpus, maxVcpus, { region: session.region, zones, types: await readOfferedTypes(session) });
   const after = { release, gpus, maxVcpus, python, zones, types };
-  if (!exists) return { action: 'create', before, after, openTasks: [] };
-  if (isDeepStrictEqual(before, after)) return { action: 'none', before, after, openTasks: [] };
+  if (!exists) return { action: 'create', before, after, openTasks: [], unfit: [] };
+  if (isDeepStrictEqual(before, after)) return { action: 'none', before, after, openTasks: [], unfit: [] };
 
-  const openTasks = await readOpenTasks(session, cluster);
+  const { store, tasks: openTasks } = await readOpenTasks(session, cluster);
   if (python !== before?.python && openTasks.length > 0) {
     throw new UserError(
       `Python cannot change while tasks are open: ${several(openTasks.map(({ id }) => id))}.\nThey would continue on ${python}, but were submitted for ${before?.python}.\nWait for them, or cancel them. To list them, run:\n  synkti tasks --cluster ${cluster}`,
     );
   }
-  return { action: isUpgrade ? 'upgrade' : 'change', before, after, openTasks };
+  const unfit = before?.types.every((type) => types.includes(type)) ? [] : await findUnfit(store, openTasks, types);
+  return { action: isUpgrade ? 'upgrade' : 'change', before, after, openTasks, unfit };
+}
+
+async function findUnfit(store: QueueStore, tasks: readonly TaskView[], types: readonly string[]): Promise<string[]> {
+  // The tasks of an array need the same resources, so one request is enough for it.
+  const byName = new Map(tasks.map((task) => [task.array ?? task.id, task]));
+  const names = await inParallel([...byName], async ([name, task]) => {
+    const spec = await specOf(store, task);
+    return spec === null || types.some((type) => typeHolds(type, spec)) ? [] : [name];
+  });
+  return names.flat();
 }
 
 export const upgradeFirst = (cluster: string, deployed: string, release: string): UserError =>

@@ -5,6 +5,7 @@
 import { GetTemplateCommand, type Stack } from '@aws-sdk/client-cloudformation';
 import { z } from 'zod';
 import { deniedAction } from '../../../aws/failure.js';
+import type { QueueStore } from '../../../aws/tasks/store.js';
 import { isFinal, type TaskView } from '../../../aws/tasks/view.js';
 import { several } from '../../../core/text/format.js';
 import { jsonIn } from '../../../core/text/json.js';
@@ -106,7 +107,10 @@ export function isDeployed({ cluster, stack: { StackName, StackStatus: status } 
 }
 
 /** Returns the tasks that run, wait, or are blocked. */
-export async function readOpenTasks(session: Session, cluster: string): Promise<TaskView[]> {
-  const { reader } = await (await openCluster({ cluster }, session, { needsSize: false })).tasks();
-  return (await reader.readOpen()).tasks.filter(({ state }) => !isFinal(state));
+export async function readOpenTasks(
+  session: Session,
+  cluster: string,
+): Promise<{ readonly store: QueueStore; readonly tasks: readonly TaskView[] }> {
+  const { store, reader } = await (await openCluster({ cluster }, session, { needsSize: false })).tasks();
+  return { store, tasks: (await reader.readOpen()).tasks.filter(({ state }) => !isFinal(state)) };
 }

@@ -1,0 +1,54 @@
+/** Compares what `synkti up` derives and promises with the template that the construct makes of it. */
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Template } from 'aws-cdk-lib/assertions';
+import { afterAll, expect, it } from 'vitest';
+import { gpuModelsOf, hasGpus } from '../../core/hardware/gpu-models.js';
+import { packagePath } from '../../tools/client/own-files.js';
+import { dearestMix, IDLE_USD_PER_MONTH, rootVolumeOf } from '../../tools/client/up/cost.js';
+import { ALL_TYPES, chooseTypes, GPU_MODELS } from '../../tools/client/up/instance-types.js';
+import { MAX_NODES } from '../../tools/client/up/settings.js';
+import { complaints } from './synth.js';
+import { stackOfUp } from './up-app.js';
+
+const region = 'us-east-1';
+const zones = [...'abcdef'].map((letter) => region + letter);
+const root = mkdtempSync(join(tmpdir(), 'synkti-up-app-'));
+afterAll(() => rmSync(root, { recursive: true }));
+
+it.each<[readonly string[], number]>([
+  [[], 2],
+  [[], 5],
+  [[], 128],
+  [['T4'], 5],
+  [['L4'], 128],
+  [['H200'], 192],
+  [GPU_MODELS, 3_840],
+])('writes a valid app for the GPUs %j and %d vCPUs, in six zones', (gpus, maxVcpus) => {
+  const types = chooseTypes(gpus, maxVcpus, { region, zones, types: ALL_TYPES });
+  expect([gpuModelsOf(types), types.every(hasGpus)]).toEqual([[...gpus].sort(), false]);
+  const record = { release: '0.7.0', gpus, maxVcpus, python: '3.13', zones, types };
+  const cluster = { cluster: 'a'.repeat(24), account: '123456789012', region, record };
+  const stack = stackOfUp(cluster, mkdtempSync(join(root, 'out-')));
+  const template = Template.fromStack(stack);
+  expect(complaints(stack)).toEqual([]);
+  const parameters = JSON.stringify(template.findResources('AWS::SSM::Parameter')).replaceAll('\\', '');
+  expect(JSON.parse(/"instanceTypes":(\[.*?\])/.exec(parameters)?.[1] ?? '[]').sort()).toEqual([...types].sort());
+  const volume = JSON.stringify(rootVolumeOf(record)).slice(1, -1);
+  for (const text of [volume, `"max":${MAX_NODES},`, `"totalVCpuMax":${maxVcpus}`, 'PYTHON":"3.13"', ',up=0.7.0']) {
+    expect(parameters).toContain(text);
+  }
+});
+
+it('finds the dearest nodes within the limits of vCPUs and of nodes', () => {
+  const nodes = [
+    { vCpus: 4, usd: 10 },
+    { vCpus: 6, usd: 12 },
+  ];
+  expect([3, 7, 10, 80, 1_000].map((limit) => dearestMix(nodes, limit))).toEqual([0, 12, 22, 200, 240]);
+});
+
+it('has the idle cost that the manual calculates', () => {
+  expect(readFileSync(packagePath('docs/cost.md'), 'utf8')).toContain(`**$${IDLE_USD_PER_MONTH}** in a month without`);
+});

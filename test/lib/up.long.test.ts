@@ -1,0 +1,209 @@
+/**
+ * The decisions of `up`, `down`, and `init --from` in the emulator. A stub of the CDK deploys only the parts of the stack that
+ * these commands read. test/integ/journeys/up.ts has the real one.
+ */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { CreateStackCommand, UpdateStackCommand } from '@aws-sdk/client-cloudformation';
+import { PutObjectCommand } from '@aws-sdk/client-s3';
+import { App } from 'aws-cdk-lib';
+import { afterAll, afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { openKey } from '../../core/tasks/queue/keys.js';
+import { appOfCluster } from '../../tools/cli/init/from.js';
+import { ownPackage } from '../../tools/cli/init/own-package.js';
+import { down } from '../../tools/cli/up/down.js';
+import { type UpFlags, up } from '../../tools/cli/up/up.js';
+import { openCluster } from '../../tools/client/open.js';
+import { openSession, type Session } from '../../tools/client/session.js';
+import { findStack } from '../../tools/client/stacks.js';
+import { readSubmission } from '../../tools/client/tasks/submission.js';
+import { checkTasks } from '../../tools/client/tasks/submit.js';
+import { originOf } from '../../tools/client/up/origin.js';
+import { planUp } from '../../tools/client/up/plan.js';
+import { METADATA_KEY, type UpRecord } from '../../tools/client/up/stack.js';
+import { type AwsEmulator, startEmulator } from '../../tools/emulator/emulator.js';
+import { offerTypesOfUp } from '../../tools/rehearsal/stage.js';
+import { specOf } from '../core/fixtures.js';
+import { specOf as taskOf } from '../tools/client/tasks/fake-queue.js';
+import { stackOfUp } from './up-app.js';
+
+const root = mkdtempSync(join(tmpdir(), 'synkti-up-'));
+const [StackName, zone, subnetId] = ['synkti-default', 'us-east-1a', 'subnet-0123456789abcdef0'];
+const base = specOf({ cluster: 'default' });
+const SMALL = { release: '0.9.0', gpus: [], maxVcpus: 5, python: '3.13', zones: [zone], types: ['m6i.xlarge'] };
+const WITH_T4 = { ...SMALL, gpus: ['T4'], types: ['m6i.xlarge', 'g4dn.xlarge'] };
+const release = (version = SMALL.release) => ({ ...ownPackage(), version });
+
+let emulator: AwsEmulator;
+let session: Session;
+let assembly: string | undefined;
+let printed: { stdout: string; stderr: string };
+let calls: string[];
+
+beforeEach(async () => {
+  emulator = await startEmulator({ seed: 1, zones: [{ name: zone, subnetId }], pools: [], machine: null });
+  offerTypesOfUp(emulator);
+  // From another home folder, the emulator does not look like a rehearsal, so the CDK gets the bootstrap.
+  for (const [name, value] of Object.entries({ ...emulator.environment, HOME: root, SYNKTI_CLUSTER: '' })) {
+    vi.stubEnv(name, value);
+  }
+  session = await openSession({});
+  [printed, calls] = [{ stdout: '', stderr: '' }, []];
+  for (const name of ['stdout', 'stderr'] as const) {
+    vi.spyOn(process[name], 'write').mockImplementation((part) => {
+      printed[name] += part;
+      return true;
+    });
+  }
+});
+afterEach(async () => {
+  vi.restoreAllMocks();
+  vi.unstubAllEnvs();
+  session.close();
+  await emulator.stop();
+});
+afterAll(() => rmSync(root, { recursive: true }));
+
+async function deploy(record: UpRecord, { isOfApp = false, fails = false } = {}): Promise<void> {
+  const environment = { SYNKTI_PYTHON: record.python };
+  const spec = {
+    ...base,
+    desired: 0,
+    launch: { ...base.launch, pools: record.types.map((instanceType) => ({ instanceType, zone, subnetId })) },
+    scaling: { min: 0, max: 20, totalVCpuMax: record.maxVcpus, targets: [{ metric: 'tasks', perNode: 1 }] },
+    workloads: [{ kind: 'tasks', name: 'tasks', environment, gpuMemoryMiB: 15_360 * record.gpus.length }],
+  };
+  const parameter = (name: string, Value: string) => ({
+    Type: 'AWS::SSM::Parameter',
+    DependsOn: 'Bucket',
+    Properties: { Name: `/synkti/default/${name}`, Type: 'String', Value },
+  });
+  const TemplateBody = JSON.stringify({
+    Metadata: isOfApp ? {} : { [METADATA_KEY]: record },
+    Resources: {
+      Bucket: { Type: 'AWS::S3::Bucket', DeletionPolicy: 'Retain', Properties: { BucketName: base.bucket } },
+      Spec: parameter('spec', JSON.stringify(spec)),
+      Attributes: parameter(fails ? 'spec' : 'attributes', `a,features=${isOfApp ? '' : `,up=${record.release}`}`),
+    },
+  });
+  const client = await session.client('cloudformation');
+  if ((await findStack(client, StackName)) === null)
+    await client.send(new CreateStackCommand({ StackName, TemplateBody }));
+  else await client.send(new UpdateStackCommand({ StackName, TemplateBody }));
+  await expect.poll(async () => (await findStack(client, StackName))?.StackStatus).toMatch(/_COMPLETE$/);
+}
+
+const runUp = (flags: UpFlags, { own = release(), meanwhile = async () => {}, failing = '' } = {}): Promise<number> =>
+  up({ yes: true, ...flags }, own, async (cluster) => {
+    assembly ??= App.of(stackOfUp(cluster, join(root, 'out')))?.synth().directory;
+    await meanwhile();
+    const cdk = async (_: Session, ...[command = '', target]: readonly string[]): Promise<boolean> => {
+      calls.push(command === 'deploy' ? command : `${command} ${target}`);
+      if (command === 'deploy') await deploy(cluster.record);
+      return command !== failing;
+    };
+    return { directory: assembly ?? '', cdk, remove: () => {} };
+  });
+
+async function submit(): Promise<void> {
+  const task = taskOf('train', { cpus: 4 });
+  const object = { Bucket: base.bucket, Key: openKey(task), Body: JSON.stringify(task) };
+  await (await session.client('s3')).send(new PutObjectCommand(object));
+}
+
+it('bootstraps and deploys only with consent, and stops at a step that fails', async () => {
+  await expect(runUp({ yes: false, json: true })).rejects.toThrow(/Use --yes to continue\.$/);
+  expect(calls).toEqual([]);
+  await expect(runUp({ json: true }, { failing: 'bootstrap' })).rejects.toThrow('cdk bootstrap failed');
+  expect(await runUp({ maxVcpus: '5', gpus: 'l4, T4', json: true })).toBe(0);
+  expect(calls).toEqual([...Array(2).fill('bootstrap aws://123456789012/us-east-1'), 'deploy']);
+  expect(JSON.parse(printed.stdout)).toMatchObject({ action: 'create', gpus: ['L4', 'T4'], maxVcpus: 5 });
+});
+
+it.each([
+  ['3.14', '3.14'],
+  ['3.10', '3.12'],
+  [null, '3.12'],
+])('gives the user of Python %s a cluster with %s', async (ownPython, python) => {
+  const { after } = await planUp(session, { cluster: 'default', named: {}, release: '0.9.0', ownPython });
+  expect(after.python).toBe(python);
+});
+
+it.each<[UpFlags, string]>([
+  [{ gpus: 'L4:1' }, 'Each task names its own number'],
+  [{ gpus: '' }, 'takes models'],
+  [{ gpus: 'b200' }, 'B200 needs an app'],
+  [{ gpus: 'H200' }, 'us-east-1 has no instance type with the GPU model H200'],
+  [{ gpus: 'A100', maxVcpus: '5' }, 'Use --max-vcpus 96'],
+  [{ maxVcpus: '1' }, 'from 2 to'],
+  [{ maxVcpus: '2.000' }, 'a whole number'],
+  [{ python: '3.9' }, 'Use one of 3.11'],
+])('refuses %j', (flags, message) => expect(runUp(flags)).rejects.toThrow(message));
+
+it('upgrades in a step of its own, and refuses a newer release', async () => {
+  await deploy(SMALL);
+  const own = release('0.10.0');
+  await expect(runUp({ gpus: 'L4' }, { own })).rejects.toThrow('An upgrade is a step of its own');
+  await expect(appOfCluster('default', {}, own)).rejects.toThrow('An upgrade is a step of its own');
+  await expect(runUp({ yes: false, json: true }, { own })).rejects.toThrow('--yes');
+  await runUp({ json: true }, { own });
+  expect(printed.stderr).toContain('Synkti   0.9.0 -> 0.10.0');
+  expect(JSON.parse(printed.stdout)).toMatchObject({ ...SMALL, action: 'upgrade', release: '0.10.0' });
+  for (const older of ['0.9.0', '0.10.0-rc.1']) {
+    await expect(runUp({}, { own: release(older) })).rejects.toThrow('Install 0.10.0 or later');
+  }
+});
+
+it('notices a task or a deployment that arrives while it prepares', async () => {
+  await deploy(SMALL);
+  await expect(runUp({ python: '3.14' }, { meanwhile: submit })).rejects.toThrow('while tasks are open: train');
+  await expect(runUp({ maxVcpus: '8' }, { meanwhile: () => deploy(WITH_T4) })).rejects.toThrow('changed meanwhile');
+  expect(calls).toEqual([]);
+  await runUp({ gpus: 'none', maxVcpus: '2' });
+  expect(printed.stdout).toMatch(/T4 -> none[\s\S]*no new node could run train/);
+});
+
+it('refuses a stack that an app has deployed last', async () => {
+  const origin = async () => originOf(await openCluster({ cluster: 'default' }, session, { needsSize: false }));
+  await deploy(SMALL);
+  const { upCommand } = await origin();
+  expect(['3.11', '3.9'].map((python) => upCommand({ python }))).toEqual([
+    'synkti up --cluster default --python 3.11',
+    null,
+  ]);
+  await deploy(SMALL, { isOfApp: true });
+  expect(await origin()).toMatchObject({ python: '3.13', isFromUp: false });
+  await expect(runUp({})).rejects.toThrow('did not deploy it last');
+  await expect(down({ yes: true })).rejects.toThrow('did not deploy it last');
+});
+
+it('refuses a cluster of that name in another stack', async () => {
+  emulator.parameters.put({ Name: '/synkti/default/spec', Type: 'String', Value: '{}', Overwrite: false });
+  await expect(runUp({})).rejects.toThrow('The cluster "default" in us-east-1 belongs to an app');
+});
+
+it('can repeat or delete a creation that failed, and names its bucket', async () => {
+  await deploy(SMALL, { fails: true });
+  const plan = await planUp(session, { cluster: 'default', named: {}, release: '0.9.0', ownPython: null });
+  expect(plan).toMatchObject({ action: 'create', after: SMALL });
+  expect(await down({ yes: true, json: true, endpoint: emulator.endpoint })).toBe(0);
+  expect(printed.stderr.match(/^ {2}aws s3 .* --region us-east-1 --endpoint-url http\S+$/gm)).toHaveLength(2);
+  expect(JSON.parse(printed.stdout)).toMatchObject({ deleted: true, bucket: base.bucket, openTasks: null });
+});
+
+it.each<[UpRecord, object, RegExp]>([
+  [SMALL, { gpus: '1' }, /up --cluster default --gpus L4$/],
+  [SMALL, { gpuMemory: '30GiB', gpus: '1' }, /--gpus L40S$/],
+  [WITH_T4, { gpus: 'l4' }, /has only T4.*--gpus L4,T4$/s],
+  [WITH_T4, { gpus: 'A100:8' }, /--gpus A100,T4 --max-vcpus 96$/],
+  [WITH_T4, { gpus: 'RTX PRO 4500:1' }, /--gpus 'RTX PRO 4500,T4' --max-vcpus 8$/],
+  [WITH_T4, { gpus: '2' }, /default --max-vcpus 48$/],
+  [WITH_T4, { gpus: 'L5:1' }, /unknown GPU model L5/],
+  [SMALL, { cpus: '12' }, /default --max-vcpus 16$/],
+  [SMALL, { cpus: '64' }, /init tasks --from default$/],
+  [WITH_T4, { cpus: '40' }, /init tasks --from default$/],
+])('advises a command for a task that does not fit (%#)', async (record, flags, advice) => {
+  await deploy(record);
+  await expect(checkTasks(session, {}, readSubmission([], ['true'], { ...flags }))).rejects.toThrow(advice);
+});
