@@ -40,7 +40,7 @@ export async function downLocal(flags: DownFlags): Promise<number> {
 /** They would otherwise start again with the next command. Returns their IDs, or the exit code if the user declines. */
 const cancelOpenTasks = (flags: DownFlags): Promise<readonly string[] | number> =>
   withSession(flags, async (session) => {
-    const ids = (await readOpenTasks(session, LOCAL_CLUSTER)).map(({ id }) => id);
+    const ids = (await readOpenTasks(session, LOCAL_CLUSTER)).tasks.map(({ id }) => id);
     if (ids.length === 0) return ids;
     tell(session, `The local cluster has ${countText(ids.length, 'open task')} to cancel: ${several(ids, 10)}.`);
     return stoppable(async (signal) => {
