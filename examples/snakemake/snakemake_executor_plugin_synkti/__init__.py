@@ -113,7 +113,7 @@ class Executor(RemoteExecutor):
         except BaseException as error:
             self.clean_up()
             # Snakemake prints the traceback after the message, where it would hide the fix.
-            raise error.with_traceback(None) if isinstance(error, WorkflowError) else error
+            raise error.with_traceback(None) if isinstance(error, WorkflowError) else error  # noqa: B904
 
     def cancel_earlier_runs(self):
         """The task of a killed Snakemake could overwrite a result of this run."""
