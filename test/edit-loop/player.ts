@@ -191,6 +191,8 @@ export class Player {
     const { said } = await this.#type(['submit', '--id', id, ...SWEEP]);
     expect(await firstOf(id)).toBe(local);
     expect(said, 'A task resumes from a local checkpoint without a word').toContain('ckpt/first');
+    await this.#type(['run', '--id', `${id}r`, ...SWEEP]);
+    expect(await firstOf(`${id}r`), 'run sends a local checkpoint').toBe(local + 1);
     const { err, advice } = await this.#type(['submit', '--id', `${id}b`, '--continue', id, ...SWEEP]);
     for (const [line] of err.matchAll(/^ {2}(?!synkti).+/gm)) shell(line);
     await this.#type(advice.at(-1) ?? []);

@@ -128,6 +128,25 @@ async function followPage(user: User, shown: string): Promise<void> {
   client.destroy();
 }
 
+const RESUMING = `import synkti, time
+if synkti.checkpoint.load(None) is None:
+    synkti.checkpoint.save(1)
+    print("before")
+    time.sleep(3600)
+print("after")
+`;
+
+async function interrupt(user: User): Promise<void> {
+  const synkti = join(user.folder, 'training/node_modules/.bin/synkti');
+  user.write('resuming/a.py', RESUMING);
+  const run = user.start(`${synkti} run a.py`, join(user.folder, 'resuming'));
+  const [, node] = [...(await run.shows(/^before$/m)).matchAll(/runs on (i-\w+)/g)].at(-1) ?? [];
+  user.shell(`${synkti} drain ${node} --force --yes`, { codes: null });
+  const { code, output } = await run.ended;
+  const isTold = [/^after$/m, /The log restarts here/, /resumed earlier work/].every((text) => text.test(output));
+  check(code === 0 && isTold && output.match(/^before$/gm)?.length === 1, 'a drained program resumes', output);
+}
+
 await journey(async (user) => {
   for (const name of Object.keys(user.environment)) if (name.startsWith('AWS_')) delete user.environment[name];
   Object.assign(user.environment, {
@@ -142,5 +161,9 @@ await journey(async (user) => {
   user.shell('npx synkti init tasks && npm install', { cwd });
   createProject(user);
   // Without npx, which does not forward Ctrl-C.
-  await user.during('node_modules/.bin/synkti rehearse --app', (shown) => followPage(user, shown), cwd);
+  await user.during(
+    'node_modules/.bin/synkti rehearse --app',
+    (shown) => followPage(user, shown).then(() => interrupt(user)),
+    cwd,
+  );
 });

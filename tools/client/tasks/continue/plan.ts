@@ -167,6 +167,6 @@ function outputNote([first]: readonly Origin[]): string[] {
   const output = first && unsavedOutputOf(first.spec);
   if (first === undefined || output === undefined) return [];
   return [
-    `As after an interruption, ${checkpointPathOf(first.spec)} is restored, but not the files that were written to ${output}.`,
+    `As after an interruption, ${checkpointPathOf(first.spec)} is restored, but not the files that were written ${output === '.' ? 'outside it' : `to ${output}`}.`,
   ];
 }
