@@ -5,7 +5,14 @@ import sys
 import unittest
 
 import synkti
-from test.test_concurrent_futures import executor, test_as_completed, test_shutdown, test_wait, util
+
+try:
+    from test.test_concurrent_futures import executor, test_as_completed, test_shutdown, test_wait, util
+except ImportError:
+    # In early releases of Python 3.11, these are one module.
+    from test import test_concurrent_futures
+
+    executor = test_as_completed = test_shutdown = test_wait = util = test_concurrent_futures
 
 LEFT_OUT = {
     "test_interpreter_shutdown": "imports the class from concurrent.futures",

@@ -1,7 +1,8 @@
 /**
  * The light wheel with the programs of others: scikit-learn, Dask, and Jupyter through a notice and a crash, the manual's
  * examples, and CPython's tests. Run it with `npx tsx --tsconfig tsconfig.cdk.json test/integ/python/run.ts` after
- * `npm run prepack`. With the argument `faults` or `local`, it runs only that half.
+ * `npm run prepack`. With the argument `faults` or `local`, it runs only that half. Many installations of Python lack
+ * the module `test`: PYTHON_WITH_TESTS names one that has it.
  */
 import { cpSync, existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -52,7 +53,8 @@ function onLocalCluster(user: User): void {
       const output = user.shell('python example.py', { cwd });
       check(output.split('\n').includes(expected), `the manual's example with ${word} prints ${expected}`, output);
     }
-    const report = user.shell(`python ${join(import.meta.dirname, 'cpython.py')}`, { cwd });
+    const python = `PYTHONPATH=$(echo ../.venv/lib/*/site-packages) ${process.env.PYTHON_WITH_TESTS ?? 'python'}`;
+    const report = user.shell(`${python} ${join(import.meta.dirname, 'cpython.py')}`, { cwd });
     check(/^Ran \d\d+ tests/m.test(report), `CPython's tests pass: ${/^Ran .*/m.exec(report)}`, report);
   } finally {
     user.shell('synkti down --local --yes');
