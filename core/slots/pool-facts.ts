@@ -54,8 +54,10 @@ export const findFailedZones = (nodes: readonly NodeView[], spec: Spec, wallMs: 
 export function findZoneFailures(nodes: readonly NodeView[], spec: Spec, wallMs: WallMs): NodeView[] {
   const serving = nodes.filter(isServing);
   // A version that works nowhere says nothing about a zone, except to the launch that tries it once more.
-  const blamesZone = ({ trial = null }: NodeView): boolean =>
-    trial === null || trial === spec.launch.trial || serving.some((node) => node.trial === trial);
+  const blamesZone = ({ trial = null, templateVersion }: NodeView): boolean =>
+    trial === null ||
+    trial === spec.launch.trial ||
+    serving.some((node) => node.trial === trial && node.templateVersion === templateVersion);
   // A version gets another trial only after an interruption, a scale-in, or a failure, which the tags may not show yet.
   const hasFailedTrial = (node: NodeView): boolean =>
     node.trial === spec.launch.trial &&

@@ -6,7 +6,7 @@
 import { liveMembers, members } from '../../gossip/gossip.js';
 import { isLive, type Member } from '../../gossip/member.js';
 import { releaseState } from '../../release/record.js';
-import { hasWorked, provenSpec } from '../../release/versions.js';
+import { hasWorked, newestSpec, provenSpec } from '../../release/versions.js';
 import { findFailedZones, placedNodes, RECLAIMED_POOL_MS } from '../../slots/pool-facts.js';
 import { type PlacedNode, type PoolFacts, zonesOf } from '../../slots/pools.js';
 import type { Provisioning } from '../../slots/provisioning-state.js';
@@ -103,12 +103,16 @@ function zonesFailedInUpdate({ update, release, spec }: ReadonlyState): string[]
 }
 
 /** The zones in which new nodes may start. */
-export const usableZones = ({ spec, release }: ReadonlyState): string[] =>
+const usableZones = ({ spec, release }: ReadonlyState): string[] =>
   zonesOf(provenSpec(spec, release.record).launch.pools);
+
+/** An update can also use the zones that its deployment has added, in which the former version never starts. */
+export const hasSeveralZonesToTry = ({ spec, release }: ReadonlyState): boolean =>
+  zonesOf(newestSpec(spec, release.record).launch.pools).length > 1;
 
 /** True if a node of the spec's version has failed for the first time, so that its zone may be the cause. */
 export const hasOtherZoneToTry = (state: ReadonlyState): boolean =>
-  zonesFailedInUpdate(state).length === 0 && usableZones(state).length > 1;
+  zonesFailedInUpdate(state).length === 0 && hasSeveralZonesToTry(state);
 
 /**
  * True if an operator avoids this node's zone, and another zone remains. Otherwise its replacement would start here

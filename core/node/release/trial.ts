@@ -16,7 +16,7 @@ import { SECOND_MS } from '../../units.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { describeTargetHealth, findUnconfirmedTarget } from '../health/target-health.js';
 import type { WorkloadState } from '../health/workload-state.js';
-import { usableZones } from '../launch/zones.js';
+import { hasSeveralZonesToTry } from '../launch/zones.js';
 import { shouldRunHere } from '../replicas/replicas.js';
 import { runsEverywhere } from '../replicas/reported-replicas.js';
 import type { Step } from '../step.js';
@@ -69,7 +69,7 @@ function awaitsOtherZone(state: ReadonlyState, { workload }: Finding, first: Tri
   if (!isEverywhere && !isOutdatedReplacement(state)) return false;
   // An update launches one more node. If that starts in the same zone, no other zone had capacity.
   const isFirst = first === undefined || first.instanceId === identity.id;
-  return isFirst && release.isOnTrial && usableZones(state).length > 1;
+  return isFirst && release.isOnTrial && hasSeveralZonesToTry(state);
 }
 
 /** Finds the problem of this node's workloads, once it has had `brokenMs` to go away. */
