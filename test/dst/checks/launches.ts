@@ -49,7 +49,7 @@ export class LaunchChecks {
     if (node.record.lifecycle === 'spot' && this.#world.setup.hasWeb) this.#checkPlace(node);
   }
 
-  #checkPrice({ name, slot, record }: Node): void {
+  #checkPrice({ name, slot, record, launchedBy }: Node): void {
     const world = this.#world;
     const { onDemandBase = 0, onDemandAfter } = world.spec.launch;
     const mustBeOnDemand = slot < onDemandBase || onDemandAfter === 0;
@@ -61,7 +61,9 @@ export class LaunchChecks {
       throw new Violation('No waste', `${name} is On-Demand in a cluster without that fallback`);
     // The next trial of a version goes to a zone in which it has not failed, even if only On-Demand is left there.
     const failed = TAG.trial in record.tags ? listedNodes(world).filter((node) => world.checks.wasHarmed(node)) : [];
-    const [pool] = poolsOfSlot(world, slot, this.#openPools()).filter(
+    // Without an agent, the Spot attempts of a launch can be those of the reconciler's last run.
+    const gapMs = launchedBy === 'reconciler' && world.machines.length === 0 ? world.setup.reconcileMs : 0;
+    const [pool] = poolsOfSlot(world, slot, this.#openPools(RECENT_MS + gapMs)).filter(
       (one) => one.instanceType === record.instanceType && !failed.some((node) => node.record.zone === one.zone),
     );
     if (pool !== undefined)
@@ -111,7 +113,7 @@ export class LaunchChecks {
   }
 
   /** The pools that Synkti has no reason to pass over. */
-  #openPools(): PoolSpec[] {
+  #openPools(openForMs = RECENT_MS): PoolSpec[] {
     const world = this.#world;
     const { nowMs } = world.queue;
     // Releases before 0.4.0 ask for all pools at once.
@@ -121,7 +123,7 @@ export class LaunchChecks {
     const failed = listedNodes(world).filter((node) => node.lastIllMs !== null && hasSoundVersion(node, world));
     return world.spec.launch.pools.filter(
       (pool) =>
-        nowMs - (this.#closedMs.get(poolName(pool)) ?? Number.NEGATIVE_INFINITY) > RECENT_MS &&
+        nowMs - (this.#closedMs.get(poolName(pool)) ?? Number.NEGATIVE_INFINITY) > openForMs &&
         !failed.some(({ record }) => record.zone === pool.zone),
     );
   }

@@ -107,7 +107,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/fallback/voluntary.ts',
     from: "text.startsWith(STOPPED_UPDATE) && reason !== 'update'",
     to: 'false',
-    hint: /deploy web=exits/,
+    hint: /a failed version stays/,
   },
   {
     name: 'the base starts on Spot',
@@ -312,7 +312,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/node/health/shared-failure.ts',
     from: 'step.wakeIn(pauseMs)',
     to: 'step.nowMs',
-    hint: /\n\S+ database-down for=\d\dm/,
+    hint: /a dependency is down/,
   },
   {
     name: 'a refused batch does not shrink',
@@ -320,7 +320,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/node/release/batch.ts',
     from: '!isRefused(state, own)',
     to: 'true',
-    hint: /surge=100\n.* quota/,
+    hint: /a quota refuses a batch/,
   },
   {
     name: 'sick nodes take turns after a canary has passed',
@@ -328,7 +328,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/node/health/shared-failure.ts',
     from: 'withinLimits(state.spec, MAX_TOGETHER)',
     to: '1',
-    hint: /nodes=[45]\n.* all/,
+    hint: /each node has a local defect/,
   },
   {
     name: 'a rollback that has stopped stays so',
@@ -337,6 +337,22 @@ export const SABOTAGES: readonly Sabotage[] = [
     from: '!step.scheduleIfFuture(after(atMs, pauseMs))',
     to: 'false',
     hint: /rollback .* break/,
+  },
+  {
+    name: 'the failed trial of a rollback is not repeated',
+    breaks: 'design/rollouts.md: the trial of an earlier version is repeated after the boot timeout',
+    file: 'core/node/release/release.ts',
+    from: 'if (isRollbackDue(state, step) &&',
+    to: 'if (false &&',
+    hint: /a user's rollback fails/,
+  },
+  {
+    name: 'a halt in a shared outage fails the version',
+    breaks: 'design/rollouts.md: an outage of a dependency does not count if the previous version fails too',
+    file: 'core/node/release/rollout-watch.ts',
+    from: "watch.onHalt !== 'resume' &&",
+    to: 'false &&',
+    hint: /share an outage/,
   },
   {
     name: 'a version that returns after its rollback does not bake',
@@ -352,7 +368,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/release/alarms.ts',
     from: 'hasFailedRollout && !isInOutage',
     to: 'false',
-    hint: /alarm name=errors/,
+    hint: /an alarm outlasts/,
   },
   {
     name: 'an alarm about an outage fails its fix',
@@ -360,7 +376,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/release/alarms.ts',
     from: 'return isInOutage &&',
     to: 'return false &&',
-    hint: /sicken all\n.* deploy/,
+    hint: /a fix comes in an outage/,
   },
   {
     name: 'a request for a GPU model accepts any',

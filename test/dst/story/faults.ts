@@ -1,6 +1,6 @@
 /** The faults of a story. Those with `for=` end after that time, and last forever without it. */
-import { MINUTE_MS } from '../../../core/units.js';
-import { fail, interrupt, recommendRebalance } from '../../../tools/emulator/ec2/model/life.js';
+import { DAY_MS, MINUTE_MS } from '../../../core/units.js';
+import { fail, interrupt, recommendRebalance, scheduleMaintenance } from '../../../tools/emulator/ec2/model/life.js';
 import { setCapacity } from '../../../tools/emulator/ec2/model/pools.js';
 import { NEW_ACCOUNT, setQuota } from '../../../tools/emulator/ec2/model/quotas.js';
 import type { Machine } from '../world/machine.js';
@@ -32,7 +32,11 @@ export const LOSSES: Commands = {
   interrupt(call) {
     const { world, words } = call;
     const noticeMs = words.time('notice') ?? 120_000;
-    const how = { action: 'terminate', noticeMs, announce: words.has('silent') ? 'none' : 'both' } as const;
+    const how = {
+      action: words.has('stops') ? 'stop' : 'terminate',
+      noticeMs,
+      announce: words.has('silent') ? 'none' : 'both',
+    } as const;
     world.calmFromMs = Math.max(world.calmFromMs, world.queue.nowMs + noticeMs);
     for (const { id, record } of targets(call)) {
       const isAlive = record.state === 'running' || record.state === 'pending';
@@ -59,6 +63,12 @@ export const LOSSES: Commands = {
     // EC2 recommends a rebalance only for Spot instances.
     for (const { id } of targets(call).filter(({ record }) => record.lifecycle === 'spot'))
       call.world.changeEc2((ec2, ctx) => recommendRebalance(ec2, id, ctx));
+  },
+  /** EC2 schedules the retirement of the host. */
+  retire(call) {
+    const NotBefore = new Date(call.world.context().wallMs + 14 * DAY_MS);
+    const event = { Code: 'instance-retirement', NotBefore, NotAfter: NotBefore } as const;
+    for (const { id } of targets(call)) call.world.changeEc2((ec2, ctx) => scheduleMaintenance(ec2, id, event, ctx));
   },
   /** The node asks for on-demand capacity, as it does for a task that would miss its deadline. */
   press(call) {

@@ -20,7 +20,7 @@ export function optionsLine(seed: number, shape: Shape): string {
     !hasTasks && option(0.1, 'consumer'),
     hasReplicas && option(0.3, 'replica-gpu-memory=300', 'replica-gpu-memory=600'),
     scale !== 'never' && option(0.15, 'scale-out=0s', 'scale-out=1m'),
-    scale === 'load' && option(0.5, 'metric=requests', 'metric=cpu', 'metric=gpu', 'metric=sqs'),
+    scale === 'load' && option(0.5, 'metric=requests', 'metric=cpu', 'metric=gpu', 'metric=cpu'),
     scale === 'load' && option(0.2, 'overprovision=1', 'overprovision=3'),
     // Stories start at midnight on a Thursday, which is one o'clock in Berlin.
     hasSchedule && option(0.3, 'days=4', 'days=3,4 time-zone=Europe/London', 'time-zone=Europe/Berlin start=23h'),

@@ -24,7 +24,7 @@ function setPause(world: World, paused: boolean, pausedUntilMs: WallMs | null = 
 export const OPERATOR: Commands = {
   /**
    * `web=good`, or a defect or a flaw of services.ts, gives a workload a new version. `template=` and `image=` change the launch
-   * template or only its machine image, with a defect that can also be `boot`. `types=`, `zones=`, and `replicas=` change those.
+   * template or only its machine image, with a defect that can also be `boot` or `missing`. `types=`, `zones=`, and `replicas=` change those.
    */
   deploy({ world, words }) {
     const { spec } = world;
@@ -43,8 +43,9 @@ export const OPERATOR: Commands = {
     const zones = zonesIn(words) ?? distinct(pools.map(({ zone }) => zone));
     const part = ['template', 'image'].find((name) => words.has(name));
     const templateDigest = part === undefined ? before : before.replace(part === 'image' ? /\d+$/ : /\d+/, version);
-    const defect = part === undefined ? 'good' : words.choice(part, 'good', 'exits', 'stalls', 'boot');
-    if (defect !== 'good') world.breakages.add({ templateDigest, defect });
+    const defect = part === undefined ? 'good' : words.choice(part, 'good', 'exits', 'stalls', 'boot', 'missing');
+    if (defect === 'missing') world.cloud.missingImages.add(templateDigest);
+    if (defect !== 'good') world.breakages.add({ templateDigest, defect: defect === 'missing' ? 'boot' : defect });
     world.stack.update(
       { workloads, launch: { ...spec.launch, templateDigest, pools: poolsOf(types, zones) } },
       part !== undefined,

@@ -39,6 +39,19 @@ export const storyText = ({ title, lines }: Story): string => [`story ${title}`,
 
 export const isSetupLine = (line: string): boolean => /^(cluster|aws)\b/.test(line);
 
+/** Starts a part of a story when the cluster has come to rest. The words after it are a comment. */
+export const NEXT = 'next';
+
+/** The lines of each part, without those of the setup. */
+function partsOf({ lines }: Story): string[][] {
+  const parts: string[][] = [[]];
+  for (const line of lines.filter((one) => !isSetupLine(one))) {
+    if (line.startsWith(NEXT)) parts.push([]);
+    else parts.at(-1)?.push(line);
+  }
+  return parts;
+}
+
 export class StoryFailure extends Error {
   override readonly name = 'StoryFailure';
   /** Failures of one kind have the same text here. */
@@ -101,18 +114,20 @@ export async function play(source: Story | string, options: PlayOptions = {}): P
     world.cloud.rights = await rights;
   }
   options.prepare?.(world);
-  const steps = story.lines
-    .filter((line) => !isSetupLine(line))
-    .flatMap((line) => timesOf(line).map((atMs) => ({ atMs, line })));
   const player = new Player(world, options);
   try {
-    for (const { atMs, line } of steps.filter((step) => step.atMs !== END).sort((a, b) => a.atMs - b.atMs)) {
-      await world.checks.runUntil(atMs);
-      if (wordsOf(line)[0] === 'stop') return world;
-      await player.play(line, wordsOf(line));
+    for (const part of partsOf(story)) {
+      const startMs = world.queue.nowMs;
+      const steps = part.flatMap((line) => timesOf(line).map((ms) => ({ atMs: startMs + ms, line })));
+      world.dropWaiters();
+      for (const { atMs, line } of steps.filter((step) => step.atMs !== END).sort((a, b) => a.atMs - b.atMs)) {
+        await world.checks.runUntil(atMs);
+        if (wordsOf(line)[0] === 'stop') return world;
+        await player.play(line, wordsOf(line));
+      }
+      await world.checks.settle();
+      for (const { line } of steps.filter((step) => step.atMs === END)) await player.play(line, wordsOf(line));
     }
-    await world.checks.settle();
-    for (const { line } of steps.filter((step) => step.atMs === END)) await player.play(line, wordsOf(line));
   } catch (error) {
     world.summarize();
     throw new StoryFailure(story, world, error);
@@ -151,18 +166,22 @@ class Player {
   }
 
   async play(line: string, [name = '', ...rest]: readonly string[]): Promise<void> {
-    const world = this.#world;
     if (name === 'expect') await this.#expect(line, rest);
-    else if (name === 'when') {
+    else this.#act(line, [name, ...rest]);
+  }
+
+  #act(line: string, [name = '', ...rest]: readonly string[], node?: Node): void {
+    const world = this.#world;
+    if (name === 'when') {
       const [word, delay = '', ...command] = rest;
       const moment = MOMENTS.find((one) => one === word);
       if (moment === undefined) throw new Error(`A line can wait for ${MOMENTS.join(', ')}, but not for "${word}".`);
       const delayMs = timeIn(delay.replace('+', ''));
       world.when(moment, (it) => {
         world.calmFromMs = Math.max(world.calmFromMs, world.queue.nowMs + delayMs);
-        world.queue.after(delayMs, () => this.#command(line, command, it));
+        world.queue.after(delayMs, () => this.#act(line, command, it));
       });
-    } else if (name !== 'wait') this.#command(line, [name, ...rest]);
+    } else if (name !== 'wait') this.#command(line, [name, ...rest], node);
   }
 
   #command(line: string, [name = '', ...rest]: readonly string[], it?: Node): void {

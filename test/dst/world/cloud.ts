@@ -54,6 +54,8 @@ export class Cloud {
   readonly launchers = new Map<string, string>();
   /** The services that refuse all calls. */
   readonly outages = new Set<Service>();
+  /** The digests of the templates whose machine image does not exist. */
+  readonly missingImages = new Set<string>();
   /** The SSM parameter with the spec, or null while it is deleted. */
   parameter: { readonly text: string; readonly version: number; readonly changedMs: WallMs } | null = null;
   /** The policy with which EC2 authorizes the launches of nodes. While it is null, EC2 allows them all. */
@@ -134,6 +136,8 @@ export class Cloud {
     const ctx = world.context();
     switch (call.op) {
       case 'launch': {
+        if (call.request.tags.some(([key, value]) => key === TAG.templateDigest && this.missingImages.has(value)))
+          throw new AwsError('InvalidAMIID.NotFound', 'The image does not exist');
         const launchDenial = by.startsWith('i-') ? this.#launchDenial(call.request) : null;
         const caller = { role: 'node', session: by, ...(launchDenial && { launchDenial }) };
         const response = createFleet(ec2, fleetRequestOf(call.request), ctx, caller);

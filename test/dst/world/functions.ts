@@ -30,6 +30,8 @@ import type { World } from './world.js';
 const BUDGET_MS = MINUTE_MS;
 const RECONCILER_TIMEOUT_MS = 2 * MINUTE_MS;
 const REDELIVERY_MS = 160_000;
+/** The queue of the function holds an event back, so that the agent acts first. */
+const RISK_DELAY_MS = 30_000;
 const LOCATION = { name: CLUSTER, parameter: specParameterName(CLUSTER) };
 
 type Handle = (snapshot: ClusterSnapshot, options: ActionOptions) => Script<FallbackResult>;
@@ -54,6 +56,10 @@ export class Functions {
     const { instanceId: id, wallMs } = transition;
     if (transition.type === 'interruption-notice' && transition.interruption.announce !== 'none') {
       this.#emit(() => this.#handle((...args) => handleInterruption('interruption', id, wallMs, ...args)));
+    } else if (transition.type === 'rebalance-recommendation' || transition.type === 'maintenance') {
+      const signal = transition.type === 'maintenance' ? 'maintenance' : 'rebalance';
+      const invoke = (): void => this.#handle((...args) => handleInterruption(signal, id, wallMs, ...args));
+      this.#world.queue.after(RISK_DELAY_MS, () => this.#emit(invoke));
     } else if (transition.type === 'state' && transition.to === 'running') {
       this.#emit(() => this.#handle((snapshot) => handleStart(id, snapshot)));
     } else if (transition.type === 'state' && transition.to !== 'pending') {

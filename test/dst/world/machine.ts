@@ -360,7 +360,7 @@ export class Machine {
 
   #pollImds(): void {
     const { rng } = this.#world;
-    const { interruption: notice, rebalanceNoticeMs: riskMs } = this.node.record;
+    const { interruption: notice, rebalanceNoticeMs: riskMs, maintenance } = this.node.record;
     if (this.#isExact && chance(rng, 0.01)) {
       this.#step({ type: 'imds', signal: 'interruption', status: chance(rng, 0.5) ? 503 : 0, body: '' });
     } else if (notice !== null && notice.announce !== 'none') {
@@ -368,6 +368,12 @@ export class Machine {
       this.#step({ type: 'imds', signal: 'interruption', status: 200, body });
     } else if (this.#isExact) {
       this.#step({ type: 'imds', signal: 'interruption', status: 404, body: '<html>Not Found</html>' });
+    }
+    if (maintenance.length > 0) {
+      const body = JSON.stringify(
+        maintenance.map(({ InstanceEventId }) => ({ EventId: InstanceEventId, State: 'active' })),
+      );
+      this.#step({ type: 'imds', signal: 'maintenance', status: 200, body });
     }
     if (riskMs !== null && (this.#isExact || riskMs !== this.#knownRiskMs)) {
       this.#knownRiskMs = riskMs;

@@ -4,6 +4,7 @@ import { LEASES, OPEN } from '../../../core/tasks/queue/keys.js';
 /** What a line of a story can wait for. */
 export const MOMENTS = [
   'launch',
+  'boot',
   'serving',
   'draining',
   'cordon',

@@ -36,6 +36,7 @@ import { ModelS3, type StoredObject } from './s3.js';
 import { type Defect, defectIn, flawIn } from './services.js';
 import { BUCKET, firstSpec, type Setup } from './setup.js';
 import { Stack } from './stack.js';
+import { summaryOf } from './summary.js';
 import { Tasks } from './tasks.js';
 
 export interface WorldOptions {
@@ -229,6 +230,10 @@ export class World {
     this.#waiters.push({ moment, run });
   }
 
+  dropWaiters(): void {
+    this.#waiters = [];
+  }
+
   onNodeEffect(machine: Machine, original: NodeEffect): readonly NodeEffect[] {
     const effects = this.#options.tamper?.(original, machine, this) ?? [original];
     for (const effect of effects) {
@@ -343,6 +348,7 @@ export class World {
     node.machine = new Machine(this, node, defect);
     this.#byHost.set(node.machine.host, node.machine);
     node.machine.deliver({ type: 'tick' });
+    this.announce('boot', node);
   }
 
   #onObject(by: string, key: string, before: StoredObject | null, after: StoredObject | null): void {
@@ -381,16 +387,7 @@ export class World {
 
   /** Adds a line to the timeline if the cluster has changed. */
   summarize(): void {
-    const label = ({ name, record, machine }: Node): string => {
-      const size = this.setup.scale === 'tasks' ? `:${record.instanceType}` : '';
-      const state = machine?.isLeaving ? '(drains)' : machine?.isServing ? '' : '(down)';
-      return `${name}${size}${record.lifecycle === 'spot' ? '' : '$'}${state}`;
-    };
-    const { open, all } = this.tasks;
-    const running = [...open].filter(({ lease }) => lease?.state === 'held').length;
-    const tasks = all.size === 0 ? '' : `, ${running} of ${open.size} tasks run`;
-    const nodes = this.live.map(label).sort().join(' ');
-    const summary = `  ${this.servingSlots} of ${this.slots.size} slots serve${tasks}, version ${this.verdict}: ${nodes}`;
+    const summary = summaryOf(this);
     if (summary !== this.#summary) this.note(summary);
     this.#summary = summary;
   }
