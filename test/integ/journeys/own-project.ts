@@ -79,7 +79,7 @@ async function followPage(user: User, shown: string): Promise<void> {
   const pieces = async (): Promise<string[]> =>
     (await store.list(PIECES)).entries.map(({ key, modifiedMs }) => `${key} ${modifiedMs}`);
 
-  const cold = type(`mkdir ../empty && cd ../empty && synkti run true`);
+  const cold = type(`mkdir ../empty && cd ../empty && synkti run sleep 15`);
   check(
     /Launched \w+\.\w+ .*\$[\d.]+ per hour.*\n.* is booting[\s\S]* is ready/.test(cold),
     'the launch is shown',

@@ -31,31 +31,37 @@ export function withLaunches(
   say: (text: string) => void,
   next: WaitReporter,
 ): WaitReporter {
-  const states = new Map<string, 'booting' | 'booted'>();
-  let [dueMs, wasWaiting] = [0, false];
+  const seen = new Set<string>();
+  /** The launch times of the nodes that are shown as booting. */
+  const booting = new Map<string, number>();
+  let [dueMs, waitedMs, count] = [0, 0, 0];
   return async (tasks, nowMs) => {
-    const waiting = tasks.find(({ state, blocked }) => state === 'waiting' && blocked === undefined);
-    // A node can take the task before the next look is due.
-    if (waiting === undefined ? wasWaiting : nowMs >= dueMs) {
-      const sinceMs = tasks[0]?.submittedMs ?? nowMs;
+    const sinceMs = tasks[0]?.submittedMs ?? nowMs;
+    const ready = new Set(tasks.flatMap(({ lease }) => lease?.attempts.at(-1)?.instanceId ?? []));
+    const isWaiting = tasks.some(({ state, blocked }) => state === 'waiting' && blocked === undefined);
+    if (isWaiting) waitedMs = nowMs;
+    // EC2 lists a new instance with a delay, so a node can take the task before a look has found it.
+    const isUnseen = nowMs - waitedMs < MAX_LOOK_MS && [...ready].some((id) => !seen.has(id));
+    if ((isWaiting || isUnseen) && nowMs >= dueMs) {
       dueMs = nowMs + Math.min(MAX_LOOK_MS, Math.max(LOOK_MS, (nowMs - sinceMs) / 20));
       // Users who may only submit tasks cannot see nodes, which the reason for the wait tells them.
       for (const node of await readNodes(session, spec).catch(() => [])) {
         const { instanceId: id, instanceType, zone, lifecycle, launchTimeMs, phase, state } = node;
-        if (state !== 'pending' && state !== 'running') continue;
-        const isUp = phase === 'serving' || tasks.some(({ lease }) => lease?.holder === id);
-        const isNew = launchTimeMs >= sinceMs - SECOND_MS || (!isUp && phase !== 'draining');
-        if (!states.has(id) && isNew && states.size < MAX_NODES) {
-          const price = await priceText(session, node, nowMs).catch(() => '');
-          say(`Launched ${instanceType} (${lifecycle}) in ${zone}${price}\n${id} is booting\n`);
-          states.set(id, 'booting');
-        }
-        if (!isUp || states.get(id) !== 'booting') continue;
-        say(`${id} is ready, ${showSpan(Math.max(0, nowMs - launchTimeMs))} after its launch\n`);
-        states.set(id, 'booted');
+        if (phase === 'serving') ready.add(id);
+        if (seen.has(id) || (state !== 'pending' && state !== 'running')) continue;
+        seen.add(id);
+        const isNew = launchTimeMs >= sinceMs - SECOND_MS || (!ready.has(id) && phase !== 'draining');
+        if (!isNew || ++count > MAX_NODES) continue;
+        const price = await priceText(session, node, nowMs).catch(() => '');
+        say(`Launched ${instanceType} (${lifecycle}) in ${zone}${price}\n${id} is booting\n`);
+        booting.set(id, launchTimeMs);
       }
     }
-    wasWaiting = waiting !== undefined;
+    for (const [id, launchTimeMs] of booting) {
+      if (!ready.has(id)) continue;
+      say(`${id} is ready, ${showSpan(Math.max(0, nowMs - launchTimeMs))} after its launch\n`);
+      booting.delete(id);
+    }
     return next(tasks, nowMs);
   };
 }
