@@ -11,7 +11,7 @@ import { fromRaw, storedName } from '../../../core/tasks/queue/file-names.js';
 import { MAX_DATA_FILES } from '../../../core/tasks/queue/local-data.js';
 import { printable } from '../../../core/text/printable.js';
 import { SECRETS_FILE } from './odd-files.js';
-import { type Rules, rulesOf, verdictOn } from './workdir-files.js';
+import { RESULTS_FOLDER, type Rules, rulesOf, verdictOn } from './workdir-files.js';
 
 export interface DataFile {
   /** Relative to the data folder, with `/` separators. */
@@ -74,7 +74,9 @@ function visit(walk: Walk, prefix: string, real: readonly string[], outer: reado
   const rules = [...rulesOf(folder, false), ...outer];
   const count = (): number => walk.files.length + walk.emptyFolders.length;
   const before = count();
-  const rawNames = readdirSync(folder, 'latin1').filter((name) => name !== '.git' && name !== '.synktiignore');
+  const rawNames = readdirSync(folder, 'latin1').filter(
+    (name) => !['.git', '.synktiignore', RESULTS_FOLDER].includes(name),
+  );
   for (const rawName of rawNames.sort()) {
     const name = fromRaw(rawName);
     const path = `${prefix}${name ?? storedName(rawName)}`;

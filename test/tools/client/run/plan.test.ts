@@ -125,3 +125,11 @@ it('names a flag of ours after the program, unless the code knows it', async () 
   const { notes } = await plan({ 'a.py': 'add_argument("--gpus")' }, { command: ['a.py', '--local', '--gpus', '1'] });
   expect(notes).toContain('a.py gets --local.');
 });
+
+it('installs nothing for an image, and gives a suspended program no checkpoint folder', async () => {
+  const files = { 'requirements.txt': 'six', 'a.py': 'import synkti.checkpoint' };
+  const { task } = await plan(files, { fields: { image: 'python:3' } });
+  expect([task.work, task.workdir?.setup]).toMatchObject([{ args: ['python', 'a.py'] }, undefined]);
+  expect(task.environment).toEqual({ PYTHONPATH: '/synkti/work/.synkti-run/lib' });
+  expect((await plan(files, { fields: { suspend: true } })).choices.interruption).toContain('from its memory');
+});
