@@ -138,7 +138,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/slots/launch.ts',
     from: "if (onDemandAfter === null) return 'spot';",
     to: "if (onDemandAfter !== 0) return 'spot';",
-    hint: /shortage spot/,
+    hint: /shortage spot( code=\w+)?$/m,
   },
   {
     name: 'launches do not spread',
@@ -193,7 +193,7 @@ export const SABOTAGES: readonly Sabotage[] = [
     file: 'core/node/drain/tasks.ts',
     from: 'if (immovableTasks === 0 ||',
     to: 'if (true ||',
-    hint: /id=long/,
+    hint: /id=long cpus=1 work=90m abrupt\n\S+ deploy/,
   },
   {
     name: 'a stateful worker stops at once',
