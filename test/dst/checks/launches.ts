@@ -63,7 +63,10 @@ export class LaunchChecks {
     const failed = TAG.trial in record.tags ? listedNodes(world).filter((node) => world.checks.wasHarmed(node)) : [];
     // Without an agent, the Spot attempts of a launch can be those of the reconciler's last run.
     const gapMs = launchedBy === 'reconciler' && world.machines.length === 0 ? world.setup.reconcileMs : 0;
-    const [pool] = poolsOfSlot(world, slot, this.#openPools(RECENT_MS + gapMs)).filter(
+    // `synkti replace` makes one attempt, which follows those that EC2 has refused since the old node's warning.
+    const warnedMs = world.live.find((node) => node.slot === slot)?.record.rebalanceNoticeMs ?? null;
+    const atRiskMs = launchedBy === 'operator' && warnedMs !== null ? world.context().wallMs - warnedMs : 0;
+    const [pool] = poolsOfSlot(world, slot, this.#openPools(RECENT_MS + gapMs + atRiskMs)).filter(
       (one) => one.instanceType === record.instanceType && !failed.some((node) => node.record.zone === one.zone),
     );
     if (pool !== undefined)
