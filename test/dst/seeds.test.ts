@@ -4,7 +4,7 @@ import { generate } from './story/generate.js';
 import { play, StoryFailure, storiesIn } from './story/play.js';
 import { shrink } from './story/shrink.js';
 
-const SEEDS = runs(2, 170);
+const SEEDS = runs(2, 200);
 const BATCH = Math.min(10, SEEDS);
 
 /** A failure prints its story. For a shorter one, run `npm run dst -- --from SEED --seeds 1`. */

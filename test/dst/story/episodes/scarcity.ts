@@ -1,0 +1,97 @@
+/** Episodes of clusters that lack room or capacity for what they should do next. */
+import { NEXT } from '../play.js';
+import type { Activity } from '../writer.js';
+
+export const IDLE_NODES: Activity = {
+  settings: () => ['cluster scale=tasks types=c7g.large,c7g.4xlarge,c7g.8xlarge max=3 vcpus=48 idle=4m surge=100'],
+  phases: ['launch', 'resize', 'task-start'],
+  stories: 1,
+  episodes: {
+    'an idle and a busy node make way for one task': (w) => [
+      '1s submit cpus=16 work=6m',
+      '1m submit cpus=16 work=5m',
+      '2m submit cpus=16 work=10s',
+      `${w.at(3.5)} submit cpus=32 work=10s`,
+    ],
+    'the minimum rises while idle nodes have all vCPUs': (w) => [
+      '1s submit cpus=32 work=40s',
+      '1s submit cpus=16 work=40s',
+      `${w.at(1.7)} scale min=3`,
+      NEXT,
+      '0s deploy tasks=good',
+      NEXT,
+      '0s scale min=0',
+    ],
+    'a small idle node holds the last slot': (w) => [
+      '0s scale max=2',
+      '1s submit cpus=32 work=4m',
+      '1s submit cpus=2 work=10s',
+      `${w.at(1.5)} submit count=${w.integer(2, 3)} cpus=16 work=30s`,
+      '5m scale max=3',
+    ],
+    'a removed slot is busy while a kept one is idle': (w) => [
+      '0s scale min=1',
+      '1s submit cpus=2 work=3m',
+      '1m submit cpus=16 work=10m',
+      `${w.at(2)} scale max=1`,
+      '12m scale min=0 max=3',
+    ],
+  },
+};
+
+export const GPUS: Activity = {
+  settings: () => ['cluster scale=tasks types=c7i.large,g4dn.xlarge,g6.xlarge max=3 idle=1m max-disk=100'],
+  phases: ['launch', 'resize', 'task-start'],
+  stories: 1,
+  episodes: {
+    'only nodes with GPUs have capacity for a long queue without them': (w) => [
+      `0s shortage type=c7i.large ${w.lasting(6, 7)}`,
+      `1s submit singles count=${w.integer(51, 54)} cpus=1 work=1s`,
+    ],
+    'a model has no capacity': (w) => [
+      `0s shortage type=g6.xlarge ${w.lasting(6, 7)}`,
+      '1s submit gpus=L4:1 disk=50GiB work=10s',
+    ],
+    'a task without a GPU comes to a node with one': (w) => [
+      '1s submit gpus=1 cpus=1 work=3m',
+      `${w.at(1)} submit cpus=1 work=${w.integer(1, 3)}m`,
+    ],
+  },
+};
+
+export const WATCHED_REPLICAS: Activity = {
+  settings: () => ['cluster nodes=2 boot-timeout=3m replicas=2,1 singleton=plain bake=3m alarms=other', 'aws stages=1'],
+  phases: ['trial', 'baking', 'rollback'],
+  stories: 1,
+  episodes: {
+    'services and replicas fail in the bake time': (w) => [
+      `${w.at()} deploy web=good`,
+      `${w.when('baking')} crash-loop of=web all`,
+      `${w.when('baking')} crash-loop of=alpha all`,
+    ],
+    'the alarms stay unreadable': (w) => [
+      `${w.at()} outage of=cloudwatch ${w.lasting(15, 16)}`,
+      `${w.at()} deploy web=good`,
+    ],
+    'a fix comes while an old node still boots': (w) => [
+      `${w.at()} interrupt slot=1`,
+      `${w.when('boot', 0, 0)} stall of=web it`,
+      `${w.when('boot', 1, 5)} deploy web=good`,
+    ],
+    'the holder of a lock is stopped': (w) => [`${w.at(3)} interrupt singleton stops silent notice=0s`],
+  },
+};
+
+export const OLD_NODES: Activity = {
+  settings: () => ['cluster nodes=2 timeouts=short age=44m', 'aws reconcile=2m'],
+  phases: ['launch', 'draining'],
+  stories: 1,
+  episodes: {
+    'old nodes meet an outage, a sick peer, and an update': (w) => [
+      `${w.at()} database-down ${w.lasting(7, 8)}`,
+      `${w.at(39)} pause ${w.lasting(12, 13)}`,
+      `${w.at(44)} sicken slot=1 ${w.lasting(2.5, 3)}`,
+      `${w.at(48)} deploy web=good`,
+    ],
+  },
+};
