@@ -93,7 +93,7 @@ class Executor(concurrent.futures.Executor):
         if requirements and requirements != list(packages or ()):
             say(f"The packages get the versions of this program: {' '.join(requirements)}")
         if earlier:
-            say(f"Attached to {name}, which has {len(self._fingerprints)} calls. Finished ones do not run again.")
+            say(f"Attached to {name}. Its finished calls do not run again.")
         # Dask reads this attribute.
         self._max_workers: int = min(max_workers or sys.maxsize, opened["callsAtOnce"])
         # With a second task for each place, a node need not wait for this program.
@@ -102,6 +102,7 @@ class Executor(concurrent.futures.Executor):
             target=target,
             id=opened["id"],
             spool=spool,
+            project=str(project),
             paths=import_paths(project),
             is_named=name is not None,
             has_checkpoints=checkpoint,
@@ -135,7 +136,11 @@ class Executor(concurrent.futures.Executor):
             try:
                 segments, classes = scheduler.packer.add(fn, args, kwargs)
             except Exception as error:
-                with_note(error, "A call takes along its arguments, and the global variables that its function uses.")
+                with_note(
+                    error,
+                    "A call takes along its arguments, and what its function uses of your script. "
+                    "Create the object inside the function, or move its definition into a module of your project.",
+                )
                 raise
             call = Call(self._position, _function_name(fn), segments, classes, "", concurrent.futures.Future())
             if scheduler.work.is_named:
@@ -182,6 +187,10 @@ def _check(max_workers: int | None, cpus: int, packages: object, checkpoint: obj
         raise TypeError("Use either packages or setup.")
     if not isinstance(checkpoint, bool):
         raise TypeError("checkpoint must be True or False. A call saves its state with synkti.checkpoint.")
+    if "initializer" in fields:
+        raise TypeError(
+            "An Executor has no initializer. Use a function with functools.cache in a module of your project."
+        )
     for key in fields.keys() - _FIELDS:
         raise TypeError(
             f"An Executor has no option {key}. Of a task's fields, it has cpus, memory, {', '.join(_FIELDS)}."

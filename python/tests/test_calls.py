@@ -5,20 +5,24 @@ import pickle
 from collections import deque
 from concurrent.futures import Future
 
+import numpy
 import pytest
 from synkti._calls.batches import take_wave
 from synkti._calls.formats import Segment
 from synkti._calls.outcomes import Call
 from synkti._calls.pace import Pace, calls_to_keep, split
 from synkti._calls.packing import Packer
-from synkti._calls.project import name_other_versions, pinned
-from synkti._calls.worker import SegmentReader
+from synkti._calls.project import name_differences, pinned
+from synkti._calls.worker import Script, SegmentReader
 from synkti._calls.worker import run as run_call
 
 
 def make_all(packer, calls):
     packs = {one.pack: packer.seal(one.pack) for segments, _ in calls for one in segments}
-    return [pickle.loads(run_call(io.BufferedReader(SegmentReader(segments, packs)))[1]) for segments, _ in calls]
+    return [
+        pickle.loads(run_call(io.BufferedReader(SegmentReader(segments, packs)), Script("/absent", "/absent"))[1])
+        for segments, _ in calls
+    ]
 
 
 @pytest.mark.parametrize("large", [bytearray(5 << 20), [str(n) for n in range(200_000)]], ids=["buffer", "objects"])
@@ -80,9 +84,7 @@ def test_a_wave_deals_out_calls_but_keeps_large_ones_apart():
 
 
 def test_another_version_is_named_only_if_calls_use_it(caplog):
-    name_other_versions(
-        b'{"packages": {"pytest": "1.0", "tqdm": "1.0", "absent": "1"}, "modules": ["pytest", "absent"]}'
-    )
+    name_differences(b'{"packages": {"pytest": "1.0", "tqdm": "1.0", "absent": "1"}, "modules": ["pytest", "absent"]}')
     assert [message.splitlines()[0] for message in caplog.messages] == [
         f"synkti: Calls use pytest 1.0 on the node, but this program has {pytest.__version__}."
     ]
@@ -124,3 +126,9 @@ def test_a_fingerprint_depends_on_the_value_and_not_on_the_process(run):
     first, again, other = (run(VALUES, n, PYTHONHASHSEED=seed).split() for n, seed in ("11", "12", "21"))
     assert first == again and len(first) == 14
     assert not set(first) & set(other)
+
+
+def test_a_call_cannot_write_to_its_copy_of_a_memmap(tmp_path):
+    packer, shared = Packer(tmp_path, 19), numpy.memmap(tmp_path / "out", mode="w+", shape=4)
+    calls = [packer.add(lambda out: (out.flags.writeable, len(out)), [part], {}) for part in (shared, shared[::2])]
+    assert make_all(packer, calls) == [(False, 4), (False, 2)] and shared.flags.writeable

@@ -37,6 +37,29 @@ def test_a_script_sends_its_classes_and_modules(run, project):
     assert run(script) == "20 True"
 
 
+def test_a_script_for_a_process_pool_works_or_hears_what_differs(start, project):
+    (project / "config.py").write_text("RATE, SIZE, HERE = 1, 2, __file__")
+    script = """
+        import functools, multiprocessing, os, synkti, config
+        config.RATE = 2
+        @functools.cache
+        def fib(n): return n if n < 2 else fib(n - 1) + fib(n - 2)
+        class Box:
+            @functools.cached_property
+            def value(self): return fib(50)
+        def open_box(box): return box.value
+        def work():
+            config.SIZE += 1
+            with multiprocessing.get_context("fork").Pool(1) as pool:
+                return pool.map(open_box, [Box()]), os.path.relpath(__file__)
+        print(synkti.Executor(local=True, name="pool").submit(work).result())
+    """
+    out, err = start(script).communicate()
+    assert out == "([12586269025], 'main.py')\n", err
+    assert "other values of: config.RATE\n" in err
+    assert start().communicate()[0] == out
+
+
 def test_each_call_has_its_own_arguments_and_random_state(executor):
     values, futures = [], []
     for n in range(4):

@@ -74,6 +74,9 @@ class _Walk:
             # Its pickle has the address of its memory.
             content = value.detach().cpu().contiguous().reshape(-1).view(torch.uint8).numpy()
             return str(value.dtype), tuple(value.shape), value.requires_grad, content
+        if type(value) is getattr(sys.modules.get("pandas"), "DataFrame", None):
+            # Its pickle shows which columns happen to share a block of memory.
+            return value.index, value.columns, value.attrs, [column.array.copy() for _, column in value.items()]
         reduced = self._pickler.reducer_override(value)
         if isinstance(value, (type, types.FunctionType)):
             if reduced is NotImplemented or value.__module__ == "builtins":

@@ -8,13 +8,14 @@ outcomes         records, each with a HEADER
 from __future__ import annotations
 
 import enum
+import functools
 import json
 import os
 import struct
 import zlib
 from collections.abc import Iterator
 from pathlib import Path
-from typing import NamedTuple, TypedDict
+from typing import Any, NamedTuple, TypedDict
 
 FORMAT = 1
 PACK = ".synkti-pack"
@@ -39,6 +40,8 @@ class Wave(TypedDict):
 
     format: int
     python: str
+    # The caller's path of the project.
+    project: str
     # The folders of the project that are on the caller's sys.path.
     paths: list[str]
     has_checkpoints: bool
@@ -67,7 +70,7 @@ class Kind(enum.IntEnum):
     DIED = 3
     # Empty. The task will not start the call at this position, or a later one.
     RELEASED = 4
-    # JSON with the versions of the installed `packages`, and the imported `modules`.
+    # JSON with the versions of the installed `packages`, the imported `modules`, and their `settings`.
     IMPORTED = 5
     # A sentence for the user.
     NOTE = 6
@@ -112,3 +115,8 @@ def callers_class(token: str) -> type:
 def global_generator(module: str, name: str) -> object:
     """A call names this function for the hidden generator behind functions such as `random.random`."""
     return getattr(__import__(module, fromlist=[name]), name)
+
+
+def cached(function: Any, options: dict[str, Any]) -> object:
+    """A call names this function for a script's function with `functools.cache`, which pickle could only name."""
+    return functools.lru_cache(**options)(function)

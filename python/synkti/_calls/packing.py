@@ -6,10 +6,12 @@ and each starts a new piece. The pickler also hands over each large array or tex
 
 from __future__ import annotations
 
+import functools
 import hashlib
 import pickle
 import sys
 import threading
+import types
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
@@ -17,7 +19,8 @@ from typing import Any
 
 import cloudpickle
 
-from .formats import PACK, Segment, global_generator
+from .._bridge import say
+from .formats import PACK, Segment, cached, global_generator
 
 # A node downloads whole packs, so a full one takes no further call.
 PACK_BYTES = 4 << 20
@@ -33,6 +36,7 @@ class CallPickler(cloudpickle.Pickler):  # type: ignore[misc]
         super().__init__(file, protocol=5)
         # These have no module on the node, and so travel whole.
         self.classes: dict[str, type] = {}
+        self.functions: list[types.FunctionType] = []
 
     def reducer_override(self, value: Any) -> Any:
         if type(value).__name__ in ("Random", "RandomState"):
@@ -40,7 +44,20 @@ class CallPickler(cloudpickle.Pickler):  # type: ignore[misc]
             for module, name in (("random", "_inst"), ("numpy.random.mtrand", "_rand")):
                 if value is getattr(sys.modules.get(module), name, None):
                     return global_generator, (module, name)
+        if isinstance(value, functools._lru_cache_wrapper) and value.__module__ == "__main__":
+            return cached, (value.__wrapped__, value.cache_parameters())
+        if type(value) is functools.cached_property:
+            # Before Python 3.12, it has a lock.
+            return functools.cached_property, (value.func,), {"attrname": value.attrname}
+        if type(value).__name__ == "memmap" and getattr(value, "mode", None) in ("r+", "w+"):
+            # Programs for joblib collect their results in such an array, and would get none.
+            say("A call gets a read-only copy of a memmap, because the file is on this machine. Return the results.")
+            copy = sys.modules["numpy"].ascontiguousarray(value).view()
+            copy.flags.writeable = False
+            return copy.__reduce_ex__(5)
         reduced = super().reducer_override(value)
+        if reduced is not NotImplemented and isinstance(value, types.FunctionType):
+            self.functions.append(value)
         if reduced is not NotImplemented and isinstance(value, type):
             token = f"{value.__module__}.{value.__qualname__}"
             # A notebook can have objects of two definitions of one class.
@@ -73,7 +90,13 @@ class Packer:
                 self._next_pack()
             self._segments, self._packs = [], {self._pack}
             pickler = CallPickler(self)
-            for part in (function, (len(args), list(kwargs)), *args, *kwargs.values(), pickler.classes):
+            for part in (
+                function,
+                (len(args), list(kwargs)),
+                *args,
+                *kwargs.values(),
+                (pickler.classes, pickler.functions),
+            ):
                 pickler.dump(part)
             return self._segments, pickler.classes
 

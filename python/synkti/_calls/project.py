@@ -11,13 +11,16 @@ from pathlib import Path
 import cloudpickle
 
 from .._bridge import say
+from .settings import settings_of
 
 PYTHON = f"{sys.version_info.major}.{sys.version_info.minor}"
 
 
 def node_files() -> dict[str, str]:
     """Returns what a task imports to run calls. A pickle loads only with the cloudpickle that wrote it."""
-    ours = [Path(__file__).with_name(f"{name}.py") for name in ("__init__", "formats", "pace", "task", "worker")]
+    ours = [
+        Path(__file__).with_name(f"{name}.py") for name in ("__init__", "formats", "pace", "settings", "task", "worker")
+    ]
     theirs = sorted(Path(cloudpickle.__file__).parent.glob("*.py"))
     return {
         **{f"synkti/_calls/{path.name}": path.read_text("utf-8") for path in ours},
@@ -51,9 +54,16 @@ def _modules(package: str) -> set[str]:
     return {path.parts[0].partition(".")[0] for path in importlib.metadata.files(package) or []}
 
 
-def name_other_versions(body: bytes) -> None:
+def name_differences(body: bytes) -> None:
     """Reads a record of the kind IMPORTED."""
     found = json.loads(body)
+    settings = found.get("settings") or {}
+    own = settings_of({name.rpartition(".")[0] for name in settings})
+    if changed := [name for name, checksum in settings.items() if own.get(name, checksum) != checksum]:
+        say(
+            f"A node imports your modules anew, so calls see other values of: {', '.join(changed[:5])}\n"
+            "If a call needs what this program has assigned, pass it as an argument."
+        )
     # Each Python with setuptools imports a private module of it.
     imported = {name for name in found["modules"] if not name.startswith("_")}
     for package, theirs in found["packages"].items():

@@ -24,7 +24,7 @@ from .outcomes import Call, settle
 from .pace import Pace, Split, split
 from .packing import Packer
 from .progress import Progress
-from .project import PYTHON, name_other_versions
+from .project import PYTHON, name_differences
 
 # A loop of `submit` is one burst, which ends with this pause or after this time.
 PAUSE_S = 0.05
@@ -50,6 +50,7 @@ class Work:
     target: Target
     id: str
     spool: Path
+    project: str
     paths: list[str]
     is_named: bool
     has_checkpoints: bool
@@ -212,7 +213,14 @@ class Scheduler(threading.Thread):
         }
         write_wave(
             path,
-            Wave(format=FORMAT, python=PYTHON, paths=work.paths, has_checkpoints=work.has_checkpoints, batches=listed),
+            Wave(
+                format=FORMAT,
+                python=PYTHON,
+                project=work.project,
+                paths=work.paths,
+                has_checkpoints=work.has_checkpoints,
+                batches=listed,
+            ),
         )
         packs = [self.packer.seal(pack) for pack in sorted(set().union(*map(packs_of, batches)))]
         work.target.ask("submitWave", spool=work.spool, indexes=list(indexed), paths=[path, *packs])
@@ -247,7 +255,7 @@ class Scheduler(threading.Thread):
                 least_seconds = record.seconds
                 self._requeue(self._take(batch, {one for one in batch.positions if one >= record.position}))
             elif record.kind == Kind.IMPORTED:
-                name_other_versions(record.body())
+                name_differences(record.body())
             elif record.kind == Kind.NOTE:
                 say(record.body().decode())
         if batch.seconds or least_seconds:

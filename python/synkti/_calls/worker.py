@@ -13,6 +13,7 @@ import signal
 import sys
 import time
 import traceback
+import types
 from collections import deque
 from multiprocessing.connection import Connection
 from pathlib import Path
@@ -22,6 +23,7 @@ import cloudpickle
 
 from .. import checkpoint
 from .formats import Kind, Segment, Wave, callers_class, record_bytes
+from .settings import modules_in, settings_of
 
 
 def serve(connection: Connection, parents_end: Connection, wave: Wave, packs: dict[int, Path]) -> None:
@@ -38,16 +40,39 @@ def serve(connection: Connection, parents_end: Connection, wave: Wave, packs: di
     # That folder has the outcomes.
     del os.environ["SYNKTI_OUTPUT_DIR"]
     folder, module_count = os.getcwd(), len(sys.modules)
+    script = Script(wave["project"], folder)
+    sys.modules["__main__"] = script.module
     with contextlib.suppress(EOFError, ConnectionError):
         while True:
             position, segments = connection.recv()
             started = time.monotonic()
-            kind, body = run(io.BufferedReader(SegmentReader(segments, packs)))
+            kind, body = run(io.BufferedReader(SegmentReader(segments, packs)), script)
             os.chdir(folder)
             if len(sys.modules) != module_count:
                 module_count = len(sys.modules)
-                connection.send_bytes(record_bytes(Kind.IMPORTED, body=imports_json()))
+                connection.send_bytes(record_bytes(Kind.IMPORTED, body=imports_json(script.settings)))
             connection.send_bytes(record_bytes(kind, position, time.monotonic() - started, body))
+
+
+class Script:
+    """Stands for the caller's script, which does not run on the node."""
+
+    def __init__(self, callers_folder: str, folder: str) -> None:
+        self.module = types.ModuleType("__main__")
+        # These are read before the first call, which may change them.
+        self.settings: dict[str, int] | None = None
+        self._callers_folder, self._folder = callers_folder, folder
+
+    def define(self, definitions: list[Any]) -> None:
+        """Lets a call pickle the script's functions and classes, as a pool of its own does, and find files beside it."""
+        if self.settings is None:
+            self.settings = settings_of(modules_in(self._folder))
+        for one in definitions:
+            if one.__module__ == "__main__" and one.__qualname__.isidentifier():
+                setattr(self.module, one.__qualname__, one)
+            file = getattr(one, "__globals__", {}).get("__file__") or ""
+            if file.startswith(self._callers_folder + os.sep):
+                one.__globals__["__file__"] = self._folder + file.removeprefix(self._callers_folder)
 
 
 class SegmentReader(io.RawIOBase):
@@ -69,7 +94,7 @@ class SegmentReader(io.RawIOBase):
         return count
 
 
-def run(file: io.BufferedReader[SegmentReader]) -> tuple[Kind, bytes]:
+def run(file: io.BufferedReader[SegmentReader], script: Script) -> tuple[Kind, bytes]:
     """Reads the pickles that packing.py has written, and makes the call."""
     tokens: dict[type, str] = {}
     advice = "The call cannot be loaded on the node."
@@ -78,7 +103,9 @@ def run(file: io.BufferedReader[SegmentReader]) -> tuple[Kind, bytes]:
         function, (count, names) = load(), load()
         args = [load() for _ in range(count)]
         kwargs = {name: load() for name in names}
-        tokens = {cls: token for token, cls in load().items()}
+        classes, functions = load()
+        tokens = {cls: token for token, cls in classes.items()}
+        script.define([*tokens, *functions])
         reseed()
         advice = ""
         value = function(*args, **kwargs)
@@ -132,8 +159,10 @@ def exception_bytes(error: BaseException, tokens: dict[type, str], advice: str) 
     return pickle.dumps((pickles, summary, f"{where}\n{text}".rstrip(), advice))
 
 
-def imports_json() -> bytes:
+def imports_json(settings: dict[str, int] | None) -> bytes:
     """Reads versions from the names of folders, because `importlib.metadata` would take longer than most batches."""
     folders = [path.stem for entry in reversed(sys.path) for path in Path(entry).glob("*-*.dist-info")]
     modules = {name.partition(".")[0] for name in list(sys.modules)} - sys.stdlib_module_names - {"cloudpickle"}
-    return json.dumps({"packages": dict(name.split("-", 1) for name in folders), "modules": sorted(modules)}).encode()
+    return json.dumps(
+        {"packages": dict(name.split("-", 1) for name in folders), "modules": sorted(modules), "settings": settings}
+    ).encode()

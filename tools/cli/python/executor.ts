@@ -93,7 +93,8 @@ export const EXECUTOR_METHODS = {
       { signal },
     );
     const template = { ...task, data: accepted.tasks[0]?.data.slice(0, -1) ?? [] };
-    const members = name === null ? [] : pickKnown([name], (await context.read([name])).tasks).tasks;
+    const members = async (): Promise<readonly TaskView[]> =>
+      name === null ? [] : pickKnown([name], (await context.read([name])).tasks).tasks;
     const earlier = await readEarlierWork(store, members, { template, project: submission.folders[0], spool });
     for (const data of accepted.data.slice(0, -1)) await uploadData(accepted, data, { signal });
     works.set(spool, {

@@ -40,8 +40,9 @@ const UNCOMPARED = /(^|\/)(\.synktiignore|\.gitignore|nohup\.out)$|\.ipynb$|(^|\
 /** @throws UserError */
 export async function readEarlierWork(
   store: QueueStore,
-  members: readonly TaskView[],
+  findMembers: () => Promise<readonly TaskView[]>,
   work: NewWork,
+  attemptsLeft = 5,
 ): Promise<readonly EarlierBatch[]> {
   const { id } = work.template;
   const read = async (key: string): Promise<Buffer> => {
@@ -49,10 +50,15 @@ export async function readEarlierWork(
     if (await store.copy(key, async (chunk) => void chunks.push(chunk))) return Buffer.concat(chunks);
     throw new UserError(`The files of the work "${id}" have expired. Use another name.`);
   };
+  const members = await findMembers();
   const specs = await inParallel(members, (task) => specOf(store, task));
   const [first] = specs;
   if (first === undefined) return [];
-  if (first === null || specs.includes(null)) throw new Error(`A task of "${id}" has just ended. Try again.`);
+  if (first === null || specs.includes(null)) {
+    // A node has archived a task since the reading. The next one finds its record.
+    if (attemptsLeft > 0) return readEarlierWork(store, findMembers, work, attemptsLeft - 1);
+    throw new Error(`Cannot read all tasks of "${id}". To see them: synkti tasks list ${id}`);
+  }
   const listings = specs.map((spec) => localDataOf(spec?.data.find(isWave) ?? '')?.listing ?? '');
   if (listings.includes(''))
     throw new UserError(`A task that no Executor has submitted has the ID "${id}". Use another name.`);
@@ -82,7 +88,7 @@ function changedOptions(old: TaskSpec, now: TaskSpec): string[] {
   const compared = {
     env: [sharedEnvironment(old), now.environment],
     data: [old.data.slice(0, old.data.findIndex(isWave)).map(dataIdentity), now.data.map(dataIdentity)],
-    setup: [old.workdir?.setup, now.workdir?.setup],
+    'packages or setup': [old.workdir?.setup, now.workdir?.setup],
     checkpoint: [old.checkpoint?.folder, now.checkpoint?.folder],
   };
   const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value ?? null));
