@@ -31,7 +31,9 @@ const headingAnchorsOf = (text: string): string[] =>
         .replaceAll(' ', '-'),
     );
 
-it.each(pages)('$path links to existing places', ({ path, text }) => {
+const changelog = { path: 'CHANGELOG.md', text: readFileSync(join(ROOT, 'CHANGELOG.md'), 'utf8') };
+
+it.each([...pages, changelog])('$path links to existing places', ({ path, text }) => {
   for (const [, link = ''] of text.matchAll(/\]\(([^)\s]+)\)/g)) {
     if (/^https?:/.test(link)) continue;
     const [file = '', anchor] = link.split('#');
@@ -47,7 +49,7 @@ it('lists every page in docs/README.md', () => {
   expect(names.filter((name) => !index.includes(`](${name})`))).toEqual([]);
 });
 
-/** Deployed alarms and the messages of releases 0.1.0 to 0.5.0 name these places, so they must stay. */
+/** Deployed alarms and the messages of releases 0.1.0 to 0.6.0 name these places, so they must stay. */
 const RELEASED_LINKS = [
   'runbook.md#empty-slots',
   'runbook.md#too-few-healthy-nodes',
@@ -61,6 +63,12 @@ const RELEASED_LINKS = [
   'construct.md#encrypt-volumes-with-your-own-key',
   'recipes.md#migrate-a-database',
   'permissions.md#imported-volume-keys',
+  'troubleshooting.md#company-accounts',
+  'llm.md#choose-the-gpus',
+  'dependencies.md#uv',
+  'dependencies.md#poetry',
+  'dependencies.md#conda',
+  'batch-inference.md',
   'conda-and-mpi.md',
   'cost.md',
   'events.md',
