@@ -7,7 +7,14 @@ import { OWN_FOLDER } from './layout.js';
 import { installedFiles, readPackage, type Table } from './own-package.js';
 import type { Project } from './project.js';
 import { OUR_PACKAGES } from './requirements.js';
-import { findSource, fromRequirements, ignoredSourceNotes, PACKAGE_FILES, type Source } from './sources.js';
+import {
+  findSource,
+  fromRequirements,
+  ignoredSourceNotes,
+  outerSourceNotes,
+  PACKAGE_FILES,
+  type Source,
+} from './sources.js';
 
 export interface Packages {
   /** Says where the packages come from. */
@@ -45,6 +52,7 @@ export async function planPackages(project: Project, { script, requirements, has
       ? await findSource(project, own, script)
       : fromRequirements(project, own, 'your list', requirements.join('\n'));
   const notes = [...(requirements === undefined ? ignoredSourceNotes(project) : []), ...(source?.notes ?? [])];
+  if (source === null) notes.push(...outerSourceNotes(project));
   if (source === null) return { ...plain, notes, text: 'none, because no file such as requirements.txt lists any' };
   if (Object.keys(source.steps).length === 0) return { ...plain, notes, text: `none in ${source.name}` };
 

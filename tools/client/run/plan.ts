@@ -110,7 +110,9 @@ export async function planRun(request: RunRequest, room?: Room): Promise<RunPlan
     ...outsideNotes(project, command),
     ...parsed.notes,
   ]);
-  const folders = parsed.folders.map((one) => (isImage ? one : { ...one, emptyFolders: [] }));
+  // The note on a virtual environment advises a setup, which is of use only to a task without one.
+  const unnamed = { emptyFolders: [], ...(task.workdir?.setup !== undefined && { environments: [] }) };
+  const folders = parsed.folders.map((one) => (isImage ? one : { ...one, ...unnamed }));
   return {
     submission: { ...parsed, tasks: [task], notes, folders },
     task,
@@ -191,7 +193,9 @@ function outsideNotes({ root }: Project, command: readonly string[]): string[] {
     .filter(
       (path) => (isAbsolute(path) || path.startsWith('../')) && !/^\/($|dev\/|proc\/|bin\/|usr\/|tmp\/?$)/.test(path),
     )
-    .filter((path) => existsSync(resolve(root, path)));
+
+    // A file that the program is to write does not exist yet.
+    .filter((path) => path.startsWith(root + sep) || existsSync(resolve(root, path)));
   if (paths.length === 0) return [];
   return [`a node in AWS does not have ${several(paths)}. Use a relative path inside this folder, or --data.`];
 }

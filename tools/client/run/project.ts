@@ -2,30 +2,18 @@
 import { existsSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join, posix, sep } from 'node:path';
-import { isCredentialFile } from '../../../core/tasks/queue/credential-files.js';
 import { isAtOrBelow } from '../../../core/tasks/queue/file-names.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import { several } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { MIB } from '../../../core/units.js';
 import { decodeText } from '../../files/decode.js';
-import { SECRETS_FILE } from '../tasks/odd-files.js';
 import { type Found, rulesOf, type Selection, selectFiles, verdictOn } from '../tasks/workdir-files.js';
 import { OWN_FOLDER, PRIVATE_CHECKPOINT } from './layout.js';
+import { hasPrivateName, holdsCredentials, listIgnoredByGit } from './private-files.js';
 
-/** Projects keep credentials under these names, in addition to those that tools use in a home folder. */
-const PROJECT_CREDENTIALS =
-  /(^|\/)(\.envrc|id_(rsa|dsa|ecdsa|ed25519)|(kaggle|credentials|client_secret[^/]*)\.json|\.?secrets\.(toml|ya?ml|json)|[^/]*accessKeys\.csv)$/;
-const MAX_KEY_BYTES = 16_384;
 /** Documents can name a function without calling it. */
 const DOCUMENT = /\.(md|rst|txt|html|log)$/i;
-
-const hasPrivateName = (path: string): boolean =>
-  SECRETS_FILE.test(path) || isCredentialFile(path) || PROJECT_CREDENTIALS.test(path);
-
-/** A certificate has the same endings as a key, so the content decides. */
-const isPrivateKey = ({ path, source, bytes }: Found): boolean =>
-  /\.(pem|key|json)$/.test(path) && bytes <= MAX_KEY_BYTES && readFileSync(source).includes('PRIVATE KEY-----');
 
 /** Returns the folder's path without links. @throws UserError unless it can be a project */
 export function projectRoot(folder: string): string {
@@ -44,6 +32,8 @@ export class Project {
   /** Sentences that name what stays on this machine. */
   readonly notes: string[] = [];
   readonly #withheld: ReadonlySet<string>;
+  /** The files that Git ignores, although no `.gitignore` does. */
+  readonly #ignored: readonly string[];
   readonly #paths: ReadonlySet<string>;
 
   /** @throws UserError */
@@ -53,11 +43,13 @@ export class Project {
       const all = selectFiles(this.root);
       const find = (isPrivate: (file: Found) => boolean): string[] =>
         all.files.filter((file) => isPrivate(file) && !this.#isIncluded(file.source)).map(({ path }) => path);
-      const secret = find((file) => hasPrivateName(file.path) || isPrivateKey(file));
+      const secret = find((file) => holdsCredentials(this.root, file));
       const saved = this.#isIncluded(join(this.root, checkpoint), true)
         ? []
         : find(({ path }) => path.startsWith(`${checkpoint}/`) && !/\/\.(keep|git\w+)$/.test(path));
-      this.#withheld = new Set([...secret, ...saved]);
+      const ofGit = listIgnoredByGit(this.root);
+      this.#ignored = find(({ path, exception }) => exception === null && this.#isIgnored(path, ofGit));
+      this.#withheld = new Set([...secret, ...saved, ...this.#ignored]);
       this.selection = this.#withoutPrivate(all);
       this.#describe([...secret, ...all.ignoredByGit.filter(hasPrivateName)], saved.length > 0 ? checkpoint : null);
     } catch (error) {
@@ -101,9 +93,17 @@ export class Project {
     return verdictOn(source, isFolder, rules, 'own') === 'included';
   }
 
+  #isIgnored(path: string, ofGit: ReadonlySet<string>): boolean {
+    const folders = [...path.matchAll(/\//g)].map(({ index }) => path.slice(0, index + 1));
+    return (
+      [path, ...folders].some((one) => ofGit.has(one)) &&
+      !folders.some((one) => this.#isIncluded(join(this.root, one), true))
+    );
+  }
+
   #withoutPrivate(all: Selection): Selection {
     const files = all.files.filter(({ path }) => !this.#withheld.has(path) && !isAtOrBelow(path, OWN_FOLDER));
-    return { ...all, files };
+    return { ...all, files, ignoredByGit: [...all.ignoredByGit, ...this.#ignored] };
   }
 
   #describe(secret: readonly string[], checkpoint: string | null): void {

@@ -1,6 +1,6 @@
 /** Finds the file that lists a project's packages, and reads what their installation needs. */
 import { existsSync } from 'node:fs';
-import { join, posix } from 'node:path';
+import { dirname, join, posix } from 'node:path';
 import { stringify } from 'smol-toml';
 import { messageOf } from '../../../core/text/error-message.js';
 import { UserError } from '../../../core/text/user-error.js';
@@ -67,6 +67,16 @@ export function ignoredSourceNotes(project: Project): string[] {
   return [`${first} is ignored, so it gives no packages. To use it, add the line !/${first} to .synktiignore.`];
 }
 
+/** Names the file of a project around this folder. The search ends with the Git repository. */
+export function outerSourceNotes({ root }: Project): string[] {
+  for (let at = root; at !== dirname(at) && !existsSync(join(at, '.git')); at = dirname(at)) {
+    const file = PACKAGE_FILES.map((name) => join(dirname(at), name)).find((path) => existsSync(path));
+    if (file !== undefined)
+      return [`${file} lies outside this folder. To install its packages, run the program from there.`];
+  }
+  return [];
+}
+
 const allowedPython = (own: OwnPackage | null): string | undefined =>
   textsAt(own?.pyproject, 'project.requires-python')[0];
 
@@ -98,17 +108,33 @@ function fromScript(project: Project, script: string): Source | null {
   };
 }
 
-function fromLock(project: Project, name: string, pathsOf: (entry: unknown) => string[]): Omit<Source, 'steps'> {
+const packageName = (requirement: string): string =>
+  (/[\w.-]+/.exec(requirement)?.[0] ?? '').replace(/[-_.]+/g, '-').toLowerCase();
+
+function fromLock(
+  project: Project,
+  own: OwnPackage | null,
+  name: string,
+  pathsOf: (entry: unknown) => string[],
+): Omit<Source, 'steps'> {
   const all = listAt(parseToml(project.read(name), name), 'package');
   const others = all.filter((entry) => !textsAt(entry, 'name').some(isOurs));
   const paths = [name, 'pyproject.toml', ...others.flatMap(pathsOf).filter((path) => path !== '.')];
-  return { name, paths, installsProject: true, namesOurWheel: others.length < all.length };
+  const locked = all.flatMap((entry) => textsAt(entry, 'name')).map(packageName);
+  // A lock file can leave out a requirement whose marker never applies.
+  const required = textsAt(own?.pyproject, 'project.dependencies').filter((one) => !one.includes(';') && !isOurs(one));
+  const missing = required.map(packageName).filter((one) => !locked.includes(one));
+  const notes =
+    missing.length === 0
+      ? []
+      : [`${name} lacks ${missing.join(', ')} of pyproject.toml. To update it, run: ${name.replace('.', ' ')}`];
+  return { name, paths, notes, installsProject: true, namesOurWheel: others.length < all.length };
 }
 
 function fromUvLock(project: Project, own: OwnPackage | null, name: string): Source {
   const pathsOf = (entry: unknown): string[] =>
     ['editable', 'directory', 'virtual', 'path'].flatMap((kind) => textsAt(entry, `source.${kind}`));
-  return { ...fromLock(project, name, pathsOf), steps: { python: allowedPython(own), uvLock: true } };
+  return { ...fromLock(project, own, name, pathsOf), steps: { python: allowedPython(own), uvLock: true } };
 }
 
 function fromPoetryLock(project: Project, own: OwnPackage | null, name: string): Source {
@@ -120,7 +146,7 @@ function fromPoetryLock(project: Project, own: OwnPackage | null, name: string):
     ...tableAt(own?.pyproject, 'tool.poetry.group'),
   };
   const poetryGroups = Object.entries(groups).flatMap(([key, group]) => (valueAt(group, 'optional') ? [] : key));
-  return { ...fromLock(project, name, pathsOf), steps: { python: allowedPython(own), poetryGroups } };
+  return { ...fromLock(project, own, name, pathsOf), steps: { python: allowedPython(own), poetryGroups } };
 }
 
 function fromPackage(project: Project, own: OwnPackage, extras: readonly string[]): Source {

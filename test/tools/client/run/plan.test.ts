@@ -1,4 +1,6 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { generateKeyPairSync } from 'node:crypto';
+import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { homedir, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
@@ -6,6 +8,7 @@ import type { Room } from '../../../../aws/tasks/room.js';
 import { unzip } from '../../../../aws/zip.js';
 import { namedTypes } from '../../../../core/tasks/node-types.js';
 import { planRun, type RunRequest } from '../../../../tools/client/run/plan.js';
+import { Project } from '../../../../tools/client/run/project.js';
 
 async function plan(files: Record<string, string | Buffer>, request: Partial<RunRequest> = {}, room?: Room) {
   const folder = mkdtempSync(join(tmpdir(), 'synkti-plan-'));
@@ -19,7 +22,7 @@ async function plan(files: Record<string, string | Buffer>, request: Partial<Run
   const sent = Object.fromEntries(entries.map(({ path, bytes }) => [path, String(bytes)]));
   const own = Object.keys(sent).filter((path) => !path.startsWith('.synkti'));
   const ofSetup = task.workdir?.setupFiles?.map((path) => sent[path]);
-  return { task, choices, sent, own, ofSetup, notes: [...submission.notes].join(' ') };
+  return { folder: realpathSync(folder), task, choices, sent, own, ofSetup, notes: [...submission.notes].join(' ') };
 }
 
 const PYPROJECT = '[project]\nname = "p"\nversion = "1"\n';
@@ -132,4 +135,54 @@ it('installs nothing for an image, and gives a suspended program no checkpoint f
   expect([task.work, task.workdir?.setup]).toMatchObject([{ args: ['python', 'a.py'] }, undefined]);
   expect(task.environment).toEqual({ PYTHONPATH: '/synkti/work/.synkti-run/lib' });
   expect((await plan(files, { fields: { suspend: true } })).choices.interruption).toContain('from its memory');
+});
+
+const KEY = generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' }).toString();
+
+it('tells credentials from files that only look like them', async () => {
+  const names = ['rootkey.csv', 'prod.env', '.dvc/config.local', 'terraform.tfstate'];
+  const secret = {
+    ...Object.fromEntries(names.map((name) => [name, ''])),
+    gh_key: KEY,
+    'account.json': JSON.stringify({ key: KEY }),
+    'token.json': '{"refresh_token": "x"}',
+  };
+  const plain = {
+    'a.py': `HEADER = '''\n${KEY.split('\n')[0]}\n'''`,
+    'example.env': '',
+    'model/token.json': '{"access_token": 7, "token": "<s>"}',
+  };
+  const { own, notes } = await plan({ ...secret, ...plain });
+  expect(own).toEqual(Object.keys(plain));
+  for (const name of Object.keys(secret)) expect(notes).toContain(name);
+});
+
+it('leaves out a link to credentials, and what Git ignores outside .gitignore', async () => {
+  const { folder } = await plan({
+    '.env': '',
+    'mine/x': '',
+    'wanted/x': '',
+    diary: '',
+    rules: 'mine\nwanted\ndiary\nrules',
+    '.synktiignore': '!/wanted/',
+  });
+  symlinkSync('.env', join(folder, 'settings'));
+  execFileSync('sh', ['-c', 'git init -q && git config core.excludesFile rules'], { cwd: folder });
+  const { selection, notes } = new Project(folder);
+  expect(selection.files.map(({ path }) => path)).toEqual(['.synktiignore', 'a.py', 'wanted/x']);
+  expect(notes[0]).toContain('.env, settings');
+});
+
+it('names the packages of a folder above, and an absolute path to a new file', async () => {
+  const { folder } = await plan({ 'pyproject.toml': PYPROJECT, 'sub/b.py': '' });
+  const { notes } = await plan({}, { folder: `${folder}/sub`, command: ['b.py', `${folder}/sub/o.txt`] });
+  expect(notes).toMatch(/pyproject.toml lies outside.*does not have .*o\.txt/);
+});
+
+it('names the dependencies that a lock file lacks', async () => {
+  const { notes } = await plan({
+    'pyproject.toml': `${PYPROJECT}dependencies = ["A_b>1", "six"]`,
+    'uv.lock': '[[package]]\nname = "a-b"',
+  });
+  expect(notes).toContain('uv.lock lacks six of');
 });

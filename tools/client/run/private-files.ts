@@ -1,0 +1,49 @@
+/** Finds the files that `synkti run` keeps on this machine, although `submit` would send them. */
+import { spawnSync } from 'node:child_process';
+import { readFileSync, realpathSync } from 'node:fs';
+import { relative, sep } from 'node:path';
+import { isCredentialFile } from '../../../core/tasks/queue/credential-files.js';
+import { MIB } from '../../../core/units.js';
+import { SECRETS_FILE } from '../tasks/odd-files.js';
+import type { Found } from '../tasks/workdir-files.js';
+
+/** Projects keep credentials under these names, in addition to those that tools use in a home folder. */
+const NAMES = [
+  /\.envrc|(?!([^/]*[._-])?(example|sample|template|dist)\.env$)[^/]+\.env/,
+  /id_(rsa|dsa|ecdsa|ed25519)/,
+  /(kaggle|credentials|client_secret[^/]*)\.json|\.?secrets\.(toml|ya?ml|json)/,
+  /([^/]*(accessKeys|_credentials)|rootkey)( ?\(\d+\))?\.csv/,
+  /\.dvc\/config\.local|[^/]+\.tfstate(\.\d+)?(\.backup)?/,
+];
+const PROJECT_CREDENTIALS = new RegExp(`(^|/)(${NAMES.map(({ source }) => source).join('|')})$`);
+
+/** Each row has a pattern for the path, and one for the content. */
+const CONTENTS: readonly (readonly [RegExp, RegExp])[] = [
+  // A certificate has the same endings as a key.
+  [/\.(pem|key)$/, /PRIVATE KEY-----/],
+  [/\.json$/, /"private_key"\s*:\s*"-----/],
+  // Code that only mentions the header has no key after it.
+  [/./, /PRIVATE KEY( BLOCK)?-----(\s|\\[rn])+([\w-]+: .*\r?\n)*\s*[A-Za-z\d+/]{40}|^PuTTY-User-Key-File-\d/],
+  // A tokenizer's file maps such words to numbers, or has short tokens.
+  [/(^|[/._-])tokens?\.json$/, /"((access|refresh|id|api|auth)_?token"\s*:\s*"|token"\s*:\s*"[\w.~+/=-]{16})/i],
+];
+const MAX_KEY_BYTES = 16_384;
+
+export const hasPrivateName = (path: string): boolean =>
+  SECRETS_FILE.test(path) || isCredentialFile(path) || PROJECT_CREDENTIALS.test(path);
+
+/** A link is sent with the content of its target, so both names count. */
+export function holdsCredentials(root: string, { path, source, bytes }: Found): boolean {
+  const names = [path, relative(root, realpathSync.native(source)).replaceAll(sep, '/')];
+  if (names.some(hasPrivateName)) return true;
+  const text = bytes <= MAX_KEY_BYTES ? readFileSync(source, 'latin1') : '';
+  return CONTENTS.some(([name, content]) => names.some((one) => name.test(one)) && content.test(text));
+}
+
+/** Git also reads the user's global rules and `.git/info/exclude`. The path of a folder ends with a slash. */
+export function listIgnoredByGit(root: string): ReadonlySet<string> {
+  // A repository's configuration can name any program as its file system monitor, and Git would run it.
+  const args = '-c core.fsmonitor=false ls-files -z --others --ignored --exclude-standard --directory'.split(' ');
+  const { status, stdout } = spawnSync('git', args, { cwd: root, encoding: 'utf8', maxBuffer: 256 * MIB });
+  return new Set(status === 0 ? stdout.split('\0') : []);
+}
