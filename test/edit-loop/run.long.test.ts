@@ -124,3 +124,11 @@ it('gets the files of a task that wrote beside its output, and does not send the
   expect(filesIn(join(lab.directory, 'a'))).toMatchObject({ beside: '\n' });
   expect((await lab.synkti('submit', '--workdir', 'a', '--', 'true')).said).toContain('no files to send');
 });
+
+it('names the marker after a failure without one, and a continuation from another folder', async () => {
+  for (const folder of ['job', 'other']) lab.write({ 'a.sh': 'echo 1 > "$SYNKTI_CHECKPOINT_DIR/n"; exit 1' }, folder);
+  expect((await run('a', 'a.sh')).said).toMatch(/a saved no checkpoint.*SYNKTI_CHECKPOINT_MARKER/);
+  expect((await run('b', '--dry-run', '--continue', 'a')).said).not.toContain('folder has changed');
+  const { said } = await run('b', '--dry-run', '--continue', 'a', '--workdir', 'other');
+  expect(said).toMatch(/folder has changed.*job, but .*other/);
+});

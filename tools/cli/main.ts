@@ -33,6 +33,7 @@ export async function main(argv: readonly string[]): Promise<void> {
   process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true';
   // A closed output, as with `| head`, is not an error here. Long commands handle it themselves.
   process.stdout.on('error', () => {});
+  if (argv[0] === 'run') process.stderr.on('error', () => {});
   let selection: Selection = {};
   try {
     checkCommand(argv);
@@ -161,6 +162,9 @@ function complaint(text: string, help: string): string {
   const lost =
     /missing required argument|too many arguments|unknown (command|option)/.test(message) &&
     !/Did you mean/.test(message);
+  if (lost && help === 'synkti help run') {
+    return `${message}A flag of your program goes after its name, also with --continue.\nFor the flags of Synkti, see: ${help}\n`;
+  }
   return lost ? `${message.trimEnd().replace(/\.$/, '')}; see: ${help}\n` : message;
 }
 

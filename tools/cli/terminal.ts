@@ -2,6 +2,7 @@
  * Writes all text of the command line. Logs, tags, and messages come from outside. Control characters in them could clear
  * the screen, overwrite text, or simulate input, so this file removes them.
  */
+import { once } from 'node:events';
 import { visible } from '../../core/text/printable.js';
 
 /** Writes to stdout. */
@@ -16,4 +17,19 @@ export const writeOver = (text: string): void => void process.stderr.write(`\r\u
 /** Writes unchanged data to stdout at the speed of the reader. Use it for files and programs, not for a terminal. */
 export async function writeWhole(chunk: string | Uint8Array): Promise<void> {
   if (!process.stdout.write(chunk)) await new Promise((resolve) => process.stdout.once('drain', resolve));
+}
+
+/** Returns a `writeWhole` for a command that has more to do after its reader has gone, as with `| head`. */
+export function writeUntilClosed(
+  onClose: () => void,
+  stream: NodeJS.WritableStream = process.stdout,
+): typeof writeWhole {
+  let isClosed = false;
+  return async (chunk) => {
+    if (isClosed || stream.write(chunk)) return;
+    await once(stream, 'drain').catch(() => {
+      isClosed = true;
+      onClose();
+    });
+  };
 }

@@ -23,6 +23,7 @@ import { isLoopback } from '../../core/loopback.js';
 import { suggestion } from '../../core/text/nearest.js';
 import { UserError } from '../../core/text/user-error.js';
 import type { LocalConnection, LocalOptions } from './local/connect.js';
+import { explainLocally } from './local/ended.js';
 import { LOCAL_CLUSTER, LOCAL_REGION } from './local/place.js';
 import { readSettingFiles, regionConflict } from './region.js';
 import { keysFor, type UserAccess, userClientOptions, userS3Options } from './user-client.js';
@@ -168,7 +169,7 @@ export async function openSession(
     },
     calls,
     clockAheadMs: () => clockAheadMs,
-    explain: (error) => explain(error, resolved),
+    explain: (error) => (local ? explainLocally(explain(error, resolved), local.isOpen()) : explain(error, resolved)),
     close: () => {
       question?.abort();
       local?.close();

@@ -72,7 +72,9 @@ export function completeCommands(text: string, selection: Selection, env = proce
       ? { profile, region, 'endpoint-url': endpoint }
       : { cluster: /synkti (verify-aws|init)/.test(command) ? undefined : cluster, profile, region, endpoint };
     const npx = command.startsWith('synkti ') && runsInNpx(env) ? 'npx ' : '';
-    if (selection.local === true && !command.startsWith('aws ')) {
+    if (selection.local === true) {
+      // The AWS CLI would reach the user's real account.
+      if (command.startsWith('aws ')) return '(not available for the local cluster)';
       // The flag comes first, because all words after the program of `run` are the program's.
       const plain = command.replace(/ --cluster local(?= |$)/, '');
       const local = / --local( |$)/.test(plain) ? plain : plain.replace(/(?<=synkti run)|$/, ' --local');

@@ -7,6 +7,7 @@ import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { checkpointPathOf, unsavedOutputOf } from '../../../core/tasks/queue/task-folders.js';
 import { unchangedText } from '../../../core/tasks/queue/unchanged-files.js';
 import { countText, several, showBytes, wrap } from '../../../core/text/format.js';
+import { LocalClusterEnded } from '../../client/local/ended.js';
 import { downloadResults, type Results } from '../../client/run/results.js';
 import { failureCause } from '../../client/tasks/failure.js';
 import type { Accepted } from '../../client/tasks/submit.js';
@@ -38,7 +39,7 @@ export async function finish(session: CommandSession, accepted: Accepted, spec: 
   const end = await stoppable((signal) => followAll(session, accepted, { signal, whyWaiting, isRun: true })).catch(
     (error) => {
       // Credentials often expire before a long task ends.
-      writeError(goesOn);
+      if (!(session.explain(error) instanceof LocalClusterEnded)) writeError(goesOn);
       throw error;
     },
   );
@@ -64,6 +65,7 @@ export async function finish(session: CommandSession, accepted: Accepted, spec: 
   for (const one of results) writeError(resultsText(session, one, accepted));
   if (results.length === 0 && tasks.some(({ state }) => state === 'done'))
     writeError('There are no files to download.\n');
+  writeError(unsavedNote(task, tasks) + session.suggest(canceledNote(tasks)));
   if (session.json) {
     const downloads = results.map(({ folder, what, files, bytes }) => ({
       folder: resolve(folder),
@@ -90,6 +92,30 @@ function resultsText(session: CommandSession, results: Results, { store, tasks, 
     leftOutNote(results.kept, arrays.size > 0),
     credentialsNote(results.exposures, store.bucket, session.suggest),
   ].join('');
+}
+
+const hasCheckpoint = ({ lease }: TaskView): boolean => (lease?.checkpoint?.bytes ?? 0) > 0;
+
+/** The files that a failure left include the checkpoint directory, so they look like a checkpoint. */
+function unsavedNote(task: TaskSpec, views: readonly TaskView[]): string {
+  if (checkpointPathOf(task) === undefined || task.suspend === true) return '';
+  const ids = views
+    .filter((view) => view.state === 'failed' && view.lease?.attempts.at(-1)?.exitCode != null && !hasCheckpoint(view))
+    .map(({ id }) => id);
+  if (ids.length === 0) return '';
+  const text = `Note: ${several(ids, 3)} saved no checkpoint, so --continue would repeat the work. To keep a save after a failure, replace the file $SYNKTI_CHECKPOINT_MARKER after it, as synkti.checkpoint does.`;
+  return `${wrap(text, 80).join('\n')}\n`;
+}
+
+function canceledNote(views: readonly TaskView[]): string {
+  const canceled = views.filter(({ state }) => state === 'canceled');
+  if (canceled.length === 0) return '';
+  const id = canceled.find(hasCheckpoint)?.id;
+  const advice =
+    id === undefined
+      ? ''
+      : ` To get its last checkpoint:\n  synkti tasks get ${id} ${RESULTS_FOLDER}/${id} --checkpoint`;
+  return `A canceled task leaves no files to download.${advice}\n`;
 }
 
 /** A program that skips its finished steps does not write their files again. */

@@ -20,6 +20,7 @@ import { addTaskOptions, startWithExamples } from '../tasks/options.js';
 import { send, writeNotes } from '../tasks/submit.js';
 import { writeError, writeOut } from '../terminal.js';
 import { finish } from './finish.js';
+import { hasInput } from './input.js';
 
 const EXAMPLES = `  # On this machine, without an AWS account.
   synkti run --local train.py --lr 0.1
@@ -78,19 +79,27 @@ export function register(program: Command): void {
 /** @returns the exit code. @throws UserError, AwsFailure */
 async function run(session: CommandSession, named: Settings, flags: RunFlags): Promise<number> {
   const cluster = await openCluster(flags, session, { needsSize: false });
-  const settings =
+  const settings: Inherited =
     flags.continue === undefined
       ? { ...named, kept: [] }
       : await readInherited({ cluster: cluster.name, ...(await cluster.tasks()) }, flags.continue, named);
   const folder = String(settings.fields.workdir ?? '.');
+  const root = projectRoot(folder);
+  const note = (text: string): void => writeError(`${wrap(`Note: ${text}`, 80).join('\n')}\n`);
+  // This comes first, because it also explains a program that is missing here.
+  if ((settings.oldRoot ?? root) !== root) {
+    note(`the folder has changed. ${flags.continue} came from ${settings.oldRoot}, but this command sends ${root}.`);
+  }
   const plan = await planRun({ ...settings, folder, isFlags: true }, await roomOf(session, cluster.spec));
   const submission: Submission = {
     ...plan.submission,
-    tasks: [withSettings(plan.task, settings.fields)],
+    tasks: [withSettings(plan.task, settings.fields, root)],
     commandWith: (changes) => commandWith(flags, settings, changes),
   };
   writeError(choicesText(cluster, plan, settings.kept));
   writeNotes(submission, process.argv.slice(0, process.argv.length - named.command.length));
+  if (hasInput())
+    note("the program does not get this command's standard input. To pass data, save it as a file in this folder.");
   const access = { ...flags, cluster: cluster.name };
   if (flags.dryRun === true) {
     await checkTasks(session, access, submission);

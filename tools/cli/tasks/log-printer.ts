@@ -50,6 +50,7 @@ export class LogPrinter {
   #place: LogPlace | null = null;
   #setupPlace: LogPlace | null = null;
   #seen = '';
+  #isPlaceOfNode = false;
   #mayRunSetup: boolean;
 
   constructor(task: TaskView, fencingToken: number, hasSetup: boolean, options: PrinterOptions) {
@@ -86,6 +87,7 @@ export class LogPrinter {
     const { bytes, hasGap } = this.#place === null ? start : bytesAfter(copy, this.#place);
     if (hasGap) this.#sayGap();
     this.#place = copy;
+    this.#isPlaceOfNode = false;
     await this.#print(this.#decoder.decode(bytes, { stream: true }));
   }
 
@@ -101,6 +103,7 @@ export class LogPrinter {
       more = read.chunk.more;
       if (from !== null && nextByte - bytes.length !== from) this.#sayGap();
       this.#place = { part: 0, endByte: nextByte };
+      this.#isPlaceOfNode = true;
       await this.#print(this.#decoder.decode(bytes, { stream: true }));
     }
     return '';
@@ -112,14 +115,25 @@ export class LogPrinter {
     if (await this.#awaitLog(end === 'lost' ? 0 : 3)) {
       return this.#printRest(await readLog(this.#options.store, task, this.fencingToken));
     }
-    await this.pollBucket();
-    this.#options.say('The last lines of that execution may be missing.\n');
+    await this.#finishFromCopy();
+  }
+
+  /** The last copy can be older than what the node has sent directly, so only its position tells what is new. */
+  async #finishFromCopy(): Promise<void> {
+    const { store, isRun, say } = this.#options;
+    const copy = await readCopy(store, liveLogKey(this.#task, this.fencingToken));
+    // A position from the node does not say to which part of a long log it belongs.
+    if (copy?.part === 0 || !this.#isPlaceOfNode) await this.pollBucket();
+    if (isRun === true) say('The last lines of this execution may be missing.\n');
   }
 
   /** Prints the rest of the last execution. */
   async finish(task: TaskView): Promise<void> {
     const { store, isRun, say } = this.#options;
     await this.pollSetup();
+    const end = task.lease?.attempts.at(-1)?.end;
+    const isBrokenOff = end === 'lost' || (task.state === 'canceled' && end !== 'done' && end !== 'failed');
+    if (isBrokenOff && this.#seen !== '' && !(await this.#awaitLog(0))) return this.#finishFromCopy();
     const tail = task.lease?.tail ?? '';
     // The tail can have lost three bytes of its first character.
     const isCut = Buffer.byteLength(tail) >= MAX_TAIL - 3;
@@ -177,7 +191,7 @@ export class LogPrinter {
     const { say, session } = this.#options;
     say(
       session.suggest(
-        `Some output is left out here. When the task has ended, see: synkti tasks logs ${this.#task.id}\n`,
+        `Some output is left out here. A log keeps at most its last 8 MiB.\nTo see those when the task has ended: synkti tasks logs ${this.#task.id}\n`,
       ),
     );
   }

@@ -9,6 +9,7 @@ import { pathsText } from '../../../core/tasks/queue/path-list.js';
 import { countText, showBytes, wrap } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
 import { shellWord } from '../../../core/text/split-command.js';
+import { LOCAL_BUCKET } from '../../client/local/place.js';
 import type { Exposure } from '../../client/tasks/get.js';
 import { type Kept, keptCommand, mayHaveKeptFiles, runName } from '../../client/tasks/kept-files.js';
 import { terminalWidth } from '../table.js';
@@ -85,9 +86,19 @@ export function credentialsNote(exposures: readonly Exposure[], bucket: string, 
   const [first] = exposures;
   if (first === undefined) return '';
   const shown = exposures.slice(0, MAX_DELETED_TASKS);
-  const sentences = [
+  const found = [
     `synkti: There are files of credentials in the ${first.what} of ${first.task.id}: ${pathsText(first.credentials)}.`,
     exposures.length === 1 ? [] : `The same goes for ${countText(exposures.length - 1, 'other task')}.`,
+  ]
+    .flat()
+    .join(' ');
+  if (bucket === LOCAL_BUCKET) {
+    return paragraph(
+      `${found} They stay in ~/.synkti/local, which only you can read. In AWS, everyone who may submit tasks could read them.`,
+    );
+  }
+  const sentences = [
+    found,
     'Everyone who may submit tasks can read them. To keep them out, pass tokens with --secret instead of logging in,',
     'or use a subfolder without them for --output and --checkpoint.',
     shown.some(needsWholeDeletion)

@@ -17,7 +17,7 @@ import type { Accepted } from '../../client/tasks/submit.js';
 import type { ClusterFlags } from '../flags.js';
 import type { CommandSession } from '../session.js';
 import { stoppable } from '../signals.js';
-import { writeError, writeOut, writeWhole } from '../terminal.js';
+import { writeError, writeOut, writeUntilClosed, writeWhole } from '../terminal.js';
 import { continuedJson } from './continued.js';
 import { endText, type Followed, follow, notDoneText } from './follow.js';
 import { followLog } from './follow-log.js';
@@ -124,7 +124,10 @@ export async function followAll(
     return follow(reader, { ...output, cluster, ids, intervalMs: INTERVAL_MS, signal, explain: session.explain });
   }
   const [first] = (await findTasks(accepted, ids)).tasks;
-  const output = { terminal: process.stdout.isTTY === true, write: writeWhole, say: writeError };
+  const onClose = (): void =>
+    writeError('The rest of the log is left out: stdout is closed. Waiting for the results.\n');
+  const write = isRun ? writeUntilClosed(onClose) : writeWhole;
+  const output = { terminal: process.stdout.isTTY === true, write, say: writeError };
   const options = { ...output, ...following, session, store, reader, fromStart: true };
   const last = first === undefined ? null : await followLog(first, options);
   if (last === null) return signal.aborted ? null : { tasks: [], deleted: ids };

@@ -3,6 +3,8 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 
 export const LOCAL_CLUSTER = 'local';
+/** Tasks store the name of their bucket, so it must never change. */
+export const LOCAL_BUCKET = 'synkti-local';
 export const LOCAL_REGION = 'us-east-1';
 
 export interface LocalFiles {

@@ -12,7 +12,7 @@ import { shellWord } from '../../../core/text/split-command.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { findTasks, type TaskQueue } from '../tasks/named-tasks.js';
 import { commandOf } from './layout.js';
-import { type Table, tableAt, valueAt } from './own-package.js';
+import { type Table, tableAt, textsAt, valueAt } from './own-package.js';
 
 type Key = keyof TaskInput;
 
@@ -31,9 +31,10 @@ const MAX_SWEEP_TEXT = 8_192;
 const without = (table: Table, keys: readonly string[]): Table =>
   Object.fromEntries(Object.entries(table).filter(([key, value]) => value !== undefined && !keys.includes(key)));
 
-export function withSettings(task: TaskSpec, fields: Table): TaskSpec & { readonly runSettings: Table } {
+/** @param root the absolute path of the folder that is sent */
+export function withSettings(task: TaskSpec, fields: Table, root: string): TaskSpec & { readonly runSettings: Table } {
   const isLong = JSON.stringify([fields.each, fields.array]).length > MAX_SWEEP_TEXT;
-  return { ...task, runSettings: without(fields, [...NOT_STORED, ...(isLong ? OF_ARRAYS : [])]) };
+  return { ...task, runSettings: without({ ...fields, root }, [...NOT_STORED, ...(isLong ? OF_ARRAYS : [])]) };
 }
 
 export interface Settings {
@@ -44,6 +45,8 @@ export interface Settings {
 export interface Inherited extends Settings {
   /** What comes from the old task, as flags. A variable has only its name, because its value can be a secret. */
   readonly kept: readonly string[];
+  /** The folder that the old task was sent from. */
+  readonly oldRoot?: string | undefined;
 }
 
 /** @throws UserError */
@@ -88,7 +91,8 @@ export function inherit(old: TaskSpec, isArray: boolean, named: Settings): Inher
       kept.push(...[value].flat().map((one) => flagText(flag, one)));
     }
   }
-  return { command: named.command.length === 0 ? commandOf(old) : named.command, fields, kept };
+  const [oldRoot] = textsAt(old, 'runSettings.root');
+  return { command: named.command.length === 0 ? commandOf(old) : named.command, fields, kept, oldRoot };
 }
 
 const flagText = ([usage]: TaskFlag, value: unknown): string =>

@@ -8,7 +8,13 @@ import { leaseKey, OPEN, parseOpenKey, SUBMITTED, TASKS } from '../../../core/ta
 import { PYTHON } from '../../../core/tasks/rules.js';
 import { NEW_WORK_SIGNAL } from '../../../core/tasks/worker/port.js';
 import { jsonIn } from '../../../core/text/json.js';
-import { type Interpreter, LOCAL_CLUSTER, LOCAL_REGION, type LocalFiles } from '../../client/local/place.js';
+import {
+  type Interpreter,
+  LOCAL_BUCKET,
+  LOCAL_CLUSTER,
+  LOCAL_REGION,
+  type LocalFiles,
+} from '../../client/local/place.js';
 import {
   type AwsEmulator,
   deploy,
@@ -26,9 +32,6 @@ import { templateHooks } from '../stack/hooks.js';
 import { listOf } from '../stack/places.js';
 import { type LocalNode, localNode, networkVariables, pathWith, scratchFolder } from './machine.js';
 import type { LocalCluster } from './server.js';
-
-/** Tasks store the name of their bucket, so it must never change. */
-const BUCKET = 'synkti-local';
 
 export async function startCluster(files: LocalFiles, python: Interpreter | null): Promise<LocalCluster> {
   const { stack: assetsDir } = findBundles();
@@ -51,7 +54,7 @@ export async function startCluster(files: LocalFiles, python: Interpreter | null
     faults: { describeLagMs: 0 },
     hasUsedSpot: true,
     runDir: scratch,
-    durable: { directory: files.bucket, bucket: BUCKET, prefix: TASKS },
+    durable: { directory: files.bucket, bucket: LOCAL_BUCKET, prefix: TASKS },
     machine: {
       ...NODE_MACHINE,
       // Only on Linux can the metadata service tell the users of this machine apart, so the agent gets the user's keys.
@@ -98,7 +101,7 @@ function templateOf(folder: string, { instanceType, ...offer }: LocalNode, pytho
   };
   return mapResources(withoutWait(withSpec(JSON.parse(text), LOCAL_CLUSTER, edit)), (resource) =>
     resource.Type === 'AWS::S3::Bucket'
-      ? { ...resource, Properties: { ...members(resource.Properties), BucketName: BUCKET } }
+      ? { ...resource, Properties: { ...members(resource.Properties), BucketName: LOCAL_BUCKET } }
       : resource,
   );
 }
@@ -113,9 +116,9 @@ function react(event: EmulatorEvent, cloud: AwsEmulator, files: LocalFiles): voi
 /** A task that has just ended keeps its open object for a moment, so its lease decides. */
 async function hasOpenTasks({ s3 }: AwsEmulator): Promise<boolean> {
   for (const { bucket, key } of s3.objects()) {
-    if (bucket !== BUCKET || !key.startsWith(OPEN)) continue;
+    if (bucket !== LOCAL_BUCKET || !key.startsWith(OPEN)) continue;
     const task = parseOpenKey(key);
-    const lease = task && (await s3.read(BUCKET, leaseKey(task)).catch(() => null));
+    const lease = task && (await s3.read(LOCAL_BUCKET, leaseKey(task)).catch(() => null));
     const { state = '' } = (jsonIn(String(lease)) ?? {}) as { readonly state?: string };
     if (!['done', 'failed', 'canceled'].includes(state)) return true;
   }

@@ -118,9 +118,11 @@ export async function refuseUnusable(bucket: Bucket, request: Request, origins: 
     }
     const old = checkpointPathOf(spec) ?? '';
     if (old === folder) continue;
+    const whole = 'the whole working folder';
+    const now = folder === undefined ? 'no checkpoint folder' : folder === '.' ? whole : shellWord(folder);
     const same = { checkpoint: old, suspend: undefined, suspendInterval: undefined };
     throw refusal(
-      `The checkpoint of "${spec.id}" is the folder ${shellWord(old)}, but the new task has ${folder === undefined ? 'no checkpoint folder' : shellWord(folder)}.`,
+      `The checkpoint of "${spec.id}" is ${old === '.' ? whole : `the folder ${shellWord(old)}`}, but the new task has ${now}.`,
       commandWith === undefined
         ? `To continue, set "checkpoint" to ${JSON.stringify(old)}.`
         : `To continue:\n  ${commandWith(same)}`,

@@ -1,0 +1,93 @@
+import { execFileSync } from 'node:child_process';
+import { closeSync, mkdtempSync, openSync, readSync, rmSync, writeSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Writable } from 'node:stream';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { AwsFailure, explain } from '../../../aws/explain.js';
+import { rememberCall } from '../../../aws/failed-call.js';
+import type { TaskView } from '../../../aws/tasks/view.js';
+import { liveLogKey } from '../../../core/tasks/queue/keys.js';
+import { liveLogHeader } from '../../../core/tasks/queue/live-log.js';
+import { hasInput } from '../../../tools/cli/run/input.js';
+import { LogPrinter, type PrinterOptions } from '../../../tools/cli/tasks/log-printer.js';
+import { writeUntilClosed } from '../../../tools/cli/terminal.js';
+import { explainLocally, LocalClusterEnded } from '../../../tools/client/local/ended.js';
+import { completeCommands } from '../../../tools/client/suggestions.js';
+
+it.each([
+  ['01', '012'],
+  ['0123', '0123'],
+])('prints nothing twice if the last copy of a canceled log is %s', async (last, expected) => {
+  // This stands for what the node has sent directly.
+  let copy = '012';
+  const task = {
+    id: 'a',
+    key: 'a',
+    run: 1,
+    state: 'canceled',
+    lease: { attempts: [{ fencingToken: 1, end: null }] },
+  } as unknown as TaskView;
+  const key = liveLogKey(task, 1);
+  const store = {
+    list: async (prefix: string) => ({ entries: key.startsWith(prefix) ? [{ key, etag: copy }] : [] }),
+    copy: (_: string, take: (bytes: Buffer) => unknown) =>
+      take(Buffer.from(liveLogHeader({ part: 0, endByte: copy.length }) + copy)),
+  };
+  const write = vi.fn();
+  const options = {
+    store,
+    write,
+    say: () => {},
+    session: { suggest: String },
+    signal: {},
+    isRun: true,
+    fromStart: true,
+  };
+  const printer = new LogPrinter(task, 1, false, options as unknown as PrinterOptions);
+  await printer.pollBucket();
+  copy = last;
+  await printer.finish(task);
+  expect(write.mock.calls.join('')).toBe(expected);
+});
+
+it('goes on after the reader of the log has gone', async () => {
+  const onClose = vi.fn();
+  const write = writeUntilClosed(onClose, new Writable({ write: (_, __, done) => done(new Error('EPIPE')) }));
+  await write('1');
+  await write('2');
+  expect(onClose).toHaveBeenCalledOnce();
+});
+
+it('sees data in a pipe, and leaves it there', () => {
+  const folder = mkdtempSync(join(tmpdir(), 'synkti-input-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  execFileSync('mkfifo', [join(folder, 'pipe')]);
+  const pipe = openSync(join(folder, 'pipe'), 'r+');
+  onTestFinished(() => closeSync(pipe));
+  expect(hasInput(pipe)).toBe(false);
+  writeSync(pipe, 'ab');
+  expect(hasInput(pipe)).toBe(true);
+  writeSync(pipe, 'c');
+  expect(readSync(pipe, Buffer.alloc(9))).toBe(3);
+});
+
+it.each([
+  ['ECONNREFUSED', true, LocalClusterEnded],
+  ['ECONNRESET', false, LocalClusterEnded],
+  ['ECONNRESET', true, AwsFailure],
+])('advises no rehearsal after %s from the local cluster (open: %s)', (code, isOpen, type) => {
+  const where = { endpoint: 'http://127.0.0.1:1', region: 'us-east-1', profile: null };
+  const error = Object.assign(new Error(code), { code });
+  rememberCall(error, { service: 's3', action: 'GetObject', input: {} });
+  const failure = explainLocally(explain(error, where), isOpen);
+  expect(failure).toBeInstanceOf(type);
+  expect(failure.message).toMatch(/^The local cluster/);
+});
+
+it('suggests no command of the AWS CLI for the local cluster', () => {
+  const text = 'For its console: aws ec2 get-console-output --instance-id i-1';
+  expect(completeCommands(text, { local: true }, {}, [])).toBe(
+    'For its console: (not available for the local cluster)',
+  );
+});
