@@ -131,4 +131,7 @@ it('names the marker after a failure without one, and a continuation from anothe
   expect((await run('b', '--dry-run', '--continue', 'a')).said).not.toContain('folder has changed');
   const { said } = await run('b', '--dry-run', '--continue', 'a', '--workdir', 'other');
   expect(said).toMatch(/folder has changed.*job, but .*other/);
+  const missing = await run('b', '--continue', 'a', 'no-such-program');
+  expect(missing).toMatchObject({ code: 127, out: 'no-such-program: command not found\n' });
+  expect(missing.said).toContain('command no-such-program (was: ./a.sh)');
 });

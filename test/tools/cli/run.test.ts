@@ -13,6 +13,7 @@ import { hasInput } from '../../../tools/cli/run/input.js';
 import { LogPrinter, type PrinterOptions } from '../../../tools/cli/tasks/log-printer.js';
 import { writeUntilClosed } from '../../../tools/cli/terminal.js';
 import { explainLocally, LocalClusterEnded } from '../../../tools/client/local/ended.js';
+import { excludesPython } from '../../../tools/client/run/python-version.js';
 import { completeCommands } from '../../../tools/client/suggestions.js';
 
 it.each([
@@ -90,4 +91,10 @@ it('suggests no command of the AWS CLI for the local cluster', () => {
   expect(completeCommands(text, { local: true }, {}, [])).toBe(
     'For its console: (not available for the local cluster)',
   );
+});
+
+it('excludes a Python only if none of its releases fits', () => {
+  const excluding = ['>=3.12', '>=3.9, <3.11', '<=3.10', '==3.12.*', '~=3.10.0', '~=3.12'];
+  const others = ['>=3.9,<4', '>3.11', '>=3.11.9', '<3.11.4', '==3.11.*', '~=3.10', '!=3.11.1', ''];
+  expect([...excluding, ...others].filter((one) => excludesPython(one, '3.11'))).toEqual(excluding);
 });

@@ -7,6 +7,7 @@ import { UserError } from '../../../core/text/user-error.js';
 import { type Cluster, openCluster } from '../../client/open.js';
 import { planRun, type RunPlan } from '../../client/run/plan.js';
 import { projectRoot } from '../../client/run/project.js';
+import { refuseExcludedPython } from '../../client/run/python-version.js';
 import { prepareResults } from '../../client/run/results.js';
 import { type Inherited, readInherited, type Settings, withSettings } from '../../client/run/settings.js';
 import { withNpx } from '../../client/suggestions.js';
@@ -91,6 +92,7 @@ async function run(session: CommandSession, named: Settings, flags: RunFlags): P
     note(`the folder has changed. ${flags.continue} came from ${settings.oldRoot}, but this command sends ${root}.`);
   }
   const plan = await planRun({ ...settings, folder, isFlags: true }, await roomOf(session, cluster.spec));
+  if (plan.requiredPython !== undefined) await refuseExcludedPython(cluster, plan.requiredPython);
   const submission: Submission = {
     ...plan.submission,
     tasks: [withSettings(plan.task, settings.fields, root)],

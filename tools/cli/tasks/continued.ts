@@ -1,6 +1,7 @@
 /** What `synkti submit` prints about the tasks that continue others. */
 import { differenceLines } from '../../../core/tasks/continuation/differences.js';
 import { countText, several, wrap } from '../../../core/text/format.js';
+import { START } from '../../client/run/layout.js';
 import type { Comparison } from '../../client/tasks/continue/plan-types.js';
 
 /** The tasks of a file mostly have the same differences, which are printed once. */
@@ -12,6 +13,7 @@ export function differencesText(comparisons: readonly Comparison[] = []): string
     // The notes on an array name its members already.
     const lines = differenceLines(differences.filter(({ kind }) => kind !== 'member'));
     const block = lines
+      .map((line) => line.replaceAll(`bash ${START} `, '').replaceAll(`sh ${START} `, ''))
       .flatMap((line) => wrap(line, 76).map((part, at) => `${at === 0 ? '  ' : '    '}${part}\n`))
       .join('');
     blocks.get(block)?.push(name) ?? blocks.set(block, [name]);

@@ -25,6 +25,8 @@ export interface Packages {
   readonly files: Readonly<Record<string, string>>;
   /** The project's folders for PYTHONPATH. */
   readonly roots: readonly string[];
+  /** The versions that the node's own Python must be among. */
+  readonly python?: string | undefined;
   readonly isConda?: boolean;
   readonly variables?: Table | undefined;
   readonly notes: readonly string[];
@@ -77,6 +79,7 @@ export async function planPackages(project: Project, { script, requirements, has
     fields: { setup: `python3 ${OWN_FOLDER}/install.py`, ...(!seesAll && { setupFiles }) },
     files: { ...(!isBuilt && plain.files), ...files },
     roots: [...plain.roots, ...locals.flatMap(({ roots }) => roots)],
+    python: source.steps.conda === undefined ? source.steps.python : undefined,
     isConda: source.steps.conda !== undefined,
     variables: source.variables,
     notes,

@@ -45,6 +45,7 @@ export interface RunPlan {
   /** It has one task or array, and the notes for the user. */
   readonly submission: Submission;
   readonly task: TaskSpec;
+  readonly requiredPython: string | undefined;
   /** What was chosen, in a few words each. */
   readonly choices: Readonly<Record<'program' | 'packages' | 'resources' | 'interruption', string>>;
 }
@@ -116,6 +117,7 @@ export async function planRun(request: RunRequest, room?: Room): Promise<RunPlan
   return {
     submission: { ...parsed, tasks: [task], notes, folders },
     task,
+    requiredPython: packages.python,
     choices: {
       program: [...textsAt(given, 'image'), ...command].map(shellWord).join(' '),
       packages: packages.text,

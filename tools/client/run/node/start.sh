@@ -23,4 +23,9 @@ fi
 export PATH="$PWD/.synkti-run/bin:$PATH"
 export PYTHONPATH="$PWD/.synkti-run/lib${PYTHONPATH:+:$PYTHONPATH}"
 . ./.synkti-run/project.sh
+# The shell's own message would name this script.
+if ! command -v -- "$1" >/dev/null && [ ! -e "$1" ]; then
+  printf '%s: command not found\n' "$1" >&2
+  exit 127
+fi
 exec "$@"

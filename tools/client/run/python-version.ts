@@ -1,0 +1,31 @@
+/** Refuses a project whose `requires-python` the setup would refuse, before a node starts for it. */
+import { UserError } from '../../../core/text/user-error.js';
+import type { Cluster } from '../open.js';
+import { originOf } from '../up/origin.js';
+import { NODE_PYTHONS } from '../up/settings.js';
+
+/** Returns true only if no release of a version such as `3.12` fits. The setup decides all other cases. */
+export function excludesPython(required: string, version: string): boolean {
+  return required.split(',').some((clause) => {
+    const [, operator, minor, patch] = /^\s*([<>]=?|[=~]=)\s*3\.(\d+)(?:\.(\d+|\*))?\s*$/.exec(clause) ?? [];
+    if (operator === undefined) return false;
+    const ahead = Number(version.split('.')[1]) - Number(minor);
+    if (operator === '<' && Number(patch ?? 0) === 0) return ahead >= 0;
+    if (operator.startsWith('<')) return ahead > 0;
+    return operator === '==' || (operator === '~=' && patch !== undefined) ? ahead !== 0 : ahead < 0;
+  });
+}
+
+/** @throws UserError */
+export async function refuseExcludedPython(cluster: Cluster, required: string): Promise<void> {
+  const { local } = cluster.session;
+  const origin = local ? null : await originOf(cluster);
+  const version = local?.python?.version ?? origin?.python;
+  if (version == null || !excludesPython(required, version)) return;
+  const problem = `The project requires Python ${required}, but cluster "${cluster.name}" has ${version}.`;
+  if (origin === null) throw new UserError(`${problem}\nActivate an environment with such a Python, and try again.`);
+  const python = NODE_PYTHONS.find((one) => !excludesPython(required, one));
+  if (python === undefined) throw new UserError(`${problem}\nNodes can have ${NODE_PYTHONS.join(', ')}.`);
+  const change = origin.upCommand({ python }) ?? `Workload.tasks({ python: '${python}' }) in its app`;
+  throw new UserError(`${problem}\nTo change the cluster: ${change}`);
+}
