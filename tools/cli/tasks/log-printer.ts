@@ -81,7 +81,10 @@ export class LogPrinter {
 
   /** Prints new output from the copy that the node keeps in the bucket. */
   async pollBucket(): Promise<void> {
-    const copy = await this.#readChanged(liveLogKey(this.#task, this.fencingToken));
+    await this.#printCopy(await this.#readChanged(liveLogKey(this.#task, this.fencingToken)));
+  }
+
+  async #printCopy(copy: LiveCopy | null): Promise<void> {
     if (copy === null || (copy.part === this.#place?.part && copy.endByte <= this.#place.endByte)) return;
     const start = { bytes: copy.bytes, hasGap: copy.part > 0 || copy.endByte > copy.bytes.length };
     const { bytes, hasGap } = this.#place === null ? start : bytesAfter(copy, this.#place);
@@ -120,10 +123,10 @@ export class LogPrinter {
 
   /** The last copy can be older than what the node has sent directly, so only its position tells what is new. */
   async #finishFromCopy(): Promise<void> {
-    const { store, isRun, say } = this.#options;
-    const copy = await readCopy(store, liveLogKey(this.#task, this.fencingToken));
+    const { isRun, say } = this.#options;
+    const copy = await this.#readChanged(liveLogKey(this.#task, this.fencingToken));
     // A position from the node does not say to which part of a long log it belongs.
-    if (copy?.part === 0 || !this.#isPlaceOfNode) await this.pollBucket();
+    if (copy?.part === 0 || !this.#isPlaceOfNode) await this.#printCopy(copy);
     if (isRun === true) say('The last lines of this execution may be missing.\n');
   }
 
