@@ -15,7 +15,17 @@ import { wallMs } from '../../../core/time.js';
 import { type Answers, groupText, isHealthyIn, type OpsNode, poolName, targetGroupsOf } from './answers.js';
 import { findIssues } from './issues.js';
 import { replicaHolders } from './replica-issues.js';
-import type { ClusterView, NodeCondition, NodeRow, PoolRow, SlotRow, SlotState, WorkloadRow, ZoneRow } from './view.js';
+import {
+  type ClusterView,
+  isReplacement,
+  type NodeCondition,
+  type NodeRow,
+  type PoolRow,
+  type SlotRow,
+  type SlotState,
+  type WorkloadRow,
+  type ZoneRow,
+} from './view.js';
 
 /** This exceeds the slots of the largest cluster, so adding it sorts surplus nodes after all others. */
 const MAX_SLOTS = 1e6;
@@ -29,6 +39,7 @@ export function viewOf(spec: Spec, region: string, answers: Answers): ClusterVie
   const rows = answers.nodes
     .filter((node) => !gone(node))
     .map((node) => rowOf(node, spec, arns, prices, answers))
+    .map((row, _, all) => withHandover(row, all))
     .sort((a, b) => placeOf(a, spec) - placeOf(b, spec) || compareRows(a, b));
   const slots = [...slotsOf(spec)].map((slot) => slotOf(slot, rows, answers));
   const live = rows.filter(({ condition }) => condition !== 'ending');
@@ -134,6 +145,21 @@ function conditionOf(node: OpsNode, health: NodeRow['health']): NodeCondition {
   return bad.includes('initial') && !bad.includes('unhealthy') ? 'booting' : 'unhealthy';
 }
 
+/** The load balancer can show a handover before EC2 lists the new tags of the two nodes. */
+function withHandover(row: NodeRow, all: readonly NodeRow[]): NodeRow {
+  if (row.condition === 'unhealthy' && all.some((next) => handsOver(row, next)))
+    return { ...row, condition: 'draining' };
+  if (row.condition === 'booting' && all.some((old) => handsOver(old, row))) return { ...row, condition: 'serving' };
+  return row;
+}
+
+const handsOver = (old: NodeRow, next: NodeRow): boolean =>
+  isReplacement(next.node.slotLaunch, old.node.slotLaunch) &&
+  (old.condition === 'unhealthy' || old.node.drain?.cause === 'superseded') &&
+  old.health.some(({ state }) => state === 'draining') &&
+  isHolder(next.node) &&
+  next.health.every(({ state }) => state === 'healthy');
+
 function slotOf(slot: number, rows: readonly NodeRow[], answers: Answers): SlotRow {
   const nodes = rows.filter(({ node }) => node.slotLaunch?.slot === slot && isLiveNode(node));
   const holders = nodes.filter(({ node }) => isHolder(node));
@@ -195,7 +221,10 @@ function zonesOf(spec: Spec, slots: readonly SlotRow[], answers: Answers): ZoneR
   const serving = slots.flatMap(({ nodes }) =>
     nodes.flatMap((row) => (row.condition === 'serving' ? row.node.zone : [])),
   );
-  const used = slots.flatMap(({ nodes }) => nodes.find(({ node }) => isHolder(node))?.node.zone ?? []);
+  const used = slots.flatMap(({ nodes }) => {
+    const row = nodes.find(({ condition }) => condition === 'serving') ?? nodes.find(({ node }) => isHolder(node));
+    return row?.node.zone ?? [];
+  });
   return [...new Set([...wanted, ...used, ...avoided])].sort().map((zone) => ({
     zone,
     nodes: used.filter((other) => other === zone).length,

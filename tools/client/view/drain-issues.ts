@@ -12,7 +12,8 @@ export function findDrainIssues(view: Observed, named: readonly Issue[], specCha
     .flatMap((row) => {
       const { instanceId } = row.node;
       const lateMs = view.atMs - latestEndMs(row, view, specChangedMs);
-      if (lateMs <= 0) {
+      // A drain that only the load balancer shows has just begun.
+      if (lateMs <= 0 || row.node.phase === 'serving') {
         const isNamed = named.some(({ nodes }) => nodes.includes(instanceId));
         return isNamed ? [] : issueOf('draining', `${instanceId} is ${row.condition}, and ends soon.`, [row]);
       }

@@ -21,7 +21,9 @@ const lastReads = new WeakMap<Session, { readonly endMs: number; readonly issues
 
 /** Adds issues from the load balancer's metrics, unless the view shows an outage already or they cannot be read. */
 export async function withFailedRequests(session: Session, view: ClusterView): Promise<ClusterView> {
-  if (view.issues.some(({ level }) => level === 'down')) return view;
+  // While every slot serves, a failing node may be only a replacement, which does not explain failed requests.
+  const isComplete = view.slots.every(({ state }) => state === 'serving');
+  if (!isComplete && view.issues.some(({ level }) => level === 'down')) return view;
   const endMs = Math.floor(view.atMs / MINUTE_MS) * MINUTE_MS;
   const last = lastReads.get(session);
   const read = last?.endMs === endMs ? last : { endMs, issues: readIssues(session, view, endMs).catch(() => []) };

@@ -56,7 +56,9 @@ const naming = (text: string, alarms: readonly string[]): string[] =>
 function failureText({ isPast, endedMs, alarm, reason }: RolloutSummary): string {
   const when = endedMs === null ? '' : ` at ${timeText(endedMs)} UTC`;
   const what = `The ${isPast ? 'last ' : ''}rollout failed${when}`;
-  if (alarm !== null) return `${what}, because the alarm ${printable(alarm)} fired.`;
+  // The reason for an alarm that has never cleared says what to do about it.
+  const hasAdvice = isPast && reason?.startsWith(`The alarm ${alarm} fired in an earlier deployment`);
+  if (alarm !== null && !hasAdvice) return `${what}, because the alarm ${printable(alarm)} fired.`;
   // While the version is deployed, the issue `version-failed` has the reason.
   return isPast && reason !== null ? `${what}. ${printable(reason)}` : `${what}.`;
 }

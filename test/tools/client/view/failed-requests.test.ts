@@ -38,6 +38,8 @@ it('finds an outage of healthy nodes, and reads the metrics once a minute', asyn
     text: expect.stringContaining('api responded with 5xx to 50 of 50 requests'),
     command: 'synkti logs --workload api',
   });
+  const replacing = view([...healthy.nodes.map(({ node }) => node), opsNode(0, 2, { crashLoop: 'api' })]);
+  expect((await withFailedRequests(session, replacing)).issues[0]?.kind).toBe('failed-requests');
   expect(calls).toBe(2);
   const denied = { client: () => Promise.reject(new Error('Denied.')) } as unknown as Session;
   expect(await withFailedRequests(denied, healthy)).toEqual(healthy);

@@ -1,6 +1,7 @@
 /** What `synkti status` and `synkti update` show of a rollout with a bake time and alarms. */
 import pc from 'picocolors';
 import { expect, it } from 'vitest';
+import { alarmReason } from '../../../../core/release/alarms.js';
 import type { ReleaseRecord } from '../../../../core/release/record.js';
 import type { Rollout } from '../../../../core/release/rollout-format.js';
 import { wantedRevision, workloadsDigest } from '../../../../core/spec/revision.js';
@@ -12,9 +13,9 @@ import { statusText } from '../../../../tools/cli/status/text.js';
 import { updatePlan } from '../../../../tools/client/change/update.js';
 import type { Cluster } from '../../../../tools/client/open.js';
 import type { ClusterView } from '../../../../tools/client/view/view.js';
-import { specOf } from '../../../core/fixtures.js';
+import { specOf, TARGET_GROUP } from '../../../core/fixtures.js';
 import { provenOf, recordOf, trialOf } from '../../../core/release-fixtures.js';
-import { kinds, NOW_MS, opsNode, view } from '../scene.js';
+import { kinds, NOW_MS, opsNode, target, view } from '../scene.js';
 
 const deployment = { bakeTimeMs: 600_000, alarms: ['errors'], maxSurgePercent: 25 };
 const NEW = specOf({ deployment });
@@ -191,4 +192,28 @@ it('synkti update --to returns to a version that has worked without a bake time,
   );
   const { steps } = await planOf(view(nodes, { release: recordOf({ proven: provenOf(before) }) }, failed), 2);
   expect(steps.at(-1)).toContain('Replace 1 node of another version');
+});
+
+it('says what to do about an alarm that has never cleared', () => {
+  const alarm = { name: 'errors', isFiring: true, sinceMs: wallMs(0), reason: '' };
+  const reason = alarmReason(alarm, recordWith().release.rollout as Rollout);
+  const record = recordWith({ ...ALARM, reason, isPast: true }, { proven: provenOf(OLD), previous: null });
+  expect(textOf(view(nodesOf(OLD), record, OLD), 400)).toContain('deploy it without that alarm');
+});
+
+it.each([
+  ['healthy', ['serving', 'draining'], false],
+  ['unhealthy', ['booting', 'unhealthy'], true],
+] as const)('judges a handover that no tag shows yet, if the new target is %s', (state, conditions, isDown) => {
+  const [old, next] = [opsNode(0), opsNode(0, 2, { phase: null })];
+  const groups = [{ arn: TARGET_GROUP, targets: [target(old, 'draining'), target(next, state)] }];
+  const now = view([old, next], { groups }, { desired: 1 });
+  expect(now.nodes.map(({ condition }) => condition)).toEqual(conditions);
+  expect(textOf(now).includes('Down:')).toBe(isDown);
+  expect(kinds(now)).not.toContain('stuck-drain');
+});
+
+it('counts a slot in the zone of the node that serves it', () => {
+  const now = view([opsNode(0), opsNode(0, 2, { phase: null, zone: 'us-east-1b' })]);
+  expect(now.zones.filter(({ nodes }) => nodes > 0)).toMatchObject([{ zone: 'us-east-1a', nodes: 1 }]);
 });
