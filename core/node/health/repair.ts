@@ -78,6 +78,8 @@ export function reconcileRepair(state: Writable<'repair' | 'failedReplacements' 
   if (needsReplacement && !repair.isReplacing) {
     step.log('warn', 'repair-replacing', { workload: report?.workload ?? '' });
   }
+  // A repair that starts in this step must keep the node out of the queue too. Otherwise each would end the other.
+  repair.isReplacing ||= needsReplacement;
   const isWidespread = isFailureWidespread(state, step);
   reconcileSharedFailure(state, { workload: sharedWorkload, isWidespread }, step);
   needsReplacement ||= repair.shared.turn.phase === 'try';
