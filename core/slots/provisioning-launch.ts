@@ -148,8 +148,10 @@ function recordNode(state: Provisioning, instanceId: string, ctx: Context): Prov
  */
 function withFreshToken(state: Provisioning, { errors }: LaunchResponse, spec: Spec): Provisioning {
   const { onDemandAfter } = spec.launch;
+  // A function repeats a denied launch only once. If that attempt were for spot, it would never reach on-demand capacity.
+  const isRepeated = state.capacityType === 'on-demand' && errors.some(isDenied);
   const attempt =
-    !isNarrow(state) && errors.some((error) => error.kind === 'capacity' && namesCause(error))
+    !isRepeated && !isNarrow(state) && errors.some((error) => error.kind === 'capacity' && namesCause(error))
       ? nextAttempt(state.slotLaunch.attempt, onDemandAfter, 'capacity')
       : nextAttemptOfSameType(state.slotLaunch.attempt, onDemandAfter);
   return { ...state, slotLaunch: { ...state.slotLaunch, attempt }, capacityType: null, mayHaveLaunched: false };
