@@ -1,5 +1,5 @@
 /**
- * Makes the tables of docs/scaling.md: Synkti's scaling and a model of Auto Scaling's target tracking, on a threefold load
+ * Makes the tables of docs/figures.md: Synkti's scaling and a model of Auto Scaling's target tracking, on a threefold load
  * and on ten synthetic days. The results do not depend on the machine.
  */
 import { headline, resultTable } from '../../tools/cli/simulate/table.js';

@@ -30,8 +30,10 @@ const ELSEWHERE: readonly (readonly [command: RegExp, test: string])[] = [
 
 const pages = new Map(documents().map(({ path, text }) => [path, text]));
 const commands = new Set(
-  [...pages.values()]
-    .flatMap(commandsIn)
+  [...pages]
+    // The commands of this page ask questions and need the CDK, so up.ts runs them.
+    .filter(([path]) => path !== 'docs/up.md')
+    .flatMap(([, text]) => commandsIn(text))
     .map((command) => command.replace(/^npx /, ''))
     .filter((command) => WITHOUT_ACCOUNT.test(command) || command.includes(ENDPOINT)),
 );

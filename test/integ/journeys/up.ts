@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { CloudFormationClient } from '@aws-sdk/client-cloudformation';
 import { stackEvents } from '../../../tools/client/stacks.js';
 import { ACCOUNT_ID } from '../../../tools/rehearsal/stack/places.js';
+import { inAccount, leaveRealAccount } from './account.js';
 import { check, journey, ROOT, type User } from './shell.js';
 
 /** Its first execution ends only by a fault, so the result shows that it has continued from the checkpoint. */
@@ -29,20 +30,6 @@ function shows(user: User, command: string, pattern: RegExp, what: string, code 
   const output = user.shell(command, { cwd: join(user.folder, 'project'), codes: [code] });
   check(pattern.test(output), what, output);
   return output;
-}
-
-/** Starts the rehearsal of docs/up.md. */
-async function inAccount(user: User, flags: string, act: (user: User) => Promise<void>): Promise<void> {
-  const rehearsal = user.start(`synkti rehearse --keep --ui --nodes 1 ${flags}`);
-  try {
-    const shown = await rehearsal.shows(/the node serves/);
-    for (const [, name = '', value] of shown.matchAll(/^ {2}export (\w+)=(.*)$/gm)) user.environment[name] = value;
-    check(user.environment.AWS_ENDPOINT_URL !== undefined, 'all commands go to the rehearsal', shown);
-    await act(user);
-  } finally {
-    rehearsal.child.kill('SIGINT');
-    await rehearsal.ended;
-  }
 }
 
 async function runThroughInterruption(user: User): Promise<void> {
@@ -129,17 +116,7 @@ async function upThenApp(user: User): Promise<void> {
 }
 
 await journey(async (user) => {
-  for (const name of Object.keys(user.environment)) if (name.startsWith('AWS_')) delete user.environment[name];
-  Object.assign(user.environment, {
-    AWS_CONFIG_FILE: '/dev/null',
-    AWS_SHARED_CREDENTIALS_FILE: '/dev/null',
-    AWS_EC2_METADATA_DISABLED: 'true',
-    CDK_HOME: join(user.folder, 'cdk-home'),
-    XDG_CACHE_HOME: join(user.folder, 'cache'),
-    npm_config_prefer_offline: 'true',
-    // The second home folder needs the same registry.
-    npm_config_userconfig: user.shell('npm config get userconfig 2> /dev/null').trim(),
-  });
+  leaveRealAccount(user);
   user.write('project/train.py', TRAIN);
   if (process.argv[2] === 'from') {
     user.install();
