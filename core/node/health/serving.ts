@@ -41,7 +41,7 @@ function checkEc2(state: Writable<'calls'>, step: Step): void {
 }
 
 function handleEc2Check(
-  state: Writable<'ec2CheckDueMs' | 'failedStartsBefore' | 'rebalancePauseMs' | 'repair' | LeaveFields>,
+  state: Writable<'ec2CheckDueMs' | 'failedStartsBefore' | 'rebalancePauseMs' | 'repair' | 'release' | LeaveFields>,
   outcome: Outcome<'findNodes'>,
   step: Step,
 ): void {
@@ -60,6 +60,7 @@ function handleEc2Check(
     state.repair.isPastKnown = state.repair.hasServedBefore || !isNewAgent(state, step);
   }
   if (state.phase !== 'checking') return;
+  state.release.expectsPeers = others.length > 0;
   state.failedStartsBefore = failedStarts(inSlot(identity.slotLaunch.slot, outcome.value)).length;
   state.rebalancePauseMs = rebalancePauseMs(identity.slotLaunch, outcome.value);
   const decision = decideBeforeServing({ id: identity.id, slotLaunch: identity.slotLaunch }, outcome.value);

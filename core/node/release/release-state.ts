@@ -33,6 +33,8 @@ export class ReleaseProgress {
   trialRevision = '';
   /** The end of a failing workload's log, which goes into the release record, or null if none was requested. */
   output: LogTail | null = null;
+  /** False if EC2 listed no other running node when this agent started. */
+  expectsPeers = true;
   /** What this node has seen of the rollout, or null if the cluster has neither a bake time nor alarms. */
   watch: RolloutWatch | null = null;
 

@@ -23,7 +23,7 @@ import { rendezvousRank } from '../../rng.js';
 import { findNodes, isLiveNode } from '../../slots/nodes.js';
 import { isCurrent, wantedRevision } from '../../spec/revision.js';
 import { type Spec, slotsOf } from '../../spec/spec.js';
-import { type WallMs, wallMs } from '../../time.js';
+import { after, type WallMs, wallMs } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { awsTimeMs } from '../aws-time.js';
 import { isCallPending, sendCall } from '../calls.js';
@@ -129,7 +129,7 @@ function findEvent(state: Writable<'release'>, watch: RolloutWatch, step: Step):
     case 'none':
       return hasLeftRollout(spec, record) ? { type: 'left' } : null;
     case 'due':
-      return startEvent(state, step);
+      return awaitsPeers(state, step) ? null : startEvent(state, step);
     case 'replacing':
     case 'baking':
       return (
@@ -149,6 +149,10 @@ function hasLeftRollout(spec: Spec, record: ReleaseRecord | null): boolean {
   if (record.rollout.isPast !== true) return true;
   return isWatched(spec) && isRollback(spec, record) && record.proven !== null && record.proven.isRolledBack !== true;
 }
+
+/** A new agent that has met no peer yet would take the cluster for down, and its rollout would ignore the alarms. */
+const awaitsPeers = ({ release, gossip, startedMs, timings }: ReadonlyState, step: Step): boolean =>
+  release.expectsPeers && liveMembers(gossip).length === 1 && step.scheduleIfFuture(after(startedMs, timings.brokenMs));
 
 export function startEvent(state: ReadonlyState, step: Step): Start {
   const { gossip, spec, phaseTag, unhealthySinceMs } = state;
