@@ -56,6 +56,8 @@ def test_errors_have_the_words_of_the_command_line(project):
     assert cli("submit", "--local", "--cpus", "4000", "--", "true").stderr == f"synkti: {caught.value}\n"
     with pytest.raises(synkti.UsageError, match="nothing"):
         synkti.task("nothing", local=True)
+    with pytest.raises(synkti.UsageError, match="lose the other files"):
+        synkti.submit(["true"], output=".", checkpoint="state", local=True)
     (project / "a.py").touch()
     with pytest.raises(synkti.UsageError, match='add workdir="."'):
         synkti.submit(["python", "a.py"], local=True)

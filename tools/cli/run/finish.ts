@@ -119,7 +119,7 @@ function canceledNote(views: readonly TaskView[]): string {
 }
 
 /** A program that skips its finished steps does not write their files again. */
-export function resumedNote(task: TaskSpec, views: readonly TaskView[]): string {
+function resumedNote(task: TaskSpec, views: readonly TaskView[]): string {
   const folder = checkpointPathOf(task);
   if (folder === undefined || task.suspend === true || unsavedOutputOf(task) === undefined) return '';
   const resumed = views.filter(

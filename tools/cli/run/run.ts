@@ -91,7 +91,8 @@ async function run(session: CommandSession, named: Settings, flags: RunFlags): P
   if ((settings.oldRoot ?? root) !== root) {
     note(`the folder has changed. ${flags.continue} came from ${settings.oldRoot}, but this command sends ${root}.`);
   }
-  const plan = await planRun({ ...settings, folder, isFlags: true }, await roomOf(session, cluster.spec));
+  const request = { ...settings, folder, isFlags: true, reportsLostFiles: true };
+  const plan = await planRun(request, await roomOf(session, cluster.spec));
   if (plan.requiredPython !== undefined) await refuseExcludedPython(cluster, plan.requiredPython);
   const submission: Submission = {
     ...plan.submission,

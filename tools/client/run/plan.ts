@@ -13,7 +13,7 @@ import { countText, several } from '../../../core/text/format.js';
 import { shellWord } from '../../../core/text/split-command.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { embeddedFile } from '../../embedded/files.js';
-import { projectSubmission, type Submission } from '../tasks/submission.js';
+import { projectSubmission, type Submission, type Submitter } from '../tasks/submission.js';
 import { TASK_FLAGS } from '../tasks/task-flags.js';
 import { emptyFolders } from '../tasks/workdir.js';
 import { OWN_FOLDER, PRIVATE_CHECKPOINT, START } from './layout.js';
@@ -24,7 +24,7 @@ import { DEFAULT_RESOURCES, fitted, resourcesText } from './resources.js';
 
 type Files = Readonly<Record<string, string | Buffer>>;
 
-export interface RunRequest {
+export interface RunRequest extends Submitter {
   readonly folder: string;
   /** If the first word ends in `.py`, Python runs it. */
   readonly command: readonly string[];
@@ -37,8 +37,6 @@ export interface RunRequest {
   readonly requirements?: readonly string[] | undefined;
   /** More files for PYTHONPATH, by their relative paths. The setup does not depend on them. */
   readonly files?: Files;
-  /** If this is true, advice names flags, and not the keys of a task. */
-  readonly isFlags?: boolean;
 }
 
 export interface RunPlan {
@@ -99,7 +97,7 @@ export async function planRun(request: RunRequest, room?: Room): Promise<RunPlan
     bytes: Buffer.from(body),
   }));
   const word = script ?? command[0] ?? String(given.image);
-  const parsed = projectSubmission(line, word, { select: project.select, added }, request.isFlags === true);
+  const parsed = projectSubmission(line, word, { select: project.select, added }, request);
   const wished = parsed.tasks[0] as TaskSpec;
   const task = room === undefined ? wished : fitted(wished, given, room);
   const isLowered = task.cpus !== wished.cpus || task.memoryMiB !== wished.memoryMiB;

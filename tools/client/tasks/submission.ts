@@ -53,9 +53,16 @@ export function submissionOf(lines: readonly unknown[]): Submission {
   return { ...found, placeOf: (index) => `Task ${index + 1}` };
 }
 
+/** What differs between `synkti run` and the Python API. */
+export interface Submitter extends Pick<SubmissionContext, 'reportsLostFiles'> {
+  /** If this is true, advice names flags, and not the keys of a task. */
+  readonly isFlags?: boolean;
+}
+
 /** Creates the task of `synkti run`. @param word the start of a generated ID. @throws UserError */
-export function projectSubmission(line: object, word: string, project: ProjectFiles, isFlags: boolean): Submission {
-  const parse = (ctx: SubmissionContext) => [good(taskFrom(line, 'The task', { ...ctx, reportsLostFiles: true }))];
+export function projectSubmission(line: object, word: string, project: ProjectFiles, submitter: Submitter): Submission {
+  const { isFlags, reportsLostFiles = false } = submitter;
+  const parse = (ctx: SubmissionContext) => [good(taskFrom(line, 'The task', { ...ctx, reportsLostFiles }))];
   return { ...collect(word, Date.now(), parse, isFlags, project), placeOf: () => 'The task' };
 }
 

@@ -17,7 +17,8 @@ async function plan(files: Record<string, string | Buffer>, request: Partial<Run
     mkdirSync(dirname(join(folder, path)), { recursive: true });
     writeFileSync(join(folder, path), content);
   }
-  const { submission, task, choices } = await planRun({ folder, command: ['a.py'], isFlags: true, ...request }, room);
+  const ofRun = { folder, command: ['a.py'], isFlags: true, reportsLostFiles: true };
+  const { submission, task, choices } = await planRun({ ...ofRun, ...request }, room);
   const entries = submission.folders.flatMap(({ body }) => unzip(body));
   const sent = Object.fromEntries(entries.map(({ path, bytes }) => [path, String(bytes)]));
   const own = Object.keys(sent).filter((path) => !path.startsWith('.synkti'));
@@ -127,6 +128,13 @@ it.each([
 it('names a flag of ours after the program, unless the code knows it', async () => {
   const { notes } = await plan({ 'a.py': 'add_argument("--gpus")' }, { command: ['a.py', '--local', '--gpus', '1'] });
   expect(notes).toContain('a.py gets --local.');
+});
+
+it('refuses an output that an interruption would cut, unless the caller reports that', async () => {
+  const files = { 'a.py': 'import synkti.checkpoint' };
+  const fields = { output: '.' };
+  await expect(plan(files, { fields, reportsLostFiles: false })).rejects.toThrow('and lose the other files');
+  expect((await plan(files, { fields })).task.checkpoint).not.toBeNull();
 });
 
 it('installs nothing for an image, and gives a suspended program no checkpoint folder', async () => {
