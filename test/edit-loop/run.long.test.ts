@@ -58,6 +58,12 @@ it('keeps the setup, the lines of the node, and restarts out of stdout', async (
   expect(first.said).toMatch(/runs its setup .*installing .*The log restarts here.*ended by the signal SIGKILL/);
   expect((await run('b', '--setup', 'echo installing', 'true')).said).not.toContain('installing');
   for (const id of ['a', 'b']) expect((await lab.synkti('tasks', 'logs', id, '--setup')).out).toBe('installing\n');
+  const { entries } = await lab.bucket.store.list('tasks/logs/');
+  expect(entries.filter(({ key }) => key.endsWith('.setup-reused')).map(({ key }) => key.split('/').at(-1))).toEqual([
+    // Only the retry of a, and the first execution of b, have found a finished setup.
+    '2.setup-reused',
+    '1.setup-reused',
+  ]);
   const broken = await run('c', '--setup', 'echo no such package; exit 4', 'true');
   expect(broken).toMatchObject({ code: 1, out: '' });
   expect(broken.said).toMatch(/runs its setup .*no such package .*the setup exited with code 4/);

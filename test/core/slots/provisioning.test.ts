@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { FIRST_PAUSE_MS } from '../../../core/backoff.js';
 import type { Outcome } from '../../../core/cloud/calls.js';
+import { attemptCapacityType } from '../../../core/slots/launch.js';
 import { DENIED_RECORD_TIMEOUT_MS, dueCall, RECORD_TIMEOUT_MS } from '../../../core/slots/provisioning.js';
 import { SEARCH_TIMEOUT_MS } from '../../../core/slots/provisioning-state.js';
 import { at, failure, nodeViewOf, slotLaunchOf } from '../fixtures.js';
@@ -38,6 +39,21 @@ describe('provisioning', () => {
     expect(run.now).toBeGreaterThanOrEqual(RECORD_TIMEOUT_MS);
     expect(run.now).toBeLessThan(RECORD_TIMEOUT_MS + 2_000);
     expect(run.step(LAUNCHED).op).toBe('launch');
+  });
+
+  it.each([
+    ['counts a denied spot launch toward the fallback', 1],
+    ['repeats a denied on-demand launch', 2],
+  ])('%s if other pools lack capacity', (_, attempt) => {
+    const run = new ProvisioningRun('required', { ...slotLaunchOf(3, 18), attempt });
+    const pool = { message: '', instanceType: null, zone: null };
+    const errors = [
+      { ...pool, kind: 'capacity', code: 'InsufficientInstanceCapacity' },
+      { ...pool, kind: 'configuration', code: 'UnauthorizedOperation' },
+    ];
+    run.next(NO_RECORD);
+    run.next({ ok: true, value: { instanceIds: [], errors } } as Outcome);
+    expect(attemptCapacityType(run.provisioning.slotLaunch.attempt, run.spec.launch.onDemandAfter)).toBe('on-demand');
   });
 
   it('waits longer for the slot record after a denied launch, and then launches without a claim', () => {

@@ -18,6 +18,8 @@ export class Scene {
   /** The text of the release record. */
   stored: string | null;
   balancer = PASSES;
+  /** The target groups whose answer differs from `balancer`, by their ARNs. */
+  readonly groups: Record<string, TargetHealth> = {};
   launchOutcome: Outcome = { ok: true, value: { instanceIds: ['i-9'], errors: [] } };
   /** By instance ID. This node is generation 4 of slot 1. */
   readonly peers: Record<string, Partial<Meta>> = {
@@ -69,7 +71,7 @@ export class Scene {
         this.stored = call.body;
         return { ok: true, value: { etag: call.body } };
       case 'readTargetHealth':
-        return { ok: true, value: this.balancer };
+        return { ok: true, value: this.groups[call.targetGroupArn] ?? this.balancer };
       case 'launch':
         return this.launchOutcome;
       case 'writeSlotRecord':

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { releaseText } from '../../../../core/release/record.js';
 import { wantedRevision } from '../../../../core/spec/revision.js';
 import type { PolicySpec } from '../../../../core/spec/spec.js';
-import { policyOf, slotLaunchOf } from '../../fixtures.js';
+import { policyOf, slotLaunchOf, TARGET_GROUP } from '../../fixtures.js';
 import { nextSpec, OLD, recordOf } from '../../release/fixtures.js';
 import { trialOf } from '../../release-fixtures.js';
 import { FAILS, Scene } from './health-scene.js';
@@ -56,6 +56,16 @@ describe('a workload that stays unhealthy', () => {
     scene.balancer = FAILS;
     scene.pass(10);
     expect([restarts(scene), scene.host.state.meta.workload]).toEqual([1, 'unhealthy']);
+  });
+
+  it('is not restarted for a target group that has never passed it, while another one does', () => {
+    const other = `${TARGET_GROUP}0`;
+    const workloads = OLD.workloads.map((one) => ({ ...one, health: null, targetGroupArns: [TARGET_GROUP, other] }));
+    const spec = { ...OLD, workloads, policy: policyOf({ bootTimeoutMs: 30_000 }) };
+    const scene = new Scene(spec, recordOf(spec));
+    scene.groups[other] = FAILS;
+    scene.pass(90);
+    expect([restarts(scene), scene.host.state.meta.workload]).toEqual([0, 'healthy']);
   });
 
   it('keeps its node, reports the shared cause, and launches one canary if most nodes are unhealthy', () => {
