@@ -43,18 +43,15 @@ function stackOf(name: string): Stack {
 }
 
 it.each([
-  ['first-task.md', 'python', 'job/train.py'],
-  ['first-task.md', 'ts', 'tasks.ts'],
   ['web-service.md', 'js', 'server/server.mjs'],
   ['web-service.md', 'ts', 'service.ts'],
 ])('shows in %s the %s of %s', (name, language, file) => {
   expect(page(name)).toContain(`\`\`\`${language}\n${source(file)}\`\`\``);
 });
 
-it('shows in first-task.md all that differs in the app with GPUs', () => {
-  const [common, settings = ''] = source('gpu-tasks.ts').split(/(?=^ {2}capacity:)|^\}\);\n/m);
-  expect(source('tasks.ts').split(/^ {2}capacity:/m)[0]).toBe(common);
-  expect(page('first-task.md')).toContain(`\`\`\`ts\n${settings.replaceAll(/^ {2}/gm, '')}\`\`\``);
+it('has the same stack and network in the app with GPUs', () => {
+  const startOf = (name: string) => source(name).split(/^ {2}capacity:/m)[0];
+  expect(startOf('gpu-tasks.ts')).toBe(startOf('tasks.ts'));
 });
 
 it.each(['tasks.ts', 'gpu-tasks.ts'])('has no message for %s, whose cluster scales to zero', (name) => {

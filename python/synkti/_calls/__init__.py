@@ -1,1 +1,1 @@
-"""The parts of the Executor. docs/design/executor.md explains how they work together."""
+"""The parts of the Executor. docs/design/tasks.md#how-the-executor-works explains how they work together."""

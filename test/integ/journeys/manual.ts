@@ -47,7 +47,7 @@ function sample(page: string, text: string): string {
 }
 
 function writeSamples(user: User): void {
-  user.write('job/train.py', sample('docs/first-task.md', 'SYNKTI_CHECKPOINT_MARKER'));
+  user.write('job/train.py', readFileSync(join(ROOT, 'examples/init/job/train.py')));
   user.write('mine.ts', sample('docs/simulation.md', '--policy ./mine.ts'));
   user.write('grid.json', readFileSync(join(ROOT, 'examples/grid.json')));
   const report = { format: 1, command: 'verify-aws', behavior: { fleetTokenScope: 'role' }, measured: {} };

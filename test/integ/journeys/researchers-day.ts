@@ -1,6 +1,6 @@
 /**
  * A researcher edits and resubmits a script, sweeps eight values, finds the one that failed, repairs it, and downloads
- * all results. A second sweep has a successor. Each command comes from docs/tasks.md, or from the output of the command before it. This journey runs on
+ * all results. A second sweep has a successor. The submissions come from docs/tasks.md, or from the output of the command before. This journey runs on
  * the cluster of training.ts.
  */
 import { readFileSync } from 'node:fs';
@@ -46,7 +46,7 @@ export function researchersDay(user: User): void {
   run(fromOutput(run(fromOutput(refusal, 'submit')), 'tasks get'));
   check(resultIn('fit-v2') === 'final 1 0', 'the suggested command runs the edited script');
 
-  const sweep = fromManual('--each');
+  const sweep = submit.replace('--id fit', /--id sweep( --each \S+)+/.exec(fromManual('--each'))?.[0] ?? '');
   const shown = run(fromOutput(run(sweep, 1), 'tasks show'));
   const failure = /^sweep-4 has failed \(exit code 1\) with LR=0.001 SEED=1\n(.*\n)* {2}ValueError: the loss is NaN$/m;
   check(failure.test(shown) && shown.includes('7 done, 1 failed'), 'tasks show names the failed task', shown);
@@ -56,7 +56,7 @@ export function researchersDay(user: User): void {
   user.edit(SCRIPT, [['raise ValueError', 'print']]);
   const repair = run(fromOutput(run(sweep, 2), '--continue'));
   check(/carried over .*\(7\)/.test(repair), 'the repair keeps the seven results', repair);
-  const tables = run(fromManual('get sweep-v2 results'));
+  const tables = run('synkti tasks get sweep-v2 results');
   const combinations = ['0.1', '0.01', '0.001', '0.0001'].flatMap((rate) => ['1', '2'].map((seed) => [rate, seed]));
   const isComplete = combinations.every(
     ([rate, seed], index) =>
