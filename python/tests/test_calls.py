@@ -53,7 +53,8 @@ def test_arguments_keep_what_they_share_and_a_call_has_few_packs(tmp_path):
         (800, 2, None, False, (400, 60)),
         (800, 100, None, True, (8, None)),
         (100, 128, 0.001, False, (100, 11)),
-        (100_000, 4, 0.01, False, (6000, 91)),
+        (100_000, 4, 0.01, False, (5000, 91)),
+        (10_000, 2, 0.015, False, (2500, 76)),
         (500, 128, 1, False, (10, 21)),
         (1000, 128, 3600, False, (1, 91)),
     ],
@@ -64,7 +65,9 @@ def test_the_size_of_batches(calls, width, seconds, is_named, expected):
 
 def test_a_task_gives_back_what_would_take_too_long():
     assert calls_to_keep(1000, 5, 5, 5, 60) == 60
-    assert calls_to_keep(70, 5, 5, 5, 60) == 70
+    assert calls_to_keep(120, 5, 5, 5, 60) == 120
+    assert calls_to_keep(120, 30, 30, 30, 60) == 60
+    assert calls_to_keep(75, 30, 30, 30, 60) == 75
     # The first call may only be importing modules.
     assert calls_to_keep(1000, 0, 12, 12, 10) == 1000
     assert calls_to_keep(1000, 0, 13, 13, 10) == 1

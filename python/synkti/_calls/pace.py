@@ -15,6 +15,8 @@ LEAST_S = 2
 MAX_CALLS = 10_000
 # A task may exceed its horizon by this factor, because the rest would take longer in a new one.
 TOLERANCE = 1.25
+# The first seconds of a task are slow, so a forecast from them must exceed the horizon by this factor.
+EARLY_TOLERANCE = 2
 
 
 class Pace(NamedTuple):
@@ -40,7 +42,9 @@ def split(calls: int, width: int, pace: Pace | None, is_named: bool) -> Split:
     else:
         each = max(pace.later, 1e-6)
         tasks = min(width, max(FEW, math.ceil(calls * each / SHORT_S)))
-        size = min(calls, max(calls / tasks, LEAST_S // each), LONG_S / each)
+        # Whole rounds keep all places busy until the end. Three batches would take two places as long as four.
+        rounds = math.ceil(calls / tasks / min(MAX_CALLS, LONG_S / each))
+        size = min(calls, max(calls / tasks / rounds, LEAST_S // each))
         horizon = min(pace.first, LONG_S) + min(max(2 * size * each, SHORT_S), 1.5 * LONG_S)
     return Split(min(MAX_CALLS, math.ceil(size)), None if is_named else horizon)
 
@@ -54,6 +58,7 @@ def calls_to_keep(total: int, finished: int, elapsed: float, since_first: float,
     if finished < 2 or since_first < LEAST_S:
         return total
     each = since_first / finished
-    if elapsed + (total - finished) * each <= TOLERANCE * horizon:
+    tolerance = EARLY_TOLERANCE if elapsed < horizon / 2 else TOLERANCE
+    if elapsed + (total - finished) * each <= tolerance * horizon:
         return total
     return min(total, finished + max(1, int((horizon - elapsed) / each)))
