@@ -47,7 +47,11 @@ def test_a_script_for_a_process_pool_works_or_hears_what_differs(start, project)
         class Box:
             @functools.cached_property
             def value(self): return fib(50)
-        def open_box(box): return box.value
+        @functools.singledispatch
+        def unwrap(value): return value
+        @unwrap.register
+        def _(box: Box): return unwrap(box.value)
+        def open_box(box): return unwrap(box)
         def work():
             config.SIZE += 1
             with multiprocessing.get_context("fork").Pool(1) as pool:
@@ -101,6 +105,17 @@ def test_each_failure_stays_with_its_call(executor):
         executor.submit(print, threading.Lock())
 
 
+def test_quick_calls_run_once_beside_deadly_ones(executor, tmp_path):
+    def note(n):
+        with open(tmp_path / "runs", "a") as file:
+            print(n, file=file)
+        return os._exit(1) if n % 7 > 4 else n
+
+    futures = [executor.submit(note, n) for n in range(49)]
+    assert [one.result() for one in futures if not one.exception()] == [n for n in range(49) if n % 7 <= 4]
+    assert sorted(map(int, (tmp_path / "runs").read_text().split())) == list(range(49))
+
+
 def test_a_call_that_ends_its_whole_task_fails_alone(executor):
     futures = [executor.submit(lambda n: n or os.killpg(0, signal.SIGKILL), n) for n in (1, 0, 2)]
     assert [futures[0].result(), type(futures[1].exception()), futures[2].result()] == [1, synkti.CallFailed, 2]
@@ -120,13 +135,13 @@ def test_a_task_gives_back_its_calls_and_each_runs_once(project, tmp_path, monke
     def note(n):
         with open(tmp_path / "runs", "a") as file:
             print(n, file=file)
-        time.sleep(3 if n == 0 else 0)
+        time.sleep(3 if n == 1 else 0)
         return os.environ["SYNKTI_TASK_ID"]
 
     monkeypatch.setattr("synkti._calls.scheduler.split", lambda *_: (10, 1))
     with synkti.Executor(1, local=True) as executor:
-        tasks = list(executor.map(note, range(4)))
-    assert tasks[0] != tasks[1] and (tmp_path / "runs").read_text().split() == list("0123")
+        tasks = list(executor.map(note, range(5)))
+    assert tasks[0] != tasks[3] and (tmp_path / "runs").read_text().split() == list("01234")
 
 
 def test_canceling_the_array_breaks_the_executor(executor):

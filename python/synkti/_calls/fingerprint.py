@@ -18,7 +18,7 @@ import types
 from collections.abc import Iterable, Iterator
 from typing import Any, TypeVar
 
-from .packing import CallPickler
+from .packing import CallPickler, is_dispatcher
 
 # Python fills these in by itself, from the file's layout or at first use.
 _DERIVED = {"__dict__", "__weakref__", "__slotnames__", "__firstlineno__", "__static_attributes__", "__doc__"}
@@ -71,8 +71,9 @@ class _Walk:
             return (value.__name__,)
         torch = sys.modules.get("torch")
         if torch is not None and isinstance(value, torch.Tensor) and value.layout == torch.strided:
-            # Its pickle has the address of its memory.
-            content = value.detach().cpu().contiguous().reshape(-1).view(torch.uint8).numpy()
+            # Its pickle has the address of its memory. Only a fresh copy is certain to have its bytes in order.
+            flat = torch.empty(value.numel(), dtype=value.dtype, device="cpu").copy_(value.detach().reshape(-1))
+            content = flat.view(torch.uint8).numpy()
             return str(value.dtype), tuple(value.shape), value.requires_grad, content
         if type(value) is getattr(sys.modules.get("pandas"), "DataFrame", None):
             # Its pickle shows which columns happen to share a block of memory.
@@ -81,6 +82,8 @@ class _Walk:
         if isinstance(value, (type, types.FunctionType)):
             if reduced is NotImplemented or value.__module__ == "builtins":
                 return value.__module__, value.__qualname__
+            if is_dispatcher(value):
+                return (dict(vars(value)["registry"]),)
             return _class_recipe(value) if isinstance(value, type) else _function_recipe(value)
         if reduced is NotImplemented:
             reducer = self._pickler.dispatch_table.get(type(value))

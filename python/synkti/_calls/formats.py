@@ -28,11 +28,14 @@ class Segment(NamedTuple):
     size: int
 
 
+# The position, the fingerprint, and the segments.
+ListedCall = tuple[int, str, list[Segment]]
+
+
 class ListedBatch(TypedDict):
     # The seconds after which the task gives its remaining calls back. With None, it runs them all.
     horizon: float | None
-    # The position, the fingerprint, and the segments of each call.
-    calls: list[tuple[int, str, list[Segment]]]
+    calls: list[ListedCall]
 
 
 class Wave(TypedDict):
@@ -115,6 +118,12 @@ def callers_class(token: str) -> type:
 def global_generator(module: str, name: str) -> object:
     """A call names this function for the hidden generator behind functions such as `random.random`."""
     return getattr(__import__(module, fromlist=[name]), name)
+
+
+def register_all(function: Any, registry: dict[type, Any]) -> None:
+    """A call names this function to complete a script's function with `functools.singledispatch`."""
+    for cls, implementation in registry.items():
+        function.register(cls, implementation)
 
 
 def cached(function: Any, options: dict[str, Any]) -> object:

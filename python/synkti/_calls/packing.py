@@ -20,7 +20,7 @@ from typing import Any
 import cloudpickle
 
 from .._bridge import say
-from .formats import PACK, Segment, cached, global_generator
+from .formats import PACK, Segment, cached, global_generator, register_all
 
 # A node downloads whole packs, so a full one takes no further call.
 PACK_BYTES = 4 << 20
@@ -29,6 +29,11 @@ SHARED_BYTES = 256
 # From this size, a repeated piece is kept in memory, because comparing it is many times faster than hashing it.
 COMPARED_BYTES = range(1 << 20, 256 << 20)
 MAX_DIGESTS = 200_000
+_DISPATCHER: Any = functools.singledispatch(print)
+
+
+def is_dispatcher(value: object) -> bool:
+    return isinstance(value, types.FunctionType) and value.__code__ is _DISPATCHER.__code__
 
 
 class CallPickler(cloudpickle.Pickler):  # type: ignore[misc]
@@ -46,6 +51,9 @@ class CallPickler(cloudpickle.Pickler):  # type: ignore[misc]
                     return global_generator, (module, name)
         if isinstance(value, functools._lru_cache_wrapper) and value.__module__ == "__main__":
             return cached, (value.__wrapped__, value.cache_parameters())
+        if is_dispatcher(value) and value.__module__ == "__main__":
+            # Its cache has weak references.
+            return functools.singledispatch, (value.__wrapped__,), dict(value.registry), None, None, register_all
         if type(value) is functools.cached_property:
             # Before Python 3.12, it has a lock.
             return functools.cached_property, (value.func,), {"attrname": value.attrname}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import itertools
 import multiprocessing
 import os
@@ -12,10 +13,24 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from ..checkpoint import _mark
-from .formats import HEADER, OUTCOMES, PACK, WAVE, Kind, ListedBatch, Wave, read_records, read_wave, record_bytes
+from .formats import (
+    HEADER,
+    OUTCOMES,
+    PACK,
+    WAVE,
+    Kind,
+    ListedBatch,
+    ListedCall,
+    Wave,
+    read_records,
+    read_wave,
+    record_bytes,
+)
 from .pace import calls_to_keep
 
 TICK_S = 0.25
+# After a call as short as this, the worker gets one call in advance, so that it does not wait for this process.
+QUICK_S = 0.1
 # The first outcomes show soon whether the work is right. Later ones wait longer, because each save costs requests.
 FIRST_SAVE_S = 2
 SAVE_S = 20
@@ -54,14 +69,23 @@ class Outcomes:
 class Worker:
     """The process that runs the calls, one at a time."""
 
-    def __init__(self, wave: Wave, packs: dict[int, Path]) -> None:
+    def __init__(self, wave: Wave, packs: dict[int, Path], calls: list[ListedCall], first: int) -> None:
         from .worker import serve
 
+        # The index of the first call that it may not start yet.
+        self.allowed = first
         context = multiprocessing.get_context("fork")
         self.connection, theirs = context.Pipe()
-        self.process = context.Process(target=serve, args=(theirs, self.connection, wave, packs))
+        self.process = context.Process(target=serve, args=(theirs, self.connection, wave, packs, calls[first:]))
         self.process.start()
         theirs.close()
+
+    def allow(self, count: int) -> None:
+        while self.allowed < count:
+            self.allowed += 1
+            # A process that has ended can still have an unread outcome.
+            with contextlib.suppress(ConnectionError):
+                self.connection.send_bytes(b"")
 
     def end(self) -> None:
         self.connection.close()
@@ -86,8 +110,11 @@ class BatchRun:
     def run(self) -> None:
         signal.signal(signal.SIGTERM, self._on_stop)
         before = set(project_files())
+        seconds = QUICK_S
         while self._finished < len(self._calls):
-            self._outcomes.add(self._call())
+            record = self._call(ahead=1 if seconds < QUICK_S else 0)
+            _, _, seconds, _ = HEADER.unpack_from(record)
+            self._outcomes.add(record)
             self._finished += 1
             if self._finished == 1:
                 self._first_ended = time.monotonic()
@@ -98,14 +125,14 @@ class BatchRun:
             self._outcomes.add(record_bytes(Kind.NOTE, body=text.encode()))
         self._outcomes.save(marks=False)
 
-    def _call(self) -> bytes:
+    def _call(self, ahead: int) -> bytes:
         """Returns the record of the next call."""
-        position, _, segments = self._calls[self._finished]
-        if self._worker is None or not self._worker.process.is_alive():
-            self._worker = Worker(self._wave, self._packs)
+        position, _, _ = self._calls[self._finished]
+        if self._worker is None or (self._worker.allowed == self._finished and not self._worker.process.is_alive()):
+            self._worker = Worker(self._wave, self._packs, self._calls, self._finished)
         worker, started = self._worker, time.monotonic()
+        worker.allow(min(len(self._calls), self._finished + 1 + ahead))
         try:
-            worker.connection.send((position, segments))
             while worker.process.is_alive() or worker.connection.poll():
                 self._review()
                 if worker.connection.poll(TICK_S):
@@ -116,6 +143,7 @@ class BatchRun:
         except (EOFError, ConnectionError):
             pass
         worker.end()
+        self._worker = None
         code = worker.process.exitcode or 0
         if code in (-signal.SIGTERM, -signal.SIGKILL):
             # If the whole task is being stopped, the call is not at fault, and this process gets its signal in a moment.
@@ -128,6 +156,7 @@ class BatchRun:
             self._stop()
         now, total = time.monotonic(), len(self._calls)
         keep = calls_to_keep(total, self._finished, now - self._started, now - self._first_ended, self._horizon)
+        keep = max(keep, self._worker.allowed if self._worker else 0)
         if keep < total:
             seconds = (now - self._started) / (self._finished + 1)
             self._outcomes.add(record_bytes(Kind.RELEASED, self._calls[keep][0], seconds))

@@ -22,11 +22,14 @@ from typing import Any
 import cloudpickle
 
 from .. import checkpoint
-from .formats import Kind, Segment, Wave, callers_class, record_bytes
+from .formats import Kind, ListedCall, Segment, Wave, callers_class, record_bytes
 from .settings import modules_in, settings_of
 
 
-def serve(connection: Connection, parents_end: Connection, wave: Wave, packs: dict[int, Path]) -> None:
+def serve(
+    connection: Connection, parents_end: Connection, wave: Wave, packs: dict[int, Path], calls: list[ListedCall]
+) -> None:
+    """Starts one call for each message."""
     parents_end.close()
     os.register_at_fork(after_in_child=connection.close)
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
@@ -43,8 +46,8 @@ def serve(connection: Connection, parents_end: Connection, wave: Wave, packs: di
     script = Script(wave["project"], folder)
     sys.modules["__main__"] = script.module
     with contextlib.suppress(EOFError, ConnectionError):
-        while True:
-            position, segments = connection.recv()
+        for position, _, segments in calls:
+            connection.recv_bytes()
             started = time.monotonic()
             kind, body = run(io.BufferedReader(SegmentReader(segments, packs)), script)
             os.chdir(folder)
