@@ -25,3 +25,5 @@ export async function consistsOf(
   }
   return chunk === undefined;
 }
+
+export const digestOf = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex');

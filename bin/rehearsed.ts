@@ -18,7 +18,7 @@ export function synthesizeRehearsed(outdir: string): void {
     capacity: { instanceTypes: TYPES.map(({ instanceType }) => new ec2.InstanceType(instanceType)) },
     workload: Workload.process({ command: ['node', 'service.mjs'], port: 8080, healthCheck: { path: '/health' } }),
   });
-  cluster.addWorkload(Workload.tasks({ containers: false }));
+  cluster.addWorkload(Workload.tasks({ containers: false, inspection: true }));
   // In an app of their own, users grant this for the secrets and the data of their tasks.
   cluster.grantPrincipal.addToPrincipalPolicy(
     new iam.PolicyStatement({
@@ -31,7 +31,7 @@ export function synthesizeRehearsed(outdir: string): void {
     vpc: local.vpc,
     clusterName: 'local',
     capacity: { desired: 1, instanceTypes: [new ec2.InstanceType('m7g.large')] },
-    workload: Workload.tasks({ containers: false, chunkedCheckpoints: true }),
+    workload: Workload.tasks({ containers: false, chunkedCheckpoints: true, inspection: true }),
   });
   app.synth();
 }

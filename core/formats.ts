@@ -64,6 +64,8 @@ export const FORMAT = {
   keptFiles: 1,
   /** S3 `workdirs/`: tasks/queue/local-data.ts. */
   dataListing: 1,
+  /** S3 `inspection/requests/`, which also decides the form of the answer: tasks/inspection/protocol.ts. */
+  inspection: 1,
   /** Envelope of all messages between nodes: gossip/keyring.ts. Nodes with different versions cannot communicate. */
   gossip: 2,
 } as const;

@@ -46,7 +46,7 @@ import { TargetPermissions } from './node/node-permissions.js';
 import { allowPeerPorts } from './node/peer-ports.js';
 import { StoredVariables } from './node/stored-variables.js';
 import { WorkloadAccess } from './node/workload-access.js';
-import { grantManageSecrets, grantOperate, grantRead } from './operators.js';
+import { grantInspectTasks, grantManageSecrets, grantOperate, grantRead } from './operators.js';
 import { addPermissions } from './policy.js';
 import { RelayedEngines } from './relayed-engines.js';
 import { allowQueueLength, describeScaling, type Scaling, writtenScaling } from './scaling.js';
@@ -249,6 +249,14 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
 
   public grantSubmit(grantee: iam.IGrantable): iam.Grant {
     return grantSubmit(this, grantee);
+  }
+
+  /**
+   * Allow a principal `synkti tasks exec` and `tasks get --live`, if the tasks have `inspection`. **It can then act as
+   * any running task, with that task's secrets and role.**
+   */
+  public grantInspectTasks(grantee: iam.IGrantable): iam.Grant {
+    return grantInspectTasks(this, grantee);
   }
 
   /** Allow a principal the commands that only read this cluster, such as `synkti status`, `savings`, and `doctor`. */

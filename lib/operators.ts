@@ -12,6 +12,7 @@ import { ec2Arn, launchPermissions, serviceRoleArn, specParameterArn, tagsOf } f
 import { SERVICE_ROLES, volumeKeyPermissions } from './node/volume-key.js';
 import type { OwnCluster } from './own-cluster.js';
 import { acknowledgeWildcards, allow, type Permission } from './policy.js';
+import { inspectPermissions } from './tasks.js';
 
 /** The folders that commands read. The others contain files of workloads and the log of the load balancer. */
 const FOLDERS = ['slots/', 'launches/', 'incidents/', 'final-logs/', 'tasks/'];
@@ -50,6 +51,9 @@ export const grantOperate = (
 
 export const grantManageSecrets = (cluster: OwnCluster, grantee: iam.IGrantable): iam.Grant =>
   grantAll(grantee, manageSecretsPermissions(cluster));
+
+export const grantInspectTasks = (cluster: OwnCluster, grantee: iam.IGrantable): iam.Grant =>
+  grantAll(grantee, inspectPermissions(cluster));
 
 function readPermissions(cluster: OwnCluster): readonly Permission[] {
   const { bucket, launchTemplate } = cluster;

@@ -116,6 +116,13 @@ export interface TasksOptions {
    */
   readonly chunkedCheckpoints?: boolean;
   /**
+   * Let users with `grantInspectTasks` run commands in running tasks, download their files, and follow their logs closely.
+   * **Those users can read the secrets of all tasks.**
+   *
+   * @default false
+   */
+  readonly inspection?: boolean;
+  /**
    * Experimental: allow tasks with `suspend`, whose programs continue on another node without checkpoints of their own.
    * **Everyone who can read tasks can then read their memory.** The agent gets further Linux capabilities.
    *

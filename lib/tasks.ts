@@ -13,6 +13,8 @@ import type { TasksOptions } from './tasks-options.js';
 
 /** Prefix of all objects in the queue. */
 const TASKS = 'tasks/';
+/** Prefix of the requests and answers of core/tasks/inspection/protocol.ts. */
+const INSPECTION = 'inspection/';
 const ENDED = 'tasks/ended/';
 const INDEX = 'tasks/index/';
 const BLOCKED = 'tasks/blocked/';
@@ -38,6 +40,13 @@ export const taskPermissions = (bucket: s3.IBucket, options: TasksOptions): read
     [bucket.arnForObjects(`${TASKS}*`)],
     { wildcards: 'Each task has a lease, checkpoints, and a record.' },
   ),
+  ...(options.inspection === true
+    ? [
+        allow('Inspection', ['s3:GetObject', 's3:PutObject'], [bucket.arnForObjects(`${INSPECTION}*`)], {
+          wildcards: 'Each request has its own objects.',
+        }),
+      ]
+    : []),
   ...(options.dataBuckets ?? []).flatMap(readPermissions),
   ...(options.images ?? []).flatMap(({ repository }) => pullPermissions(repository)),
 ];
@@ -98,6 +107,33 @@ export function expireTasks(bucket: s3.Bucket, options: TasksOptions): void {
     noncurrentVersionExpiration: Duration.days(1),
     expiredObjectDeleteMarker: true,
   });
+  if (options.inspection !== true) return;
+  const day = Duration.days(1);
+  bucket.addLifecycleRule({ prefix: INSPECTION, expiration: day, noncurrentVersionExpiration: day });
+}
+
+const parameterArns = ({ specParameter, clusterName }: ISynktiCluster): string[] => [
+  specParameter.parameterArn,
+  Stack.of(specParameter).formatArn({
+    service: 'ssm',
+    resource: 'parameter',
+    resourceName: attributesParameterName(clusterName).slice(1),
+  }),
+];
+
+/** Lets a user find a task, ask its node, and read the answer. */
+export function inspectPermissions(cluster: ISynktiCluster): readonly Permission[] {
+  const { bucket } = cluster;
+  const [tasks, inspection] = [`${TASKS}*`, `${INSPECTION}*`];
+  const wildcards = 'Each task and each request has its own objects.';
+  return [
+    allow(null, ['ssm:GetParameter'], parameterArns(cluster)),
+    allow(null, ['s3:ListBucket'], [bucket.bucketArn], {
+      conditions: { StringLike: { 's3:prefix': [tasks, inspection] } },
+    }),
+    allow(null, ['s3:GetObject'], [bucket.arnForObjects(tasks)], { wildcards }),
+    allow(null, ['s3:GetObject', 's3:PutObject', 's3:DeleteObject'], [bucket.arnForObjects(inspection)], { wildcards }),
+  ];
 }
 
 /**
@@ -106,14 +142,9 @@ export function expireTasks(bucket: s3.Bucket, options: TasksOptions): void {
  * that would hide other findings.
  */
 export function grantSubmit(cluster: ISynktiCluster, grantee: iam.IGrantable): iam.Grant {
-  const { bucket, specParameter } = cluster;
+  const { bucket } = cluster;
   const objects = (...prefixes: readonly string[]): string[] => prefixes.map((p) => bucket.arnForObjects(`${p}*`));
   const inTasks = { StringLike: { 's3:prefix': `${TASKS}*` } };
-  const attributesArn = Stack.of(specParameter).formatArn({
-    service: 'ssm',
-    resource: 'parameter',
-    resourceName: attributesParameterName(cluster.clusterName).slice(1),
-  });
   const reads = objects(TASKS);
   const puts = objects('tasks/open/', BLOCKED, 'tasks/submitted', 'tasks/lease/', 'tasks/ended/', INDEX, WORKDIRS);
   const deletes = objects('tasks/open/', BLOCKED, 'tasks/checkpoints/');
@@ -124,7 +155,7 @@ export function grantSubmit(cluster: ISynktiCluster, grantee: iam.IGrantable): i
     acknowledgeWildcards(grantPrincipal, [...reads, ...puts, ...deletes], 'Users choose the names of tasks.');
   }
   return [
-    allow(['ssm:GetParameter'], [specParameter.parameterArn, attributesArn]),
+    allow(['ssm:GetParameter'], parameterArns(cluster)),
     allow(['s3:ListBucket'], [bucket.bucketArn], { conditions: inTasks }),
     allow(['s3:GetObject'], reads),
     allow(['s3:PutObject'], puts),

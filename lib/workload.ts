@@ -294,7 +294,7 @@ export class Workload {
     if (this.#definition.kind === 'tasks') {
       const { memory, gpuMemory, maxTasksPerNode, lease, processes, useImageUser, needsInstanceMetadata, shmSize } =
         this.#definition.options;
-      const { dataBuckets = [], python, suspend, chunkedCheckpoints } = this.#definition.options;
+      const { dataBuckets = [], python, suspend, chunkedCheckpoints, inspection } = this.#definition.options;
       return {
         kind: 'tasks',
         name: this.name,
@@ -315,6 +315,7 @@ export class Workload {
         shmSizeMiB: shmSize?.toMebibytes(),
         suspend: suspend && writtenSuspend(suspend),
         chunkedCheckpoints: chunkedCheckpoints === true ? true : undefined,
+        inspection: inspection === true ? true : undefined,
         roleArn,
       };
     }

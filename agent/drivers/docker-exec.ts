@@ -1,12 +1,14 @@
 /** Runs a command in a running container, like `docker exec`. It is part of the client in docker-engine.ts. */
 import { type DockerCall, type DockerResult, ignoreBody, parseId } from './docker-call.js';
-import { FrameDecoder } from './docker-streams.js';
+import { FrameDecoder, type OutputPart } from './docker-streams.js';
 
 interface ExecOptions {
   /** The user that runs the command. The default is the container's user. */
   readonly user?: string;
   readonly timeoutMs?: number;
   readonly signal?: AbortSignal;
+  /** Receives all output as it arrives, which the result then lacks. */
+  readonly onOutput?: (part: OutputPart) => void;
 }
 
 export interface ExecResult {
@@ -27,7 +29,7 @@ export function execCall(call: DockerCall) {
   return async (
     containerId: string,
     command: readonly string[],
-    { user = '', ...limits }: ExecOptions = {},
+    { user = '', onOutput, ...limits }: ExecOptions = {},
   ): Promise<DockerResult<ExecResult>> => {
     const body = JSON.stringify({ Cmd: command, User: user, AttachStdout: true, AttachStderr: true });
     const created = await call('POST', `/containers/${encodeURIComponent(containerId)}/exec`, parseId, { body });
@@ -37,7 +39,10 @@ export function execCall(call: DockerCall) {
     const decoder = new FrameDecoder({ hasTimestamps: false });
     let output = '';
     const onData = (chunk: Buffer): void => {
-      for (const { text } of decoder.feed(chunk)) output = (output + text).slice(-MAX_OUTPUT_LENGTH);
+      for (const part of decoder.feed(chunk)) {
+        if (onOutput === undefined) output = (output + part.text).slice(-MAX_OUTPUT_LENGTH);
+        else onOutput(part);
+      }
     };
     const finished = await call('POST', `${execPath}/start`, ignoreBody, { ...limits, body: '{}', onData });
     // A timeout has status 0. In that case the caller still needs the process ID to kill the command.

@@ -5,7 +5,17 @@
  * When the file grows too large, the agent copies its end to `<name>.1` and empties it, like logrotate's
  * `copytruncate`. Lines that are written between those two steps are lost.
  */
-import { closeSync, existsSync, fstatSync, ftruncateSync, mkdirSync, openSync, readSync, writeFileSync } from 'node:fs';
+import {
+  closeSync,
+  existsSync,
+  fstatSync,
+  ftruncateSync,
+  mkdirSync,
+  openSync,
+  readSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { open, readdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { LogPlace } from '../../core/tasks/queue/live-log.js';
@@ -108,12 +118,29 @@ export async function readTail(path: string): Promise<{ tail: string; longLog: b
 
 /** Returns the last bytes of a log, also from before its rotation, with the place at which they end. */
 export async function readRecent(path: string, maxBytes: number): Promise<LogPlace & { readonly bytes: Buffer }> {
-  const rotatedAt = async () => Math.round((await stat(rotatedPath(path)).catch(() => null))?.mtimeMs ?? 0);
-  const part = await rotatedAt();
+  const part = partOf(path);
   const current = await readEnd(path, maxBytes);
   const rotated = await readEnd(rotatedPath(path), maxBytes - current.bytes.length);
-  if (part !== (await rotatedAt())) return readRecent(path, maxBytes);
+  if (part !== partOf(path)) return readRecent(path, maxBytes);
   return { part, endByte: current.endByte, bytes: Buffer.concat([rotated.bytes, current.bytes]) };
+}
+
+const partOf = (path: string): number =>
+  Math.round(statSync(rotatedPath(path), { throwIfNoEntry: false })?.mtimeMs ?? 0);
+
+/** Returns the bytes after a place, or the first ones if the log was emptied since. No rotation can come in between. */
+export function readAfter(path: string, place: LogPlace, maxBytes: number): LogPlace & { readonly bytes: Buffer } {
+  const [part, size] = [partOf(path), statSync(path, { throwIfNoEntry: false })?.size ?? 0];
+  const start = part === place.part && place.endByte <= size ? place.endByte : 0;
+  const buffer = Buffer.alloc(Math.min(maxBytes, size - start));
+  if (buffer.length === 0) return { part, endByte: start, bytes: buffer };
+  const fd = openSync(path, 'r');
+  try {
+    const bytes = buffer.subarray(0, readSync(fd, buffer, 0, buffer.length, start));
+    return { part, endByte: start + bytes.length, bytes };
+  } finally {
+    closeSync(fd);
+  }
 }
 
 /** Reads up to `maxBytes` from the end of a file. A file that is missing or unreadable counts as empty. */

@@ -28,6 +28,7 @@ import type { ExecutionOptions, TaskNode } from './execution/execution-options.j
 import { dataDir } from './inputs/data.js';
 import { createFolderCache } from './inputs/folder-cache.js';
 import { createTaskImages } from './inputs/images.js';
+import { Inspector } from './inspection/inspector.js';
 import type { ProgramExit } from './program/program.js';
 
 type Effect<Type extends WorkerEffect['type']> = Extract<WorkerEffect, { readonly type: Type }>;
@@ -80,6 +81,10 @@ export class TasksHost {
   );
   /** The executions by task key and fencing token, because a stale execution can coexist with its successor. */
   readonly #executions = new Map<string, AnyExecution>();
+  readonly #inspector: Inspector | null;
+  #savesInFlight = 0;
+  /** This is true in a drain with a deadline. Other drains can wait for a task for hours. */
+  #isInHurry = false;
   #stopTimer: NodeJS.Timeout | undefined;
   #closing: Promise<void> | null = null;
   #consecutiveListFailures = 0;
@@ -107,6 +112,9 @@ export class TasksHost {
     const downloader = createDownloader(transfer, meters.downloads, options.jobs);
     const onEvent = (event: WorkerEvent): void => this.push(event);
     this.#sharedExecutionOptions = { ...options, uploader, downloader, images, cache, nowMs, onEvent };
+    const isNodeLeaving = (): boolean => this.#isInHurry;
+    const isNodeBusy = (): boolean => this.#isInHurry || this.#savesInFlight > 0;
+    this.#inspector = options.workload.inspection ? new Inspector({ ...options, isNodeLeaving, isNodeBusy }) : null;
   }
 
   /** The number of unfinished tasks, which a drain waits for as it would for a service's requests. */
@@ -141,6 +149,7 @@ export class TasksHost {
 
   async #shutDown(): Promise<void> {
     this.#loop.stop();
+    this.#inspector?.close();
     clearTimeout(this.#stopTimer);
     await Promise.all([...this.#executions.values()].map((execution) => execution.drop()));
     this.#options.jobs?.close();
@@ -159,6 +168,7 @@ export class TasksHost {
   #handleEvent(event: WorkerEvent): void {
     const { controller, clock, log } = this.#options;
     if (event.type === 'leaving') for (const execution of this.#executions.values()) execution.onNodeDraining();
+    if (event.type === 'leaving') this.#isInHurry ||= event.deadlineMs !== null;
     for (const effect of controller.step(event, clock())) {
       try {
         this.#runEffect(effect);
@@ -216,7 +226,10 @@ export class TasksHost {
     const { continues } = spec;
     const source = sourceOf(spec);
     const isCarried = continues?.carried !== undefined && source !== null;
-    this.#executions.set(name, isCarried ? new CarriedExecution(options, continues, source) : new Execution(options));
+    const execution = isCarried
+      ? new CarriedExecution(options, continues, source)
+      : new Execution({ ...options, subject: this.#inspector?.addExecution(taskKey(spec), fencingToken) });
+    this.#executions.set(name, execution);
   }
 
   #forwardToExecution(effect: ExecutionEffect): void {
@@ -277,7 +290,8 @@ export class TasksHost {
     { task, fencingToken, seq, byMs }: Effect<'save-task'>,
   ): Promise<void> {
     const startMs = performance.now();
-    const saved = await execution.save(seq, byMs);
+    this.#savesInFlight++;
+    const saved = await execution.save(seq, byMs).finally(() => this.#savesInFlight--);
     const tookMs = Math.round(performance.now() - startMs);
     if (saved.ok) {
       const { checkpoint, sentBytes, stateDoneMs } = saved.value;

@@ -27,6 +27,7 @@ import { splitImage } from '../drivers/docker-images.js';
 import { measureMachine, memoryForTasks } from '../machine/machine-size.js';
 import type { Identity } from '../metadata/identity.js';
 import { createTransferProcesses } from '../transfer/processes.js';
+import { publishAbilities } from './abilities.js';
 import { createController } from './controller.js';
 import { removeOrphanedExecutions } from './execution/execution-folders.js';
 import { TasksHost, type TasksHostOptions } from './host.js';
@@ -105,13 +106,15 @@ export async function loadTasks({ devices, ...options }: LoadOptions): Promise<T
   );
 
   const queue = queueStore(new PersistentS3Client(s3Options(clientConfig, 1), NODE_RETRIES), spec.bucket);
+  const store = createStore(clientConfig);
+  await publishAbilities({ store, nodeId: id, workload });
   const host = new TasksHost({
     ...options,
     controller,
     bucket: spec.bucket,
     processPath: await pathWithPython(workload.environment, stateDir, log),
     nodeId: identity.instanceId,
-    store: createStore(clientConfig),
+    store,
     transfer,
     suspension,
     findOutputs: outputFinder(queueReader(queue, workload.leaseMs), spec.bucket),

@@ -29,11 +29,15 @@ import type { QueueStore } from './store.js';
 import { finalLease, type State, type TaskView } from './view.js';
 
 export type CancelEnd =
-  | { readonly type: 'canceled'; readonly wasRunning: boolean }
+  | { readonly type: 'canceled'; readonly wasRunning: boolean; readonly keepsFiles?: true }
+  /** The task was to keep its files, but has just started on a node that cannot do that. It goes on. */
+  | { readonly type: 'refused' }
   /** The task ended by itself, before or during the call. */
   | { readonly type: 'ended'; readonly state: State }
   /** The task is archived or was withdrawn. */
   | { readonly type: 'gone' };
+
+type CanKeep = (instanceId: string) => Promise<boolean>;
 
 /** A journal of this length has a few MB. */
 const JOURNAL_TASKS = 500;
@@ -41,12 +45,14 @@ const JOURNAL_TASKS = 500;
 /**
  * Cancels open tasks, and returns the results in the same order. The records of many tasks share a journal, because a
  * list of all tasks reads all journals.
+ * @param canKeep if present, running tasks keep their files. It tells whether a node can do that.
  */
 export async function cancelTasks(
   store: QueueStore,
   views: readonly TaskView[],
   nowMs: number,
   onProgress: (done: number) => void = () => {},
+  canKeep?: CanKeep,
 ): Promise<readonly CancelEnd[]> {
   let done = 0;
   const ends: CancelEnd[] = [];
@@ -54,7 +60,7 @@ export async function cancelTasks(
     const canceled: TaskRecord[] = [];
     const findSpec = currentSpecs(store);
     const decided = await inParallel(views.slice(at, at + JOURNAL_TASKS), async (view): Promise<CancelEnd> => {
-      const end = await cancelTask(store, view, nowMs, canceled, findSpec);
+      const end = await cancelTask(store, view, nowMs, canceled, findSpec, canKeep);
       onProgress(++done);
       return end;
     });
@@ -70,12 +76,19 @@ async function cancelTask(
   nowMs: number,
   canceled: TaskRecord[],
   findSpec: ReturnType<typeof currentSpecs>,
+  canKeep: CanKeep | undefined,
 ): Promise<CancelEnd> {
   if (view.openKey === null) return { type: 'ended', state: view.state };
   const spec = await findSpec(view, view.openKey);
   if (spec === null) return { type: 'gone' };
-  const { lease, wasRunning } = await endTask(store, spec, nowMs);
+  let { lease, wasRunning } = await endTask(store, spec, nowMs, canKeep && null);
+  while (lease.holder !== null) {
+    if (!(await canKeep?.(lease.holder))) return { type: 'refused' };
+    ({ lease, wasRunning } = await endTask(store, spec, nowMs, lease.holder));
+  }
   if (lease.state !== 'canceled') return { type: 'ended', state: lease.state as State };
+  // Archiving leads to the deletion of the lease, which the holder has yet to read.
+  if (lease.keepsFiles === true) return { type: 'canceled', wasRunning, keepsFiles: true };
   // The node archives a running task of a throttled array once its program has stopped. Only then is its turn free.
   if (!wasRunning || spec.maxRunning === undefined) canceled.push({ spec, lease });
   return { type: 'canceled', wasRunning };
@@ -109,11 +122,16 @@ export async function readSpec(store: QueueStore, key: string, id: string): Prom
 export const specOf = async (store: QueueStore, { spec, openKey: key, id }: TaskView): Promise<TaskSpec | null> =>
   spec ?? (key === null ? null : await readSpec(store, key, id));
 
-/** Returns the lease in its final state, which this call or another one set. */
+/**
+ * Returns the lease in its final state, which this call or another one set.
+ * @param keeper if present, only this node may hold the lease, and it keeps the files. A lease that another node holds is
+ *   returned as it is.
+ */
 export async function endTask(
   store: QueueStore,
   spec: Run,
   nowMs: number,
+  keeper?: string | null,
 ): Promise<{ readonly lease: Lease; readonly wasRunning: boolean }> {
   const key = leaseKey(spec);
   return updateObject(store, key, (stored) => {
@@ -121,7 +139,9 @@ export async function endTask(
     if (parsed?.ok === false) throw new AwsFailure(`Cannot read s3://${store.bucket}/${key}: ${parsed.error}`);
     const before = parsed?.value ?? null;
     if (before !== null && finalLease(before)) return { result: { lease: before, wasRunning: false } };
-    const lease = canceledLease(spec, before, nowMs);
+    const keepsFiles = keeper !== undefined && before?.state === 'held';
+    if (keepsFiles && before.holder !== keeper) return { result: { lease: before, wasRunning: true } };
+    const lease = { ...canceledLease(spec, before, nowMs), ...(keepsFiles && { keepsFiles }) };
     return { body: serializeLease(lease), result: { lease, wasRunning: before?.state === 'held' } };
   });
 }

@@ -239,6 +239,8 @@ const TASKS = {
   shmSizeMiB,
   /** New tasks store their checkpoints in chunks: see tasks/chunks/feature.ts. Absent: they store whole files. */
   chunkedCheckpoints: flag,
+  /** Users can look into running tasks: see tasks/inspection/protocol.ts. Absent: they cannot. */
+  inspection: flag,
   /** If this is absent, the cluster runs no tasks with `suspend`. */
   suspend: optional((field) => field.fields(SUSPEND)),
 } satisfies Readers;

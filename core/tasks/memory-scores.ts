@@ -15,6 +15,8 @@ export interface MemoryUse {
 }
 
 const MAX_SCORE = 1_000;
+/** A task can grow by this share of the machine between two samples, and still has fewer points than a command. */
+const GROWTH_SHARE = 0.1;
 
 const excessMiB = ({ usedMiB, requestMiB }: MemoryUse): number => usedMiB - requestMiB;
 /** The points that the score must add, because the kernel sees neither the request nor the task's other processes. */
@@ -23,9 +25,19 @@ const correctionMiB = (use: MemoryUse): number => excessMiB(use) - use.largestMi
 /**
  * Returns the `oom_score_adj` for all processes of a task. The base is as high as the scores allow, so that tasks end
  * before the agent. No score is negative, because that needs a privilege.
+ *
+ * A command of `tasks exec` has the highest score, and so more points than the machine has memory. While one runs, the
+ * base keeps all tasks below that.
  */
-export function outOfMemoryScore(use: MemoryUse, all: readonly MemoryUse[], totalMiB: number): number {
-  const baseMiB = totalMiB - Math.max(0, ...all.map(correctionMiB));
+export function outOfMemoryScore(
+  use: MemoryUse,
+  all: readonly MemoryUse[],
+  totalMiB: number,
+  hasCommands = false,
+): number {
+  const baseMiB = hasCommands
+    ? (1 - GROWTH_SHARE) * totalMiB - Math.max(0, ...all.map(excessMiB))
+    : totalMiB - Math.max(0, ...all.map(correctionMiB));
   return Math.max(0, Math.round((MAX_SCORE * (baseMiB + correctionMiB(use))) / totalMiB));
 }
 

@@ -24,5 +24,10 @@ new SynktiCluster(stack, 'Tasks', {
   },
   scaling: Scaling.queue(),
   // The smallest GPU, that of g4dn, has 15 GiB. The other two have 22 GiB.
-  workload: Workload.tasks({ python: '3.12', chunkedCheckpoints: true, gpuMemory: Size.gibibytes(15) }),
+  workload: Workload.tasks({
+    python: '3.12',
+    chunkedCheckpoints: true,
+    inspection: true,
+    gpuMemory: Size.gibibytes(15),
+  }),
 });

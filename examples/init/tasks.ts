@@ -23,5 +23,5 @@ new SynktiCluster(stack, 'Tasks', {
     maxTaskDisk: Size.gibibytes(1000), // The most that a task may reserve with --disk.
   },
   scaling: Scaling.queue(),
-  workload: Workload.tasks({ python: '3.12', chunkedCheckpoints: true }),
+  workload: Workload.tasks({ python: '3.12', chunkedCheckpoints: true, inspection: true }),
 });

@@ -195,6 +195,7 @@ export const TASKS = objectOf<TasksOptions>({
   python: { ...text, what: "a string, such as '3.12'" },
   suspend: objectOf<SuspendOptions>({ criu: text, cpuWaitTime: duration }),
   chunkedCheckpoints: boolean,
+  inspection: boolean,
   useImageUser: boolean,
   shmSize: size,
   images: listOf(objectOf<TaskImage>({ image: required(text), repository: required(repository) })),

@@ -5,13 +5,14 @@ from __future__ import annotations
 import json
 import math
 import os
+import subprocess
 import time
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Literal, TypedDict
 
 from ._bridge import Target, task_fields
-from ._errors import TaskFailed, UsageError
+from ._errors import SynktiError, TaskFailed, UsageError
 from ._polling import Outage, poll_seconds
 
 State = Literal["waiting", "running", "done", "failed", "canceled"]
@@ -130,24 +131,55 @@ class Task:
             return logs[0][1]
         return "".join(f"{id}: {line}\n" for id, log in logs for line in log.splitlines())
 
+    def exec(
+        self, command: str | Sequence[str | float | os.PathLike[str]], *, timeout: float = 600
+    ) -> subprocess.CompletedProcess[str]:
+        """Runs a command inside the running task, like `synkti tasks exec`. A string is a line for a shell.
+
+        Raises subprocess.TimeoutExpired, or SynktiError if the node refused or ended the command.
+        """
+        if not command:
+            raise UsageError("The command is empty.")
+        if not (isinstance(timeout, (int, float)) and 0 < timeout <= 3600):
+            raise UsageError(f"The timeout must be a number of seconds above 0 and up to 3600, not {timeout!r}.")
+        words = ["/bin/sh", "-c", command] if isinstance(command, str) else [str(word) for word in command]
+        end = self._target.ask("exec", id=self.id, words=words, timeoutMs=math.ceil(timeout * 1000))
+        if end["reason"] == "timeout":
+            raise subprocess.TimeoutExpired(words, timeout, *end["output"])
+        if end["problem"]:
+            raise SynktiError(end["problem"])
+        return subprocess.CompletedProcess(words, end["exitCode"], *end["output"])
+
     def download(
         self,
         folder: str | os.PathLike[str],
         *,
         checkpoint: bool = False,
         kept: bool = False,
+        live: str | os.PathLike[str] | None = None,
+        follow: bool = False,
         force: bool = False,
     ) -> Path:
-        """Downloads the output, the last checkpoint, or the files that a failure has left, like `synkti tasks get`."""
-        if checkpoint and kept:
-            raise UsageError("Use either checkpoint or kept.")
+        """Downloads the output, the last checkpoint, or the kept files, like `synkti tasks get`.
+
+        `live` names a file or folder of the running task instead. With `follow`, the call keeps that copy current, and
+        returns when the task has ended.
+        """
+        if checkpoint + kept + (live is not None) > 1:
+            raise UsageError("Use only one of checkpoint, kept, and live.")
+        if live is not None or follow:
+            if not (live and isinstance(live, (str, os.PathLike))):
+                raise UsageError('Name a path in the working directory of the task, such as live="runs".')
+            wanted = {"folder": os.path.abspath(folder), "path": live, "follows": follow, "force": force}
+            self._target.ask("downloadLive", id=self.id, **wanted)
+            return Path(folder)
         what = "checkpoint" if checkpoint else "kept files" if kept else "output"
         self._target.ask("download", id=self.id, folder=os.path.abspath(folder), what=what, force=force)
         return Path(folder)
 
-    def cancel(self) -> bool:
-        """Returns False if the task had already ended."""
-        return bool(self._target.ask("cancel", id=self.id))
+    def cancel(self, *, keep_files: bool = False) -> bool:
+        """Returns False if the task had already ended. `keep_files` keeps its folders for `download(kept=True)`."""
+        return bool(self._target.ask("cancel", id=self.id, keepFiles=keep_files))
 
     def _states(self, waits: bool = False) -> list[TaskState]:
         states: list[TaskState] = self._target.ask("states", id=self.id, waits=waits)

@@ -1,10 +1,11 @@
 import math
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 
 import pytest
 import synkti
-from conftest import cli
+from conftest import cli, until
 
 TRAIN = """
 import os, synkti
@@ -48,6 +49,25 @@ def test_a_timeout_leaves_the_task(project):
     with pytest.raises(TimeoutError):
         task.wait(0)
     assert task.cancel() and task.state == "canceled"
+
+
+def test_a_running_task_is_looked_into(project):
+    script = "until [ -e go ]; do sleep 0.2; done; echo 2 >> out/a"
+    task, other = (synkti.submit(["sh", "-c", script], output="out", local=True) for _ in range(2))
+    for one in (task, other):
+        until(lambda one=one: cli("tasks", "exec", "--local", one.id, "--", "echo 1 > out/a").returncode == 0)
+    assert other.cancel(keep_files=True)
+    ran = task.exec("cat out/a; echo e >&2; exit 3")
+    assert (ran.returncode, ran.stdout, ran.stderr) == (3, "1\n", "e\n")
+    with pytest.raises(subprocess.TimeoutExpired):
+        task.exec(["sleep", 600], timeout=0.1)
+    with ThreadPoolExecutor() as threads:
+        following = threads.submit(task.download, "live", live="out", follow=True)
+        until((project / "live/out/a").exists)
+        with pytest.raises(synkti.SynktiError, match="has ended"):
+            task.exec("touch go; sleep 600")
+        assert (following.result() / "out/a").read_text() == "1\n2\n"
+    assert (other.download("kept", kept=True) / "out/a").read_text() == "1\n"
 
 
 def test_errors_have_the_words_of_the_command_line(project):

@@ -22,7 +22,7 @@ const FIXED: Readonly<Record<string, readonly string[]>> = {
   ],
   'Only the host reads them, to start and to check a program.': [
     ...['secrets', 'variablesDigest', 'roleArn', 'workingDirectory', 'peerPorts', 'health', 'healthCommand'],
-    ...['useImageUser', 'needsInstanceMetadata', 'shmSizeMiB', 'suspend.criuFolder'],
+    ...['useImageUser', 'needsInstanceMetadata', 'shmSizeMiB', 'suspend.criuFolder', 'inspection'],
   ].map((name) => `workloads.${name}`),
 };
 

@@ -7,6 +7,7 @@ import { PutParameterCommand, SSMClient } from '@aws-sdk/client-ssm';
 import { vi } from 'vitest';
 import type { Identity } from '../../agent/metadata/identity.js';
 import { createTaskSecretReader } from '../../agent/start/task-secrets.js';
+import { publishAbilities } from '../../agent/tasks/abilities.js';
 import { TasksHost } from '../../agent/tasks/host.js';
 import { outputFinder } from '../../agent/tasks/inputs/producers.js';
 import { recordFinder } from '../../agent/tasks/inputs/source.js';
@@ -49,14 +50,14 @@ export interface Ran {
 const QUICK = { pollMs: 100, minPollMs: 50, startupDelayMs: 0, flushMs: 10, backoffMs: 10, stealDelayMs: 10 };
 const LEASE_MS = 600_000;
 
-export async function openLab(format: Format = 'chunks') {
+export async function openLab(format: Format = 'chunks', offers: Pick<TasksWorkload, 'inspection'> = {}) {
   const secrets = new Secrets({ region: 'us-east-1', accountId: '123456789012', clock: SYSTEM_CLOCK });
   const bucket = await startCluster([secretsService(secrets)]);
   const { store, directory, url } = bucket;
   const ssm = new SSMClient(clientConfig(url));
   const Value = `bucket=${store.bucket},features=${Object.keys(FEATURES).join(' ')}`;
   await ssm.send(new PutParameterCommand({ Name: '/synkti/training/attributes', Type: 'String', Value }));
-  const workloads = SPEC.workloads.map((one) => ({ ...one, chunkedCheckpoints: format === 'chunks' }));
+  const workloads = SPEC.workloads.map((one) => ({ ...one, ...offers, chunkedCheckpoints: format === 'chunks' }));
   const spec = { Name: '/synkti/training/spec', Type: 'String', Overwrite: true } as const;
   await ssm.send(new PutParameterCommand({ ...spec, Value: JSON.stringify({ ...SPEC, workloads }) }));
   ssm.destroy();
@@ -79,7 +80,7 @@ export async function openLab(format: Format = 'chunks') {
     const clock = systemClock();
     const id = `i-${++count}`;
     const settings = { kind: 'tasks', name: 'tasks', environment: {}, leaseMs: LEASE_MS, maxTasks: 64 };
-    const workload = { ...DEFAULT_TASKS, ...settings } as unknown as TasksWorkload;
+    const workload = { ...DEFAULT_TASKS, ...settings, ...offers } as unknown as TasksWorkload;
     const identity = { id, instanceType: 'm7g.large', zone: 'us-east-1a', lifecycle: 'spot' } as const;
     const capacity = { memoryMiB: 65_536, gpuMemoryMiB: 0 };
     const created = createWorker({ identity, workload, capacity, preset: 'local' }, clock());
@@ -120,7 +121,9 @@ export async function openLab(format: Format = 'chunks') {
       onHealth() {},
       log() {},
     });
-    host.push({ type: 'start' });
+    const start = (one: TasksHost) => () => one.push({ type: 'start' });
+    if (offers.inspection) void publishAbilities({ store: nodeStore, nodeId: id, workload }).then(start(host));
+    else start(host)();
     return host;
   }
 

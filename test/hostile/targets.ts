@@ -9,6 +9,9 @@ import { provenSpec, specToRun } from '../../core/release/versions.js';
 import { readTypeRequirements, type TypeRequirements } from '../../core/sizes/allowed-types.js';
 import { launchRequest } from '../../core/slots/launch.js';
 import { parseSpec } from '../../core/spec/parse.js';
+import { parseCopy, writeCopy } from '../../core/tasks/inspection/blocks.js';
+import { frameLine, parseFrames } from '../../core/tasks/inspection/frames.js';
+import { parseRequest, writeRequest } from '../../core/tasks/inspection/protocol.js';
 import { parseHead, parseShard, writeHead, writeShard } from '../../core/tasks/queue/journal-index.js';
 import { parseKeptFiles, writeKeptFiles } from '../../core/tasks/queue/kept-files.js';
 import { contentKey, journalKey, packKey } from '../../core/tasks/queue/keys.js';
@@ -119,6 +122,9 @@ const PARSERS = [
   parseShard,
   parseLiveLogHeader,
   parseKeptFiles,
+  parseRequest,
+  parseCopy,
+  (text: string) => parseFrames(Buffer.from(text)),
   parseImageFacts,
 ];
 const INDEXED = { id: 'a-1', run: 1, state: 'done', fencingToken: 1, array: 'a' } as const;
@@ -126,6 +132,9 @@ const INDEX_AND_LOG = [
   writeHead({ untilMs: NOW, checkedMs: NOW, shards: [3], latest: ['a'] }),
   writeShard(new Map([[journalKey(NOW, 'cli', 1), { runs: [INDEXED], shards: 1 }]])),
   liveLogHeader({ part: 0, endByte: 5 }),
+  writeRequest({ task: 'a.1', fencingToken: 1, question: { kind: 'log', from: null }, receivedBytes: 0 }),
+  writeCopy([{ path: 'a', size: 1, blocks: [SHA] }]),
+  `${frameLine({ type: 'data', offset: 3 }, 1)}a${frameLine({ type: 'end', reason: 'done' }, 0)}`,
   writeReservation({ ids: ['a'], renewals: 1 }),
   writeKeptFiles({
     files: 1,

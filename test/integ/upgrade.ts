@@ -112,13 +112,13 @@ function rollBackChunks(user: User, beside: readonly string[]): void {
 
 /**
  * The command of 0.1.0 refuses a spec with unknown fields. A rehearsal adds two that no deployed spec has, and turns on
- * `chunkedCheckpoints`, which an upgraded app has only if its owner adds it.
+ * `chunkedCheckpoints` and `inspection`, which an upgraded app has only if its owner adds them.
  */
 function removeRehearsalFields(user: User): void {
   const name = '--name /synkti/rehearsal/spec';
   const spec = JSON.parse(user.shell(`aws ssm get-parameter ${name} --query Parameter.Value --output text`));
   const isAdded = (key: string): boolean =>
-    ['pacePercent', 'deregistrationDelayMs', 'chunkedCheckpoints'].includes(key);
+    ['pacePercent', 'deregistrationDelayMs', 'chunkedCheckpoints', 'inspection'].includes(key);
   user.write(
     'spec.json',
     JSON.stringify(spec, (key, value) => (isAdded(key) ? undefined : value)),

@@ -16,6 +16,7 @@ const REFERENCES: Readonly<Record<string, string>> = {
   'AWS::EC2::LaunchTemplate': 'lt-0123456789abcdef0',
   'AWS::EC2::Subnet': 'subnet-0123456789abcdef0',
   'AWS::S3::Bucket': 'test-bucket',
+  'AWS::SSM::Parameter': '/synkti/web/spec',
   'AWS::SSM::Document': 'Test-Drain-1',
   'AWS::SecretsManager::Secret': 'arn:aws:secretsmanager:eu-west-1:111122223333:secret:test-AbCdEf',
   'AWS::ElasticLoadBalancingV2::TargetGroup':
@@ -23,6 +24,7 @@ const REFERENCES: Readonly<Record<string, string>> = {
 };
 
 const ATTRIBUTES: Readonly<Record<string, string>> = {
+  'AWS::IAM::InstanceProfile Arn': 'arn:aws:iam::111122223333:instance-profile/node',
   'AWS::EC2::LaunchTemplate LatestVersionNumber': '7',
   'Custom::SynktiInstanceTypes InstanceTypes': '["m7g.large","m8g.large"]',
   'Custom::SynktiInstanceTypes Names': 'm7g.large,m8g.large',

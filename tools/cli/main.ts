@@ -120,6 +120,9 @@ const SWEEP = `The command "sweep" simulates costs. To run your program with eac
 /** Commands that users expect for batch tasks, with the command that has this job. */
 const OF_TASKS: ReadonlyMap<string, string> = new Map([
   ['sbatch', SUBMIT],
+  ...['ssh', 'attach', 'shell'].map(
+    (name) => [name, 'Tasks have no terminal. To run a command in one:\n  synkti tasks exec ID -- COMMAND'] as const,
+  ),
   ...['cancel', 'retry', 'follow', 'show', 'get'].map(
     (name) => [name, `For a batch task, run:\n  synkti tasks ${name} ID`] as const,
   ),
@@ -144,7 +147,7 @@ function checkCommand(argv: readonly string[]): void {
   const way = OF_THE_CDK.get(name) ?? OF_TASKS.get(name);
   if (way !== undefined) {
     const id = argv[0] === name && /^[a-z0-9][a-z0-9.-]{0,69}$/.test(argv[1] ?? '') ? argv[1] : 'ID';
-    throw new UserError(`There is no command "${name}".\n${way.replace(/ ID$/, ` ${id}`)}`);
+    throw new UserError(`There is no command "${name}".\n${way.replace(/ ID(?=$| --)/, ` ${id}`)}`);
   }
   if (name === 'sweep' && argv.includes('--each')) throw new UserError(SWEEP);
   const [first, wanted] = argv.filter((word) => !word.startsWith('-'));

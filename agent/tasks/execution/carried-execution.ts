@@ -52,11 +52,15 @@ export class CarriedExecution {
     return blocked('the task runs no program');
   }
 
+  keepFiles(): void {
+    const { spec, fencingToken, onEvent } = this.#options;
+    onEvent({ type: 'files-kept', task: taskKey(spec), fencingToken });
+  }
+
   // Without a program, there is nothing to notify, to upload, or to delete.
   async notify(): Promise<void> {}
   async prune(): Promise<void> {}
   saveOutput(): void {}
-  keepFiles(): void {}
   addToLog(): void {}
   saveLog(): void {}
   onNodeDraining(): void {}

@@ -16,6 +16,7 @@ import type { FolderCache } from '../inputs/folder-cache.js';
 import type { TaskImages } from '../inputs/images.js';
 import type { FindOutputs } from '../inputs/producers.js';
 import type { FindRecord } from '../inputs/source.js';
+import type { Subject } from '../inspection/subject.js';
 import type { TaskUsers } from '../program/task-users.js';
 import type { Suspension } from '../suspend/self-test.js';
 
@@ -28,7 +29,7 @@ export interface TaskNode {
   readonly environment: Readonly<Record<string, string>>;
   /** The settings that apply to all of the cluster's tasks. */
   readonly workload: TaskRules &
-    Pick<TasksWorkload, 'secrets' | 'useImageUser' | 'needsInstanceMetadata' | 'shmSizeMiB'>;
+    Pick<TasksWorkload, 'secrets' | 'useImageUser' | 'needsInstanceMetadata' | 'shmSizeMiB' | 'inspection'>;
   /** The name of the cluster's bucket. */
   readonly bucket?: string;
   /** The PATH for process tasks and setup commands, if it differs from the agent's own (see python.ts). */
@@ -53,6 +54,8 @@ export interface ExecutionOptions extends TaskNode {
   readonly restore: CheckpointRef | null;
   /** The indexes of the GPUs that are assigned to the task. */
   readonly devices?: readonly number[];
+  /** This is present if users can look into the execution. */
+  readonly subject?: Subject | undefined;
   readonly uploader: Uploader;
   readonly downloader: Downloader;
   readonly cache: FolderCache;

@@ -145,6 +145,7 @@ function describeContainer(
     workingDirectory: spec.workdir === undefined ? null : CONTAINER_FOLDERS.workFolder,
     mounts: listMounts(options, prepared),
     logPath: prepared.folders.logPath,
+    followsOutput: workload.inspection,
   };
 }
 

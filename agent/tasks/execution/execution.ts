@@ -17,14 +17,13 @@ import { violatedRule } from '../../../core/tasks/rules.js';
 import type { KeepReason, WorkerEvent } from '../../../core/tasks/worker/port.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import type { WallMs } from '../../../core/time.js';
-import { MINUTE_MS } from '../../../core/units.js';
-import { readOutput, readTail } from '../../drivers/log-file.js';
+import { readTail } from '../../drivers/log-file.js';
 import { Unavailable } from '../bucket/download.js';
-import { withDeadline } from '../bucket/requests.js';
 import { blocked, Checkpoints, type SaveResult } from '../checkpoint/checkpoint.js';
 import type { Saver } from '../checkpoint/saver.js';
 import { readDiskSpace } from '../files/disk-space.js';
 import { appendSetupOutput } from '../inputs/workdir.js';
+import { saveWholeLog } from '../output/live-log.js';
 import { Notes } from '../output/notes.js';
 import type { Program, ProgramExit } from '../program/program.js';
 import { type CommandWrapper, createMountWrapper, occupy, runningDir, vacate } from '../program/stable-paths.js';
@@ -51,7 +50,6 @@ import { type InitialState, WorkFolder } from './work-folder.js';
 
 type TaskStarted = Extract<WorkerEvent, { readonly type: 'task-started' }>;
 
-const LOG_UPLOAD_TIMEOUT_MS = MINUTE_MS;
 const MAX_SKIPPED_TEXT = 300;
 
 export class Execution {
@@ -114,6 +112,7 @@ export class Execution {
       return callHook({ host, url: method.url, task, deadlineMs, signal: this.#abortController.signal });
     };
     this.#isNotified = true;
+    void program?.commands?.onTaskStopping();
     const reason = await send().catch(messageOf);
     const names = program?.notifiedNames() ?? [];
     if (reason === null && names.length > 0) onEvent({ type: 'task-signaled', task, fencingToken, names });
@@ -126,6 +125,7 @@ export class Execution {
   /** Stops the program and kills it after the timeout. If no program is running, it cancels the preparation. */
   stop(timeoutMs: number, suspends = false): void {
     this.#stopTimeoutMs = Math.min(this.#stopTimeoutMs, timeoutMs);
+    void this.#program?.commands?.onTaskStopping();
     if (this.#program === null) this.#abortController.abort();
     else this.#program.stop(this.#stopTimeoutMs, suspends);
   }
@@ -160,7 +160,7 @@ export class Execution {
   keepFiles(reason: KeepReason, byMs: number): void {
     const { fencingToken, onEvent } = this.#options;
     void this.#workFolder
-      .keep(reason, this.#visibleFolders, byMs)
+      .keep(reason, this.#monitor && this.#visibleFolders, byMs)
       .then(() => this.#notes.flush())
       .then(() => onEvent({ type: 'files-kept', task: this.#task, fencingToken }));
   }
@@ -171,12 +171,7 @@ export class Execution {
 
   /** Starts to upload all of the program's log that is still on disk. */
   saveLog(key: string): void {
-    const contentType = 'text/plain; charset=utf-8';
-    const upload = async (signal: AbortSignal): Promise<void> =>
-      this.#options.transfer.put(key, await readOutput(this.#folders.logPath), { contentType, signal });
-    this.#logUpload = withDeadline(LOG_UPLOAD_TIMEOUT_MS, null, upload).catch((error) =>
-      this.#warn('task-log-not-saved', messageOf(error)),
-    );
+    this.#logUpload = saveWholeLog({ ...this.#options, ...this.#folders }, key);
   }
 
   onNodeDraining(): void {
@@ -202,6 +197,7 @@ export class Execution {
     this.#abortController.abort();
     this.stop(0);
     await this.#finished;
+    await this.#options.subject?.close();
     await this.#logUpload;
     await this.#outputUpload;
     await this.#workFolder.close();
@@ -376,12 +372,13 @@ export class Execution {
   }
 
   #onProgramStarted(program: Program, checkpoints: Saver | null, start: Pick<TaskStarted, 'origin' | 'restart'>): void {
-    const { fencingToken, restore, log, onEvent } = this.#options;
+    const { spec, subject, fencingToken, restore, log, onEvent } = this.#options;
     const task = this.#task;
     this.#program = program;
     this.#checkpoints = checkpoints;
     // A stop request may have arrived while the program was starting.
-    if (this.#stopTimeoutMs < Number.POSITIVE_INFINITY) program.stop(this.#stopTimeoutMs);
+    if (this.#stopTimeoutMs < Number.POSITIVE_INFINITY) this.stop(this.#stopTimeoutMs);
+    subject?.onStarted({ spec, program, notes: this.#notes, folders: this.#folders, visible: this.#visibleFolders });
     const restored = (start.restart === undefined ? restore : start.restart.from)?.manifest ?? null;
     log('info', 'task-started', { task, fencingToken, warm: this.#inputs.isWarm, restored });
     onEvent({ type: 'task-started', task, fencingToken, ...start });

@@ -59,6 +59,8 @@ interface Context extends SuspendablePreparation {
   readonly cpu: string;
   readonly place: Place;
   readonly files: TaskFiles;
+  /** The PATH that is the same on all nodes. */
+  readonly path: string | undefined;
 }
 
 interface Running {
@@ -94,10 +96,10 @@ export async function startSuspendable(
     memoryMiB: options.spec.memoryMiB,
     note: options.note,
   };
-  const context = { ...prepared, options, cpu, place, files: new TaskFiles(place) };
   const path = await writeNodeFiles(place, options.fencingToken, options.processPath);
+  const context = { ...prepared, options, cpu, place, path, files: new TaskFiles(place) };
   const { running: restored, problem } = await continueAnImage(context);
-  const running = restored ?? (await startNew(context, path));
+  const running = restored ?? (await startNew(context));
   const { program } = running.process;
   void program.ended.then(running.relay.close);
   const started = {
@@ -166,7 +168,8 @@ async function continueImage(context: Context, { checkpoint, manifest }: StoredC
   const restoredFiles = await describeRestored(manifest, join(place.home, IMAGE_FOLDER));
   const { connections, credentials } = facts;
   const relay = await openCredentialsRelay(context.access, credentials);
-  const process = await SuspendableProcess.restore(place, files, facts, signal).catch((error) => {
+  const { environment } = buildInvocation(context, relay);
+  const process = await SuspendableProcess.restore(place, files, facts, signal, environment).catch((error) => {
     relay.close();
     throw error;
   });
@@ -194,29 +197,25 @@ async function rejectDifferences({ options, cpu, data, user }: Context, facts: I
   if (changedFile !== null) throw new Error(`the program uses ${changedFile}, which differs on this node`);
 }
 
-async function startNew(context: Context, path: string | undefined): Promise<Running> {
-  const { options, place, files, signal } = context;
+async function startNew(context: Context): Promise<Running> {
+  const { place, files, signal } = context;
   await files.clear();
   await context.fillWorkFolder();
   if (place.user !== null) await changeOwner("the task's folders", [context.folders.workFolder], place.user);
   await files.recordProvided(signal);
   signal.throwIfAborted();
   const relay = await openCredentialsRelay(context.access, null);
-  const variables = context.environmentWith(relay.access);
-  // A task's own PATH takes precedence, as it does for other tasks.
-  const hasOwnPath = variables.PATH !== options.processPath;
-  const invocation = buildInvocation(context, {
-    ...variables,
-    ...(path !== undefined && !hasOwnPath && { PATH: path }),
-  });
-  const process = await SuspendableProcess.start(place, files, invocation).catch((error) => {
+  const process = await SuspendableProcess.start(place, files, buildInvocation(context, relay)).catch((error) => {
     relay.close();
     throw error;
   });
   return { process, relay, image: null };
 }
 
-function buildInvocation({ options, user }: Context, variables: Readonly<Record<string, string>>): Invocation {
+function buildInvocation({ options, user, path, environmentWith }: Context, relay: CredentialsRelay): Invocation {
+  const given = environmentWith(relay.access);
+  // A task's own PATH takes precedence, as it does for other tasks.
+  const variables = path === undefined || given.PATH !== options.processPath ? given : { ...given, PATH: path };
   const { work, workdir } = options.spec;
   const command = work.kind === 'process' ? work.command : [];
   const setup = workdir?.setup;

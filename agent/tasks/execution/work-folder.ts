@@ -153,15 +153,19 @@ export class WorkFolder {
     return saved;
   }
 
-  /** Uploads what a task without an output has left: see `FileKeeper.keep`. */
-  keep(reason: KeepReason, visible: TaskFolders, byMs: number): Promise<void> {
-    const select = async (): Promise<Selection> => ({
-      workFolder: this.#folders.workFolder,
-      visibleFolder: visible.workFolder,
-      mounts: this.#mounts(visible, ['checkpointFolder', 'outputFolder']),
-      skips: await (reason === 'failure' ? this.#onlyNamedFolders() : this.#onlyOtherFiles()),
-    });
-    return this.#keeper.keep(select, byMs);
+  /**
+   * Uploads what a task without an output has left: see `FileKeeper.keep`.
+   * @param visible is null if the program never started. The folder may then even be that of another task.
+   */
+  keep(reason: KeepReason, visible: TaskFolders | null, byMs: number): Promise<void> {
+    const select = async (): Promise<Selection | null> =>
+      visible && {
+        workFolder: this.#folders.workFolder,
+        visibleFolder: visible.workFolder,
+        mounts: this.#mounts(visible, ['checkpointFolder', 'outputFolder']),
+        skips: await (reason === 'empty-output' ? this.#onlyOtherFiles() : this.#onlyNamedFolders()),
+      };
+    return this.#keeper.keep(select, byMs, reason === 'cancel');
   }
 
   /** Resolves when the folder can be deleted. */

@@ -104,7 +104,7 @@ export interface TaskView {
   readonly user: number | null;
 }
 
-const PERMISSION = { read: 4, search: 1 } as const;
+export const PERMISSION = { read: 4, search: 1 } as const;
 const READ_FLAGS = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK | constants.O_NOCTTY;
 
 export class NotRegularFile extends Error {
@@ -179,7 +179,11 @@ function openParentAsTask(path: string, view: TaskView): OpenFolder {
 }
 
 /** Node.js cannot open a file as another user, so this applies the rule of path_resolution(7). It ignores ACLs. */
-function requirePermission({ uid, gid, mode }: BigIntStats, { user }: TaskView, permission: number): void {
+export function requirePermission(
+  { uid, gid, mode }: BigIntStats,
+  { user }: Pick<TaskView, 'user'>,
+  permission: number,
+): void {
   if (user === null) return;
   const shift = Number(uid) === user ? 6 : Number(gid) === user ? 3 : 0;
   if (((Number(mode) >> shift) & permission) === 0) throw new Error('the task may not read the file');

@@ -46,6 +46,7 @@ export interface Selection {
 }
 
 const UPLOAD_FAILED = 'the upload failed';
+const NOTHING: KeptFiles = { files: 0, bytes: 0, emptyFolders: [], links: [], leftOut: [] };
 
 export class FileKeeper {
   readonly #options: KeeperOptions;
@@ -63,13 +64,18 @@ export class FileKeeper {
   /**
    * Uploads files until `byMs`, and then the summary. A further call only moves that deadline. It never rejects. All of
    * the task's processes must have ended, because the files are read in place.
+   * @param isAwaited if true, a user waits for the summary, so there is one even without files
    */
-  keep(select: () => Promise<Selection>, byMs: number): Promise<void> {
+  keep(select: () => Promise<Selection | null>, byMs: number, isAwaited = false): Promise<void> {
     clearTimeout(this.#timer);
     this.#timer = setTimeout(() => this.#timeUp.abort(), Math.max(0, byMs - this.#options.nowMs()));
+    const onError = (error: unknown): undefined =>
+      void this.#options.note(`The files that the task left are not kept: ${messageOf(error)}.`);
     this.#upload ??= select()
-      .then((selection) => this.#keep(selection))
-      .catch((error) => this.#options.note(`The files that the task left are not kept: ${messageOf(error)}.`));
+      .then((selection) => selection && this.#keep(selection))
+      .catch(onError)
+      .then((kept) => (kept || isAwaited ? this.#putSummary(kept ?? NOTHING) : undefined))
+      .catch(onError);
     return this.#upload;
   }
 
@@ -80,15 +86,15 @@ export class FileKeeper {
     await this.#upload;
   }
 
-  async #keep(selection: Selection): Promise<void> {
-    const { spec, fencingToken, uploader, maxBytes = MAX_KEPT_BYTES } = this.#options;
+  async #keep(selection: Selection): Promise<KeptFiles | null> {
+    const { maxBytes = MAX_KEPT_BYTES } = this.#options;
     const { workFolder, visibleFolder } = selection;
     const skips = this.#withEntryLimit(selection.skips);
     const scanned = await scanFolder(workFolder, workFolder, { followsLinks: false, visibleFolder, skips });
     if (!scanned.ok) throw new Error(scanned.error.reason.replace('checkpoint folder', 'working folder'));
     const scan = scanned.value;
     const { files, omitted } = await selectFiles(scan, { ...selection, outputFolder: workFolder });
-    if (files.length === 0 && this.#leftOut.size === 0) return;
+    if (files.length === 0 && this.#leftOut.size === 0) return null;
 
     const { fitting, others } = splitBySize(files, maxBytes);
     for (const { path } of [...others].reverse()) this.#leaveOut(`the limit is ${showBytes(maxBytes)}`, path);
@@ -105,16 +111,20 @@ export class FileKeeper {
       this.#leaveOut(`the limit is ${MAX_LISTED_ENTRIES} empty folders`, path);
     }
     const credentials = findCredentials(uploaded.map(({ path }) => path));
-    const summary = writeKeptFiles({
+    return {
       files: uploaded.length,
       bytes: totalBytes(uploaded),
       emptyFolders: scan.emptyFolders.slice(0, MAX_LISTED_ENTRIES),
       links,
       leftOut: [...this.#leftOut].map(([reason, paths]): LeftOut => ({ files: 1, paths, ...listPaths(paths), reason })),
       ...(credentials && { credentials }),
-    });
+    };
+  }
+
+  async #putSummary(kept: KeptFiles): Promise<void> {
+    const { spec, fencingToken, uploader } = this.#options;
     await withDeadline(KEPT_SUMMARY_MS, null, (signal) =>
-      uploader.putJson(keptKey(spec, fencingToken), summary, signal),
+      uploader.putJson(keptKey(spec, fencingToken), writeKeptFiles(kept), signal),
     );
   }
 

@@ -4,9 +4,9 @@ import { liveLogKey } from '../../../core/tasks/queue/keys.js';
 import { LIVE_LOG_BYTES, liveLogDelayMs, liveLogHeader } from '../../../core/tasks/queue/live-log.js';
 import { type Run, taskKey } from '../../../core/tasks/queue/task.js';
 import { messageOf } from '../../../core/text/error-message.js';
-import { SECOND_MS } from '../../../core/units.js';
+import { MINUTE_MS, SECOND_MS } from '../../../core/units.js';
 import type { Log } from '../../base/log.js';
-import { readRecent } from '../../drivers/log-file.js';
+import { readOutput, readRecent } from '../../drivers/log-file.js';
 import { withDeadline } from '../bucket/requests.js';
 
 export interface LiveLogOptions {
@@ -24,6 +24,12 @@ interface OtherLog {
 }
 
 const UPLOAD_TIMEOUT_MS = 20 * SECOND_MS;
+
+/** Uploads all of a log that is still on disk, after the program's end. It never rejects. */
+export const saveWholeLog = ({ spec, logPath, transfer, log }: LiveLogOptions, key: string): Promise<void> =>
+  withDeadline(MINUTE_MS, null, async (signal) =>
+    transfer.put(key, await readOutput(logPath), { contentType: 'text/plain; charset=utf-8', signal }),
+  ).catch((error) => log('warn', 'task-log-not-saved', { task: taskKey(spec), why: messageOf(error) }));
 
 export class LiveLog {
   readonly #options: LiveLogOptions;

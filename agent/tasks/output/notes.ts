@@ -1,6 +1,6 @@
 /** Stores the notes of an execution in the bucket as they arise: see core/tasks/queue/notes.ts. */
 import { notesKey } from '../../../core/tasks/queue/keys.js';
-import { withNote, writeNotes } from '../../../core/tasks/queue/notes.js';
+import { withCommand, withNote, writeNotes } from '../../../core/tasks/queue/notes.js';
 import { taskKey } from '../../../core/tasks/queue/task.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import { SECOND_MS } from '../../../core/units.js';
@@ -17,8 +17,10 @@ export class Notes {
   readonly #options: NotesOptions;
   readonly #enqueue = serialQueue();
   #notes: readonly string[] = [];
-  /** The list that the bucket has. */
-  #stored = this.#notes;
+  #commands: readonly string[] = [];
+  #commandCount = 0;
+  /** The text that the bucket has. */
+  #stored = '';
 
   constructor(options: NotesOptions) {
     this.#options = options;
@@ -30,13 +32,18 @@ export class Notes {
     if (this.#notes !== before) void this.flush();
   };
 
+  addCommand(words: readonly string[]): void {
+    this.#commands = withCommand(this.#commands, ++this.#commandCount, Date.now(), words);
+    void this.flush();
+  }
+
   /** Uploads what the bucket lacks, also after an earlier failure. It never rejects, because no result depends on it. */
   flush(): Promise<void> {
     const { spec, fencingToken, transfer, log } = this.#options;
     return this.#enqueue(async () => {
-      const notes = this.#notes;
+      const notes = writeNotes([...this.#notes, ...this.#commands]);
       if (notes === this.#stored) return;
-      const body = Buffer.from(writeNotes(notes));
+      const body = Buffer.from(notes);
       await withDeadline(UPLOAD_TIMEOUT_MS, null, (signal) =>
         transfer.put(notesKey(spec, fencingToken), body, { contentType: 'text/plain; charset=utf-8', signal }),
       );

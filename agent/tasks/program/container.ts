@@ -16,7 +16,12 @@ import { findContainerProcesses } from '../../drivers/container-processes.js';
 import type { DockerError, DockerResult } from '../../drivers/docker-call.js';
 import type { DockerEngine } from '../../drivers/docker-engine.js';
 import { hostConfig } from '../../drivers/docker-host-config.js';
+import { processOwner } from '../../drivers/exit-status.js';
 import { ProgramSignals } from '../../drivers/program-signals.js';
+import { isOfCommand } from './command-marks.js';
+import { Commands } from './commands.js';
+import { containerLauncher } from './launchers.js';
+import { SIGKILL_EXIT_CODE } from './out-of-memory.js';
 import { HIDDEN_WRITERS, withPauses } from './pause.js';
 import { INTERRUPTED, type Program, type ProgramExit, type StartResult } from './program.js';
 import { findResumingSessions } from './r-sessions.js';
@@ -49,6 +54,8 @@ export interface ContainerOptions {
   readonly environment: Readonly<Record<string, string>>;
   readonly mounts: readonly { readonly source: string; readonly target: string; readonly readOnly: boolean }[];
   readonly logPath: string;
+  /** If true, the log file gets the output at once, and otherwise at the container's end. */
+  readonly followsOutput?: boolean | undefined;
   /** If this has already aborted, the container is not created. A later abort has no effect. */
   readonly signal: AbortSignal;
 }
@@ -78,11 +85,17 @@ export async function startContainer(engine: DockerEngine, options: ContainerOpt
     await engine.remove(id);
     return startFailure(started.error);
   }
+  if (options.followsOutput === true) outputCopy.follow(id);
   const processes = await findContainerProcesses(engine, id);
-  const pausable = processes === null ? null : withPauses(processes);
+  const commands = processes === null ? undefined : new Commands(containerLauncher(engine, id, processes));
+  // A process of a command that loses its parent becomes a child of the container's first process.
+  const pausable =
+    processes && withPauses({ ...processes, list: () => processes.list().filter(({ pid }) => !isOfCommand(pid)) });
+  const user = Number.parseInt(options.user ?? (processes && processOwner(processes.root)) ?? '0', 10);
   const signals = pausable === null ? signalsThroughDocker(engine, id) : new ProgramSignals(pausable.target);
 
-  const exited = waitForExit(engine, id, options.memoryMiB, bridgeIdAtStart).then(async (exit) => {
+  const exited = waitForExit(engine, id, options.memoryMiB, bridgeIdAtStart, commands).then(async (exit) => {
+    void commands?.close();
     // If Docker stopped responding, the container may still be running.
     if (exit.isNodeProblem === true) signals.stop(0);
     const wasInterrupted = await signals.afterRootEnded();
@@ -96,6 +109,8 @@ export async function startContainer(engine: DockerEngine, options: ContainerOpt
     // After a problem of Docker, only the removal ensures that the container writes no more files.
     ended: exited.then((exit) => (exit.isNodeProblem === true ? removed.then(() => exit) : exit)),
     removed,
+    user: user === 0 ? null : user,
+    commands,
     writers: pausable?.writers ?? HIDDEN_WRITERS,
     notify: () => signals.notify(findResumingSessions),
     notifiedNames: () => signals.notifiedNames,
@@ -125,6 +140,7 @@ async function waitForExit(
   id: string,
   memoryMiB: number,
   bridgeIdAtStart: DockerResult<string>,
+  commands: Commands | undefined,
 ): Promise<ProgramExit> {
   let failedInspections = 0;
   for (; ; await sleep(EXIT_POLL_MS)) {
@@ -145,7 +161,9 @@ async function waitForExit(
     const hasRestarted = bridgeIdAtStart.ok && bridgeId.ok ? bridgeIdAtStart.value !== bridgeId.value : sawOutage;
     if (hasRestarted) return nodeFailure('Docker restarted, and stopped the container');
     const { exitCode, isOutOfMemory } = inspected.value;
-    const problem = isOutOfMemory ? `the task used more than its memory of ${memoryMiB} MiB` : null;
+    // Docker reports a lack of memory also if the kernel has ended only a command.
+    const mayBeOfCommand = commands?.hasRunAny === true && exitCode !== SIGKILL_EXIT_CODE;
+    const problem = isOutOfMemory && !mayBeOfCommand ? `the task used more than its memory of ${memoryMiB} MiB` : null;
     return { exitCode, signal: null, problem };
   }
 }

@@ -20,7 +20,7 @@ interface ExitStatus {
 }
 
 /** A shell exits with this code if its command was ended by SIGKILL. */
-const SIGKILL_EXIT_CODE = 137;
+export const SIGKILL_EXIT_CODE = 137;
 /** A score is written again only if it is off by this much, which stands for 0.5% of the node's memory. */
 const SCORE_TOLERANCE = 5;
 /**
@@ -34,7 +34,9 @@ const WRITE_SCRIPT = 'for pid; do echo "$0" > "/proc/$pid/oom_score_adj"; done';
 /** The tasks that share the memory of one machine. */
 export interface SharedMemory {
   readonly totalMiB: number;
-  readonly uses: Map<object, MemoryUse>;
+  readonly uses: Map<MemoryWatch, MemoryUse>;
+  /** The number of commands of `tasks exec` that run. */
+  commands?: number;
   /** Returns how many processes the kernel has ended for a lack of memory since the boot. */
   countKills(): number;
 }
@@ -53,6 +55,17 @@ const THIS_MACHINE: SharedMemory = {
   uses: new Map(),
   countKills: () => Number(/^oom_kill (\d+)$/m.exec(readText('/proc/vmstat'))?.[1] ?? 0),
 };
+
+/** Lowers the scores of all tasks before a command runs. Their next samples after its end raise them again. */
+export async function withRoomForCommand<T>(run: () => Promise<T>, machine = THIS_MACHINE): Promise<T> {
+  machine.commands = (machine.commands ?? 0) + 1;
+  try {
+    await Promise.all([...machine.uses].map(([watch, use]) => watch.score(use)));
+    return await run();
+  } finally {
+    machine.commands--;
+  }
+}
 
 interface MemoryWatchOptions {
   /** What the task has requested. Without it, as for a setup, the processes keep their scores. */
@@ -84,14 +97,18 @@ export class MemoryWatch {
   /** Updates the scores of the processes, and resolves when they are written. It never rejects. */
   async onSample({ pids, usedMiB, largestMiB }: MemorySample): Promise<void> {
     const { requestMiB } = this.#options;
-    const { uses, totalMiB } = this.#machine;
     if (this.#isClosed) return;
     this.#noteKill();
     if (requestMiB === undefined) return;
     const use = { requestMiB, usedMiB, largestMiB };
-    uses.set(this, use);
+    this.#machine.uses.set(this, use);
     this.#pids = pids;
-    this.#track(this.#write(outOfMemoryScore(use, [...uses.values()], totalMiB)));
+    await this.score(use);
+  }
+
+  async score(use: MemoryUse): Promise<void> {
+    const { uses, totalMiB, commands = 0 } = this.#machine;
+    this.#track(this.#write(outOfMemoryScore(use, [...uses.values()], totalMiB, commands > 0)));
     await this.#writing;
   }
 

@@ -11,6 +11,9 @@ import { type LogFile, openLogFile } from '../../drivers/log-file.js';
 import { type Environment, type Invocation, loginVariables, withoutPrivileges } from '../../drivers/privileges.js';
 import { isGroupRunning, workloadPidFile } from '../../drivers/process-group.js';
 import { ProgramSignals, processGroupTarget, type SignalTarget } from '../../drivers/program-signals.js';
+import { isOfCommand } from './command-marks.js';
+import { Commands } from './commands.js';
+import { processLauncher } from './launchers.js';
 import { lineEndProblem } from './line-ends.js';
 import { MemoryWatch } from './out-of-memory.js';
 import { type Writers, withPauses } from './pause.js';
@@ -29,6 +32,10 @@ export interface Program {
    */
   readonly removed?: Promise<unknown>;
   readonly writers: Writers;
+  /** The user whose permissions limit what the program can read. It is null if they are at least those of the agent. */
+  readonly user: number | null;
+  /** This is absent if the agent cannot see the program's processes. */
+  readonly commands?: Commands | undefined;
   /**
    * Sends SIGUSR1 if the program handles it. Returns null if the signal reached a handler, and otherwise the reason.
    */
@@ -162,11 +169,20 @@ export async function startProcess(options: ProcessOptions): Promise<StartResult
     pidRecord.forget();
     logFile.close();
   }
-  const listOthers = (): number[] => (user === null ? [] : processesOfUser(user));
-  return success(adoptProcess({ target: processGroupTarget(pid), exited, memory, listOthers, cleanUp }));
+  const listOthers = (): number[] =>
+    user === null ? [] : processesOfUser(user).filter((other) => !isOfCommand(other));
+  const launcher = processLauncher(
+    (words) => buildInvocation({ ...options, command: words }),
+    options.cwd,
+    options.stateDir,
+  );
+  const commands = new Commands(launcher);
+  return success(
+    adoptProcess({ target: processGroupTarget(pid), exited, memory, user, commands, listOthers, cleanUp }),
+  );
 }
 
-interface RunningProcess {
+interface RunningProcess extends Pick<Program, 'user' | 'commands'> {
   readonly target: SignalTarget;
   /** Resolves when the target's root has exited. */
   readonly exited: Promise<ProgramExit>;
@@ -182,7 +198,7 @@ export function adoptProcess(running: RunningProcess): Program {
   const { target, writers } = withPauses(running.target, running.listOthers);
   const signals = new ProgramSignals(target);
   const ended = running.exited.then(async (exit) => {
-    const wasInterrupted = await signals.afterRootEnded();
+    const [wasInterrupted] = await Promise.all([signals.afterRootEnded(), running.commands?.close()]);
     const explained = await running.memory.close(exit);
     // Child processes that outlive the leader would keep using memory and GPUs.
     target.kill();
@@ -192,6 +208,8 @@ export function adoptProcess(running: RunningProcess): Program {
   return {
     ended,
     writers,
+    user: running.user,
+    commands: running.commands,
     notify: () => signals.notify(findResumingSessions),
     notifiedNames: () => signals.notifiedNames,
     expectNotification: () => signals.expectNotification(),

@@ -2,15 +2,17 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fstatSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type FileIdentity, MAX_HDF5_FILES, type ProcessFacts } from '../../../core/tasks/suspend/facts.js';
 import { SECOND_MS } from '../../../core/units.js';
 import type { LogFile } from '../../drivers/log-file.js';
-import { type Invocation, withoutPrivileges } from '../../drivers/privileges.js';
+import { type Environment, type Invocation, withoutPrivileges } from '../../drivers/privileges.js';
 import { hasExited, processStat, sendSignal } from '../../drivers/process-group.js';
 import { processGroupTarget, type SignalTarget } from '../../drivers/program-signals.js';
 import { readRegularFile } from '../files/open-folder.js';
+import { Commands } from '../program/commands.js';
+import { processLauncher } from '../program/launchers.js';
 import type { MemoryWatch } from '../program/out-of-memory.js';
 import { adoptProcess, openTaskLog, type Program, type ProgramExit, watchMemory } from '../program/program.js';
 import { SYSTEM_ENVIRONMENT } from './command.js';
@@ -25,6 +27,8 @@ const STATUS_FILE = 'exit/status';
 /** `setsid --fork` leaves the root to the sandbox's first process, which is its parent after a restore too. */
 const START_SCRIPT = `cd ${VISIBLE_HOME}/work
 setsid --fork sh -c '"$@"; echo $? > ${VISIBLE_HOME}/${STATUS_FILE}' sh "$@" </dev/null`;
+const COMMAND_SCRIPT = `cd ${VISIBLE_HOME}/work\n"$@"`;
+const IN_DUMP = 'the node is writing an image of the task';
 const EXIT_POLL_MS = 100;
 /** How long a frozen task's connections get to show that data still arrives. */
 const TRAFFIC_WAIT_MS = SECOND_MS;
@@ -51,6 +55,11 @@ async function inSandbox(
   }
 }
 
+function entering(sandbox: Sandbox, script: string, invocation: Invocation): Invocation {
+  const { command, environment } = withoutPrivileges((words) => sandbox.enter(script, words, []), invocation);
+  return { command, environment: { ...environment, PATH: SYSTEM_ENVIRONMENT.PATH } };
+}
+
 export class SuspendableProcess {
   readonly program: Program;
   /** Writes the last image when the program is stopped with a dump. It resolves to false if that failed. */
@@ -73,6 +82,7 @@ export class SuspendableProcess {
     files: TaskFiles,
     [sandbox, log]: readonly [Sandbox, LogFile],
     memory: MemoryWatch,
+    environment: Environment,
   ) {
     this.#place = place;
     this.#files = files;
@@ -106,6 +116,14 @@ export class SuspendableProcess {
         return exit;
       }),
       memory,
+      user: place.user,
+      commands: new Commands(
+        processLauncher(
+          (command) => entering(sandbox, COMMAND_SCRIPT, { command, environment }),
+          '/',
+          dirname(place.logPath),
+        ),
+      ),
       cleanUp: () => sandbox.close().finally(() => log.close()),
     });
     const ended = program.ended.then((exit): ProgramExit => {
@@ -121,21 +139,21 @@ export class SuspendableProcess {
     const memory = watchMemory(place);
     const opened = await inSandbox(place, null, async (sandbox, { fd }) => {
       await reserveLowPids(sandbox);
-      const { command, environment } = withoutPrivileges((words) => sandbox.enter(START_SCRIPT, words, []), invocation);
+      const { command, environment: env } = entering(sandbox, START_SCRIPT, invocation);
       const [program = '', ...args] = command;
-      const env = { ...environment, PATH: SYSTEM_ENVIRONMENT.PATH };
       const [code] = await once(spawn(program, args, { cwd: '/', env, stdio: ['ignore', fd, fd] }), 'exit');
       if (code !== 0) throw new Error("cannot start the program in the task's namespaces");
     });
-    return new SuspendableProcess(place, files, opened, memory);
+    return new SuspendableProcess(place, files, opened, memory, invocation.environment);
   }
 
-  /** Continues the image in the task's home, whose folders must be empty. */
+  /** Continues the image in the task's home, whose folders must be empty. The environment is for commands. */
   static async restore(
     place: Place,
     files: TaskFiles,
     facts: ProcessFacts,
     signal: AbortSignal,
+    environment: Environment = {},
   ): Promise<SuspendableProcess> {
     const memory = watchMemory(place);
     await files.unpack(signal);
@@ -144,7 +162,7 @@ export class SuspendableProcess {
       await checkHdf5Files(sandbox, facts.hdf5Files ?? [], place.user);
       await restoreProcesses(sandbox, place, facts, { fd, signal });
     });
-    const restored = new SuspendableProcess(place, files, opened, memory);
+    const restored = new SuspendableProcess(place, files, opened, memory, environment);
     restored.#earlierHdf5Files = facts.hdf5Files ?? [];
     const byInnerPid = new Map(restored.#pids().map((pid) => [innerPid(pid), pid]));
     for (const pid of facts.pausedPids?.flatMap((paused) => byInnerPid.get(paused) ?? []) ?? [])
@@ -170,6 +188,12 @@ export class SuspendableProcess {
    * @param maxWaitMs shortens the wait for an obstacle
    */
   async dump(isFinal: boolean, signal: AbortSignal, maxWaitMs = OBSTACLE_WAIT_MS): Promise<ProcessFacts> {
+    const { commands } = this.program;
+    await commands?.forbid(IN_DUMP);
+    return this.#dumpWhenPossible(isFinal, signal, maxWaitMs).finally(() => commands?.allow(IN_DUMP));
+  }
+
+  async #dumpWhenPossible(isFinal: boolean, signal: AbortSignal, maxWaitMs: number): Promise<ProcessFacts> {
     for (const untilMs = performance.now() + Math.min(maxWaitMs, OBSTACLE_WAIT_MS); ; ) {
       try {
         // These checks count only when the task is frozen, but this saves the dump.

@@ -1,7 +1,8 @@
 /**
  * The files that a node keeps of a task without an output:
  *
- * - the checkpoint folder and the output folder of a task that has failed for good, as the program left them
+ * - the checkpoint folder and the output folder of a task that has failed for good, or was canceled with `--keep-files`,
+ *   as the program left them
  * - the other files of a task that is done, but has written nothing into its output folder
  *
  * Only users read these files. No execution ever starts from them, because they may be what broke the program. Each
@@ -14,6 +15,7 @@ import { type Field, optional, type ReadBy, type Readers } from '../../spec/fiel
 import { MIB, MINUTE_MS, SECOND_MS } from '../../units.js';
 import { bytes, innerPath, readBounded } from './fields.js';
 import { type PathList, pathsText, readPathList } from './path-list.js';
+import type { TaskSpec } from './task.js';
 
 /** Nobody has asked for these files, so they must not cost much storage, or hold a node for long. */
 export const MAX_KEPT_BYTES = 10 * 1_024 * MIB;
@@ -23,6 +25,10 @@ export const KEPT_SUMMARY_MS = 5 * SECOND_MS;
 /** The most links, and the most empty folders, that a summary lists. */
 export const MAX_LISTED_ENTRIES = 1_000;
 export const MAX_REASON_LENGTH = 300;
+
+/** The images of a task with `suspend` are no folder of the task's own. */
+export const hasFoldersToKeep = ({ output, checkpoint, suspend }: TaskSpec): boolean =>
+  output !== undefined || (checkpoint !== null && suspend !== true);
 
 /** Entries that are not kept. */
 export interface LeftOut extends PathList {

@@ -18,6 +18,7 @@
  *     tasks/logs/<task>/<token>.notes                          what the node tells the user (notes.ts)
  *     tasks/logs/<task>/<token>.result                         a result file that exceeds the lease (result-file.ts)
  *     tasks/logs/usage/<ID>/<instance>-<n>.json                what executions have used (usage-report.ts)
+ *     tasks/logs/nodes/<instance>                              what a node can do (abilities.ts)
  *     tasks/logs/progress/<ID>.json                            the members of an array that are done (gates/progress.ts)
  *     tasks/outputs/<task>/<token>/<path>                      the output folder's files, under their own names
  *     tasks/workdirs/<sha256>.zip                              a working folder, which tasks can share

@@ -18,7 +18,7 @@ export const liveLogDelayMs = (runningMs: number): number =>
 /** A user waits for the output of a setup, and a node runs few of them. */
 export const setupLogDelayMs = (runningMs: number): number => Math.min(30 * SECOND_MS, SECOND_MS + runningMs / 10);
 
-const PLACE = {
+export const LOG_PLACE = {
   /** This is 0 at first, and changes each time the node empties the log file, whose size is limited. */
   part: (field) => field.integer(0, Number.MAX_SAFE_INTEGER),
   /** The size of the log file. The copy ends there, and can begin in the part before it. */
@@ -26,7 +26,7 @@ const PLACE = {
 } satisfies Readers;
 
 /** Tells a reader which bytes of a copy are new. */
-export interface LogPlace extends ReadBy<typeof PLACE> {}
+export interface LogPlace extends ReadBy<typeof LOG_PLACE> {}
 
 export const liveLogHeader = ({ part, endByte }: LogPlace): string =>
   `${JSON.stringify({ format: FORMAT.liveLog, part, endByte })}\n`;
@@ -34,5 +34,5 @@ export const liveLogHeader = ({ part, endByte }: LogPlace): string =>
 export const parseLiveLogHeader = (line: string): Result<LogPlace> =>
   readBounded('log', line, 1_024, (field) => {
     field.format(FORMAT.liveLog);
-    return field.fields(PLACE);
+    return field.fields(LOG_PLACE);
   });

@@ -337,6 +337,8 @@ const LEASE = {
   output: optional((field): OutputRef => field.kept(OUTPUT_REF)),
   /** This is written with the state `done`, if the program has left a result file. */
   resultFile: optional(readResultFile),
+  /** `tasks cancel --keep-files` writes this with the state `canceled`, to tell the holder before it. */
+  keepsFiles: optional((field) => field.boolean(false)),
 } satisfies Readers;
 
 /**

@@ -124,7 +124,7 @@ export type WorkerEvent =
   /** The host has done what it could for `keep-files`. */
   | ({ readonly type: 'files-kept' } & ExecutionId);
 
-export type KeepReason = 'failure' | 'empty-output';
+export type KeepReason = 'failure' | 'empty-output' | 'cancel';
 
 /** What the host found out about the checkpoint that it restored: see checkpoint-states.ts. */
 export interface CheckpointOrigin {

@@ -102,7 +102,7 @@ export class Tasks {
   }
 
   /** @param requests after this many writes, the user's machine is turned off */
-  cancel(ids: readonly string[], requests = Number.POSITIVE_INFINITY): void {
+  cancel(ids: readonly string[], requests = Number.POSITIVE_INFINITY, keepsFiles = false): void {
     let writes = 0;
     this.#command(
       () => writes >= requests,
@@ -115,7 +115,13 @@ export class Tasks {
           replace: (...args) => counted(store.replace(...args)),
         };
         const views = tasks.filter(({ id, state }) => ids.includes(id) && !isFinal(state));
-        await cancelTasks(counting, views, this.#world.context().wallMs);
+        await cancelTasks(
+          counting,
+          views,
+          this.#world.context().wallMs,
+          undefined,
+          keepsFiles ? async () => true : undefined,
+        );
       },
     );
   }

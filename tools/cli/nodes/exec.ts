@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { shellWord } from '../../../core/text/split-command.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { readDuration, readWhole } from '../../../core/text/values.js';
 import { addClusterOptions, type ClusterFlags, splitOperands } from '../flags.js';
@@ -16,6 +17,11 @@ Examples:
 The command runs as root. SSM keeps the first 24,000 characters of its output.
 Exit codes: 0 the command returned 0 on every node; 1 it did not; 2 invalid
 arguments, credentials, or permissions.`;
+
+/** Matches what can name a task, but neither a slot nor an instance. */
+const TASK_NAME = /^(?!\d{1,5}$|i-)[a-z0-9][a-z0-9.-]{0,69}$/;
+
+const NO_COMMAND = 'Enter a command after --, for example: synkti exec 3 -- uptime';
 
 interface ExecFlags extends ClusterFlags {
   readonly all?: boolean;
@@ -67,6 +73,13 @@ export function readTarget(
       'Name a node or a slot before the command, for example: synkti exec 3 -- uptime. To use every node, add --all.',
     );
   }
-  if (words.length === 0) throw new UserError('Enter a command after --, for example: synkti exec 3 -- uptime');
+  const task = nodes.find((name) => TASK_NAME.test(name));
+  if (task !== undefined) {
+    const line = words.map(shellWord).join(' ') || 'COMMAND';
+    throw new UserError(
+      `${task} is not a node. To run a command in a task:\n  synkti tasks exec ${task} -- ${line}\n${words.length === 0 ? NO_COMMAND : 'To list the nodes: synkti status'}`,
+    );
+  }
+  if (words.length === 0) throw new UserError(NO_COMMAND);
   return { nodes, words };
 }

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { inParallel } from '../../../aws/parallel.js';
 import { pick } from '../../../aws/tasks/ids.js';
 import { resultIn } from '../../../aws/tasks/result.js';
-import { roomOf } from '../../../aws/tasks/room.js';
+import { roomOf, tasksOf } from '../../../aws/tasks/room.js';
 import { isStuck, type TaskView } from '../../../aws/tasks/view.js';
 import { several } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
@@ -13,6 +13,9 @@ import { planRun, type RunPlan, type RunRequest } from '../../client/run/plan.js
 import { costOf } from '../../client/tasks/cost.js';
 import { failureCause } from '../../client/tasks/failure.js';
 import { type GetOptions, getFiles } from '../../client/tasks/get.js';
+import { type Executed, execInTask } from '../../client/tasks/inspection/exec.js';
+import { getLiveFiles, type LiveOptions } from '../../client/tasks/inspection/live-files.js';
+import { type InspectedQueue, openInspection } from '../../client/tasks/inspection/target.js';
 import { localDataNotes } from '../../client/tasks/local-data.js';
 import { readLog } from '../../client/tasks/logs.js';
 import { cancelNamed } from '../../client/tasks/named-tasks.js';
@@ -88,18 +91,51 @@ export const TASK_METHODS = {
   ): Promise<void> {
     const { session, signal } = context;
     const options = { ...(await context.queue()), client: await session.client('s3'), signal, onProgress: () => {} };
-    const { missing } = await getFiles({ ...options, ...wanted, name: id });
+    const waiting = { leaseMs: tasksOf(context.cluster.spec).leaseMs, onWait: context.note };
+    const { missing } = await getFiles({ ...options, ...wanted, waiting, name: id });
     if (missing.length === 0) return;
     throw new Error(
       `The folder lacks the ${wanted.what} of ${several(missing.map((one) => one.id))}. ${missing[0]?.why}`,
     );
   },
 
-  async cancel({ queue }: Pick<Context, 'queue'>, { id }: Named): Promise<boolean> {
-    const { ends } = await cancelNamed(await queue(), [id], { ignoreUnknown: true });
+  async downloadLive(
+    context: Context,
+    { id, ...wanted }: Named & Pick<LiveOptions, 'path' | 'folder' | 'follows' | 'force'>,
+  ): Promise<void> {
+    const options = { ...wanted, note: context.note, explain: context.session.explain };
+    const { conflicts } = await getLiveFiles(await inspect(context), id, options);
+    if (conflicts.size === 0) return;
+    throw new UserError(
+      `${wanted.folder} has other versions of ${several([...conflicts])}. Use force=True, or another folder.`,
+    );
+  },
+
+  async exec(
+    context: Context,
+    { id, ...command }: Named & { readonly words: readonly string[]; readonly timeoutMs: number },
+  ): Promise<Executed & { readonly output: readonly string[] }> {
+    const chunks = { stdout: [] as Uint8Array[], stderr: [] as Uint8Array[] };
+    const end = await execInTask(await inspect(context), id, {
+      ...command,
+      onOutput: (stream, bytes) => void chunks[stream].push(bytes),
+    });
+    return { ...end, output: [chunks.stdout, chunks.stderr].map((all) => Buffer.concat(all).toString()) };
+  },
+
+  async cancel(
+    { queue }: Pick<Context, 'queue'>,
+    { id, keepFiles }: Named & { readonly keepFiles?: boolean },
+  ): Promise<boolean> {
+    const { ends } = await cancelNamed(await queue(), [id], { ignoreUnknown: true, keepFiles });
+    const refused = ends.filter(({ end }) => end.type === 'refused').map(({ task }) => task.id);
+    if (refused.length > 0) throw new Error(`Not canceled, because the node cannot keep files: ${several(refused)}.`);
     return ends.some(({ end }) => end.type === 'canceled');
   },
 };
+
+const inspect = async ({ queue, session, cluster, signal }: Context): Promise<InspectedQueue> =>
+  openInspection({ ...(await queue()), session, spec: cluster.spec }, signal);
 
 /** @throws UserError */
 async function find({ read, cluster }: Context, id: string): Promise<{ tasks: readonly TaskView[]; nowMs: number }> {

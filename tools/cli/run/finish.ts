@@ -110,6 +110,9 @@ function unsavedNote(task: TaskSpec, views: readonly TaskView[]): string {
 function canceledNote(views: readonly TaskView[]): string {
   const canceled = views.filter(({ state }) => state === 'canceled');
   if (canceled.length === 0) return '';
+  const keeper = canceled.find(({ lease }) => lease?.keepsFiles);
+  if (keeper !== undefined)
+    return `To download the files that it left:\n  synkti tasks get ${keeper.array ?? keeper.id} --kept\n`;
   const id = canceled.find(hasCheckpoint)?.id;
   const advice =
     id === undefined

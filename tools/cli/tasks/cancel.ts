@@ -2,7 +2,8 @@
 
 import type { CancelEnd } from '../../../aws/tasks/end.js';
 import { countText } from '../../../core/text/format.js';
-import { cancelNamed, type FindOptions, type TaskQueue } from '../../client/tasks/named-tasks.js';
+import { keptCommand, runName } from '../../client/tasks/kept-files.js';
+import { type Canceled, cancelNamed, type FindOptions, type TaskQueue } from '../../client/tasks/named-tasks.js';
 import { type CommandSession, printResult } from '../session.js';
 import { writeOver } from '../terminal.js';
 import { unknownText } from './list.js';
@@ -14,7 +15,7 @@ const MANY_TASKS = 100;
 export async function cancel(
   place: TaskQueue & { readonly session: CommandSession },
   ids: readonly string[],
-  options: FindOptions,
+  options: FindOptions & { readonly keepFiles?: boolean | undefined },
 ): Promise<number> {
   const { session, cluster } = place;
   const onProgress = (done: number, total: number): void => {
@@ -24,15 +25,30 @@ export async function cancel(
   const { ends, unknown } = await cancelNamed(place, ids, { ...options, onProgress });
   const tasks = ends.map(({ task, end }) => ({ id: task.id, run: task.run, ...end }));
   const text = (): string =>
-    ends.map(({ task, end }) => endText(task.id, end, session)).join('') + unknownText(unknown);
+    ends.map(({ task, end }) => endText(task.id, end, session)).join('') +
+    unknownText(unknown) +
+    (options.keepFiles === true ? session.suggest(keptText(ends, ids)) : '');
   printResult(session, { cluster, tasks, unknown }, text);
   return ends.every(({ end }) => end.type === 'canceled') ? 0 : 1;
+}
+
+function keptText(ends: Canceled['ends'], ids: readonly string[]): string {
+  const keepers = ends.filter(({ end }) => end.type === 'canceled' && end.keepsFiles === true);
+  const names = new Set(keepers.map(({ task }) => ids.find((id) => id === task.array) ?? runName(task)));
+  const hasOthers = ends.filter(({ end }) => end.type === 'canceled').length > keepers.length;
+  return [
+    hasOthers ? 'A task that was waiting has no files to keep.\n' : '',
+    names.size === 0 ? '' : 'To download the kept files:\n',
+    ...[...names].map((name) => `  ${keptCommand(name, 'canceled')}\n`),
+  ].join('');
 }
 
 function endText(id: string, end: CancelEnd, { suggest }: CommandSession): string {
   switch (end.type) {
     case 'canceled':
       return `${id} is canceled${end.wasRunning ? '. Its node stops it within a few seconds' : ''}.\n`;
+    case 'refused':
+      return `${id} is not canceled: it has just started on a node that cannot keep its files.\n`;
     case 'ended':
       return `${id} has already ended: ${end.state}.\n`;
     case 'gone':

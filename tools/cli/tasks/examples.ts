@@ -40,7 +40,7 @@ export const EXAMPLES = {
   ),
   cancel: examples(
     ['synkti tasks cancel train-7 train-8 --cluster training'],
-    '0 all tasks are canceled; 1 a task had already ended; 2 no such task. To run a canceled task again, use synkti tasks retry.',
+    '0 all tasks are canceled; 1 a task had already ended; 2 no such task, or its files cannot be kept. To run a canceled task again, use synkti tasks retry.',
   ),
   retry: examples(
     [
@@ -64,7 +64,14 @@ export const EXAMPLES = {
       'synkti tasks logs train-7 --cluster training --execution 3',
       'synkti tasks logs train-7 --cluster training --json | jq -r .text',
     ],
-    '0 success, even without a log; 1 with --follow: the task failed or was canceled; 2 no such task or execution; 130 canceled (Ctrl-C). The output of a running task is up to 30 s behind, except with --follow and the permissions of synkti exec.',
+    '0 success, even without a log; 1 with --follow: the task failed or was canceled; 2 no such task or execution; 130 canceled (Ctrl-C). The output of a running task is up to 30 s behind, except with --follow and the permissions of synkti exec or tasks exec.',
+  ),
+  exec: examples(
+    [
+      'synkti tasks exec train-7 --cluster training -- nvidia-smi',
+      `synkti tasks exec train-7 -- 'ls -l "$SYNKTI_CHECKPOINT_DIR" | tail'`,
+    ],
+    'that of the command; 124 its time was over; 1 the node refused or ended it, for example after 16 MiB of output; 2 the task does not run, or you may not look into it; 130 canceled (Ctrl-C).',
   ),
   get: examples(
     [
@@ -74,9 +81,11 @@ export const EXAMPLES = {
       'synkti tasks get sweep models --cluster training',
       'synkti tasks get train-7 latest --checkpoint --force --cluster training',
       '# The files as a failure left them.',
-      'synkti tasks get train-7 --failed --cluster training',
+      'synkti tasks get train-7 --kept --cluster training',
+      '# Keeps live/runs current, for TensorBoard.',
+      'synkti tasks get train-7 live --live runs --follow --cluster training',
     ],
-    '0 success; 1 AWS failed, or some tasks of an array have no files; 2 no such task, it has no files, or existing files differ; 130 canceled (Ctrl-C).',
+    '0 success; 1 AWS failed, some tasks of an array have no files, or a followed task failed or was canceled; 2 no such task, it has no files, or existing files differ; 130 canceled (Ctrl-C).',
   ),
   clean: examples(
     [

@@ -11,6 +11,7 @@ import { withContinuedObstacles } from '../../client/tasks/continue/newer-work.j
 import { readNotes } from '../../client/tasks/notes.js';
 import { change } from './follow.js';
 import { LogPrinter, type PrinterOptions } from './log-printer.js';
+import { LogStream } from './log-stream.js';
 import { notesText } from './logs.js';
 import type { WaitReporter } from './wait-reasons.js';
 
@@ -27,6 +28,15 @@ const SHORT_MS = 1_500;
 
 /** @returns the final state of the task, or null if the user canceled or the task was deleted */
 export async function followLog(first: TaskView, options: FollowLogOptions): Promise<TaskView | null> {
+  const stream = new LogStream(options);
+  return followExecutions(first, stream, options).finally(() => stream.close());
+}
+
+async function followExecutions(
+  first: TaskView,
+  stream: LogStream,
+  options: FollowLogOptions,
+): Promise<TaskView | null> {
   const { session, store, reader, signal, say, whyWaiting, isRun = false } = options;
   const spec = await specOf(store, first);
   const hasSetup = spec?.workdir?.setup !== undefined;
@@ -59,6 +69,7 @@ export async function followLog(first: TaskView, options: FollowLogOptions): Pro
     const attempts = task.lease?.attempts ?? [];
     for (const { fencingToken } of printer === null && options.fromStart !== true ? attempts.slice(-1) : attempts) {
       if (fencingToken <= (printer?.fencingToken ?? 0)) continue;
+      await stream.close();
       const earlier = attempts.find((one) => one.fencingToken === printer?.fencingToken);
       if (isRun && earlier !== undefined) {
         await printer?.finishEarlier(task, earlier).catch(tolerate);
@@ -76,13 +87,14 @@ export async function followLog(first: TaskView, options: FollowLogOptions): Pro
 
   async function poll(current: LogPrinter, instanceId: string): Promise<void> {
     await current.pollSetup().catch(tolerate);
-    if (mayReadNodes) {
+    const isStreamed = (await stream.keepOpen(task, current).catch(tolerate)) !== false;
+    if (!isStreamed && mayReadNodes) {
       await current.pollNode(instanceId, spec?.work.kind ?? 'process').then((why) => {
         if (why !== '' && why !== problem) say(`${why}\n`);
         problem = why;
       }, handlePollError);
     }
-    if (!mayReadNodes) await current.pollBucket().catch(tolerate);
+    if (!isStreamed && !mayReadNodes) await current.pollBucket().catch(tolerate);
     await sayNewNotes(task).catch(tolerate);
   }
 
@@ -90,6 +102,7 @@ export async function followLog(first: TaskView, options: FollowLogOptions): Pro
   for (;;) {
     await catchUp();
     if (isFinal(task.state)) {
+      await stream.close();
       await (printer ?? new LogPrinter(task, 0, false, options)).finish(task);
       await sayNewNotes(task).catch(tolerate);
       return task;

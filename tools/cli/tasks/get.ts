@@ -2,6 +2,7 @@
 
 import { existsSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { tasksOf } from '../../../aws/tasks/room.js';
 import { valuesText } from '../../../core/tasks/queue/each.js';
 import { unchangedText } from '../../../core/tasks/queue/unchanged-files.js';
 import { columns, countText, several, showBytes } from '../../../core/text/format.js';
@@ -14,16 +15,16 @@ import { stoppable } from '../signals.js';
 import { writeError } from '../terminal.js';
 import { carriedLines } from './follow.js';
 import { byIndex } from './list.js';
+import type { Place } from './place.js';
 import { startProgress } from './progress.js';
 import { credentialsNote, keptAdvice, leftOutNote } from './stored-files.js';
-
-interface Place extends Pick<GetOptions, 'cluster' | 'store' | 'reader'> {
-  readonly session: CommandSession;
-}
 
 export interface GetFlags {
   readonly checkpoint?: boolean;
   readonly failed?: boolean;
+  readonly kept?: boolean;
+  readonly live?: string;
+  readonly follow?: boolean;
   readonly force?: boolean;
 }
 
@@ -32,12 +33,17 @@ export async function get(place: Place, operands: readonly string[], flags: GetF
   const { session, cluster } = place;
   const [name = '', folder = name] = operands;
   const what =
-    flags.checkpoint === true ? 'checkpoint' : flags.failed === true ? 'kept files' : await defaultFiles(place, name);
+    flags.checkpoint === true
+      ? 'checkpoint'
+      : flags.kept || flags.failed
+        ? 'kept files'
+        : await defaultFiles(place, name);
   // Users name a folder, or download an output, to go on with those files. Kept files are only for a look.
   const staysHere = what === 'kept files' && operands.length === 1 && !existsSync(folder);
   const client = await session.client('s3');
   const progress = startProgress(`Downloading ${name}`);
-  const options = { ...place, client, name, folder, what, force: flags.force === true } as const;
+  const waiting = { leaseMs: tasksOf(place.spec).leaseMs, onWait: (text: string) => writeError(`${text}\n`) };
+  const options = { ...place, client, name, folder, what, waiting, force: flags.force === true } as const;
   const got = await stoppable((signal) =>
     getFiles({ ...options, signal, onProgress: progress.update }).catch((error: unknown) => {
       if (signal.aborted) return null;
@@ -48,10 +54,7 @@ export async function get(place: Place, operands: readonly string[], flags: GetF
     writeError(`synkti: Canceled.${what === 'checkpoint' ? '' : ' The same command downloads the missing files.'}\n`);
     return 130;
   }
-  if (staysHere && !existsSync(join(folder, '.synktiignore'))) {
-    writeFileSync(join(folder, '.synktiignore'), '*\n');
-    writeError(`No submission sends these files, unless you delete ${join(folder, '.synktiignore')}.\n`);
-  }
+  if (staysHere) hideFromSubmissions(folder);
   const { files, bytes, unchanged, unchangedOutput, missing, kept, exposures } = got;
   const tasks = got.tasks.map(({ id, run, values, carriedFrom }) => ({ id, run, values, carriedFrom }));
   const result = { cluster, folder: resolve(folder), files, bytes, unchanged, unchangedOutput, tasks, missing };
@@ -77,6 +80,13 @@ export async function get(place: Place, operands: readonly string[], flags: GetF
   const count = `${missing.length} of ${tasks.length + missing.length} tasks ${missing.length === 1 ? 'has' : 'have'}`;
   writeError(`synkti: ${count} no ${what}: ${ids}.\n${session.suggest(missing[0]?.why ?? '')}\n`);
   return 1;
+}
+
+export function hideFromSubmissions(folder: string): void {
+  const path = join(folder, '.synktiignore');
+  if (existsSync(path)) return;
+  writeFileSync(path, '*\n');
+  writeError(`No submission sends these files, unless you delete ${path}.\n`);
 }
 
 /** A task that is done, but wrote only beside its output folder, has its results in the kept files. */

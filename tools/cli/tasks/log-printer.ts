@@ -64,6 +64,20 @@ export class LogPrinter {
     return /[^\n]$/.test(this.#seen);
   }
 
+  /** Where the output goes on, or null if it starts near the end of the log. */
+  get place(): LogPlace | null {
+    const place = this.#place ?? (this.#options.fromStart === true ? START : null);
+    return place && { part: place.part, endByte: place.endByte };
+  }
+
+  /** Prints the next bytes of log-stream.ts. */
+  async printStreamed({ bytes, part, endByte }: LiveCopy): Promise<void> {
+    const { place } = this;
+    if (place !== null && (part !== place.part || endByte - bytes.length !== place.endByte)) this.#sayGap();
+    this.#place = { part, endByte };
+    await this.#print(this.#decoder.decode(bytes, { stream: true }));
+  }
+
   async pollSetup(): Promise<void> {
     const { isRun, say, session } = this.#options;
     const { id } = this.#task;

@@ -228,7 +228,7 @@ const keptFacts = (kept: Kept | undefined): Fact[] =>
   kept === undefined
     ? []
     : [
-        ['Kept', `${keptSize(kept)}: ${keptCommand(runName(kept.task))}`],
+        ['Kept', `${keptSize(kept)}: ${keptCommand(runName(kept.task), kept.task.state)}`],
         ...kept.leftOut.map((one): Fact => ['', printable(leftOutText(one)), 'literal']),
       ];
 

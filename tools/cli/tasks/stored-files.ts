@@ -40,12 +40,13 @@ export function keptAdvice(kept: readonly Kept[], isOneOfMany: boolean, suggest:
     const isDefault = !isOneOfMany && state === 'done' && some[0]?.task.lease?.output?.files === 0;
     const commands = [...names]
       .slice(0, 5)
-      .map((name) => `  ${isDefault ? `synkti tasks get ${name}` : keptCommand(name)}\n`);
+      .map((name) => `  ${isDefault ? `synkti tasks get ${name}` : keptCommand(name, state)}\n`);
     const size = some[0] === undefined || isOneOfMany ? '' : ` (${keptSize(some[0])})`;
     return names.size === 0 ? '' : `${text(size)}:\n${suggest(commands.join(''))}`;
   };
   return (
     advice('failed', (size) => `To download the files as the failure left them${size}`) +
+    advice('canceled', (size) => `To download the files as the cancellation left them${size}`) +
     advice('done', (size) => `The output has no new file. To download the other files${size}`) +
     leftOutNote(kept, isOneOfMany)
   );

@@ -2,17 +2,12 @@ import { type Command, Option } from 'commander';
 import { specOf } from '../../../aws/tasks/end.js';
 import { ExactJson } from '../../../aws/tasks/exact-json.js';
 import type { QueueReader, Snapshot } from '../../../aws/tasks/reader.js';
-import type { QueueStore } from '../../../aws/tasks/store.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
-import type { Spec } from '../../../core/spec/spec.js';
-import { KEPT } from '../../../core/tasks/queue/keys.js';
-import { countText, several, showBytes } from '../../../core/text/format.js';
 import { suggestion } from '../../../core/text/nearest.js';
 import { visible } from '../../../core/text/printable.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { readDuration, readWhole } from '../../../core/text/values.js';
 import { openCluster } from '../../client/open.js';
-import { remainsOf } from '../../client/tasks/clean.js';
 import { readNextStep } from '../../client/tasks/continue/newer-notes.js';
 import { withContinuedObstacles } from '../../client/tasks/continue/newer-work.js';
 import { costOf } from '../../client/tasks/cost.js';
@@ -26,32 +21,28 @@ import { readResult, readResultRows } from '../../client/tasks/results.js';
 import { totalUsage } from '../../client/tasks/total-usage.js';
 import { readWaitReason } from '../../client/tasks/waiting.js';
 import { addClusterOptions, addPriceOptions, type ClusterFlags, onDemandPricesIn, type PriceFlags } from '../flags.js';
-import { type CommandSession, withSession } from '../session.js';
+import { withSession } from '../session.js';
 import { stoppable } from '../signals.js';
 import { terminalWidth } from '../table.js';
 import { writeError, writeOut, writeWhole } from '../terminal.js';
 import { cancel } from './cancel.js';
+import { type CleanFlags, clean, readAge } from './clean.js';
 import { EXAMPLES } from './examples.js';
+import { type ExecFlags, exec, readExec } from './exec.js';
 import { carriedLines, endText, follow, notDoneText } from './follow.js';
 import { followLog } from './follow-log.js';
 import { type GetFlags, get } from './get.js';
+import { checkLiveFlags, getLive } from './get-live.js';
 import { jsonLines } from './json-lines.js';
 import { inIndexOrder, inOrder, listText, readStates, tasksWithLines, unknownText } from './list.js';
 import { writeTasksJson } from './list-json.js';
 import { writeLog, writeLogs, writeSetupLog } from './logs.js';
+import type { Place } from './place.js';
 import { type RetryFlags, readMemory, retry } from './retry.js';
 import { showJson, showText } from './show.js';
 import { arrayJson, arrayText } from './show-array.js';
 import { credentialsNote, exposuresIn, keptAdvice, keptJson, withoutDeleted } from './stored-files.js';
 import { reportWaits } from './wait-reasons.js';
-
-interface Place {
-  readonly session: CommandSession;
-  readonly cluster: string;
-  readonly spec: Spec;
-  readonly store: QueueStore;
-  readonly reader: QueueReader;
-}
 
 const IGNORE_UNKNOWN = ['--ignore-unknown', 'Report IDs that do not exist, and continue with the others.'] as const;
 
@@ -102,8 +93,9 @@ export function register(program: Command): void {
       .command('cancel')
       .description('Cancel tasks, including running ones.')
       .argument('<id...>')
+      .option('--keep-files', 'Keep their output and checkpoint folders, for tasks get --kept.')
       .option(...IGNORE_UNKNOWN),
-  ).action(act((place, ids, flags) => cancel(place, ids, finding(flags))));
+  ).action(act((place, ids, flags) => cancel(place, ids, { ...finding(flags), keepFiles: flags.keepFiles })));
   addClusterOptions(
     tasks
       .command('retry')
@@ -126,35 +118,48 @@ export function register(program: Command): void {
       // This is the name of --execution in earlier releases.
       .addOption(new Option('--fence <number>').hideHelp().conflicts('execution')),
   ).action(act(logs));
-  addClusterOptions(
-    tasks
-      .command('get')
-      .description('Download the output folder of a task that is done.')
-      .argument('<id>', 'ID of a task or an array. Each task of an array gets a subfolder with its index.')
-      .argument('[folder]', 'Local folder for the files (default: the ID).')
-      .option('--checkpoint', 'Download the last checkpoint of a task that runs or has failed.')
-      .addOption(
-        new Option(
-          '--failed',
-          'Download the files that a failed task left, or the other files of a task with an empty output.',
-        ).conflicts('checkpoint'),
-      )
-      .option('--force', 'Replace existing files that differ.'),
-  ).action(act(get));
-  addClusterOptions(
-    tasks
-      .command('clean')
-      .description('Delete the checkpoints and the kept files that ended tasks have left.')
-      .option('--older-than <time>', 'Minimum time since the task ended.', '30d')
-      .option('--dry-run', 'List the checkpoints and delete nothing.'),
-  ).action(act(clean));
+  addInsideCommands(tasks);
   for (const command of tasks.commands) {
     const name = command.name() as keyof typeof EXAMPLES;
     command.exitOverride().helpOption('--help', 'Print this help.').addHelpText('after', EXAMPLES[name]);
   }
 }
 
-interface Flags extends ClusterFlags, GetFlags, PriceFlags, RetryFlags {
+/** Adds the commands that reach the processes and the files of tasks. */
+function addInsideCommands(tasks: Command): void {
+  const choice = (flag: string, help: string, ...others: string[]): Option =>
+    new Option(flag, help).conflicts(['checkpoint', ...others]);
+  addClusterOptions(
+    tasks
+      .command('exec')
+      .description('Run a command inside a running task, without a terminal.')
+      .usage('[options] <id> -- <command...>')
+      .argument('[words...]', 'ID of a task; then the command after --. A single word is a line for a shell.')
+      .option('--timeout <time>', 'Longest run time, up to 1h.', '10m'),
+  ).action(act(exec));
+  addClusterOptions(
+    tasks
+      .command('get')
+      .description('Download the output folder of a task that is done, or other files of a task.')
+      .argument('<id>', 'ID of a task or an array. Each task of an array gets a subfolder with its index.')
+      .argument('[folder]', 'Local folder for the files (default: the ID).')
+      .option('--checkpoint', 'Download the last checkpoint of a task that runs or has failed.')
+      .addOption(choice('--kept', 'Download what a failure, an empty output, or cancel --keep-files has left.'))
+      .addOption(choice('--failed', 'The same as --kept.'))
+      .addOption(choice('--live <path>', 'Download a file or folder of a running task.', 'kept', 'failed'))
+      .option('-f, --follow', 'With --live: keep the copy current until the task ends.')
+      .option('--force', 'Replace existing files that differ.'),
+  ).action(act((place, ids, flags) => (flags.live === undefined ? get : getLive)(place, ids, flags)));
+  addClusterOptions(
+    tasks
+      .command('clean')
+      .description('Delete the checkpoints and the kept files that ended tasks have left.')
+      .option('--older-than <time>', 'Minimum time since the task ended.', '30d')
+      .option('--dry-run', 'List the checkpoints and delete nothing.'),
+  ).action(act(async (place, _, flags) => clean(place, await look(place.reader), flags)));
+}
+
+interface Flags extends ClusterFlags, CleanFlags, ExecFlags, GetFlags, PriceFlags, RetryFlags {
   readonly state?: string;
   readonly all?: boolean;
   readonly ignoreUnknown?: boolean;
@@ -162,9 +167,7 @@ interface Flags extends ClusterFlags, GetFlags, PriceFlags, RetryFlags {
   readonly execution?: string;
   readonly fence?: string;
   readonly setup?: boolean;
-  readonly follow?: boolean;
-  readonly olderThan?: string;
-  readonly dryRun?: boolean;
+  readonly keepFiles?: boolean;
 }
 
 /** Merges options before the subcommand, as in `synkti tasks --cluster x show y`. */
@@ -173,7 +176,7 @@ const act =
   async (...given: unknown[]): Promise<void> => {
     const command = given.at(-1) as Command;
     const flags = command.optsWithGlobals() as Flags;
-    checkFlags(flags);
+    checkFlags(flags, command);
     if (command.name() === 'tasks') refuseWords(command);
     process.exitCode = await withSession(flags, async (session) => {
       const cluster = await openCluster(flags, session, { needsSize: false });
@@ -206,16 +209,16 @@ function readExecution({ execution, fence, follow: follows }: Flags): number | n
 /**
  * Runs before any AWS call, so that an invalid flag is reported at once, even without credentials. @throws UserError
  */
-function checkFlags(flags: Flags): void {
-  const { state, interval, olderThan, memory } = flags;
+function checkFlags(flags: Flags, command: Command): void {
+  const { state, interval, memory } = flags;
   if (memory !== undefined) readMemory(memory);
   readStates(state);
   if (interval !== undefined) readDuration(interval, '--interval', 1_000, 3_600_000);
   readExecution(flags);
-  if (olderThan !== undefined) readDuration(olderThan, '--older-than', 0, 10 * YEAR_MS);
+  readAge(flags);
+  if (command.name() === 'exec') readExec(command.args, flags);
+  if (command.name() === 'get') checkLiveFlags(flags);
 }
-
-const YEAR_MS = 365 * 86_400_000;
 
 const write = writeOut;
 const writeJson = (value: object): void => write(`${ExactJson.stringify({ format: 1, ...value }, 2)}\n`);
@@ -378,19 +381,4 @@ async function logs(place: Place, ids: readonly string[], flags: Flags): Promise
   }
   writeError(session.suggest(endText(end)));
   return end.state === 'done' ? 0 : 1;
-}
-
-async function clean({ session, cluster, store, reader }: Place, _: readonly string[], flags: Flags): Promise<number> {
-  const ageMs = readDuration(flags.olderThan ?? '30d', '--older-than', 0, 10 * YEAR_MS);
-  const { tasks, nowMs } = await look(reader);
-  const remains = await remainsOf(store, tasks, nowMs - ageMs);
-  if (flags.dryRun !== true) await store.remove(remains.keys);
-  if (session.json) writeJson({ cluster, removed: flags.dryRun !== true, ids: remains.ids, bytes: remains.bytes });
-  else if (remains.keys.length === 0) write('No checkpoints to delete.\n');
-  else {
-    const kinds = remains.keys.some((key) => key.startsWith(KEPT)) ? 'checkpoints and kept files' : 'checkpoints';
-    const what = `${showBytes(remains.bytes)} of ${kinds} of ${countText(remains.ids.length, 'task')}: ${several(remains.ids)}`;
-    write(`${flags.dryRun === true ? 'Would delete' : 'Deleted'} ${what}.\n`);
-  }
-  return 0;
 }

@@ -177,7 +177,7 @@ function makeRoom(folder: string, inner: string, { replaced }: Plan): string {
 }
 
 /** A session would take errors of the file system for errors of the network. */
-function explainFileError(error: unknown, folder: string): unknown {
+export function explainFileError(error: unknown, folder: string): unknown {
   const { code, syscall, path, message } = error as NodeJS.ErrnoException;
   if (code === 'ENOSPC' || code === 'EDQUOT') return new AwsFailure(`The disk of ${folder} is full.`, { cause: error });
   if (syscall === undefined || (path === undefined && code !== 'EFBIG')) return error;

@@ -15,7 +15,7 @@ import type { PathList } from '../../../core/tasks/queue/path-list.js';
 import { joinUnchanged, type UnchangedFiles } from '../../../core/tasks/queue/unchanged-files.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { type Downloaded, type DownloadOptions, FolderDownload } from './download.js';
-import { type Kept, keptCommand, mayHaveKeptFiles, readKept, runName, sampleKept } from './kept-files.js';
+import { awaitKept, type Kept, keptCommand, mayHaveKeptFiles, readKept, runName, sampleKept } from './kept-files.js';
 import { findTasks } from './named-tasks.js';
 import { asSubfolders, listCheckpoint, listKept, listOutput, ObjectGone, type RemoteFolder } from './remote-files.js';
 import { refuseOtherValues, saveValues, type ValuesByFolder } from './saved-values.js';
@@ -27,6 +27,8 @@ export interface GetOptions extends Omit<DownloadOptions, 'bucket' | 'isAtomic'>
   /** The ID of a task or an array, or `id.run`. */
   readonly name: string;
   readonly what: 'output' | 'checkpoint' | 'kept files';
+  /** With this, the download waits for the files of a task that has just been canceled. */
+  readonly waiting?: { readonly leaseMs: number; onWait(text: string): void };
 }
 
 /** Files of credentials in a folder of the bucket. */
@@ -92,8 +94,11 @@ export const subfolderOf = ({ id }: TaskView): string => String(splitMemberId(id
 async function findFiles(
   options: GetOptions,
 ): Promise<Omit<Got, keyof Downloaded> & { remote: RemoteFolder; values: ValuesByFolder }> {
-  const { name, what } = options;
-  const { tasks: picked } = await findTasks(options, [name]);
+  const { name, what, store, signal, waiting } = options;
+  const { tasks: picked, snapshot } = await findTasks(options, [name]);
+  if (what === 'kept files' && waiting !== undefined) {
+    await inParallel(picked, (task) => awaitKept(store, task, { ...waiting, signal, nowMs: snapshot.nowMs }));
+  }
   const isArray = !picked.some(({ id, key }) => name === id || name === key);
   // The members that have an output, or will get one, lack nothing, so they must not be reported as missing.
   const wanted = what === 'kept files' && picked.some(mayHaveKeptFiles) ? picked.filter(mayHaveKeptFiles) : picked;
@@ -148,7 +153,7 @@ async function outputOf(task: TaskView, { store }: GetOptions): Promise<TaskFile
 /** Returns a sentence that offers the kept files of a task, or an empty text if it has none. */
 async function orKept(store: QueueStore, task: TaskView): Promise<string> {
   const [kept] = await sampleKept(store, [task]);
-  return kept === undefined ? '' : ` To download the files that it left: ${keptCommand(runName(task))}`;
+  return kept === undefined ? '' : ` To download the files that it left: ${keptCommand(runName(task), task.state)}`;
 }
 
 function exposureIn({ files }: RemoteFolder, place: Omit<Exposure, 'credentials'>): Exposure | undefined {
@@ -166,9 +171,9 @@ async function keptOf(task: TaskView, { store }: GetOptions): Promise<TaskFiles 
   }
   if (!mayHaveKeptFiles(task)) {
     const orOutput =
-      state === 'done' && lease?.output !== undefined ? ' To download its output, leave out --failed.' : '';
+      state === 'done' && lease?.output !== undefined ? ' To download its output, leave out --kept or --failed.' : '';
     const orEarlier = run === 1 ? '' : ` For an earlier run, name it, such as ${id}.${run - 1}.`;
-    return `Task "${id}" ${stateText(state)}, and --failed is for a task that has failed or left its output empty.${orOutput}${orEarlier}`;
+    return `Task "${id}" ${stateText(state)}, and files are kept only after a failure, an empty output, or a cancel with --keep-files.${orOutput}${orEarlier}`;
   }
   const spec = await specOf(store, task);
   if (spec !== null && spec.output === undefined && (spec.checkpoint === null || spec.suspend === true)) {

@@ -1,12 +1,18 @@
 /** Reads what a node has kept of a task without an output: see core/tasks/queue/kept-files.ts. */
 
+import { setTimeout as sleep } from 'node:timers/promises';
 import { AwsFailure } from '../../../aws/explain.js';
 import { inParallel } from '../../../aws/parallel.js';
+import { nodeCan } from '../../../aws/tasks/abilities.js';
+import { specOf } from '../../../aws/tasks/end.js';
 import { etagOf, type QueueStore } from '../../../aws/tasks/store.js';
-import type { TaskView } from '../../../aws/tasks/view.js';
-import { type KeptFiles, parseKeptFiles } from '../../../core/tasks/queue/kept-files.js';
+import { endedMs, type TaskView } from '../../../aws/tasks/view.js';
+import { hasFoldersToKeep, type KeptFiles, MAX_KEEP_MS, parseKeptFiles } from '../../../core/tasks/queue/kept-files.js';
 import { keptKey, keptPrefix } from '../../../core/tasks/queue/keys.js';
 import { isEmptyOutput } from '../../../core/tasks/queue/leases.js';
+import { elapsedText } from '../../../core/text/format.js';
+import { UserError } from '../../../core/text/user-error.js';
+import { SECOND_MS } from '../../../core/units.js';
 
 export interface Kept extends KeptFiles {
   readonly task: TaskView;
@@ -18,13 +24,14 @@ export interface Kept extends KeptFiles {
 const MAX_SAMPLED_TASKS = 100;
 
 export const mayHaveKeptFiles = ({ state, lease }: TaskView): boolean =>
-  state === 'failed' || (state === 'done' && isEmptyOutput(lease?.output));
+  state === 'failed' || lease?.keepsFiles === true || (state === 'done' && isEmptyOutput(lease?.output));
 
 /** Returns null if the bucket has no such files. @throws AwsFailure if their summary is damaged */
 export async function readKept(store: QueueStore, task: TaskView): Promise<Kept | null> {
   if (task.lease === null || !mayHaveKeptFiles(task)) return null;
   // An execution that has lost its lease can upload files too, so only the one that ended the task counts.
-  const { fencingToken } = task.lease;
+  // A cancellation has the token after that of the execution.
+  const fencingToken = task.lease.fencingToken - (task.state === 'canceled' ? 1 : 0);
   const key = keptKey(task, fencingToken);
   const stored = (await etagOf(store, key)) === null ? null : await store.get(key);
   if (stored === null) return null;
@@ -43,4 +50,58 @@ export async function sampleKept(store: QueueStore, tasks: readonly TaskView[]):
 /** Names this very run, because an ID alone means the latest one. */
 export const runName = ({ id, key, run }: TaskView): string => (run === 1 ? id : key);
 
-export const keptCommand = (name: string): string => `synkti tasks get ${name} --failed`;
+export const keptCommand = (name: string, state?: TaskView['state']): string =>
+  `synkti tasks get ${name} ${state === 'canceled' ? '--kept' : '--failed'}`;
+
+/** Returns the test for further nodes. @throws UserError if a running task would lose its files */
+export async function checkKeeping(
+  store: QueueStore,
+  tasks: readonly TaskView[],
+): Promise<(instanceId: string) => Promise<boolean>> {
+  const answers = new Map<string, Promise<boolean>>();
+  const canKeep = (instanceId: string): Promise<boolean> => {
+    const answer = answers.get(instanceId) ?? nodeCan(store, instanceId, 'keep-files');
+    answers.set(instanceId, answer);
+    return answer;
+  };
+  await inParallel(tasks, async (task) => {
+    const { id, lease } = task;
+    if (lease?.holder == null) return;
+    if (!(await canKeep(lease.holder))) {
+      throw new UserError(
+        `Nothing is canceled, because the node of "${id}" cannot keep its files:\n${lease.holder} has a release before 0.7.\nWithout --keep-files, the task keeps only its last checkpoint.`,
+      );
+    }
+    const spec = await specOf(store, task);
+    if (spec === null || hasFoldersToKeep(spec)) return;
+    throw new UserError(
+      `Nothing is canceled, because "${id}" has no output or checkpoint folder\nto keep. Download its files, and then cancel it without --keep-files:\n  synkti tasks get ${id} --live .`,
+    );
+  });
+  return canKeep;
+}
+
+/**
+ * A task counts as canceled before its node has stopped it and uploaded its files. This waits for them, for as long as the
+ * node can need.
+ * @param nowMs the time of S3
+ */
+export async function awaitKept(
+  store: QueueStore,
+  task: TaskView,
+  {
+    nowMs,
+    leaseMs,
+    signal,
+    onWait,
+  }: { nowMs: number; leaseMs: number; signal: AbortSignal; onWait(text: string): void },
+): Promise<void> {
+  if (task.lease?.keepsFiles !== true || (await readKept(store, task)) !== null) return;
+  const neededMs = leaseMs + ((await specOf(store, task))?.stopTimeoutMs ?? 0) + MAX_KEEP_MS;
+  const leftMs = (endedMs(task) ?? 0) + neededMs - nowMs;
+  if (leftMs > 0) onWait(`Waiting for the node of ${task.id} to upload its files, for at most ${elapsedText(leftMs)}.`);
+  for (const untilMs = performance.now() + leftMs; performance.now() < untilMs; ) {
+    await sleep(SECOND_MS, null, { signal });
+    if ((await readKept(store, task)) !== null) return;
+  }
+}

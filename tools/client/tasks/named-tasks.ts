@@ -7,6 +7,7 @@ import { type Picked, pick, pickKnown } from '../../../aws/tasks/ids.js';
 import type { QueueReader, Snapshot } from '../../../aws/tasks/reader.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { isFinal, type TaskView } from '../../../aws/tasks/view.js';
+import { checkKeeping } from './kept-files.js';
 
 export interface TaskQueue {
   /** The name of the cluster. */
@@ -47,12 +48,16 @@ export interface Canceled extends Pick<Picked, 'unknown'> {
 export async function cancelNamed(
   queue: TaskQueue,
   names: readonly string[],
-  options: FindOptions & { readonly onProgress?: (done: number, total: number) => void } = {},
+  options: FindOptions & {
+    readonly keepFiles?: boolean | undefined;
+    readonly onProgress?: (done: number, total: number) => void;
+  } = {},
 ): Promise<Canceled> {
   const { tasks, unknown, snapshot } = await findTasks(queue, names, options);
   const named = new Set(names);
   const picked = tasks.filter((task) => named.has(task.id) || !isFinal(task.state));
   const onProgress = (done: number): void => options.onProgress?.(done, picked.length);
-  const ends = await cancelTasks(queue.store, picked, snapshot.nowMs, onProgress);
+  const canKeep = options.keepFiles === true ? await checkKeeping(queue.store, picked) : undefined;
+  const ends = await cancelTasks(queue.store, picked, snapshot.nowMs, onProgress, canKeep);
   return { ends: ends.map((end, index) => ({ task: picked[index] as TaskView, end })), unknown };
 }

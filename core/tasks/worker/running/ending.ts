@@ -10,6 +10,7 @@ import { showSpan } from '../../../text/format.js';
 import { after } from '../../../time.js';
 import { missingToolAdvice } from '../../missing-tool.js';
 import { isQuietState } from '../../queue/checkpoint-states.js';
+import { hasFoldersToKeep } from '../../queue/kept-files.js';
 import { outputPrefix } from '../../queue/keys.js';
 import { isEmptyOutput, keepsCheckpoints, withLine } from '../../queue/leases.js';
 import type { CheckpointRef, Lease } from '../../queue/task.js';
@@ -131,9 +132,7 @@ function settleFailure(state: WorkerState, task: OwnedTask, lease: Lease, exit: 
   // at its time limit had the chance to save, and one whose output failed has succeeded.
   const hasConsistentState = task.saves.markerMs !== null || task.stopReason === 'time-limit' || task.output !== null;
   if (hasConsistentState && !saveLastState(state, task)) return false;
-  const { checkpoint, suspend, output } = task.spec;
-  const hasFolders = output !== undefined || (checkpoint !== null && suspend !== true);
-  const hasLeftFiles = hasFolders && task.startedMs !== null;
+  const hasLeftFiles = hasFoldersToKeep(task.spec) && task.startedMs !== null;
   if (hasLeftFiles && judgeFailure(task, lease, exit).isLast && !keepFiles(state, task, 'failure')) return false;
   recordFailure(state, task, lease, exit);
   return true;

@@ -35,6 +35,7 @@ import { recordObservedLease } from '../queue/observed.js';
 import type { WorkerState } from '../state.js';
 import { emit, executionId, log, scheduleIfFuture } from '../step.js';
 import { settleEndedTask } from './ending.js';
+import { keepFiles } from './keep-files.js';
 import { advanceLeaseWrite, beginLeaseWrite, hasValidLease, isHolder, retryLeaseWriteIfDue } from './lease-writes.js';
 import { changedLease, type LeaseChange, withOwnAttempt } from './next-lease.js';
 import { executionOutcome, isProgramActive, removeTask, startProgram, stopProgram } from './program.js';
@@ -138,6 +139,8 @@ function abandonTask(state: WorkerState, task: OwnedTask, lost: LostLease): void
   abortLeaseTransfer(state, task);
   stopProgram(state, task, 'lease-lost', task.spec.stopTimeoutMs);
   if (isProgramActive(task)) return;
+  const isAskedToKeep = lost.lease?.keepsFiles === true && lost.lease.fencingToken === task.fencingToken + 1;
+  if (isAskedToKeep && task.program !== 'none' && !keepFiles(state, task, 'cancel')) return;
 
   archiveIfFinished(state, task, lost);
   if (lost.etag !== null) recordObservedLease(state, task.key, lost.etag, lost.lease ?? 'invalid');

@@ -3,6 +3,7 @@
  * the test's first message, and ends when the test disconnects.
  */
 import { createEngine } from '../../../../agent/drivers/docker-engine.js';
+import { publishAbilities } from '../../../../agent/tasks/abilities.js';
 import { createController } from '../../../../agent/tasks/controller.js';
 import { TasksHost } from '../../../../agent/tasks/host.js';
 import { createTaskUsers } from '../../../../agent/tasks/program/task-users.js';
@@ -53,9 +54,18 @@ if (criuFolder !== undefined && suspension === undefined) {
 }
 const clock = systemClock();
 const offers = suspension && { suspend: { cpuWaitMs: 0 } };
-const workload = { ...DEFAULT_TASKS, kind: 'tasks', name: 'tasks', environment: {}, ...offers } as TasksWorkload;
+const workload = {
+  ...DEFAULT_TASKS,
+  kind: 'tasks',
+  name: 'tasks',
+  environment: {},
+  inspection: true,
+  ...offers,
+} as TasksWorkload;
 const identity = { id, instanceType: 'm7i.large', zone: 'us-east-1a', lifecycle: 'spot' } as const;
 const capacity = { memoryMiB: 4_096, gpuMemoryMiB: 0 };
+const store = createStore(client);
+await publishAbilities({ store, nodeId: id, workload });
 const host = new TasksHost({
   controller: createController({ identity, workload, capacity, preset: 'local', cpu: suspension?.cpu }, clock()),
   nodeId: id,
@@ -64,7 +74,7 @@ const host = new TasksHost({
   workload,
   suspension,
   environment: {},
-  store: createStore(client),
+  store,
   transfer: createTransfer(client),
   users: createTaskUsers(taskUsers),
   sendRequest: async () => null,

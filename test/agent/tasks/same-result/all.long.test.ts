@@ -4,9 +4,12 @@
  */
 import { afterAll, describe, it } from 'vitest';
 import { COMPARED_PROGRAMS } from '../../../programs.js';
-import { FORMATS } from '../world.js';
+import { FORMATS, type Format } from '../world.js';
 import { compare, TIMEOUT_MS } from './compare.js';
 import { PROGRAMS } from './programs.js';
+
+/** The apps of `init` have both chunks and `inspection`. With whole files, nobody looks. */
+const settingsOf = (format: Format) => ({ format, isFaithful: true, isLookedAt: format === 'chunks' });
 
 const OPTIONS = {
   tags: ['compared-programs'],
@@ -17,7 +20,7 @@ const OPTIONS = {
 
 describe.each(FORMATS)('with ordinary checkpoints in %s', OPTIONS, (format) => {
   it.for(PROGRAMS)('$name has the same result', async (program, context) => {
-    await compare({ program, mode: 'checkpoint', format, isFaithful: true }, context);
+    await compare({ program, mode: 'checkpoint', ...settingsOf(format) }, context);
   });
 });
 
@@ -28,7 +31,7 @@ describe.each(FORMATS)('with suspend, and images in %s', OPTIONS, (format) => {
   it.for(PROGRAMS.filter((program) => !hazards.includes(program) && !program.traits.includes('saves-beside')))(
     '$name has the same result',
     async (program, context) => {
-      reasons.set(program.name, await compare({ program, mode: 'suspend', format, isFaithful: true }, context));
+      reasons.set(program.name, await compare({ program, mode: 'suspend', ...settingsOf(format) }, context));
     },
   );
 

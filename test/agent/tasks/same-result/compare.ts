@@ -15,6 +15,7 @@ import { lastLineInTail } from '../../../../aws/tasks/result.js';
 import type { Lease } from '../../../../core/tasks/queue/task.js';
 import { contents, type Format, openBucket } from '../world.js';
 import { Machine, type Node } from './machine.js';
+import { lookAt } from './onlooker.js';
 import { COMMAND, DATA, type Program } from './programs.js';
 import { type SubmittedTask, submit } from './queue.js';
 
@@ -29,6 +30,8 @@ interface Comparison {
   readonly mode: Mode;
   readonly format: Format;
   readonly isFaithful: boolean;
+  /** If true, `tasks exec` and `tasks get --live --follow` look at the task all the time. */
+  readonly isLookedAt?: boolean;
 }
 
 const POLL_MS = 250;
@@ -83,9 +86,12 @@ export async function compare(comparison: Comparison, { onTestFinished }: TestCo
   const mustContinue = mode === 'suspend' && program.traits.includes('continues');
   const mustSave = mode === 'checkpoint' || mustContinue;
   const first = await machine.startNode(bucket, mode === 'suspend');
-  let lease = await follow(first, task, mustSave, first.interrupt, ({ state }) => state !== 'held');
+  const onlooker = comparison.isLookedAt ? lookAt(bucket, task.id, machine.write('copy', {})) : null;
+  onTestFinished(() => onlooker?.close());
+  const watched = { ...task, isSeen: onlooker?.hasSeen ?? (() => true) };
+  let lease = await follow(first, watched, mustSave, first.interrupt, ({ state }) => state !== 'held');
   const second = lease.state === 'free' ? await machine.startNode(bucket, mode === 'suspend') : null;
-  if (second !== null) lease = await follow(second, task, mustSave, release, hasEnded);
+  if (second !== null) lease = await follow(second, watched, mustSave, release, hasEnded);
 
   const log = await task.log(lease);
   const context = `The task's log:\n${log}\n`;
@@ -125,7 +131,7 @@ const release = (workFolder: string): void => writeFileSync(join(workFolder, 're
  */
 async function follow(
   node: Node,
-  task: SubmittedTask,
+  task: SubmittedTask & { isSeen(fencingToken: number): boolean },
   mustSave: boolean,
   act: (workFolder: string) => void,
   isOver: (lease: Lease) => boolean,
@@ -144,6 +150,7 @@ async function follow(
       .map((home) => join(node.stateDir, home, 'work'))
       .find((folder) => existsSync(join(folder, 'busy')));
     if (fencingToken === undefined || fencingToken !== lease?.fencingToken || workFolder === undefined) continue;
+    if (!task.isSeen(lease.fencingToken)) continue;
     const sinceMs = busySinceMs.get(fencingToken) ?? Date.now();
     busySinceMs.set(fencingToken, sinceMs);
     const saves = node.log().filter(({ code, fields, atMs }) => {

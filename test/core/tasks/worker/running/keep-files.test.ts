@@ -1,5 +1,6 @@
 /** When the worker keeps the files of a task without an output, and how long it waits for them. */
 import { describe, expect, it } from 'vitest';
+import { leaseKey } from '../../../../../core/tasks/queue/keys.js';
 import type { TaskSpec } from '../../../../../core/tasks/queue/task.js';
 import { Scene } from '../scene.js';
 
@@ -90,4 +91,23 @@ describe('a task that is done', () => {
     scene.pass(112_500);
     expect(scene.lease.state).toBe('done');
   });
+});
+
+it.each([
+  [{ keepsFiles: true, fencingToken: 2 }, 1],
+  [{ keepsFiles: true, fencingToken: 3 }, 0],
+  [{ fencingToken: 2 }, 0],
+])('a cancellation with %j keeps the files %i times, between the exit and their deletion', (change, times) => {
+  const scene = slowScene({});
+  scene.s3.put(
+    'cli',
+    leaseKey(scene.spec),
+    JSON.stringify({ ...scene.lease, state: 'canceled', holder: null, ...change }),
+  );
+  scene.pass(30_000);
+  expect(scene.effects('keep-files')).toEqual([]);
+  scene.exit(143);
+  expect([scene.effects('keep-files').length, scene.effects('drop-task').length]).toEqual([times, 1 - times]);
+  kept(scene);
+  expect(scene.effects('drop-task')).toHaveLength(1);
 });

@@ -1,0 +1,13 @@
+/** Keeps the list of this node's abilities in the bucket: see core/tasks/queue/abilities.ts. */
+import { abilitiesKey, RENEW_ABILITIES_MS, writeAbilities } from '../../core/tasks/queue/abilities.js';
+import { SECOND_MS } from '../../core/units.js';
+import type { TasksHostOptions } from './host.js';
+
+const ATTEMPT_MS = 10 * SECOND_MS;
+
+/** Resolves after the first attempt. */
+export async function publishAbilities(node: Pick<TasksHostOptions, 'store' | 'nodeId' | 'workload'>): Promise<void> {
+  const body = writeAbilities(node.workload.inspection === true ? ['keep-files', 'inspection'] : ['keep-files']);
+  const { ok } = await node.store.call({ op: 'put', key: abilitiesKey(node.nodeId), body }, ATTEMPT_MS);
+  setTimeout(() => void publishAbilities(node), ok ? RENEW_ABILITIES_MS : ATTEMPT_MS).unref();
+}

@@ -1,0 +1,50 @@
+/** Answers `tasks exec`: notes the command, runs it within its limits, and passes its output on. */
+import type { End } from '../../../core/tasks/inspection/frames.js';
+import { MAX_OUTPUT_BYTES, type Question } from '../../../core/tasks/inspection/protocol.js';
+import { showBytes, showSpan } from '../../../core/text/format.js';
+import type { OnOutput } from '../program/launchers.js';
+import type { Answer } from './answer.js';
+import type { Started } from './subject.js';
+
+const GATHER_MS = 50;
+
+export async function answerCommand(
+  { words, timeoutMs }: Question<'command'>,
+  { program: { commands }, notes }: Started,
+  answer: Answer,
+): Promise<End> {
+  if (commands === undefined) {
+    return { reason: 'refused', why: 'the agent cannot see the processes of this Docker, and so could not end it' };
+  }
+  if (commands.obstacle === null) notes.addCommand(words);
+  const stopper = new AbortController();
+  const stop = (end: End): void => stopper.abort(end);
+  answer.signal.addEventListener('abort', () => stop({ reason: 'stopped' }));
+  const limit = setTimeout(stop, timeoutMs, {
+    reason: 'timeout',
+    why: `it reached its time limit of ${showSpan(timeoutMs)}`,
+  });
+
+  // A frame for each write would be many times larger than the output of a program that writes single bytes.
+  const gathered = { stdout: [] as Buffer[], stderr: [] as Buffer[] };
+  const flush = (): void => {
+    for (const type of ['stdout', 'stderr'] as const) {
+      if (gathered[type].length > 0) answer.add({ type }, Buffer.concat(gathered[type].splice(0)));
+    }
+  };
+  const flusher = setInterval(flush, GATHER_MS);
+  let roomBytes = MAX_OUTPUT_BYTES;
+  const onOutput: OnOutput = (stream, bytes) => {
+    if (stopper.signal.aborted) return;
+    gathered[stream].push(bytes.subarray(0, roomBytes));
+    roomBytes -= bytes.length;
+    if (roomBytes < 0) stop({ reason: 'stopped', why: `its output exceeds ${showBytes(MAX_OUTPUT_BYTES)}` });
+  };
+  try {
+    return await commands.run(words, onOutput, stopper);
+  } finally {
+    clearTimeout(limit);
+    clearInterval(flusher);
+    flush();
+  }
+}

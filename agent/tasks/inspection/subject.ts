@@ -1,0 +1,73 @@
+/** An execution as those who look into it see it. The execution only reports its start, and when its folders go. */
+import { setMaxListeners } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { pause } from '../../../aws/pause.js';
+import type { TaskSpec } from '../../../core/tasks/queue/task.js';
+import { SECOND_MS } from '../../../core/units.js';
+import type { Notes } from '../output/notes.js';
+import type { Program } from '../program/program.js';
+
+export interface Started {
+  readonly spec: TaskSpec;
+  readonly program: Program;
+  readonly notes: Notes;
+  readonly folders: Readonly<Record<'workFolder' | 'logPath', string>>;
+  /** These are the folders as the program sees them. */
+  readonly visible: Readonly<Record<'workFolder' | 'checkpointFolder' | 'outputFolder', string>>;
+}
+
+/** The folders stay at most this much longer, so that a copy gets what the program wrote last. The lease does not wait. */
+const LAST_READ_MS = 2 * SECOND_MS;
+const START_POLL_MS = 100;
+
+export class Subject {
+  #started: Started | null = null;
+  #isClosed = false;
+  readonly #end = new AbortController();
+  readonly #readers = new Set<Promise<unknown>>();
+  readonly #isInHurry: () => boolean;
+
+  constructor(isInHurry: () => boolean) {
+    this.#isInHurry = isInHurry;
+    setMaxListeners(0, this.#end.signal);
+  }
+
+  /** It aborts when the program has ended, or will never start. */
+  get ended(): AbortSignal {
+    return this.#end.signal;
+  }
+
+  /** Once this is true, the paths may lead to the files of another execution. */
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  onStarted(started: Started): void {
+    this.#started = started;
+    void started.program.ended.then(() => this.#end.abort());
+  }
+
+  /** Returns null if the program has not started in time. */
+  async awaitStart(timeoutMs: number, signal: AbortSignal): Promise<Started | null> {
+    const untilMs = performance.now() + timeoutMs;
+    while (this.#started === null && !this.ended.aborted && performance.now() < untilMs) {
+      await pause(START_POLL_MS, signal);
+      signal.throwIfAborted();
+    }
+    return this.#started;
+  }
+
+  whileReading<T>(reading: Promise<T>): Promise<T> {
+    this.#readers.add(reading);
+    return reading.finally(() => this.#readers.delete(reading));
+  }
+
+  /** Resolves when the folders may be deleted. */
+  async close(): Promise<void> {
+    this.#end.abort();
+    if (this.#readers.size > 0 && !this.#isInHurry()) {
+      await Promise.race([Promise.allSettled(this.#readers), sleep(LAST_READ_MS, null, { ref: false })]);
+    }
+    this.#isClosed = true;
+  }
+}

@@ -1,0 +1,91 @@
+/** Starts a command of `tasks exec` beside a task's program, as a process or in its container. */
+import { spawn } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { closeSync, constants, openSync, rmSync } from 'node:fs';
+import { Socket } from 'node:net';
+import { join } from 'node:path';
+import { finished } from 'node:stream/promises';
+import { MAX_COMMAND_MS } from '../../../core/tasks/inspection/protocol.js';
+import type { DockerEngine } from '../../drivers/docker-engine.js';
+import type { Invocation } from '../../drivers/privileges.js';
+import { sendSignal, signalNumber } from '../../drivers/process-group.js';
+import type { SignalTarget } from '../../drivers/program-signals.js';
+import { runCommand } from './task-users.js';
+
+const STREAMS = ['stdout', 'stderr'] as const;
+export type OnOutput = (stream: (typeof STREAMS)[number], bytes: Buffer) => void;
+
+export interface Launched {
+  /** It rejects if the command could not start, or was lost. */
+  readonly exitCode: Promise<number>;
+  /** Resolves when all output has arrived, which a child of the command can prevent. */
+  readonly drained?: Promise<unknown>;
+  kill(pid: number): unknown;
+  /** Kills what has no mark: the wrappers of the command, and everything on a machine without /proc. */
+  killGroup?(): void;
+}
+
+export type Launcher = (words: readonly string[], onOutput: OnOutput, signal: AbortSignal) => Promise<Launched>;
+
+/** @param privateFolder a folder that only the agent can open */
+export const processLauncher =
+  (invocationOf: (words: readonly string[]) => Invocation, cwd: string, privateFolder: string): Launcher =>
+  async (words, onOutput, signal) => {
+    const pipes = await openPipes(privateFolder);
+    try {
+      signal.throwIfAborted();
+      const { command, environment: env } = invocationOf(words);
+      const outputs = STREAMS.map((_, index) => pipes[index]?.writer ?? ('pipe' as const));
+      const child = spawn(command[0] ?? '', command.slice(1), {
+        cwd,
+        env,
+        detached: true,
+        stdio: ['ignore', ...outputs],
+      });
+      const readers = STREAMS.map((name, index) =>
+        (pipes[index]?.reader ?? child[name])?.on('data', (bytes: Buffer) => onOutput(name, bytes)),
+      );
+      return {
+        exitCode: once(child, 'exit').then(([code, name]) => code ?? 128 + signalNumber(name)),
+        drained: Promise.allSettled(readers.map((reader) => reader && finished(reader))),
+        kill: (pid) => sendSignal(pid, 'SIGKILL', false),
+        killGroup: () => void (child.pid !== undefined && sendSignal(child.pid, 'SIGKILL', true)),
+      };
+    } finally {
+      for (const { writer } of pipes) closeSync(writer);
+    }
+  };
+
+/**
+ * Node.js gives a child sockets, with which Linux cannot open /dev/stdout. They still serve if this returns nothing, as
+ * on a full disk.
+ */
+async function openPipes(folder: string): Promise<{ readonly reader: Socket; readonly writer: number }[]> {
+  const paths = STREAMS.map(() => join(folder, randomUUID()));
+  if (process.platform !== 'linux' || !(await runCommand(['mkfifo', '-m', '666', ...paths]))) return [];
+  return paths.map((path) => {
+    const fd = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
+    const writer = openSync(path, constants.O_WRONLY);
+    rmSync(path);
+    return { reader: new Socket({ fd, writable: false }), writer };
+  });
+}
+
+/** Docker gives the command the container's user, folder, variables, and devices. */
+export const containerLauncher =
+  (engine: DockerEngine, id: string, processes: SignalTarget): Launcher =>
+  async (words, onOutput) => ({
+    exitCode: engine
+      .exec(id, words, {
+        timeoutMs: 2 * MAX_COMMAND_MS,
+        onOutput: ({ stream, text }) => onOutput(stream === 1 ? 'stdout' : 'stderr', text),
+      })
+      .then((result) => {
+        if (!result.ok) throw new Error(result.error.message);
+        if (result.value.pid === 0) throw new Error('Docker cannot start /bin/sh in the container');
+        if (result.value.exitCode === null) throw new Error('Docker has stopped answering');
+        return result.value.exitCode;
+      }),
+    kill: (pid) => processes.send(pid, signalNumber('SIGKILL')),
+  });

@@ -1,0 +1,8 @@
+/** Reads what a node can do: see core/tasks/queue/abilities.ts. */
+import { type Ability, abilitiesKey, hasAbility } from '../../core/tasks/queue/abilities.js';
+import { etagOf, type QueueStore } from './store.js';
+
+export async function nodeCan(store: QueueStore, instanceId: string, ability: Ability): Promise<boolean> {
+  const key = abilitiesKey(instanceId);
+  return (await etagOf(store, key)) !== null && hasAbility((await store.get(key))?.body ?? '', ability);
+}

@@ -1,0 +1,144 @@
+/** Copies of a running task's files, and the files of a canceled one. */
+import {
+  appendFileSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import { describe, it } from 'vitest';
+import { cancelTasks } from '../../../../aws/tasks/end.js';
+import { abilitiesKey } from '../../../../core/tasks/queue/abilities.js';
+import { MIB } from '../../../../core/units.js';
+import { getFiles } from '../../../../tools/client/tasks/get.js';
+import { cancelNamed } from '../../../../tools/client/tasks/named-tasks.js';
+import { eventually } from '../../wait.js';
+import { contents } from '../world.js';
+import { runTask, WAIT } from './lab.js';
+
+const IDLE = { command: ['sh', '-c', WAIT], output: 'out' };
+const read = (path: string): string | null => (existsSync(path) ? readFileSync(path, 'latin1') : null);
+
+describe.concurrent('a live copy', () => {
+  it('gets only what has changed', async (context) => {
+    const { expect } = context;
+    const { exec, get, folder, cluster } = await runTask(context, IDLE);
+    const inodes: number[] = [];
+    for (const [change, bytes] of [
+      [`head -c ${3 * MIB + 5} /dev/urandom > f; chmod +x f`, 3 * MIB + 5],
+      ['touch f', 0],
+      ['echo more >> f', 5],
+      [`echo changed | dd of=f bs=1 seek=${MIB} conv=notrunc; echo x >> f`, MIB + 2],
+      [`dd if=/dev/null of=f bs=1 seek=${2 * MIB}`, 0],
+      [': > f', 0],
+    ] as const) {
+      await exec(`cd out; ${change}; cp f "$DIARY"`);
+      expect((await get('./out/')).transferredBytes, change).toBe(bytes);
+      expect(read(`${folder}/out/f`) === read(cluster.diaryPath), change).toBe(true);
+      expect(statSync(`${folder}/out/f`).mode & 0o100).toBe(0o100);
+      inodes.push(statSync(`${folder}/out/f`).ino);
+    }
+    expect(inodes.slice(1, 4).map((inode) => inode === inodes[0])).toEqual([true, true, false]);
+    expect(readdirSync(folder)).toEqual(['.synkti-live', 'out']);
+  });
+
+  it('deletes nothing, and replaces only what it wrote', async (context) => {
+    const { expect } = context;
+    const { exec, get, folder, cluster } = await runTask(context, IDLE);
+    await exec('cd out; mkdir link; for name in edited equal folder gone link/a mine own; do echo 1 > $name; done');
+    const [out, elsewhere] = [join(folder, 'out'), join(cluster.root, 'elsewhere')];
+    for (const path of [`${out}/folder`, elsewhere]) mkdirSync(path, { recursive: true });
+    symlinkSync(elsewhere, `${out}/link`);
+    writeFileSync(`${out}/mine`, 'm\n');
+    writeFileSync(`${out}/equal`, '1\n');
+    expect([...(await get('$SYNKTI_OUTPUT_DIR')).conflicts]).toEqual(['out/folder', 'out/link/a', 'out/mine']);
+    appendFileSync(`${out}/edited`, 'e');
+    await exec('cd out; rm gone; for name in edited equal own; do echo 2 > $name; done');
+    await get('.');
+    expect(contents(out)).toEqual({ edited: '1\ne', equal: '1\n', gone: '1\n', mine: 'm\n', own: '2\n' });
+    expect([...(await get('out', { force: true })).conflicts]).toEqual(['out/folder', 'out/link/a']);
+    expect(contents(out)).toEqual({ edited: '2\n', equal: '2\n', gone: '1\n', mine: '1\n', own: '2\n' });
+  });
+
+  it('follows links only within the folders of the task', async (context) => {
+    const { expect } = context;
+    const { exec, get, folder, notes } = await runTask(context, IDLE);
+    await exec(`echo private > "$DIARY"; mkdir d; echo 1 > d/a; ln -s "$PWD/d/a" out/absolute; cd out; mkfifo pipe
+      ln -s ../d/a near; ln -s ../d latest; ln -s "$DIARY" far; ln -s ../.. up; ln -s loop loop; echo 2 > 'é\\b'`);
+    expect((await get('out')).found).toEqual({ files: 3, bytes: 6 });
+    expect(notes.map((note) => note.replace(' is left out, because it', ''))).toEqual([
+      "out/far leads out of the task's folders.",
+      'out/latest is a link to a folder.',
+      'out/loop leads through too many links.',
+      'out/pipe is not a regular file.',
+      "out/up leads out of the task's folders.",
+    ]);
+    await get('out/latest');
+    for (const path of ['out/far', 'out/up/task.log', '../task.log', '/'])
+      await expect(get(path)).rejects.toThrow('leads out');
+    await expect(get('typo')).rejects.toThrow('does not exist. The working directory has d, out.');
+    expect(contents(`${folder}/out`)).toEqual({ absolute: '1\n', 'latest/a': '1\n', near: '1\n', 'é%5Cb': '2\n' });
+  });
+
+  it('follows the task to its next node and to its end', async (context) => {
+    const { expect } = context;
+    const command = ['sh', '-c', `echo $SYNKTI_FENCING_TOKEN >> ck/log; ${WAIT}; echo end >> ck/log`];
+    const { exec, get, folder, node, startNode, reaches } = await runTask(context, {
+      command,
+      checkpoint: { folder: 'ck', notify: 'none' },
+    });
+    const following = get('ck', { follows: true });
+    const shows = (text: string) => expect.poll(() => read(`${folder}/ck/log`)).toBe(text);
+    await shows('1\n');
+    node.interrupt();
+    await reaches('free');
+    await startNode();
+    await shows('1\n2\n');
+    rmSync(folder, { recursive: true });
+    await exec('echo 3 >> ck/log');
+    await shows('1\n2\n3\n');
+    await exec('touch go');
+    // The change that met no file has cost two bytes, and the new copy six.
+    expect(await following).toMatchObject({ isCurrent: true, transferredBytes: 16, task: { state: 'done' } });
+    await shows('1\n2\n3\nend\n');
+  });
+});
+
+describe.concurrent('a cancellation that keeps the files', () => {
+  it.for([
+    ['echo last > out/a; echo 1 > other', { 'out/a': 'last\n' }],
+    [':', {}],
+  ] as const)('has what the program left after: %s', async ([atStop, files], context) => {
+    // A checkpoint makes the node write its lease, and so notice the cancellation sooner.
+    const script = `trap '${atStop}; rm -f ck/a; exit' TERM; echo ready > $DIARY; while :; do echo >> ck/a; : > $SYNKTI_CHECKPOINT_MARKER; sleep 0.5; done`;
+    const { queue, folder, cluster } = await runTask(context, {
+      ...IDLE,
+      command: ['sh', '-c', script],
+      checkpoint: 'ck',
+    });
+    await eventually(() => cluster.diary().length, Boolean);
+    await cancelNamed(queue(), ['job'], { keepFiles: true });
+    const waiting = { leaseMs: 60_000, onWait() {} };
+    await getFiles({ ...queue(), name: 'job', what: 'kept files', folder, force: false, onProgress() {}, waiting });
+    context.expect(contents(folder)).toEqual(files);
+  });
+
+  it('is refused without folders, and on an old node', async (context) => {
+    const { expect } = context;
+    const { queue, cluster, exec } = await runTask(context, { command: IDLE.command });
+    const { store, reader } = queue();
+    await expect(cancelNamed(queue(), ['job'], { keepFiles: true })).rejects.toThrow('no output or checkpoint folder');
+    await store.remove([abilitiesKey('i-0')]);
+    await expect(cancelNamed(queue(), ['job'], { keepFiles: true })).rejects.toThrow('i-0 has a release before 0.7');
+    await expect(exec('true')).rejects.toThrow('i-0, which is older');
+    // The task can also reach such a node after the check.
+    const { tasks, nowMs } = await reader.read();
+    expect(await cancelTasks(store, tasks, nowMs, undefined, async () => false)).toEqual([{ type: 'refused' }]);
+    expect((await cluster.lease())?.state).toBe('held');
+  });
+});

@@ -1,0 +1,66 @@
+/** What the commands that look into a task print, and their exit codes. */
+import { expect, it, onTestFinished } from 'vitest';
+import { openLab } from './lab.js';
+
+const WAIT = 'echo 1 > out/a; echo ready; until [ -e go ]; do sleep 0.3; done';
+
+it('a user looks into a member of an array', async () => {
+  const lab = await openLab('chunks', { inspection: true });
+  onTestFinished(lab.close);
+  const exec = (...words: string[]) => lab.synkti('tasks', 'exec', 'a-0', ...words);
+  await lab.synkti('submit', '--id', 'a', '--array', '0-1', '--output', 'out', '--', 'sh', '-c', WAIT);
+  expect(await exec('--', 'true')).toMatchObject({ code: 2, advice: [['tasks', 'show', 'a-0']] });
+  lab.startNode();
+  await lab.settle(({ state }) => state === 'running');
+  expect((await lab.synkti('tasks', 'exec', 'a', '--', 'true')).said).toContain(
+    'is an array. Name one of its tasks, such as a-0',
+  );
+  await expect
+    .poll(() => exec('--', 'cat out/a; echo e >&2; exit 9'))
+    .toMatchObject({ code: 9, out: '1\n', err: 'e\n' });
+  expect(await exec('--', 'nothing', '-x')).toMatchObject({ code: 127, err: 'nothing: command not found\n' });
+  const json = JSON.parse((await exec('--json', '--', 'echo', '$A  b', '--json')).out);
+  expect(json).toMatchObject({ id: 'a-0', execution: 1, exitCode: 0, stdout: '$A  b --json\n', stderr: '' });
+  expect(await exec('--timeout', '1s', '--', 'sleep', '600')).toMatchObject({
+    code: 124,
+    said: expect.stringContaining('limit of 1s. To allow more'),
+  });
+  expect((await lab.synkti('tasks', 'show', 'a-0')).said).toContain('"sleep 600"');
+
+  expect(await lab.get('a-0', '--live', 'out')).toMatchObject({
+    code: 0,
+    files: { 'out/a': '1\n' },
+  });
+  await lab.synkti('tasks', 'exec', 'a-1', '--', 'until [ -s out/a ]; do sleep 1; done; echo 2 > out/a');
+  const get = (id: string) => lab.synkti('tasks', 'get', id, 'both', '--live', 'out/a');
+  expect(await get('a-0')).toMatchObject({
+    out: 'Copied out/a of a-0 into both: 1 file, 2 B; 2 B transferred.\n',
+    err: 'No submission sends these files, unless you delete both/.synktiignore.\n',
+  });
+  expect(await get('a-1')).toMatchObject({ code: 2, err: expect.stringContaining('not a copy from this task') });
+  expect(await lab.synkti('tasks', 'cancel', 'a', '--keep-files')).toMatchObject({
+    code: 0,
+    advice: [['tasks', 'get', 'a', '--kept']],
+  });
+});
+
+it('each mistake names the way', async () => {
+  const lab = await openLab();
+  onTestFinished(lab.close);
+  for (const [line, way] of Object.entries({
+    'tasks exec a -- ls': 'Workload.tasks({ inspection: true })',
+    'tasks get a --live b': 'Workload.tasks({ inspection: true })',
+    'tasks exec a ls': 'after --',
+    'tasks exec a b -- ls': 'Name one task',
+    'tasks exec a --': 'after --',
+    'tasks exec a -- bash': 'no terminal',
+    'tasks exec a --timeout 2h -- ls': '--timeout',
+    'tasks get a --follow': '--follow needs --live',
+    'tasks get a --live --follow': '--live needs a path',
+    'tasks get a --live b --kept': 'cannot be used with',
+    'exec train-7 -- ls -l': 'synkti tasks exec train-7 -- ls -l',
+    'ssh train-7': 'synkti tasks exec train-7 -- COMMAND',
+  })) {
+    expect(await lab.synkti(...line.split(' ')), line).toMatchObject({ code: 2, said: expect.stringContaining(way) });
+  }
+});

@@ -1,0 +1,71 @@
+/** `synkti tasks exec`: runs a command in a running task. */
+import { MAX_COMMAND_MS } from '../../../core/tasks/inspection/protocol.js';
+import { wrap } from '../../../core/text/format.js';
+import { UserError } from '../../../core/text/user-error.js';
+import { readDuration } from '../../../core/text/values.js';
+import { SECOND_MS } from '../../../core/units.js';
+import { execInTask } from '../../client/tasks/inspection/exec.js';
+import { openInspection } from '../../client/tasks/inspection/target.js';
+import { readableChunks } from '../../client/tasks/readable-log.js';
+import { splitOperands } from '../flags.js';
+import { printResult } from '../session.js';
+import { stoppable } from '../signals.js';
+import { terminalWidth } from '../table.js';
+import { writeError, writeUntilClosed } from '../terminal.js';
+import type { Place } from './place.js';
+
+export interface ExecFlags {
+  readonly timeout?: string;
+}
+
+/** timeout(1) has the same code. */
+const TIMEOUT_CODE = 124;
+
+/** A single word is a line for a shell, as in `synkti exec`. @throws UserError */
+export function readExec(
+  operands: readonly string[],
+  { timeout = '' }: ExecFlags,
+  argv: readonly string[] = process.argv,
+) {
+  const { words: names, command } = splitOperands(operands, argv);
+  const [name] = names;
+  // Without the dashes, a flag such as --json would be taken from the command.
+  if (name === undefined || names.length > 1 || command === null || !command[0]) {
+    throw new UserError(
+      'Name one task, and enter its command after --, for example:\n  synkti tasks exec ID -- nvidia-smi',
+    );
+  }
+  if (/^(\S*\/)?((ba|z)?sh|i?python3?)( -[il]+)?$/.test(command.join(' '))) {
+    throw new UserError(
+      `A command gets no terminal and no input, so ${command[0]} would end at once.\nEnter a whole line instead, for example:\n  synkti tasks exec ${name} -- 'ls -l | head'`,
+    );
+  }
+  const words = command.length === 1 ? ['/bin/sh', '-c', ...command] : command;
+  return { name, words, timeoutMs: readDuration(timeout, '--timeout', SECOND_MS, MAX_COMMAND_MS) };
+}
+
+/** Only a terminal gets no control characters. A file or a pipe gets the very bytes. */
+function printerFor(stream: NodeJS.WriteStream): (bytes: Uint8Array) => Promise<void> {
+  const [write, decoder, readable] = [writeUntilClosed(() => {}, stream), new TextDecoder(), readableChunks()];
+  return (bytes) => write(stream.isTTY ? readable(decoder.decode(bytes, { stream: true })) : bytes);
+}
+
+/** @returns the exit code. @throws UserError */
+export function exec(place: Place, operands: readonly string[], flags: ExecFlags): Promise<number> {
+  const { session, cluster } = place;
+  const { name, ...command } = readExec(operands, flags);
+  const printers = { stdout: printerFor(process.stdout), stderr: printerFor(process.stderr) };
+  const kept = { stdout: [] as Uint8Array[], stderr: [] as Uint8Array[] };
+  return stoppable(async (signal) => {
+    const { reason, fencingToken, ...end } = await execInTask(await openInspection(place, signal), name, {
+      ...command,
+      onOutput: (stream, bytes) => (session.json ? void kept[stream].push(bytes) : printers[stream](bytes)),
+    });
+    const [stdout, stderr] = [kept.stdout, kept.stderr].map((chunks) => Buffer.concat(chunks).toString());
+    if (session.json) printResult(session, { cluster, ...end, execution: fencingToken, stdout, stderr }, () => '');
+    if (end.exitCode !== null) return end.exitCode;
+    const advice = reason === 'timeout' ? ' To allow more, use --timeout.' : '';
+    writeError(`${wrap(`synkti: ${end.problem}${advice}`, terminalWidth()).join('\n')}\n`);
+    return signal.aborted ? 130 : reason === 'timeout' ? TIMEOUT_CODE : 1;
+  });
+}

@@ -1,0 +1,68 @@
+/** `synkti tasks get --live`: downloads files of a running task. */
+import { existsSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { countText, showBytes } from '../../../core/text/format.js';
+import { UserError } from '../../../core/text/user-error.js';
+import { type Copied, getLiveFiles } from '../../client/tasks/inspection/live-files.js';
+import { openInspection } from '../../client/tasks/inspection/target.js';
+import { printResult } from '../session.js';
+import { stoppable } from '../signals.js';
+import { writeError, writeOver } from '../terminal.js';
+import { endText } from './follow.js';
+import { type GetFlags, hideFromSubmissions } from './get.js';
+import type { Place } from './place.js';
+
+const sizeText = ({ found, transferredBytes }: Copied): string =>
+  `${found === null ? '' : `${countText(found.files, 'file')}, ${showBytes(found.bytes)}; `}${showBytes(transferredBytes)} transferred`;
+
+/** @throws UserError */
+export function checkLiveFlags({ live, follow }: GetFlags): void {
+  // The parser takes the next flag for the path if that is missing.
+  if (live === undefined ? follow !== true : !/^(-|$)/.test(live)) return;
+  throw new UserError(
+    `${live === undefined ? '--follow needs --live with' : '--live needs'} a path in the task's working directory, such as:\n  --live runs`,
+  );
+}
+
+/** @returns the exit code. @throws UserError, AwsFailure */
+export function getLive(place: Place, operands: readonly string[], flags: GetFlags): Promise<number> {
+  const { session, cluster } = place;
+  const [name = '', folder = name] = operands;
+  const { live: path = '', follow: follows = false, force = false } = flags;
+  const status = (text: string): void => void (process.stderr.isTTY && writeOver(text));
+  const note = (text: string): void => {
+    status('');
+    writeError(`${session.suggest(text)}\n`);
+  };
+  // A copy that keeps changing in the user's project would make each submission differ from the last.
+  let isNew = !existsSync(folder);
+  const onProgress = (copied: Copied): void => {
+    if (isNew && existsSync(folder)) {
+      isNew = false;
+      status('');
+      hideFromSubmissions(folder);
+    }
+    status(sizeText(copied));
+  };
+  return stoppable(async (signal) => {
+    const options = { path, folder, follows, force, note, onProgress, explain: session.explain };
+    const copied = await getLiveFiles(await openInspection(place, signal), name, options).finally(() => status(''));
+    if (signal.aborted) {
+      note('synkti: Stopped copying. The task goes on, and the same command continues.');
+      return 130;
+    }
+    const { task, found, conflicts, ...rest } = copied;
+    const result = {
+      cluster,
+      folder: resolve(folder),
+      ...found,
+      ...rest,
+      tasks: [{ id: task.id, run: task.run }],
+      conflicts: [...conflicts],
+    };
+    const but = conflicts.size === 0 ? '' : `, except for ${countText(conflicts.size, 'file')}`;
+    printResult(session, result, () => `Copied ${path} of ${task.id} into ${folder}${but}: ${sizeText(copied)}.\n`);
+    if (follows) writeError(session.suggest(endText(task)));
+    return conflicts.size > 0 ? 2 : follows && task.state !== 'done' ? 1 : 0;
+  });
+}

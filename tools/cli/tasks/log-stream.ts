@@ -1,0 +1,54 @@
+/** Gets the log of an execution from its node as it grows, if the cluster has `inspection` and the user may use it. */
+import { AwsFailure } from '../../../aws/explain.js';
+import type { TaskView } from '../../../aws/tasks/view.js';
+import { Conversation } from '../../client/tasks/inspection/conversation.js';
+import { executionOf, mayInspect } from '../../client/tasks/inspection/target.js';
+import type { LogPrinter, PrinterOptions } from './log-printer.js';
+
+export class LogStream {
+  readonly #options: PrinterOptions;
+  #stopper = new AbortController();
+  #state: 'closed' | 'open' | 'complete' | 'unavailable' = 'closed';
+  #reading: Promise<void> | undefined;
+
+  constructor(options: PrinterOptions) {
+    this.#options = options;
+  }
+
+  /** Opens the stream, also after an outage. Returns false if the caller has to read the log in another way. */
+  async keepOpen(task: TaskView, printer: LogPrinter): Promise<boolean> {
+    if (this.#state !== 'closed') return this.#state !== 'unavailable';
+    const { session, store } = this.#options;
+    const execution = await executionOf(this.#options, task);
+    if (typeof execution === 'string' || !(await mayInspect(this.#options))) {
+      this.#state = 'unavailable';
+      return false;
+    }
+    // After a handoff, the lease names its new holder before it lists that execution.
+    if (execution.fencingToken !== printer.fencingToken) return true;
+    const line = { store, client: await session.client('s3'), signal: this.#stopper.signal };
+    let hasAnswered = false;
+    this.#state = 'open';
+    this.#reading = new Conversation(line, execution, { kind: 'log', from: printer.place })
+      .hold(async (frame) => {
+        hasAnswered = true;
+        if (frame.type === 'log') await printer.printStreamed({ ...frame, bytes: Buffer.from(frame.payload) });
+      })
+      .then(
+        ({ reason }) => {
+          this.#state = reason === 'done' ? 'complete' : hasAnswered ? 'closed' : 'unavailable';
+        },
+        (error) => {
+          this.#state = session.explain(error) instanceof AwsFailure ? 'closed' : 'unavailable';
+        },
+      );
+    return true;
+  }
+
+  /** Resolves when the stream prints no more. It can then serve the next execution. */
+  async close(): Promise<void> {
+    this.#stopper.abort();
+    await this.#reading;
+    [this.#state, this.#stopper] = ['closed', new AbortController()];
+  }
+}

@@ -1,0 +1,185 @@
+/** Sends one request to the node of a task, and reads the answer: see core/tasks/inspection/protocol.ts. */
+import { randomUUID } from 'node:crypto';
+import { PutObjectCommand, type S3Client } from '@aws-sdk/client-s3';
+import { AwsFailure } from '../../../../aws/explain.js';
+import { inParallel } from '../../../../aws/parallel.js';
+import { pause } from '../../../../aws/pause.js';
+import { etagOf, type QueueStore } from '../../../../aws/tasks/store.js';
+import { type End, parseFrames, type ReceivedFrame } from '../../../../core/tasks/inspection/frames.js';
+import {
+  answerPrefix,
+  bellKey,
+  claimKey,
+  copyKey,
+  MAX_AGE_MS,
+  parseRequest,
+  type Question,
+  RENEW_REQUEST_MS,
+  requestPrefix,
+  WINDOW_BYTES,
+  writeRequest,
+} from '../../../../core/tasks/inspection/protocol.js';
+import { leaseKey } from '../../../../core/tasks/queue/keys.js';
+import { parseLease } from '../../../../core/tasks/queue/parse.js';
+import { type Run, taskKey } from '../../../../core/tasks/queue/task.js';
+import { UserError } from '../../../../core/text/user-error.js';
+import { SECOND_MS } from '../../../../core/units.js';
+
+export interface Line {
+  readonly store: QueueStore;
+  readonly client: S3Client;
+  readonly signal: AbortSignal;
+}
+
+export interface Execution extends Run {
+  readonly fencingToken: number;
+  readonly instanceId: string;
+}
+
+/** The pauses between two looks for new parts. Each look costs a request, so only the first seconds have many. */
+const [FIRST_POLL_MS, POLL_MS] = [100, 600];
+/** After such a silence, the lease tells whether an answer can still come. */
+const CHECK_LEASE_MS = 3 * SECOND_MS;
+const PARTS_AT_ONCE = 4;
+
+export class Conversation {
+  readonly #id = randomUUID();
+  readonly #line: Line;
+  readonly #execution: Execution;
+  readonly #question: Question;
+  #receivedBytes = 0;
+  #reportedBytes = 0;
+  #nextPart = 0;
+  #renewal: Promise<void> | null = null;
+
+  /** @throws UserError if no node could read the question */
+  constructor(line: Line, execution: Execution, question: Question) {
+    this.#line = line;
+    this.#execution = execution;
+    this.#question = question;
+    const parsed = parseRequest(this.#body);
+    if (!parsed.ok) throw new UserError(parsed.error.replace(/^request\.question\./, 'The value of '));
+  }
+
+  /**
+   * Passes each frame on, and returns the end. A command that has certainly not started ends as `refused` or `gone`.
+   * @param copy the text for `copyKey`
+   */
+  async hold(onFrame: (frame: ReceivedFrame) => Promise<void> | void, copy?: string): Promise<End> {
+    if (copy !== undefined) await this.#put(copyKey(this.#id), copy);
+    if (this.#line.signal.aborted) return { reason: 'gone', why: 'it was canceled' };
+    const timer = setInterval(() => this.#renew().catch(() => {}), RENEW_REQUEST_MS);
+    try {
+      await this.#renew();
+      const end = await this.#read(onFrame);
+      return typeof end === 'string' ? { reason: (await this.#withdraw()) ? 'gone' : 'stopped', why: end } : end;
+    } catch (error) {
+      await this.#withdraw().catch(() => {});
+      throw error;
+    } finally {
+      clearInterval(timer);
+      // What stays behind expires.
+      await this.#cleanUp().catch(() => {});
+    }
+  }
+
+  get #body(): string {
+    const { fencingToken } = this.#execution;
+    return writeRequest({
+      task: taskKey(this.#execution),
+      fencingToken,
+      question: this.#question,
+      receivedBytes: this.#receivedBytes,
+    });
+  }
+
+  get #requestKey(): string {
+    return `${requestPrefix(this.#execution.instanceId)}${this.#id}`;
+  }
+
+  /** Returns the node's end, or why the client gives up. */
+  async #read(onFrame: (frame: ReceivedFrame) => Promise<void> | void): Promise<End | string> {
+    const { signal } = this.#line;
+    const startMs = performance.now();
+    let [heardMs, checkedMs, isOver] = [startMs, startMs, false];
+    while (!signal.aborted) {
+      const nowMs = performance.now();
+      const parts = await this.#takeParts();
+      for (const part of parts) {
+        const frames = parseFrames(part);
+        if (!frames.ok)
+          throw new AwsFailure(`Cannot read the answer of ${this.#execution.instanceId}: ${frames.error}`);
+        for (const frame of frames.value) {
+          if (frame.type === 'end') return frame;
+          await onFrame(frame);
+        }
+        heardMs = performance.now();
+      }
+      if (this.#receivedBytes - this.#reportedBytes >= WINDOW_BYTES / 4) await this.#renew();
+      if (nowMs - Math.max(heardMs, checkedMs) >= CHECK_LEASE_MS) {
+        // The last parts can follow the end of the lease, so they get one more period.
+        if (isOver) return 'this execution of the task has ended';
+        [isOver, checkedMs] = [!(await this.#isCurrent()), nowMs];
+      }
+      if (nowMs - heardMs > MAX_AGE_MS) return `the connection to its node ${this.#execution.instanceId} is lost`;
+      if (parts.length < PARTS_AT_ONCE) await pause(Math.min(POLL_MS, FIRST_POLL_MS + (nowMs - startMs) / 30), signal);
+    }
+    return 'it was canceled';
+  }
+
+  async #takeParts(): Promise<readonly Buffer[]> {
+    const { store } = this.#line;
+    const prefix = answerPrefix(this.#id);
+    const stored = new Set((await store.list(prefix)).entries.map(({ key }) => key));
+    const keys: string[] = [];
+    while (keys.length < PARTS_AT_ONCE && stored.has(`${prefix}${this.#nextPart}`))
+      keys.push(`${prefix}${this.#nextPart++}`);
+    const parts = await inParallel(keys, async (key) => {
+      const chunks: Uint8Array[] = [];
+      if (await store.copy(key, async (chunk) => void chunks.push(chunk))) return Buffer.concat(chunks);
+      throw new AwsFailure(`s3://${store.bucket}/${key} was deleted before it could be read.`);
+    });
+    for (const part of parts) this.#receivedBytes += part.length;
+    store.remove(keys).catch(() => {});
+    return parts;
+  }
+
+  async #isCurrent(): Promise<boolean> {
+    const { store } = this.#line;
+    const key = leaseKey(this.#execution);
+    const lease = parseLease(((await etagOf(store, key)) && (await store.get(key))?.body) ?? '');
+    return lease.ok && lease.value.state === 'held' && lease.value.fencingToken === this.#execution.fencingToken;
+  }
+
+  /** Returns true if the command has not started, and now never will. */
+  async #withdraw(): Promise<boolean> {
+    return this.#question.kind === 'command' && this.#line.store.create(claimKey(this.#id), '"withdrawn"');
+  }
+
+  #renew(): Promise<void> {
+    this.#reportedBytes = this.#receivedBytes;
+    this.#renewal ??= this.#put(this.#requestKey, this.#body)
+      .then(() => this.#ring())
+      .finally(() => {
+        this.#renewal = null;
+      });
+    return this.#renewal;
+  }
+
+  async #cleanUp(): Promise<void> {
+    const { store } = this.#line;
+    // A renewal on its way would bring the request back.
+    await this.#renewal?.catch(() => {});
+    const { entries } = await store.list(answerPrefix(this.#id));
+    await store.remove([this.#requestKey, copyKey(this.#id), ...entries.map(({ key }) => key)]);
+    await this.#ring();
+  }
+
+  #ring(): Promise<void> {
+    return this.#put(bellKey(this.#execution.instanceId), randomUUID());
+  }
+
+  async #put(Key: string, Body: string): Promise<void> {
+    await this.#line.client.send(new PutObjectCommand({ Bucket: this.#line.store.bucket, Key, Body }));
+  }
+}

@@ -1,0 +1,43 @@
+/** Runs a command in the current execution of a task. It never asks twice. */
+import type { End } from '../../../../core/tasks/inspection/frames.js';
+import { UserError } from '../../../../core/text/user-error.js';
+import { Conversation, type Execution } from './conversation.js';
+import { executionOf, findOpenTask, type InspectedQueue } from './target.js';
+
+interface ExecOptions {
+  readonly words: readonly string[];
+  readonly timeoutMs: number;
+  readonly onOutput: (stream: 'stdout' | 'stderr', bytes: Uint8Array) => Promise<void> | void;
+}
+
+export interface Executed extends Execution, Pick<End, 'reason'> {
+  /** It is null unless the command has ended by itself. */
+  readonly exitCode: number | null;
+  /** This sentence says why there is no exit code. */
+  readonly problem: string | null;
+}
+
+/** @throws UserError if the task does not run */
+export async function execInTask(
+  queue: InspectedQueue,
+  name: string,
+  { words, timeoutMs, onOutput }: ExecOptions,
+): Promise<Executed> {
+  const execution = await executionOf(queue, await findOpenTask(queue, name));
+  if (typeof execution === 'string') throw new UserError(execution);
+  const conversation = new Conversation(queue, execution, { kind: 'command', words, timeoutMs });
+  const {
+    reason,
+    why,
+    exitCode = null,
+  } = await conversation.hold(({ type, payload }) =>
+    type === 'stdout' || type === 'stderr' ? onOutput(type, payload) : undefined,
+  );
+  const what = reason === 'refused' || reason === 'gone' ? 'did not run' : 'was cut off';
+  return {
+    ...execution,
+    reason,
+    exitCode,
+    problem: reason === 'done' ? null : `The command ${what} in ${execution.id}, because ${why}.`,
+  };
+}

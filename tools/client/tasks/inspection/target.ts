@@ -1,0 +1,74 @@
+/** Finds the execution that a user wants to look into, or says what is in the way. */
+import { deniedAction } from '../../../../aws/failure.js';
+import { nodeCan } from '../../../../aws/tasks/abilities.js';
+import { isFinal, stateText, type TaskView } from '../../../../aws/tasks/view.js';
+import type { Spec } from '../../../../core/spec/spec.js';
+import { INSPECTION, offersInspection } from '../../../../core/tasks/inspection/protocol.js';
+import { UserError } from '../../../../core/text/user-error.js';
+import type { Session } from '../../session.js';
+import { originOf } from '../../up/origin.js';
+import { keptCommand, mayHaveKeptFiles, runName } from '../kept-files.js';
+import { findTasks, type TaskQueue } from '../named-tasks.js';
+import type { Execution, Line } from './conversation.js';
+
+export interface InspectedQueue extends TaskQueue, Line {}
+
+/** @throws UserError if the cluster or the user's permissions do not allow it */
+export async function openInspection(
+  place: TaskQueue & { readonly session: Session; readonly spec: Spec },
+  signal: AbortSignal,
+): Promise<InspectedQueue> {
+  const { session, spec, cluster, store, reader } = place;
+  if (!offersInspection(spec)) {
+    const up = (await originOf(place)).upCommand({});
+    const way =
+      up === null
+        ? 'Add this option in its app, and deploy it with Synkti 0.7 or later:\n  Workload.tasks({ inspection: true })'
+        : `To update it, run:\n  ${up}`;
+    throw new UserError(`Cluster "${cluster}" does not allow looking into its tasks.\n${way}`);
+  }
+  if (!(await mayInspect(place))) {
+    throw new UserError(
+      `You may not look into the tasks of "${cluster}".\nIts app must allow that for your role:\n  cluster.grantInspectTasks(role)`,
+    );
+  }
+  return { cluster, store, reader, signal, client: await session.client('s3') };
+}
+
+/** `grantRead` may list the whole bucket, so the test is a deletion, which changes nothing. */
+export const mayInspect = ({ store }: Pick<TaskQueue, 'store'>): Promise<boolean> =>
+  store.remove([`${INSPECTION}nothing`]).then(
+    () => true,
+    (error) => (deniedAction(error) !== null || /\(AccessDenied\)/.test(error.message) ? false : Promise.reject(error)),
+  );
+
+/** Returns a single task that has not ended. @throws UserError */
+export async function findOpenTask(queue: TaskQueue, name: string): Promise<TaskView> {
+  const { tasks } = await findTasks(queue, [name]);
+  const task = tasks.find(({ state }) => state === 'running') ?? (tasks[0] as TaskView);
+  if (name !== task.id && name !== task.key) {
+    throw new UserError(`"${name}" is an array. Name one of its tasks, such as ${task.id}.`);
+  }
+  if (isFinal(task.state))
+    throw new UserError(`Task "${task.id}" ${stateText(task.state)}, so it no longer runs.${filesAdvice(task)}`);
+  return task;
+}
+
+/** Says where the files of a task are after its end. */
+export function filesAdvice(task: TaskView): string {
+  if (mayHaveKeptFiles(task))
+    return `\nTo download the files that it left:\n  ${keptCommand(runName(task), task.state)}`;
+  return task.lease?.output === undefined ? '' : `\nTo download its output:\n  synkti tasks get ${runName(task)}`;
+}
+
+/** Returns the execution, or why there is none to look into. */
+export async function executionOf(
+  { store }: Pick<TaskQueue, 'store'>,
+  { id, run, state, lease }: TaskView,
+): Promise<Execution | string> {
+  if (state !== 'running' || lease?.holder == null)
+    return `Task "${id}" is waiting. To see why: synkti tasks show ${id}`;
+  if (await nodeCan(store, lease.holder, 'inspection'))
+    return { id, run, fencingToken: lease.fencingToken, instanceId: lease.holder };
+  return `Task "${id}" runs on ${lease.holder}, which is older than the cluster's\noption "inspection". You can look into it once it has moved to a newer node.`;
+}
