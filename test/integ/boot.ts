@@ -4,7 +4,7 @@
  * network, which has no way out.
  *
  * Run it as root with `npx tsx test/integ/boot.ts` after `npm run build`. With the argument
- * `containers`, the cluster has `processes: false`.
+ * `containers`, the cluster has `processes: false`. With `inspection`, a user also looks into tasks.
  */
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -42,6 +42,7 @@ await journey(async (user) => {
     await askForRoles(user, submitter);
     if (only !== 'containers') await replaceSetpriv(user, submitter);
     await forgeSetup(user, submitter);
+    if (only === 'inspection') await lookIntoTasks(user, submitter);
   } finally {
     rehearsal.child.kill('SIGTERM');
     await rehearsal.ended;
@@ -110,4 +111,65 @@ async function forgeSetup(user: User, { synkti, upload }: Submitter): Promise<vo
   upload(openKey(parsed.value), JSON.stringify(parsed.value));
   const output = await user.repeat(`${synkti} tasks logs forged --cluster boot`, /the task has a setup|CapEff/);
   check(!output.includes('CapEff'), 'a node refuses the setup of a container', output);
+}
+
+/** Of three tasks, two share a node. */
+async function lookIntoTasks(user: User, { synkti }: Submitter): Promise<void> {
+  user.environment.SYNKTI_CLUSTER = 'boot';
+  const script = `sh -c 'echo "private $SYNKTI_TASK_ID" > $SYNKTI_OUTPUT_DIR/own; echo private log; sleep 3600'`;
+  user.shell(`${synkti} submit --id look --array 0-2 --output out --memory 64MiB -- ${script}`);
+  user.shell(`${synkti} submit --id boxed --image ${IMAGE} --output out --memory 64MiB -- ${script}`);
+  const nodes = new Map<string, string>();
+  for (const id of ['look-0', 'look-1', 'look-2', 'boxed']) {
+    const output = await user.repeat(`${synkti} tasks exec ${id} --json -- 'cat $SYNKTI_OUTPUT_DIR/own'`, /private/);
+    nodes.set(id, JSON.parse(output).instanceId);
+  }
+  const beside = (id: string) =>
+    [...nodes].find(([name, node]) => name !== id && name !== 'boxed' && node === nodes.get(id))?.[0];
+  const id = beside('look-0') === undefined ? 'look-1' : 'look-0';
+  const exec = (task: string, line: string): string =>
+    user.shell(`${synkti} tasks exec ${task} -- '${line}'`, { codes: null });
+  const who = exec(id, `${WHO} > /dev/stdout; [ -O . ] && pwd`);
+  check(
+    new RegExp(`^user 7000\\d CapEff:\\s+0+\n/var/lib/synkti/running/${id}/work\n$`).test(who),
+    "a command has the task's user and no capabilities",
+    who,
+  );
+
+  const paths = {
+    agent: `/var/lib/synkti/tasks/${id}.1.1/task.log`,
+    other: `/var/lib/synkti/running/${beside(id)}/work/out/own`,
+  };
+  check(exec(beside(id) ?? '', `cat ${paths.other}`).includes('private'), 'the other task has its file at that path');
+  for (const [name, path] of Object.entries(paths)) {
+    const output = exec(
+      id,
+      `ln -s ${path} out/${name}; ln -sr ${path} out/near-${name}; ln ${path} out/hard-${name}; cat ${path}`,
+    );
+    check(
+      /cat: .*Permission denied/.test(output) && !output.includes('private'),
+      `a command cannot read ${path}`,
+      output,
+    );
+    exec('boxed', `busybox ln -s ${path} $SYNKTI_OUTPUT_DIR/${name}`);
+    for (const named of [path, `out/${name}`]) {
+      const refusal = user.shell(`${synkti} tasks get ${id} live --live ${named}`, { codes: [2] });
+      check(refusal.includes('leads out'), `a download refuses ${named}`, refusal);
+    }
+  }
+  for (const task of [id, 'boxed']) {
+    exec(task, 'umask 777; echo private > $SYNKTI_OUTPUT_DIR/locked');
+    const notes = user.shell(`${synkti} tasks get ${task} --live .`);
+    const found = user.shell(`grep -R private ${task}`);
+    const isComplete = ['agent', 'other', 'locked'].every((name) => notes.includes(`out/${name} is left out`));
+    check(
+      isComplete && found === `${task}/out/own:private ${task}\n`,
+      `a download has only what ${task} may read`,
+      notes + found,
+    );
+  }
+  const log = user.start(`${synkti} tasks logs -f boxed`);
+  await log.shows(/private log/);
+  user.shell(`${synkti} tasks cancel look boxed`);
+  await log.ended;
 }

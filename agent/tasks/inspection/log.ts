@@ -7,7 +7,8 @@ import { readAfter, readRecent } from '../../drivers/log-file.js';
 import type { Answer } from './answer.js';
 import type { Started, Subject } from './subject.js';
 
-const POLL_MS = 500;
+/** Each look that finds output costs a request, and users follow a log for hours. */
+const POLL_MS = 1_000;
 /** A reader who joins gets this much of the earlier output. */
 const RECENT_BYTES = 16_000;
 

@@ -27,7 +27,13 @@ function roleOf(roleName: string): iam.Role {
   return role;
 }
 cluster.addWorkload(
-  Workload.tasks({ name: 'tasks', memory: Size.gibibytes(2), processes: only !== 'containers', role: roleOf('task') }),
+  Workload.tasks({
+    name: 'tasks',
+    memory: Size.gibibytes(2),
+    processes: only !== 'containers',
+    role: roleOf('task'),
+    inspection: true,
+  }),
 );
 // This container is on the node's network, where a client that overlooks its role would find that of the node.
 cluster.addWorkload(

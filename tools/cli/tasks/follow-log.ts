@@ -2,7 +2,6 @@
 
 import { AwsFailure } from '../../../aws/explain.js';
 import { deniedAction } from '../../../aws/failure.js';
-import { pause } from '../../../aws/pause.js';
 import { specOf } from '../../../aws/tasks/end.js';
 import type { QueueReader } from '../../../aws/tasks/reader.js';
 import { isFinal, isStuck, type TaskView } from '../../../aws/tasks/view.js';
@@ -113,7 +112,7 @@ async function followExecutions(
     if (task.state === 'running' && attempt?.end === null && printer !== null && ageMs > SHORT_MS) {
       await poll(printer, attempt.instanceId);
     }
-    await pause(Math.min(POLL_MS, FIRST_POLL_MS + ageMs / 10), signal);
+    await stream.pause(Math.min(POLL_MS, FIRST_POLL_MS + ageMs / 10));
     if (signal.aborted) return null;
     const snapshot = await reader.read([task.key]).catch(tolerate);
     if (snapshot === null) continue;

@@ -1,9 +1,13 @@
 /** Gets the log of an execution from its node as it grows, if the cluster has `inspection` and the user may use it. */
 import { AwsFailure } from '../../../aws/explain.js';
+import { pause } from '../../../aws/pause.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
 import { Conversation } from '../../client/tasks/inspection/conversation.js';
 import { executionOf, mayInspect } from '../../client/tasks/inspection/target.js';
 import type { LogPrinter, PrinterOptions } from './log-printer.js';
+
+const PAUSE_FACTOR = 4;
+const TICK_MS = 50;
 
 export class LogStream {
   readonly #options: PrinterOptions;
@@ -43,6 +47,13 @@ export class LogStream {
         },
       );
     return true;
+  }
+
+  /** Waits before the next reading of the queue. An open stream tells of the program's end, so it saves most readings. */
+  async pause(usualMs: number): Promise<void> {
+    const { signal } = this.#options;
+    if (this.#state !== 'open') return pause(usualMs, signal);
+    for (let ms = 0; ms < PAUSE_FACTOR * usualMs && this.#state === 'open'; ms += TICK_MS) await pause(TICK_MS, signal);
   }
 
   /** Resolves when the stream prints no more. It can then serve the next execution. */

@@ -37,7 +37,7 @@ export interface Execution extends Run {
 }
 
 /** The pauses between two looks for new parts. Each look costs a request, so only the first seconds have many. */
-const [FIRST_POLL_MS, POLL_MS] = [100, 600];
+const [FIRST_POLL_MS, POLL_MS] = [100, 1_000];
 /** After such a silence, the lease tells whether an answer can still come. */
 const CHECK_LEASE_MS = 3 * SECOND_MS;
 const PARTS_AT_ONCE = 4;
