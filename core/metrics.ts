@@ -45,6 +45,8 @@ export const METRICS = {
   ContinuedAnswers: STATE,
   RefusedContinuations: STATE,
   AnswerSilence: DURATION,
+  /** Only a relay with affinity has this one. */
+  CacheHitPercent: { unit: 'None', statistic: 'Maximum' },
   LeaseExpired: EVENTS,
   /** In USD. */
   SpotCostPerHour: { unit: 'None', statistic: 'Maximum' },

@@ -33,6 +33,7 @@ import { assess, classifyError, ERROR_METRICS } from '../core/fallback/outcome.j
 import { publishEvents, publishTaskEvents } from '../core/fallback/publish.js';
 import { startFromZero } from '../core/fallback/start.js';
 import { renewWorkdirs } from '../core/fallback/workdirs.js';
+import { cacheHitPercent } from '../core/relay/recent.js';
 import { failure, type Result, success } from '../core/result.js';
 import { loadPercent, measuredLoad } from '../core/scaling/measured.js';
 import { lastChange } from '../core/scaling/text.js';
@@ -180,12 +181,13 @@ function reportRun(
     StoppedUpdates: counts.stoppedUpdates || null,
     LaunchLoops: counts.launchLoops || null,
     NodeLaunchesDenied: counts.launchDenied || null,
-    // Only clusters with answer relays have the next five metrics.
+    // Only clusters with answer relays have the next six metrics.
     RelayedAnswers: answers?.answers ?? null,
     InterruptedAnswers: answers?.interrupted ?? null,
     ContinuedAnswers: answers?.continued ?? null,
     RefusedContinuations: answers?.refused ?? null,
     AnswerSilence: answers?.silenceMs ?? null,
+    CacheHitPercent: cacheHitPercent(answers),
     SpotCostPerHour: spotUsdPerHour,
     [hasSteppedIn ? 'FallbackActions' : 'FallbackNotNeeded']: 1,
     NodesTerminated: terminated.length || null,

@@ -11,12 +11,14 @@ import type { MonitoringOptions } from './cluster-props.js';
 import { FileSource } from './files.js';
 import { LoadBalancing } from './load-balancing.js';
 import { FallbackMetrics } from './monitoring/metrics.js';
+import { affinityAdvice, allowRelay, relayWithAffinity } from './relay-affinity.js';
 import { duration, instanceTypes } from './validation/cdk-types.js';
 import { LOAD_BALANCING, monitoring } from './validation/cluster-types.js';
 import { report } from './validation/finding.js';
 import { deregistrationDelayMs } from './validation/targets.js';
-import { checkTypes, having, number, objectOf, required, text } from './validation/types.js';
+import { boolean, checkTypes, having, number, objectOf, required, text } from './validation/types.js';
 import { Workload } from './workload.js';
+import type { ProcessOptions } from './workload-options.js';
 
 /** Properties of an {@link AnswerRelay}. */
 export interface AnswerRelayProps {
@@ -25,6 +27,13 @@ export interface AnswerRelayProps {
    * the same model and settings.
    */
   readonly cluster: SynktiCluster;
+  /**
+   * Send the turns of a conversation to the node that has their prefix in its cache. The relay then calls the nodes
+   * directly, which bypasses the rules of the cluster's listener. You cannot combine it with `enginesUrl`.
+   *
+   * @default false
+   */
+  readonly affinity?: boolean;
   /**
    * Address of the engines. Set it if the cluster has no load balancer of its own, or if its load balancer requires
    * HTTPS.
@@ -92,13 +101,24 @@ export class AnswerRelay extends SynktiCluster {
 
   constructor(scope: Construct, id: string, props: AnswerRelayProps) {
     const findings = checkTypes(`${scope.node.path}/${id}`, props, ANSWER_RELAY);
-    const { cluster, desired = 2, maxSilence = Duration.millis(1_500) } = props;
+    const { cluster, desired = 2, affinity = false } = props;
     const engines = cluster.loadBalancer;
+    if (affinity && props.enginesUrl !== undefined) {
+      throw new Error(
+        `${scope.node.path}/${id}: with affinity, the relay calls the nodes directly, which would bypass the listener of enginesUrl and its rules. Remove one of the two options.`,
+      );
+    }
+    if (affinity && engines === undefined) {
+      throw new Error(
+        `${cluster.node.path} has no load balancer of its own, which affinity needs. Use LoadBalancing.ownBalancer() there, or replace affinity with enginesUrl.`,
+      );
+    }
     if (engines === undefined && props.enginesUrl === undefined) {
       throw new Error(
         `${cluster.node.path} has no load balancer of its own. Set enginesUrl to the address of the engines, for example http://llm.internal.`,
       );
     }
+    const program = relayProgram(scope, props);
     super(scope, id, {
       vpc: cluster._props.vpc,
       subnets: cluster._props.subnets,
@@ -109,27 +129,15 @@ export class AnswerRelay extends SynktiCluster {
         onDemandBase: desired,
         instanceTypes: props.instanceTypes ?? [new ec2.InstanceType('t4g.small')],
       },
-      workload: Workload.process({
-        name: 'relay',
-        command: ['/usr/local/bin/synkti-node', `${FOLDER}/relay.mjs`],
-        port: 8080,
-        needsInstanceMetadata: false,
-        healthCheck: { path: '/health' },
-        inFlightPath: '/in-flight',
-        environment: {
-          ENGINES_URL: props.enginesUrl ?? `http://${engines?.loadBalancerDnsName}`,
-          MAX_SILENCE_MS: String(maxSilence.toMilliseconds()),
-          ...(props.reasoningEnd === undefined ? {} : { REASONING_END: props.reasoningEnd }),
-        },
-        files: [{ source: FileSource.asset(bundle(scope, 'relay.mjs').path), path: FOLDER }],
-      }),
+      workload: affinity ? relayWithAffinity(program, cluster) : Workload.process(program),
       loadBalancing: props.loadBalancing ?? LoadBalancing.ownBalancer({ deregistrationDelay: DRAIN_TIME }),
       failover: { drainTime: DRAIN_TIME },
       ...(props.monitoring === undefined ? {} : { monitoring: props.monitoring }),
     });
     report(this, findings);
     cluster._engines.hasRelay = true;
-    this.node.addValidation({ validate: () => advise(this, cluster) });
+    if (affinity) allowRelay(this, cluster);
+    this.node.addValidation({ validate: () => advise(this, props) });
     // A client that wants no stream gets no data until the answer is complete, so the default idle timeout of a minute
     // would cut off long answers. The keep-alive time in agent/relay/server.ts must stay above this value.
     this.loadBalancer?.setAttribute('idle_timeout.timeout_seconds', '3600');
@@ -141,7 +149,7 @@ export class AnswerRelay extends SynktiCluster {
     }
     this.#hasOwnUrl = props.loadBalancing === undefined;
     const dashboard = this.node.tryFindChild('Dashboard');
-    if (dashboard instanceof cloudwatch.Dashboard) dashboard.addWidgets(...answerGraphs(this.clusterName));
+    if (dashboard instanceof cloudwatch.Dashboard) dashboard.addWidgets(...answerGraphs(this.clusterName, affinity));
   }
 
   /** Base URL for OpenAI clients in the VPC. Throws if you set `loadBalancing`, because its name is unknown. */
@@ -151,8 +159,27 @@ export class AnswerRelay extends SynktiCluster {
   }
 }
 
+function relayProgram(scope: Construct, props: AnswerRelayProps): ProcessOptions {
+  const { cluster, maxSilence = Duration.millis(1_500) } = props;
+  return {
+    name: 'relay',
+    command: ['/usr/local/bin/synkti-node', `${FOLDER}/relay.mjs`],
+    port: 8080,
+    needsInstanceMetadata: false,
+    healthCheck: { path: '/health' },
+    inFlightPath: '/in-flight',
+    environment: {
+      ENGINES_URL: props.enginesUrl ?? `http://${cluster.loadBalancer?.loadBalancerDnsName}`,
+      MAX_SILENCE_MS: String(maxSilence.toMilliseconds()),
+      ...(props.reasoningEnd === undefined ? {} : { REASONING_END: props.reasoningEnd }),
+    },
+    files: [{ source: FileSource.asset(bundle(scope, 'relay.mjs').path), path: FOLDER }],
+  };
+}
+
 /** This runs at synth, because the app can still add workloads, and change the delay. It never finds an error. */
-function advise(relay: AnswerRelay, cluster: SynktiCluster): string[] {
+function advise(relay: AnswerRelay, { cluster, affinity }: AnswerRelayProps): string[] {
+  if (affinity) report(relay, affinityAdvice(cluster));
   report(relay, cluster._engines.advice());
   const delayMs = deregistrationDelayMs(relay.targetGroups);
   if (delayMs === undefined || delayMs >= DRAIN_TIME.toMilliseconds()) return [];
@@ -162,9 +189,10 @@ function advise(relay: AnswerRelay, cluster: SynktiCluster): string[] {
   return [];
 }
 
-function answerGraphs(clusterName: string): cloudwatch.IWidget[] {
+function answerGraphs(clusterName: string, affinity: boolean): cloudwatch.IWidget[] {
   const metrics = new FallbackMetrics(clusterName);
-  const size = { width: 12, leftYAxis: { min: 0 } };
+  const size = { width: affinity ? 8 : 12, leftYAxis: { min: 0 } };
+  const hits = { title: "Hit rate of the engines' caches, in %", left: [metrics.most('CacheHitPercent')], ...size };
   return [
     new cloudwatch.GraphWidget({
       title: 'Answers of the last 15 minutes',
@@ -181,6 +209,7 @@ function answerGraphs(clusterName: string): cloudwatch.IWidget[] {
       left: [metrics.most('AnswerSilence')],
       ...size,
     }),
+    ...(affinity ? [new cloudwatch.GraphWidget(hits)] : []),
   ];
 }
 
@@ -190,6 +219,7 @@ const DRAIN_TIME = Duration.minutes(15);
 
 const ANSWER_RELAY = objectOf<AnswerRelayProps>({
   cluster: required(having('_workloads', 'a SynktiCluster of this app')),
+  affinity: boolean,
   enginesUrl: text,
   clusterName: text,
   desired: number,

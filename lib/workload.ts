@@ -195,12 +195,17 @@ export class Workload {
   }
 
   /**
-   * Permissions of the container itself. The node gives it credentials of a separate role.
+   * Permissions of the workload itself. The node gives it credentials of a separate role.
    *
    * @internal
    */
   public get _access(): readonly Permission[] {
-    return this.#definition.kind === 'container' ? (this.#definition.access ?? []) : [];
+    return this.#definition.access ?? [];
+  }
+
+  /** @internal */
+  public _withAccess(access: readonly Permission[]): Workload {
+    return new Workload(this._options, { ...this.#definition, access }, this._findings);
   }
 
   /**
@@ -347,11 +352,10 @@ function gpusOf(definition: WorkloadDefinition): number {
 }
 
 /** The kind of a workload, with the settings that only this kind has. */
-type WorkloadDefinition =
+type WorkloadDefinition = { readonly access?: readonly Permission[] | undefined } & (
   | {
       readonly kind: 'container';
       readonly options: ContainerOptions;
-      readonly access?: readonly Permission[] | undefined;
       /** vLLM compiles code at its first start, and its API key protects only some paths. */
       readonly isVllm?: boolean;
     }
@@ -361,7 +365,8 @@ type WorkloadDefinition =
       readonly workingDirectory: string | undefined;
       readonly hasOwnUser: boolean;
     }
-  | { readonly kind: 'tasks'; readonly options: TasksOptions };
+  | { readonly kind: 'tasks'; readonly options: TasksOptions }
+);
 
 export type { Open };
 

@@ -1,4 +1,5 @@
-import { answersText, RecentWindow } from '../../core/relay/recent.js';
+import type { CacheUse } from '../../core/engine/cache.js';
+import { answersText, type Detour, RecentWindow } from '../../core/relay/recent.js';
 import type { AnswerResult, ContinuationCause } from '../../core/relay/session.js';
 import type { MonoMs } from '../../core/time.js';
 import { SECOND_MS } from '../../core/units.js';
@@ -42,12 +43,18 @@ export class RelayCounters {
     }
   }
 
-  /** Returns the figures of the last 15 minutes as text, or null if there were no answers. */
-  recentSummary(nowMs: MonoMs): string | null {
-    return answersText(this.#recent.sum(nowMs));
+  recordCacheUse(use: CacheUse, nowMs: MonoMs): void {
+    this.#recent.add(use, nowMs);
   }
 
-  renderMetrics(openAnswers: number): string {
+  /** Returns the figures of the last 15 minutes as text, or null if there is nothing to report. */
+  recentSummary(nowMs: MonoMs, detour: Detour | null): string | null {
+    return answersText(this.#recent.sum(nowMs), detour);
+  }
+
+  /** @param directNodes is undefined without affinity */
+  renderMetrics(openAnswers: number, directNodes: number | undefined): string {
+    const directHelp = 'Number of nodes that the relay calls without the load balancer';
     const continuationsHelp = 'Number of times that another engine continued an answer, by cause';
     const refusedHelp = 'Number of interrupted answers that no other engine could continue';
     const silencesHelp = 'Number of times without text inside an answer, by the exceeded duration';
@@ -57,6 +64,7 @@ export class RelayCounters {
       sample('relay_continuations_total', continuationsHelp, this.#continuations, 'cause'),
       sample('relay_refused_continuations_total', refusedHelp, this.#refusedContinuations),
       sample('relay_silences_total', silencesHelp, this.#silences, 'longer_than'),
+      ...(directNodes === undefined ? [] : [sample('relay_direct_nodes', directHelp, directNodes)]),
     ]);
   }
 }

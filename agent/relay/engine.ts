@@ -1,9 +1,10 @@
 /**
- * The relay's HTTP client for the inference engines, such as vLLM. Every request goes through the model cluster's load
- * balancer, so the relay cannot choose an engine. It can only try again, and expect to reach another one.
+ * The relay's HTTP client for the inference engines, such as vLLM. A request goes through the model cluster's load
+ * balancer, unless affinity has chosen its node. There, the relay can only try again, and expect to reach another engine.
  */
 import { type ClientRequest, Agent as HttpAgent, request as httpRequest, type IncomingMessage } from 'node:http';
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
+import { lacksModel } from '../../core/relay/context.js';
 import { contextLengthIn, Lookup } from '../../core/relay/lookups.js';
 import { isObject, type JsonObject, jsonIn } from '../../core/text/json.js';
 import { MIB, MINUTE_MS } from '../../core/units.js';
@@ -16,6 +17,17 @@ export interface BufferedResponse {
   readonly headers: Headers;
   readonly body: Buffer;
 }
+
+/** A request to an engine. The caller must listen for the `response` and `error` events of `outgoing`. */
+export interface Sent {
+  readonly outgoing: ClientRequest;
+  /** Call it when the engine has produced text. */
+  answered(): void;
+  /** Call it with an error response. If it returns true, the request must be sent again, and the error does not count. */
+  asksAgain(status: number, error: string): boolean;
+}
+
+export type Sender = (method: string, path: string, headers: Headers, body: string | Buffer) => Sent;
 
 /** These headers describe a single connection or the encoding of the body, so a proxy must not pass them on. */
 const NOT_FORWARDED: ReadonlySet<string> = new Set([
@@ -46,7 +58,7 @@ const LOOKUP_TIMEOUT = 12;
 const LATE_REPLY_MS = 30_000;
 /**
  * A lookup that fails on one engine, or a required one that it refuses, goes to this many others at once. One engine's
- * failure proves little, because it may be dying, or have a shorter context than the others.
+ * failure proves little, because it may be dying, lack an adapter, or have a shorter context than the others.
  */
 const SECOND_OPINIONS = 7;
 /** Engines that report no context length are asked again after this time, because an update may have replaced them. */
@@ -71,10 +83,17 @@ export class Engines {
     this.#agent = url.protocol === 'https:' ? new HttpsAgent(options) : new HttpAgent(options);
   }
 
-  /** Sends a request. The caller must listen for its `response` and `error` events. */
-  send(method: string, path: string, headers: Headers, body: string | Buffer): ClientRequest {
+  /** Leaves the choice of the engine to the load balancer. */
+  readonly byTurns: Sender = (...message) => ({
+    outgoing: this.send(...message),
+    answered: () => {},
+    asksAgain: () => false,
+  });
+
+  /** @param node the address and port of an engine, in place of the load balancer */
+  send(method: string, path: string, headers: Headers, body: string | Buffer, node?: string): ClientRequest {
     const createRequest = this.#url.protocol === 'https:' ? httpsRequest : httpRequest;
-    const request = createRequest(new URL(path, this.#url), {
+    const request = createRequest(new URL(path, node === undefined ? this.#url : `http://${node}`), {
       method,
       agent: this.#agent,
       headers: { ...headers, 'accept-encoding': 'identity', 'content-length': Buffer.byteLength(body) },
@@ -136,6 +155,7 @@ export class Engines {
         const sentMs = performance.now();
         const request = this.send(lookup.body === null ? 'GET' : 'POST', lookup.path, jsonHeaders, body);
         open.add(request);
+        lookup.copies = open.size;
         const reply = await awaitResponse(request).then(replyIn, (): Failure => 'unavailable');
         open.delete(request);
         if (lookup.reply !== undefined) return end(lookup.reply);
@@ -154,9 +174,9 @@ export class Engines {
       // An engine that is dying responds with errors, so they count only if nothing else happened.
       const giveUp = (): void => {
         const hasOnlyErrors = open.size === 0 && failures.every((failure) => failure === 'error');
-        // An engine has had the context for this answer, or has replied to this kind of lookup, so more tries can find it.
+        // An engine has had the model and the context, or has replied to this kind of lookup, so more tries can find it.
         const isRefused = failures.includes('refused') || hasOnlyErrors;
-        if (failures.includes('too long') || (isRefused && lookup.isRepeated))
+        if (failures.includes('unfit') || (isRefused && lookup.isRepeated))
           end(lookup.roundsLeft-- > 0 ? undefined : null);
         else end(isRefused ? null : undefined);
       };
@@ -174,13 +194,16 @@ export class Engines {
 /** These statuses say nothing about the request: the load balancer found no engine, or the engine is busy. */
 const TEMPORARY_STATUSES: ReadonlySet<number> = new Set([408, 429, 502, 503, 504]);
 
-type Failure = 'unavailable' | 'error' | 'too long' | 'refused';
+/** `unfit`: the engine lacks the adapter, or its context is too short. */
+type Failure = 'unavailable' | 'error' | 'unfit' | 'refused';
 
 function replyIn({ status, body }: BufferedResponse): JsonObject | Failure {
   if (TEMPORARY_STATUSES.has(status)) return 'unavailable';
   if (status >= 500) return 'error';
-  if (status === 400 && /max_model_len|context length|model length/.test(body.toString('utf8'))) return 'too long';
-  const value = status === 200 ? jsonIn(body.toString('utf8')) : null;
+  const text = body.toString('utf8');
+  if (lacksModel(status, text) || (status === 400 && /max_model_len|context length|model length/.test(text)))
+    return 'unfit';
+  const value = status === 200 ? jsonIn(text) : null;
   return isObject(value) ? value : 'refused';
 }
 

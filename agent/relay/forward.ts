@@ -5,7 +5,7 @@
  * event, and ends with an error event if it breaks.
  */
 import { once } from 'node:events';
-import type { ClientRequest, IncomingMessage, ServerResponse } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import {
   type Attempt,
   Attempts,
@@ -28,13 +28,19 @@ import {
 } from '../../core/relay/forwarding.js';
 import { interruption } from '../../core/relay/request.js';
 import { type MonoMs, monoMs } from '../../core/time.js';
-import { type BufferedResponse, bufferResponse, type Engines, forwardableHeaders, type Headers } from './engine.js';
+import {
+  type BufferedResponse,
+  bufferResponse,
+  forwardableHeaders,
+  type Headers,
+  type Sender,
+  type Sent,
+} from './engine.js';
 
 export const now = (): MonoMs => monoMs(performance.now());
 
 /** What all forwarded requests of a relay share. */
 export interface Forwarding {
-  readonly engines: Engines;
   readonly extra: ExtraRequests;
   readonly longest: LongestResponse;
 }
@@ -44,11 +50,10 @@ interface ForwardedRequest {
   readonly path: string;
   readonly headers: Headers;
   readonly body: Buffer;
+  readonly sender: Sender;
 }
 
-interface OpenRequest extends Attempt {
-  readonly outgoing: ClientRequest;
-}
+type OpenRequest = Attempt & Sent;
 
 const LOOK_INTERVAL_MS = 100;
 /** These statuses come from the load balancer or from an engine that is stopping, so another engine may succeed. */
@@ -117,9 +122,9 @@ class Forwarded {
   }
 
   async #send(isCopy: boolean): Promise<void> {
-    const { method, path, headers, body } = this.#request;
-    const outgoing = this.#shared.engines.send(method, path, headers, body);
-    const attempt: OpenRequest = { stage: 'sent', latestMs: now(), outgoing };
+    const { method, path, headers, body, sender } = this.#request;
+    const attempt: OpenRequest = { stage: 'sent', latestMs: now(), ...sender(method, path, headers, body) };
+    const { outgoing } = attempt;
     addAttempt(this.#attempts, attempt);
     // If the connection is reset after the response has begun, the request emits an error too.
     outgoing.on('error', () => {});
@@ -148,8 +153,10 @@ class Forwarded {
     const text = (): string => body.toString('utf8');
     if (status === 200 && isPartial(this.#pathname, text)) throw new Error('the engine aborted the answer');
     if (!open.includes(attempt)) return false;
-    // Engines can differ in their context length, so another one may accept a request that this one finds too long.
-    if (status === 400 && refusedContext(status, text()) !== null && ++this.#contextRefusals < MAX_CONTEXT_REFUSALS) {
+    const error = status >= 400 ? text() : '';
+    // Engines can differ in their context length and their adapters, so another one may accept the request.
+    const mayFit = refusedContext(status, error) !== null && ++this.#contextRefusals < MAX_CONTEXT_REFUSALS;
+    if (attempt.asksAgain(status, error) || mayFit) {
       open.splice(open.indexOf(attempt), 1);
       return false;
     }
@@ -160,6 +167,7 @@ class Forwarded {
       failAttempt(this.#attempts, attempt, status !== 503, now());
       return false;
     }
+    if (status === 200) attempt.answered();
     this.#shared.longest.add(now() - attempt.latestMs, now());
     open.splice(open.indexOf(attempt), 1);
     this.#end(response);
@@ -174,6 +182,7 @@ class Forwarded {
     const begin = (): void => {
       if (!open.includes(attempt)) throw new Error('another engine has responded');
       open.splice(open.indexOf(attempt), 1);
+      attempt.answered();
       this.#end(null);
       client.once('close', () => attempt.outgoing.destroy());
       client.writeHead(incoming.statusCode ?? 502, {

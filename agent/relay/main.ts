@@ -6,9 +6,14 @@
  *     HOST, PORT       where the relay listens (default: 0.0.0.0 and 8080)
  *     MAX_SILENCE_MS   how long a stream may be silent before another engine is asked (default: 1500)
  *     REASONING_END    the text with which the model ends its reasoning (default: </think>)
+ *
+ * ENGINES_TARGET_GROUP turns on affinity. It is the ARN of the engines' target group. The relay then also needs AWS
+ * credentials, and finds the other relays with the agent's SYNKTI_NODE_IP and SYNKTI_NODES_FILE.
  */
 import { messageOf } from '../../core/text/error-message.js';
 import { createLog } from '../base/log.js';
+import type { AffinityOptions } from './affinity.js';
+import { HINT_PORT } from './peers.js';
 import { Relay } from './server.js';
 
 function exitInvalid(name: string, expected: string): never {
@@ -24,6 +29,18 @@ function readInteger(name: string, defaultValue: number, min: number, max: numbe
     : exitInvalid(name, `a whole number from ${min} to ${max}`);
 }
 
+async function readAffinity(): Promise<AffinityOptions | undefined> {
+  const { ENGINES_TARGET_GROUP: arn, SYNKTI_NODE_IP: address, SYNKTI_NODES_FILE: nodesFile } = process.env;
+  if (!arn) return undefined;
+  const region =
+    /^arn:[\w-]+:elasticloadbalancing:([\w-]+):\d+:targetgroup\//.exec(arn)?.[1] ??
+    exitInvalid('ENGINES_TARGET_GROUP', 'the ARN of the target group of the engines');
+  // Only a relay with affinity loads the SDK.
+  const { targetReader } = await import('./targets.js');
+  const peers = address && nodesFile ? { address, port: HINT_PORT, nodesFile } : undefined;
+  return { readNodes: targetReader(arn, { region }), peers };
+}
+
 const enginesUrl = process.env.ENGINES_URL ?? '';
 if (!/^https?:/.test(enginesUrl) || !URL.canParse(enginesUrl)) {
   exitInvalid('ENGINES_URL', 'the address of the load balancer of the engines, for example http://10.0.0.5');
@@ -35,6 +52,7 @@ const relay = new Relay({
   enginesUrl: new URL(enginesUrl),
   silenceMs: readInteger('MAX_SILENCE_MS', 1_500, 100, 600_000),
   reasoningEnd: process.env.REASONING_END ?? '</think>',
+  affinity: await readAffinity(),
   log,
 });
 

@@ -21,12 +21,21 @@ import type { JsonObject } from '../../core/text/json.js';
 import type { MonoMs } from '../../core/time.js';
 import type { Log } from '../base/log.js';
 import type { RelayCounters } from './counters.js';
-import { type BufferedResponse, bufferResponse, type Engines, forwardableHeaders, type Headers } from './engine.js';
+import {
+  type BufferedResponse,
+  bufferResponse,
+  type Engines,
+  forwardableHeaders,
+  type Headers,
+  type Sender,
+  type Sent,
+} from './engine.js';
 import { now, sendBuffered, sendJson } from './forward.js';
 
 /** What all answers of a relay share. */
 export interface RelayContext {
   readonly engines: Engines;
+  readonly senderFor: (request: AnswerRequest) => Sender;
   readonly counters: RelayCounters;
   readonly log: Log;
   /** Every answer updates `usualResponseMs`, the moving average of how long an engine takes to begin its stream. */
@@ -40,6 +49,7 @@ const SMOOTHING_DIVISOR = 10;
 export class RelayedAnswer implements SessionHost {
   readonly limits: RelayContext['limits'];
   readonly #session: AnswerSession;
+  readonly #sender: Sender;
   /** The query of the client's URL. */
   readonly #search: string;
   readonly #client: ServerResponse;
@@ -67,6 +77,7 @@ export class RelayedAnswer implements SessionHost {
     this.#clientHeaders = clientHeaders;
     this.#context = context;
     this.#onEnd = onEnd;
+    this.#sender = context.senderFor(request);
     this.#session = new AnswerSession(request, this, now());
     client.once('close', () => this.#session.cancel());
     this.tick(now());
@@ -95,7 +106,8 @@ export class RelayedAnswer implements SessionHost {
 
   send(stream: EngineStream, path: string, body: string): void {
     const headers = { ...this.#clientHeaders, 'content-type': 'application/json' };
-    const request = this.#context.engines.send('POST', path + this.#search, headers, body);
+    const { outgoing: request, answered, asksAgain } = this.#sender('POST', path + this.#search, headers, body);
+    stream.answered = answered;
     stream.close = () => void request.destroy();
     request.on('error', (error: NodeJS.ErrnoException) => {
       // The other end may close an idle pooled connection at any time. Only the reset of a new one suggests a crash.
@@ -108,7 +120,7 @@ export class RelayedAnswer implements SessionHost {
       if (isStream) {
         this.limits.usualResponseMs += (now() - stream.sentMs - this.limits.usualResponseMs) / SMOOTHING_DIVISOR;
         this.#readStream(stream, incoming);
-      } else this.#readRejection(stream, incoming);
+      } else this.#readRejection(stream, incoming, asksAgain);
     });
   }
 
@@ -172,11 +184,12 @@ export class RelayedAnswer implements SessionHost {
     incoming.once('close', () => this.#reportFailure(stream, 'the stream ended early', true));
   }
 
-  #readRejection(stream: EngineStream, incoming: IncomingMessage): void {
+  #readRejection(stream: EngineStream, incoming: IncomingMessage, asksAgain: Sent['asksAgain']): void {
     bufferResponse(incoming).then(
       (response) => {
         this.#lastRejection = response;
-        this.#session.rejected(stream, response.status, now(), response.body.toString('utf8'));
+        const error = response.body.toString('utf8');
+        this.#session.rejected(stream, response.status, now(), error, asksAgain(response.status, error));
       },
       (error) => this.#reportFailure(stream, error.message, true),
     );

@@ -1,7 +1,8 @@
 /**
  * The answer relay is an HTTP proxy between clients and the inference engines of a model cluster. If an engine fails in
  * the middle of an LLM answer, the relay keeps the client's connection open, and has another engine continue the answer
- * (relayed-answer.ts). Other requests are simply forwarded, with retries (forward.ts).
+ * (relayed-answer.ts). Other requests are simply forwarded, with retries (forward.ts). With affinity, the turns of a
+ * conversation go to the node that has their cache (affinity.ts).
  *
  *     GET /health      200 while the relay runs, even if no engine does
  *     GET /in-flight   {"inFlight": n}, which a drain waits for, and the figures of the last 15 minutes
@@ -12,10 +13,12 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { noExtraRequests } from '../../core/relay/attempts.js';
 import { isScaleOutPath, LongestResponse } from '../../core/relay/forwarding.js';
+import { ParserTime } from '../../core/relay/parser-time.js';
 import { type AnswerApi, type AnswerRequest, PATHS, parseRequest } from '../../core/relay/request.js';
 import { MIB } from '../../core/units.js';
 import type { Log } from '../base/log.js';
 import { METRICS_CONTENT_TYPE } from '../base/metrics.js';
+import { Affinity, type AffinityOptions } from './affinity.js';
 import { RelayCounters } from './counters.js';
 import { Engines, forwardableHeaders, type Headers } from './engine.js';
 import { type Forwarding, forward, forwardIfAuthorized, now, sendJson } from './forward.js';
@@ -28,6 +31,7 @@ interface RelayOptions {
   readonly silenceMs: number;
   /** The text with which the model ends its reasoning, such as `</think>`. */
   readonly reasoningEnd: string;
+  readonly affinity?: AffinityOptions | undefined;
   readonly log: Log;
 }
 
@@ -61,30 +65,34 @@ export class Relay {
   readonly server: Server;
   readonly #context: RelayContext;
   readonly #forwarding: Forwarding;
+  readonly #affinity: Affinity | undefined;
   readonly #openAnswers = new Set<RelayedAnswer>();
   readonly #tickTimer: NodeJS.Timeout;
   /** Counts open requests of every kind, not only answers. */
   #inFlight = 0;
   #isStopping = false;
 
-  constructor({ enginesUrl, silenceMs, reasoningEnd, log }: RelayOptions) {
+  constructor({ enginesUrl, silenceMs, reasoningEnd, affinity, log }: RelayOptions) {
     const openAnswers = this.#openAnswers;
+    const [engines, counters] = [new Engines(enginesUrl), new RelayCounters()];
+    this.#affinity = affinity && new Affinity(affinity, engines, counters, log);
     this.#context = {
-      engines: new Engines(enginesUrl),
-      counters: new RelayCounters(),
+      engines,
+      senderFor: (request) => this.#affinity?.senderFor(request) ?? engines.byTurns,
+      counters,
       log,
       limits: {
         silenceMs,
         reasoningEnd,
         usualResponseMs: INITIAL_RESPONSE_ESTIMATE_MS,
         extra: noExtraRequests(now()),
+        parserTime: new ParserTime(),
         get answers() {
           return openAnswers.size;
         },
       },
     };
-    const { engines, limits } = this.#context;
-    this.#forwarding = { engines, extra: limits.extra, longest: new LongestResponse() };
+    this.#forwarding = { extra: this.#context.limits.extra, longest: new LongestResponse() };
     this.server = createServer({ keepAliveTimeout: KEEP_ALIVE_MS, noDelay: true }, (request, client) => {
       this.#inFlight++;
       client.once('close', () => {
@@ -99,7 +107,7 @@ export class Relay {
   }
 
   metrics(): string {
-    return this.#context.counters.renderMetrics(this.#openAnswers.size);
+    return this.#context.counters.renderMetrics(this.#openAnswers.size, this.#affinity?.usableNodes);
   }
 
   /** Stops accepting connections, and resolves when all requests in flight have ended. */
@@ -110,11 +118,14 @@ export class Relay {
       this.server.closeIdleConnections();
     });
     clearInterval(this.#tickTimer);
+    this.#affinity?.close();
     this.#context.engines.close();
   }
 
   #tick(): void {
     const nowMs = now();
+    this.#affinity?.tick();
+    this.#context.limits.parserTime.engines = Math.max(1, this.#affinity?.usableNodes ?? 1);
     for (const answer of this.#openAnswers) {
       try {
         answer.tick(nowMs);
@@ -131,7 +142,7 @@ export class Relay {
     if (pathname === '/health') {
       sendJson(client, 200, { ok: true });
     } else if (pathname === '/in-flight') {
-      const answers = this.#context.counters.recentSummary(now());
+      const answers = this.#context.counters.recentSummary(now(), this.#affinity?.detour ?? null);
       // The count must not include this request itself.
       sendJson(client, 200, { inFlight: this.#inFlight - 1, ...(answers === null ? {} : { answers }) });
     } else if (pathname === '/metrics' && !isViaLoadBalancer) {
@@ -154,6 +165,7 @@ export class Relay {
     const { method = 'GET' } = request;
     const headers = forwardableHeaders(request.headers);
     const api = (Object.keys(PATHS) as AnswerApi[]).find((candidate) => PATHS[candidate] === pathname);
+    let sender = this.#context.engines.byTurns;
     if (api !== undefined && method === 'POST') {
       const parsed = parseRequest(api, body.toString('utf8'));
       // The engine rejects an invalid request for another API in the format of that API.
@@ -163,9 +175,10 @@ export class Relay {
       if (isRelayed && (parsed.value.streams || (await this.#canContinue(parsed.value, headers)))) {
         return this.#startAnswer(parsed.value, search, client, headers);
       }
+      if (parsed.ok) sender = this.#context.senderFor(parsed.value);
     }
     const send = ALLOWED_EXTRA_PATHS.has(pathname) ? forwardIfAuthorized : forward;
-    await send(this.#forwarding, { method, path: pathname + search, headers, body }, client);
+    await send(this.#forwarding, { method, path: pathname + search, headers, body, sender }, client);
   }
 
   #startAnswer(request: AnswerRequest, search: string, client: ServerResponse, headers: Headers): void {

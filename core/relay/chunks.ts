@@ -1,5 +1,5 @@
 /** The chunks in the stream of an engine, in the format of the OpenAI API. */
-import { isObject, type JsonObject } from '../text/json.js';
+import { isObject, type JsonObject, jsonIn } from '../text/json.js';
 
 export const textOf = (value: unknown): string => (typeof value === 'string' ? value : '');
 
@@ -60,6 +60,16 @@ export function failureOf(chunk: JsonObject): Failure | null {
   const status = type === 'invalid_request_error' && typeof code !== 'number' ? 400 : code;
   const problem = textOf(message) || 'the engine reported an error';
   return { type: 'failed', problem, ...(typeof status === 'number' ? { status } : {}) };
+}
+
+/** Returns the body of an error response in a form that clients recognize inside a stream, or null if it has no words. */
+export function errorIn(status: number, body: string): JsonObject | null {
+  if (status < 400 || body.trim() === '') return null;
+  const value = jsonIn(body);
+  const fields = isObject(value) ? value : {};
+  if (isObject(fields.error)) return fields;
+  const message = textOf(fields.message) || textOf(fields.error) || body;
+  return { type: 'error', error: { message, type: 'invalid_request_error', code: status } };
 }
 
 /** An engine that stops can end its answers in the regular way, with a part of their text. */

@@ -28,6 +28,7 @@ import { continuationLimit, MAX_CONTEXT_REFUSALS } from './context.js';
 import type { Decoder } from './decoder.js';
 import { EngineDecoder } from './engine-decoder.js';
 import { ENOUGH_TOKENS, type Lookup, Lookups, type Rendering } from './lookups.js';
+import type { ParserTime } from './parser-time.js';
 import { heldBack, isReasoning, PlainDecoder } from './plain-decoder.js';
 import { type AnswerRequest, continuationBody, firstBody, grammarCause, PATHS } from './request.js';
 import { Stops } from './stops.js';
@@ -40,6 +41,7 @@ export interface ModelFacts {
   readonly reasoningEnd: string;
   /** True after an engine has reported `reasoning_tokens`. */
   countsReasoning?: boolean;
+  readonly parserTime: ParserTime;
 }
 
 /** Text ends with this character if its tokens stop in the middle of a character. */
@@ -112,8 +114,11 @@ export class ContinuedAnswer implements Answer {
     const start = this.#findStart();
     if (rendering === null && request.hasTools)
       return refused('the request uses tools, and the engines lack --enable-scale-out');
-    if (rendering?.hasGrammar)
-      return refused(`the request uses ${grammarCause(request)}, which vLLM enforces with a grammar`);
+    // Mistral's parser gives every chat a grammar. Without tools, it allows any text, so a continuation does without it.
+    if (rendering?.grammar && request.hasTools)
+      return refused(
+        `the request uses ${grammarCause(request, rendering.grammar)}, which vLLM enforces with a grammar`,
+      );
     if (context === undefined || rendering === undefined || start === undefined) return WAITING;
     if (context === null && request.maxTokens === null) {
       return refused('the request has no max_tokens, and the engine reports no max_model_len');
@@ -208,11 +213,11 @@ export class ContinuedAnswer implements Answer {
 
   /** Makes a continuation the source of the answer, once it has produced its first text. */
   #takeOver({ tokens, text, isParsed }: Cut): void {
-    const { reasoningEnd } = this.#model;
+    const { reasoningEnd, parserTime } = this.#model;
     this.continuations++;
     if (this.#rest !== null && tokens === this.tokens) return;
     this.#answerIds.length = tokens;
-    const decoder = isParsed ? new EngineDecoder(this) : new PlainDecoder(this.transcript, reasoningEnd);
+    const decoder = isParsed ? new EngineDecoder(this, parserTime) : new PlainDecoder(this.transcript, reasoningEnd);
     const unread = isParsed ? text : heldBack(text ?? '', this.transcript, reasoningEnd);
     const first = { ids: [...this.#answerIds], text: unread ?? '' };
     this.#rest = { decoder, stops: new Stops(this.request, decoder, text ?? '', first) };

@@ -5,24 +5,32 @@
  * text that the first engine held back, and shows whether the engines parse alike. If they do not, the answer fails.
  *
  * The endpoint keeps no state, so it parses all earlier tokens again in each request. Therefore, a request carries all
- * tokens that have arrived since the last one, and pauses leave the engines time for their other work. vLLM's parsers
- * accept several tokens at a time, because its own streams combine tokens under load.
+ * tokens that have arrived since the last one, and waits for its turn (parser-time.ts).
+ *
+ * Some parsers, such as `llama3_json`, make only one step for each chunk, and so lose calls in large ones. That is why the
+ * engine finally parses an answer with tools as a whole. If that finds more calls, they complete what the client has.
  */
 import { isObject, type JsonObject } from '../text/json.js';
 import { after, type MonoMs, monoMs } from '../time.js';
 import { choicesOf } from './chunks.js';
 import type { Decoder, Piece } from './decoder.js';
 import { Lookup, type Lookups, MS_PER_TOKEN } from './lookups.js';
+import type { ParserTime } from './parser-time.js';
 import { type AnswerRequest, PATHS } from './request.js';
+import { tokensBeforeStop } from './stopped-tokens.js';
 import { Transcript } from './transcript.js';
 
 const MIN_PAUSE_MS = 100;
-/** A pause is this multiple of the last request's time, so one answer takes at most a quarter of an API server. */
-const PAUSE_FACTOR = 3;
 
 /** What a model's marker looks like, such as `</tool_call>` or `[TOOL_CALLS]`. Only those that are one token count. */
 const MARKER = /<[^<>\s]{2,40}>|\[\/?[A-Z_]{2,40}\]/g;
 const MAX_MARKERS = 200;
+
+const DIFFERS =
+  "vLLM's parser reads its tokens differently the second time. For such parsers, see docs/llm-reference.md#parsers";
+
+/** `checking`: all chunks are parsed. `lost`: they contradict what the client has, so only the whole answer can help. */
+type Stage = 'streaming' | 'checking' | 'lost';
 
 export interface DecodedAnswer {
   readonly request: AnswerRequest;
@@ -35,29 +43,30 @@ export interface DecodedAnswer {
 export class EngineDecoder implements Decoder {
   isDone = false;
   readonly #answer: DecodedAnswer;
-  #parsed = new Transcript();
+  readonly #time: ParserTime;
+  #stage: Stage = 'streaming';
+  readonly #parsed = new Transcript();
   /** The engine's `stream_state`. */
   #state: unknown = null;
-  #waitingIds: number[] = [];
-  #tokens = 0;
+  #ids: number[] = [];
+  /** The parsers have had this many tokens. */
+  #sent = 0;
   readonly #markerTexts = new Set<string>();
   #isAfterMarker = false;
-  #text = '';
   #hasEnded = false;
-  /** The text before a stop string, while its tokens are unknown. */
-  #stoppedText: string | null = null;
+  /** This many characters at the end of the tokens belong to a stop string or follow it. */
+  #excess = 0;
   #pending: { readonly lookup: Lookup; readonly isLast: boolean; readonly hasBacklog: boolean } | null = null;
   #nextMs = monoMs(0);
   #durationMs: number | null = null;
 
-  constructor(answer: DecodedAnswer) {
+  constructor(answer: DecodedAnswer, time: ParserTime) {
+    this.#time = time;
     this.#answer = answer;
   }
 
   add({ ids, text }: Piece): void {
-    for (const id of ids) this.#waitingIds.push(id);
-    this.#tokens += ids.length;
-    this.#text += text;
+    for (const id of ids) this.#ids.push(id);
     for (const [marker] of text.matchAll(MARKER))
       if (this.#markerTexts.size < MAX_MARKERS) this.#markerTexts.add(marker);
   }
@@ -65,64 +74,86 @@ export class EngineDecoder implements Decoder {
   end(piece: Piece, excess: number): void {
     this.add(piece);
     this.#hasEnded = true;
-    if (excess > 0) this.#stoppedText = this.#text.slice(0, -excess);
+    this.#excess = excess;
   }
 
   read(nowMs: MonoMs): readonly JsonObject[] | string {
+    this.#time.settle(nowMs);
     const deltas = this.#takeReply(nowMs);
     if (typeof deltas === 'string' || this.#pending !== null || this.isDone) return deltas;
-    if (this.#stoppedText !== null) {
-      // The endpoint knows no stop strings, and one can start inside a token. So it parses the remaining text anew.
-      const ids = this.#answer.lookups.tokensOf('stopped', this.#stoppedText);
+    if (this.#excess > 0) {
+      const ids = tokensBeforeStop(this.#answer.lookups, this.#ids, this.#excess, this.#sent);
       if (ids === undefined) return deltas;
       if (ids === null) return 'the engine cannot return the tokens of a text';
-      [this.#parsed, this.#state, this.#waitingIds, this.#stoppedText] = [new Transcript(), null, [...ids], null];
+      [this.#ids, this.#excess] = [[...ids], 0];
     }
-    if (this.#hasEnded || (this.#waitingIds.length > 0 && nowMs >= this.#nextMs)) this.#ask();
+    if (this.#stage !== 'streaming') {
+      if (this.#hasEnded) this.#askWhole(nowMs);
+    } else if (this.#hasEnded || (this.#sent < this.#ids.length && nowMs >= this.#nextMs)) this.#askNext(nowMs);
     return deltas;
   }
 
   #takeReply(nowMs: MonoMs): readonly JsonObject[] | string {
     if (this.#pending?.lookup.reply === undefined) return [];
     const { lookup, isLast, hasBacklog } = this.#pending;
+    const { transcript, request } = this.#answer;
     this.#pending = null;
+    if (this.#stage !== 'streaming') return this.#takeWhole(lookup.reply ?? {});
     if (!isObject(lookup.reply?.chunk)) return 'the engines refuse to parse its tokens';
     for (const { delta } of choicesOf(lookup.reply.chunk)) if (isObject(delta)) this.#parsed.add(delta);
     this.#state = lookup.reply.stream_state;
     this.#durationMs = lookup.durationMs;
-    this.isDone = isLast;
-    const deltas = this.#answer.transcript.missingFrom(this.#parsed, isLast);
-    const pauseMs = hasBacklog ? 0 : Math.max(MIN_PAUSE_MS, PAUSE_FACTOR * lookup.durationMs);
-    this.#nextMs = after(nowMs, pauseMs);
-    return deltas ?? 'another engine parses its tokens differently';
+    this.#nextMs = after(nowMs, hasBacklog ? 0 : MIN_PAUSE_MS);
+    const deltas = transcript.missingFrom(this.#parsed, isLast);
+    if (deltas === null) this.#stage = 'lost';
+    else if (isLast && request.hasTools) this.#stage = 'checking';
+    else this.isDone = isLast;
+    // Clients take a call as finished when the next one begins.
+    const skipsCall = this.#parsed.finishedCalls < Math.max(...[...this.#parsed.calls.keys()].map(Number));
+    return deltas === null || this.#stage === 'checking' || (skipsCall && !isLast) ? [] : deltas;
   }
 
-  #ask(): void {
-    const { request, promptIds, lookups } = this.#answer;
-    const markers = lookups.singleTokensOf(this.#markerTexts);
-    if (markers === undefined) return;
+  #takeWhole(reply: JsonObject): readonly JsonObject[] | string {
+    const { transcript } = this.#answer;
+    const whole = Transcript.ofMessage(choicesOf(reply)[0]?.message);
+    const isStreamRight = this.#stage === 'checking' && this.#parsed.finishedCalls >= whole.finishedCalls;
+    this.isDone = true;
+    return transcript.missingFrom(isStreamRight ? this.#parsed : whole.spacedLike(transcript), true) ?? DIFFERS;
+  }
+
+  #askNext(nowMs: MonoMs): void {
+    const markers = this.#answer.lookups.singleTokensOf(this.#markerTexts);
+    // The end of an answer never waits, because an agent cannot go on without it.
+    if (markers === undefined || !(this.#hasEnded || this.#time.allows(this, nowMs))) return;
     // What parsers do with the white space and brackets around a marker depends on what arrives together with it. So a
     // marker and the token after it arrive alone, as they usually do in the engine's own stream.
-    const marker = this.#waitingIds.findIndex((id) => markers.includes(id));
-    const count = this.#isAfterMarker || marker === 0 ? 1 : marker < 0 ? this.#waitingIds.length : marker;
-    const ids = this.#waitingIds.splice(0, count);
+    const waiting = this.#ids.slice(this.#sent);
+    const marker = waiting.findIndex((id) => markers.includes(id));
+    const ids = waiting.splice(0, this.#isAfterMarker || marker === 0 ? 1 : marker < 0 ? waiting.length : marker);
+    this.#sent += ids.length;
     this.#isAfterMarker = marker === 0;
-    const isLast = this.#hasEnded && this.#waitingIds.length === 0;
-    const body = {
-      model: request.body.model,
-      stream: true,
-      chat_request: request.body,
-      prompt_token_ids: promptIds,
-      stream_state: this.#state,
-      generate_chunk: {
-        request_id: 'relay',
-        choices: [{ index: 0, token_ids: ids, finish_reason: isLast ? 'stop' : null }],
-      },
-    };
-    const expectedMs = 3 * (this.#durationMs ?? this.#tokens * MS_PER_TOKEN);
+    const isLast = this.#hasEnded && waiting.length === 0;
+    this.#ask({ stream: true, stream_state: this.#state, generate_chunk: generated(ids, isLast) }, isLast, nowMs);
+  }
+
+  #askWhole(nowMs: MonoMs): void {
+    const response = { ...generated(this.#ids, true), prompt_token_ids: this.#answer.promptIds };
+    this.#ask({ generate_response: response, prompt_token_ids: undefined }, true, nowMs);
+  }
+
+  #ask(fields: JsonObject, isLast: boolean, nowMs: MonoMs): void {
+    const { request, promptIds, lookups } = this.#answer;
+    const body = { model: request.body.model, chat_request: request.body, prompt_token_ids: promptIds, ...fields };
+    const expectedMs = 3 * (this.#durationMs ?? this.#ids.length * MS_PER_TOKEN);
     const lookup = new Lookup(`${PATHS.chat}/derender`, body, true, expectedMs);
     lookup.isRepeated = this.#durationMs !== null;
-    this.#pending = { lookup, isLast, hasBacklog: this.#waitingIds.length > 0 };
+    this.#pending = { lookup, isLast, hasBacklog: this.#sent < this.#ids.length };
+    this.#time.start(this, lookup, nowMs);
     lookups.unsent.push(lookup);
   }
 }
+
+const generated = (ids: readonly number[], isLast: boolean): JsonObject => ({
+  request_id: 'relay',
+  choices: [{ index: 0, token_ids: ids, finish_reason: isLast ? 'stop' : null }],
+});

@@ -31,6 +31,8 @@ export class Lookup {
   reply: JsonObject | null | undefined;
   /** How long the engine that replied needed. */
   durationMs = 0;
+  /** How many copies the engines were working on. */
+  copies = 1;
 
   constructor(path: string, body: JsonObject | null, isRequired: boolean, expectedMs: number) {
     this.path = path;
@@ -42,7 +44,8 @@ export class Lookup {
 
 /** What the chat API makes of a request. */
 export interface Rendering {
-  readonly hasGrammar: boolean;
+  /** vLLM's `structured_outputs`, or null if no grammar constrains the answer. */
+  readonly grammar: JsonObject | null;
   readonly hasReasoningParser: boolean;
   /** Whether the text keeps its special tokens, which parsers request. */
   readonly keepsSpecialTokens: boolean;
@@ -97,7 +100,7 @@ export class Lookups {
       reply.sampling_params;
     const settings = Object.entries({ skip_special_tokens, spaces_between_special_tokens, stop_token_ids });
     return {
-      hasGrammar: isObject(structured_outputs),
+      grammar: isObject(structured_outputs) ? structured_outputs : null,
       hasReasoningParser: isObject(reply.reasoning_parser_kwargs),
       keepsSpecialTokens: skip_special_tokens === false,
       settings: Object.fromEntries(settings.filter(([, value]) => value !== undefined)),
@@ -161,9 +164,9 @@ export class Lookups {
   }
 }
 
-/** Reads a list of models. Only vLLM reports their context length. */
+/** Reads a list of models. Only vLLM reports their context length. A LoRA adapter has that of its base model. */
 export function contextLengthIn({ data }: JsonObject, model: unknown): number | null {
-  const models = Array.isArray(data) ? data.filter(isObject) : [];
+  const models = Array.isArray(data) ? data.filter(isObject).filter(({ parent }) => !parent) : [];
   const length = (models.find(({ id }) => id === model) ?? models[0])?.max_model_len;
   return typeof length === 'number' ? length : null;
 }

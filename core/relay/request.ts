@@ -177,12 +177,14 @@ const isTextMessage = (message: unknown): boolean =>
   (!Array.isArray(message.content) || message.content.every((part) => isObject(part) && part.type === 'text'));
 
 /** Names the option for which vLLM constrains the calls of a request that has no obstacle. */
-export function grammarCause({ body }: AnswerRequest): string {
+export function grammarCause({ body }: AnswerRequest, { grammar }: JsonObject): string {
+  // All other parsers describe their grammar with structural tags.
+  if (typeof grammar === 'string') return 'tools with the parser mistral';
   if (Array.isArray(body.tools) && body.tools.some((tool) => tool?.function?.strict === true))
     return 'tools with strict: true';
   return body.parallel_tool_calls === false
     ? 'parallel_tool_calls: false'
-    : "tools with the server's --tool-strict-level";
+    : 'tools with a parser such as glm47, or with --tool-strict-level';
 }
 
 /** Returns the body for the first engine. The relay does not change a request that no other engine could continue. */

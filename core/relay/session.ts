@@ -20,8 +20,8 @@ import {
   takeCopy,
   takeExtraRequest,
 } from './attempts.js';
-import { failureOf, namedEvent } from './chunks.js';
-import { refusedContext } from './context.js';
+import { errorIn, failureOf, namedEvent } from './chunks.js';
+import { lacksModel, refusedContext } from './context.js';
 import { ContinuedAnswer, type ModelFacts } from './continued-answer.js';
 import type { Lookup } from './lookups.js';
 import { PassedAnswer } from './passed-answer.js';
@@ -42,6 +42,8 @@ export class EngineStream implements Attempt {
   readonly cause: ContinuationCause;
   /** Closes the connection. The host sets it. */
   close: () => void = () => {};
+  /** Tells the host that this stream has produced its first text. The host sets it. */
+  answered: () => void = () => {};
 
   constructor(source: Source, cause: ContinuationCause, nowMs: MonoMs) {
     this.source = source;
@@ -108,6 +110,8 @@ export class AnswerSession {
   readonly #attempts: Attempts<EngineStream>;
   /** The reason why no other engine can continue the answer. */
   #refusal: string | null = null;
+  /** The error with which an engine has refused to start the answer. */
+  #rejection: JsonObject | null = null;
   #restarts = 0;
   #latestProblem = 'no engine responds';
   #latestTextMs: MonoMs;
@@ -244,7 +248,10 @@ export class AnswerSession {
       else this.failed(stream, result.problem, true, nowMs);
       return;
     }
-    if (result.hasText && stream.stage !== 'streaming') noteFirstText(this.#host.limits.extra, nowMs - stream.sentMs);
+    if (result.hasText && stream.stage !== 'streaming') {
+      noteFirstText(this.#host.limits.extra, nowMs - stream.sentMs);
+      stream.answered();
+    }
     close(keepAttempt(this.#attempts, stream, result.hasText, nowMs));
     if (result.hasText) {
       const silenceMs = nowMs - this.#latestTextMs;
@@ -262,11 +269,14 @@ export class AnswerSession {
     if (stream.source.isContinuation) this.look(nowMs);
   }
 
-  /** An engine or the load balancer sent an error instead of a stream. */
-  rejected(stream: EngineStream, status: number, nowMs: MonoMs, error = ''): void {
+  /**
+   * An engine or the load balancer sent an error instead of a stream.
+   * @param asksAgain the host has chosen this engine, and has another way for the next request
+   */
+  rejected(stream: EngineStream, status: number, nowMs: MonoMs, error = '', asksAgain = false): void {
     const { open } = this.#attempts;
     if (!open.includes(stream)) return;
-    if (this.#canAvoid(status, error)) {
+    if (this.#canAvoid(status, error) || asksAgain) {
       close(open.splice(open.indexOf(stream), 1));
       // The next request replaces this one, so it counts as no failure and needs no pause.
       this.#attempts.sent--;
@@ -276,10 +286,10 @@ export class AnswerSession {
     const isBusy = status === 408 || status === 429;
     // The request is wrong, or the client must wait. Only the other open requests can still complete the answer.
     if (status < 500 && !(isBusy && (this.#answer.hasText || open.length > 1))) {
-      const isTooLong = this.#answer.hasText && refusedContext(status, error) !== null;
-      this.#refusal = isTooLong
-        ? 'their contexts are too short'
-        : `an engine rejected the request with status ${status}`;
+      const isUnfit = this.#answer.hasText && refusedContext(status, error) !== null;
+      const lack = lacksModel(status, error) ? 'they lack its model' : 'their contexts are too short';
+      this.#refusal = isUnfit ? lack : `an engine rejected the request with status ${status}`;
+      this.#rejection = errorIn(status, error);
     }
     this.failed(stream, `the latest status was ${status}`, status === 500 || status === 502, nowMs);
   }
@@ -331,7 +341,8 @@ export class AnswerSession {
       ? `The engine of this answer stopped, and no other engine can continue the answer: ${reason}. Send the request again.`
       : `No engine answers the request: ${reason}. Send the request again later.`;
     const error = interruption(PATHS[request.api], message);
-    const event = this.#answer.errorEvent(error);
+    // After a comment, the client's response cannot get the engine's status any more, but it can get its words.
+    const event = this.#answer.errorEvent(hasText ? error : (this.#rejection ?? error));
     const details = { hasText, reason, isRefused: hasText && this.#refusal !== null, tokens, event };
     this.#end(hasText ? 'interrupted' : 'rejected', error, details);
   }

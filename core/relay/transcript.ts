@@ -1,5 +1,5 @@
 /** The text and the tool calls of an answer, as a client assembles them from the deltas of a stream. */
-import { isObject, type JsonObject } from '../text/json.js';
+import { isObject, type JsonObject, jsonIn } from '../text/json.js';
 import { textOf } from './chunks.js';
 
 interface Call {
@@ -15,6 +15,31 @@ export class Transcript {
   content = '';
   /** The calls by their index. */
   readonly calls = new Map<unknown, Call>();
+
+  /** Reads the message of a response without a stream. */
+  static ofMessage(message: unknown): Transcript {
+    const transcript = new Transcript();
+    if (!isObject(message)) return transcript;
+    const calls = Array.isArray(message.tool_calls) ? message.tool_calls : [];
+    transcript.add({ ...message, tool_calls: calls.map((call, index) => ({ ...call, index })) });
+    return transcript;
+  }
+
+  /** The number of calls before the first one that is missing, or whose arguments are no JSON. */
+  get finishedCalls(): number {
+    const isFinished = (call = NO_CALL): boolean => call.name !== '' && jsonIn(call.arguments) !== undefined;
+    let count = 0;
+    while (isFinished(this.calls.get(count))) count++;
+    return count;
+  }
+
+  /** Adopts the other's texts where they differ only in white space at their ends, which a parser strips without a stream. */
+  spacedLike(other: Transcript): this {
+    for (const field of ['reasoning', 'content'] as const) {
+      if (this[field].trim() === other[field].trim()) this[field] = other[field];
+    }
+    return this;
+  }
 
   add(delta: JsonObject): void {
     const field = typeof delta.reasoning === 'string' ? 'reasoning' : 'reasoning_content';

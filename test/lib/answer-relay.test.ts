@@ -1,8 +1,9 @@
-import { Duration } from 'aws-cdk-lib';
+import { Duration, aws_elasticloadbalancingv2 as elbv2, Stack } from 'aws-cdk-lib';
 import { Annotations, Match, Template } from 'aws-cdk-lib/assertions';
 import { describe, expect, it } from 'vitest';
+import { HINT_PORT } from '../../agent/relay/peers.js';
 import { parseSpec } from '../../core/spec/parse.js';
-import { AnswerRelay, type AnswerRelayProps, LoadBalancing, SynktiCluster } from '../../lib/index.js';
+import { AnswerRelay, type AnswerRelayProps, LoadBalancing, SynktiCluster, Workload } from '../../lib/index.js';
 import { RELAY } from './cost.js';
 import { deployed } from './resolve.js';
 import { complaints, newStack, WEB } from './synth.js';
@@ -34,6 +35,44 @@ it.each([
   expect(Annotations.fromStack(stack).findWarning('*', advice)).toEqual([]);
 });
 
+describe('a relay with affinity', () => {
+  it('gets a way to the engines in its own stack, a port for hints, and a role that only lists nodes', () => {
+    const { stack, vpc } = newStack();
+    const cluster = new SynktiCluster(stack, 'Model', { vpc, workload: WEB });
+    const other = new Stack(stack.node.root, 'Other', { env: { account: stack.account, region: stack.region } });
+    const relay = new AnswerRelay(other, 'Relay', { cluster, affinity: true });
+    const rule = { priority: 1, conditions: [elbv2.ListenerCondition.pathPatterns(['/b'])] };
+    const listener = LoadBalancing.listener(cluster.listener as elbv2.ApplicationListener, rule);
+    cluster.addWorkload(Workload.container({ name: 'b', image: 'b:1', port: 81 }), listener);
+    const template = Template.fromStack(other);
+    const relays = other.resolve(relay.securityGroup.securityGroupId);
+    for (const [GroupId, IpProtocol, port] of [
+      [Match.not(relays), 'tcp', WEB.port],
+      [relays, 'udp', HINT_PORT],
+    ]) {
+      template.hasResourceProperties('AWS::EC2::SecurityGroupIngress', {
+        GroupId,
+        IpProtocol,
+        FromPort: port,
+        ToPort: port,
+        SourceSecurityGroupId: relays,
+      });
+    }
+    const Action = ['elasticloadbalancing:DescribeTargetHealth', 'ec2:DescribeInstances'];
+    template.hasResourceProperties('AWS::IAM::Role', { Policies: [{ PolicyDocument: { Statement: [{ Action }] } }] });
+    expect(JSON.stringify(template.toJSON())).toContain('ENGINES_TARGET_GROUP');
+    Annotations.fromStack(other).hasInfo('*', Match.stringLikeRegexp("whatever the listener's rules say"));
+    expect(complaints(other).filter((text) => !text.includes('crossStackReferences'))).toEqual([]);
+  });
+
+  it("needs the cluster's own load balancer", () => {
+    expect(() => synthRelay({ affinity: true, enginesUrl: 'http://llm' })).toThrow(
+      /Test\/Relay: .*Remove one of the two/,
+    );
+    expect(() => synthRelay({ affinity: true }, LoadBalancing.none())).toThrow(/of its own, which affinity needs/);
+  });
+});
+
 describe('AnswerRelay', () => {
   const { stack, relay } = synthRelay({ maxSilence: Duration.seconds(3) });
   const template = Template.fromStack(stack);
@@ -61,6 +100,10 @@ describe('AnswerRelay', () => {
     });
   });
 
+  it('has nothing of affinity', () => {
+    expect(JSON.stringify(Resources)).not.toMatch(/ENGINES_TARGET_GROUP|ListEngines|"Relays"/);
+  });
+
   it('lets answers in progress complete before an update', () => {
     template.hasResourceProperties('AWS::ElasticLoadBalancingV2::TargetGroup', {
       TargetGroupAttributes: Match.arrayWith([{ Key: 'deregistration_delay.timeout_seconds', Value: '900' }]),
@@ -73,7 +116,7 @@ describe('AnswerRelay', () => {
   });
 
   it('adds its own metrics to its dashboard', () => {
-    const { stack: other } = synthRelay({ monitoring: { dashboard: true } });
+    const { stack: other } = synthRelay({ affinity: true, monitoring: { dashboard: true } });
     const dashboards = JSON.stringify(Template.fromStack(other).findResources('AWS::CloudWatch::Dashboard'));
     for (const name of RELAY) expect(dashboards).toContain(name);
   });

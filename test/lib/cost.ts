@@ -51,6 +51,7 @@ export const RELAY = [
   'ContinuedAnswers',
   'RefusedContinuations',
   'AnswerSilence',
+  'CacheHitPercent',
 ];
 
 /** Metrics of a cluster with a fixed size and without a relay, except those for expired leases and denied launches. */

@@ -186,7 +186,15 @@ export class Instances {
       now: clock.now,
     });
     this.#imds.set(instanceId, imds);
-    await network.attach({ instanceId, eni: privateIp, inside: addresses.insideOf(privateIp), port: NODE_PORT });
+    const local = addresses.portsOf(privateIp);
+    const services = new Map(this.#machine?.privatePorts?.map((port) => [port, local.get(port) ?? port]));
+    await network.attach({
+      instanceId,
+      eni: privateIp,
+      inside: addresses.insideOf(privateIp),
+      port: NODE_PORT,
+      services,
+    });
     const record = this.#alive(instanceId);
     if (record === null) {
       // The instance terminated during its boot.

@@ -62,6 +62,8 @@ export interface MachineOptions {
    * addresses. Load balancers use the local ports. Default: none.
    */
   readonly ports?: readonly number[];
+  /** These services are also reachable at the private IP of their machine, under their own port. Default: none. */
+  readonly privatePorts?: readonly number[];
   /** Name of the systemd unit that SSM commands find on the machine. Default `main`. */
   readonly unit?: string;
   /** Containers with this label end with their machine. Default: machines start no containers. */

@@ -133,6 +133,7 @@ export async function readSettings(
     if (settings.json !== null) requireWritable(settings.json, '--json');
     if (settings.keepLogs !== null) makeFolder(settings.keepLogs, '--keep-logs');
     if (stack?.docker === true && settings.serves) await checkPortFree(settings.workload.port);
+    for (const port of stack?.privatePorts ?? []) await checkPortFree(port);
     const images = [...(stack?.images ?? []), ...(settings.tasks?.images ?? [])];
     if (images.length > 0) prepareImages(images, report, stack?.assetsDir);
     // Other programs get their variables from the template.

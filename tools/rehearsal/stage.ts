@@ -57,6 +57,7 @@ export async function openCloud(
         }),
         containers: engine,
         ports: stack.ports,
+        privatePorts: stack.privatePorts ?? [],
         command: [],
         plan: boot === null ? planFromUserData() : planOfBoot(boot),
       },

@@ -57,7 +57,7 @@ export function reconcileOwnTags(
   writeOwnTag(state, 'longTasks', longTasksTag(state, step), step);
   const answers = relayFigures(state);
   if (answers !== state.ownTags.answers.written) {
-    writeMeasurement(state, 'answers', answers, hasNewFailures(state.ownTags.answers.written, answers), step);
+    writeMeasurement(state, 'answers', answers, hasRelayNews(state.ownTags.answers.written, answers), step);
   }
   // A node that ends keeps this tag, which tells later launches that it failed in its zone.
   if (state.leaving === null) writeOwnTag(state, 'failedCheck', describeFailure(state, step), step);
@@ -224,9 +224,10 @@ function relayFigures({ workloads }: ReadonlyState): string {
   return '';
 }
 
-/** True if more answers were interrupted or refused than the tag says. */
-function hasNewFailures(writtenValue: string, currentValue: string): boolean {
+/** True if more answers were interrupted or refused than the tag says, affinity has paused or resumed, or its hit rate is new. */
+function hasRelayNews(writtenValue: string, currentValue: string): boolean {
   const [written, current] = [parseAnswers(writtenValue), parseAnswers(currentValue)];
+  if (written?.detour !== current?.detour || (!written?.promptTokens && current?.promptTokens)) return true;
   return (['interrupted', 'refused'] as const).some((field) => (written?.[field] ?? 0) < (current?.[field] ?? 0));
 }
 

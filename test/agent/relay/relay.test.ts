@@ -195,8 +195,8 @@ describe('answer relay', () => {
     const send = vi.spyOn(engines, 'send');
     const relay = createServer((_request, client) => {
       forward(
-        { engines, extra: noExtraRequests(now()), longest: new LongestResponse() },
-        { method: 'GET', path: '/v1/x', headers: {}, body: Buffer.alloc(0) },
+        { extra: noExtraRequests(now()), longest: new LongestResponse() },
+        { method: 'GET', path: '/v1/x', headers: {}, body: Buffer.alloc(0), sender: engines.byTurns },
         client,
       );
       send.mock.results[0]?.value.once('response', () => sockets[0]?.resetAndDestroy());

@@ -134,10 +134,26 @@ describe('the reconciler', () => {
   });
 
   it('adds up the figures of all answer relays', () => {
-    const answers = { answers: 9, interrupted: 1, continued: 3, refused: 1, silenceMs: 1_800 };
+    const answers = {
+      answers: 9,
+      interrupted: 1,
+      continued: 3,
+      refused: 1,
+      silenceMs: 1_800,
+      promptTokens: 40,
+      cachedTokens: 30,
+    };
     const nodes = [node(0, 1, { answers }), node(1), node(2, 1, { answers: { ...answers, silenceMs: 900 } })];
     nodes.push(node(1, 2, { answers, state: 'terminated' }));
-    const sum = { answers: 18, interrupted: 2, continued: 6, refused: 2, silenceMs: 1_800 };
+    const sum = {
+      answers: 18,
+      interrupted: 2,
+      continued: 6,
+      refused: 2,
+      silenceMs: 1_800,
+      promptTokens: 80,
+      cachedTokens: 60,
+    };
     expect(planReconciliation(sweepFacts(nodes)).counts.answers).toEqual(sum);
   });
 

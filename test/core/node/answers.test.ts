@@ -22,6 +22,11 @@ it('writes the figures of an answer relay into a tag in every 15th interval, bec
   expect(written((count) => `${count} 0 0 0 0`)).toEqual(['1 0 0 0 0', '16 0 0 0 0', '31 0 0 0 0', '']);
 });
 
+it.each([' 0 0 unlisted', ' 40 30'])('writes the news "%s" of affinity in the fifth interval', (news) => {
+  const values = written((count) => `${count} 0 0 0 0${count > 1 ? news : ''}`);
+  expect(values).toEqual(['1 0 0 0 0', `6 0 0 0 0${news}`, `21 0 0 0 0${news}`, '']);
+});
+
 it('writes them in every fifth interval while responses are interrupted', () => {
   expect(written((count) => `99 ${count} 0 0 0`)).toHaveLength(8);
 });

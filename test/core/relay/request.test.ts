@@ -45,7 +45,7 @@ describe('request for an answer', () => {
     ['--tool-strict-level', {}],
   ])('names %s as the cause of a grammar', (cause, body) => {
     const read = parseRequest('chat', JSON.stringify(body));
-    expect(read.ok && grammarCause(read.value)).toContain(cause);
+    expect(read.ok && grammarCause(read.value, {})).toContain(cause);
   });
 
   it('rejects a body that is no JSON object', () => {

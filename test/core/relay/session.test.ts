@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { noExtraRequests } from '../../../core/relay/attempts.js';
+import { ParserTime } from '../../../core/relay/parser-time.js';
 import { parseRequest } from '../../../core/relay/request.js';
 import { type AnswerResult, AnswerSession, type EngineStream } from '../../../core/relay/session.js';
 import { randomInt, seededRng } from '../../../core/rng.js';
@@ -65,20 +66,24 @@ function open(stream: boolean) {
   if (!read.ok) throw new Error(read.error);
   const sent: EngineStream[] = [];
   const results: AnswerResult[] = [];
+  const errors: unknown[] = [];
   const zero = monoMs(0);
   const limits = { silenceMs: SILENCE_MS, usualResponseMs: 10, reasoningEnd: '', extra: noExtraRequests(zero) };
   let nowMs = zero;
   const session: AnswerSession = new AnswerSession(
     read.value,
     {
-      limits: { ...limits, answers: 1 },
+      limits: { ...limits, answers: 1, parserTime: new ParserTime() },
       send: (engine) => void sent.push(engine),
       lookUp: (lookup) => {
         lookup.reply = null;
         session.lookedUp(lookup, nowMs);
       },
       write: () => {},
-      end: (result) => void results.push(result),
+      end: (result, _, error) => {
+        results.push(result);
+        if (error !== null) errors.push(JSON.parse(error.event.slice('data: '.length)).error.message);
+      },
       continued: () => {},
       silent: () => {},
     },
@@ -100,7 +105,7 @@ function open(stream: boolean) {
     const choices = [{ index: 0, delta: { content: 'a' }, finish_reason: end, ...ids }];
     session.handleData(engine(index), JSON.stringify({ id: 'answer', choices }), monoMs(ms));
   };
-  return { session, sent, results, engine, sendText };
+  return { session, sent, results, errors, engine, sendText };
 }
 
 describe('an answer', () => {
@@ -171,6 +176,28 @@ describe('an answer', () => {
     session.look(monoMs(1_100));
     for (let index = 0; index < sent.length; index++) session.rejected(engine(index), status, monoMs(1_200));
     expect(results).toEqual(['rejected']);
+  });
+
+  it.each(['{"error":{"message":"Too hot."}}', '{"message":"Too hot."}', '{"error":"Too hot."}', 'Too hot.'])(
+    "ends with the engine's words if %s arrives after a comment",
+    (body) => {
+      const { session, sent, errors } = open(true);
+      session.look(monoMs(16_000));
+      for (const one of sent) session.rejected(one, 400, monoMs(16_000), body);
+      expect(errors).toEqual(['Too hot.']);
+    },
+  );
+
+  it.each([
+    [false, 'The model `sql` does not exist.'],
+    [true, 'they lack its model'],
+  ])('asks eight engines for its adapter (text: %s)', (hasText, words) => {
+    const { session, sent, errors, engine, sendText } = open(true);
+    if (hasText) sendText(0, 0, null, IDS);
+    session.failed(engine(0), 'the stream ended early', true, monoMs(0));
+    for (const one of sent)
+      session.rejected(one, 404, monoMs(0), '{"error":{"message":"The model `sql` does not exist."}}');
+    expect([sent.length - 1, errors]).toEqual([8, [expect.stringContaining(words)]]);
   });
 
   it('starts again at most four times when the client wants no stream and its engines crash', () => {

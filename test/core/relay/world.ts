@@ -1,4 +1,5 @@
 import { noExtraRequests } from '../../../core/relay/attempts.js';
+import { ParserTime } from '../../../core/relay/parser-time.js';
 import { type AnswerRequest, parseRequest } from '../../../core/relay/request.js';
 import { type AnswerResult, AnswerSession, type EngineStream, type SharedLimits } from '../../../core/relay/session.js';
 import type { JsonObject } from '../../../core/text/json.js';
@@ -55,6 +56,7 @@ export class World {
       usualResponseMs: times.responseMs,
       reasoningEnd: '</think>',
       extra: noExtraRequests(this.nowMs),
+      parserTime: new ParserTime(),
       get answers() {
         return sessions.size;
       },

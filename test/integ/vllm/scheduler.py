@@ -2,8 +2,8 @@
 
     python scheduler.py [options of `vllm serve`, without the model]
 
-Only the executor is replaced. Each step takes STEP_SECONDS, and samples the same token. The KV cache has room for
-CACHE_TOKENS tokens.
+Only the executor is replaced. Each step takes STEP_SECONDS, and samples a token that depends only on its position.
+The KV cache has room for CACHE_TOKENS tokens.
 """
 
 import os
@@ -26,6 +26,7 @@ CACHE = FullAttentionSpec(block_size=16, num_kv_heads=1, head_size=64, dtype=tor
 class SleepingExecutor(Executor):
     def _init_executor(self) -> None:
         self.prompt_left: dict[str, int] = {}
+        self.prompt_length: dict[str, int] = {}
 
     def collective_rpc(self, method, *_, **__) -> list:
         answers = {
@@ -45,11 +46,13 @@ class SleepingExecutor(Executor):
     def execute_model(self, scheduled, non_block: bool = False) -> Future:
         time.sleep(float(os.environ.get("STEP_SECONDS", "0.05")))
         for new in scheduled.scheduled_new_reqs:
+            self.prompt_length[new.req_id] = len(new.prompt_token_ids)
             self.prompt_left[new.req_id] = len(new.prompt_token_ids) - new.num_computed_tokens
         for name, count in scheduled.num_scheduled_tokens.items():
             self.prompt_left[name] -= count
         names = list(scheduled.num_scheduled_tokens)
-        tokens = [[1000] if self.prompt_left[name] <= 0 else [] for name in names]
+        positions = {name: self.prompt_length[name] - self.prompt_left[name] for name in names}
+        tokens = [[1000 + positions[name] % 50] if self.prompt_left[name] <= 0 else [] for name in names]
         future = Future()
         future.set_result(ModelRunnerOutput(names, {name: index for index, name in enumerate(names)}, tokens))
         return future

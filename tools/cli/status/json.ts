@@ -1,6 +1,7 @@
 /** Formats `synkti status --json`. It is separate from the view, so that changes of the view do not break scripts. */
 
 import type { MeasuredLoad, Spec } from '../../../core/spec/spec.js';
+import { cacheHits } from '../../client/view/affinity.js';
 import { contextNotes } from '../../client/view/context-notes.js';
 import { rolloutJson } from '../../client/view/rollout.js';
 import type { ClusterView, NodeRow } from '../../client/view/view.js';
@@ -8,6 +9,7 @@ import type { ClusterView, NodeRow } from '../../client/view/view.js';
 /** @param suggest completes the commands in a text */
 export function statusJson(view: ClusterView, suggest = (text: string): string => text) {
   const { spec } = view;
+  const cacheHitPercent = cacheHits(view.nodes);
   const notes = contextNotes(view.nodes);
   return {
     format: 1,
@@ -37,6 +39,7 @@ export function statusJson(view: ClusterView, suggest = (text: string): string =
     pools: view.pools,
     zones: view.zones,
     workloads: view.workloads,
+    ...(cacheHitPercent !== null && { cacheHitPercent }),
     issues: view.issues.map(({ command, ...issue }) => ({
       ...issue,
       text: suggest(issue.text),

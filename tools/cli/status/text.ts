@@ -3,6 +3,7 @@
 import { scalingText } from '../../../core/scaling/text.js';
 import { countText, elapsedText, shortZone, showMiB, timeText, usdText, wrap } from '../../../core/text/format.js';
 import { wrapAroundCommands } from '../../client/suggestions.js';
+import { cacheHits } from '../../client/view/affinity.js';
 import { groupName, targetGroupsOf } from '../../client/view/answers.js';
 import { contextNotes } from '../../client/view/context-notes.js';
 import { type Diagnosis, diagnose, diagnosisText } from '../../client/view/diagnosis.js';
@@ -52,7 +53,7 @@ export function statusText(view: ClusterView, options: StatusOptions): string {
     headLines(view, options),
     diagnosisLines(down, options),
     [...versionLines(view), rolloutText(view)].flatMap((text) => (text === '' ? [] : wrap(text, options.width))),
-    workloadLines(view, options),
+    [...workloadLines(view, options), ...cacheLines(view, options)],
     nodeLines(view, options),
     [...(showsPools ? poolLines(view, options) : []), ...zoneLines(view, options)],
     isWell ? [colors.green('No issues found.')] : diagnosisLines(issues.slice(down.length), options),
@@ -118,6 +119,13 @@ function workloadLines({ workloads }: ClusterView, { colors }: StatusOptions): s
     const tone = healthy === registered && healthy > 0 ? colors.green : colors.red;
     return `${name} (${kind})  ${tone(`${healthy} of ${countText(registered, 'target')} healthy`)}`;
   });
+}
+
+function cacheLines({ nodes }: ClusterView, { width }: StatusOptions): string[] {
+  const percent = cacheHits(nodes);
+  return percent === null
+    ? []
+    : wrap(`Cache hit rate of the engines: ${percent}% of the prompt tokens in 15 minutes`, width);
 }
 
 interface Line {

@@ -13,6 +13,7 @@ import { isPaused, runsOnlyTasks, type Spec, slotsOf } from '../../../core/spec/
 import { countText, elapsedText, timeText } from '../../../core/text/format.js';
 import { wallMs } from '../../../core/time.js';
 import { safetyView } from '../change/safety.js';
+import { findAffinityIssues } from './affinity.js';
 import type { Answers, OpsNode } from './answers.js';
 import { findCanaryIssues } from './canary-issues.js';
 import { findDrainIssues } from './drain-issues.js';
@@ -48,6 +49,7 @@ export function findIssues(
     ...view.nodes.flatMap((row) => findNodeIssues(row, view.spec)),
     ...findCanaryIssues(view),
     ...partitions(view),
+    ...findAffinityIssues(view.nodes),
     ...findReplicaIssues(view, answers),
     ...capacity(view),
     ...belowMinimum(view),

@@ -174,6 +174,7 @@ const ISSUE_LEVELS = {
   'spot-quota': 'risk',
   'below-minimum': 'risk',
   'tasks-blocked': 'risk',
+  'no-affinity': 'risk',
   'criu-fails': 'risk',
   'crashing-task': 'risk',
   'tasks-waiting': 'waiting',

@@ -7,6 +7,8 @@ export interface Nic {
   readonly inside: string;
   /** Port for UDP and TCP traffic between nodes. */
   readonly port: number;
+  /** Further TCP ports of `eni`, each with its port at `inside`. Any process of this machine can call them. */
+  readonly services?: ReadonlyMap<number, number>;
 }
 
 /** Maximum number of retained disconnected nodes. */

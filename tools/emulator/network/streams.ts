@@ -18,11 +18,12 @@ interface Connection {
  * Forwards TCP connections from a node's ENI to its inside address. The node sees the caller's ENI as the peer. During
  * a partition, bytes are dropped: connections are neither refused nor reset.
  *
- * The caller is identified by its local address, so a node's processes must connect from their bind address.
+ * The caller is identified by its local address, so a node's processes must connect from their bind address. The caller
+ * of a service is unknown, so only the loss of the service's own node cuts it off.
  */
 export class StreamRelay {
   readonly #reach: Reach;
-  readonly #servers = new Map<string, Server>();
+  readonly #servers = new Map<string, Server[]>();
   readonly #connections = new Set<Connection>();
 
   constructor(reach: Reach) {
@@ -31,13 +32,20 @@ export class StreamRelay {
 
   /** Rejects with the system's error. */
   async attach(nic: Nic): Promise<void> {
-    const server = createServer({ pauseOnConnect: true }, (socket) => this.#accept(nic, socket));
-    await listen(server, nic.eni, nic.port);
-    this.#servers.set(nic.instanceId, server);
+    const servers: Server[] = [];
+    this.#servers.set(nic.instanceId, servers);
+    const open = async (port: number, inside: Nic, caller?: Nic): Promise<void> => {
+      const server = createServer({ pauseOnConnect: true }, (socket) => this.#accept(inside, socket, caller));
+      await listen(server, nic.eni, port);
+      servers.push(server);
+    };
+    await open(nic.port, nic);
+    // This fails if another program has the port on all addresses, because it would get the requests of the service.
+    for (const [port, local] of nic.services ?? []) await open(port, { ...nic, port: local }, nic);
   }
 
   detach(instanceId: string): void {
-    this.#servers.get(instanceId)?.close();
+    for (const server of this.#servers.get(instanceId) ?? []) server.close();
     this.#servers.delete(instanceId);
     for (const one of this.#connections) {
       if (one.from === instanceId || one.to === instanceId) this.#end(one);
@@ -56,9 +64,9 @@ export class StreamRelay {
     for (const one of this.#connections) this.#end(one);
   }
 
-  #accept(to: Nic, near: Socket): void {
+  #accept(to: Nic, near: Socket, caller?: Nic): void {
     near.on('error', () => {});
-    const from = this.#reach.nicAt(near.remoteAddress ?? '');
+    const from = caller ?? this.#reach.nicAt(near.remoteAddress ?? '');
     if (from === undefined || this.#connections.size >= MAX_CONNECTIONS) {
       near.destroy();
       return;

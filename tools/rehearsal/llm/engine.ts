@@ -76,7 +76,8 @@ export class LlmEngine {
     if (path?.endsWith('render') && !this.offersParsers)
       return send(response, 403, { error: { message: 'Disabled.' } });
     if (path === '/v1/chat/completions/render') return send(response, 200, render(body));
-    if (path === '/v1/chat/completions/derender') return send(response, 200, derender(body));
+    if (path === '/v1/chat/completions/derender')
+      return send(response, 200, body.stream === true ? derender(body) : derenderWhole(body));
     const isChat = path === '/v1/chat/completions';
     if (!isChat && path !== '/v1/completions') return send(response, 404, { error: { message: 'Not found.' } });
     if (this.#isStopping) return send(response, 500, { error: { message: 'The engine is stopping.' } });
@@ -144,6 +145,12 @@ function derender({ prompt_token_ids: prompt, stream_state: state, generate_chun
     reason !== null,
   );
   return { chunk: { choices: [{ index: 0, delta }] }, stream_state: all };
+}
+
+function derenderWhole({ generate_response: generated }: Body): Body {
+  const { prompt_token_ids: prompt, choices } = generated as Body;
+  const text = textOf((choices as Body[])[0]?.token_ids as number[]);
+  return { choices: [{ index: 0, message: new Parser(startsReasoning(prompt as number[])).add(text, true) }] };
 }
 
 /** An answer of one engine. */

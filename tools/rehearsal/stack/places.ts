@@ -78,7 +78,9 @@ const workloadSketch = z
     health: z.object({ path: textOrNull }).catch({ path: null }),
     targetGroupArns: z.array(z.unknown()).catch([]),
     sidecars: z.array(z.object({ image: z.string() })).catch([]),
-    environment: z.object({ [DATA_BUCKETS]: z.string() }).catch({ [DATA_BUCKETS]: '' }),
+    environment: z
+      .object({ [DATA_BUCKETS]: z.string().catch(''), ENGINES_TARGET_GROUP: z.string().optional() })
+      .catch({ [DATA_BUCKETS]: '' }),
     ...queueSketch.shape,
   })
   .transform(
@@ -86,6 +88,7 @@ const workloadSketch = z
       ...workload,
       ...(sidecars.length === 0 ? {} : { sidecarImages: sidecars.map(({ image }) => image) }),
       ...knownBuckets(environment[DATA_BUCKETS]),
+      ...(environment.ENGINES_TARGET_GROUP === undefined ? {} : { hasAffinity: true }),
       hasTargets: targetGroupArns.length > 0,
       healthPath: health.path,
       ...(workload.kind === 'tasks' ? { queue: { memoryMiB, gpuMemoryMiB, maxTasks, leaseMs } } : {}),

@@ -23,6 +23,8 @@ export interface StackSettings extends FoundStack {
   readonly portOf: Readonly<Record<number, number>>;
   /** Ports of all workloads that run as processes. */
   readonly ports: readonly number[];
+  /** A relay with affinity calls the nodes on these ports. */
+  readonly privatePorts?: readonly number[];
   /** Images that stubs replace. */
   readonly imagesNotRun: readonly string[];
   /** Images that the nodes run. */
@@ -194,8 +196,16 @@ function complete(found: FoundStack, flags: Flags, service: ServiceInput) {
     requestPath: path,
   };
   const [serves, hasWorkers] = [first?.hasTargets === true, first !== undefined];
-  const shared = { stubs, docker, portOf, ports, images, imagesNotRun, remarks, importedBuckets };
+  const privatePorts = enginePorts(found).map(localPort);
+  const shared = { stubs, docker, portOf, ports, privatePorts, images, imagesNotRun, remarks, importedBuckets };
   return { ...shared, workload, serves, hasWorkers, queue, location: locationOfStack(found) };
+}
+
+/** A template does not show which cluster is behind a relay, so the first workload of each one counts. */
+function enginePorts({ places }: FoundStack): number[] {
+  const firsts = places.clusters.flatMap(({ workloads }) => workloads[0] ?? []);
+  const others = firsts.filter(({ hasAffinity }) => hasAffinity !== true);
+  return others.length === firsts.length ? [] : others.flatMap(({ port }) => port ?? []);
 }
 
 /** Moves ports that require root, like the emulator. */

@@ -11,14 +11,27 @@ export interface Vllm {
   readonly process: ChildProcess;
 }
 
-export async function startVllm(started: ChildProcess[], args: readonly string[], tokenSeconds = 0.002): Promise<Vllm> {
+export function startVllm(started: ChildProcess[], args: readonly string[], tokenSeconds = 0.002): Promise<Vllm> {
+  const all = ['--reasoning-parser=qwen3', '--enable-auto-tool-choice', ...args];
+  return startScript(started, new URL('server.py', import.meta.url), all, { TOKEN_SECONDS: String(tokenSeconds) });
+}
+
+/** Also kills the processes that vLLM has started. */
+export function killVllm({ pid, exitCode, signalCode }: ChildProcess): void {
+  if (pid !== undefined && exitCode === null && signalCode === null) process.kill(-pid, 'SIGKILL');
+}
+
+export async function startScript(
+  started: ChildProcess[],
+  script: URL,
+  args: readonly string[],
+  variables: Readonly<Record<string, string>>,
+): Promise<Vllm> {
   const placeholder = createServer();
   const url = await listen(placeholder);
   await new Promise((resolve) => placeholder.close(resolve));
-  const script = fileURLToPath(new URL('server.py', import.meta.url));
-  const env = { ...process.env, TOKEN_SECONDS: String(tokenSeconds) };
-  const common = [`--port=${new URL(url).port}`, '--reasoning-parser=qwen3', '--enable-auto-tool-choice'];
-  const child = spawn(VLLM_PYTHON ?? '', [script, ...common, ...args], { env });
+  const options = { env: { ...process.env, ...variables }, detached: true };
+  const child = spawn(VLLM_PYTHON ?? '', [fileURLToPath(script), `--port=${new URL(url).port}`, ...args], options);
   started.push(child);
   let output = '';
   for (const stream of [child.stdout, child.stderr]) {

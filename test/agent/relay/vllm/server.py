@@ -6,6 +6,9 @@ Validation, chat template, detokenizer, stop strings, parsers, and all endpoints
 schedules requests and samples tokens is replaced. It recites: the first user message is a JSON list with the raw text
 of each turn of the assistant. Like a model with temperature 0, it continues a prompt that ends inside such a turn. It
 ignores grammars. SIGUSR1 makes it hang, or work again. TOKEN_SECONDS is the time for a token.
+
+VOCABULARY names a function of vocabularies.py, and MARKERS lists texts that are one token. `PUT /parsers` repeats vLLM's
+own set-up with other parsers, which is much faster than a restart.
 """
 
 import asyncio
@@ -19,37 +22,34 @@ from types import SimpleNamespace
 
 os.environ.update(VLLM_TARGET_DEVICE="cpu", VLLM_NO_USAGE_STATS="1", VLLM_CPU_KVCACHE_SPACE="1")
 
-from transformers import AutoTokenizer, Qwen3Config
-from vllm.entrypoints.launchers.api_server.entry import main
+import vocabularies
+from vllm.entrypoints.launchers.api_server import entry
+from vllm.reasoning import ReasoningParserManager
+from vllm.tool_parsers import ToolParserManager
 from vllm.v1.engine import EngineCoreOutput, EngineCoreOutputs, FinishReason
 from vllm.v1.engine.core_client import EngineCoreClient
 from vllm.v1.metrics.stats import PrefillStats, SchedulerStats
 
-TEMPLATE = (
-    "{% for message in messages %}<|im_start|>{{ message.role }}\n{{ message.content or '' }}<|im_end|>\n{% endfor %}"
-    "{% if add_generation_prompt %}<|im_start|>assistant\n{% endif %}"
-)
-MARKERS = ["<think>", "</think>", "<tool_call>", "</tool_call>"]
+MARKERS = os.environ.get("MARKERS", "<think> </think> <tool_call> </tool_call>").split()
 
-tokenizer = AutoTokenizer.from_pretrained("HuggingFaceTB/SmolLM2-135M-Instruct", chat_template=TEMPLATE)
-tokenizer.add_tokens(MARKERS)
-
-
-def encode(text: str) -> list[int]:
-    return tokenizer.encode(text, add_special_tokens=False)
+folder = tempfile.TemporaryDirectory(prefix="synkti-vllm-")
+vocabulary = getattr(vocabularies, os.environ.get("VOCABULARY", "chatml"))(folder.name, MARKERS)
+encode = vocabulary.encode
 
 
 def rest_of_turn(prompt: list[int]) -> list[int]:
     """Returns the tokens that follow the prompt. A wrong continuation gets a text that no test expects."""
-    header = encode("<|im_start|>assistant\n")
+    header, text = encode(vocabulary.header), vocabulary.decode(prompt)
     starts = [i + len(header) for i in range(len(prompt)) if prompt[i : i + len(header)] == header]
-    script = re.search(r"<\|im_start\|>user\n(\[.*\])<\|im_end\|>", tokenizer.decode(prompt))
-    if script is None or not starts:
-        return [*encode("There is no script."), tokenizer.eos_token_id]
-    turn = [*encode(json.loads(script[1])[len(starts) - 1]), tokenizer.eos_token_id]
-    said = prompt[starts[-1] :]
+    found = re.search(r'(?<!: )\["', text)
+    if found is None or not starts:
+        return [*encode("There is no script."), vocabulary.end]
+    script = json.JSONDecoder().raw_decode(text, found.start())[0]
+    # A turn of gpt-oss contains the header again.
+    index = min(len(starts), len(script)) - 1
+    turn, said = [*encode(script[index]), vocabulary.end], prompt[starts[index] :]
     if turn[: len(said)] != said or len(said) == len(turn):
-        return [*encode("The prompt left the script."), tokenizer.eos_token_id]
+        return [*encode("The prompt left the script."), vocabulary.end]
     return turn[len(said) :]
 
 
@@ -90,7 +90,7 @@ class ScriptedCore:
         if one.sent == 0:
             output.prefill_stats = PrefillStats()
         one.sent += 1
-        if token == tokenizer.eos_token_id:
+        if token == vocabulary.end:
             output.finish_reason = FinishReason.STOP
         elif token in (params.stop_token_ids or ()):
             output.finish_reason, output.stop_reason = FinishReason.STOP, token
@@ -106,15 +106,33 @@ class ScriptedCore:
     async def reset_mm_cache_async(self) -> None:
         pass
 
+    async def add_lora_async(self, _request) -> bool:
+        return True
+
     def shutdown(self, timeout: float | None = None) -> None:
         pass
 
 
-EngineCoreClient.make_async_mp_client = ScriptedCore
+def build_app_with_parsers(args, *more, build_app=entry.build_app, **options):
+    app = build_app(args, *more, **options)
 
-with tempfile.TemporaryDirectory(prefix="synkti-vllm-") as folder:
-    tokenizer.save_pretrained(folder)
-    sizes = {"vocab_size": len(tokenizer), "max_position_embeddings": 32768}
-    Qwen3Config(architectures=["Qwen3ForCausalLM"], eos_token_id=tokenizer.eos_token_id, **sizes).save_pretrained(folder)
-    sys.argv[1:1] = [f"--model={folder}", "--served-model-name=m", "--host=127.0.0.1", "--dtype=float32", "--enforce-eager"]
-    main()
+    @app.get("/parsers")
+    async def list_parsers() -> dict:
+        return {"tool": ToolParserManager.list_registered(), "reasoning": ReasoningParserManager.list_registered()}
+
+    @app.put("/parsers")
+    async def set_parsers(tool: str | None = None, reasoning: str = "") -> None:
+        args.tool_call_parser, args.enable_auto_tool_choice = tool, tool is not None
+        args.reasoning_parser = args.structured_outputs_config.reasoning_parser = reasoning
+        await entry.init_app_state(app.state.engine_client, app.state, args, ("generate",))
+
+    return app
+
+
+EngineCoreClient.make_async_mp_client = ScriptedCore
+entry.build_app = build_app_with_parsers
+
+with folder:
+    options = ["--served-model-name=m", "--host=127.0.0.1", "--dtype=float32", "--enforce-eager"]
+    sys.argv[1:1] = [f"--model={folder.name}", *options, *vocabulary.flags]
+    entry.main()

@@ -1,0 +1,192 @@
+/**
+ * The I/O of affinity (core/relay/affinity). It keeps the list of the engines' nodes fresh, probes them by reading their
+ * metrics, exchanges hints with the other relays, and sends the requests of a conversation to the chosen nodes.
+ */
+import type { ClientRequest } from 'node:http';
+import { crc32 } from 'node:zlib';
+import { type CacheUse, cacheUseBetween, readCacheUse } from '../../core/engine/cache.js';
+import type { Hints } from '../../core/relay/affinity/hints.js';
+import { EngineNodes, type NodeList, pollPauseMs } from '../../core/relay/affinity/nodes.js';
+import { Route, type Visit } from '../../core/relay/affinity/route.js';
+import { Router } from '../../core/relay/affinity/router.js';
+import type { Detour } from '../../core/relay/recent.js';
+import type { AnswerRequest } from '../../core/relay/request.js';
+import { messageOf } from '../../core/text/error-message.js';
+import { after } from '../../core/time.js';
+import { MIB, SECOND_MS } from '../../core/units.js';
+import { sendHttpRequest } from '../base/http-client.js';
+import type { Log } from '../base/log.js';
+import type { RelayCounters } from './counters.js';
+import type { Engines, Sender } from './engine.js';
+import { now } from './forward.js';
+import { type PeerOptions, Peers } from './peers.js';
+
+export interface AffinityOptions {
+  readonly readNodes: () => Promise<NodeList>;
+  /** It is absent for a relay that runs alone. */
+  readonly peers?: PeerOptions | undefined;
+}
+
+/** This leaves time for one lost packet. */
+const CONNECT_TIMEOUT_MS = 2 * SECOND_MS;
+const PROBE = { path: '/metrics', timeoutMs: 5 * SECOND_MS, maxBytes: 4 * MIB, agent: false } as const;
+/** A new relay gets at most this many homes, in datagrams that fit a VPC's packets and together its socket's buffer. */
+const HOMES_FOR_NEW_RELAY = 1_000;
+const HOMES_PER_DATAGRAM = 50;
+
+export class Affinity {
+  readonly #engines: Engines;
+  readonly #counters: RelayCounters;
+  readonly #log: Log;
+  readonly #router = new Router(crc32);
+  readonly #nodes = new EngineNodes(now());
+  readonly #peers: Peers | undefined;
+  /** The node of each open request. */
+  readonly #open = new Map<ClientRequest, string>();
+  readonly #probing = new Set<string>();
+  readonly #cacheUse = new Map<string, CacheUse>();
+  readonly #timer = setInterval(() => this.#look(), SECOND_MS);
+  #hasNewLoads = false;
+  #isNew = true;
+  #isClosed = false;
+  #loggedDetour: Detour | null = null;
+
+  constructor({ readNodes, peers }: AffinityOptions, engines: Engines, counters: RelayCounters, log: Log) {
+    this.#engines = engines;
+    this.#counters = counters;
+    this.#log = log;
+    this.#peers = peers && new Peers(peers, log, (peer, hints) => this.#hear(peer, hints));
+    void this.#peers?.refresh();
+    void this.#poll(readNodes, 0);
+  }
+
+  get detour(): Detour | null {
+    return this.#nodes.detour(now());
+  }
+
+  get usableNodes(): number {
+    return this.#nodes.usable(now()).length;
+  }
+
+  /** Returns the sender for all requests that this request of a client needs. */
+  senderFor(request: AnswerRequest): Sender {
+    const route = new Route(this.#router, this.#router.homes.conversationOf(request));
+    return (...message) => {
+      const visit = route.next(this.#nodes.usable(now()), now());
+      if (visit === null) return this.#engines.byTurns(...message);
+      const outgoing = this.#engines.send(...message, visit.node);
+      this.#follow(outgoing, route, visit);
+      return {
+        outgoing,
+        answered: () => {
+          const home = route.answered(visit, now());
+          // The next turn can reach another relay at once, so this hint does not wait for a tick.
+          this.#peers?.send({ homes: [home] });
+          this.#hasNewLoads = true;
+        },
+        asksAgain: (status, error) => route.refused(visit, status, error),
+      };
+    };
+  }
+
+  tick(): void {
+    if (this.#hasNewLoads) this.#peers?.send({ loads: this.#router.loads });
+    this.#hasNewLoads = false;
+  }
+
+  close(): void {
+    if (!this.#isClosed) this.#peers?.close();
+    this.#isClosed = true;
+    clearInterval(this.#timer);
+  }
+
+  #follow(outgoing: ClientRequest, route: Route, visit: Visit): void {
+    this.#open.set(outgoing, visit.node);
+    this.#hasNewLoads = true;
+    let hasResponse = false;
+    const giveUp = (): void => {
+      if (outgoing.socket?.connecting) outgoing.destroy(new Error('a node accepts no connection'));
+    };
+    // After this process has stalled, timers run before the events of sockets.
+    const timer = outgoing.reusedSocket ? undefined : setTimeout(() => setImmediate(giveUp), CONNECT_TIMEOUT_MS);
+    outgoing.once('response', () => {
+      hasResponse = true;
+    });
+    outgoing.once('error', ({ code }: NodeJS.ErrnoException) => {
+      // The relay's own end of a request looks like a reset too, so a probe decides.
+      const isReset = code === 'ECONNRESET' || code === 'EPIPE';
+      if (isReset) void this.#probe(visit.node);
+      else this.#nodes.setReached(visit.node, false, now());
+      if (!hasResponse && !(isReset && outgoing.destroyed)) route.unreached(visit, isReset && outgoing.reusedSocket);
+    });
+    outgoing.once('close', () => {
+      clearTimeout(timer);
+      this.#open.delete(outgoing);
+      this.#hasNewLoads = true;
+      route.close(visit);
+    });
+  }
+
+  #hear(peer: string, { homes, loads, list, isNew }: Hints): void {
+    for (const home of homes ?? []) this.#router.settle(home, now());
+    if (loads !== undefined) this.#router.setPeerLoads(peer, loads, now());
+    if (list !== undefined) this.#nodes.setList(list, after(now(), -list.ageMs));
+    if (isNew === false) this.#isNew = false;
+    if (isNew !== true) return;
+    const active = this.#router.homes.active().slice(-HOMES_FOR_NEW_RELAY);
+    do this.#peers?.send({ homes: active.splice(0, HOMES_PER_DATAGRAM), isNew: false }, [peer]);
+    while (active.length > 0);
+  }
+
+  #look(): void {
+    void this.#peers?.refresh();
+    this.#peers?.send({ loads: this.#router.loads, ...(this.#isNew && { isNew: true }) });
+    this.#probeNodes();
+    const { detour } = this;
+    if (detour === this.#loggedDetour) return;
+    this.#loggedDetour = detour;
+    if (detour === null) this.#log.write('info', 'affinity-resumed', {});
+    else this.#log.write('warn', 'affinity-paused', { reason: detour });
+  }
+
+  async #poll(readNodes: AffinityOptions['readNodes'], earlierFailures: number): Promise<void> {
+    if (this.#isClosed) return;
+    const askedMs = now();
+    let failures = 0;
+    try {
+      const list = await readNodes();
+      this.#nodes.setList(list, askedMs);
+      this.#peers?.send({ list: { ...list, ageMs: Math.ceil(now() - askedMs) } });
+      this.#probeNodes();
+    } catch (error) {
+      failures = earlierFailures + 1;
+      this.#log.write('warn', 'nodes-not-listed', { reason: messageOf(error) });
+    }
+    const pauseMs = pollPauseMs(1 + (this.#peers?.addresses.length ?? 0), failures);
+    setTimeout(() => this.#poll(readNodes, failures), pauseMs * (0.75 + Math.random() / 2)).unref();
+  }
+
+  #probeNodes(): void {
+    const isGone = (node: string): boolean => !this.#nodes.isListed(node);
+    for (const node of [...this.#cacheUse.keys()].filter(isGone)) this.#cacheUse.delete(node);
+    const gone = [...this.#open.values()].filter(isGone);
+    for (const node of [...this.#nodes.dueProbes(now()), ...gone]) void this.#probe(node);
+  }
+
+  async #probe(node: string): Promise<void> {
+    if (this.#isClosed || this.#probing.has(node)) return;
+    this.#probing.add(node);
+    const [host = '', port] = node.split(':');
+    const { status, body } = await sendHttpRequest({ host, port: Number(port), ...PROBE });
+    this.#probing.delete(node);
+    this.#nodes.setReached(node, status > 0, now());
+    // A terminated instance closes no connection. Without affinity, the load balancer ends its requests.
+    if (status === 0 && !this.#nodes.isListed(node)) {
+      for (const [outgoing, its] of this.#open) if (its === node) outgoing.destroy(new Error('the node is gone'));
+    }
+    const [before, use] = [this.#cacheUse.get(node), readCacheUse(body)];
+    if (use !== null) this.#cacheUse.set(node, use);
+    const added = before && use && cacheUseBetween(before, use);
+    if (added) this.#counters.recordCacheUse(added, now());
+  }
+}

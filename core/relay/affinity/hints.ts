@@ -1,0 +1,41 @@
+/**
+ * What relays tell each other, as JSON in datagrams. Nothing is acknowledged, because a lost hint costs only a cache miss.
+ * Hints contain checksums and sizes, and no text of a request. Later releases may add fields.
+ */
+import { isObject, type JsonObject, jsonIn } from '../../text/json.js';
+import type { Home } from './homes.js';
+import type { NodeList } from './nodes.js';
+import type { Load } from './router.js';
+
+export interface Hints {
+  readonly homes?: readonly Home[];
+  /** These are all open requests of the sender. */
+  readonly loads?: readonly Load[];
+  /** With many relays, each reads the target group too rarely to rely on its own list. */
+  readonly list?: NodeList & { readonly ageMs: number };
+  /** If true, the sender has just started, and asks for the homes of the active conversations. The reply says false. */
+  readonly isNew?: boolean;
+}
+
+const isCount = (value: unknown): boolean => Number.isSafeInteger(value) && Number(value) >= 0;
+const isKey = (value: unknown): boolean => typeof value === 'string' && /^[\d ]{1,40}$/.test(value);
+const isNode = (value: unknown): boolean =>
+  typeof value === 'string' && /^\d+(\.\d+){3}:\d{1,5}$/.test(value) && URL.canParse(`http://${value}`);
+const areNodes = (value: unknown): boolean => Array.isArray(value) && value.every(isNode);
+const areAll = (value: unknown, isValid: (one: JsonObject) => boolean): boolean =>
+  value === undefined || (Array.isArray(value) && value.every((one) => isObject(one) && isValid(one)));
+
+/** A damaged datagram has no hints. */
+export function parseHints(text: string): Hints {
+  const hints = jsonIn(text);
+  if (!isObject(hints)) return {};
+  const { homes, loads, list } = hints;
+  const isValid =
+    areAll(
+      homes,
+      ({ key, previousKey, size, node }) => isKey(key) && isKey(previousKey) && isCount(size) && isNode(node),
+    ) &&
+    areAll(loads, ({ node, open, unread }) => isNode(node) && isCount(open) && isCount(unread)) &&
+    (list === undefined || (isObject(list) && areNodes(list.healthy) && areNodes(list.others) && isCount(list.ageMs)));
+  return isValid ? hints : {};
+}

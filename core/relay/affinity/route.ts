@@ -1,0 +1,92 @@
+/**
+ * The nodes that one request of a client visits: first the router's choice, and then others for its copies and
+ * continuations. The last resort is always the load balancer, so no request fails that would succeed without affinity.
+ */
+import type { MonoMs } from '../../time.js';
+import { refusedContext } from '../context.js';
+import type { Conversation } from './conversation.js';
+import type { Home } from './homes.js';
+import type { Router } from './router.js';
+
+/** One request to a node. */
+export interface Visit {
+  readonly node: string;
+  unread: number;
+  isOpen: boolean;
+  /** True if the node has refused the request, and so is not at fault. */
+  isRefused: boolean;
+}
+
+/** After this many nodes without a connection, the relay's own way to them is the likely cause. */
+const MAX_UNREACHED = 2;
+/** A request that fits no node must not visit all nodes of a large cluster. */
+const MAX_VISITS = 16;
+
+export class Route {
+  readonly #router: Router;
+  readonly #conversation: Conversation;
+  /** The visit that has answered last, and those after it. */
+  #visits: Visit[] = [];
+  #unreached = 0;
+  #needsBalancer = false;
+
+  constructor(router: Router, conversation: Conversation) {
+    this.#router = router;
+    this.#conversation = conversation;
+  }
+
+  /** Starts the next visit. Returns null if the request must go to the load balancer. */
+  next(nodes: readonly string[], nowMs: MonoMs): Visit | null {
+    const visits = this.#visits;
+    if (this.#needsBalancer || this.#unreached >= MAX_UNREACHED || visits.length >= MAX_VISITS) return null;
+    const visitsOf = (node: string): Visit[] => visits.filter((visit) => visit.node === node);
+    const unvisited = nodes.filter((node) => visitsOf(node).length === 0);
+    // A continuation learns a node's context length from its refusal, so the second request can fit.
+    const hasRefusedOnce = (node: string): boolean => visitsOf(node).every(({ isRefused }, i) => isRefused && i === 0);
+    const candidates = unvisited.length > 0 ? unvisited : nodes.filter(hasRefusedOnce);
+    const node = this.#router.choose(this.#conversation, candidates, nowMs);
+    if (node === null) return null;
+    const home = this.#router.homes.of(this.#conversation);
+    const unread = Math.max(0, this.#conversation.size - (home?.node === node ? home.size : 0));
+    this.#router.addLoad({ node, open: 1, unread });
+    const visit = { node, unread, isOpen: true, isRefused: false };
+    visits.push(visit);
+    return visit;
+  }
+
+  /** The node has produced text, so it is the conversation's home from now on. */
+  answered(visit: Visit, nowMs: MonoMs): Home {
+    const earlier = this.#visits.slice(0, Math.max(0, this.#visits.indexOf(visit)));
+    for (const { node, isRefused } of earlier) if (!isRefused) this.#router.suspect(node, nowMs);
+    this.#visits = [visit];
+    this.#release(visit, 0);
+    const home = { ...this.#conversation, node: visit.node };
+    this.#router.settle(home, nowMs);
+    return home;
+  }
+
+  /** The node has responded with an error. Returns true if that is a refusal which the client must not get yet. */
+  refused(visit: Visit, status: number, error: string): boolean {
+    if (status < 400 || status >= 500) return false;
+    visit.isRefused = true;
+    // Another node can have the adapter, the stored response, or the context. Other refusals rarely depend on the node.
+    this.#needsBalancer ||= status !== 404 && status !== 429 && refusedContext(status, error) === null;
+    return true;
+  }
+
+  /** The visit had no connection. If the node has only closed an idle one, it can be visited again. */
+  unreached(visit: Visit, wasIdle: boolean): void {
+    if (wasIdle) this.#visits = this.#visits.filter((one) => one !== visit);
+    else this.#unreached++;
+  }
+
+  close(visit: Visit): void {
+    this.#release(visit, 1);
+    visit.isOpen = false;
+  }
+
+  #release(visit: Visit, requests: number): void {
+    if (visit.isOpen) this.#router.addLoad({ node: visit.node, open: -requests, unread: -visit.unread });
+    visit.unread = 0;
+  }
+}

@@ -1,0 +1,133 @@
+/**
+ * Real routers between the agents and the engines of _routing-model.ts. A request stays open until its answer ends in
+ * virtual time, so a router sees the true numbers of open requests. Its own clock runs much slower than the model's.
+ */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { createServer, request as httpRequest, type IncomingMessage, type ServerResponse } from 'node:http';
+import { text } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Relay } from '../../agent/relay/server.js';
+import { eventOf } from '../../core/relay/chunks.js';
+import { PATHS } from '../../core/relay/request.js';
+import { AffinityRelays, listOf } from '../agent/relay/affinity-setup.js';
+import { listen, silentLog } from '../agent/relay/setup.js';
+import { type Policy, RELAYS } from './_routing-model.js';
+
+interface Routers {
+  readonly urls: readonly string[];
+  close(): unknown;
+}
+
+export type StartRouters = (engines: readonly string[]) => Promise<Routers>;
+
+export const relays: StartRouters = async (engines) => {
+  const started = await new AffinityRelays(engines[0] ?? '', async () => listOf(engines)).add(RELAYS);
+  await started.reach(engines.length);
+  return started;
+};
+
+async function freePort(): Promise<string> {
+  const server = createServer();
+  const { port } = new URL(await listen(server));
+  await once(server.close(), 'close');
+  return port;
+}
+
+/** Starts a single `vllm-router`, because several would not share what they know. */
+export const vllmRouter =
+  (program: string, flags: string): StartRouters =>
+  async (engines) => {
+    const port = await freePort();
+    const places = `--host 127.0.0.1 --port ${port} --prometheus-host 127.0.0.1 --prometheus-port ${await freePort()}`;
+    const args = [...`${places} --log-level error ${flags} --worker-urls`.split(' '), ...engines];
+    const child = spawn(program, args, { stdio: ['ignore', 'ignore', 'inherit'] });
+    const url = `http://127.0.0.1:${port}`;
+    while ((await fetch(`${url}/health`).catch(() => null))?.ok !== true) {
+      if (child.exitCode !== null) throw new Error(`${program} has exited.`);
+      await sleep(200);
+    }
+    return { urls: [url], close: () => child.kill('SIGKILL') };
+  };
+
+const STREAM = { 'content-type': 'text/event-stream' };
+const TEXT = eventOf({ choices: [{ index: 0, text: 'a', delta: { content: 'a' } }] });
+const END = `${eventOf({ choices: [{ index: 0, delta: {}, finish_reason: 'stop' }] })}data: [DONE]\n\n`;
+
+function post(url: string, body: string, headers: object = {}): Promise<IncomingMessage> {
+  const outgoing = httpRequest(url, { method: 'POST', headers: { 'content-type': 'application/json', ...headers } });
+  // The end of a run closes the requests that are still open.
+  outgoing.on('error', () => {});
+  return new Promise((resolve) => outgoing.once('response', resolve).end(body));
+}
+
+export async function overHttp<T>(
+  start: StartRouters,
+  api: 'chat' | 'completion',
+  nodes: number,
+  run: (policy: Policy) => Promise<T>,
+): Promise<T> {
+  const expected = new Map<string, (arrival: [string, ServerResponse]) => void>();
+  const servers = Array.from({ length: nodes }, (_, node) =>
+    createServer({ keepAliveTimeout: 600_000 }, async (request, response) => {
+      const body = await text(request);
+      if (request.method !== 'POST') return void response.end('{}');
+      response.writeHead(200, STREAM).flushHeaders();
+      expected.get(/"seed":(\d+)/.exec(body)?.[1] ?? '')?.([String(node), response]);
+    }),
+  );
+  const routers = await start(await Promise.all(servers.map(listen)));
+  try {
+    return await run(async ({ relay, conversation, messages }) => {
+      const seed = expected.size;
+      const arrival = new Promise<[string, ServerResponse]>((resolve) => expected.set(String(seed), resolve));
+      const prompt = api === 'chat' ? { messages } : { prompt: messages.map(({ content }) => content).join('') };
+      const body = JSON.stringify({ seed, model: 'm', stream: true, ...prompt });
+      // Only the router's consistent hashing reads this header.
+      const incoming = post(routers.urls[relay % routers.urls.length] + PATHS[api], body, {
+        'x-session-id': conversation,
+      });
+      const [node, response] = await arrival;
+      const onText = (): Promise<unknown> => {
+        response.write(TEXT);
+        return incoming;
+      };
+      const onEnd = (): Promise<unknown> => {
+        response.end(END);
+        return incoming.then(text);
+      };
+      return { node, onText, onEnd };
+    });
+  } finally {
+    await routers.close();
+    for (const server of servers) server.close().closeAllConnections();
+  }
+}
+
+/**
+ * Returns the median CPU time for a request without affinity, and what affinity adds to it, in ms. Both include the client
+ * and the engine, and the second includes the other relay's work for the hints.
+ */
+export async function cpuTimes(path: string, bodyOf: (index: number) => object): Promise<[number, number]> {
+  const engines = Array.from({ length: 16 }, () =>
+    createServer({ keepAliveTimeout: 600_000 }, (request, response) => {
+      request.resume().once('end', () => response.writeHead(200, STREAM).end(TEXT + END));
+    }),
+  );
+  const urls = await Promise.all(engines.map(listen));
+  const plain = new Relay({ enginesUrl: new URL(urls[0] ?? ''), silenceMs: 1_500, reasoningEnd: '', log: silentLog });
+  const [plainUrl, routers] = [await listen(plain.server), await relays(urls)];
+  const bodies = Array.from({ length: 50 }, (_, index) => JSON.stringify({ stream: true, ...bodyOf(index) }));
+  const measure = async (url = ''): Promise<number> => {
+    const before = process.cpuUsage();
+    for (const body of bodies) await text(await post(url + path, body));
+    const { user, system } = process.cpuUsage(before);
+    return (user + system) / 1_000 / bodies.length;
+  };
+  const rounds: [number, number][] = [];
+  while (rounds.length < 21) rounds.push([await measure(plainUrl), await measure(routers.urls[0])]);
+  await Promise.all([plain.stop(), routers.close()]);
+  for (const server of engines) server.close().closeAllConnections();
+  const median = (values: number[]): number => values.sort((a, b) => a - b)[values.length >> 1] ?? Number.NaN;
+  return [median(rounds.map(([without]) => without)), median(rounds.map(([without, all]) => all - without))];
+}
