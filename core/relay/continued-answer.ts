@@ -231,7 +231,7 @@ export class ContinuedAnswer implements Answer {
     const isLast = reason !== '' && !this.#fillsContext;
     // A stop token has no text, but the endpoint of the parsers would give it one.
     const piece = { ids: reason === 'stop' && !includesStop ? ids.slice(0, -1) : ids, text: textOf(choice.text) };
-    const stop = this.#rest?.stops.add(piece, this.tokens, isLast) ?? null;
+    const stop = this.#rest?.stops.add(piece, this.tokens, isLast ? reason : null) ?? null;
     if (stop !== null) this.#finish('complete', { finish_reason: 'stop', stop_reason: stop });
     else if (isLast) this.#finish('complete', choice);
   }

@@ -15,8 +15,9 @@ export interface Decoder {
   /**
    * Adds the last piece.
    * @param excess how many characters at the end of the text belong to a stop string or follow it
+   * @param isCutOff a limit or a stop string has ended the answer, possibly inside a call
    */
-  end(piece: Piece, excess: number): void;
+  end(piece: Piece, excess: number, isCutOff: boolean): void;
   /** Returns the next deltas, or the reason why the answer cannot go on. The caller adds them to the transcript. */
   read(nowMs: MonoMs): readonly JsonObject[] | string;
 }

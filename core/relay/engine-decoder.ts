@@ -54,6 +54,7 @@ export class EngineDecoder implements Decoder {
   readonly #markerTexts = new Set<string>();
   #isAfterMarker = false;
   #hasEnded = false;
+  #isCutOff = false;
   /** This many characters at the end of the tokens belong to a stop string or follow it. */
   #excess = 0;
   #pending: { readonly lookup: Lookup; readonly isLast: boolean; readonly hasBacklog: boolean } | null = null;
@@ -71,7 +72,8 @@ export class EngineDecoder implements Decoder {
       if (this.#markerTexts.size < MAX_MARKERS) this.#markerTexts.add(marker);
   }
 
-  end(piece: Piece, excess: number): void {
+  end(piece: Piece, excess: number, isCutOff: boolean): void {
+    this.#isCutOff = isCutOff;
     this.add(piece);
     this.#hasEnded = true;
     this.#excess = excess;
@@ -105,6 +107,7 @@ export class EngineDecoder implements Decoder {
     this.#durationMs = lookup.durationMs;
     this.#nextMs = after(nowMs, hasBacklog ? 0 : MIN_PAUSE_MS);
     const deltas = transcript.missingFrom(this.#parsed, isLast);
+    if (deltas === null && !request.hasTools) return DIFFERS;
     if (deltas === null) this.#stage = 'lost';
     else if (isLast && request.hasTools) this.#stage = 'checking';
     else this.isDone = isLast;
@@ -116,9 +119,13 @@ export class EngineDecoder implements Decoder {
   #takeWhole(reply: JsonObject): readonly JsonObject[] | string {
     const { transcript } = this.#answer;
     const whole = Transcript.ofMessage(choicesOf(reply)[0]?.message);
-    const isStreamRight = this.#stage === 'checking' && this.#parsed.finishedCalls >= whole.finishedCalls;
     this.isDone = true;
-    return transcript.missingFrom(isStreamRight ? this.#parsed : whole.spacedLike(transcript), true) ?? DIFFERS;
+    if (this.#stage === 'checking' && this.#parsed.hasCallsOf(whole, this.#isCutOff)) {
+      return transcript.missingFrom(this.#parsed, true) ?? DIFFERS;
+    }
+    // As a whole, a call that is cut off can look complete, and an agent would run it with a part of its arguments.
+    if (this.#isCutOff || whole.calls.size === 0) return DIFFERS;
+    return transcript.missingFrom(whole.spacedLike(transcript), true) ?? DIFFERS;
   }
 
   #askNext(nowMs: MonoMs): void {

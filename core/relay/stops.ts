@@ -27,18 +27,19 @@ export class Stops {
   /**
    * Returns the stop string that ends the answer, or null.
    * @param tokens the length of the answer with this piece
+   * @param reason the `finish_reason` if this is the last piece
    */
-  add(piece: Piece, tokens: number, isLast: boolean): string | null {
+  add(piece: Piece, tokens: number, reason: string | null): string | null {
     const { minTokens, includesStop } = this.#request;
     const waiting = this.#waiting;
     waiting.push(piece);
     // As in the engine, a stop string does not count before `min_tokens`.
     const match = tokens > minTokens ? this.#matcher.add(piece.text) : this.#matcher.skip(piece.text);
     if (typeof match === 'object') {
-      this.#end(match.rest.length + (includesStop ? 0 : match.found.length));
+      this.#end(match.rest.length + (includesStop ? 0 : match.found.length), true);
       return match.found;
     }
-    if (isLast) this.#end(0);
+    if (reason !== null) this.#end(0, reason !== 'stop');
     let length = waiting.reduce((sum, { text }) => sum + text.length, 0);
     for (let first = waiting[0]; first !== undefined; first = waiting[0]) {
       length -= first.text.length;
@@ -51,11 +52,12 @@ export class Stops {
 
   /** Ends the answer, and releases all pieces. */
   flush(): void {
-    this.#end(0);
+    this.#end(0, true);
   }
 
-  #end(excess: number): void {
+  #end(excess: number, isCutOff: boolean): void {
     const pieces = this.#waiting.splice(0);
-    this.#decoder.end({ ids: pieces.flatMap(({ ids }) => ids), text: pieces.map(({ text }) => text).join('') }, excess);
+    const last = { ids: pieces.flatMap(({ ids }) => ids), text: pieces.map(({ text }) => text).join('') };
+    this.#decoder.end(last, excess, isCutOff);
   }
 }

@@ -33,6 +33,19 @@ export class Transcript {
     return count;
   }
 
+  /**
+   * Whether a parser's stream has lost nothing that it finds in the whole answer. Values are not compared, because some
+   * parsers convert them differently in the two cases.
+   * @param isCutOff the last call may be unfinished
+   */
+  hasCallsOf(whole: Transcript, isCutOff: boolean): boolean {
+    const hasArguments = (call = NO_CALL): boolean => /[^\s{}]/.test(call.arguments);
+    return (
+      this.finishedCalls >= Math.min(whole.finishedCalls, whole.calls.size - Number(isCutOff)) &&
+      [...whole.calls].every(([index, call]) => !hasArguments(call) || hasArguments(this.calls.get(index)))
+    );
+  }
+
   /** Adopts the other's texts where they differ only in white space at their ends, which a parser strips without a stream. */
   spacedLike(other: Transcript): this {
     for (const field of ['reasoning', 'content'] as const) {

@@ -53,6 +53,6 @@ it('lets the end of an answer pass, and waits neither for a lost request nor for
   const time = new ParserTime();
   const [lost, left, ending, last] = [answerWith(time), answerWith(time), answerWith(time), answerWith(time)];
   expect([lost, left, ending, last].map(({ step }) => step(0).length)).toEqual([1, 0, 0, 0]);
-  ending.decoder.end({ ids: [], text: '' }, 0);
+  ending.decoder.end({ ids: [], text: '' }, 0, false);
   expect([ending.step(1), last.step(1), last.step(4_000)].map((sent) => sent.length)).toEqual([1, 0, 1]);
 });
