@@ -38,10 +38,9 @@ export function* deploymentProblems(cluster: OwnCluster, { props, deployment }: 
   if (isBelow(ALARM_DELAY)) {
     yield [
       'synkti:shortBakeTime',
-      `The deployment can succeed before its alarms have had time to fire. Set deployment.bakeTime to at least ${ALARM_DELAY.toHumanString()}, and to more than the alarms need.`,
+      `The deployment can succeed before its alarms have had time to fire. Set deployment.bakeTime to at least ${ADVISED_BAKE_TIME.toHumanString()}, and to more than the alarms need.`,
     ];
-  }
-  if (isBelow(ADVISED_BAKE_TIME)) {
+  } else if (isBelow(ADVISED_BAKE_TIME)) {
     yield [
       'synkti:lateMetrics',
       `The metrics of a load balancer reach its alarms about three minutes late. For such an alarm, set deployment.bakeTime to at least ${ADVISED_BAKE_TIME.toHumanString()}.`,

@@ -133,11 +133,16 @@ describe('the synth refuses', () => {
 });
 
 it.each([
+  [1, 1],
   [3, 1],
   [6, 0],
-])('does not warn of a bake time of %i minutes, and has %i info messages on late metrics', (minutes, count) => {
-  const { stack } = clusterWith({ deployment: { bakeTime: Duration.minutes(minutes), serverErrorAlarm: true } });
-  const annotations = Annotations.fromStack(stack);
-  expect(annotations.findWarning('*', Match.stringLikeRegexp('bakeTime'))).toEqual([]);
-  expect(annotations.findInfo('*', Match.stringLikeRegexp('bakeTime to at least 6 minutes'))).toHaveLength(count);
-});
+])(
+  'does not warn of a bake time of %i minutes, and has %i info messages that advise a longer one',
+  (minutes, count) => {
+    const { stack } = clusterWith({ deployment: { bakeTime: Duration.minutes(minutes), serverErrorAlarm: true } });
+    const annotations = Annotations.fromStack(stack);
+    expect(annotations.findWarning('*', Match.stringLikeRegexp('bakeTime'))).toEqual([]);
+    expect(annotations.findInfo('*', Match.stringLikeRegexp('bakeTime'))).toHaveLength(count);
+    expect(annotations.findInfo('*', Match.stringLikeRegexp('bakeTime to at least 6 minutes'))).toHaveLength(count);
+  },
+);

@@ -43,8 +43,6 @@ export interface ActionPlan {
   progress?(view: ClusterView): Progress;
   /** Without `--timeout`, the wait ends only after this time without a new step. Absent: the default timeout applies. */
   readonly patienceMs?: number;
-  /** How to check the progress later. Absent: with synkti status. */
-  readonly goOn?: string;
 }
 
 /** For actions that take long. */

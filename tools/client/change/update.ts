@@ -95,7 +95,6 @@ export async function updatePlan(
         : []),
       ...(rolling ? [] : [driftText('the newest version of its launch template')]),
     ],
-    goOn: `Check progress with: synkti update --to ${wanted} --cluster ${cluster.name}. See what blocks the update with: synkti status`,
     nothing:
       wanted === now && old.length === 0 && !rolling
         ? `Every node of cluster "${cluster.name}" already runs ${wanted === newest ? 'the newest version' : 'version'} ${now}. Use synkti update --again to replace the nodes anyway.${notServingText(view)} ${rolloutText(view)}`.trimEnd()
