@@ -12,3 +12,12 @@ export function cached<Key extends object, Value extends object>(compute: (key: 
     return value;
   };
 }
+
+/** Remembers the result for the last text. A poll mostly returns the text of the one before it. */
+export function cachedForLast<Value>(parse: (text: string) => Value): (text: string) => Value {
+  let last: { readonly text: string; readonly value: Value } | undefined;
+  return (text) => {
+    if (last?.text !== text) last = { text, value: parse(text) };
+    return last.value;
+  };
+}

@@ -6,6 +6,7 @@
  * The record also lists the zones that an operator avoids, because every launch consults it and no deployment overwrites
  * it. `synkti avoid-zone` writes that list, on the same condition.
  */
+import { cachedForLast } from '../cached.js';
 import { FORMAT } from '../formats.js';
 import type { Result } from '../result.js';
 import { type Field, optional, orNull, read } from '../spec/field.js';
@@ -146,7 +147,7 @@ export function formerVersion(spec: Spec, record: ReleaseRecord | null): ProvenV
 export const releaseText = (record: ReleaseRecord): string =>
   JSON.stringify({ format: FORMAT.releaseRecord, ...record });
 
-export const parseRelease = (text: string): Result<ReleaseRecord> => read('release record', text, recordIn);
+export const parseRelease = cachedForLast((text): Result<ReleaseRecord> => read('release record', text, recordIn));
 
 /** A missing record and an unreadable one mean the same to readers. The agents write it again. */
 export function releaseIn(stored: { readonly text: string } | null): ReleaseRecord | null {

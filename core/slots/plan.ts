@@ -51,7 +51,7 @@ export function planAttempt(
 
   const catalog = catalogOf(spec);
   const size = catalog === null ? undefined : sizeOfSlot(catalog, spec, before.slot).instance;
-  const fresh = afterBestEffort(before, spec, wallMs);
+  const fresh = afterAbandonedLaunch(before, spec, wallMs);
   const state = size === undefined ? fresh : forSize(fresh, spec, size, wallMs);
   const { slot, generation, attempt } = state.slotLaunch;
   const capacityType = chooseCapacityType(state, spec, onDemandRequested);
@@ -97,10 +97,10 @@ function forSize(state: Provisioning, spec: Spec, size: InstanceSize, wallMs: Wa
 }
 
 /** The attempts of a standby node that failed hours ago would otherwise make the slot's next node on-demand at once. */
-function afterBestEffort(state: Provisioning, spec: Spec, wallMs: WallMs): Provisioning {
+function afterAbandonedLaunch(state: Provisioning, spec: Spec, wallMs: WallMs): Provisioning {
   const stored = refusalFor(state.refusal, state.slotLaunch);
-  if (state.kind !== 'required' || stored === null || !isAbandoned(stored, wallMs)) return state;
-  const { bestEffortMs: _, ...refusal } = stored;
+  if (stored === null || !isAbandoned(stored, state.kind === 'required', wallMs)) return state;
+  const { bestEffortMs: _, agentMs: __, ...refusal } = stored;
   return inNewCycle({ ...state, refusal }, spec);
 }
 

@@ -2,7 +2,9 @@
  * Derives the facts for pools.ts from the nodes that EC2 lists. It lists ended nodes for about an hour, so all callers
  * remember a broken zone for that long, without shared state.
  */
+
 import type { NodeView } from '../cloud/calls.js';
+import { workloadsDigest } from '../spec/revision.js';
 import type { Spec } from '../spec/spec.js';
 import type { WallMs } from '../time.js';
 import { MINUTE_MS } from '../units.js';
@@ -22,6 +24,8 @@ import type { PlacedNode } from './pools.js';
 /** How long launches avoid a pool after EC2 has reclaimed a node in it. Further interruptions mostly follow sooner. */
 export const RECLAIMED_POOL_MS = 5 * MINUTE_MS;
 
+const hasServed = (node: NodeView): boolean => node.phase === 'serving' || node.drain?.hasServed === true;
+
 /** @param warned the IDs of nodes with a notice or a rebalance recommendation, which their tags may not show */
 export function placedNodes(nodes: readonly NodeView[], wallMs: WallMs, warned?: ReadonlySet<string>): PlacedNode[] {
   const nodesIn = bySlot(nodes);
@@ -32,8 +36,8 @@ export function placedNodes(nodes: readonly NodeView[], wallMs: WallMs, warned?:
     const successors = nodesIn(slot).filter((other) => generationOf(other) > generation);
     const isReclaimed = warned?.has(node.instanceId) === true || wasJustReclaimed(node, successors, wallMs);
     const status = isReclaimed && lifecycle === 'spot' ? 'reclaimed' : isHolder(node) ? 'staying' : 'gone';
-    const hasServed = node.phase === 'serving' || node.drain?.hasServed === true;
-    const wasPassedOver = !isHolder(node) && (node.drain?.cause === 'surplus' || (node.trial != null && !hasServed));
+    const wasPassedOver =
+      !isHolder(node) && (node.drain?.cause === 'surplus' || (node.trial != null && !hasServed(node)));
     return [{ slot, generation, zone, instanceType, lifecycle, status, ...(wasPassedOver && { wasPassedOver }) }];
   });
 }
@@ -53,11 +57,23 @@ export const findFailedZones = (nodes: readonly NodeView[], spec: Spec, wallMs: 
 /** Returns the nodes that speak against their zones. */
 export function findZoneFailures(nodes: readonly NodeView[], spec: Spec, wallMs: WallMs): NodeView[] {
   const serving = nodes.filter(isServing);
-  // A version that works nowhere says nothing about a zone, except to the launch that tries it once more.
-  const blamesZone = ({ trial = null, templateVersion }: NodeView): boolean =>
-    trial === null ||
+  // The nodes of a first deployment are no trials, but their workloads can be just as broken.
+  const mayWork = (workloads: string | null): boolean =>
+    workloads === null ||
+    workloads === workloadsDigest(spec) ||
+    nodes.some((node) => node.workloads === workloads && hasServed(node));
+  // A version that works nowhere says nothing about a zone, except to the launch that tries it once more. A
+  // trial that boots after a rollback runs other workloads than it was launched for.
+  const blamesZone = ({ trial = null, templateVersion, workloads = null }: NodeView): boolean =>
+    (trial === null && mayWork(workloads)) ||
     trial === spec.launch.trial ||
-    serving.some((node) => node.trial === trial && node.templateVersion === templateVersion);
+    serving.some(
+      (node) =>
+        trial !== null &&
+        node.trial === trial &&
+        (node.workloads ?? trial) === trial &&
+        node.templateVersion === templateVersion,
+    );
   // A version gets another trial only after an interruption, a scale-in, or a failure, which the tags may not show yet.
   const hasFailedTrial = (node: NodeView): boolean =>
     node.trial === spec.launch.trial &&

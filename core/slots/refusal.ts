@@ -39,9 +39,12 @@ export const currentAnswers = (
 ): SizeRefusal | undefined =>
   sized !== undefined && isSameSize(sized.size, size) && wallMs - sized.atMs < CURRENT_MS ? sized : undefined;
 
-/** True if the refusal is of a best-effort launch that has been given up. It says nothing about today's capacity. */
-export const isAbandoned = ({ bestEffortMs }: LaunchRefusal, wallMs: WallMs): boolean =>
-  bestEffortMs !== undefined && wallMs - bestEffortMs >= CURRENT_MS;
+/**
+ * True if the refusal is of a launch that has been given up, and so says nothing about today's capacity. An agent retries
+ * sooner, but the reconciler continues a launch of the same kind in its next run.
+ */
+export const isAbandoned = ({ agentMs, bestEffortMs }: LaunchRefusal, isRequired: boolean, wallMs: WallMs): boolean =>
+  wallMs - (agentMs ?? (isRequired ? bestEffortMs : undefined) ?? wallMs) >= CURRENT_MS;
 
 /** Returns why the slot's size cannot be launched, or null while a capacity type remains to be tried. */
 export function finalRefusal(

@@ -35,7 +35,7 @@ export function trackImmovableTasks(
 /** Returns when the oldest of the long tasks started, or null if there is none. */
 export function longTasksSinceMs({ longTasks, spec }: ReadonlyState, step: Step): WallMs | null {
   const [oldest] = longTasks.starts.values();
-  if (oldest === undefined || spec.policy.taskWaitMs === 0) return null;
+  if (oldest === undefined) return null;
   const isShort = longTasks.wasLastShort && step.scheduleIfFuture(after(oldest.nowMs, spec.policy.bootTimeoutMs));
   return isShort ? null : oldest.wallMs;
 }

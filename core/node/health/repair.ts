@@ -33,6 +33,7 @@ import { isCanary } from './canary-state.js';
 import type { WorkloadHistory } from './repair-state.js';
 import { isQueued, reconcileSharedFailure } from './shared-failure.js';
 import { failsAtLoadBalancer } from './targets.js';
+import { countRunningTasks } from './workload-health.js';
 import type { WorkloadState } from './workload-state.js';
 
 /** If a workload needs more consecutive restarts than this, restarts do not help. */
@@ -198,6 +199,7 @@ function repairWorkload(
   const isLasting = !step.scheduleIfFuture(after(unhealthySinceMs, restartAfterMs));
   if (!state.spec.policy.repair) return isShared && isLasting ? 'shared' : null;
 
+  if (blocksRepairOfSlot(state, unhealthySinceMs, step)) return 'yielding';
   // The host is already restarting a workload that is in a crash loop.
   const isCrashLooping = history.crashLoopSinceMs !== null;
   if (!isCrashLooping && !step.scheduleIfFuture(restartDueMs(state, history, unhealthySinceMs, isShared))) {
@@ -211,6 +213,14 @@ function repairWorkload(
   if (canYield) return 'yielding';
   return mayLaunchReplacement(state, unhealthySinceMs, step) ? 'replacing' : null;
 }
+
+/** A slot with two nodes gets no third. If both stay sick, the newer one leaves, so that the older one can be repaired. */
+const blocksRepairOfSlot = (state: ReadonlyState, unhealthySinceMs: MonoMs, step: Step): boolean =>
+  predecessors(state).some(
+    ({ status, meta }) => status === 'alive' && meta.workload === 'unhealthy' && meta.revision === state.revision,
+  ) &&
+  countRunningTasks(state) === 0 &&
+  !step.scheduleIfFuture(after(unhealthySinceMs, state.spec.policy.bootTimeoutMs));
 
 /** A shared failure is remembered for a while, because workloads in a crash loop look healthy for moments. */
 const isFailureWidespread = ({ repair, timings }: ReadonlyState, step: Step): boolean =>

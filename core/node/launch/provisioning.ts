@@ -154,7 +154,7 @@ function applyResponse(
   const watchedNodes =
     previous.stage === 'watch' && response.op === 'findNodes' && response.outcome.ok ? response.outcome.value : [];
   joinUnknownNodes(state, watchedNodes, step);
-  const next = handleResponse(previous, response, state.spec, step);
+  const next = withRefusalTime(previous, handleResponse(previous, response, state.spec, step), step);
   const isOwnSlot = slot === state.identity.slotLaunch.slot;
   // The protocol gives up on a node that has booted but that gossip does not reach. If that node is this node's
   // replacement, keep watching it. Otherwise this node would start another provisioning in the next step.
@@ -169,6 +169,12 @@ function applyResponse(
   if (next.event === 'ended' && isOwnSlot && state.leaving === null)
     countLostReplacement(state, previous, watchedNodes, step);
 }
+
+/** A node drops a launch that it no longer needs without a last write. Later callers tell that from this time. */
+const withRefusalTime = (previous: Provisioning, next: Provisioning, { wallMs }: Step): Provisioning =>
+  previous.stage === 'launch' && next.refusal !== undefined && next.refusal !== previous.refusal
+    ? { ...next, refusal: { ...next.refusal, agentMs: wallMs } }
+    : next;
 
 /**
  * True if EC2 denied the last launch, and this node has finished releasing its claim. The node then asks a fallback

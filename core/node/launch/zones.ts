@@ -83,9 +83,8 @@ function placeMember(state: ReadonlyState, member: Member, { wallMs }: Context):
   const leaving = isSelf ? state.leaving : member.meta.leaving;
   const isAtRisk = isSelf ? state.interruption.risk?.cause === 'rebalance' : isLive(member) && standby === 'keep';
   const isInterrupted = leaving?.cause === 'interruption' && wallMs - leaving.deadlineMs < RECLAIMED_POOL_MS;
-  // A function can stop this node for a notice that it has not seen yet. Within a zone, another pool costs nothing.
-  const hasOtherPool = state.spec.launch.pools.some((pool) => pool.zone === zone && pool.instanceType !== instanceType);
-  const mayBeInterrupted = isSelf && leaving?.cause === 'stop' && hasOtherPool;
+  // A function can stop this node for a notice that it has not seen yet.
+  const mayBeInterrupted = isSelf && leaving?.cause === 'stop' && hasEquallyEmptyPool(state);
   const isReclaimed = lifecycle === 'spot' && (isAtRisk || isInterrupted || mayBeInterrupted);
   const status = isReclaimed ? 'reclaimed' : isLive(member) && leaving === null ? 'staying' : 'gone';
   const { slot, generation } = slotLaunch;
@@ -93,6 +92,18 @@ function placeMember(state: ReadonlyState, member: Member, { wallMs }: Context):
   const isOwnSuccessor = slot === own.slot && generation > own.generation;
   const wasPassedOver = status !== 'staying' && (leaving?.cause === 'surplus' || isOwnSuccessor);
   return { slot, generation, zone, instanceType, lifecycle, status, wasPassedOver };
+}
+
+/** True if this node's replacement can use another pool of its zone without making the spread worse. */
+function hasEquallyEmptyPool({ spec, gossip, identity }: ReadonlyState): boolean {
+  const { zone, instanceType: ownType } = identity;
+  const peers = liveMembers(gossip).filter(
+    ({ id, meta }) => id !== identity.id && meta.zone === zone && meta.lifecycle === 'spot' && meta.leaving === null,
+  );
+  const count = (type: string): number => peers.filter(({ meta }) => meta.instanceType === type).length;
+  return spec.launch.pools.some(
+    (pool) => pool.zone === zone && pool.instanceType !== ownType && count(pool.instanceType) <= count(ownType),
+  );
 }
 
 /** The zones in which the spec's version has had a node that did not become healthy, as far as this node knows. */

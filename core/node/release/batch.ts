@@ -74,6 +74,10 @@ export const hasLostPlaceInBatch = (state: ReadonlyState, step: Step): boolean =
   batchSize(state) < (state.update?.batchSize ?? 0) &&
   mustWaitForPeers(state, true, step);
 
+/** Peers do not see a node that pauses after a failed replacement, so they can have filled the batch meanwhile. */
+export const isBatchFull = (state: ReadonlyState): boolean =>
+  new Set(slotsBeingReplaced(state)).size >= batchSize(state);
+
 /** The other slots whose node has a replacement or launches one. A standby node replaces nothing, and can stay for long. */
 function slotsBeingReplaced({ gossip, spec, identity }: ReadonlyState): number[] {
   const live = liveMembers(gossip).map(({ meta }) => meta);

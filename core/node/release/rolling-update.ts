@@ -28,7 +28,7 @@ import { hasOtherZoneToTry } from '../launch/zones.js';
 import { everySlotServes, findReplacement, hasWorkingPredecessor, predecessors } from '../peers/membership.js';
 import { requestedReplicas } from '../replicas/replica-layout.js';
 import type { Step } from '../step.js';
-import { batchSize, mustWaitForPeers, releaseObsoleteReplacement, shrinkRefusedBatch } from './batch.js';
+import { batchSize, isBatchFull, mustWaitForPeers, releaseObsoleteReplacement, shrinkRefusedBatch } from './batch.js';
 import { recoveryOf } from './recovery.js';
 import { isRollbackDue } from './rollback.js';
 
@@ -153,7 +153,7 @@ function superviseReplacement(
   const timeoutMs = state.spec.policy.bootTimeoutMs + (isReplacementOnTrial ? 2 * state.timings.provingMs : 0);
   if (replacement === null) {
     // There is no replacement yet, or it was lost.
-    launchOwnReplacement(state, step);
+    if (state.meta.workload !== 'healthy' || !isBatchFull(state)) launchOwnReplacement(state, step);
   } else if (replacement.meta.workload === 'healthy') {
     // Cancel the timeout. A later failure starts a new one, because a restarted agent does not mean a bad version.
     // Replicas move to the replacement from its first healthy moment on, and it reports `starting` again for them.

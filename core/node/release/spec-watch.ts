@@ -5,6 +5,7 @@
  * SSM counts from 1 again if the parameter is deleted and restored. So the time of the write decides which of two specs
  * is newer, and the version only if their times are close or unknown.
  */
+import { cachedForLast } from '../../cached.js';
 import type { Outcome } from '../../cloud/calls.js';
 import { gossipHealth, liveMembers } from '../../gossip/gossip.js';
 import { randomInt } from '../../rng.js';
@@ -19,6 +20,8 @@ import { addNewTargets } from '../health/targets.js';
 import { isPoller } from '../peers/membership.js';
 import { isSizeOutdated, startScaling } from '../scaling/size-record.js';
 import type { Step } from '../step.js';
+
+const parsePolledSpec = cachedForLast(parseSpec);
 
 /** How long a node waits for a newer spec or size. After that, it assumes an outage and goes on with what it has. */
 const MAX_WAIT_MS = 10_000;
@@ -101,7 +104,7 @@ function handleSpec(
 ): void {
   // The next poll serves as the retry.
   if (!outcome.ok) return;
-  const parsed = parseSpec(outcome.value);
+  const parsed = parsePolledSpec(outcome.value);
   if (!parsed.ok) {
     step.log('error', 'spec-unreadable', { problem: parsed.error });
     return;

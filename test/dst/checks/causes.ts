@@ -134,7 +134,8 @@ export function waitForTasks(world: World, nodes: readonly Node[]): Cause[] {
   const { spec, queue } = world;
   const waiting = nodes.filter(
     (node) =>
-      hasImmovableTask(world, node) && queue.nowMs - (node.dispensableMs ?? queue.nowMs) < spec.policy.taskWaitMs,
+      hasImmovableTask(world, node) &&
+      (node.dispensableMs === null || queue.nowMs - node.dispensableMs < spec.policy.taskWaitMs),
   );
   const isNamedBy = ({ kind, nodes: named }: Issue): boolean =>
     DELAYS.includes(kind) && waiting.some(({ id }) => named.includes(id));

@@ -9,6 +9,9 @@ import { Violation } from './violation.js';
 /** A launch can follow from a size, a spec, or a view of the other nodes that is this old. */
 const STALE_MS = 3 * MINUTE_MS;
 
+/** An agent polls once a minute, so it can leave a zone for this long after the operator has allowed it again. */
+const UNREAD_MS = 1.5 * MINUTE_MS;
+
 interface Exchange {
   /** The update to one revision, or the reconciler. Each has the whole surge. */
   readonly driver: string;
@@ -36,6 +39,8 @@ export class SurgeChecks {
   #recent: { readonly atMs: number; readonly surge: number }[] = [];
   /** The last time at which a pool had no Spot node to give, however few nodes ran. */
   #shortageMs = Number.NEGATIVE_INFINITY;
+  /** The last time at which each zone was avoided. */
+  readonly #avoidedMs = new Map<string, number>();
   readonly #proven = new Set<string>();
 
   constructor(world: World) {
@@ -49,16 +54,18 @@ export class SurgeChecks {
     this.#recent = [...recent, { atMs: queue.nowMs, surge: promisedSurge(this.#world) }];
     if (!this.#world.spec.launch.pools.every((pool) => hasCapacity(this.#world, pool, 'spot', [])))
       this.#shortageMs = queue.nowMs;
+    for (const zone of releaseRecord?.avoidedZones ?? []) this.#avoidedMs.set(zone, queue.nowMs);
     // A proof can arrive after the next deployment, which some nodes have yet to read.
     if (releaseRecord?.proven != null) this.#proven.add(releaseRecord.proven.revision);
   }
 
   onLaunch(next: Node): void {
-    const { live, queue, checks, releaseRecord } = this.#world;
+    const { live, queue, checks } = this.#world;
     const old = live.find((node) => node.slot === next.slot && node !== next && node.isStaying);
     // A repair, a standby node, and the way out of an avoided zone do not wait for a place in a batch.
     if (!old?.machine?.isServing || old.wasHit || old.lastIllMs !== null) return;
-    if (releaseRecord?.avoidedZones?.includes(old.record.zone) || !old.hasBeenWell) return;
+    const avoidedMs = this.#avoidedMs.get(old.record.zone) ?? Number.NEGATIVE_INFINITY;
+    if (queue.nowMs - avoidedMs < UNREAD_MS || !old.hasBeenWell) return;
     // A node that is on trial itself counts as down, so it goes first. Older releases lack the field.
     if (old.machine.controller.release?.isOnTrial) return;
     // A user has asked for this node's replacement, which was only postponed.

@@ -123,6 +123,7 @@ export class Services {
       health: fails ? 'unhealthy' : 'healthy',
       inFlight,
       exits,
+      ...(fails && isWeb && health !== 'none' && { failedCheck: 'GET /health: status 503' }),
       ...(metric === 'requests' && { requestsPerSecond: inFlight }),
     };
   }

@@ -5,7 +5,7 @@
  * does not answer, or has forgotten the instance, the cause stays unknown, and accuses no task either.
  */
 import type { NodeView } from '../../../cloud/calls.js';
-import { isReclaimed } from '../../../slots/nodes.js';
+import { isReclaimed, reportsFailure } from '../../../slots/nodes.js';
 import { after } from '../../../time.js';
 import { SECOND_MS } from '../../../units.js';
 import { crashesOf } from '../../queue/crashes.js';
@@ -60,9 +60,13 @@ export function handleNodeDescribed(state: WorkerState, instanceId: string, node
   const known = state.losses.nodes.get(instanceId);
   if (known === undefined) return;
   const isExplained = node !== null && (isReclaimed(node) || node.endReason === 'Server.ScheduledStop');
-  known.cause = node === null ? undefined : isExplained ? 'reclaimed' : 'crash';
+  known.cause = isExplained ? 'reclaimed' : node === null || wasEndedForService(node) ? undefined : 'crash';
   state.queue.needsSelection = true;
 }
+
+/** The reconciler terminates a node whose service never starts, and the shutdown can be too short to free its tasks. */
+const wasEndedForService = (node: NodeView): boolean =>
+  node.endReason === 'Client.UserInitiatedShutdown' && node.phase == null && reportsFailure(node);
 
 /** Remembers the nodes that a task has crashed, so that the tasks which ran beside it need not keep taking turns. */
 export function blameCulprit({ losses }: WorkerState, lease: Lease): void {
