@@ -17,6 +17,8 @@ export class CanaryChecks {
   readonly #world: World;
   /** The nodes that a sick node has launched for its slot while all slots had such a node, with that node. */
   readonly #canaries: { readonly node: Node; readonly sick: Node }[] = [];
+  /** Those of them that their sick node has called a canary. Another one's repair began before its peers fell ill. */
+  readonly #tested = new Set<Node>();
 
   constructor(world: World) {
     this.#world = world;
@@ -31,6 +33,10 @@ export class CanaryChecks {
     // An update, a warning, and an avoided zone are other reasons for a launch.
     const isWanted = isCurrent(sick.machine?.controller.revision ?? '', spec) && !releaseRecord?.avoidedZones?.length;
     if (!isWanted || sick.record.rebalanceNoticeMs !== null) return;
+    const isRequested = sick.machine?.release === current && sick.machine.controller.repair.shared.turn.phase === 'try';
+    if (isRequested) this.#tested.add(node);
+    if (isRequested && queue.nowMs - (sick.firstIllMs ?? 0) < spec.policy.bootTimeoutMs / 2)
+      throw new Violation('No waste', `the canary ${node.name} starts before a restart could help`);
     const earlier = this.#undisturbed();
     this.#canaries.push({ node, sick });
     const last = earlier.at(-1)?.node;
@@ -45,6 +51,29 @@ export class CanaryChecks {
       throw new Violation('No waste', `no pause follows a failed canary (${timeText(waitedMs)} after ${last.name})`);
   }
 
+  onLeaving(old: Node): void {
+    const { queue, setup, spec } = this.#world;
+    const node = this.#undisturbed().findLast(({ sick }) => sick === old)?.node;
+    if (old.cause !== 'repair' || node?.machine?.release !== current || !this.#tested.has(node) || !node.isStaying)
+      return;
+    if (!isCurrent(node.machine.controller.revision, spec)) return;
+    if (queue.nowMs - (node.runningMs ?? 0) < 3 * NODE_TIMINGS[setup.preset].provingMs)
+      throw new Violation('No harm', `the canary ${node.name} takes over before the end of its test`);
+  }
+
+  /** Neither of two sick nodes in a slot launches a third, so one must leave. */
+  *#sickPairs(): Iterable<Concern> {
+    const { live, spec, setup, verdict } = this.#world;
+    if (!spec.policy.repair || setup.maxTasks > 0 || verdict !== 'proven') return;
+    const sick = live.filter((node) => isSick(node) && isCurrent(node.machine?.controller.revision ?? '', spec));
+    for (const { slot } of sick.filter((node) => sick.find((other) => other.slot === node.slot) !== node))
+      yield {
+        check: 'Progress',
+        text: `slot ${slot} keeps two sick nodes`,
+        boundMs: spec.policy.bootTimeoutMs + 3 * MINUTE_MS,
+      };
+  }
+
   *concerns({ pools }: Situation): Iterable<Concern> {
     const world = this.#world;
     const { live, setup, spec } = world;
@@ -52,6 +81,7 @@ export class CanaryChecks {
     const hasPassed = canaries.some(({ sick }) => sick.cause === 'repair' && sick.endedMs !== null);
     // Nodes of earlier releases take turns, or try no canary at all.
     if (world.machines.some(({ release }) => release !== current)) return;
+    yield* this.#sickPairs();
     if (!hasPassed || setup.scale !== 'never' || setup.maxTasks > 0) return;
     const waiting = live.filter((node) => isSick(node) && live.every((one) => one === node || one.slot !== node.slot));
     const wouldWork = ({ slot }: Node): boolean =>

@@ -11,6 +11,7 @@
  * Every ten seconds, they list what is not as it should be. A run ends when each entry of that list has a cause in the
  * world (causes.ts) that the status names.
  */
+import type { NodeEffect } from '../../../core/node/port.js';
 import type { SizeRecord } from '../../../core/scaling/size.js';
 import { slotsOf } from '../../../core/spec/spec.js';
 import { HOUR_MS, MINUTE_MS } from '../../../core/units.js';
@@ -28,6 +29,8 @@ import { healingConcerns } from './healing.js';
 import { LaunchChecks } from './launches.js';
 import { LeaseChecks } from './leases.js';
 import { NodeChecks } from './nodes.js';
+import { PatienceChecks } from './patience.js';
+import { ReconcilerChecks } from './reconciler.js';
 import { checkRequestsOnLaunch } from './requests.js';
 import { RolloutChecks } from './rollouts.js';
 import { serviceConcerns } from './service-concerns.js';
@@ -64,6 +67,8 @@ export class Checks {
   readonly canaries: CanaryChecks;
   readonly versions: VersionChecks;
   readonly rollouts: RolloutChecks;
+  readonly reconciler: ReconcilerChecks;
+  readonly patience: PatienceChecks;
   readonly disturbances: Disturbances;
   /** False after any fault but a lost node, message, or call, or a brief shortage. Recovery from those has tighter bounds. */
   hasOnlyLosses = true;
@@ -95,6 +100,8 @@ export class Checks {
     this.disturbances = new Disturbances(world.queue);
     this.launches = new LaunchChecks(world);
     this.canaries = new CanaryChecks(world);
+    this.reconciler = new ReconcilerChecks(world);
+    this.patience = new PatienceChecks(world);
     this.surge = new SurgeChecks(world);
   }
 
@@ -105,7 +112,15 @@ export class Checks {
     this.launches.observe();
   }
 
+  onEffect(machine: Machine, effect: NodeEffect): void {
+    this.nodes.onEffect(machine, effect);
+    if (effect.type !== 'log') return;
+    this.patience.onLog(machine, effect.code);
+    if (effect.code === 'leaving') this.canaries.onLeaving(machine.node);
+  }
+
   everySecond(): void {
+    this.patience.everySecond();
     this.nodes.everySecond();
     this.rollouts.everySecond();
   }
@@ -224,6 +239,7 @@ export class Checks {
       ...illnessConcerns(situation),
       ...this.canaries.concerns(situation),
       ...this.rollouts.concerns(),
+      ...this.reconciler.concerns(),
     ];
     const keyOf = ({ check, text, progress }: Concern): string => `${check}: ${text} ${progress ?? ''}`;
     const sinceMs = new Map(concerns.map((one) => [keyOf(one), this.#sinceMs.get(keyOf(one)) ?? nowMs]));

@@ -43,7 +43,7 @@ export class LaunchChecks {
   }
 
   onLaunch(node: Node): void {
-    if (node.launchedBy === 'deployment') return;
+    if (node.launchedBy === 'deployment' || node.launchedBy === 'stranger') return;
     this.observe();
     this.#checkPrice(node);
     if (node.record.lifecycle === 'spot' && this.#world.setup.hasWeb) this.#checkPlace(node);
@@ -63,10 +63,7 @@ export class LaunchChecks {
     const failed = TAG.trial in record.tags ? listedNodes(world).filter((node) => world.checks.wasHarmed(node)) : [];
     // Without an agent, the Spot attempts of a launch can be those of the reconciler's last run.
     const gapMs = launchedBy === 'reconciler' && world.machines.length === 0 ? world.setup.reconcileMs : 0;
-    // `synkti replace` makes one attempt, which follows those that EC2 has refused since the old node's warning.
-    const warnedMs = world.live.find((node) => node.slot === slot)?.record.rebalanceNoticeMs ?? null;
-    const atRiskMs = launchedBy === 'operator' && warnedMs !== null ? world.context().wallMs - warnedMs : 0;
-    const [pool] = poolsOfSlot(world, slot, this.#openPools(RECENT_MS + gapMs + atRiskMs)).filter(
+    const [pool] = poolsOfSlot(world, slot, this.#openPools(RECENT_MS + gapMs)).filter(
       (one) => one.instanceType === record.instanceType && !failed.some((node) => node.record.zone === one.zone),
     );
     if (pool !== undefined)

@@ -9,6 +9,7 @@ import {
   canRollBack,
   failedRelease,
   failedReplacements,
+  hasImmovableTask,
   lackingSlots,
   listedNodes,
   troubleIn,
@@ -20,7 +21,7 @@ import { hasCapacity, isPausedNow, poolsOfSlot, wouldLaunch } from './supply.js'
 import { hasSoundVersion } from './versions.js';
 
 /** The manual lets a node stay On-Demand for this long before the first try. */
-const ON_DEMAND_MS = 30 * MINUTE_MS;
+export const ON_DEMAND_MS = 30 * MINUTE_MS;
 
 export function* replacementConcerns(situation: Situation): Iterable<Concern> {
   const { world, bounds } = situation;
@@ -54,6 +55,10 @@ export function* replacementConcerns(situation: Situation): Iterable<Concern> {
     const text = `no Spot node replaces ${names(onDemand)}`;
     // The bound starts again until the youngest of them is due.
     yield { check: 'No waste', text, ...lasting, progress: all.length + youngMs, causes };
+    if (youngMs === 0 && all.length === onDemand.length && isSteady(world)) {
+      const boundMs = world.setup.reconcileMs + 3 * MINUTE_MS;
+      yield { check: 'No waste', text: `the reconciler passes over ${names(onDemand)}`, boundMs };
+    }
   }
   if (crowded.length > 0) {
     // A version that works nowhere says nothing about a zone.
@@ -68,6 +73,21 @@ export function* replacementConcerns(situation: Situation): Iterable<Concern> {
       causes,
     };
   }
+}
+
+/** True if no rule of the manual can hold back the next replacement. */
+function isSteady(world: World): boolean {
+  const { live, slots, setup, verdict } = world;
+  const hasFailed = (node: Node): boolean =>
+    node.lastIllMs !== null || live.some(({ slot, launchedMs }) => slot === node.slot && launchedMs < node.launchedMs);
+  return (
+    verdict === 'proven' &&
+    setup.maxNodeAgeMs === undefined &&
+    live.length === slots.size &&
+    world.servingSlots === slots.size &&
+    !listedNodes(world).some(hasFailed) &&
+    live.every((node) => node.record.rebalanceNoticeMs === null && !hasImmovableTask(world, node))
+  );
 }
 
 /** What keeps these nodes from being replaced. Replacements run one at a time, so `all` that are due can hold them up. */

@@ -116,7 +116,8 @@ export class RolloutChecks {
   #mayFailBy(deployment: Deployment, alarm: string): boolean {
     const { stack, alarms } = this.#world;
     if (stack.history[0] === deployment || this.#restoresBakedVersion(deployment)) return false;
-    const { sinceMs, isInOutage } = this.#factsOf(deployment);
+    const { sinceMs, isInOutage, kind } = this.#factsOf(deployment);
+    if (kind === 'rollback' && this.#world.checks.hasKeptRecords) return false;
     const hasBaked = this.#nowMs - sinceMs >= (deployment.spec.deployment?.bakeTimeMs ?? 0);
     const counts = (firing: Firing): boolean =>
       firing.fromMs > sinceMs + (isInOutage ? OUTAGE_ALARM_MS : 0) ||
@@ -177,8 +178,11 @@ export class RolloutChecks {
     const { current } = world.stack;
     yield* this.#ignoredAlarms();
     if (current === null) return;
-    if (world.checks.versions.proven === null && world.queue.nowMs - current.startedMs <= REACTION_MS)
-      this.#first.add(current);
+    const { proven } = world.checks.versions;
+    // The only accepted version can fail its bake time before the agents have read the next spec.
+    const hasNoVersion =
+      proven === null || (this.#failed.has(versionOf(proven)) && world.releaseRecord?.proven == null);
+    if (hasNoVersion && world.queue.nowMs - current.startedMs <= REACTION_MS) this.#first.add(current);
     if (world.slots.size === 0) this.#first.add(current);
     const { spec } = current;
     const { specPollMs, brokenMs } = NODE_TIMINGS[world.setup.preset];

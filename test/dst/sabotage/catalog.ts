@@ -2,19 +2,11 @@
  * Small changes of the product that each break one promise of the manual. The random seeds must catch each of them: see
  * run.ts. If a change of the source outdates an entry, write the same mistake for the new code.
  */
-export interface Sabotage {
-  readonly name: string;
-  /** The page in docs/, and what it promises. */
-  readonly breaks: `${string}.md: ${string}`;
-  readonly file: string;
-  /** Occurs once in the file. Neither text may contain a type, because the loader sees the file without its types. */
-  readonly from: string;
-  readonly to: string;
-  /** The seeds whose stories match are played first. This only saves time. */
-  readonly hint?: RegExp;
-}
+import { RELEASE_SABOTAGES } from './releases.js';
+import type { Sabotage } from './sabotage.js';
 
 export const SABOTAGES: readonly Sabotage[] = [
+  ...RELEASE_SABOTAGES,
   {
     name: 'every illness counts as shared',
     breaks: 'runbook.md: a node that stays unhealthy alone is replaced after one restart',
@@ -46,44 +38,6 @@ export const SABOTAGES: readonly Sabotage[] = [
     from: 'if (!state.spec.policy.repair) return',
     to: 'if (false) return',
     hint: /no-repair/,
-  },
-  {
-    name: 'a good release is called failed',
-    breaks: 'updates.md: a version is accepted when a node has been healthy with it',
-    file: 'core/node/release/trial.ts',
-    from: '  const sinceMs = release.unprovenSinceMs ?? step.nowMs;',
-    to: "  const sinceMs = release.unprovenSinceMs ?? step.nowMs;\n  if (release.isOnTrial && [...state.workloads.values()].every(({ status }) => status.health === 'healthy'))\n    return { hasFailed: true, reason: 'It fails.', workload: null, check: null, instanceId: identity.id };",
-  },
-  {
-    name: 'an update drains before the new node is healthy',
-    breaks: 'updates.md: each node serves until its replacement is healthy',
-    file: 'core/node/release/rolling-update.ts',
-    from: "if (recovery === 'drain' && !update.isHalted) {",
-    to: "if ((recovery === 'drain' || findReplacement(state) !== null) && !update.isHalted) {",
-  },
-  {
-    name: 'lost nodes get the version on trial',
-    breaks: 'design/rollouts.md: until a version is accepted, a lost node is replaced with the previous one',
-    file: 'core/release/versions.ts',
-    from: 'if (former === null) return withoutAvoidedZones(spec, record);',
-    to: 'return newestSpec(spec, record);',
-    hint: /deploy web=exits/,
-  },
-  {
-    name: 'a batch is larger than the surge',
-    breaks: 'updates.md: maxSurgePercent limits the nodes that are replaced at once',
-    file: 'core/node/release/batch.ts',
-    from: 'if (ahead.size >= size) return true;',
-    to: 'if (ahead.size >= size + Number(size > 1)) return true;',
-    hint: /nodes=[5-8] surge/,
-  },
-  {
-    name: 'a batch does not wait for the trial',
-    breaks: 'updates.md: a new version first runs on one additional node',
-    file: 'core/node/release/batch.ts',
-    from: '|| hasWorked ?',
-    to: "|| verdict.state === 'pending' ?",
-    hint: /nodes=[4-8] surge/,
   },
   {
     name: 'old nodes are not renewed',
@@ -162,14 +116,6 @@ export const SABOTAGES: readonly Sabotage[] = [
     from: 'if (!balancesZones(spec)) return [];',
     to: 'return [];',
     hint: /zone=a all/,
-  },
-  {
-    name: 'an avoided zone is used',
-    breaks: 'runbook.md: nodes leave a zone that an operator avoids',
-    file: 'core/release/versions.ts',
-    from: 'if (avoidedZones.length === 0) return spec;',
-    to: 'return spec;',
-    hint: /avoid-zone/,
   },
   {
     name: 'a scale-in does not wait for the other slots',
@@ -260,53 +206,6 @@ export const SABOTAGES: readonly Sabotage[] = [
     hint: /pause.*\n.*scale nodes/,
   },
   {
-    name: 'the bake time ends at its start',
-    breaks: 'updates.md: cdk deploy succeeds only when the version has served on all nodes for the bake time',
-    file: 'core/node/release/rollout-watch.ts',
-    from: 'checkedMs < now.endsMs ||',
-    to: '',
-  },
-  {
-    name: 'an alarm that was firing before a deployment fails it',
-    breaks: 'updates.md: an alarm that is firing when the deployment starts is ignored',
-    file: 'core/release/alarms.ts',
-    from: "? 'deferred' : 'earlier'",
-    to: "? 'deferred' : 'counts'",
-    hint: /alarm name=other\n.* deploy/,
-  },
-  {
-    name: 'no alarm fails a deployment',
-    breaks: 'updates.md: if an alarm fires, the deployment fails',
-    file: 'core/release/alarms.ts',
-    from: "role === 'counts'",
-    to: 'false',
-    hint: /alarm name/,
-  },
-  {
-    name: 'a single sick node fails a version in its bake time',
-    breaks: 'updates.md: a single sick node fails nothing',
-    file: 'core/node/release/late-failures.ts',
-    from: 'const failsAlone = hosts === 1 &&',
-    to: 'const failsAlone = true ||',
-    hint: /bake=15m/,
-  },
-  {
-    name: 'a release that dies late stays',
-    breaks: 'updates.md: if the workloads keep failing in the bake time, the deployment fails',
-    file: 'core/node/release/late-failures.ts',
-    from: 'if (!own.keepsFailing) return null;',
-    to: 'return null;',
-    hint: /web=dies/,
-  },
-  {
-    name: 'an outage that the old nodes share fails the version',
-    breaks: 'design/rollouts.md: an outage of a dependency does not count if the previous version fails too',
-    file: 'core/node/release/late-failures.ts',
-    from: 'if (isSharedWithFormerVersion(state)) {',
-    to: 'if (false) {',
-    hint: /proven .* database-down/,
-  },
-  {
     name: 'no pause follows a failed canary',
     breaks: 'design/failover.md: after a failed canary, the cluster backs off',
     file: 'core/node/health/shared-failure.ts',
@@ -315,68 +214,12 @@ export const SABOTAGES: readonly Sabotage[] = [
     hint: /a dependency is down/,
   },
   {
-    name: 'a refused batch does not shrink',
-    breaks: 'design/rollouts.md: only a batch of one falls back to On-Demand because of the Spot quota',
-    file: 'core/node/release/batch.ts',
-    from: '!isRefused(state, own)',
-    to: 'true',
-    hint: /a quota refuses a batch/,
-  },
-  {
     name: 'sick nodes take turns after a canary has passed',
     breaks: 'design/failover.md: the other unhealthy nodes are replaced together',
     file: 'core/node/health/shared-failure.ts',
     from: 'withinLimits(state.spec, MAX_TOGETHER)',
     to: '1',
     hint: /each node has a local defect/,
-  },
-  {
-    name: 'a rollback that has stopped stays so',
-    breaks: 'design/rollouts.md: a rollback is tried again until no node has the rejected version',
-    file: 'core/node/release/rollback.ts',
-    from: '!step.scheduleIfFuture(after(atMs, pauseMs))',
-    to: 'false',
-    hint: /rollback .* break/,
-  },
-  {
-    name: 'the failed trial of a rollback is not repeated',
-    breaks: 'design/rollouts.md: the trial of an earlier version is repeated after the boot timeout',
-    file: 'core/node/release/release.ts',
-    from: 'if (isRollbackDue(state, step) &&',
-    to: 'if (false &&',
-    hint: /a user's rollback fails/,
-  },
-  {
-    name: 'a halt in a shared outage fails the version',
-    breaks: 'design/rollouts.md: an outage of a dependency does not count if the previous version fails too',
-    file: 'core/node/release/rollout-watch.ts',
-    from: "watch.onHalt !== 'resume' &&",
-    to: 'false &&',
-    hint: /share an outage/,
-  },
-  {
-    name: 'a version that returns after its rollback does not bake',
-    breaks: 'design/rollouts.md: a version that was rolled back is judged again',
-    file: 'core/release/rollout.ts',
-    from: 'release.version.isRolledBack === true',
-    to: 'false',
-    hint: /rollback\n.* redeploy/,
-  },
-  {
-    name: 'the alarm of a failed release lets the next one pass',
-    breaks: 'design/rollouts.md: an alarm that has failed a deployment must clear before the bake time ends',
-    file: 'core/release/alarms.ts',
-    from: 'hasFailedRollout && !isInOutage',
-    to: 'false',
-    hint: /an alarm outlasts/,
-  },
-  {
-    name: 'an alarm about an outage fails its fix',
-    breaks: 'design/rollouts.md: if nothing served at the start, the alarms of ten minutes are ignored',
-    file: 'core/release/alarms.ts',
-    from: 'return isInOutage &&',
-    to: 'return false &&',
-    hint: /a fix comes in an outage/,
   },
   {
     name: 'a request for a GPU model accepts any',
@@ -393,5 +236,93 @@ export const SABOTAGES: readonly Sabotage[] = [
     from: '(free.diskGiB ?? 0) - need.diskGiB',
     to: 'free.diskGiB',
     hint: / disk=\d/,
+  },
+  {
+    name: 'a canary takes over after a minute',
+    breaks: 'design/failover.md: a canary must be healthy for 3 minutes',
+    file: 'core/node/health/canary.ts',
+    from: 'TEST_FACTOR = 3',
+    to: 'TEST_FACTOR = 1',
+    hint: /local defect/,
+  },
+  {
+    name: 'a canary starts at once',
+    breaks: 'design/failover.md: the canary comes after half of the boot timeout',
+    file: 'core/node/health/shared-failure.ts',
+    from: 'PATIENCE_SHARE = 0.5',
+    to: 'PATIENCE_SHARE = 0',
+    hint: /sicken disk all/,
+  },
+  {
+    name: 'the pause after failed canaries does not grow',
+    breaks: 'design/failover.md: the cluster waits 1, 2, and then 4 boot timeouts',
+    file: 'core/node/health/shared-failure.ts',
+    from: 'MAX_PAUSE_FACTOR = 4',
+    to: 'MAX_PAUSE_FACTOR = 1',
+    hint: /a dependency is down/,
+  },
+  {
+    name: 'two sick nodes of a slot wait for each other',
+    breaks: 'runbook.md: the newer one leaves, so that the slot can be repaired',
+    file: 'core/node/health/repair.ts',
+    from: 'if (blocksRepairOfSlot(',
+    to: 'if (false && blocksRepairOfSlot(',
+    hint: /its standby node fall/,
+  },
+  {
+    name: 'a node returns to Spot at once',
+    breaks: 'concepts.md: a slot moves back to Spot after 30 minutes',
+    file: 'core/fallback/candidates.ts',
+    from: 'olderThan(ON_DEMAND_AT_LEAST_MS,',
+    to: 'olderThan(0,',
+    hint: /shortage spot for/,
+  },
+  {
+    name: 'a return to Spot falls back to On-Demand',
+    breaks: 'concepts.md: a slot moves back only to Spot',
+    file: 'core/fallback/fill.ts',
+    from: ' skipOnDemandAttempt(fill);',
+    to: ';',
+    hint: /Spot is refused/,
+  },
+  {
+    name: 'a failed return to Spot is repeated at once',
+    breaks: 'design/failover.md: the next try comes after about an hour',
+    file: 'core/fallback/voluntary.ts',
+    from: "exemptFrom: ['update'],",
+    to: "exemptFrom: ['update', 'failure'],",
+    hint: /meet the return/,
+  },
+  {
+    name: 'a pause does not hold back a return to Spot',
+    breaks: 'runbook.md: a pause holds back voluntary replacements',
+    file: 'core/fallback/voluntary.ts',
+    from: "exemptFrom: ['update'],",
+    to: "exemptFrom: ['update', 'pause'],",
+    hint: /meet the return/,
+  },
+  {
+    name: 'one size keeps the others On-Demand',
+    breaks: 'design/failover.md: the oldest On-Demand node of the next size gets the launch',
+    file: 'core/fallback/voluntary.ts',
+    from: 'isBySize: true,',
+    to: '',
+    hint: /only one size/,
+  },
+  {
+    name: 'a pause protects a stray node',
+    breaks: 'design/failover.md: the reconciler terminates surplus nodes',
+    file: 'core/fallback/terminations.ts',
+    from: 'if (isUnexpected &&',
+    to: 'if (false &&',
+    hint: /strangers/,
+  },
+  {
+    name: 'the volume of a launch in progress is deleted',
+    breaks: 'design/failover.md: the reconciler deletes only unused volumes',
+    file: 'core/fallback/reconcile.ts',
+    from: '>= MIN_ORPHAN_AGE_MS',
+    to: '>= 0',
+    hint: /strangers/,
   },
 ];

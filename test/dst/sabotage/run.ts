@@ -6,7 +6,8 @@ import { promisify } from 'node:util';
 import { messageOf } from '../../../core/text/error-message.js';
 import { generate } from '../story/generate.js';
 import { failureOf } from '../story/shrink.js';
-import { SABOTAGES, type Sabotage } from './catalog.js';
+import { SABOTAGES } from './catalog.js';
+import type { Sabotage } from './sabotage.js';
 
 const SEEDS = 300;
 

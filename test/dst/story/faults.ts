@@ -1,4 +1,6 @@
 /** The faults of a story. Those with `for=` end after that time, and last forever without it. */
+import { TAG } from '../../../core/cloud/tags.js';
+import { launchRequest } from '../../../core/slots/launch.js';
 import { DAY_MS, MINUTE_MS } from '../../../core/units.js';
 import { fail, interrupt, recommendRebalance, scheduleMaintenance } from '../../../tools/emulator/ec2/model/life.js';
 import { setCapacity } from '../../../tools/emulator/ec2/model/pools.js';
@@ -203,6 +205,22 @@ export const DEFECTS: Commands = {
     endLater(call, () => {
       for (const machine of machines) machine.skewMs = 0;
     });
+  },
+  /** A failed launch leaves a volume behind, or a deployment a `snapshot`. */
+  orphan({ world, words }) {
+    const kind = words.has('snapshot') ? 'snapshot' : 'volume';
+    const id = `${kind}-${world.checks.commands}`;
+    world.cloud.orphans.set(id, { kind, id, createdMs: world.context().wallMs });
+  },
+  /** Someone launches a node for `slot=`, which the cluster does not have. */
+  stray({ world, words }) {
+    const request = launchRequest(world.spec, { slot: words.number('slot') ?? 0, generation: 1, attempt: 0 }, 'spot');
+    world.cloud.carryOut({ op: 'launch', request }, 'stranger');
+  },
+  /** Someone overwrites the tag with the slot of the chosen nodes. */
+  untag(call) {
+    for (const { id } of targets(call))
+      call.world.cloud.carryOut({ op: 'tagNode', instanceId: id, tags: { [TAG.slot]: 'none' } }, 'stranger');
   },
   /** Deletes the records in `slots/`. */
   'delete-records'({ world }) {

@@ -12,7 +12,7 @@ export function optionsLine(seed: number, shape: Shape): string {
   return words(
     'cluster',
     option(0.15, 'base=1', 'base=1', 'base=2'),
-    option(0.02, 'on-demand-after=0'),
+    option(0.05, 'on-demand-after=0'),
     option(0.08, 'unbalanced'),
     option(0.06, 'no-repair'),
     hasWeb && option(0.15, 'health=command', 'health=none', 'health=none'),

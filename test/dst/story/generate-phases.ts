@@ -2,44 +2,45 @@
  * Stories in which faults wait for a phase. Such a story has one kind of cluster, and a few of its episodes (episodes/), each of
  * which meets what the earlier ones have left behind. The episodes are dealt like cards, so that all come equally often.
  */
+
 import { seededRng, shuffled } from '../../../core/rng.js';
 import { HANGS, LAUNCHES } from './episodes/launches.js';
 import { BATCHES, ONE_NODE, TRIALS, WATCHED } from './episodes/releases.js';
 import { BUSY_NODES, FULL_NODES, ILLNESSES, REPLICAS } from './episodes/repairs.js';
 import { GPUS, IDLE_NODES, OLD_NODES, WATCHED_REPLICAS } from './episodes/scarcity.js';
 import { LIMITS, LOAD, SERVICE_WITH_TASKS, SIZES } from './episodes/sizes.js';
+import { ALIKE_NODES, UPKEEP } from './episodes/upkeep.js';
 import { isSetupLine, NEXT, type Story } from './play.js';
-import { type Activity, Writer } from './writer.js';
+import { Writer } from './writer.js';
 
 const PERIOD = 12;
 
-/** One round of stories plays each episode once. */
-const roundOf = (...activities: readonly Activity[]) =>
-  activities.flatMap((activity) => Array.from({ length: activity.stories }, (_, hand) => ({ activity, hand })));
+/** The seeds with these remainders play episodes. */
+const REMAINDERS = [0, 3, 6, 8, 9, 10];
 
-/** The seeds with these remainders play these rounds. With more than four stories for each remainder, 300 seeds have too few rounds. */
-const TABLES = [
-  {
-    remainders: [0, 3, 6, 9, 10],
-    round: roundOf(
-      LIMITS,
-      WATCHED,
-      ILLNESSES,
-      HANGS,
-      TRIALS,
-      LAUNCHES,
-      ONE_NODE,
-      FULL_NODES,
-      BATCHES,
-      SIZES,
-      LOAD,
-      REPLICAS,
-      BUSY_NODES,
-      SERVICE_WITH_TASKS,
-    ),
-  },
-  { remainders: [8], round: roundOf(IDLE_NODES, GPUS, WATCHED_REPLICAS, OLD_NODES) },
-];
+/** One round of stories plays each episode once. With 25 stories, 300 seeds have six rounds, which leaves one to spare. */
+const ROUND = [
+  LIMITS,
+  WATCHED,
+  ILLNESSES,
+  HANGS,
+  TRIALS,
+  LAUNCHES,
+  ONE_NODE,
+  FULL_NODES,
+  BATCHES,
+  SIZES,
+  LOAD,
+  REPLICAS,
+  BUSY_NODES,
+  SERVICE_WITH_TASKS,
+  IDLE_NODES,
+  GPUS,
+  WATCHED_REPLICAS,
+  OLD_NODES,
+  UPKEEP,
+  ALIKE_NODES,
+].flatMap((activity) => Array.from({ length: activity.stories }, (_, hand) => ({ activity, hand })));
 
 const anyFault = (w: Writer): string =>
   w.pick(
@@ -51,13 +52,12 @@ const anyFault = (w: Writer): string =>
 
 /** Returns null for most seeds. */
 export function phaseStory(seed: number): Story | null {
-  const { remainders = [], round = [] } = TABLES.find((table) => table.remainders.includes(seed % PERIOD)) ?? {};
-  const place = remainders.indexOf(seed % PERIOD);
-  const turn = Math.floor(seed / PERIOD) * remainders.length + place;
-  const dealt = place < 0 ? undefined : round[turn % round.length];
+  const place = REMAINDERS.indexOf(seed % PERIOD);
+  const turn = Math.floor(seed / PERIOD) * REMAINDERS.length + place;
+  const dealt = place < 0 ? undefined : ROUND[turn % ROUND.length];
   if (dealt === undefined) return null;
   const { activity, hand } = dealt;
-  const deck = shuffled(seededRng(`round ${Math.floor(turn / round.length)}`), Object.entries(activity.episodes));
+  const deck = shuffled(seededRng(`round ${Math.floor(turn / ROUND.length)}`), Object.entries(activity.episodes));
   const parts = deck
     .filter((_, index) => index % activity.stories === hand)
     .flatMap(([name, episode]) => {

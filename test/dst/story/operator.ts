@@ -81,6 +81,15 @@ export const OPERATOR: Commands = {
     world.publish({ scaling: { ...scaling, min, max, ...pin } });
     endLater(call, () => {});
   },
+  /** A deployment gives a cluster that scales its present size as a fixed one. With `for=`, a later one lets it scale again. */
+  'fix-size'(call) {
+    const { world } = call;
+    const { scaling, ...fixed } = world.spec;
+    const desired = world.slots.size;
+    world.spec = fixed;
+    world.publish({ desired });
+    endLater(call, () => scaling && world.publish({ scaling }));
+  },
   /** With `expires`, the spec has the end of the pause, and nobody resumes the cluster. */
   pause(call) {
     const { world, words } = call;

@@ -2,9 +2,10 @@
  * AWS in virtual time: the emulator's model of EC2, and a minimal model of the other services. Each call takes effect
  * when it arrives. Its response may be late or lost.
  */
+
 import { kindOfCode } from '../../../aws/errors.js';
 import { type CloudErrorKind, type LaunchRequest, lockKey, type NodeCall } from '../../../core/cloud/calls.js';
-import type { AnyCall, AnyOutcome } from '../../../core/cloud/fallback-calls.js';
+import type { AnyCall, AnyOutcome, Orphan } from '../../../core/cloud/fallback-calls.js';
 import type { SlotLaunch } from '../../../core/cloud/slot-generation.js';
 import { TAG } from '../../../core/cloud/tags.js';
 import { FORMAT } from '../../../core/formats.js';
@@ -56,6 +57,8 @@ export class Cloud {
   readonly outages = new Set<Service>();
   /** The digests of the templates whose machine image does not exist. */
   readonly missingImages = new Set<string>();
+  /** The volumes and snapshots that no instance uses, by their IDs. */
+  readonly orphans = new Map<string, Orphan>();
   /** The SSM parameter with the spec, or null while it is deleted. */
   parameter: { readonly text: string; readonly version: number; readonly changedMs: WallMs } | null = null;
   /** The policy with which EC2 authorizes the launches of nodes. While it is null, EC2 allows them all. */
@@ -205,6 +208,10 @@ export class Cloud {
       case 'countMessages':
         return success(world.load);
       case 'findOrphans':
+        return success([...this.orphans.values()]);
+      case 'deleteOrphan':
+        world.checks.reconciler.onDeletion(call.id);
+        return this.orphans.delete(call.id) ? success(null) : refused('not-found', 'InvalidVolume.NotFound');
       case 'findSpotPrices':
         return success([]);
       default:

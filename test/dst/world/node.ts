@@ -13,7 +13,7 @@ export class Node {
   readonly id: string;
   readonly slotLaunch: SlotLaunch;
   readonly launchedMs: number;
-  /** An instance ID, `deployment`, `function`, `reconciler`, or `operator`. */
+  /** An instance ID, `deployment`, `function`, `reconciler`, `operator`, or `stranger`. */
   readonly launchedBy: string;
   readonly vCpus: number;
   /** Null until the instance runs, and for good if it cannot boot. */
@@ -27,7 +27,8 @@ export class Node {
   lastServedMs: number | null = null;
   /** The last second in which it was staying. */
   lastStayedMs: number;
-  /** The last second in which it was ill. */
+  /** The first and the last second in which it was ill. */
+  firstIllMs: number | null = null;
   lastIllMs: number | null = null;
   /** Since when its slot has been gone, or has had a newer node that serves. */
   dispensableMs: number | null = null;
@@ -91,6 +92,7 @@ export class Node {
       machine === null ? this.runningMs !== null : hasDefect || isCutOff || (world.setup.hasWeb && machine.isSick);
     this.isIll = fails || this.failedMs !== null;
     if (this.isIll) this.lastIllMs = nowMs;
+    this.firstIllMs ??= this.lastIllMs;
     this.hasBeenWell ||= this.lastIllMs === null && nowMs - (this.firstServedMs ?? nowMs) > MINUTE_MS;
     if (this.isStaying) this.lastStayedMs = nowMs;
     if (machine?.isServing) this.lastServedMs = nowMs;

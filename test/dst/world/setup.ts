@@ -158,6 +158,8 @@ export function readSetup(words: Words) {
     replicaMiB: words.number('replica-memory') ?? 300,
     replicaGpuMiB: words.number('replica-gpu-memory'),
     maxTasks,
+    /** A target above `tasks=` asks for a backlog. */
+    tasksPerNode: words.number('per-node') ?? maxTasks,
     taskMiB: words.number('task-memory'),
     maxDiskGiB: words.number('max-disk'),
     leaseMs: words.time('lease') ?? MINUTE_MS,
@@ -237,7 +239,7 @@ export function firstSpec(setup: Setup, templateId: string): object {
   const { scale, min, max, totalVCpuMax, schedule, onDemandAfter, onDemandBase, maxNodeAgeMs } = setup;
   const target =
     scale === 'tasks'
-      ? { metric: 'tasks', perNode: setup.maxTasks }
+      ? { metric: 'tasks', perNode: setup.tasksPerNode }
       : { metric: setup.metric, perNode: IN_FLIGHT_PER_NODE };
   const scaling = {
     min,

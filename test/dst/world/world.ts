@@ -241,7 +241,7 @@ export class World {
       if (effect.type === 'log' && effect.code === 'leaving') machine.node.cause = String(effect.fields.cause);
       const moment = effect.type === 'log' ? MOMENTS_BY_LOG_CODE[effect.code] : undefined;
       if (moment !== undefined) this.announce(moment, machine.node);
-      this.checks.nodes.onEffect(machine, effect);
+      this.checks.onEffect(machine, effect);
     }
     return effects;
   }
@@ -353,6 +353,7 @@ export class World {
 
   #onObject(by: string, key: string, before: StoredObject | null, after: StoredObject | null): void {
     if (key.startsWith('tasks/')) this.checks.leases.onChange(by, key, before, after);
+    else if (key.startsWith('launches/') && after !== null) this.checks.reconciler.onLaunch(JSON.parse(after.body));
     else if (key === SIZE_KEY && after !== null) {
       const size = parseSize(after.body);
       if (!size.ok) throw new Error(size.error);
@@ -363,6 +364,7 @@ export class World {
     } else if (key === RELEASE_KEY) {
       this.releaseRecord = releaseIn(after && { text: after.body });
       this.checks.rollouts.onRecord(this.releaseRecord);
+      this.checks.patience.onRecord(this.releaseRecord);
       this.log(by, 'release', { state: this.verdict, reason: this.releaseRecord?.trial?.reason });
       if (this.verdict === 'failed') this.announce('version-failed');
       if (rolloutState(this.spec, this.releaseRecord).phase === 'baking') this.announce('baking');

@@ -35,7 +35,8 @@ export const LAUNCHES: Activity = {
       `${w.at(31)} pause for=5m`,
       `${w.at(35)} press all ${w.lasting(8, 9)}`,
       `${w.at(35)} when boot +0s crash it`,
-      'aws listed=15m',
+      `${w.at(51)} wait`,
+      'aws listed=20m',
     ],
     'no node starts outside an avoided zone': (w) => [
       `${w.at()} warn zone=a all`,
@@ -48,6 +49,7 @@ export const LAUNCHES: Activity = {
       `${w.at(1)} drain slot=1`,
     ],
     'the answers to launches get lost': (w) => [
+      'aws fleetTokenRepeat=empty',
       `${w.at()} weather lost-replies=0.5 ${w.lasting(1, 2)}`,
       `${w.at()} interrupt all`,
       `${w.when('launch', 0, 5)} deploy template=good`,
@@ -97,6 +99,12 @@ export const HANGS: Activity = {
       `${w.when('launch', 1, 1)} when launch +0s outage of=ec2 for=40s`,
       `${w.when('serving', 6, 8)} freeze all ${w.lasting(8, 9)}`,
     ],
-    'a host is retired': (w) => [`${w.at()} retire`],
+    'a host is retired': (w) => [`${w.at()} freeze for=40s`, `${w.at()} retire`],
+    'a replacement is stopped before it serves': (w) => [
+      `${w.at()} replace`,
+      `${w.when('boot', 0, 0)} stall of=web it`,
+      `${w.when('boot', 10, 30)} drain it`,
+    ],
+    'an old agent restarts in a handover': (w) => [`${w.at()} replace`, `${w.when('serving', 8, 12)} restart all`],
   },
 };

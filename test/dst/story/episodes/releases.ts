@@ -20,7 +20,7 @@ export const WATCHED: Activity = {
     'new nodes fail in a rollback': (w) => [
       deploy(w),
       `${w.when('baking')} alarm name=other for=2m`,
-      `${w.when('rollback', 0, 0)} break how=${w.pick('exits', 'stalls', 'boot')} ${w.lasting(12, 14)}`,
+      `${w.when('rollback', 0, 0)} break how=${w.pick('exits', 'stalls', 'boot')} ${w.lasting(15, 17)}`,
     ],
     'a version returns during its rollback': (w) => [
       'aws boot=60s',
@@ -55,6 +55,11 @@ export const WATCHED: Activity = {
       `${w.when('baking', 10, 30)} outage of=${w.pick('ec2', 'ec2', 'ssm', 's3')} ${w.lasting(0.5, 1)}`,
       'cluster spot-only',
     ],
+    'an alarm fires while half of the nodes are down': (w) => [
+      `${w.at()} sicken slot=0 for=2m`,
+      `${w.at(0.2)} deploy web=good`,
+      `${w.at(1.5)} alarm name=other ${w.lasting(5, 6)}`,
+    ],
   },
 };
 
@@ -88,6 +93,16 @@ export const ONE_NODE: Activity = {
       `${w.when('trial', 0, 30)} shortage ${w.lasting(12, 13)}`,
     ],
     'a version does not boot': (w) => [`${w.at()} deploy ${w.pick('template', 'image')}=boot`],
+    'a node on trial is cut off from its record': (w) => [
+      `${w.at()} deploy web=stalls`,
+      `${w.when('trial', 0, 0)} when trial +5s outage of=s3 ${w.lasting(5.5, 6)}`,
+    ],
+    'an alarm fires late in a slow fix': (w) => [
+      `${w.at()} sicken all`,
+      `${w.at()} shortage for=7m`,
+      `${w.at(1)} deploy web=good`,
+      `${w.at(11.2)} alarm name=other ${w.lasting(4, 5)}`,
+    ],
   },
 };
 
@@ -166,6 +181,7 @@ export const TRIALS: Activity = {
       `${w.at()} shortage spot for=2m`,
       `${w.at(0.1)} interrupt`,
       `${w.at(3)} deploy template=boot`,
+      `${w.when('version-failed', 30, 60)} scale nodes=2`,
       NEXT,
       '0s rollback',
     ],
@@ -179,6 +195,11 @@ export const TRIALS: Activity = {
       `${w.when('version-failed')} delete-spec ${w.lasting(0.5, 2)}`,
       `${w.at(8)} rollback`,
       `${w.at(10)} delete-records`,
+    ],
+    'a version is accepted while an old node still boots': (w) => [
+      `${w.at()} deploy web=good`,
+      `${w.when('trial', 20, 20)} crash slot=1`,
+      `${w.when('trial', 21, 21)} when boot +0s stall of=web it`,
     ],
   },
 };

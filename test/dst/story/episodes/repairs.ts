@@ -18,7 +18,7 @@ export const ILLNESSES: Activity = {
       '0s scale nodes=2',
     ],
     'a dependency is down': (w) => [
-      `${w.at()} database-down ${w.lasting(12, 18)}`,
+      `${w.at()} database-down ${w.lasting(16, 20)}`,
       ...(w.chance(0.7) ? [`${w.at(1)} replace`] : []),
     ],
     'a canary falls ill after its test': (w) => [
@@ -34,7 +34,7 @@ export const ILLNESSES: Activity = {
     'an outage ends during the test of a canary': (w) => [`${w.at()} sicken all ${w.lasting(4, 4.5)}`],
     'an outage ends before a canary finds capacity': (w) => [
       `${w.at()} shortage for=7m`,
-      `${w.at()} sicken all for=4m30s`,
+      `${w.at()} sicken all for=4m`,
     ],
     'a failing canary is stopped': (w) => [
       `${w.at()} database-down ${w.lasting(6, 7)}`,
@@ -42,6 +42,7 @@ export const ILLNESSES: Activity = {
     ],
     'a standby node falls ill': (w) => [`${w.at()} warn spot`, `${w.when('serving', 5, 30)} crash-loop of=web it`],
     'a workload keeps hanging': (w) => w.repeated(w.integer(3, 4), 2, 'sicken hung slot=0'),
+    'a node and its standby node fall ill': (w) => [`${w.at()} warn slot=1`, `${w.at(2)} sicken disk slot=1 all`],
   },
 };
 
@@ -76,11 +77,32 @@ export const FULL_NODES: Activity = {
     'an outage meets a cluster without repairs': (w) => [`${w.at()} database-down ${w.lasting(2, 4)}`],
     'a stateful worker gets no replacement': (w) => [`${w.at()} shortage ${w.lasting(2, 3)}`, `${w.at()} drain`],
     'a slot gets a duplicate': (w) => duplicateLaunch(w),
+    'an interruption follows a warning at once': (w) => [
+      `${w.at()} warn slot=0`,
+      `${w.when('launch', 0, 0)} interrupt slot=0`,
+    ],
+    'a standby node is lost in its boot': (w) => [
+      `${w.at()} warn slot=1`,
+      `${w.when('launch', 0, 0)} crash it seen=0s`,
+    ],
+    'the zone of a warned node is avoided': (w) => [
+      `${w.at()} warn zone=a all`,
+      `${w.at()} avoid-zone zone=a for=2m`,
+      `${w.at(0.7)} warn zone=a all`,
+    ],
   },
 };
 
 export const BUSY_NODES: Activity = {
-  settings: (w) => [`cluster nodes=2 web tasks=1 boot-timeout=3m bake=2m age=${w.integer(8, 9)}m`, 'aws stages=2'],
+  settings: (w) => [
+    `cluster nodes=2 web tasks=1 boot-timeout=3m bake=2m age=${w.integer(8, 9)}m`,
+    'aws stages=2',
+    // The nodes of one zone get different types, and a scale-in removes the only one that holds this task.
+    'cluster zones=a',
+    '1s submit cpus=1 memory=6GiB work=3m checkpoint=1m',
+    `${w.at(0.7)} scale nodes=1`,
+    '2m30s scale nodes=2',
+  ],
   phases: ['canary', 'trial', 'task-start'],
   stories: 1,
   episodes: {
@@ -89,6 +111,11 @@ export const BUSY_NODES: Activity = {
       `${w.at(3)} sicken all`,
       `${w.when('canary-admitted', 30, 40)} deploy web=good`,
       `${w.when('baking')} cut-off ${w.lasting(2, 3)}`,
+    ],
+    'a fix comes to nodes that are down and run tasks': (w) => [
+      '0s submit count=2 work=6m checkpoint=1m',
+      `${w.at(0.5)} sicken all`,
+      `${w.at(0.6)} deploy web=good`,
     ],
   },
 };

@@ -3,15 +3,16 @@ import { NEXT } from '../play.js';
 import type { Activity } from '../writer.js';
 
 export const IDLE_NODES: Activity = {
-  settings: () => ['cluster scale=tasks types=c7g.large,c7g.4xlarge,c7g.8xlarge max=3 vcpus=48 idle=4m surge=100'],
+  settings: () => ['cluster scale=tasks types=c7g.large,c7g.4xlarge,c7g.8xlarge max=3 vcpus=48 idle=3m surge=100'],
   phases: ['launch', 'resize', 'task-start'],
   stories: 1,
   episodes: {
     'an idle and a busy node make way for one task': (w) => [
-      '1s submit cpus=16 work=6m',
-      '1m submit cpus=16 work=5m',
-      '2m submit cpus=16 work=10s',
-      `${w.at(3.5)} submit cpus=32 work=10s`,
+      '1s submit cpus=16 work=5m',
+      '1m submit cpus=16 work=4m',
+      '2m10s break how=boot for=2m',
+      '2m10s submit cpus=16 work=10s',
+      `${w.at(3)} submit cpus=32 work=10s priority=9`,
     ],
     'the minimum rises while idle nodes have all vCPUs': (w) => [
       '1s submit cpus=32 work=40s',
@@ -26,21 +27,29 @@ export const IDLE_NODES: Activity = {
       '0s scale max=2',
       '1s submit cpus=32 work=4m',
       '1s submit cpus=2 work=10s',
+      '30s scale min=2',
       `${w.at(1.5)} submit count=${w.integer(2, 3)} cpus=16 work=30s`,
-      '5m scale max=3',
+      '4m scale min=0 max=3',
     ],
     'a removed slot is busy while a kept one is idle': (w) => [
       '0s scale min=1',
       '1s submit cpus=2 work=3m',
-      '1m submit cpus=16 work=10m',
-      `${w.at(2)} scale max=1`,
-      '12m scale min=0 max=3',
+      '1m submit cpus=16 work=4m',
+      `${w.at(1.8)} scale max=1`,
+      '6m scale min=0 max=3',
+    ],
+    'the minimum rises while a large node does not boot': (w) => [
+      '1s submit cpus=16 work=4m',
+      '1m break type=c7g.8xlarge how=boot for=3m',
+      '1m submit cpus=20 work=10s',
+      `${w.at(1.7)} scale min=3`,
+      '4m scale min=0',
     ],
   },
 };
 
 export const GPUS: Activity = {
-  settings: () => ['cluster scale=tasks types=c7i.large,g4dn.xlarge,g6.xlarge max=3 idle=1m max-disk=100'],
+  settings: () => ['cluster scale=tasks types=c7i.large,g4dn.xlarge,g6.xlarge max=3 max-disk=100'],
   phases: ['launch', 'resize', 'task-start'],
   stories: 1,
   episodes: {
@@ -55,6 +64,11 @@ export const GPUS: Activity = {
     'a task without a GPU comes to a node with one': (w) => [
       '1s submit gpus=1 cpus=1 work=3m',
       `${w.at(1)} submit cpus=1 work=${w.integer(1, 3)}m`,
+    ],
+    'no node can suspend a task': (w) => [
+      'cluster criu=fails',
+      '1s submit id=frozen cpus=1 work=1m suspend',
+      `${w.at(12)} cancel id=frozen`,
     ],
   },
 };
@@ -73,24 +87,30 @@ export const WATCHED_REPLICAS: Activity = {
       `${w.at()} outage of=cloudwatch ${w.lasting(15, 16)}`,
       `${w.at()} deploy web=good`,
     ],
-    'a fix comes while an old node still boots': (w) => [
-      `${w.at()} interrupt slot=1`,
-      `${w.when('boot', 0, 0)} stall of=web it`,
-      `${w.when('boot', 1, 5)} deploy web=good`,
-    ],
     'the holder of a lock is stopped': (w) => [`${w.at(3)} interrupt singleton stops silent notice=0s`],
+    'a version fails while it has the singleton, and an old node is left': (w) => [
+      `${w.at()} deploy web=good`,
+      `${w.when('version-proven', 0, 0)} shortage for=2m`,
+      `${w.when('version-proven', 50, 60)} alarm name=other for=1m`,
+    ],
   },
 };
 
 export const OLD_NODES: Activity = {
-  settings: () => ['cluster nodes=2 timeouts=short age=44m', 'aws reconcile=2m'],
+  settings: () => ['cluster nodes=2 timeouts=short age=44m', 'aws reconcile=2m iam fleetLaunchTemplateKeys=absent'],
   phases: ['launch', 'draining'],
   stories: 1,
   episodes: {
-    'old nodes meet an outage, a sick peer, and an update': (w) => [
+    'nodes grow old in an outage, a shortage, and a broken move, and then meet a sick peer and an update': (w) => [
       `${w.at()} database-down ${w.lasting(7, 8)}`,
+      `${w.at(10)} shortage zone=a for=5m`,
+      `${w.at(10)} shortage zone=c for=5m`,
+      `${w.at(10)} interrupt slot=0`,
+      `${w.at(22)} break how=exits for=14m`,
+      `${w.at(22)} avoid-zone zone=b for=12m`,
       `${w.at(39)} pause ${w.lasting(12, 13)}`,
-      `${w.at(44)} sicken slot=1 ${w.lasting(2.5, 3)}`,
+      `${w.at(44)} crash slot=0`,
+      `${w.at(44)} when boot +0s stall of=web it`,
       `${w.at(48)} deploy web=good`,
     ],
   },

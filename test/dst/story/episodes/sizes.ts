@@ -1,4 +1,5 @@
 /** Episodes of clusters that choose the number or the sizes of their nodes. */
+import { NEXT } from '../play.js';
 import type { Activity } from '../writer.js';
 
 const PHASES = ['launch', 'resize', 'cordon', 'task-start', 'postponement'] as const;
@@ -36,16 +37,18 @@ export const SIZES: Activity = {
       `${w.at(12)} cancel id=frozen`,
     ],
     'only one size gets Spot capacity back': (w) => [
-      '0s shortage spot size=8xlarge for=38m',
+      '0s shortage spot size=8xlarge for=43m',
       `0s shortage spot ${w.lasting(8, 20)}`,
-      '1s submit cpus=32 work=38m checkpoint=10m',
-      `${w.at(1)} submit cpus=2 work=37m checkpoint=10m`,
+      '1s submit cpus=32 work=43m checkpoint=10m',
+      `${w.at(1)} submit cpus=2 work=42m checkpoint=10m`,
     ],
     'an update waits for long tasks': (w) => [
       'cluster surge=100',
       `1s submit count=2 cpus=4 work=${w.integer(8, 10)}m abrupt`,
       `${w.at(2)} deploy tasks=good`,
-      `${w.when('postponement', 30, 90)} submit count=${w.integer(1, 3)} cpus=4 work=1m`,
+      `${w.when('postponement', 30, 40)} scale max=2`,
+      '12m scale max=4',
+      `${w.when('postponement', 110, 120)} submit count=${w.integer(1, 3)} cpus=4 work=1m`,
     ],
     'the size of a node has no capacity for its update': (w) => [
       `1s submit cpus=1 work=${w.integer(5, 6)}m checkpoint=1m`,
@@ -58,6 +61,13 @@ export const SIZES: Activity = {
       '0s shortage for=7m',
       `1s submit id=vain cpus=${w.pick(16, 32)}`,
       `${w.at(1)} cancel id=vain dies`,
+    ],
+    'the only node is lost, and its size has no Spot capacity': (w) => [
+      '0s scale max=1',
+      '1s submit count=4 cpus=4 work=4m checkpoint=1m',
+      '1m scale max=4',
+      '2m shortage spot for=2m',
+      `${w.at(2)} crash all`,
     ],
   },
 };
@@ -84,12 +94,19 @@ export const LIMITS: Activity = {
       `${w.at(1)} scale min=3 max=3`,
       '5m scale min=0 max=2',
     ],
+    'a large node of the base joins the minimum': (w) => [
+      'cluster base=1',
+      '1s submit cpus=16 work=2m',
+      `${w.at(0.5)} scale min=1`,
+      NEXT,
+      '0s scale min=0',
+    ],
   },
 };
 
 export const SERVICE_WITH_TASKS: Activity = {
   settings: () => [
-    'cluster scale=tasks web types=c7g.large,c7g.8xlarge base=1 min=1 max=2 vcpus=34 idle=1m timeouts=short',
+    'cluster scale=tasks web types=c7g.large,c7g.8xlarge base=1 min=1 max=2 vcpus=34 per-node=64 idle=1m timeouts=short',
     'aws reconcile=2m',
   ],
   phases: PHASES,
@@ -109,6 +126,18 @@ export const SERVICE_WITH_TASKS: Activity = {
       `0s database-down ${w.lasting(14, 16)}`,
       '0s crash all',
       `1s submit cpus=1 work=${w.integer(6, 8)}m abrupt`,
+    ],
+    'a fix comes while nodes with several workloads are down': (w) => [
+      '0s scale min=2',
+      `${w.at(2)} sicken all`,
+      `${w.at(2)} deploy web=good`,
+      NEXT,
+      '0s scale min=1',
+    ],
+    'EC2 refuses the size of the base': (w) => [
+      `0s shortage ${w.lasting(3, 4)}`,
+      '0s crash all',
+      `${w.at(0.5)} submit cpus=1 work=10s`,
     ],
   },
 };
@@ -144,6 +173,12 @@ export const LOAD: Activity = {
       `${w.at(2.5)} deploy web=good`,
       `${w.when('baking')} scale min=0 max=2`,
       `${w.at(10)} delete-records`,
+    ],
+    'a cluster gets a fixed size, and scales again': (w) => [`${w.at()} fix-size ${w.lasting(1.5, 2)}`],
+    'a service fails twice within a minute of its bake time': (w) => [
+      `${w.at()} deploy web=good`,
+      `${w.when('baking', 0, 5)} sicken all for=5s`,
+      `${w.when('baking', 20, 40)} sicken all for=5s`,
     ],
   },
 };

@@ -1,0 +1,87 @@
+/** What the reconciler may replace, and what it must clean up: see "The reconciler" in docs/design/failover.md. */
+
+import type { Orphan } from '../../../core/cloud/fallback-calls.js';
+import { TAG } from '../../../core/cloud/tags.js';
+import type { LaunchRecord } from '../../../core/slots/launch.js';
+import { MINUTE_MS } from '../../../core/units.js';
+import type { Node } from '../world/node.js';
+import type { World } from '../world/world.js';
+import type { Concern } from './concern.js';
+import { ON_DEMAND_MS } from './replacement-concerns.js';
+import { isPausedNow } from './supply.js';
+import { Violation } from './violation.js';
+
+/** A run acts on what it has read at its start, and EC2's listing lags. */
+const STALE_MS = 2 * MINUTE_MS;
+/** A younger volume can belong to a launch in progress. */
+const ORPHAN_AGE_MS = 10 * MINUTE_MS;
+const AGENT_GRACE_MS = 5 * MINUTE_MS;
+
+export class ReconcilerChecks {
+  readonly #world: World;
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  /** Compares the reason that the record of a launch gives with the world. */
+  onLaunch({ instanceId, reason }: LaunchRecord): void {
+    const world = this.#world;
+    const { spec, live, nodes, cloud, epochMs, setup } = world;
+    const next = nodes.get(instanceId);
+    if (next?.launchedBy !== 'reconciler' || reason === undefined || reason === 'avoided-zone') return;
+    const old = live.find((node) => node.slot === next.slot && node.launchedMs < next.launchedMs);
+    if (old === undefined) return;
+    const refuse = (isWrong: boolean, text: string): void => {
+      if (isWrong) throw new Violation('No waste', `the reconciler replaces ${old.name} for ${reason} ${text}`);
+    };
+    const knownMs = next.launchedMs - STALE_MS;
+    const isSpecKnown = cloud.parameter !== null && cloud.parameter.changedMs - epochMs < knownMs;
+    refuse(isSpecKnown && isPausedNow(world), 'during a pause');
+    const neverServes = (node: Node): boolean => node.launchedMs < knownMs && node.record.tags[TAG.state] === undefined;
+    refuse(live.some(neverServes), 'while another slot does not serve');
+    const ageMs = next.launchedMs - old.launchedMs + MINUTE_MS;
+    refuse(reason === 'node-age' && ageMs < (spec.launch.maxNodeAgeMs ?? 0), 'too early');
+    if (reason !== 'return-to-spot') return;
+    refuse(ageMs < ON_DEMAND_MS, 'too early');
+    refuse(next.record.lifecycle === 'on-demand', 'with an On-Demand node');
+    const hasJustFailed = ({ slot, launchedMs, launchedBy, endedMs, record }: Node): boolean =>
+      slot === old.slot &&
+      launchedBy === 'reconciler' &&
+      launchedMs > old.launchedMs &&
+      record.interruption === null &&
+      endedMs !== null &&
+      endedMs < knownMs &&
+      knownMs - endedMs < setup.visibleMs - 2 * STALE_MS;
+    refuse([...nodes.values()].some(hasJustFailed), 'soon after a failed try');
+  }
+
+  onDeletion(id: string): void {
+    const orphan = this.#world.cloud.orphans.get(id);
+    if (orphan === undefined) return;
+    const isYoung = this.#world.context().wallMs - (orphan.createdMs ?? 0) < ORPHAN_AGE_MS;
+    if (isYoung || !this.#unneeded().includes(orphan))
+      throw new Violation('No harm', `the reconciler deletes a ${orphan.kind} that may be needed`);
+  }
+
+  *concerns(): Iterable<Concern> {
+    const { live, setup, spec } = this.#world;
+    const runsMs = 2 * setup.reconcileMs;
+    for (const { id } of this.#unneeded())
+      yield { check: 'No waste', text: `the unused ${id} stays`, boundMs: ORPHAN_AGE_MS + runsMs };
+    const boundMs = Math.max(spec.policy.bootTimeoutMs, spec.policy.drainMs + AGENT_GRACE_MS) + runsMs;
+    // A node that starts soon after a change of the spec may come from an agent that had the former one.
+    const changedMs = (this.#world.cloud.parameter?.changedMs ?? 0) - this.#world.epochMs;
+    for (const { name, launchedBy, launchedMs } of live) {
+      if (launchedBy === 'stranger' && launchedMs > changedMs + AGENT_GRACE_MS)
+        yield { check: 'No waste', text: `the stray node ${name} stays`, boundMs };
+    }
+  }
+
+  /** The last two snapshots hold the images of this version and of the one before it. */
+  #unneeded(): Orphan[] {
+    const all = [...this.#world.cloud.orphans.values()];
+    const kept = all.filter(({ kind }) => kind === 'snapshot').slice(-2);
+    return all.filter((orphan) => !kept.includes(orphan));
+  }
+}
