@@ -1,5 +1,5 @@
 /** What the commands that look into a task print, and their exit codes. */
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { openLab } from './lab.js';
 
 const WAIT = 'echo 1 > out/a; echo ready; until [ -e go ]; do sleep 0.3; done';
@@ -42,6 +42,22 @@ it('a user looks into a member of an array', async () => {
     code: 0,
     advice: [['tasks', 'get', 'a', '--kept']],
   });
+});
+
+it('a followed log comes whole and in time from a node that SSM does not reach', async () => {
+  const lab = await openLab('chunks', { inspection: true });
+  onTestFinished(lab.close);
+  lab.startNode();
+  const script = 'seq 300000; until [ -e "$LAB/go" ]; do sleep 0.3; done; echo end';
+  const following = lab.synkti('submit', '--wait', '--', 'sh', '-c', script);
+  await expect.poll(() => String(vi.mocked(process.stdout.write).mock.lastCall?.[0]).slice(-7)).toBe('300000\n');
+  lab.write({ go: '' }, '.');
+  const { code, out, err } = await following;
+  expect([code, out.endsWith(`${Array.from({ length: 300_000 }, (_, n) => n + 1).join('\n')}\nend\n`)]).toEqual([
+    0,
+    true,
+  ]);
+  expect(err).not.toMatch(/left out|behind|Trying again/);
 });
 
 it('each mistake names the way', async () => {

@@ -227,9 +227,18 @@ export class Player {
     this.#model.isHolding = true;
     this.#lab.write({ hold: '' }, '.');
     await this.#fix();
+    await this.#look();
     await this.#run(['tasks', 'cancel', this.#id]);
     this.#model.isHolding = false;
     this.#lab.write({ hold: null }, '.');
+  }
+
+  /** Both ways into a running task show the same file. The later checks show that they have changed no result. */
+  async #look(): Promise<void> {
+    const { id } = [...this.#tasks.values()].find(({ state }) => state === 'running') ?? {};
+    if (id === undefined) return;
+    const { code, out } = await this.#type(['tasks', 'exec', id, '--', 'cat', 'version']);
+    expect([code, (await this.#lab.get(id, '--live', 'version')).files.version]).toEqual([0, out]);
   }
 
   /** A new value of X keeps the indexes of the others, and one of Y moves them. */

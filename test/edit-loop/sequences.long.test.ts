@@ -6,7 +6,7 @@ import { Player } from './player.js';
 const SEEDS = process.env.SYNKTI_TEST_SEEDS?.split(',').map(Number) ?? Array.from({ length: 8 }, (_, n) => n + 1);
 
 it.each(SEEDS)('gives the results of the model, or says why not, with the seed %i', async (seed) => {
-  const lab = await openLab(seed % 2 === 0 ? 'whole files' : 'chunks');
+  const lab = await openLab(seed % 2 === 0 ? 'whole files' : 'chunks', { inspection: true });
   onTestFinished(() => lab.close());
   vi.stubEnv('RATE', '2');
   onTestFinished(() => void vi.unstubAllEnvs());

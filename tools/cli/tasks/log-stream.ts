@@ -13,6 +13,8 @@ export class LogStream {
   readonly #options: PrinterOptions;
   #stopper = new AbortController();
   #state: 'closed' | 'open' | 'complete' | 'unavailable' = 'closed';
+  /** Until the program has written, the output of its setup can come, which the stream does not carry. */
+  #hasPrinted = false;
   #reading: Promise<void> | undefined;
 
   constructor(options: PrinterOptions) {
@@ -32,10 +34,11 @@ export class LogStream {
     if (execution.fencingToken !== printer.fencingToken) return true;
     const line = { store, client: await session.client('s3'), signal: this.#stopper.signal };
     let hasAnswered = false;
-    this.#state = 'open';
+    [this.#state, this.#hasPrinted] = ['open', false];
     this.#reading = new Conversation(line, execution, { kind: 'log', from: printer.place })
       .hold(async (frame) => {
         hasAnswered = true;
+        this.#hasPrinted ||= frame.type === 'log';
         if (frame.type === 'log') await printer.printStreamed({ ...frame, bytes: Buffer.from(frame.payload) });
       })
       .then(
@@ -52,7 +55,7 @@ export class LogStream {
   /** Waits before the next reading of the queue. An open stream tells of the program's end, so it saves most readings. */
   async pause(usualMs: number): Promise<void> {
     const { signal } = this.#options;
-    if (this.#state !== 'open') return pause(usualMs, signal);
+    if (this.#state !== 'open' || !this.#hasPrinted) return pause(usualMs, signal);
     for (let ms = 0; ms < PAUSE_FACTOR * usualMs && this.#state === 'open'; ms += TICK_MS) await pause(TICK_MS, signal);
   }
 

@@ -16,6 +16,7 @@ import { cancelTasks } from '../../../../aws/tasks/end.js';
 import { abilitiesKey } from '../../../../core/tasks/queue/abilities.js';
 import { MIB } from '../../../../core/units.js';
 import { getFiles } from '../../../../tools/client/tasks/get.js';
+import type { Copied } from '../../../../tools/client/tasks/inspection/live-files.js';
 import { cancelNamed } from '../../../../tools/client/tasks/named-tasks.js';
 import { eventually } from '../../wait.js';
 import { contents } from '../world.js';
@@ -92,19 +93,23 @@ describe.concurrent('a live copy', () => {
       command,
       checkpoint: { folder: 'ck', notify: 'none' },
     });
-    const following = get('ck', { follows: true });
+    let transferredBytes = 0;
+    const onProgress = (copied: Copied): void => {
+      transferredBytes = copied.transferredBytes;
+    };
+    const following = get('ck', { follows: true, onProgress });
     const shows = (text: string) => expect.poll(() => read(`${folder}/ck/log`)).toBe(text);
     await shows('1\n');
     node.interrupt();
     await reaches('free');
     await startNode();
     await shows('1\n2\n');
+    expect(transferredBytes).toBe(4);
     rmSync(folder, { recursive: true });
     await exec('echo 3 >> ck/log');
     await shows('1\n2\n3\n');
     await exec('touch go');
-    // The change that met no file has cost two bytes, and the new copy six.
-    expect(await following).toMatchObject({ isCurrent: true, transferredBytes: 16, task: { state: 'done' } });
+    expect(await following).toMatchObject({ isCurrent: true, task: { state: 'done' } });
     await shows('1\n2\n3\nend\n');
   });
 });

@@ -71,7 +71,7 @@ export class LocalCopy {
 
   addData(offset: number, bytes: Uint8Array): void {
     const last = this.#ranges.at(-1);
-    if (last === undefined) mkdirSync(this.#folder, { recursive: true });
+    mkdirSync(this.#folder, { recursive: true });
     appendFileSync(this.#spool, bytes);
     if (last !== undefined && last.offset + last.length === offset) last.length += bytes.length;
     else this.#ranges.push({ offset, length: bytes.length });
@@ -81,7 +81,9 @@ export class LocalCopy {
   async finishFile(file: Frame<'file'>): Promise<string | null> {
     // The task's files of these names would replace those that describe the local folder.
     const conflict =
-      file.path.toLowerCase().startsWith(OWN_NAME) || file.path === '.synktiignore' ? null : await this.#write(file);
+      file.path.toLowerCase().startsWith(OWN_NAME) || file.path === '.synktiignore'
+        ? null
+        : await this.#write(file).catch((error) => Promise.reject(error.code === 'ENOENT' ? new OutOfStep() : error));
     this.close();
     return conflict;
   }
@@ -101,6 +103,9 @@ export class LocalCopy {
     const stats = statsOf(local);
     if (stats?.isDirectory()) return `${local} is a folder, but the task has a file there. Move it away.`;
     if (this.#ranges.length === 0) this.addData(0, new Uint8Array());
+    // The user can empty the folder at any time.
+    if (lstatSync(this.#spool).size !== this.#ranges.reduce((sum, { length }) => sum + length, 0))
+      throw new OutOfStep();
     const isWhole = this.#ranges[0]?.length === size;
     const isOwn = this.#ledger.owns(path, stats);
     if (stats !== undefined && !isOwn && !this.#force) {
