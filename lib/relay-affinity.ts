@@ -28,8 +28,17 @@ export function allowRelay(relay: SynktiCluster, engines: SynktiCluster): void {
   if (port !== undefined) engines.securityGroup.addIngressRule(relay.securityGroup, ec2.Port.tcp(port), 'Relays', true);
 }
 
-export function affinityAdvice({ targetGroups, _props: { workload } }: SynktiCluster): Finding[] {
-  if (targetGroups.length < 2) return [];
-  const advice = `With affinity, chat, completions, Messages, and Responses go to the workload ${workload.name}, whatever the listener's rules say. If another workload must get some of them, remove affinity.`;
-  return [['synkti:affinityRules', advice]];
+export function* affinityAdvice({ targetGroups, _props: { workload, deployment } }: SynktiCluster): Generator<Finding> {
+  if (targetGroups.length > 1) {
+    yield [
+      'synkti:affinityRules',
+      `With affinity, chat, completions, Messages, and Responses go to the workload ${workload.name}, whatever the listener's rules say. If another workload must get some of them, remove affinity.`,
+    ];
+  }
+  if (deployment?.serverErrorAlarm === true) {
+    yield [
+      'synkti:affinityAlarm',
+      "With affinity, the model's load balancer gets a conversation's request only after two nodes have failed it. So the model's serverErrorAlarm fires late, when many nodes run a bad version. Keep a bakeTime and acknowledge this warning, or remove affinity.",
+    ];
+  }
 }

@@ -70,6 +70,8 @@ const MAX_BUFFERED_BYTES = 64 * MIB;
 export class Engines {
   readonly #url: URL;
   readonly #agent: HttpAgent;
+  /** It closes idle connections as a load balancer does, because they count as load for a server without metrics. */
+  readonly #nodeAgent = new HttpAgent({ keepAlive: true, timeout: MINUTE_MS });
   readonly #contextLengths = new Map<string, number>();
   /** The requests for the model list that are in flight, by model name. */
   readonly #pendingLookups = new Map<string, Promise<Lookup>>();
@@ -92,10 +94,10 @@ export class Engines {
 
   /** @param node the address and port of an engine, in place of the load balancer */
   send(method: string, path: string, headers: Headers, body: string | Buffer, node?: string): ClientRequest {
-    const createRequest = this.#url.protocol === 'https:' ? httpsRequest : httpRequest;
+    const createRequest = node === undefined && this.#url.protocol === 'https:' ? httpsRequest : httpRequest;
     const request = createRequest(new URL(path, node === undefined ? this.#url : `http://${node}`), {
       method,
-      agent: this.#agent,
+      agent: node === undefined ? this.#agent : this.#nodeAgent,
       headers: { ...headers, 'accept-encoding': 'identity', 'content-length': Buffer.byteLength(body) },
     });
     request.setNoDelay(true);
@@ -123,6 +125,7 @@ export class Engines {
 
   close(): void {
     this.#agent.destroy();
+    this.#nodeAgent.destroy();
   }
 
   /**

@@ -21,7 +21,9 @@ export interface Conversation {
 export type Checksum = (text: string, before: number) => number;
 
 /** Earlier prompts are indexed by the checksum of their whole blocks of this many characters. */
-const BLOCK = 1_024;
+const BLOCK = 2_048;
+/** Only this many of the newest lengths are tried after a common prefix. To miss an older one costs less than a block. */
+const MAX_RESTS = 200;
 
 export class Conversations {
   readonly #checksum: Checksum;
@@ -48,8 +50,8 @@ export class Conversations {
     if (blocks === undefined || length === undefined) return;
     const rests = this.#rests.get(blocks) ?? new Map<number, number>();
     const count = (rests.get(length) ?? 0) + change;
+    rests.delete(length);
     if (count > 0) rests.set(length, count);
-    else rests.delete(length);
     if (rests.size > 0) this.#rests.set(blocks, rests);
     else this.#rests.delete(blocks);
   }
@@ -65,7 +67,9 @@ export class Conversations {
     };
     const key = keyAt(sums.length - 1, prompt.length % BLOCK);
     for (let block = sums.length - 1; block >= 0; block--) {
-      const lengths = [...(this.#rests.get(sums[block] ?? start)?.keys() ?? [])].sort((a, b) => b - a);
+      const lengths = [...(this.#rests.get(sums[block] ?? start)?.keys() ?? [])]
+        .slice(-MAX_RESTS)
+        .sort((a, b) => b - a);
       const length = lengths.find((one) => isKnown(keyAt(block, one)));
       if (length !== undefined) return { key, previousKey: keyAt(block, length) };
     }

@@ -17,8 +17,8 @@ export interface Visit {
   isRefused: boolean;
 }
 
-/** After this many nodes without a connection, the relay's own way to them is the likely cause. */
-const MAX_UNREACHED = 2;
+/** A request has few tries. After this many failed nodes, the relay's choice or its way to them may be the cause. */
+const MAX_FAILURES = 2;
 /** A request that fits no node must not visit all nodes of a large cluster. */
 const MAX_VISITS = 16;
 
@@ -27,7 +27,7 @@ export class Route {
   readonly #conversation: Conversation;
   /** The visit that has answered last, and those after it. */
   #visits: Visit[] = [];
-  #unreached = 0;
+  #failures = 0;
   #needsBalancer = false;
 
   constructor(router: Router, conversation: Conversation) {
@@ -38,7 +38,10 @@ export class Route {
   /** Starts the next visit. Returns null if the request must go to the load balancer. */
   next(nodes: readonly string[], nowMs: MonoMs): Visit | null {
     const visits = this.#visits;
-    if (this.#needsBalancer || this.#unreached >= MAX_UNREACHED || visits.length >= MAX_VISITS) return null;
+    // The node before has failed or is silent, unless it has refused the request.
+    const last = visits.at(-1);
+    if (last?.isRefused === false) this.#router.suspect(last.node, nowMs);
+    if (this.#needsBalancer || this.#failures >= MAX_FAILURES || visits.length >= MAX_VISITS) return null;
     const visitsOf = (node: string): Visit[] => visits.filter((visit) => visit.node === node);
     const unvisited = nodes.filter((node) => visitsOf(node).length === 0);
     // A continuation learns a node's context length from its refusal, so the second request can fit.
@@ -56,8 +59,6 @@ export class Route {
 
   /** The node has produced text, so it is the conversation's home from now on. */
   answered(visit: Visit, nowMs: MonoMs): Home {
-    const earlier = this.#visits.slice(0, Math.max(0, this.#visits.indexOf(visit)));
-    for (const { node, isRefused } of earlier) if (!isRefused) this.#router.suspect(node, nowMs);
     this.#visits = [visit];
     this.#release(visit, 0);
     const home = { ...this.#conversation, node: visit.node };
@@ -67,6 +68,7 @@ export class Route {
 
   /** The node has responded with an error. Returns true if that is a refusal which the client must not get yet. */
   refused(visit: Visit, status: number, error: string): boolean {
+    if (status >= 500) this.#failures++;
     if (status < 400 || status >= 500) return false;
     visit.isRefused = true;
     // Another node can have the adapter, the stored response, or the context. Other refusals rarely depend on the node.
@@ -77,7 +79,7 @@ export class Route {
   /** The visit had no connection. If the node has only closed an idle one, it can be visited again. */
   unreached(visit: Visit, wasIdle: boolean): void {
     if (wasIdle) this.#visits = this.#visits.filter((one) => one !== visit);
-    else this.#unreached++;
+    else this.#failures++;
   }
 
   close(visit: Visit): void {

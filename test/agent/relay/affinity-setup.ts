@@ -20,13 +20,11 @@ export class AffinityRelays {
   constructor(enginesUrl: string, readNodes: AffinityOptions['readNodes']) {
     this.#enginesUrl = new URL(enginesUrl);
     this.#readNodes = readNodes;
-    writeFileSync(
-      this.#nodesFile,
-      JSON.stringify({ nodes: [2, 3, 4].map((host) => ({ address: `127.0.0.${host}` })) }),
-    );
   }
 
   async add(count: number): Promise<this> {
+    const nodes = Array.from({ length: this.urls.length + count }, (_, index) => ({ address: `127.0.0.${2 + index}` }));
+    writeFileSync(this.#nodesFile, JSON.stringify({ nodes }));
     for (let added = 0; added < count; added++) {
       // No other test has the load balancer's port, so its number is free for UDP.
       const port = Number(this.#enginesUrl.port);
