@@ -3,6 +3,7 @@
  * the CPU time of affinity: `npm run bench -- routing --trace FOLDER`, with the folder `traces` of callanjfox/kv-cache-tester.
  *
  *     --half tuning     uses the conversations on which the constants are chosen, instead of the reported ones
+ *     --nodes 4,16      sets the sizes of the cluster
  *     --router PROGRAM  instead compares the relay with `vllm-router`, both over HTTP
  */
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
@@ -26,13 +27,14 @@ const option = { type: 'string' } as const;
 const {
   trace,
   half = 'reported',
+  nodes: sizes = '4,16',
   router,
-} = parseArgs({ options: { trace: option, half: option, router: option } }).values;
+} = parseArgs({ options: { trace: option, half: option, router: option, nodes: option } }).values;
 
 const HASHES_PER_BLOCK = BLOCK_TOKENS / 64;
 const MAX_FILE_BYTES = 700_000;
 const CONVERSATIONS = 300;
-const SIZES = [4, 16];
+const SIZES = sizes.split(',').map(Number);
 /** A scene has as many runs as it takes to have this many nodes. */
 const NODES_IN_ALL_RUNS = 64;
 
@@ -138,6 +140,7 @@ async function measureCpu(): Promise<void> {
   }
 }
 
+if (!SIZES.every((size) => Number.isInteger(size) && size > 1)) refuse('--nodes needs numbers from 2, such as 4,16.');
 if (trace === undefined) say('To replay conversations, add --trace FOLDER.');
 else {
   const scripts = readHalf(trace);
