@@ -69,7 +69,7 @@ describe('a relay with affinity', () => {
     const { stack, vpc } = newStack();
     const cluster = new SynktiCluster(stack, 'Model', { vpc, workload: WEB, deployment: { serverErrorAlarm: true } });
     new AnswerRelay(stack, 'Relay', { cluster, affinity: true });
-    expect(complaints(stack)).toEqual([expect.stringContaining('serverErrorAlarm fires late')]);
+    Annotations.fromStack(stack).hasWarning('*', Match.stringLikeRegexp('serverErrorAlarm fires late'));
   });
 
   it("needs the cluster's own load balancer", () => {
