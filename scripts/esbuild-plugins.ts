@@ -53,6 +53,10 @@ export function usedExports(source: string, path: string): string[] {
   return [...new Set(uses.flatMap(([, names, name]) => names?.split(', ') ?? name ?? []))];
 }
 
+/** An error class passes its name and its fault to its base class, and then overwrites both with fields of the same values. */
+const OVERWRITTEN_OPTIONS =
+  /(name = ("\w+");\s+\$fault = ("\w+");[^()]*\(opts\) \{\s+super\(\{)\s+name: \2,\s+\$fault: \3,/g;
+
 /**
  * Makes SDK bundles smaller. The SDK describes all operations of a service in one file, with computed keys such as
  * `{ [_xN]: _It }`, where `_xN` is a constant text. esbuild keeps all objects with computed keys, because their evaluation could
@@ -70,7 +74,9 @@ export const sdkSchemas: Plugin = {
     build.onLoad(
       { filter: /@aws-sdk[\\/]client-.+[\\/]models[\\/](errors|\w+ServiceException)\.js$/ },
       async ({ path }) => ({
-        contents: (await readFile(path, 'utf8')).replace(/Object\.setPrototypeOf\(this, \w+\.prototype\);/g, ''),
+        contents: (await readFile(path, 'utf8'))
+          .replace(/Object\.setPrototypeOf\(this, \w+\.prototype\);/g, '')
+          .replace(OVERWRITTEN_OPTIONS, '$1'),
         loader: 'js',
       }),
     );
