@@ -154,11 +154,14 @@ export const OPERATOR: Commands = {
     }));
     world.tasks.submit(singles.length > 0 ? singles : [{ ...line, id, array }], words.has('dies'));
   },
-  /** Cancels the task or array `id=`, or a random task. With `dies`, the client is turned off after its first write. */
+  /**
+   * Cancels the task or array `id=`, or a random task, also with `keep-files`. With `dies`, the client is turned off after
+   * its first write.
+   */
   cancel({ world, words, rng }) {
     const name = words.text('id') ?? pick(rng, [...world.tasks.open])?.id ?? '';
     const ids = world.tasks.named(name).map(({ id }) => id);
-    world.tasks.cancel(ids, words.has('dies') ? 1 : undefined);
+    world.tasks.cancel(ids, words.has('dies') ? 1 : undefined, words.has('keep-files'));
   },
   retry({ world }) {
     world.tasks.retry();

@@ -119,8 +119,7 @@ describe.concurrent('a cancellation that keeps the files', () => {
     ['echo last > out/a; echo 1 > other', { 'out/a': 'last\n' }],
     [':', {}],
   ] as const)('has what the program left after: %s', async ([atStop, files], context) => {
-    // A checkpoint makes the node write its lease, and so notice the cancellation sooner.
-    const script = `trap '${atStop}; rm -f ck/a; exit' TERM; echo ready > $DIARY; while :; do echo >> ck/a; : > $SYNKTI_CHECKPOINT_MARKER; sleep 0.5; done`;
+    const script = `trap '${atStop}; exit' TERM; echo ready > $DIARY; ${WAIT}`;
     const { queue, folder, cluster } = await runTask(context, {
       ...IDLE,
       command: ['sh', '-c', script],
