@@ -10,6 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Relay } from '../../agent/relay/server.js';
 import { eventOf } from '../../core/relay/chunks.js';
 import { PATHS } from '../../core/relay/request.js';
+import { hash32 } from '../../core/rng.js';
 import { AffinityRelays, listOf } from '../agent/relay/affinity-setup.js';
 import { listen, silentLog } from '../agent/relay/setup.js';
 import { type Policy, RELAYS } from './_routing-model.js';
@@ -54,6 +55,15 @@ const STREAM = { 'content-type': 'text/event-stream' };
 const TEXT = eventOf({ choices: [{ index: 0, text: 'a', delta: { content: 'a' } }] });
 const END = `${eventOf({ choices: [{ index: 0, delta: {}, finish_reason: 'stop' }] })}data: [DONE]\n\n`;
 
+/** vLLM's router asks an engine for the tokens of each prompt, at `/render` or `/tokenize`. */
+function tokensFor(path: string | undefined, body: string): string {
+  const { prompt, messages = [] }: { prompt?: string; messages?: { content: string }[] } = JSON.parse(body);
+  const parts = (prompt ?? messages.map(({ content }) => content).join('')).match(/.{1,16}/g) ?? [];
+  const tokens = parts.map((part) => hash32(part) >>> 8);
+  const reply = { tokens, token_ids: tokens, count: tokens.length };
+  return JSON.stringify(path === `${PATHS.completion}/render` ? [reply] : reply);
+}
+
 function post(url: string, body: string, headers: object = {}): Promise<IncomingMessage> {
   const outgoing = httpRequest(url, { method: 'POST', headers: { 'content-type': 'application/json', ...headers } });
   // The end of a run closes the requests that are still open.
@@ -67,33 +77,43 @@ export async function overHttp<T>(
   nodes: number,
   run: (policy: Policy) => Promise<T>,
 ): Promise<T> {
-  const expected = new Map<string, (arrival: [string, ServerResponse]) => void>();
+  const expected = new Map<string, (node: string, response: ServerResponse) => void>();
   const servers = Array.from({ length: nodes }, (_, node) =>
     createServer({ keepAliveTimeout: 600_000 }, async (request, response) => {
       const body = await text(request);
       if (request.method !== 'POST') return void response.end('{}');
+      if (request.url !== PATHS[api]) return void response.end(tokensFor(request.url, body));
       response.writeHead(200, STREAM).flushHeaders();
-      expected.get(/"seed":(\d+)/.exec(body)?.[1] ?? '')?.([String(node), response]);
+      // The question names the conversation, which has one request at a time.
+      const conversation = /(\d+-\d+)\?/.exec(body)?.[1];
+      if (conversation === undefined) throw new Error(`The router has changed the request: ${body.slice(-500)}`);
+      expected.get(conversation)?.(String(node), response);
     }),
   );
   const routers = await start(await Promise.all(servers.map(listen)));
   try {
     return await run(async ({ relay, conversation, messages }) => {
-      const seed = expected.size;
-      const arrival = new Promise<[string, ServerResponse]>((resolve) => expected.set(String(seed), resolve));
+      // On a busy machine, a relay sends copies of a request, and any of them can win.
+      const responses: ServerResponse[] = [];
+      const arrival = new Promise<string>((resolve) =>
+        expected.set(conversation, (node, response) => {
+          responses.push(response);
+          resolve(node);
+        }),
+      );
       const prompt = api === 'chat' ? { messages } : { prompt: messages.map(({ content }) => content).join('') };
-      const body = JSON.stringify({ seed, model: 'm', stream: true, ...prompt });
+      const body = JSON.stringify({ model: 'm', stream: true, ...prompt });
       // Only the router's consistent hashing reads this header.
       const incoming = post(routers.urls[relay % routers.urls.length] + PATHS[api], body, {
         'x-session-id': conversation,
       });
-      const [node, response] = await arrival;
+      const node = await arrival;
       const onText = (): Promise<unknown> => {
-        response.write(TEXT);
+        for (const response of responses) response.write(TEXT);
         return incoming;
       };
       const onEnd = (): Promise<unknown> => {
-        response.end(END);
+        for (const response of responses) response.end(END);
         return incoming.then(text);
       };
       return { node, onText, onEnd };

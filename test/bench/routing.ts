@@ -112,12 +112,12 @@ async function compareWithRouter(scripts: Turn[][], nodes: number, program: stri
   for (const api of ['chat', 'completion'] as const) {
     say(`${nodes} nodes, ${PATHS[api]}`);
     const rates: number[] = [];
-    for (const [name, start] of [['two relays', relays] as const, ...others]) {
+    for (const [name, start] of [...others, ['two relays', relays] as const]) {
       const outcome = await overHttp(start, api, nodes, (policy) => replay(scripts, { nodes }, policy, 0));
       show(name, outcome);
       rates.push(outcome.hitPercent);
     }
-    goal("at least the router's hit rate", rates[0] === Math.max(...rates));
+    goal("at least the router's hit rate", rates.at(-1) === Math.max(...rates));
   }
 }
 
