@@ -8,6 +8,7 @@
  *     GET /health, /in-flight                        for the agent
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import { Transcript } from '../../../core/relay/transcript.js';
 import { chatTokens, END_TEXT, Generator, reasoningTokens, startsReasoning, textOf, tokensOf } from './model.js';
 import { Parser } from './parser.js';
 
@@ -150,7 +151,12 @@ function derender({ prompt_token_ids: prompt, stream_state: state, generate_chun
 function derenderWhole({ generate_response: generated }: Body): Body {
   const { prompt_token_ids: prompt, choices } = generated as Body;
   const text = textOf((choices as Body[])[0]?.token_ids as number[]);
-  return { choices: [{ index: 0, message: new Parser(startsReasoning(prompt as number[])).add(text, true) }] };
+  // A delta can have several parts of one call, but a message has each call once.
+  const whole = new Transcript();
+  whole.add(new Parser(startsReasoning(prompt as number[])).add(text, true));
+  const calls = [...whole.calls.values()].map(({ id, ...call }) => ({ id, type: 'function', function: call }));
+  const message = { reasoning: whole.reasoning, content: whole.content, tool_calls: calls };
+  return { choices: [{ index: 0, message }] };
 }
 
 /** An answer of one engine. */
