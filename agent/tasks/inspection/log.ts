@@ -8,7 +8,7 @@ import type { Answer } from './answer.js';
 import type { Started, Subject } from './subject.js';
 
 /** Each look that finds output costs a request, and users follow a log for hours. */
-const POLL_MS = 1_000;
+const POLL_MS = 750;
 /** A reader who joins gets this much of the earlier output. */
 const RECENT_BYTES = 16_000;
 

@@ -37,7 +37,7 @@ export interface Execution extends Run {
 }
 
 /** The pauses between two looks for new parts. Each look costs a request, so only the first seconds have many. */
-const [FIRST_POLL_MS, POLL_MS] = [100, 1_000];
+const [FIRST_POLL_MS, POLL_MS] = [100, 750];
 /** After such a silence, the lease tells whether an answer can still come. */
 const CHECK_LEASE_MS = 3 * SECOND_MS;
 const PARTS_AT_ONCE = 4;
@@ -50,6 +50,7 @@ export class Conversation {
   #receivedBytes = 0;
   #reportedBytes = 0;
   #nextPart = 0;
+  #removal: Promise<void> | undefined;
   #renewal: Promise<void> | null = null;
 
   /** @throws UserError if no node could read the question */
@@ -69,9 +70,11 @@ export class Conversation {
     if (copy !== undefined) await this.#put(copyKey(this.#id), copy);
     if (this.#line.signal.aborted) return { reason: 'gone', why: 'it was canceled' };
     const timer = setInterval(() => this.#renew().catch(() => {}), RENEW_REQUEST_MS);
+    let isAnswered = false;
     try {
       await this.#renew();
       const end = await this.#read(onFrame);
+      isAnswered = typeof end !== 'string';
       return typeof end === 'string' ? { reason: (await this.#withdraw()) ? 'gone' : 'stopped', why: end } : end;
     } catch (error) {
       await this.#withdraw().catch(() => {});
@@ -79,7 +82,7 @@ export class Conversation {
     } finally {
       clearInterval(timer);
       // What stays behind expires.
-      await this.#cleanUp().catch(() => {});
+      await this.#cleanUp(isAnswered).catch(() => {});
     }
   }
 
@@ -140,7 +143,7 @@ export class Conversation {
       throw new AwsFailure(`s3://${store.bucket}/${key} was deleted before it could be read.`);
     });
     for (const part of parts) this.#receivedBytes += part.length;
-    store.remove(keys).catch(() => {});
+    if (keys.length > 0) this.#removal = Promise.allSettled([this.#removal, store.remove(keys)]).then(() => {});
     return parts;
   }
 
@@ -166,13 +169,15 @@ export class Conversation {
     return this.#renewal;
   }
 
-  async #cleanUp(): Promise<void> {
+  /** After a whole answer, no part is left, and the node has nothing to stop. */
+  async #cleanUp(isAnswered: boolean): Promise<void> {
     const { store } = this.#line;
     // A renewal on its way would bring the request back.
     await this.#renewal?.catch(() => {});
-    const { entries } = await store.list(answerPrefix(this.#id));
+    const entries = isAnswered ? [] : (await store.list(answerPrefix(this.#id))).entries;
     await store.remove([this.#requestKey, copyKey(this.#id), ...entries.map(({ key }) => key)]);
-    await this.#ring();
+    await this.#removal;
+    if (!isAnswered) await this.#ring();
   }
 
   #ring(): Promise<void> {
