@@ -1,5 +1,10 @@
 /** What the commands that look into a task print, and their exit codes. */
+
+import { execFileSync } from 'node:child_process';
+import { closeSync, openSync, rmSync, writeSync } from 'node:fs';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { hasInput } from '../../tools/cli/tasks/exec.js';
+import { newRoot } from '../agent/tasks/world.js';
 import { openLab } from './lab.js';
 
 const WAIT = 'echo 1 > out/a; echo ready; until [ -e go ]; do sleep 0.3; done';
@@ -35,9 +40,13 @@ it('a user looks into a member of an array', async () => {
   const get = (id: string) => lab.synkti('tasks', 'get', id, 'both', '--live', 'out/a');
   expect(await get('a-0')).toMatchObject({
     out: 'Copied out/a of a-0 into both: 1 file, 2 B; 2 B transferred.\n',
-    err: 'No submission sends these files, unless you delete both/.synktiignore.\n',
+    err: 'Copying out/a into the new folder both.\nNo submission sends these files, unless you delete both/.synktiignore.\n',
   });
-  expect(await get('a-1')).toMatchObject({ code: 2, err: expect.stringContaining('not a copy from this task') });
+  expect(await get('a-1')).toMatchObject({
+    code: 2,
+    out: 'Not copied into both: 1 of 1 file.\n',
+    err: expect.stringContaining('not a copy from this task'),
+  });
   expect(await lab.synkti('tasks', 'cancel', 'a', '--keep-files')).toMatchObject({
     code: 0,
     advice: [['tasks', 'get', 'a', '--kept']],
@@ -66,6 +75,11 @@ it('each mistake names the way', async () => {
   for (const [line, way] of Object.entries({
     'tasks exec a -- ls': 'Workload.tasks({ inspection: true })',
     'tasks get a --live b': 'Workload.tasks({ inspection: true })',
+    'tasks exec a ls -l': 'flags go after --',
+    'tasks exec -it a -- bash': 'no terminal',
+    'exec a --local -- ls': 'synkti tasks exec ID --local -- COMMAND',
+    'ssh a --local': 'synkti tasks exec a --local -- COMMAND',
+    'ssh a --cluster b': 'synkti tasks exec a --cluster b -- COMMAND',
     'tasks exec a ls': 'after --',
     'tasks exec a b -- ls': 'Name one task',
     'tasks exec a --': 'after --',
@@ -79,4 +93,15 @@ it('each mistake names the way', async () => {
   })) {
     expect(await lab.synkti(...line.split(' ')), line).toMatchObject({ code: 2, said: expect.stringContaining(way) });
   }
+});
+
+it.each(['touch', 'mkfifo'])('the input from %s counts only if it has data', (create) => {
+  const root = newRoot();
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  execFileSync(create, [`${root}/input`]);
+  const fd = openSync(`${root}/input`, 'r+');
+  onTestFinished(() => closeSync(fd));
+  expect(hasInput(fd)).toBe(false);
+  writeSync(fd, 'a');
+  expect(hasInput(fd)).toBe(true);
 });

@@ -1,3 +1,4 @@
+import { parseArgs } from 'node:util';
 import { type Argument, Command, CommanderError } from 'commander';
 import { messageOf } from '../../core/text/error-message.js';
 import { FOREIGN_NAMES, suggestion } from '../../core/text/nearest.js';
@@ -48,6 +49,15 @@ export async function main(argv: readonly string[]): Promise<void> {
   } catch (error) {
     process.exitCode = exitCodeOf(error, selection);
   }
+}
+
+/** The advice for a command that does not exist must not lead to another cluster either. */
+function selectionIn(argv: readonly string[]): Selection {
+  const text = { type: 'string' } as const;
+  const options = { cluster: text, profile: text, region: text, endpoint: text };
+  const { values } = parseArgs({ args: [...argv], options, strict: false });
+  const given = Object.entries(values).filter(([name, value]) => name in options && typeof value === 'string');
+  return { ...Object.fromEntries(given), local: values.local === true };
 }
 
 function selectionOf(command: Command): Selection {
@@ -144,10 +154,15 @@ function withSubcommandHelp(argv: readonly string[], program: Command): readonly
  */
 function checkCommand(argv: readonly string[]): void {
   const name = wantedCommand(argv) ?? '';
+  const selection = selectionIn(argv);
+  if (name === 'exec' && selection.local) {
+    throw new UserError('To run a command in a task of the local cluster:\n  synkti tasks exec ID --local -- COMMAND');
+  }
   const way = OF_THE_CDK.get(name) ?? OF_TASKS.get(name);
   if (way !== undefined) {
     const id = argv[0] === name && /^[a-z0-9][a-z0-9.-]{0,69}$/.test(argv[1] ?? '') ? argv[1] : 'ID';
-    throw new UserError(`There is no command "${name}".\n${way.replace(/ ID(?=$| --)/, ` ${id}`)}`);
+    const advice = completeCommands(way.replace(/ ID(?=$| --)/, ` ${id}`), OF_TASKS.has(name) ? selection : {});
+    throw new UserError(`There is no command "${name}".\n${advice}`);
   }
   if (name === 'sweep' && argv.includes('--each')) throw new UserError(SWEEP);
   const [first, wanted] = argv.filter((word) => !word.startsWith('-'));

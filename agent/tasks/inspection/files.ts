@@ -52,6 +52,7 @@ export class FileSender {
   readonly #notes = new Set<string>();
   readonly #buffer = Buffer.allocUnsafe(BLOCK_BYTES);
   #sent: ReadonlyMap<string, SentFile>;
+  readonly #writers: Started['program']['writers'];
   #lastRound = '';
   #sentFiles = 0;
   #readBytes = 0;
@@ -60,6 +61,7 @@ export class FileSender {
   constructor(subject: Subject, started: Started, answer: Answer, copy: readonly CopiedFile[]) {
     this.#subject = subject;
     this.#answer = answer;
+    this.#writers = started.program.writers;
     this.#tree = { workFolder: started.folders.workFolder, aliases: aliasesOf(started), user: started.program.user };
     this.#sent = new Map(copy.map((file) => [file.path, file]));
   }
@@ -76,7 +78,11 @@ export class FileSender {
       } catch (error) {
         if (this.#subject.isClosed) return { reason: 'gone', why: 'this execution of the task has ended' };
         if (!isGone(error)) return { reason: 'refused', why: whyUnreadable(error) };
-        if (!follows) return { reason: 'refused', why: `it does not exist. ${await this.#describeTop()}` };
+        if (!follows)
+          return {
+            reason: 'refused',
+            why: `it does not exist${/[*?]/.test(path) ? ', and patterns are not expanded' : ''}. ${await this.#describeTop()}`,
+          };
         if (this.#notes.size === 0) this.#note(`Waiting for the task to create ${path}. ${await this.#describeTop()}.`);
       }
       if (isLast) return { reason: 'done' };
@@ -94,8 +100,17 @@ export class FileSender {
   async #sendRound(names: readonly string[], follows: boolean): Promise<void> {
     const sent = new Map<string, SentFile>();
     await this.#awaitTurn();
+    // A write through a mapping rarely changes a file's times. If the mappings are hidden, the last round reads all files.
+    const [mapped, isLast] = [this.#writers.mappedInodes(), this.#subject.ended.aborted];
     for await (const found of new Walk(this.#tree).files(names)) {
-      const file = 'whyNot' in found ? found.whyNot : await this.#sendIfChanged(found, follows);
+      if ('isEscaped' in found) {
+        this.#note(`${found.path.slice(0, 200)} has escapes in place of characters that not every system allows.`);
+        continue;
+      }
+      const file =
+        'whyNot' in found
+          ? found.whyNot
+          : await this.#sendIfChanged(found, follows, mapped?.has(found.stats.ino) ?? isLast);
       if (typeof file === 'string') this.#note(`${found.path.slice(0, 200)} is left out, because ${file}.`);
       else if (file !== null) sent.set(file.path, file);
     }
@@ -109,16 +124,20 @@ export class FileSender {
   }
 
   /** Returns what the client now has, or why the file cannot be read. Returns null if it is gone. */
-  async #sendIfChanged({ path, stats, open }: FoundFile, follows: boolean): Promise<SentFile | string | null> {
+  async #sendIfChanged(
+    { path, stats, open }: FoundFile,
+    follows: boolean,
+    isMapped: boolean,
+  ): Promise<SentFile | string | null> {
     const known = this.#sent.get(path);
-    if (known?.stamp === stampOf(stats)) return known;
+    if (!isMapped && known?.stamp === stampOf(stats)) return known;
     const problem = pathProblem(path);
     if (problem !== null) return `its path ${problem}`;
     const handle = await open().catch((error) => (isGone(error) ? null : whyUnreadable(error)));
     if (handle === null || typeof handle === 'string') return handle;
     try {
       const before = await handle.stat({ bigint: true });
-      const isSettled = Date.now() - Number(before.ctimeMs) > SETTLED_MS;
+      const isSettled = !isMapped && Date.now() - Number(before.ctimeMs) > SETTLED_MS;
       const file = { path, ...(await this.#sendBlocks(handle, Number(before.size), known)) };
       if (file.blocks.join() !== known?.blocks.join()) {
         this.#answer.add({ type: 'file', path, size: file.size, isExecutable: (before.mode & 0o100n) !== 0n });

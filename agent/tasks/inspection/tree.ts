@@ -6,7 +6,7 @@ import type { BigIntStats } from 'node:fs';
 import { type FileHandle, lstat, opendir, readlink } from 'node:fs/promises';
 import { MAX_LIVE_ENTRIES } from '../../../core/tasks/inspection/blocks.js';
 import { type Aliases, namesOf } from '../../../core/tasks/inspection/paths.js';
-import { storedName, storedNames } from '../../../core/tasks/queue/file-names.js';
+import { plainName, storedName, storedNames } from '../../../core/tasks/queue/file-names.js';
 import {
   describeFileError,
   isGone,
@@ -30,7 +30,10 @@ export interface FoundFile {
   open(): Promise<FileHandle>;
 }
 
-export type Found = FoundFile | { readonly path: string; readonly whyNot: string };
+export type Found =
+  | FoundFile
+  | { readonly path: string; readonly whyNot: string }
+  | { readonly path: string; readonly isEscaped: true };
 
 /** The entry `name` of an open folder, which `names` lead to without a link. */
 interface Entry {
@@ -47,6 +50,8 @@ export class TooManyEntries extends Error {
 }
 
 export const OUTSIDE = "it leads out of the task's folders";
+/** `synkti run` sends its own helpers in this folder. */
+const OF_SYNKTI_RUN = '.synkti-run';
 const MAX_LINKS = 40;
 /** Each level holds a descriptor. */
 const MAX_DEPTH = 64;
@@ -100,6 +105,8 @@ export class Walk {
 
   async *#visitEntries(parent: OpenFolder, names: readonly string[], path: readonly string[]): AsyncGenerator<Found> {
     for (const [name, stored] of storedNames(await this.#list(parent))) {
+      if (path.length === 0 && name === OF_SYNKTI_RUN) continue;
+      if (plainName(name) === null) yield { path: [...path, stored].join('/'), isEscaped: true };
       try {
         const stats = await lstat(parent.entryPath(name), { bigint: true });
         yield* this.#visit({ parent, names, name, stats }, [...path, stored]);

@@ -32,7 +32,7 @@ await journey(async (user) => {
     await become('researcher');
     await measure(account);
     const stack = await run(
-      `synkti tasks exec fit -- '${bin}/py-spy dump --pid $(pgrep -of "^${bin}/python train.py")'`,
+      `synkti tasks exec fit -- 'for p in $(pgrep python); do if [ /proc/$p/cwd -ef . ]; then ${bin}/py-spy dump -p $p; fi; done'`,
     );
     check(/train_forever \(train.py:\d+\)/.test(stack), 'py-spy shows where the training is', stack);
     await followCurve(account);
@@ -78,7 +78,9 @@ async function measure(account: Account): Promise<void> {
 async function followCurve({ run, start, interrupt }: Account): Promise<void> {
   const log = start('synkti tasks logs -f fit');
   const copy = start('synkti tasks get fit live --live ckpt/runs --follow');
-  const board = start(`${bin}/tensorboard --logdir live --host 127.0.0.1 --port 0 --reload_interval 1`);
+  const board = start(
+    `${bin}/tensorboard --logdir live --host 127.0.0.1 --port 0 --reload_interval 1 --samples_per_plugin scalars=100000`,
+  );
   const [url] = /http:\/\/127.0.0.1:\d+\//.exec(await board.shows(/http:\/\/127.0.0.1:\d+\//)) ?? [];
   async function curve(): Promise<number[]> {
     const response = await fetch(`${url}data/plugin/scalars/scalars?run=ckpt/runs&tag=loss`);

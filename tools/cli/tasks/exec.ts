@@ -1,4 +1,6 @@
 /** `synkti tasks exec`: runs a command in a running task. */
+
+import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
 import { MAX_COMMAND_MS } from '../../../core/tasks/inspection/protocol.js';
 import { wrap } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
@@ -29,6 +31,12 @@ export function readExec(
 ) {
   const { words: names, command } = splitOperands(operands, argv);
   const [name] = names;
+  const flag = names.find((word) => word.startsWith('-'));
+  if (flag !== undefined) {
+    throw new UserError(
+      `Unknown option ${flag}. A command gets no terminal, and its flags go after --:\n  synkti tasks exec ID -- ls -l`,
+    );
+  }
   // Without the dashes, a flag such as --json would be taken from the command.
   if (name === undefined || names.length > 1 || command === null || !command[0]) {
     throw new UserError(
@@ -44,6 +52,21 @@ export function readExec(
   return { name, words, timeoutMs: readDuration(timeout, '--timeout', SECOND_MS, MAX_COMMAND_MS) };
 }
 
+/** Many callers leave an empty pipe open, so only one with data counts. */
+export function hasInput(fd: number): boolean {
+  let peek: number | undefined;
+  try {
+    const stats = fstatSync(fd);
+    if (!stats.isFIFO() || process.platform !== 'linux') return (stats.isFile() || stats.isFIFO()) && stats.size > 0;
+    peek = openSync(`/proc/self/fd/${fd}`, constants.O_RDONLY | constants.O_NONBLOCK);
+    return readSync(peek, Buffer.alloc(1)) > 0;
+  } catch {
+    return false;
+  } finally {
+    if (peek !== undefined) closeSync(peek);
+  }
+}
+
 /** Only a terminal gets no control characters. A file or a pipe gets the very bytes. */
 function printerFor(stream: NodeJS.WriteStream): (bytes: Uint8Array) => Promise<void> {
   const [write, decoder, readable] = [writeUntilClosed(() => {}, stream), new TextDecoder(), readableChunks()];
@@ -54,6 +77,8 @@ function printerFor(stream: NodeJS.WriteStream): (bytes: Uint8Array) => Promise<
 export function exec(place: Place, operands: readonly string[], flags: ExecFlags): Promise<number> {
   const { session, cluster } = place;
   const { name, ...command } = readExec(operands, flags);
+  // A command such as `cat > config` would empty a file of the task.
+  if (hasInput(0)) throw new UserError('A command gets no input. Put the text into the command, or add: < /dev/null');
   const printers = { stdout: printerFor(process.stdout), stderr: printerFor(process.stderr) };
   const kept = { stdout: [] as Uint8Array[], stderr: [] as Uint8Array[] };
   return stoppable(async (signal) => {

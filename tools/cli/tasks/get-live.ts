@@ -39,7 +39,7 @@ export function getLive(place: Place, operands: readonly string[], flags: GetFla
   const onProgress = (copied: Copied): void => {
     if (isNew && existsSync(folder)) {
       isNew = false;
-      status('');
+      note(`Copying ${path} into the new folder ${folder}.`);
       hideFromSubmissions(folder);
     }
     status(sizeText(copied));
@@ -60,8 +60,11 @@ export function getLive(place: Place, operands: readonly string[], flags: GetFla
       tasks: [{ id: task.id, run: task.run }],
       conflicts: [...conflicts],
     };
-    const but = conflicts.size === 0 ? '' : `, except for ${countText(conflicts.size, 'file')}`;
-    printResult(session, result, () => `Copied ${path} of ${task.id} into ${folder}${but}: ${sizeText(copied)}.\n`);
+    const text =
+      conflicts.size === 0
+        ? `Copied ${path} of ${task.id} into ${folder}: ${sizeText(copied)}.`
+        : `Not copied into ${folder}: ${conflicts.size} of ${countText(Math.max(conflicts.size, found?.files ?? 0), 'file')}.`;
+    printResult(session, result, () => `${text}\n`);
     if (follows) writeError(session.suggest(endText(task)));
     return conflicts.size > 0 ? 2 : follows && task.state !== 'done' ? 1 : 0;
   });

@@ -132,6 +132,8 @@ function addInsideCommands(tasks: Command): void {
   addClusterOptions(
     tasks
       .command('exec')
+      // `readExec` refuses them with better advice.
+      .allowUnknownOption()
       .description('Run a command inside a running task, without a terminal.')
       .usage('[options] <id> -- <command...>')
       .argument('[words...]', 'ID of a task; then the command after --. A single word is a line for a shell.')

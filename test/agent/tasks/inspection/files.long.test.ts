@@ -18,6 +18,7 @@ import { MIB } from '../../../../core/units.js';
 import { getFiles } from '../../../../tools/client/tasks/get.js';
 import type { Copied } from '../../../../tools/client/tasks/inspection/live-files.js';
 import { cancelNamed } from '../../../../tools/client/tasks/named-tasks.js';
+import { PYTHON } from '../../../programs.js';
 import { eventually } from '../../wait.js';
 import { contents } from '../world.js';
 import { runTask, WAIT } from './lab.js';
@@ -78,13 +79,35 @@ describe.concurrent('a live copy', () => {
       'out/loop leads through too many links.',
       'out/pipe is not a regular file.',
       "out/up leads out of the task's folders.",
+      'out/é%5Cb has escapes in place of characters that not every system allows.',
     ]);
     await get('out/latest');
     for (const path of ['out/far', 'out/up/task.log', '../task.log', '/'])
       await expect(get(path)).rejects.toThrow('leads out');
-    await expect(get('typo')).rejects.toThrow('does not exist. The working directory has d, out.');
+    await expect(get('typo')).rejects.toThrow('does not exist.\nThe working directory has d, out.');
     expect(contents(`${folder}/out`)).toEqual({ absolute: '1\n', 'latest/a': '1\n', near: '1\n', 'é%5Cb': '2\n' });
   });
+
+  it.skipIf(PYTHON === null || process.platform !== 'linux')(
+    'sees writes through a mapping',
+    { tags: ['python'] },
+    async (context) => {
+      const code = `import mmap, os, time
+file = open("out/m", "w+b", 0); file.write(b"0"); memory = mmap.mmap(file.fileno(), 1)
+for step in "12":
+    memory[0] = ord(step)
+    while not os.path.exists(step): time.sleep(0.1)
+memory[0] = ord("3")`;
+      const { exec, get, folder } = await runTask(context, { ...IDLE, command: [PYTHON, '-c', code] });
+      const following = get('out', { follows: true });
+      for (const step of ['1', '2']) {
+        await context.expect.poll(() => read(`${folder}/out/m`)).toBe(step);
+        await exec(`touch ${step}`);
+      }
+      await following;
+      context.expect(read(`${folder}/out/m`)).toBe('3');
+    },
+  );
 
   it('follows the task to its next node and to its end', async (context) => {
     const { expect } = context;

@@ -31,10 +31,11 @@ it.each([
   expect(grownMiB + 16 * outOfMemoryScore(use, [use], 16_000, true)).toBeLessThan(16_000);
 });
 
-it('a walk reads only what the user of the task may read', async () => {
+it('a walk reads only what the user of the task may read, and nothing of Synkti', async () => {
   const workFolder = newFolder();
   for (const name of ['closed', 'unlisted']) mkdirSync(join(workFolder, name));
-  for (const name of ['closed/a', 'unlisted/a', 'open', 'private']) writeFileSync(join(workFolder, name), '');
+  for (const name of ['closed/a', 'unlisted/a', 'open', 'private', '.synkti-run'])
+    writeFileSync(join(workFolder, name), '');
   const modes = { '.': 0o755, closed: 0o744, unlisted: 0o711, open: 0o644, private: 0o640 };
   for (const [name, mode] of Object.entries(modes)) chmodSync(join(workFolder, name), mode);
   const read: string[] = [];

@@ -105,7 +105,8 @@ class LiveDownload {
     this.#note(`Following execution ${fencingToken} of ${id} on ${instanceId}.`);
     const { reason, why } = await this.#ask(execution);
     if (reason === 'done') this.#finishedToken = fencingToken;
-    else if (!this.#queue.signal.aborted) this.#note(`The copy pauses, because ${why}.`);
+    else if (!this.#queue.signal.aborted)
+      this.#note(`The copy pauses, because ${why}.\nIt goes on by itself while the task runs.`);
   }
 
   async #ask(execution: Execution): Promise<End> {
@@ -120,7 +121,8 @@ class LiveDownload {
       const end = await new Conversation(this.#queue, execution, { kind: 'files', path, follows, hasCopy })
         .hold((frame) => this.#apply(frame, copy), hasCopy ? writeCopy(files) : undefined)
         .finally(() => copy.close());
-      if (end.reason === 'refused') throw new UserError(`Cannot get ${path} from ${execution.id}, because ${end.why}.`);
+      if (end.reason === 'refused')
+        throw new UserError(`Cannot get ${path} from ${execution.id}, because ${end.why?.replace('. ', '.\n')}.`);
       return end;
     } catch (error) {
       if (error instanceof OutOfStep) return { reason: 'stopped', why: `another program has changed ${folder}` };

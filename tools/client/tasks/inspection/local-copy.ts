@@ -111,7 +111,7 @@ export class LocalCopy {
     if (stats !== undefined && !isOwn && !this.#force) {
       const mayBeEqual = isWhole && stats.isFile() && Number(stats.size) === size;
       if (mayBeEqual && (await blocksOf(local)).join() === (await blocksOf(this.#spool)).join()) return null;
-      return `${local} is not a copy from this task, or was edited. To replace it, add --force.`;
+      return `${local} is not a copy from this task, or was edited.\nTo replace it, add --force.`;
     }
     if (!isWhole && (!isOwn || wasBehind)) throw new OutOfStep();
     mkdirSync(dirname(local), { recursive: true });
