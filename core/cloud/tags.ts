@@ -57,7 +57,7 @@ export const TAG = {
   failedCheck: 'synkti:failed-check',
   /** What the node is doing about an unhealthy workload (see cloud/repair-tag.ts). */
   repair: 'synkti:repair',
-  /** The digest of the workloads that the node runs. It is written together with the first state tag. */
+  /** The digest of the workloads that the node runs. It is written with the first state tag or failed check. */
   workloads: 'synkti:workloads',
   /** Why the node drains, and until when. It is written together with the state tag, in the format of {@link drainTag}. */
   drain: 'synkti:drain',

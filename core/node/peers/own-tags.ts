@@ -108,7 +108,9 @@ export function writeOwnTag(state: Writable<'calls'>, tag: OwnTag, value: string
   if ((value !== '' || lastWriteFailed) && step.scheduleIfFuture(dueMs)) return;
   const purpose = `tag ${tag}`;
   if (isCallPending(state, purpose)) return;
-  const call = { op: 'tagNode', instanceId: state.identity.id, tags: { [TAG[tag]]: value } } as const;
+  // Without its version, the failure of a node that never writes a phase would count against its zone.
+  const version = isExempt && tag === 'failedCheck' && { [TAG.workloads]: digestOf(state.revision) };
+  const call = { op: 'tagNode', instanceId: state.identity.id, tags: { [TAG[tag]]: value, ...version } } as const;
   sendCall(state, purpose, call, (node, outcome, later) => handleTagWrite(node, tag, value, outcome, later), step);
 }
 
