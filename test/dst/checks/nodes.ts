@@ -116,6 +116,9 @@ export class NodeChecks {
 
   onTermination(instanceId: string, by: string): void {
     const node = this.#world.nodes.get(instanceId);
+    const isAlone = this.#world.live.every((other) => other === node || other.slot !== node?.slot);
+    if (node !== undefined && node.downloadMs > 0 && node.failedMs === null && isAlone)
+      throw new Violation('No harm', `the ${by} terminates ${node.name} although its download makes progress`);
     if (node?.isStaying && by !== instanceId) this.#checkHarm(node, `the ${by} terminates`);
   }
 

@@ -325,4 +325,12 @@ export const SABOTAGES: readonly Sabotage[] = [
     to: '>= 0',
     hint: /strangers/,
   },
+  {
+    name: 'a long download counts as a failed boot',
+    breaks: 'construct.md: the boot timeout starts again whenever a download makes progress',
+    file: 'core/slots/nodes.ts',
+    from: 'hasValidProgress ? Math.max(launchTimeMs, progress.atMs) : launchTimeMs',
+    to: 'launchTimeMs',
+    hint: /a download outlasts/,
+  },
 ];

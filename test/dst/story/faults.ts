@@ -170,6 +170,12 @@ export const DEFECTS: Commands = {
   'crash-loop': (call) => spoil(call, 'exits'),
   /** It hangs in its next start there. */
   stall: (call) => spoil(call, 'stalls'),
+  /** The boot script of the chosen nodes, which must not run yet, downloads for this long. */
+  download(call) {
+    const forMs = lastsFor(call);
+    for (const node of targets(call)) node.downloadMs = forMs;
+    blind(call);
+  },
   /** The alarm `name=` fires. */
   alarm(call) {
     const [{ alarms }, name] = [call.world, call.words.text('name') ?? ''];

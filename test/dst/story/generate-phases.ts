@@ -9,17 +9,16 @@ import { BATCHES, ONE_NODE, TRIALS, WATCHED } from './episodes/releases.js';
 import { BUSY_NODES, FULL_NODES, ILLNESSES, REPLICAS } from './episodes/repairs.js';
 import { GPUS, IDLE_NODES, OLD_NODES, WATCHED_REPLICAS } from './episodes/scarcity.js';
 import { LIMITS, LOAD, SERVICE_WITH_TASKS, SIZES } from './episodes/sizes.js';
+import { CLOSED_SLOTS, FAILED_STARTS, SLOW_STARTS, STARTING_REPLICAS } from './episodes/starts.js';
 import { ALIKE_NODES, UPKEEP } from './episodes/upkeep.js';
 import { isSetupLine, NEXT, type Story } from './play.js';
-import { Writer } from './writer.js';
+import { type Activity, Writer } from './writer.js';
 
-const PERIOD = 12;
+/** One round of stories plays each episode once. */
+const roundOf = (activities: readonly Activity[]) =>
+  activities.flatMap((activity) => Array.from({ length: activity.stories }, (_, hand) => ({ activity, hand })));
 
-/** The seeds with these remainders play episodes. */
-const REMAINDERS = [0, 3, 6, 8, 9, 10];
-
-/** One round of stories plays each episode once. With 25 stories, 300 seeds have six rounds, which leaves one to spare. */
-const ROUND = [
+const MAIN_ROUND = roundOf([
   LIMITS,
   WATCHED,
   ILLNESSES,
@@ -40,7 +39,16 @@ const ROUND = [
   OLD_NODES,
   UPKEEP,
   ALIKE_NODES,
-].flatMap((activity) => Array.from({ length: activity.stories }, (_, hand) => ({ activity, hand })));
+]);
+
+/**
+ * The seeds with these remainders play at a table. 300 seeds have six rounds at each, which leaves one to spare. A new
+ * table leaves the stories of the others as they are.
+ */
+const TABLES = [
+  { period: 12, remainders: [0, 3, 6, 8, 9, 10], round: MAIN_ROUND },
+  { period: 24, remainders: [14, 17], round: roundOf([SLOW_STARTS, FAILED_STARTS, STARTING_REPLICAS, CLOSED_SLOTS]) },
+];
 
 const anyFault = (w: Writer): string =>
   w.pick(
@@ -52,12 +60,14 @@ const anyFault = (w: Writer): string =>
 
 /** Returns null for most seeds. */
 export function phaseStory(seed: number): Story | null {
-  const place = REMAINDERS.indexOf(seed % PERIOD);
-  const turn = Math.floor(seed / PERIOD) * REMAINDERS.length + place;
-  const dealt = place < 0 ? undefined : ROUND[turn % ROUND.length];
+  const table = TABLES.find(({ period, remainders }) => remainders.includes(seed % period));
+  if (table === undefined) return null;
+  const { period, remainders, round } = table;
+  const turn = Math.floor(seed / period) * remainders.length + remainders.indexOf(seed % period);
+  const dealt = round[turn % round.length];
   if (dealt === undefined) return null;
   const { activity, hand } = dealt;
-  const deck = shuffled(seededRng(`round ${Math.floor(turn / ROUND.length)}`), Object.entries(activity.episodes));
+  const deck = shuffled(seededRng(`round ${Math.floor(turn / round.length)}`), Object.entries(activity.episodes));
   const parts = deck
     .filter((_, index) => index % activity.stories === hand)
     .flatMap(([name, episode]) => {

@@ -127,6 +127,8 @@ export class Cloud {
       return this.#execute(call, by);
     } catch (error) {
       if (!(error instanceof AwsError)) throw error;
+      // aws/ec2.ts does the same.
+      if (call.op === 'describeNode' && kindOfCode(error.code) === 'not-found') return success(null);
       return refused(kindOfCode(error.code) ?? 'configuration', error.code, error.message);
     } finally {
       if (this.ec2.outbox.length > 0) world.queue.after(0, () => world.advanceEc2());

@@ -19,6 +19,8 @@ export class Node {
   /** Null until the instance runs, and for good if it cannot boot. */
   machine: Machine | null = null;
   runningMs: number | null = null;
+  /** How long its boot script has yet to download. */
+  downloadMs = 0;
   /** When the machine failed without EC2 noticing. */
   failedMs: number | null = null;
   endedMs: number | null = null;

@@ -25,6 +25,7 @@ import { Checks } from '../checks/checks.js';
 import { timeText } from '../story/words.js';
 import { Alarms } from './alarms.js';
 import { Cloud } from './cloud.js';
+import { download } from './downloads.js';
 import { Functions } from './functions.js';
 import { Machine } from './machine.js';
 import type { Moment } from './moments.js';
@@ -345,6 +346,7 @@ export class World {
       this.queue.after(MINUTE_MS, powerOff);
       return;
     }
+    if (node.downloadMs > 0) return void download(this, node, () => this.#boot(node));
     node.machine = new Machine(this, node, defect);
     this.#byHost.set(node.machine.host, node.machine);
     node.machine.deliver({ type: 'tick' });
