@@ -71,9 +71,13 @@ export class Affinity {
   /** Returns the sender for all requests that this request of a client needs. */
   senderFor(request: AnswerRequest): Sender {
     const route = new Route(this.#router, this.#router.homes.conversationOf(request));
+    const blame = (): void => {
+      const failures = route.blame(now());
+      if (failures.length > 0) this.#peers?.send({ failures });
+    };
     return (...message) => {
       const visit = route.next(this.#nodes.usable(now()), now());
-      if (visit === null) return this.#engines.byTurns(...message);
+      if (visit === null) return { ...this.#engines.byTurns(...message), answered: blame };
       const outgoing = this.#engines.send(...message, visit.node);
       this.#follow(outgoing, route, visit);
       return {
@@ -84,6 +88,8 @@ export class Affinity {
           this.#peers?.send({ homes: [home] });
           this.#hasNewLoads = true;
         },
+        isDirect: true,
+        failed: blame,
         asksAgain: (status, error) => route.refused(visit, status, error),
       };
     };
@@ -127,8 +133,9 @@ export class Affinity {
     });
   }
 
-  #hear(peer: string, { homes, loads, list, isNew }: Hints): void {
+  #hear(peer: string, { homes, failures, loads, list, isNew }: Hints): void {
     for (const home of homes ?? []) this.#router.settle(home, now());
+    for (const failure of failures ?? []) this.#router.evict(failure, now());
     if (loads !== undefined) this.#router.setPeerLoads(peer, loads, now());
     if (list !== undefined) this.#nodes.setList(list, after(now(), -list.ageMs));
     if (isNew === false) this.#isNew = false;

@@ -21,8 +21,12 @@ export interface BufferedResponse {
 /** A request to an engine. The caller must listen for the `response` and `error` events of `outgoing`. */
 export interface Sent {
   readonly outgoing: ClientRequest;
+  /** The reset of a direct connection uses none of the tries that the load balancer gets. */
+  readonly isDirect: boolean;
   /** Call it when the engine has produced text. */
   answered(): void;
+  /** Call it if this was the last request, and the answer ends with an error, or its client gives up before any text. */
+  failed(): void;
   /** Call it with an error response. If it returns true, the request must be sent again, and the error does not count. */
   asksAgain(status: number, error: string): boolean;
 }
@@ -88,7 +92,9 @@ export class Engines {
   /** Leaves the choice of the engine to the load balancer. */
   readonly byTurns: Sender = (...message) => ({
     outgoing: this.send(...message),
+    isDirect: false,
     answered: () => {},
+    failed: () => {},
     asksAgain: () => false,
   });
 

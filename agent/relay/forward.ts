@@ -102,7 +102,10 @@ class Forwarded {
     this.response = new Promise((resolve) => {
       this.#resolve = resolve;
     });
-    client.once('close', () => this.#end(null));
+    client.once('close', () => {
+      this.#attempts.open.at(-1)?.failed();
+      this.#end(null);
+    });
     this.#look();
   }
 
@@ -138,7 +141,8 @@ class Forwarded {
       }
     } catch (error) {
       // The other end may close an idle pooled connection at any time. Only the reset of a new one suggests a crash.
-      const isReset = (error as NodeJS.ErrnoException).code === 'ECONNRESET' && !outgoing.reusedSocket;
+      const isReset =
+        (error as NodeJS.ErrnoException).code === 'ECONNRESET' && !outgoing.reusedSocket && !attempt.isDirect;
       const hasWorked = now() - attempt.latestMs > LOOK_INTERVAL_MS;
       this.#lastFailure = null;
       failAttempt(this.#attempts, attempt, hasBegun || isReset || (outgoing.reusedSocket && hasWorked), now());
@@ -205,6 +209,7 @@ class Forwarded {
     isBroken ||= !hasEnd(this.#pathname, sent + unsent);
     if (sent === '' && isBroken) throw new Error('the stream ended early');
     if (sent === '') begin();
+    if (isBroken && !client.destroyed) attempt.failed();
     const message = 'The engine of this response stopped. Send the request again.';
     client.end(isBroken ? eventOf(interruption(this.#pathname, message)) : unsent);
   }

@@ -61,6 +61,8 @@ export class RelayedAnswer implements SessionHost {
   #lastRejection: BufferedResponse | null = null;
   /** The response headers, such as `x-request-id`, of the engine that most recently sent something. */
   #engineHeaders: Headers = {};
+  #lastSent: Sent | null = null;
+  #hasText = false;
 
   /** Sends the first request at once. */
   constructor(
@@ -106,12 +108,16 @@ export class RelayedAnswer implements SessionHost {
 
   send(stream: EngineStream, path: string, body: string): void {
     const headers = { ...this.#clientHeaders, 'content-type': 'application/json' };
-    const { outgoing: request, answered, asksAgain } = this.#sender('POST', path + this.#search, headers, body);
-    stream.answered = answered;
+    this.#lastSent = this.#sender('POST', path + this.#search, headers, body);
+    const { outgoing: request, answered, asksAgain, isDirect } = this.#lastSent;
+    stream.answered = () => {
+      this.#hasText = true;
+      answered();
+    };
     stream.close = () => void request.destroy();
     request.on('error', (error: NodeJS.ErrnoException) => {
       // The other end may close an idle pooled connection at any time. Only the reset of a new one suggests a crash.
-      const crashed = error.code === 'ECONNRESET' && !request.reusedSocket;
+      const crashed = error.code === 'ECONNRESET' && !request.reusedSocket && !(isDirect && stream.stage === 'sent');
       this.#reportFailure(stream, error.message, crashed);
     });
     request.once('response', (incoming) => {
@@ -146,6 +152,7 @@ export class RelayedAnswer implements SessionHost {
       if (isRefused) counters.recordRefusedContinuation(now());
       log.write('warn', hasText ? 'answer-interrupted' : 'answer-rejected', { reason, tokens });
     }
+    if (result === 'canceled' ? !this.#hasText : result !== 'complete') this.#lastSent?.failed();
     this.#finishResponse(response, error);
     counters.recordAnswer(result, now());
     this.#onEnd(this);

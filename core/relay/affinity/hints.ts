@@ -9,6 +9,8 @@ import type { Load } from './router.js';
 
 export interface Hints {
   readonly homes?: readonly Home[];
+  /** These nodes have failed a turn of these conversations. */
+  readonly failures?: readonly Home[];
   /** These are all open requests of the sender. */
   readonly loads?: readonly Load[];
   /** With many relays, each reads the target group too rarely to rely on its own list. */
@@ -21,6 +23,8 @@ const isCount = (value: unknown): boolean => Number.isSafeInteger(value) && Numb
 const isKey = (value: unknown): boolean => typeof value === 'string' && /^[\d ]{1,40}$/.test(value);
 const isNode = (value: unknown): boolean =>
   typeof value === 'string' && /^\d+(\.\d+){3}:\d{1,5}$/.test(value) && URL.canParse(`http://${value}`);
+const isHome = ({ key, previousKey, size, node }: JsonObject): boolean =>
+  isKey(key) && isKey(previousKey) && isCount(size) && isNode(node);
 const areNodes = (value: unknown): boolean => Array.isArray(value) && value.every(isNode);
 const areAll = (value: unknown, isValid: (one: JsonObject) => boolean): boolean =>
   value === undefined || (Array.isArray(value) && value.every((one) => isObject(one) && isValid(one)));
@@ -29,12 +33,10 @@ const areAll = (value: unknown, isValid: (one: JsonObject) => boolean): boolean 
 export function parseHints(text: string): Hints {
   const hints = jsonIn(text);
   if (!isObject(hints)) return {};
-  const { homes, loads, list } = hints;
+  const { homes, failures, loads, list } = hints;
   const isValid =
-    areAll(
-      homes,
-      ({ key, previousKey, size, node }) => isKey(key) && isKey(previousKey) && isCount(size) && isNode(node),
-    ) &&
+    areAll(homes, isHome) &&
+    areAll(failures, isHome) &&
     areAll(loads, ({ node, open, unread }) => isNode(node) && isCount(open) && isCount(unread)) &&
     (list === undefined || (isObject(list) && areNodes(list.healthy) && areNodes(list.others) && isCount(list.ageMs)));
   return isValid ? hints : {};

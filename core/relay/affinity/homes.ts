@@ -32,9 +32,13 @@ export class Homes {
     return this.#all.get(key) ?? this.#all.get(previousKey);
   }
 
+  delete({ key, previousKey }: Conversation): void {
+    this.#forget(previousKey);
+    this.#forget(key);
+  }
+
   set(home: Home, nowMs: MonoMs): void {
-    this.#forget(home.previousKey);
-    this.#forget(home.key);
+    this.delete(home);
     if (this.#all.size >= MAX_HOMES) this.#forget(this.#all.keys().next().value ?? '');
     this.#all.set(home.key, home);
     this.#conversations.count(home.key, 1);

@@ -17,7 +17,7 @@ export interface Visit {
   isRefused: boolean;
 }
 
-/** A request has few tries. After this many failed nodes, the relay's choice or its way to them may be the cause. */
+/** After this many failed nodes, the relay's choice or its way to them may be the cause. */
 const MAX_FAILURES = 2;
 /** A request that fits no node must not visit all nodes of a large cluster. */
 const MAX_VISITS = 16;
@@ -29,6 +29,7 @@ export class Route {
   #visits: Visit[] = [];
   #failures = 0;
   #needsBalancer = false;
+  #hasMetShortContext = false;
 
   constructor(router: Router, conversation: Conversation) {
     this.#router = router;
@@ -46,7 +47,7 @@ export class Route {
     const unvisited = nodes.filter((node) => visitsOf(node).length === 0);
     // A continuation learns a node's context length from its refusal, so the second request can fit.
     const hasRefusedOnce = (node: string): boolean => visitsOf(node).every(({ isRefused }, i) => isRefused && i === 0);
-    const candidates = unvisited.length > 0 ? unvisited : nodes.filter(hasRefusedOnce);
+    const candidates = unvisited.length > 0 || !this.#hasMetShortContext ? unvisited : nodes.filter(hasRefusedOnce);
     const node = this.#router.choose(this.#conversation, candidates, nowMs);
     if (node === null) return null;
     const home = this.#router.homes.of(this.#conversation);
@@ -66,11 +67,22 @@ export class Route {
     return home;
   }
 
-  /** The node has responded with an error. Returns true if that is a refusal which the client must not get yet. */
+  /**
+   * The visited nodes have left the client with an error, or the load balancer has answered in their place. So the next
+   * turn, or the client's retry, must go elsewhere. Returns the hints for the other relays.
+   */
+  blame(nowMs: MonoMs): Home[] {
+    const failures = this.#visits.map(({ node }) => ({ ...this.#conversation, node }));
+    for (const failure of failures) this.#router.evict(failure, nowMs);
+    return failures;
+  }
+
+  /** The node has responded. Returns true for an error, which uses none of the tries that the load balancer gets. */
   refused(visit: Visit, status: number, error: string): boolean {
     if (status >= 500) this.#failures++;
-    if (status < 400 || status >= 500) return false;
+    if (status < 400 || status >= 500) return status >= 500;
     visit.isRefused = true;
+    this.#hasMetShortContext ||= status === 400 && refusedContext(status, error) !== null;
     // Another node can have the adapter, the stored response, or the context. Other refusals rarely depend on the node.
     this.#needsBalancer ||= status !== 404 && status !== 429 && refusedContext(status, error) === null;
     return true;

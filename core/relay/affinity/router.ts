@@ -77,6 +77,12 @@ export class Router {
     this.#suspectSince.set(node, nowMs);
   }
 
+  /** A node has failed a turn, for this relay or for another. */
+  evict(failure: Home, nowMs: MonoMs): void {
+    if (this.homes.of(failure)?.node === failure.node) this.homes.delete(failure);
+    this.suspect(failure.node, nowMs);
+  }
+
   setPeerLoads(peer: string, loads: readonly Load[], nowMs: MonoMs): void {
     this.#peers.set(peer, { loads, atMs: nowMs });
   }

@@ -99,6 +99,58 @@ describe('relays with affinity', () => {
     );
   });
 
+  it('send the retry of a failed answer to another node, also from another relay', async (context) => {
+    const { engines, turn } = await start(context);
+    const home = await turn(0, 0);
+    const text = JSON.stringify({ choices: [{ index: 0, delta: { content: 'A' } }] });
+    replace(engines[home] as LlmEngine, (_, response) =>
+      response.writeHead(200, { 'content-type': 'text/event-stream' }).end(`data: ${text}\n\n`),
+    );
+    await context.expect(turn(0, 0)).rejects.toThrow('again');
+    // The hint arrives during this turn of another conversation.
+    await turn(1, 0);
+    context.expect([home, -1]).not.toContain(await turn(0, 1));
+  });
+
+  it('leave a node whose refusal the load balancer does not confirm', async (context) => {
+    const { engines, turn, round } = await start(context);
+    const home = await turn(0, 0);
+    replace(engines[home] as LlmEngine, (_, response) => response.writeHead(400).end('{}'));
+    context.expect(await turn(0, 0)).toBe(-1);
+    context.expect((await round(0, IDS)).filter((engine) => engine === home || engine === -1)).toEqual([]);
+  });
+
+  it.for([{}, FORWARDED])('leave the load balancer all its tries, with %j', async (more, context) => {
+    const { balancer, engines, turn } = await start(context);
+    const fail: RequestListener = (_, response) => response.writeHead(500).end('{}');
+    const [serve] = balancer.server.listeners('request') as [RequestListener];
+    let failures = 3;
+    for (const engine of engines) replace(engine, fail);
+    replace(balancer, (request, response) =>
+      (request.method === 'POST' && failures-- > 0 ? fail : serve)(request, response),
+    );
+    context.expect(await turn(0, 0, more)).toBe(-1);
+  });
+
+  it.for([{}, FORWARDED])('leave a node on which a client has given up, with %j', async (more, context) => {
+    const { engines, relays, turn } = await start(context);
+    const home = await turn(0, 0, more);
+    const client = new AbortController();
+    await new Promise((resolve) => {
+      replace(engines[home] as LlmEngine, (request, response) => {
+        if (request.method !== 'POST') return void response.end();
+        response.once('close', resolve);
+        client.abort();
+      });
+      const body = JSON.stringify(chat('Question 0', { max_tokens: 9, ...more }));
+      fetch(`${relays.url(0)}/v1/chat/completions`, { method: 'POST', body, signal: client.signal }).catch(() => {});
+    });
+    let posts = 0;
+    engines[home]?.server.on('request', ({ method }) => (posts += Number(method === 'POST')));
+    await turn(0, 0, more);
+    context.expect(posts).toBe(0);
+  });
+
   it('keep a conversation on a node that has closed an idle connection', async (context) => {
     const { engines, turn } = await start(context);
     const home = await turn(0, 0, FORWARDED);

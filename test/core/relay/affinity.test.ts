@@ -155,9 +155,9 @@ describe('the router', () => {
 
 it.each<[string, number, number, (route: Route, visit: Visit) => unknown]>([
   ['are silent', 4, 4, () => {}],
-  ['fail', 4, 2, (route, visit) => expect(route.refused(visit, 500, '')).toBe(false)],
+  ['fail', 4, 2, (route, visit) => expect(route.refused(visit, 500, '')).toBe(true)],
   ['refuse the key', 4, 1, (route, visit) => expect(route.refused(visit, 401, '')).toBe(true)],
-  ['are busy', 4, 8, (route, visit) => route.refused(visit, 429, '')],
+  ['are busy', 4, 4, (route, visit) => route.refused(visit, 429, '')],
   ['have short contexts', 4, 8, (route, visit) => route.refused(visit, 400, 'maximum context length is 9')],
   ['lack the model', 99, 16, (route, visit) => route.refused(visit, 404, '')],
   ['accept no connection', 4, 2, (route, visit) => route.unreached(visit, false)],
