@@ -28,12 +28,16 @@ const CACHE_WEIGHT = 0.5;
 const PEER_LOADS_MS = 3_500;
 /** A node that fails its requests has the least load, so it would attract all new conversations. */
 const SUSPECT_MS = MINUTE_MS;
+/** A client retries within seconds, so few failures need to be remembered. */
+const MAX_FAILURES = 1_000;
 
 export class Router {
   readonly homes: Homes;
   readonly #loads = new Map<string, Load>();
   readonly #peers = new Map<string, { readonly loads: readonly Load[]; readonly atMs: MonoMs }>();
   readonly #suspectSince = new Map<string, MonoMs>();
+  /** The node that has failed a conversation's last turn. Its text for others ends a suspicion, but not this. */
+  readonly #failedNodes = new Map<string, string>();
 
   constructor(checksum: Checksum) {
     this.homes = new Homes(checksum);
@@ -44,7 +48,8 @@ export class Router {
   }
 
   /** Returns null if there are no nodes. */
-  choose(conversation: Conversation, nodes: readonly string[], nowMs: MonoMs): string | null {
+  choose(conversation: Conversation, all: readonly string[], nowMs: MonoMs): string | null {
+    const nodes = all.filter((node) => all.length === 1 || node !== this.#failedNodes.get(conversation.key));
     const home = this.homes.of(conversation)?.node;
     for (const [node, sinceMs] of this.#suspectSince)
       if (nowMs - sinceMs >= SUSPECT_MS) this.#suspectSince.delete(node);
@@ -69,6 +74,7 @@ export class Router {
   /** A node has answered a turn, for this relay or for another. */
   settle(home: Home, nowMs: MonoMs): void {
     this.homes.set(home, nowMs);
+    this.#failedNodes.delete(home.key);
     this.#suspectSince.delete(home.node);
   }
 
@@ -80,6 +86,8 @@ export class Router {
   /** A node has failed a turn, for this relay or for another. */
   evict(failure: Home, nowMs: MonoMs): void {
     if (this.homes.of(failure)?.node === failure.node) this.homes.delete(failure);
+    if (this.#failedNodes.size >= MAX_FAILURES) this.#failedNodes.delete(this.#failedNodes.keys().next().value ?? '');
+    this.#failedNodes.set(failure.key, failure.node);
     this.suspect(failure.node, nowMs);
   }
 

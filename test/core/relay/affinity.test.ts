@@ -139,6 +139,16 @@ describe('the router', () => {
     expect(turn(router, 20, { seconds: 60 })).toBe('a');
   });
 
+  it('sends a retry past the node that failed it, although that is the emptiest and answers others', () => {
+    const router = new Router(crc32);
+    turn(router, 0, { nodes: ['b'], size: 10_000 });
+    router.evict({ ...conversation(1), node: turn(router, 1, { nodes: ['a'] }) }, at(0));
+    turn(router, 2, { nodes: ['a'] });
+    expect([['a', 'b'], ['a']].map((nodes) => router.choose(conversation(1), nodes, at(0)))).toEqual(['b', 'a']);
+    turn(router, 1, { nodes: ['a'] });
+    expect(turn(router, 1)).toBe('a');
+  });
+
   it('suspects no node if most have failed', () => {
     const router = new Router(crc32);
     for (const node of ['a', 'b', 'c']) router.suspect(node, at(0));
