@@ -30,7 +30,7 @@ import { EngineDecoder } from './engine-decoder.js';
 import { ENOUGH_TOKENS, type Lookup, Lookups, type Rendering } from './lookups.js';
 import type { ParserTime } from './parser-time.js';
 import { heldBack, isReasoning, PlainDecoder } from './plain-decoder.js';
-import { type AnswerRequest, continuationBody, firstBody, grammarCause, PATHS } from './request.js';
+import { type AnswerRequest, continuationBody, firstBody, grammarCause, isOfMistral, PATHS } from './request.js';
 import { Stops } from './stops.js';
 import { Transcript } from './transcript.js';
 import { usageOf } from './usage.js';
@@ -115,7 +115,7 @@ export class ContinuedAnswer implements Answer {
     if (rendering === null && request.hasTools)
       return refused('the request uses tools, and the engines lack --enable-scale-out');
     // Mistral's parser gives every chat a grammar. Without tools, it allows any text, so a continuation does without it.
-    if (rendering?.grammar && request.hasTools)
+    if (rendering?.grammar && (request.hasTools || !isOfMistral(rendering.grammar)))
       return refused(
         `the request uses ${grammarCause(request, rendering.grammar)}, which vLLM enforces with a grammar`,
       );

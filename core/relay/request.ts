@@ -176,10 +176,12 @@ const isTextMessage = (message: unknown): boolean =>
   isObject(message) &&
   (!Array.isArray(message.content) || message.content.every((part) => isObject(part) && part.type === 'text'));
 
+/** All other parsers describe their grammar with structural tags. */
+export const isOfMistral = ({ grammar }: JsonObject): boolean => typeof grammar === 'string';
+
 /** Names the option for which vLLM constrains the calls of a request that has no obstacle. */
-export function grammarCause({ body }: AnswerRequest, { grammar }: JsonObject): string {
-  // All other parsers describe their grammar with structural tags.
-  if (typeof grammar === 'string') return 'tools with the parser mistral';
+export function grammarCause({ body }: AnswerRequest, grammar: JsonObject): string {
+  if (isOfMistral(grammar)) return 'tools with the parser mistral';
   if (Array.isArray(body.tools) && body.tools.some((tool) => tool?.function?.strict === true))
     return 'tools with strict: true';
   return body.parallel_tool_calls === false

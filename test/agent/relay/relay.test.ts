@@ -1,4 +1,4 @@
-import { createServer } from 'node:http';
+import { createServer, type RequestListener } from 'node:http';
 import type { Socket } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { Engines } from '../../../agent/relay/engine.js';
@@ -41,6 +41,27 @@ describe('answer relay', () => {
     expect(answer).toEqual(await expected(body));
     expect(answer).toMatchObject({ finish: 'length', isDone: true, roles: 1, ids: 1, continuations: 0, error: null });
   });
+
+  it.for([
+    [{ grammar: 'start: TEXT' }, { continuations: 1, error: null }],
+    [{ regex: 'a+' }, { continuations: 0, error: expect.stringContaining('grammar') }],
+  ] as const)(
+    "continues a plain chat only under Mistral's grammar: %j",
+    async ([structured_outputs, outcome], test) => {
+      const own = await start();
+      test.onTestFinished(() => own.close());
+      for (const { server } of own.engines) {
+        const [serve] = server.listeners('request') as [RequestListener];
+        server.removeAllListeners('request').on('request', (request, response) => {
+          if (request.url?.endsWith('/render'))
+            response.end(JSON.stringify({ sampling_params: { structured_outputs } }));
+          else serve(request, response);
+        });
+      }
+      breakNext(own, 8);
+      expect(await ask(own.relayUrl, chat('hello'))).toMatchObject(outcome);
+    },
+  );
 
   it('continues an answer with the same text at every token', async () => {
     const body = chat('one two three', { max_tokens: 40 });
