@@ -301,7 +301,7 @@ const SLOT_RECORD = {
       sized: optional((sized) => sized.fields(SIZE_REFUSAL)),
       isSpotOnly: optional((flag) => flag.boolean(false)),
       bestEffortMs: optional(time),
-      agentMs: optional(time),
+      activeMs: optional(time),
     }),
   ),
 } satisfies Readers;

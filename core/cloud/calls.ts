@@ -257,8 +257,8 @@ export interface LaunchRefusal extends RefusalCause {
   readonly isSpotOnly?: boolean;
   /** When EC2 refused a best-effort launch, or absent for a required one. Release 0.5.0 does not record that. */
   readonly bestEffortMs?: WallMs;
-  /** When EC2 refused an agent's launch, or absent for another caller. Release 0.6.0 does not record that. */
-  readonly agentMs?: WallMs;
+  /** When EC2 refused an agent or an operator, or absent for a function. Release 0.6.0 does not record that. */
+  readonly activeMs?: WallMs;
 }
 
 /** Why the widest requests for one size have failed. */

@@ -14,7 +14,7 @@ import { attemptCapacityType, type LaunchedBy, launchRecordCall } from '../slots
 import { planAttempt } from '../slots/plan.js';
 import { findFailedZones, placedNodes } from '../slots/pool-facts.js';
 import type { PoolFacts } from '../slots/pools.js';
-import { dueCall, handleResponse, markSent } from '../slots/provisioning.js';
+import { dueCall, handleResponse, markSent, withRefusalTime } from '../slots/provisioning.js';
 import { type Provisioning, startProvisioning } from '../slots/provisioning-state.js';
 import { finalRefusal } from '../slots/refusal.js';
 import { type Spec, slotsOf } from '../spec/spec.js';
@@ -102,7 +102,8 @@ export function* fillSlots(
     for (const [index, { fill }] of due.entries()) {
       const response = responses[index];
       if (!mustExist(response, 'Every provisioning call of a function gets a response.')) continue;
-      const next = handleResponse(fill.provisioning, tagOutcome(response.call, response.outcome), spec, responded);
+      const handled = handleResponse(fill.provisioning, tagOutcome(response.call, response.outcome), spec, responded);
+      const next = options.launchedBy === 'operator' ? withRefusalTime(fill.provisioning, handled, responded) : handled;
       fill.awaitsSizer = next.hasAwaitedSizer && !fill.provisioning.hasAwaitedSizer;
       advance(fill, next, retriesConfigErrors, responded.nowMs);
       if (options.stopsAtRefusedSize && fill.awaitsSizer) Object.assign(fill, { isDone: true, isSizeRefused: true });

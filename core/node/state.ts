@@ -82,6 +82,8 @@ interface FailedReplacements {
   readonly generation: number;
   readonly atMs: MonoMs;
   readonly specVersion: number;
+  /** True if the spec's version has failed, so that replacements get the former one. */
+  readonly hasVersionFailed: boolean;
   /** The last generation that has failed in each zone. */
   readonly zones: Readonly<Record<string, number>>;
   /** The last generations that were healthy when a user or the sizer sent them away. They say nothing against their zones. */
@@ -176,6 +178,7 @@ export class NodeState {
     generation: 0,
     atMs: LONG_AGO,
     specVersion: 0,
+    hasVersionFailed: false,
     zones: {},
     sound: [],
   };

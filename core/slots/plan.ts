@@ -100,7 +100,7 @@ function forSize(state: Provisioning, spec: Spec, size: InstanceSize, wallMs: Wa
 function afterAbandonedLaunch(state: Provisioning, spec: Spec, wallMs: WallMs): Provisioning {
   const stored = refusalFor(state.refusal, state.slotLaunch);
   if (stored === null || !isAbandoned(stored, state.kind === 'required', wallMs)) return state;
-  const { bestEffortMs: _, agentMs: __, ...refusal } = stored;
+  const { bestEffortMs: _, activeMs: __, ...refusal } = stored;
   return inNewCycle({ ...state, refusal }, spec);
 }
 

@@ -97,7 +97,7 @@ export function findZoneFailures(nodes: readonly NodeView[], spec: Spec, wallMs:
   const failed = nodes.filter((node) => hasFailed(node) && blamesZone(node) && !hasRecovered(node));
   // A node that has served shows that its zone worked, so a defect of its own is more likely, until a second one fails.
   const isEvidence = (node: NodeView): boolean =>
-    !(isServing(node) || node.drain?.hasServed) || failed.some((other) => other !== node && other.zone === node.zone);
+    !hasServed(node) || failed.some((other) => other !== node && other.zone === node.zone);
   return failed.filter(isEvidence);
 }
 

@@ -164,6 +164,12 @@ export function handleResponse(state: Provisioning, response: TaggedOutcome, spe
   return next;
 }
 
+/** An agent or an operator drops a launch without a last write. Later callers tell that from this time. */
+export const withRefusalTime = (previous: Provisioning, next: Provisioning, { wallMs }: Context): Provisioning =>
+  previous.stage === 'launch' && next.refusal !== undefined && next.refusal !== previous.refusal
+    ? { ...next, refusal: { ...next.refusal, activeMs: wallMs } }
+    : next;
+
 function finishStage(state: Provisioning, { op, outcome }: TaggedOutcome, spec: Spec, ctx: Context): Provisioning {
   const { stage } = state;
   if (stage === 'slot-record' && op === 'readSlotRecord') return handleSlotRecord(state, outcome, spec, ctx);

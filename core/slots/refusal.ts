@@ -43,8 +43,8 @@ export const currentAnswers = (
  * True if the refusal is of a launch that has been given up, and so says nothing about today's capacity. An agent retries
  * sooner, but the reconciler continues a launch of the same kind in its next run.
  */
-export const isAbandoned = ({ agentMs, bestEffortMs }: LaunchRefusal, isRequired: boolean, wallMs: WallMs): boolean =>
-  wallMs - (agentMs ?? (isRequired ? bestEffortMs : undefined) ?? wallMs) >= CURRENT_MS;
+export const isAbandoned = ({ activeMs, bestEffortMs }: LaunchRefusal, isRequired: boolean, wallMs: WallMs): boolean =>
+  wallMs - (activeMs ?? (isRequired ? bestEffortMs : undefined) ?? wallMs) >= CURRENT_MS;
 
 /** Returns why the slot's size cannot be launched, or null while a capacity type remains to be tried. */
 export function finalRefusal(

@@ -4,7 +4,9 @@
  * replacement at once (drain/draining.ts).
  */
 import { members } from '../../gossip/gossip.js';
+import { releaseState } from '../../release/record.js';
 import { pauseAfterFailuresMs } from '../../slots/nodes.js';
+import { isCurrent } from '../../spec/revision.js';
 import { after, NEVER } from '../../time.js';
 import type { Writable } from '../access.js';
 import { nextLaunchInOwnSlot } from '../peers/membership.js';
@@ -26,6 +28,12 @@ export function trackFailedReplacements(state: Writable<'failedReplacements'>, s
   if (state.failedReplacements.specVersion !== specVersion) {
     state.failedReplacements = { ...state.failedReplacements, specVersion, count: 0, zones: {} };
   }
+  // A version that works nowhere must not keep the former one out of the zones in which it was tried.
+  const release = releaseState(state.spec, state.release.record);
+  const hasVersionFailed = release.state === 'failed' && release.former !== null;
+  if (state.failedReplacements.hasVersionFailed !== hasVersionFailed) {
+    state.failedReplacements = { ...state.failedReplacements, hasVersionFailed, zones: {} };
+  }
   const own = state.identity.slotLaunch;
   for (const { status, meta } of members(state.gossip)) {
     const { slot, generation } = meta.slotLaunch;
@@ -35,7 +43,8 @@ export function trackFailedReplacements(state: Writable<'failedReplacements'>, s
     if (!isEnded) continue;
     // A node that is sent away says nothing about its zone. A canary leaves in the same way after it has failed.
     const isSentAway = meta.leaving?.cause === 'surplus' && state.repair.shared.illness === null;
-    const blamesZone = meta.workload !== 'healthy' && !isSentAway;
+    const hasBadVersion = hasVersionFailed && isCurrent(meta.revision, state.spec);
+    const blamesZone = meta.workload !== 'healthy' && !isSentAway && !hasBadVersion;
     const failed = blamesZone ? { ...zones, [meta.zone]: generation } : zones;
     if (meta.workload === 'healthy') noteSoundReplacement(state, generation);
     state.failedReplacements = {

@@ -16,7 +16,7 @@ import { newestSpec, provenSpec } from '../../release/versions.js';
 import { launchRecordCall } from '../../slots/launch.js';
 import { isInterrupted } from '../../slots/nodes.js';
 import { planAttempt } from '../../slots/plan.js';
-import { dueCall, handleResponse, markSent } from '../../slots/provisioning.js';
+import { dueCall, handleResponse, markSent, withRefusalTime } from '../../slots/provisioning.js';
 import { type Provisioning, startProvisioning, WATCH_INTERVAL_MS } from '../../slots/provisioning-state.js';
 import type { ReplacementReason } from '../../slots/replacement-reasons.js';
 import { wantedRevision } from '../../spec/revision.js';
@@ -169,12 +169,6 @@ function applyResponse(
   if (next.event === 'ended' && isOwnSlot && state.leaving === null)
     countLostReplacement(state, previous, watchedNodes, step);
 }
-
-/** A node drops a launch that it no longer needs without a last write. Later callers tell that from this time. */
-const withRefusalTime = (previous: Provisioning, next: Provisioning, { wallMs }: Step): Provisioning =>
-  previous.stage === 'launch' && next.refusal !== undefined && next.refusal !== previous.refusal
-    ? { ...next, refusal: { ...next.refusal, agentMs: wallMs } }
-    : next;
 
 /**
  * True if EC2 denied the last launch, and this node has finished releasing its claim. The node then asks a fallback
