@@ -45,6 +45,9 @@ export class ReconcilerChecks {
     if (reason !== 'return-to-spot') return;
     refuse(ageMs < ON_DEMAND_MS, 'too early');
     refuse(next.record.lifecycle === 'on-demand', 'with an On-Demand node');
+    const isLastSafeNode = live.every((node) => node === old || node.record.lifecycle === 'spot');
+    const needsSafeNode = spec.launch.pools.length === 1 && (spec.launch.onDemandBase ?? 0) > 0;
+    refuse(isSpecKnown && needsSafeNode && isLastSafeNode, 'although only it would outlast the loss of the pool');
     const hasJustFailed = ({ slot, launchedMs, launchedBy, endedMs, record }: Node): boolean =>
       slot === old.slot &&
       launchedBy === 'reconciler' &&

@@ -56,6 +56,14 @@ export const SABOTAGES: readonly Sabotage[] = [
     hint: /shortage spot for=4m/,
   },
   {
+    name: 'the reconciler skips the safety check',
+    breaks: 'design/failover.md: a return to Spot must pass the safety check',
+    file: 'core/fallback/voluntary.ts',
+    from: 'return result.safe ? null : result.reason;',
+    to: 'return null;',
+    hint: /deploy base=/,
+  },
+  {
     name: 'a failed release blocks the reconciler',
     breaks: 'design/rollouts.md: renewals and returns to Spot go on after a failed release',
     file: 'core/fallback/voluntary.ts',

@@ -7,7 +7,7 @@ import { seededRng, shuffled } from '../../../core/rng.js';
 import { HANGS, LAUNCHES } from './episodes/launches.js';
 import { BATCHES, ONE_NODE, TRIALS, WATCHED } from './episodes/releases.js';
 import { BUSY_NODES, FULL_NODES, ILLNESSES, REPLICAS } from './episodes/repairs.js';
-import { GPUS, IDLE_NODES, OLD_NODES, WATCHED_REPLICAS } from './episodes/scarcity.js';
+import { GPUS, IDLE_NODES, OLD_NODES, ONE_POOL, WATCHED_REPLICAS } from './episodes/scarcity.js';
 import { LIMITS, LOAD, SERVICE_WITH_TASKS, SIZES } from './episodes/sizes.js';
 import { CLOSED_SLOTS, FAILED_STARTS, SLOW_STARTS, STARTING_REPLICAS } from './episodes/starts.js';
 import { ALIKE_NODES, UPKEEP } from './episodes/upkeep.js';
@@ -48,6 +48,7 @@ const MAIN_ROUND = roundOf([
 const TABLES = [
   { period: 12, remainders: [0, 3, 6, 8, 9, 10], round: MAIN_ROUND },
   { period: 24, remainders: [14, 17], round: roundOf([SLOW_STARTS, FAILED_STARTS, STARTING_REPLICAS, CLOSED_SLOTS]) },
+  { period: 48, remainders: [2], round: roundOf([ONE_POOL]) },
 ];
 
 const anyFault = (w: Writer): string =>

@@ -24,7 +24,7 @@ function setPause(world: World, paused: boolean, pausedUntilMs: WallMs | null = 
 export const OPERATOR: Commands = {
   /**
    * `web=good`, or a defect or a flaw of services.ts, gives a workload a new version. `template=` and `image=` change the launch
-   * template or only its machine image, with a defect that can also be `boot` or `missing`. `types=`, `zones=`, and `replicas=` change those.
+   * template or only its machine image, with a defect that can also be `boot` or `missing`. `types=`, `zones=`, `base=`, and `replicas=` change those.
    */
   deploy({ world, words }) {
     const { spec } = world;
@@ -46,8 +46,9 @@ export const OPERATOR: Commands = {
     const defect = part === undefined ? 'good' : words.choice(part, 'good', 'exits', 'stalls', 'boot', 'missing');
     if (defect === 'missing') world.cloud.missingImages.add(templateDigest);
     if (defect !== 'good') world.breakages.add({ templateDigest, defect: defect === 'missing' ? 'boot' : defect });
+    const onDemandBase = words.number('base') ?? spec.launch.onDemandBase;
     world.stack.update(
-      { workloads, launch: { ...spec.launch, templateDigest, pools: poolsOf(types, zones) } },
+      { workloads, launch: { ...spec.launch, onDemandBase, templateDigest, pools: poolsOf(types, zones) } },
       part !== undefined,
     );
   },

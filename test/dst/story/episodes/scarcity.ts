@@ -115,3 +115,31 @@ export const OLD_NODES: Activity = {
     ],
   },
 };
+
+export const ONE_POOL: Activity = {
+  settings: () => ['cluster nodes=2 zones=a types=c7g.large', 'aws reconcile=2m'],
+  phases: ['launch', 'draining'],
+  stories: 1,
+  episodes: {
+    'the base grows while only a later slot is On-Demand, and then such nodes get a second zone': (w) => [
+      `${w.at()} shortage spot for=3m`,
+      `${w.at(0.1)} interrupt slot=1`,
+      `${w.at(27)} deploy base=1`,
+      `${w.at(w.integer(35, 37))} deploy base=0`,
+      NEXT,
+      '0s deploy zones=a,b',
+      '2m scale nodes=3',
+      `5m shortage spot ${w.lasting(6, 7)}`,
+      '5m crash slot=0',
+      '8m crash slot=1',
+      '12m drain on-demand all',
+      NEXT,
+      '0s scale nodes=2',
+      '0s deploy zones=a',
+    ],
+    'a node cannot deregister': (w) => [
+      `${w.at()} outage of=elb ${w.lasting(1, 2.5)}`,
+      `${w.at()} ${w.pick('interrupt', 'drain')}`,
+    ],
+  },
+};
