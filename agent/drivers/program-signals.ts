@@ -124,7 +124,8 @@ export class ProgramSignals {
     const effects = stepStop(state, event, this.#observe());
     clearTimeout(this.#timer);
     if (state.wakeMs !== Number.POSITIVE_INFINITY) {
-      this.#timer = setTimeout(() => void this.#step({ type: 'tick' }), Math.ceil(state.wakeMs - performance.now()));
+      const delayMs = Math.max(0, Math.ceil(state.wakeMs - performance.now()));
+      this.#timer = setTimeout(() => void this.#step({ type: 'tick' }), delayMs);
     }
     const responses = effects.map((effect) => this.#carryOut(effect));
     if (isStopOver(state)) for (const resolve of this.#waiters.splice(0)) resolve();

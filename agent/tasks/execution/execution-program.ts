@@ -145,7 +145,6 @@ function describeContainer(
     workingDirectory: spec.workdir === undefined ? null : CONTAINER_FOLDERS.workFolder,
     mounts: listMounts(options, prepared),
     logPath: prepared.folders.logPath,
-    followsOutput: workload.inspection,
   };
 }
 

@@ -54,8 +54,6 @@ export interface ContainerOptions {
   readonly environment: Readonly<Record<string, string>>;
   readonly mounts: readonly { readonly source: string; readonly target: string; readonly readOnly: boolean }[];
   readonly logPath: string;
-  /** If true, the log file gets the output at once, and otherwise at the container's end. */
-  readonly followsOutput?: boolean | undefined;
   /** If this has already aborted, the container is not created. A later abort has no effect. */
   readonly signal: AbortSignal;
 }
@@ -85,7 +83,7 @@ export async function startContainer(engine: DockerEngine, options: ContainerOpt
     await engine.remove(id);
     return startFailure(started.error);
   }
-  if (options.followsOutput === true) outputCopy.follow(id);
+  outputCopy.follow(id);
   const processes = await findContainerProcesses(engine, id);
   const commands = processes === null ? undefined : new Commands(containerLauncher(engine, id, processes));
   // A process of a command that loses its parent becomes a child of the container's first process.
