@@ -7,7 +7,7 @@ import { MINUTE_MS } from '../../../core/units.js';
 import type { Node } from '../world/node.js';
 import type { World } from '../world/world.js';
 import type { Concern } from './concern.js';
-import { ON_DEMAND_MS } from './replacement-concerns.js';
+import { ON_DEMAND_MS, standsInForBase } from './replacement-concerns.js';
 import { isPausedNow } from './supply.js';
 import { Violation } from './violation.js';
 
@@ -45,9 +45,7 @@ export class ReconcilerChecks {
     if (reason !== 'return-to-spot') return;
     refuse(ageMs < ON_DEMAND_MS, 'too early');
     refuse(next.record.lifecycle === 'on-demand', 'with an On-Demand node');
-    const isLastSafeNode = live.every((node) => node === old || node.record.lifecycle === 'spot');
-    const needsSafeNode = spec.launch.pools.length === 1 && (spec.launch.onDemandBase ?? 0) > 0;
-    refuse(isSpecKnown && needsSafeNode && isLastSafeNode, 'although only it would outlast the loss of the pool');
+    refuse(isSpecKnown && standsInForBase(world, old), 'although only it would outlast the loss of the pool');
     const hasJustFailed = ({ slot, launchedMs, launchedBy, endedMs, record }: Node): boolean =>
       slot === old.slot &&
       launchedBy === 'reconciler' &&

@@ -23,6 +23,12 @@ import { hasSoundVersion } from './versions.js';
 /** The manual lets a node stay On-Demand for this long before the first try. */
 export const ON_DEMAND_MS = 30 * MINUTE_MS;
 
+/** True if the On-Demand base still runs on Spot, and all nodes but this one would be lost with the only pool. */
+export const standsInForBase = ({ spec: { launch }, live }: World, node: Node): boolean =>
+  launch.pools.length === 1 &&
+  (launch.onDemandBase ?? 0) > 0 &&
+  live.every((other) => other === node || other.record.lifecycle === 'spot');
+
 export function* replacementConcerns(situation: Situation): Iterable<Concern> {
   const { world, bounds } = situation;
   const { outdated, avoided, aged, onDemand, crowded } = dueNodes(situation);
@@ -147,7 +153,7 @@ function dueNodes(situation: Situation) {
     outdated: unpaused.filter(isOutdated),
     avoided: hasOtherZone ? nodes.filter(isAvoided) : [],
     aged: unpaused.filter(({ launchedMs }) => launchedMs <= oldestLaunchMs),
-    onDemand: reconciled.filter(mayReturn),
+    onDemand: reconciled.filter((node) => mayReturn(node) && !standsInForBase(world, node)),
     crowded: zones
       .flatMap((inZone) => (inZone.length > fewest + 1 ? inZone : []))
       .filter((n) => reconciled.includes(n)),
