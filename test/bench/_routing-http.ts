@@ -1,6 +1,7 @@
 /**
  * Real routers between the agents and the engines of _routing-model.ts. A request stays open until its answer ends in
- * virtual time, so a router sees the true numbers of open requests. Its own clock runs much slower than the model's.
+ * virtual time, so a router sees the true numbers of open requests. Two hours of the model pass in seconds, so the
+ * relays' hints on their loads come much later than in life.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -8,24 +9,50 @@ import { createServer, request as httpRequest, type IncomingMessage, type Server
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Relay } from '../../agent/relay/server.js';
+import { Homes } from '../../core/relay/affinity/homes.js';
 import { eventOf } from '../../core/relay/chunks.js';
 import { PATHS } from '../../core/relay/request.js';
 import { hash32 } from '../../core/rng.js';
+import { monoMs } from '../../core/time.js';
 import { AffinityRelays, listOf } from '../agent/relay/affinity-setup.js';
 import { listen, silentLog } from '../agent/relay/setup.js';
 import { type Policy, RELAYS } from './_routing-model.js';
 
 interface Routers {
   readonly urls: readonly string[];
+  setTime?(nowS: number): void;
   close(): unknown;
 }
 
 export type StartRouters = (engines: readonly string[]) => Promise<Routers>;
 
-export const relays: StartRouters = async (engines) => {
+const relays: StartRouters = async (engines) => {
   const started = await new AffinityRelays(engines[0] ?? '', async () => listOf(engines)).add(RELAYS);
   await started.reach(engines.length);
   return started;
+};
+
+/** Only the ages of conversations follow the model's clock. By the real one, none would end during a replay. */
+export const replayingRelays: StartRouters = async (engines) => {
+  const started = await relays(engines);
+  const { set, activeSizes } = Homes.prototype;
+  let nowMs = monoMs(0);
+  Homes.prototype.set = function (home) {
+    set.call(this, home, nowMs);
+  };
+  Homes.prototype.activeSizes = function () {
+    return activeSizes.call(this, nowMs);
+  };
+  return {
+    urls: started.urls,
+    setTime(nowS) {
+      nowMs = monoMs(1_000 * nowS);
+    },
+    close() {
+      Object.assign(Homes.prototype, { set, activeSizes });
+      return started.close();
+    },
+  };
 };
 
 async function freePort(): Promise<string> {
@@ -92,7 +119,8 @@ export async function overHttp<T>(
   );
   const routers = await start(await Promise.all(servers.map(listen)));
   try {
-    return await run(async ({ relay, conversation, messages }) => {
+    return await run(async ({ relay, conversation, messages }, _, nowS) => {
+      routers.setTime?.(nowS);
       // On a busy machine, a relay sends copies of a request, and any of them can win.
       const responses: ServerResponse[] = [];
       const arrival = new Promise<string>((resolve) =>
@@ -107,7 +135,11 @@ export async function overHttp<T>(
       const incoming = post(routers.urls[relay % routers.urls.length] + PATHS[api], body, {
         'x-session-id': conversation,
       });
-      const node = await arrival;
+      const node = await Promise.race([
+        arrival,
+        incoming.then(({ statusCode }) => (statusCode === 200 ? arrival : null)),
+      ]);
+      if (node === null) throw new Error(`The router has refused a request: ${await text(await incoming)}`);
       const onText = (): Promise<unknown> => {
         for (const response of responses) response.write(TEXT);
         return incoming;

@@ -10,7 +10,7 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { PATHS } from '../../core/relay/request.js';
-import { cpuTimes, overHttp, relays, type StartRouters, vllmRouter } from './_routing-http.js';
+import { cpuTimes, overHttp, replayingRelays, type StartRouters, vllmRouter } from './_routing-http.js';
 import {
   BLOCK_TOKENS,
   byTurns,
@@ -112,7 +112,7 @@ async function compareWithRouter(scripts: Turn[][], nodes: number, program: stri
   for (const api of ['chat', 'completion'] as const) {
     say(`${nodes} nodes, ${PATHS[api]}`);
     const rates: number[] = [];
-    for (const [name, start] of [...others, ['two relays', relays] as const]) {
+    for (const [name, start] of [...others, ['two relays', replayingRelays] as const]) {
       const outcome = await overHttp(start, api, nodes, (policy) => replay(scripts, { nodes }, policy, 0));
       show(name, outcome);
       rates.push(outcome.hitPercent);
