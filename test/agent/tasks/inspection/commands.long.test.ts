@@ -36,6 +36,9 @@ describe.skipIf(process.platform !== 'linux').concurrent('a command', () => {
     });
     expect((await exec('kill $$')).exitCode).toBe(143);
     expect(runs((await exec(DAEMON)).stdout)).toBe(false);
+    // A process that changes its limit loses its mark, but stays in the group.
+    const unmarked = (await exec('ulimit -m 1000000; sleep 600 & echo $!')).stdout;
+    await expect.poll(() => runs(unmarked)).toBe(false);
     expect((await exec('touch go; sleep 600')).problem).toMatch(/cut off in job, because the task's program has ended/);
     expect((await reaches('done'))?.tail).toBe('');
     const notes = await cluster.bucket.text('tasks/logs/job.1/1.notes');
