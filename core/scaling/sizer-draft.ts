@@ -96,8 +96,10 @@ export function startDraft(sizer: Sizer, view: SizerView, nowMs: MonoMs): Draft 
   for (const { slot, bin } of slots) if (refusals.slots.has(slot)) bin.freeSlots = 0;
   const vCpus = spec.scaling?.totalVCpuMax ?? Number.POSITIVE_INFINITY;
   const limits = { ...view.slotRange, vCpus, onDemandBase: spec.launch.onDemandBase ?? 0 };
-  // The scaler's count lags behind the tasks, and would keep launching small nodes that nothing needs.
-  const minSlots = Math.max(limits.min, followsOnlyTasks(spec) && catalog.isMixed ? 0 : view.scalerSlots);
+  // The scaler's count lags behind the tasks, and would keep launching small nodes that nothing needs. It also counts
+  // the tasks of a refused GPU model, for which it would keep idle nodes that hold their quota.
+  const isCountWrong = catalog.isMixed || spec.refusedSizes?.some(({ size }) => size.gpuModels !== undefined);
+  const minSlots = Math.max(limits.min, followsOnlyTasks(spec) && isCountWrong ? 0 : view.scalerSlots);
   const mostVCpus = mostVCpusOfNode(catalog, limits);
   const waiting = unplaced.filter((item) => all.sizeFor([item], mostVCpus) !== null);
   const wanted = withoutBacklog(waiting, demand.running.length, maxTasks / perNode, slots);

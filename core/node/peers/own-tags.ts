@@ -98,10 +98,11 @@ export function writeOwnTag(state: Writable<'calls'>, tag: OwnTag, value: string
   if (value === written) return;
   // Wait for the first write of the phase, which clears these tags, because two calls could arrive in the wrong order.
   // The exception is a node that has never been healthy. It writes no phase, but must still report its failing check.
-  // If it served under an earlier agent process, it must also report its repair, and in a launch loop its tasks.
+  // If it served under an earlier agent process, it must also report its repair and what delays that. In a launch loop,
+  // it reports its tasks.
   const reportsProblem =
     tag === 'failedCheck' ||
-    (tag === 'repair' && state.repair.hasServedBefore) ||
+    ((tag === 'repair' || tag === 'blockedDisruption') && state.repair.hasServedBefore) ||
     (tag === 'longTasks' && isInLaunchLoop(state));
   const isExempt = reportsProblem && state.phaseTag.wanted === null;
   if (state.phaseTag.written === null && !isExempt) return;

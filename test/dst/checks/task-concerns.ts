@@ -109,8 +109,10 @@ function whyNoRoom({ spec, group }: Task, situation: Situation): Cause[] {
   const { world } = situation;
   const { pools } = world.spec.launch;
   // An issue lists only its first three tasks. It speaks for the others if it lists one that needs the same.
+  // A cluster that does not choose its sizes judges a task only by the nodes that it has.
+  const offered = world.setup.scale === 'tasks' ? pools : world.live.map(({ record }) => record);
   const alike = [...world.tasks.open].filter((other) =>
-    pools.every(({ instanceType }) => fits(other.spec, instanceType, world) === fits(spec, instanceType, world)),
+    offered.every(({ instanceType }) => fits(other.spec, instanceType, world) === fits(spec, instanceType, world)),
   );
   const lists = (text: string, name: string): boolean => new RegExp(`[( ]${name}\\b`).test(text);
   const says =

@@ -44,7 +44,9 @@ export function assignTasks(state: WorkerState, pollMs: MonoMs): number {
   const assigned = formLines(state, pollMs);
   const own = assigned.filter(({ nodeId }) => nodeId === options.identity.id);
   const foreign = assigned.filter(({ nodeId }) => nodeId !== options.identity.id);
-  if (own.length > 0) queue.idleSinceMs = null;
+  // A task that this node can never run would otherwise keep it from the other lines for good.
+  const ownNext = own.find(({ entry }) => !isForOtherNodes(state, entry));
+  if (ownNext !== undefined) queue.idleSinceMs = null;
   else queue.idleSinceMs ??= pollMs;
 
   const ownCandidates = own.map(
@@ -57,7 +59,7 @@ export function assignTasks(state: WorkerState, pollMs: MonoMs): number {
   const expiresMs = after(state.nowMs, timings.maxQueueAgeMs);
   const stolen = state.role.hasMixedSizes
     ? firstForThisNode(state, foreign).map((entry) => ({ entry, expiresMs, isStarving: false }))
-    : selectTasksToSteal(state, foreign, own[0]?.entry.priority ?? null, pollMs);
+    : selectTasksToSteal(state, foreign, ownNext?.entry.priority ?? null, pollMs);
   queue.candidates = [...stolen, ...ownCandidates].sort((a, b) => (a.entry.key < b.entry.key ? -1 : 1));
   const spareSlots = state.role.hasMixedSizes ? 0 : Math.max(0, freeResources(state).slots - own.length);
   queue.possiblyReleased = foreign.slice(0, spareSlots).map(({ entry }) => entry);
@@ -113,7 +115,7 @@ function formLines(state: WorkerState, pollMs: MonoMs): AssignedTask[] {
 
 /**
  * Selects the tasks in other nodes' lines that this node may claim.
- * @param ownPriority the priority of the first task in this node's own line, or null if that line is empty
+ * @param ownPriority the priority of the first task in its own line that this node can run, or null if there is none
  */
 function selectTasksToSteal(
   state: WorkerState,
