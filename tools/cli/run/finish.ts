@@ -65,6 +65,8 @@ export async function finish(session: CommandSession, accepted: Accepted, spec: 
   for (const one of results) writeError(resultsText(session, one, accepted));
   if (results.length === 0 && tasks.some(({ state }) => state === 'done'))
     writeError('There are no files to download.\n');
+  if (task.each !== undefined)
+    writeError(session.suggest(`To compare what the tasks have reported:\n  synkti tasks list ${id}\n`));
   writeError(unsavedNote(task, tasks) + session.suggest(canceledNote(tasks)));
   if (session.json) {
     const downloads = results.map(({ folder, what, files, bytes }) => ({

@@ -107,6 +107,7 @@ export async function planRun(request: RunRequest, room?: Room): Promise<RunPlan
     ...packages.notes,
     ...(request.isFlags ? lateFlagNotes(project, command, script) : []),
     ...outsideNotes(project, command),
+    ...(script === undefined ? [] : unreadVariableNotes(project, command, task)),
     ...parsed.notes,
   ]);
   // The note on a virtual environment advises a setup, which is of use only to a task without one.
@@ -184,6 +185,20 @@ function lateFlagNotes(project: Project, command: readonly string[], script: str
     .filter((word) => ours.includes(word) && project.findInCode(new RegExp(`${word}\\b`)) === undefined);
   if (script === undefined || late.length === 0) return [];
   return [`${script} gets ${several(late)}. A flag for Synkti goes before the program.`];
+}
+
+/** A script that takes only arguments gives the same result for each value of a sweep. */
+function unreadVariableNotes(project: Project, command: readonly string[], { each = {} }: TaskSpec): string[] {
+  const unread = Object.keys(each).filter((name) => {
+    const use = new RegExp(`(\\$\\{?|env\\w*.{0,12}?\\s*["':])${name}\\b`);
+    return !use.test(command.join(' ')) && project.findInCode(use) === undefined;
+  });
+  if (unread.length === 0) return [];
+  const flags = unread.map((name) => `--${name.toLowerCase().replaceAll('_', '-')} "$${name}"`);
+  const line = shellWord([...command.map(shellWord), ...flags].join(' '));
+  return [
+    `your code does not seem to read ${several(unread)} from its environment, so all tasks may do the same. To pass arguments, use a program such as: sh -c ${line}`,
+  ];
 }
 
 /** Such a command can work with `--local`, and then fail in AWS. */

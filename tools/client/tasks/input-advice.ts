@@ -51,6 +51,12 @@ export function missingInputText(selection: Selection, paths: readonly string[],
       `the task may read ${first}, which ${context.isRefused ? 'would not be' : 'is not'} sent`,
       fix,
       `If the task does not need it, add "${rule}" to ${isLink ? file : 'that file'}`,
+      // As data, an old checkpoint would replace the task's own work, and an output folder would be read-only.
+      ...(isLink
+        ? []
+        : [
+            `Do not send what the program writes: name its checkpoint with ${context.isFlags ? '--checkpoint' : '"checkpoint"'}, and leave out its results`,
+          ]),
       ...(others.length === 0 ? [] : [`Also decide on ${several(others)}`]),
     ].join('. '),
   );

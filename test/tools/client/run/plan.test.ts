@@ -130,6 +130,18 @@ it('names a flag of ours after the program, unless the code knows it', async () 
   expect(notes).toContain('a.py gets --local.');
 });
 
+it.each([
+  ['add_argument("--lr"); log({"LR": 1})', true],
+  ['os.environ["lr"]', true],
+  ['os.environ["LR"]', false],
+  ["os.environ.get(\n        'LR', 1)", false],
+  ['os.getenv("LR")', false],
+  ['option("--lr", envvar="LR")', false],
+])('tells whether %j ignores the variable of a sweep', async (code, isNamed) => {
+  const { notes } = await plan({ 'a.py': code }, { fields: { each: { LR: ['1', '2'] } } });
+  expect(notes.includes(`sh -c 'python a.py --lr "$LR"'`)).toBe(isNamed);
+});
+
 it('refuses an output that an interruption would cut, unless the caller reports that', async () => {
   const files = { 'a.py': 'import synkti.checkpoint' };
   const fields = { output: '.' };

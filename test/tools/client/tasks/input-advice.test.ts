@@ -61,6 +61,7 @@ it('names the likely input first, once for all tasks, and not the folders that t
   const [note, ...others] = submissionOf([task, task]).notes;
   expect(note).toMatch(/^the task may read raw data\/, which is not sent.*"data": ".*Also decide on build\/\.$/);
   expect(others).toEqual([]);
+  expect(noteOf()).toContain('name its checkpoint with --checkpoint');
   expect(noteOf()).toContain(`--data '${root}/raw data'`);
 });
 
