@@ -88,7 +88,7 @@ export async function compare(comparison: Comparison, { onTestFinished }: TestCo
   const first = await machine.startNode(bucket, mode === 'suspend');
   const onlooker = comparison.isLookedAt ? lookAt(bucket, task.id, machine.write('copy', {})) : null;
   onTestFinished(() => onlooker?.close());
-  const watched = { ...task, isSeen: onlooker?.hasSeen ?? (() => true) };
+  const watched = { ...task, awaited: onlooker?.awaited ?? (() => null) };
   let lease = await follow(first, watched, mustSave, first.interrupt, ({ state }) => state !== 'held');
   const second = lease.state === 'free' ? await machine.startNode(bucket, mode === 'suspend') : null;
   if (second !== null) lease = await follow(second, watched, mustSave, release, hasEnded);
@@ -131,7 +131,7 @@ const release = (workFolder: string): void => writeFileSync(join(workFolder, 're
  */
 async function follow(
   node: Node,
-  task: SubmittedTask & { isSeen(fencingToken: number): boolean },
+  task: SubmittedTask & { awaited(fencingToken: number): string | null },
   mustSave: boolean,
   act: (workFolder: string) => void,
   isOver: (lease: Lease) => boolean,
@@ -150,7 +150,7 @@ async function follow(
       .map((home) => join(node.stateDir, home, 'work'))
       .find((folder) => existsSync(join(folder, 'busy')));
     if (fencingToken === undefined || fencingToken !== lease?.fencingToken || workFolder === undefined) continue;
-    if (!task.isSeen(lease.fencingToken)) continue;
+    if (task.awaited(lease.fencingToken) !== null) continue;
     const sinceMs = busySinceMs.get(fencingToken) ?? Date.now();
     busySinceMs.set(fencingToken, sinceMs);
     const saves = node.log().filter(({ code, fields, atMs }) => {
@@ -164,7 +164,8 @@ async function follow(
   }
   const logPath = join(node.stateDir, 'tasks', `${task.id}.1.${lease?.fencingToken}`, 'task.log');
   const log = await readFile(logPath, 'utf8').catch(String);
+  const awaited = task.awaited(lease?.fencingToken ?? 0) ?? 'the task';
   throw new Error(
-    `The task hangs. Its log:\n${log}\nThe agent's log ends with ${JSON.stringify(node.log().slice(-5))}`,
+    `The test still waits for ${awaited}. The task's log:\n${log}\nThe agent's log ends with ${JSON.stringify(node.log().slice(-5))}`,
   );
 }

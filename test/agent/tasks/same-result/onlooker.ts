@@ -31,9 +31,11 @@ export function lookAt(bucket: Bucket, id: string, folder: string) {
   });
   const ended = Promise.all([runCommands(), following]);
   return {
-    /** Returns true once both commands have had an answer from this execution. */
-    hasSeen: (token: number): boolean =>
-      copied.has(token) && outputs.some(({ stdout }) => stdout.startsWith(`${token}\n`)),
+    /** Returns the answer that this execution has yet to give, or null once both commands have had one. */
+    awaited(token: number): string | null {
+      if (!copied.has(token)) return `a whole copy (${user.notes.join(' ')})`;
+      return outputs.some(({ stdout }) => stdout.startsWith(`${token}\n`)) ? null : 'the output of a command';
+    },
     async close(): Promise<void> {
       stopper.abort();
       await ended;
