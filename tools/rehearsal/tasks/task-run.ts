@@ -1,5 +1,4 @@
 import { S3Client } from '@aws-sdk/client-s3';
-import { clientOptions } from '../../../aws/client.js';
 import { tasksOf } from '../../../aws/tasks/room.js';
 import { type QueueStore, queueStore } from '../../../aws/tasks/store.js';
 import { transferWith } from '../../../aws/transfer.js';
@@ -13,11 +12,11 @@ import { UserError } from '../../../core/text/user-error.js';
 import type { TimelineEvent } from '../../client/checks/timeline.js';
 import { hashData } from '../../client/tasks/local-data.js';
 import { submitTasks } from '../../client/tasks/submit.js';
+import { userClientOptions } from '../../client/user-client.js';
 import type { NodeRow } from '../../client/view/view.js';
 import type { AwsEmulator, EmulatorEvent } from '../../emulator/index.js';
 import type { PoolSettings } from '../pools.js';
 import { estimateMs } from '../scenario/default-plans.js';
-import { clientConfig } from '../stage.js';
 import { costOf } from './cost.js';
 import { executionLogFolder, readExecutionLogs } from './execution-log.js';
 import type { SubmittedTask, TaskFacts } from './facts.js';
@@ -127,8 +126,10 @@ export class TaskRun {
 
   /** Gives access to the bucket with the keys of the user. */
   async withStore<T>(use: (store: QueueStore, client: S3Client) => Promise<T>): Promise<T> {
-    const options = clientOptions(clientConfig(this.#options.cloud), ATTEMPTS);
-    const client = new S3Client({ ...options, forcePathStyle: true });
+    const { region, endpoint, userKeys: keys } = this.#options.cloud;
+    // An agent's client has too few sockets for a submission, and the wait for one counts toward its short timeout.
+    const options = userClientOptions({ region, endpoint, profile: null, keys });
+    const client = new S3Client({ ...options, maxAttempts: ATTEMPTS, forcePathStyle: true });
     try {
       return await use(queueStore(client, this.#spec.bucket), client);
     } finally {
