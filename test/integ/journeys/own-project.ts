@@ -92,7 +92,7 @@ async function followPage(user: User, shown: string): Promise<void> {
 
   user.write('token.txt', `${TOKEN}\n`);
   const commands = commandsOf(user, 'Send data and a token');
-  const output = type(`exec < ../token.txt\n${commands}`);
+  const output = type(`< ../token.txt ${commands}`);
   const first = resultOf('fit');
   const token = createHash('sha256').update(TOKEN).digest('hex');
   const isRight = first.value === 6 && first.bytes === IMAGE_BYTES && first.token === token;
