@@ -117,7 +117,7 @@ export const OLD_NODES: Activity = {
 };
 
 export const ONE_POOL: Activity = {
-  settings: () => ['cluster nodes=2 zones=a types=c7g.large', 'aws reconcile=2m'],
+  settings: () => ['cluster nodes=2 zones=a types=c7g.large web tasks=1 task-wait=1m', 'aws reconcile=2m'],
   phases: ['launch', 'draining'],
   stories: 1,
   episodes: {
@@ -136,6 +136,10 @@ export const ONE_POOL: Activity = {
       NEXT,
       '0s scale nodes=2',
       '0s deploy zones=a',
+    ],
+    'tasks outlast the wait of a replaced node': (w) => [
+      `1s submit count=2 cpus=1 work=${w.integer(5, 6)}m`,
+      `${w.at(1)} replace`,
     ],
     'a node cannot deregister': (w) => [
       `${w.at()} outage of=elb ${w.lasting(1, 2.5)}`,

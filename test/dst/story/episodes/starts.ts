@@ -1,4 +1,5 @@
 /** Episodes in which something overtakes a node that has yet to start, or one that has only just stopped. */
+import { NEXT } from '../play.js';
 import type { Activity } from '../writer.js';
 import { duplicateLaunch } from './launches.js';
 
@@ -115,6 +116,14 @@ export const CLOSED_SLOTS: Activity = {
       `${w.at(1)} scale max=1`,
       `${w.at(2)} submit cpus=4 work=30s`,
       `${w.at(2.5)} scale max=2`,
+    ],
+    'a GPU model has no capacity among nodes of one size': (w) => [
+      '0s deploy types=g4dn.xlarge,g5.xlarge',
+      `0s shortage type=g5.xlarge ${w.lasting(9, 10)}`,
+      '2m submit gpus=T4:1 work=3m',
+      `${w.at(3)} submit count=2 gpus=A10G:1 work=10s`,
+      NEXT,
+      '0s deploy types=c7g.large,c7g.4xlarge,c7g.8xlarge',
     ],
   },
 };
