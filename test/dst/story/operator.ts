@@ -46,9 +46,10 @@ export const OPERATOR: Commands = {
     const defect = part === undefined ? 'good' : words.choice(part, 'good', 'exits', 'stalls', 'boot', 'missing');
     if (defect === 'missing') world.cloud.missingImages.add(templateDigest);
     if (defect !== 'good') world.breakages.add({ templateDigest, defect: defect === 'missing' ? 'boot' : defect });
-    const onDemandBase = words.number('base') ?? spec.launch.onDemandBase;
+    const onDemandBase = words.number('base');
+    const base = onDemandBase !== undefined && { onDemandBase };
     world.stack.update(
-      { workloads, launch: { ...spec.launch, onDemandBase, templateDigest, pools: poolsOf(types, zones) } },
+      { workloads, launch: { ...spec.launch, ...base, templateDigest, pools: poolsOf(types, zones) } },
       part !== undefined,
     );
   },

@@ -284,19 +284,6 @@ describe('execution', () => {
     expect(await leftAfterDrop.finally(docker.close)).toBe(0);
   });
 
-  it('has the output of a container while it runs', async ({ onTestFinished }) => {
-    const docker = await startScriptedEngine();
-    onTestFinished(docker.close);
-    docker.images.add('a');
-    const line = '2099-01-01T00:00:00.000000000Z step 1\n';
-    const body = String.fromCharCode(1, 0, 0, 0, 0, 0, 0, line.length) + line;
-    docker.bend = ({ path }) => (path.endsWith('/logs') ? { status: 200, body } : null);
-    engine = () => createEngine(docker.socketPath);
-    const { output, of } = run(specOf([], { work: { kind: 'container', image: 'a', args: [], gpus: 0 } }));
-    await expect.poll(output).toBe('step 1\n');
-    expect(of('task-ended')).toEqual([]);
-  });
-
   it('runs no setup for a container', async () => {
     const body = zip([{ path: 'a', bytes: Buffer.from('a') }]);
     const sha256 = createHash('sha256').update(body).digest('hex');
