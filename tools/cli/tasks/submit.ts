@@ -99,7 +99,11 @@ export function writeNotes(submission: Submission, argv: readonly string[]): voi
     ...submission.tasks.slice(0, MAX_NOTES).flatMap((task) => uninstalledNotes(task, submission.folders)),
     ...submission.tasks.flatMap((task) => sweepNotes(task, submission)),
   ]);
-  for (const note of [...notes].slice(0, MAX_NOTES)) writeError(`${wrap(`Note: ${note}`, 80).join('\n')}\n`);
+  for (const note of [...notes].slice(0, MAX_NOTES)) {
+    // An indented line is a command, which a line break would change.
+    const [text, ...commands] = note.split(/\n(?= {2})/);
+    writeError(`${[...wrap(`Note: ${text}`, 80), ...commands].join('\n')}\n`);
+  }
   if (notes.size > MAX_NOTES) writeError(`... and ${countText(notes.size - MAX_NOTES, 'more note')}\n`);
   for (const note of submission.localData.flatMap(localDataNotes)) writeError(`${wrap(note, 80).join('\n')}\n`);
 }

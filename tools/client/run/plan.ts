@@ -197,7 +197,7 @@ function unreadVariableNotes(project: Project, command: readonly string[], { eac
   const flags = unread.map((name) => `--${name.toLowerCase().replaceAll('_', '-')} "$${name}"`);
   const line = shellWord([...command.map(shellWord), ...flags].join(' '));
   return [
-    `your code does not seem to read ${several(unread)} from its environment, so all tasks may do the same. To pass arguments, use a program such as: sh -c ${line}`,
+    `your code does not seem to read ${several(unread)} from its environment, so all tasks may do the same. To pass arguments, use a program such as:\n  sh -c ${line}`,
   ];
 }
 
