@@ -143,7 +143,7 @@ async function interrupt(user: User): Promise<void> {
   const [, node] = [...(await run.shows(/^before$/m)).matchAll(/runs on (i-\w+)/g)].at(-1) ?? [];
   user.shell(`${synkti} drain ${node} --force --yes`, { codes: null });
   const { code, output } = await run.ended;
-  const isTold = [/^after$/m, /The log restarts here/, /resumed earlier work/].every((text) => text.test(output));
+  const isTold = [/^after$/m, /The log restarts here/, /started again with/].every((text) => text.test(output));
   check(code === 0 && isTold && output.match(/^before$/gm)?.length === 1, 'a drained program resumes', output);
 }
 

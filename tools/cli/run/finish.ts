@@ -105,7 +105,7 @@ function unsavedNote(task: TaskSpec, views: readonly TaskView[]): string {
     .filter((view) => view.state === 'failed' && view.lease?.attempts.at(-1)?.exitCode != null && !hasCheckpoint(view))
     .map(({ id }) => id);
   if (ids.length === 0) return '';
-  const text = `Note: ${several(ids, 3)} saved no checkpoint, so --continue would repeat the work. To keep a save after a failure, replace the file $SYNKTI_CHECKPOINT_MARKER after it, as synkti.checkpoint does.`;
+  const text = `Note: ${several(ids, 3)} saved no checkpoint, so --continue would repeat the work. To keep a save after a failure, replace the file $SYNKTI_CHECKPOINT_MARKER after it, as synkti.checkpoint does. To use the files that it left, see "Fix a failure and continue" in docs/run.md.`;
   return `${wrap(text, 80).join('\n')}\n`;
 }
 
@@ -135,6 +135,6 @@ function resumedNote(task: TaskSpec, views: readonly TaskView[]): string {
   const text = `Note: ${several(
     resumed.map(({ id }) => id),
     3,
-  )} resumed earlier work. Files that were written outside ${folder}/ before that are not in the results. To keep all files, use --checkpoint .`;
+  )} started again with the checkpoint in ${folder}/, if there was one. Earlier files outside it are not in the results. To keep all files, use --checkpoint .`;
   return `${wrap(text, 80).join('\n')}\n`;
 }

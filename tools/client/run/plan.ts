@@ -57,8 +57,8 @@ const libraryFiles = (): Files =>
     ]),
   );
 
-const USES_CHECKPOINTS =
-  /SYNKTI_CHECKPOINT_DIR|\bsynkti\.checkpoint\b|\bfrom\s+synkti\s+import\s+(\([^)]{0,500}|.{0,200})\bcheckpoint\b|\bimport\s+synkti\s+as\s+(\w+)\b[\s\S]*\b\2\.checkpoint\b/;
+const CHECKPOINT_MODULE =
+  /\bsynkti\.checkpoint\b|\bfrom\s+synkti\s+import\s+(\([^)]{0,500}|.{0,200})\bcheckpoint\b|\bimport\s+synkti\s+as\s+(\w+)\b[\s\S]*\b\2\.checkpoint\b/;
 const FROM_IMAGE: Packages = { text: 'those of the image', fields: {}, files: {}, roots: [], notes: [] };
 
 /** @param room the result of `roomOf`. Without it, the default resources are not lowered. @throws UserError */
@@ -108,6 +108,7 @@ export async function planRun(request: RunRequest, room?: Room): Promise<RunPlan
     ...(request.isFlags ? lateFlagNotes(project, command, script) : []),
     ...outsideNotes(project, command),
     ...(script === undefined ? [] : unreadVariableNotes(project, command, task)),
+    ...markerNotes(project, command, task),
     ...parsed.notes,
   ]);
   // The note on a virtual environment advises a setup, which is of use only to a task without one.
@@ -155,8 +156,13 @@ function readCommand(project: Project, words: readonly string[], isImage: boolea
 function privateCheckpoint(project: Project, command: readonly string[], { checkpoint, suspend }: Table): unknown {
   if (typeof checkpoint === 'object') return checkpoint && { ...checkpoint, folder: PRIVATE_CHECKPOINT };
   if (checkpoint !== undefined || suspend === true) return checkpoint;
-  const isNamed = USES_CHECKPOINTS.test(command.join(' ')) || project.findInCode(USES_CHECKPOINTS) !== undefined;
-  return isNamed ? PRIVATE_CHECKPOINT : undefined;
+  return usesCheckpoints(project, command, 'SYNKTI_CHECKPOINT_DIR') ? PRIVATE_CHECKPOINT : undefined;
+}
+
+/** True if the command or the code names this variable, or `synkti.checkpoint`, which reads it. */
+function usesCheckpoints(project: Project, command: readonly string[], variable: string): boolean {
+  const use = new RegExp(`${variable}|${CHECKPOINT_MODULE.source}`);
+  return use.test(command.join(' ')) || project.findInCode(use) !== undefined;
 }
 
 /** An archive has no empty folders, but a program that writes into one expects it. */
@@ -201,6 +207,16 @@ function unreadVariableNotes(project: Project, command: readonly string[], { eac
   ];
 }
 
+/** After the failure, it is too late to learn of the marker. A private folder can be marked by code that is not the project's. */
+function markerNotes(project: Project, command: readonly string[], task: TaskSpec): string[] {
+  const folder = checkpointPathOf(task);
+  if (folder === undefined || folder === PRIVATE_CHECKPOINT || task.suspend === true) return [];
+  if (usesCheckpoints(project, command, 'SYNKTI_CHECKPOINT_MARKER')) return [];
+  return [
+    'your code does not seem to mark its saves, so --continue can lack the last ones after a failure. See docs/checkpoints.md.',
+  ];
+}
+
 /** Such a command can work with `--local`, and then fail in AWS. */
 function outsideNotes({ root }: Project, command: readonly string[]): string[] {
   const paths = command
@@ -219,5 +235,5 @@ function interruptionText(task: TaskSpec): string {
   if (task.suspend === true) return 'the program continues from its memory';
   const folder = checkpointPathOf(task);
   if (folder === undefined) return 'the program would start over, because it has no checkpoint';
-  return `the program resumes with ${folder === '.' ? 'the files that it wrote' : `its checkpoint in ${folder}/`}`;
+  return `the same command runs again, and must resume from ${folder === '.' ? 'the files that it wrote' : `${folder}/`}`;
 }

@@ -1,5 +1,5 @@
 /** The folder that `synkti run` sends: the files of a working folder, without the private ones. */
-import { existsSync, readFileSync, realpathSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join, posix, sep } from 'node:path';
 import { isAtOrBelow } from '../../../core/tasks/queue/file-names.js';
@@ -51,7 +51,8 @@ export class Project {
       this.#ignored = find(({ path, exception }) => exception === null && this.#isIgnored(path, ofGit));
       this.#withheld = new Set([...secret, ...saved, ...this.#ignored]);
       this.selection = this.#withoutPrivate(all);
-      this.#describe([...secret, ...all.ignoredByGit.filter(hasPrivateName)], saved.length > 0 ? checkpoint : null);
+      this.#describeSecrets([...secret, ...all.ignoredByGit.filter(hasPrivateName)]);
+      this.#describeCheckpoint(checkpoint, saved.length > 0, all.ignoredByGit);
     } catch (error) {
       throw new UserError(`Cannot read ${folder}: ${messageOf(error)}.`, { cause: error });
     }
@@ -106,16 +107,24 @@ export class Project {
     return { ...all, files, ignoredByGit: [...all.ignoredByGit, ...this.#ignored] };
   }
 
-  #describe(secret: readonly string[], checkpoint: string | null): void {
+  #describeSecrets(secret: readonly string[]): void {
     if (secret.length > 0) {
       this.notes.push(
         `not sent, because they can hold credentials: ${several(secret, 20)}. To pass a value, use --secret NAME or --env NAME. To send a file, add a line such as !/${secret[0]} to .synktiignore.`,
       );
     }
-    if (checkpoint !== null) {
-      this.notes.push(
-        `your local checkpoint in ${checkpoint}/ is not sent. To resume from it, add the line !/${checkpoint}/ to .synktiignore.`,
-      );
-    }
+  }
+
+  /** A rule of Git can hide the folder itself, files in it, or a folder above it. */
+  #describeCheckpoint(folder: string, isWithheld: boolean, ignoredByGit: readonly string[]): void {
+    const prefix = `${folder}/`;
+    const source = join(this.root, folder);
+    if (!existsSync(source) || !statSync(source).isDirectory() || readdirSync(source).length === 0) return;
+    const top = ignoredByGit.find((path) => path.endsWith('/') && prefix.startsWith(path));
+    if (!isWithheld && top === undefined && !ignoredByGit.some((path) => path.startsWith(prefix))) return;
+    const lines = top === undefined ? `the line !/${prefix}**` : `the lines !/${top} and !/${prefix}**`;
+    this.notes.push(
+      `your local checkpoint in ${prefix} is not sent. To resume from it, add ${lines} to .synktiignore, unless ${top ?? prefix} has private files.`,
+    );
   }
 }

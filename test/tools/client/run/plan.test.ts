@@ -103,6 +103,32 @@ it('names the private files, and sends them only with the lines that it advises'
   expect(allowed.own.filter((path) => !own.includes(path))).toEqual(['.env', 'ck/state']);
 });
 
+it.each(['', 'ck/', '*.pt', 'ck\n*.pt', 'runs/', 'runs/ck/*', 'runs/*'])(
+  'names a local checkpoint, and sends it with the advised lines, if Git ignores %j',
+  async (rules) => {
+    const files = { '.gitignore': rules, 'runs/ck/last/state.pt': '' };
+    const request = { fields: { checkpoint: 'runs/ck' } };
+    const { own, notes } = await plan(files, request);
+    expect(own).not.toContain('runs/ck/last/state.pt');
+    const allowed = await plan({ ...files, '.synktiignore': notes.match(/!\S+/g)?.join('\n') ?? '' }, request);
+    expect(allowed.own).toContain('runs/ck/last/state.pt');
+    const without = await plan({ '.gitignore': rules, 'runs/other.pt': '' }, request);
+    expect(allowed.notes + without.notes).not.toContain('is not sent');
+  },
+);
+
+it.each([
+  ['save("ck")', { checkpoint: 'ck' }, true],
+  ['os.environ["SYNKTI_CHECKPOINT_DIR"]', { checkpoint: 'ck' }, true],
+  ['os.environ["SYNKTI_CHECKPOINT_MARKER"]', { checkpoint: 'ck' }, false],
+  ['synkti.checkpoint.save(1)', { checkpoint: 'ck' }, false],
+  ['', { checkpoint: {} }, false],
+  ['', { suspend: true }, false],
+  ['', {}, false],
+])('tells whether %j with %j lacks a marker', async (code, fields, isNamed) => {
+  expect((await plan({ 'a.py': code }, { fields })).notes.includes('mark its saves')).toBe(isNamed);
+});
+
 it.each([
   ['b.py', 'synkti.checkpoint.save(1)', true],
   ['b.py', 'from synkti import (\n  report,\n  checkpoint,\n)', true],
