@@ -141,3 +141,10 @@ it('names the marker after a failure without one, and a continuation from anothe
   expect(missing).toMatchObject({ code: 127, out: 'no-such-program: command not found\n' });
   expect(missing.said).toContain('command no-such-program (was: ./a.sh)');
 });
+
+it('names the checkpoint folder after a failure of a program that marks saves in another one', async () => {
+  lab.write({ 'a.sh': 'echo 1 > state; echo > "$SYNKTI_CHECKPOINT_MARKER"; sleep 2; exit 1' }, 'job');
+  const { said } = await run('a', '--checkpoint', 'ckpt', 'a.sh');
+  expect(said).toContain('a saved 0 bytes in ckpt/');
+  expect(said).not.toContain('MARKER');
+});

@@ -66,7 +66,11 @@ export async function finish(session: CommandSession, accepted: Accepted, spec: 
   if (results.length === 0 && tasks.some(({ state }) => state === 'done'))
     writeError('There are no files to download.\n');
   if (task.each !== undefined)
-    writeError(session.suggest(`To compare what the tasks have reported:\n  synkti tasks list ${id}\n`));
+    writeError(
+      session.suggest(
+        `To compare what the tasks gave to synkti.report, or printed last as JSON:\n  synkti tasks list ${id}\n`,
+      ),
+    );
   writeError(unsavedNote(task, tasks) + session.suggest(canceledNote(tasks)));
   if (session.json) {
     const downloads = results.map(({ folder, what, files, bytes }) => ({
@@ -100,13 +104,18 @@ const hasCheckpoint = ({ lease }: TaskView): boolean => (lease?.checkpoint?.byte
 
 /** The files that a failure left include the checkpoint directory, so they look like a checkpoint. */
 function unsavedNote(task: TaskSpec, views: readonly TaskView[]): string {
-  if (checkpointPathOf(task) === undefined || task.suspend === true) return '';
-  const ids = views
-    .filter((view) => view.state === 'failed' && view.lease?.attempts.at(-1)?.exitCode != null && !hasCheckpoint(view))
-    .map(({ id }) => id);
-  if (ids.length === 0) return '';
-  const text = `Note: ${several(ids, 3)} saved no checkpoint, so --continue would repeat the work. To keep a save after a failure, replace the file $SYNKTI_CHECKPOINT_MARKER after it, as synkti.checkpoint does. To use the files that it left, see "Fix a failure and continue" in docs/run.md.`;
-  return `${wrap(text, 80).join('\n')}\n`;
+  const folder = checkpointPathOf(task);
+  if (folder === undefined || task.suspend === true) return '';
+  const unsaved = views.filter(
+    (view) => view.state === 'failed' && view.lease?.attempts.at(-1)?.exitCode != null && !hasCheckpoint(view),
+  );
+  if (unsaved.length === 0) return '';
+  const ids = unsaved.map(({ id }) => id);
+  const text = unsaved.every(({ lease }) => lease?.checkpoint != null)
+    ? `saved 0 bytes in ${folder}/. If your program saves elsewhere, --continue would repeat the work. Name that folder with --checkpoint in a new run.`
+    : 'saved no checkpoint, so --continue would repeat the work. To keep a save after a failure, replace the file $SYNKTI_CHECKPOINT_MARKER after it, as synkti.checkpoint does.';
+  const rescue = 'To use the files that it left, see "Fix a failure and continue" in docs/run.md.';
+  return `${wrap(`Note: ${several(ids, 3)} ${text} ${rescue}`, 80).join('\n')}\n`;
 }
 
 function canceledNote(views: readonly TaskView[]): string {
@@ -135,6 +144,6 @@ function resumedNote(task: TaskSpec, views: readonly TaskView[]): string {
   const text = `Note: ${several(
     resumed.map(({ id }) => id),
     3,
-  )} started again with the checkpoint in ${folder}/, if there was one. Earlier files outside it are not in the results. To keep all files, use --checkpoint .`;
+  )} started again with what it had saved in ${folder}/. Earlier files outside it are not in the results. A task that has --checkpoint . from its start keeps all files.`;
   return `${wrap(text, 80).join('\n')}\n`;
 }

@@ -42,21 +42,17 @@ export function missingInputText(selection: Selection, paths: readonly string[],
   const isLink = !first.endsWith('/') && lstatSync(join(root, first)).isSymbolicLink();
   const hasMoreRules = first === group && group.endsWith('/') && hasIgnoredNames(root, group);
   const lines = hasMoreRules ? `the lines "!${rule}" and "!${rule}**"` : `the line "!${rule}"`;
+  // An old checkpoint would replace the task's own work, and as data, an output folder would be read-only.
+  const caution = `If the program writes it, do not send it, and name a checkpoint with ${context.isFlags ? '--checkpoint' : '"checkpoint"'}`;
   const fix = isLink
     ? `It links to another place. To send it, add ${asData}, or replace the link with a copy`
-    : `Git ignores it. To send it, add ${asData}, or add ${lines} to ${file}`;
+    : `Git ignores it. ${caution}. If it is an input, add ${asData}, or add ${lines} to ${file}`;
   const others = groups.filter((one) => one !== group);
   return printable(
     [
       `the task may read ${first}, which ${context.isRefused ? 'would not be' : 'is not'} sent`,
       fix,
       `If the task does not need it, add "${rule}" to ${isLink ? file : 'that file'}`,
-      // As data, an old checkpoint would replace the task's own work, and an output folder would be read-only.
-      ...(isLink
-        ? []
-        : [
-            `Do not send what the program writes: name its checkpoint with ${context.isFlags ? '--checkpoint' : '"checkpoint"'}, and leave out its results`,
-          ]),
       ...(others.length === 0 ? [] : [`Also decide on ${several(others)}`]),
     ].join('. '),
   );

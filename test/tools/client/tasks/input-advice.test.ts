@@ -59,9 +59,11 @@ it('names the likely input first, once for all tasks, and not the folders that t
   write(Object.fromEntries(folders.map((folder) => [`${folder}/x`, ''])));
   const task = { command: ['true'], workdir: root, checkpoint: 'ckpt', output: 'out' };
   const [note, ...others] = submissionOf([task, task]).notes;
-  expect(note).toMatch(/^the task may read raw data\/, which is not sent.*"data": ".*Also decide on build\/\.$/);
+  expect(note).toMatch(
+    /^the task may read raw data\/, which is not sent.*do not send it.*"data": ".*Also decide on build\/\.$/,
+  );
   expect(others).toEqual([]);
-  expect(noteOf()).toContain('name its checkpoint with --checkpoint');
+  expect(noteOf()).toContain('name a checkpoint with --checkpoint');
   expect(noteOf()).toContain(`--data '${root}/raw data'`);
 });
 
