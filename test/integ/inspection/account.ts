@@ -36,7 +36,7 @@ export function synthesize(user: User, name: string, root = ROOT) {
     cluster.grantInspectTasks?.(researcher);`,
   );
   user.shell(`cd ${name} && ln -s ${ROOT}/node_modules . && CDK_OUTDIR=${assetsDir} npx tsx app.mts`);
-  const template = withoutWait(JSON.parse(readFileSync(join(assetsDir, 'Lab.template.json'), 'utf8')));
+  const template: unknown = JSON.parse(readFileSync(join(assetsDir, 'Lab.template.json'), 'utf8'));
   return { stackName: 'Lab', template, assetsDir };
 }
 
@@ -62,7 +62,7 @@ export async function openAccount(user: User, app: ReturnType<typeof synthesize>
     machine: { ...NODE_MACHINE, command: [], plan: planFromUserData() },
   });
   const hooks = templateHooks({ hidesPackages: true, timeScale: pace, gossip: pace < 1 ? 'local' : 'lan' });
-  const stack = await deploy({ ...app, hooks }, cloud);
+  const stack = await deploy({ ...app, template: withoutWait(app.template), hooks }, cloud);
   const sts = new STSClient({ endpoint: cloud.endpoint, region: cloud.region, credentials: cloud.userKeys });
   const started: ReturnType<User['start']>[] = [];
   function start(command: string) {
@@ -79,8 +79,16 @@ export async function openAccount(user: User, app: ReturnType<typeof synthesize>
     cloud,
     start,
     run,
+    /** Waits for the trial, like `cdk deploy`. Until it ends, a lost node is replaced with the previous version. */
     update: (next: typeof app) => stack.update(next),
-    repeat: (command: string, text: RegExp) => until(async () => text.test((await start(command).ended).output), 3_000),
+    async repeat(command: string, text: RegExp): Promise<void> {
+      let output = '';
+      const prints = async (): Promise<boolean> => {
+        output = (await start(command).ended).output;
+        return text.test(output);
+      };
+      await until(prints, 3_000).catch(() => check(false, `${command} prints ${text}`, output));
+    },
     async interrupt(id: string): Promise<void> {
       cloud.interrupt((await run(`synkti tasks show ${id} --json`)).match(/i-[0-9a-f]{17}/g)?.at(-1) ?? '');
     },
