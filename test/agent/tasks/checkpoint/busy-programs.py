@@ -86,11 +86,16 @@ def check_logs():
     assert counts == sorted(counts, reverse=True) and counts[0] - counts[-1] <= 1, counts
 
 
+def has_result(step):
+    """Results get rarer, because on a busy machine a growing folder makes each save slower than the last."""
+    return step % (10 if step <= 1500 else 500) == 0
+
+
 def write_results():
-    """Creates a file for each step, replaces its state, and then logs the step."""
+    """Creates a file for some steps, replaces its state, and then logs the step."""
     log = open("log", "a", buffering=1)
     for step in steps():
-        if step % 10 == 0:
+        if has_result(step):
             put(f"result-{step}", step)
         put("state", step)
         log.write(f"{step}\n")
@@ -99,7 +104,7 @@ def write_results():
 def check_results():
     state, logged = int(open("state").read()), lines("log")
     assert state - logged in (0, 1), (state, logged)
-    assert all(open(f"result-{step}").read() == str(step) for step in range(10, state + 1, 10))
+    assert all(open(f"result-{step}").read() == str(step) for step in range(1, state + 1) if has_result(step))
 
 
 def write_queue():
