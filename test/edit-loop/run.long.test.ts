@@ -148,3 +148,10 @@ it('names the checkpoint folder after a failure of a program that marks saves in
   expect(said).toContain('a saved 0 bytes in ckpt/');
   expect(said).not.toContain('MARKER');
 });
+
+it('does not name the marker after a failure of a program without checkpoints', async () => {
+  lab.write({ 'a.sh': 'exit 3' }, 'job');
+  const { code, said } = await run('a', 'a.sh');
+  expect(code).toBe(3);
+  expect(said).not.toContain('MARKER');
+});

@@ -130,6 +130,14 @@ it.each([
 });
 
 it.each([
+  ['ck', 'ck/'],
+  ['.', 'the files that it wrote'],
+])('says what a program with the checkpoint %j must resume from', async (checkpoint, source) => {
+  const { choices } = await plan({}, { fields: { checkpoint } });
+  expect(choices.interruption).toContain(`must resume from ${source}`);
+});
+
+it.each([
   ['b.py', 'synkti.checkpoint.save(1)', true],
   ['b.py', 'from synkti import (\n  report,\n  checkpoint,\n)', true],
   ['b.py', 'import synkti as sk\nsk.checkpoint.save(1)', true],
