@@ -218,3 +218,15 @@ def test_with_checkpoints_each_call_is_a_task(project):
 @pytest.mark.parametrize("modules", ["synkti, joblib", "joblib, synkti"])
 def test_joblib_knows_the_backend_in_each_order_of_imports(run, modules):
     assert run(f"import {modules}; joblib.parallel_config(backend='synkti', local=True); print('known')") == "known"
+
+
+@pytest.mark.parametrize("checkpoint", [False, True])
+def test_a_plain_program_gets_no_advice(start, checkpoint):
+    out, err = start(f"""
+        import synkti
+        with synkti.Executor(local=True, checkpoint={checkpoint}) as executor:
+            print(executor.submit(abs, -1).result())
+    """).communicate()
+    assert out == "1\n", err
+    first = next(line for line in err.splitlines() if "Starting the local cluster" not in line)
+    assert first.endswith("runs on this machine."), err

@@ -108,7 +108,7 @@ export async function planRun(request: RunRequest, room?: Room): Promise<RunPlan
     ...(request.isFlags ? lateFlagNotes(project, command, script) : []),
     ...outsideNotes(project, command),
     ...(script === undefined ? [] : unreadVariableNotes(project, command, task)),
-    ...markerNotes(project, command, task),
+    ...markerNotes(project, command, task, request.files),
     ...parsed.notes,
   ]);
   // The note on a virtual environment advises a setup, which is of use only to a task without one.
@@ -159,10 +159,10 @@ function privateCheckpoint(project: Project, command: readonly string[], { check
   return usesCheckpoints(project, command, 'SYNKTI_CHECKPOINT_DIR') ? PRIVATE_CHECKPOINT : undefined;
 }
 
-/** True if the command or the code names this variable, or `synkti.checkpoint`, which reads it. */
-function usesCheckpoints(project: Project, command: readonly string[], variable: string): boolean {
+/** True if one of the texts or the project's code names this variable, or `synkti.checkpoint`, which reads it. */
+function usesCheckpoints(project: Project, texts: readonly string[], variable: string): boolean {
   const use = new RegExp(`${variable}|${CHECKPOINT_MODULE.source}`);
-  return use.test(command.join(' ')) || project.findInCode(use) !== undefined;
+  return use.test(texts.join(' ')) || project.findInCode(use) !== undefined;
 }
 
 /** An archive has no empty folders, but a program that writes into one expects it. */
@@ -208,10 +208,12 @@ function unreadVariableNotes(project: Project, command: readonly string[], { eac
 }
 
 /** After the failure, it is too late to learn of the marker. A private folder can be marked by code that is not the project's. */
-function markerNotes(project: Project, command: readonly string[], task: TaskSpec): string[] {
+function markerNotes(project: Project, command: readonly string[], task: TaskSpec, added: Files = {}): string[] {
   const folder = checkpointPathOf(task);
   if (folder === undefined || folder === PRIVATE_CHECKPOINT || task.suspend === true) return [];
-  if (usesCheckpoints(project, command, 'SYNKTI_CHECKPOINT_MARKER')) return [];
+  // An Executor adds the code that marks its saves.
+  const texts = [...command, ...Object.values(added).map(String)];
+  if (usesCheckpoints(project, texts, 'SYNKTI_CHECKPOINT_MARKER')) return [];
   return [
     'your code does not seem to mark its saves, so --continue can lack the last ones after a failure. See docs/checkpoints.md.',
   ];
