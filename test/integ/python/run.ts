@@ -42,7 +42,7 @@ async function throughFaults(user: User): Promise<void> {
   }
 }
 
-function onLocalCluster(user: User): void {
+async function onLocalCluster(user: User): Promise<void> {
   const blocks = [...readFileSync(join(ROOT, 'docs/python.md'), 'utf8').matchAll(/```python\n([\s\S]*?)```/g)];
   const cwd = join(user.folder, 'manual');
   try {
@@ -53,6 +53,8 @@ function onLocalCluster(user: User): void {
       const output = user.shell('python example.py', { cwd });
       check(output.split('\n').includes(expected), `the manual's example with ${word} prints ${expected}`, output);
     }
+    // A task ends a moment after its results arrive, and only an idle cluster restarts with another Python.
+    await user.repeat('synkti tasks --local', /^(\d+) tasks: \1 done$/m);
     const python = `PYTHONPATH=$(echo ../.venv/lib/*/site-packages) ${process.env.PYTHON_WITH_TESTS ?? 'python'}`;
     const report = user.shell(`${python} ${join(import.meta.dirname, 'cpython.py')}`, { cwd });
     check(/^Ran \d\d+ tests/m.test(report), `CPython's tests pass: ${/^Ran .*/m.exec(report)}`, report);
@@ -74,6 +76,6 @@ await journey(async (user) => {
     'the light wheel has no CDK',
     refusal,
   );
-  if (!process.argv.includes('faults')) onLocalCluster(user);
+  if (!process.argv.includes('faults')) await onLocalCluster(user);
   if (!process.argv.includes('local')) await throughFaults(user);
 });

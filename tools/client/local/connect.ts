@@ -51,6 +51,9 @@ export async function openLocal({ submits, python: program, onNote }: LocalOptio
     onNote?.(`${reason} It restarts, so packages are installed again.`);
     await local.stop();
     local = await start(files, python);
+  } else if (submits === true) {
+    const difference = reasonToRestart({ ...local, isBusy: false }, python, VERSION);
+    if (difference !== null) onNote?.(`${difference} It restarts only when it is idle, so your tasks use what it has.`);
   }
   return local;
 }

@@ -2,14 +2,14 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { expect, it, onTestFinished } from 'vitest';
-import { connectLocal, reasonToRestart } from '../../../../tools/client/local/connect.js';
-import { localFiles } from '../../../../tools/client/local/place.js';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { connectLocal, openLocal, reasonToRestart } from '../../../../tools/client/local/connect.js';
+import { type Interpreter, localFiles } from '../../../../tools/client/local/place.js';
 import { completeCommands } from '../../../../tools/client/suggestions.js';
 import { localNode, pathWith } from '../../../../tools/rehearsal/local/machine.js';
 import { serveLocal } from '../../../../tools/rehearsal/local/server.js';
 
-function setUp() {
+function setUp(python: Interpreter | null = null) {
   const home = mkdtempSync(join(tmpdir(), 'synkti-'));
   onTestFinished(() => rmSync(home, { recursive: true }));
   const files = localFiles(home);
@@ -18,13 +18,13 @@ function setUp() {
   const start = async () => {
     world.starts++;
     const hasOpenTasks = async () => ++world.looks > 0 && world.hasTasks;
-    return { endpoint: 'here', python: null, hasOpenTasks, stop: async () => void world.stops++ };
+    return { endpoint: 'here', python, hasOpenTasks, stop: async () => void world.stops++ };
   };
   const serve = () => serveLocal({ files, idleMs: 5, signal: new AbortController().signal, start });
   const someLooks = async () => {
     for (const end = world.looks + 4; world.looks < end && world.stops === 0; ) await sleep(5);
   };
-  return { files, world, serve, someLooks };
+  return { home, files, world, serve, someLooks };
 }
 
 it('ends only when no task is open and no command is connected', async () => {
@@ -55,6 +55,24 @@ it('leaves the files of a cluster on another machine alone', async () => {
   const { files, serve } = setUp();
   writeFileSync(join(files.folder, 'host'), 'login-2');
   await expect(serve()).rejects.toThrow('runs on login-2');
+});
+
+it.each([
+  ['/a', true, []],
+  ['/b', false, []],
+  ['/b', true, [expect.stringMatching(/\(\/a\), but you have .*\(\/b\).*only when it is idle/)]],
+])('tells a caller with %s (submits: %s) whether a busy cluster has another Python', async (path, submits, said) => {
+  const { home, serve, someLooks } = setUp({ path: '/a', version: '3.12' });
+  vi.stubEnv('HOME', home);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const python = join(home, 'python');
+  writeFileSync(python, `#!/bin/sh\necho 3.12 ${path}`, { mode: 0o755 });
+  const ended = serve();
+  await someLooks();
+  const notes: string[] = [];
+  await (await openLocal({ submits, python, onNote: (text) => notes.push(text) })).stop();
+  await ended;
+  expect(notes).toEqual(said);
 });
 
 it.each([
