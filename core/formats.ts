@@ -8,7 +8,7 @@
  * 3. Gossip has a fixed layout, so its new fields have another place: see gossip/codec.ts. A rule on which all nodes must
  *    agree changes only when all of them know the new one: see gossip/rules.ts.
  * 4. Increase a version only if older releases must not read the data. They then report it and continue without it.
- * 5. A task that older nodes would run wrongly names what it needs in `requires`: see tasks/queue/features.ts.
+ * 5. A task that older nodes would run wrongly names what it needs in `requires`: see tasks/queue/nodes/features.ts.
  * 6. All stored JSON is plain JSON, and hides no data from old readers. If one of them would reject a new field, the data
  *    gets an object of its own. core/tasks/legacy reads the forms that break this rule.
  *
@@ -31,7 +31,7 @@ export const FORMAT = {
   launchRecord: 1,
   /** S3 `incidents/`: drain/steps.ts. */
   incidentReport: 1,
-  /** S3 `open/`: tasks/queue/task.ts. The next three are in arrays.ts, task.ts, and manifest.ts. */
+  /** S3 `open/`: tasks/queue/task.ts. The next three are in arrays/arrays.ts, task.ts, and checkpoints/manifest.ts. */
   task: 1,
   array: 1,
   lease: 1,
@@ -42,27 +42,27 @@ export const FORMAT = {
   taskWithFeatures: 2,
   /** S3 `blocked/`: tasks/gates/gate.ts. */
   gate: 1,
-  /** S3 `blocked/_reserved/`: tasks/queue/reservation.ts. To a reader of gates, it is a gate without tasks. */
+  /** S3 `blocked/_reserved/`: tasks/queue/store/reservation.ts. To a reader of gates, it is a gate without tasks. */
   reservation: 1,
   /** S3 `logs/progress/`: tasks/gates/progress.ts. */
   arrayProgress: 1,
-  /** S3 `checkpoints/`: tasks/queue/checkpoint-details.ts. */
+  /** S3 `checkpoints/`: tasks/queue/checkpoints/checkpoint-details.ts. */
   checkpointDetails: 1,
   /** S3 `checkpoints/`, as one of the files: tasks/suspend/facts.ts. */
   imageFacts: 1,
   /** The facts of an image that has the field `pausedPids`. A node that ignored it would leave those processes stopped. */
   imageFactsWithPauses: 2,
-  /** S3 `unsaved/`: tasks/queue/unsaved.ts. */
+  /** S3 `unsaved/`: tasks/queue/checkpoints/unsaved.ts. */
   unsavedReport: 1,
-  /** S3 `index/`: tasks/queue/journal-index.ts. */
+  /** S3 `index/`: tasks/queue/store/journal-index.ts. */
   journalIndex: 1,
-  /** S3 `logs/usage/`: tasks/queue/usage-report.ts. */
+  /** S3 `logs/usage/`: tasks/queue/reports/usage-report.ts. */
   usageReport: 1,
-  /** S3 `logs/`: tasks/queue/live-log.ts. */
+  /** S3 `logs/`: tasks/queue/reports/live-log.ts. */
   liveLog: 1,
-  /** S3 `checkpoints/kept/`: tasks/queue/kept-files.ts. */
+  /** S3 `checkpoints/kept/`: tasks/queue/files/kept-files.ts. */
   keptFiles: 1,
-  /** S3 `workdirs/`: tasks/queue/local-data.ts. */
+  /** S3 `workdirs/`: tasks/queue/data/local-data.ts. */
   dataListing: 1,
   /** S3 `inspection/requests/`, which also decides the form of the answer: tasks/inspection/protocol.ts. */
   inspection: 1,

@@ -37,7 +37,7 @@ export const LEASE_KEY = 'owner/lease.json';
 
 export const attributesParameterName = (cluster: string): string => `/synkti/${cluster}/attributes`;
 
-/** The features that tasks can require of this release's nodes: see core/tasks/queue/features.ts. */
+/** The features that tasks can require of this release's nodes: see core/tasks/queue/nodes/features.ts. */
 export const TASK_FEATURES: readonly string[] = [
   'cpus',
   'timeLimitFor',

@@ -18,7 +18,7 @@ import {
 } from 'node:fs';
 import { open, readdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import type { LogPlace } from '../../core/tasks/queue/live-log.js';
+import type { LogPlace } from '../../core/tasks/queue/reports/live-log.js';
 import { MAX_TAIL } from '../../core/tasks/queue/task.js';
 import { MIB } from '../../core/units.js';
 

@@ -1,5 +1,5 @@
-/** Keeps the list of this node's abilities in the bucket: see core/tasks/queue/abilities.ts. */
-import { abilitiesKey, RENEW_ABILITIES_MS, writeAbilities } from '../../core/tasks/queue/abilities.js';
+/** Keeps the list of this node's abilities in the bucket: see core/tasks/queue/nodes/abilities.ts. */
+import { abilitiesKey, RENEW_ABILITIES_MS, writeAbilities } from '../../core/tasks/queue/nodes/abilities.js';
 import { SECOND_MS } from '../../core/units.js';
 import type { TasksHostOptions } from './host.js';
 

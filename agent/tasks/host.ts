@@ -8,7 +8,7 @@ import type { Store } from '../../aws/store.js';
 import type { NodeView } from '../../core/cloud/calls.js';
 import type { Address, WorkloadHealth } from '../../core/gossip/member.js';
 import type { RunningTask } from '../../core/node/port.js';
-import { sourceOf } from '../../core/tasks/queue/continuation.js';
+import { sourceOf } from '../../core/tasks/queue/continuation/continuation.js';
 import { taskKey } from '../../core/tasks/queue/task.js';
 import { parseNote, writeNote } from '../../core/tasks/worker/drain/note.js';
 import type { PeerMessage, WorkerEffect, WorkerEvent } from '../../core/tasks/worker/port.js';

@@ -9,7 +9,7 @@ import {
   SendCommandCommand,
 } from '@aws-sdk/client-ssm';
 import type { FallbackCalls } from '../../core/cloud/fallback-calls.js';
-import { countInOpenKey } from '../../core/tasks/queue/arrays.js';
+import { countInOpenKey } from '../../core/tasks/queue/arrays/arrays.js';
 import { OPEN } from '../../core/tasks/queue/keys.js';
 import { wallMs } from '../../core/time.js';
 import { callerOf, type Handlers } from '../calls.js';

@@ -1,5 +1,5 @@
-/** Reads what a node can do: see core/tasks/queue/abilities.ts. */
-import { type Ability, abilitiesKey, hasAbility } from '../../core/tasks/queue/abilities.js';
+/** Reads what a node can do: see core/tasks/queue/nodes/abilities.ts. */
+import { type Ability, abilitiesKey, hasAbility } from '../../core/tasks/queue/nodes/abilities.js';
 import { etagOf, type QueueStore } from './store.js';
 
 export async function nodeCan(store: QueueStore, instanceId: string, ability: Ability): Promise<boolean> {

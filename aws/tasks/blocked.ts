@@ -14,8 +14,8 @@ import {
   templateAt,
 } from '../../core/tasks/gates/gate.js';
 import { hasIndex, indexesIn } from '../../core/tasks/gates/ranges.js';
+import { withoutIndex } from '../../core/tasks/queue/arrays/member-id.js';
 import { BLOCKED } from '../../core/tasks/queue/keys.js';
-import { withoutIndex } from '../../core/tasks/queue/member-id.js';
 import type { Run } from '../../core/tasks/queue/task.js';
 import { MINUTE_MS } from '../../core/units.js';
 import { inParallel } from '../parallel.js';

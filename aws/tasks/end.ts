@@ -14,11 +14,11 @@ import {
   parseArrayPart,
   recordLine,
   withoutMembers,
-} from '../../core/tasks/queue/arrays.js';
+} from '../../core/tasks/queue/arrays/arrays.js';
 import { journalKey, leaseKey, openKey, parseArrayKey } from '../../core/tasks/queue/keys.js';
 import { closeAttempt, serializeLease, unclaimedLease } from '../../core/tasks/queue/leases.js';
 import { parseLease, parseTaskSpec } from '../../core/tasks/queue/parse.js';
-import { update } from '../../core/tasks/queue/store-script.js';
+import { update } from '../../core/tasks/queue/store/store-script.js';
 import type { Lease, Run, TaskRecord, TaskSpec } from '../../core/tasks/queue/task.js';
 import { wallMs } from '../../core/time.js';
 import { AwsFailure } from '../explain.js';

@@ -1,6 +1,7 @@
-/** Finds the records of archived tasks by their IDs, with the index of core/tasks/queue/journal-index.ts. */
+/** Finds the records of archived tasks by their IDs, with the index of core/tasks/queue/store/journal-index.ts. */
 
 import type { StoreEntry } from '../../core/cloud/store-calls.js';
+import { ENDED } from '../../core/tasks/queue/keys.js';
 import {
   EMPTY_HEAD,
   HEAD_KEY,
@@ -12,8 +13,7 @@ import {
   type Shard,
   shardKey,
   shardsFor,
-} from '../../core/tasks/queue/journal-index.js';
-import { ENDED } from '../../core/tasks/queue/keys.js';
+} from '../../core/tasks/queue/store/journal-index.js';
 import { inParallel } from '../parallel.js';
 import { indexedRuns, isSettled, listJournals, updateIndex } from './index-update.js';
 import { etagOf, type QueueStore } from './store.js';

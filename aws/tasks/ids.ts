@@ -1,6 +1,6 @@
 /** Generates task IDs, rejects IDs that are in use, and finds the tasks that a command names. */
 import { randomBytes } from 'node:crypto';
-import { memberId, withoutIndex } from '../../core/tasks/queue/member-id.js';
+import { memberId, withoutIndex } from '../../core/tasks/queue/arrays/member-id.js';
 import type { TaskSpec } from '../../core/tasks/queue/task.js';
 import { several } from '../../core/text/format.js';
 import { suggestion } from '../../core/text/nearest.js';

@@ -1,10 +1,11 @@
 /**
- * Adds new journals to the index of core/tasks/queue/journal-index.ts. Several writers can do so at once, and each can
+ * Adds new journals to the index of core/tasks/queue/store/journal-index.ts. Several writers can do so at once, and each can
  * stop at any point: a shard changes only by a conditional write that keeps the journals of others, and the head
  * follows when the shards are complete.
  */
 
 import type { StoredObject, StoreEntry, StoreListing } from '../../core/cloud/store-calls.js';
+import { ENDED } from '../../core/tasks/queue/keys.js';
 import {
   EMPTY_HEAD,
   HEAD_KEY,
@@ -20,8 +21,7 @@ import {
   shardOf,
   writeHead,
   writeShard,
-} from '../../core/tasks/queue/journal-index.js';
-import { ENDED } from '../../core/tasks/queue/keys.js';
+} from '../../core/tasks/queue/store/journal-index.js';
 import { HOUR_MS, SECOND_MS } from '../../core/units.js';
 import { inParallel } from '../parallel.js';
 import { updateObject } from './run-script.js';

@@ -1,6 +1,6 @@
 /** Says if the results of an array are not what its name suggests: partial, or made by old files. */
 import { countIndexes, hasIndex, type Ranges } from '../../core/tasks/gates/ranges.js';
-import { splitMemberId } from '../../core/tasks/queue/member-id.js';
+import { splitMemberId } from '../../core/tasks/queue/arrays/member-id.js';
 import { countText, several } from '../../core/text/format.js';
 import type { TaskView } from './view.js';
 

@@ -1,8 +1,8 @@
 /** The address of a task's results, and the reason if it has none. */
 
+import { joinUnchanged, type UnchangedFiles } from '../../core/tasks/queue/files/unchanged-files.js';
 import { outputPrefix } from '../../core/tasks/queue/keys.js';
 import type { Lease } from '../../core/tasks/queue/task.js';
-import { joinUnchanged, type UnchangedFiles } from '../../core/tasks/queue/unchanged-files.js';
 import type { TaskView } from './view.js';
 
 /** Returns null unless the task is done and its node has uploaded its output folder. Another task can take it as `data`. */

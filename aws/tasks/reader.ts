@@ -7,7 +7,8 @@
 import type { StoreEntry } from '../../core/cloud/store-calls.js';
 import type { Result } from '../../core/result.js';
 import { type Batch, parseGate, parseGateKey } from '../../core/tasks/gates/gate.js';
-import { expandOpenKey, parseArrayPart } from '../../core/tasks/queue/arrays.js';
+import { expandOpenKey, parseArrayPart } from '../../core/tasks/queue/arrays/arrays.js';
+import { withoutIndex } from '../../core/tasks/queue/arrays/member-id.js';
 import {
   BLOCKED,
   ENDED,
@@ -20,7 +21,6 @@ import {
   parseArrayKey,
   parseLeaseKey,
 } from '../../core/tasks/queue/keys.js';
-import { withoutIndex } from '../../core/tasks/queue/member-id.js';
 import { parseLease } from '../../core/tasks/queue/parse.js';
 import { type Run, taskKey } from '../../core/tasks/queue/task.js';
 import { inParallel } from '../parallel.js';

@@ -18,7 +18,7 @@ import {
   REVOKED,
   type Reservation,
   writeReservation,
-} from '../../core/tasks/queue/reservation.js';
+} from '../../core/tasks/queue/store/reservation.js';
 import { HOUR_MS, SECOND_MS } from '../../core/units.js';
 import { AwsFailure } from '../explain.js';
 import { inParallel } from '../parallel.js';

@@ -1,9 +1,9 @@
-/** Runs the scripts of core/tasks/queue/store-script.ts for the client and the functions. It throws the errors of the SDK. */
+/** Runs the scripts of core/tasks/queue/store/store-script.ts for the client and the functions. It throws the errors of the SDK. */
 import type { CloudError } from '../../core/cloud/calls.js';
 import { MAX_CONFLICTS } from '../../core/cloud/script.js';
 import type { StoreCall, StoreOutcome } from '../../core/cloud/store-calls.js';
 import { failure, success } from '../../core/result.js';
-import { type Changer, type StoreScript, update } from '../../core/tasks/queue/store-script.js';
+import { type Changer, type StoreScript, update } from '../../core/tasks/queue/store/store-script.js';
 import { AwsFailure } from '../explain.js';
 import { inParallel } from '../parallel.js';
 import type { QueueStore } from './store.js';

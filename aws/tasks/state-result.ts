@@ -1,6 +1,6 @@
 /** Decides what Step Functions is told about the end of a task. */
-import { withoutDiscardedLine } from '../../core/tasks/queue/discarded-files.js';
-import { RESULT_TOO_LARGE } from '../../core/tasks/queue/result-file.js';
+import { withoutDiscardedLine } from '../../core/tasks/queue/files/discarded-files.js';
+import { RESULT_TOO_LARGE } from '../../core/tasks/queue/reports/result-file.js';
 import type { Lease } from '../../core/tasks/queue/task.js';
 import { ExactJson } from './exact-json.js';
 import { isOutputLost, OUTPUT_LOST, outputUriOf } from './output.js';

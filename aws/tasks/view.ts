@@ -1,8 +1,8 @@
 /** A task as users see it, from its objects in the bucket. */
 import type { Blockage } from '../../core/tasks/gates/blockage.js';
 import { mayBeDuplicate } from '../../core/tasks/gates/duplicates.js';
-import { parentArrayId } from '../../core/tasks/queue/arrays.js';
-import { taskValues, type Values } from '../../core/tasks/queue/each.js';
+import { parentArrayId } from '../../core/tasks/queue/arrays/arrays.js';
+import { taskValues, type Values } from '../../core/tasks/queue/arrays/each.js';
 import { type OpenEntry, parseArrayKey } from '../../core/tasks/queue/keys.js';
 import { parseRecordLine } from '../../core/tasks/queue/parse.js';
 import { type Lease, type TaskRecord, type TaskSpec, taskKey } from '../../core/tasks/queue/task.js';

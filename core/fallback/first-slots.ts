@@ -17,7 +17,7 @@ import { DISTRUST_MS } from '../spec/obstacles.js';
 import { type Spec, slotsOf } from '../spec/spec.js';
 import { plannedNeed, taskNeed } from '../tasks/need.js';
 import { hasLaunch, hasType, launchable, namedTypes } from '../tasks/node-types.js';
-import { expandOpenKey, parseArrayPart } from '../tasks/queue/arrays.js';
+import { expandOpenKey, parseArrayPart } from '../tasks/queue/arrays/arrays.js';
 import { LEASES, leaseKey, OPEN, parseArrayKey } from '../tasks/queue/keys.js';
 import { isApparentlyFree } from '../tasks/queue/leases.js';
 import { parseLease, parseTaskSpec } from '../tasks/queue/parse.js';

@@ -14,8 +14,9 @@ import type { ListedObject } from '../cloud/fallback-calls.js';
 import { call, callAll, now, type Script } from '../cloud/script.js';
 import { type Field, optional, type ReadBy, type Readers, read } from '../spec/field.js';
 import { MAX_GATE_BYTES, parseGate } from '../tasks/gates/gate.js';
-import { parseArrayPart } from '../tasks/queue/arrays.js';
-import { localDataOf } from '../tasks/queue/data-urls.js';
+import { parseArrayPart } from '../tasks/queue/arrays/arrays.js';
+import { localDataOf } from '../tasks/queue/data/data-urls.js';
+import { listingKey, PIECES } from '../tasks/queue/data/local-data.js';
 import { wallTime } from '../tasks/queue/fields.js';
 import {
   BLOCKED,
@@ -26,7 +27,6 @@ import {
   WORKDIRS,
   workdirKey,
 } from '../tasks/queue/keys.js';
-import { listingKey, PIECES } from '../tasks/queue/local-data.js';
 import { MAX_RECORD_TEXT, parseTaskSpec } from '../tasks/queue/parse.js';
 import type { TaskSpec } from '../tasks/queue/task.js';
 import type { MonoMs, WallMs } from '../time.js';

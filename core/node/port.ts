@@ -41,7 +41,7 @@ export interface Publication {
   readonly onDemandRequested: boolean;
   /** The running tasks, for the safety check. Without them, it uses their number and assumes equal sizes. */
   readonly tasks?: readonly RunningTask[];
-  /** The number of running tasks that cannot move (tasks/queue/movable.ts). It defaults to 0. */
+  /** The number of running tasks that cannot move (tasks/queue/nodes/movable.ts). It defaults to 0. */
   readonly immovableTasks?: number;
   /** The keys of those tasks, from which drain/long-tasks.ts learns how long each one runs. */
   readonly immovableKeys?: readonly string[];

@@ -163,7 +163,7 @@ export class NodeState {
   onDemandRequested = false;
   /** The tasks that run on this node, or null if the host does not report them. */
   tasks: readonly RunningTask[] | null = null;
-  /** The number of running tasks that cannot move: see tasks/queue/movable.ts. */
+  /** The number of running tasks that cannot move: see tasks/queue/nodes/movable.ts. */
   immovableTasks = 0;
   /** When each task that cannot move started, by key and oldest first, and how the last one ended: see long-tasks.ts. */
   readonly longTasks = { starts: new Map<string, { nowMs: MonoMs; wallMs: WallMs }>(), wasLastShort: false };

@@ -9,7 +9,7 @@ export interface Need extends Resources {
   readonly shortRunMs?: number;
   /** True if the task cannot move and may be long, so that its node has to stay for it. */
   readonly mayBlockScaleIn?: true;
-  /** True if the task shares its node with no other, because it may be what crashes nodes: see tasks/queue/crashes.ts. */
+  /** True if the task shares its node with no other, because it may be what crashes nodes: see tasks/queue/nodes/crashes.ts. */
   readonly isAlone?: true;
 }
 
@@ -30,7 +30,7 @@ export interface PlacedTask {
   readonly need: Need;
   /** The instance ID of the node that holds the task's lease. */
   readonly node: string;
-  /** False if the task could lose its work on another node: see tasks/queue/movable.ts. */
+  /** False if the task could lose its work on another node: see tasks/queue/nodes/movable.ts. */
   readonly isMovable: boolean;
 }
 

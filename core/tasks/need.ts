@@ -1,7 +1,7 @@
 /** Translates a task into the terms in which nodes are planned. */
 import type { Resources } from '../hardware/resources.js';
 import { type Need, PAYBACK_MS } from '../scaling/demand.js';
-import { isMovable } from './queue/movable.js';
+import { isMovable } from './queue/nodes/movable.js';
 import type { TaskSpec } from './queue/task.js';
 
 /** What a task asks for. sizes/fit.ts compares it with what a node offers. */

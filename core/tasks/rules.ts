@@ -4,7 +4,7 @@
  * report mistakes early.
  */
 import type { TasksWorkload } from '../spec/spec.js';
-import { localDataOf } from './queue/data-urls.js';
+import { localDataOf } from './queue/data/data-urls.js';
 import { producerOf } from './queue/fields.js';
 import type { TaskSpec } from './queue/task.js';
 

@@ -10,7 +10,7 @@ from typing import Any
 
 from .checkpoint import _is_in_batch, _is_in_task, _replacing
 
-# core/tasks/queue/result-file.ts has the same limit.
+# core/tasks/queue/reports/result-file.ts has the same limit.
 _MAX_BYTES = 8 << 20
 
 

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { PIECES } from '../../core/tasks/queue/local-data.js';
+import { PIECES } from '../../core/tasks/queue/data/local-data.js';
 import { startLab } from '../integ/python/lab.js';
 
 const PARTS = ['map', 'serial', 'shared', 'many'];

@@ -2,10 +2,10 @@
 
 import { describe, expect, it } from 'vitest';
 import { seededRng } from '../../core/rng.js';
-import { arrayParts } from '../../core/tasks/queue/arrays.js';
-import { localDataUrl } from '../../core/tasks/queue/data-urls.js';
-import { FEATURES } from '../../core/tasks/queue/features.js';
+import { arrayParts } from '../../core/tasks/queue/arrays/arrays.js';
+import { localDataUrl } from '../../core/tasks/queue/data/data-urls.js';
 import { leaseKey, openKey } from '../../core/tasks/queue/keys.js';
+import { FEATURES } from '../../core/tasks/queue/nodes/features.js';
 import type { TaskSpec } from '../../core/tasks/queue/task.js';
 import type { WorkerEffect, WorkerEvent } from '../../core/tasks/worker/port.js';
 import { monoMs, wallMs } from '../../core/time.js';

@@ -1,7 +1,7 @@
 /** Objects that a submitter can write, and whose few bytes stand for many tasks. */
 import { countAwaited, parseGate } from '../../core/tasks/gates/gate.js';
 import { countIndexes } from '../../core/tasks/gates/ranges.js';
-import { countInOpenKey, expandOpenKey, parseArrayPart } from '../../core/tasks/queue/arrays.js';
+import { countInOpenKey, expandOpenKey, parseArrayPart } from '../../core/tasks/queue/arrays/arrays.js';
 import { arrayKey } from '../../core/tasks/queue/keys.js';
 import { SPEC } from '../core/tasks/worker/samples.js';
 

@@ -9,7 +9,7 @@ import { S3Client } from '@aws-sdk/client-s3';
 import { AssumeRoleCommand, STSClient } from '@aws-sdk/client-sts';
 import { App, aws_ec2 as ec2, aws_iam as iam, Stack } from 'aws-cdk-lib';
 import { queueStore } from '../../aws/tasks/store.js';
-import { HEAD_KEY } from '../../core/tasks/queue/journal-index.js';
+import { HEAD_KEY } from '../../core/tasks/queue/store/journal-index.js';
 import { SynktiCluster, Workload } from '../../lib/index.js';
 import { check, journey, ROOT, type User } from './journeys/shell.js';
 

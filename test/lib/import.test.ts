@@ -1,7 +1,7 @@
 import { aws_ec2 as ec2, aws_s3 as s3 } from 'aws-cdk-lib';
 import { Match, Template } from 'aws-cdk-lib/assertions';
 import { expect, it } from 'vitest';
-import { FEATURES } from '../../core/tasks/queue/features.js';
+import { FEATURES } from '../../core/tasks/queue/nodes/features.js';
 import { SynktiCluster } from '../../lib/index.js';
 import { newApp, newStack, synth } from './synth.js';
 

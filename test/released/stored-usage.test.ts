@@ -2,11 +2,11 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { queueReader } from '../../aws/tasks/reader.js';
-import { arrayParts } from '../../core/tasks/queue/arrays.js';
+import { arrayParts } from '../../core/tasks/queue/arrays/arrays.js';
 import { ENDED, LEASES } from '../../core/tasks/queue/keys.js';
 import { parseLease } from '../../core/tasks/queue/parse.js';
+import { usagePrefix } from '../../core/tasks/queue/reports/usage-report.js';
 import type { TaskSpec } from '../../core/tasks/queue/task.js';
-import { usagePrefix } from '../../core/tasks/queue/usage-report.js';
 import { parseNote, writeNote } from '../../core/tasks/worker/drain/note.js';
 import { withReportedUsage } from '../../tools/client/tasks/reported-usage.js';
 import { task } from '../core/tasks/worker/bench.js';

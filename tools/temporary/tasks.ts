@@ -6,7 +6,7 @@ import { outputUriOf } from '../../aws/tasks/output.js';
 import { resultTextInRecord } from '../../aws/tasks/result.js';
 import type { QueueStore } from '../../aws/tasks/store.js';
 import type { TaskView } from '../../aws/tasks/view.js';
-import { withoutDiscardedLine } from '../../core/tasks/queue/discarded-files.js';
+import { withoutDiscardedLine } from '../../core/tasks/queue/files/discarded-files.js';
 import { openCluster } from '../client/open.js';
 import type { Session } from '../client/session.js';
 import { readLog } from '../client/tasks/logs.js';

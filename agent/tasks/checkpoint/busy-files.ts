@@ -2,7 +2,7 @@
  * Remembers how a task has interfered with snapshots, and plans the next attempt from that: which files are copied at
  * one moment (moment.ts), and which of them is taken at the moment itself. A wrong plan only costs an attempt.
  */
-import { describeRestless } from '../../../core/tasks/queue/unsaved.js';
+import { describeRestless } from '../../../core/tasks/queue/checkpoints/unsaved.js';
 import { MIB, SECOND_MS } from '../../../core/units.js';
 import { type FileInfo, identityOf, NS_PER_MS } from '../files/file-info.js';
 import { type FolderScan, parentOf, quote } from '../files/scan.js';

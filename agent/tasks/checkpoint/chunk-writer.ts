@@ -16,9 +16,9 @@ import { type Chunk, type ChunkContent, inBatches, layOutPack, PACK_BYTES } from
 import { planCompaction } from '../../../core/tasks/chunks/compaction.js';
 import { PackLedger } from '../../../core/tasks/chunks/ledger.js';
 import { planReads } from '../../../core/tasks/chunks/reads.js';
-import { manifestObjects } from '../../../core/tasks/queue/checkpoint-states.js';
+import { manifestObjects } from '../../../core/tasks/queue/checkpoints/checkpoint-states.js';
+import { type ChunkedFile, type ManifestFile, packsOf } from '../../../core/tasks/queue/checkpoints/manifest.js';
 import { checkpointPrefix, manifestKey } from '../../../core/tasks/queue/keys.js';
-import { type ChunkedFile, type ManifestFile, packsOf } from '../../../core/tasks/queue/manifest.js';
 import type { CheckpointRef, Run } from '../../../core/tasks/queue/task.js';
 import { Damaged, type FilePiece, type SelectChunks } from '../../transfer/jobs.js';
 import { FileChanged, type SourceFile, toFileRef, type Uploader } from '../bucket/upload.js';

@@ -1,5 +1,5 @@
 /** What a save needs from a format of checkpoints. chunk-writer.ts and whole-file-writer.ts implement it. */
-import type { Manifest, ManifestFile } from '../../../core/tasks/queue/manifest.js';
+import type { Manifest, ManifestFile } from '../../../core/tasks/queue/checkpoints/manifest.js';
 import type { CheckpointRef } from '../../../core/tasks/queue/task.js';
 import type { SourceFile } from '../bucket/upload.js';
 

@@ -1,5 +1,5 @@
 /** Remembers which local files the bucket already has, and passes the others to the writer of the task's format. */
-import type { ManifestFile } from '../../../core/tasks/queue/manifest.js';
+import type { ManifestFile } from '../../../core/tasks/queue/checkpoints/manifest.js';
 import { FileChanged, type SourceFile } from '../bucket/upload.js';
 import { type FileInfo, isUnchanged } from '../files/file-info.js';
 import type { ContentWriter, SaveAttempt } from './content-writer.js';

@@ -1,6 +1,6 @@
 /** Frees space in the bucket for one execution. No checkpoint depends on this work, so it has limits and may fail. */
 import type { Transfer } from '../../../aws/transfer.js';
-import type { ManifestFile } from '../../../core/tasks/queue/manifest.js';
+import type { ManifestFile } from '../../../core/tasks/queue/checkpoints/manifest.js';
 import type { CheckpointRef } from '../../../core/tasks/queue/task.js';
 import { MIB, SECOND_MS } from '../../../core/units.js';
 import { withDeadline } from '../bucket/requests.js';

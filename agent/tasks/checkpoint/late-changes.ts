@@ -10,7 +10,7 @@ import { type FSWatcher, readdirSync, watch } from 'node:fs';
 import { basename, dirname } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { isDraft, isTemporaryFile, type LateChange } from '../../../core/tasks/marked-state.js';
-import { storedName, toRaw } from '../../../core/tasks/queue/file-names.js';
+import { storedName, toRaw } from '../../../core/tasks/queue/files/file-names.js';
 import type { Baseline } from '../files/baseline.js';
 import { type FileInfo, NS_PER_MS } from '../files/file-info.js';
 import { childPath, type FolderScan, openTaskFolder, parentOf } from '../files/scan.js';

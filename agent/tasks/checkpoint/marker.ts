@@ -4,7 +4,7 @@
  */
 import { closeSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
-import { toRaw } from '../../../core/tasks/queue/file-names.js';
+import { toRaw } from '../../../core/tasks/queue/files/file-names.js';
 import { isObject, jsonIn } from '../../../core/text/json.js';
 import { describeFileError, isGone, OpenFolder, openRegularFileSync } from '../files/open-folder.js';
 import { readRange } from './copies.js';

@@ -15,8 +15,8 @@
 import { readdirSync } from 'node:fs';
 import { posix } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { plainName } from '../../../core/tasks/queue/file-names.js';
-import { MAX_FILES } from '../../../core/tasks/queue/manifest.js';
+import { MAX_FILES } from '../../../core/tasks/queue/checkpoints/manifest.js';
+import { plainName } from '../../../core/tasks/queue/files/file-names.js';
 import { MIB } from '../../../core/units.js';
 import { type FileInfo, identityOf, isUnchanged, NS_PER_MS } from '../files/file-info.js';
 import { isNoRegularFile, type OpenFolder } from '../files/open-folder.js';

@@ -5,7 +5,7 @@ import {
   MAX_STATES_TEXT,
   parseStates,
   statesKey,
-} from '../../../core/tasks/queue/checkpoint-states.js';
+} from '../../../core/tasks/queue/checkpoints/checkpoint-states.js';
 import type { CheckpointRef } from '../../../core/tasks/queue/task.js';
 import { Damaged, type Downloader } from '../bucket/download.js';
 import { type DetailedManifest, readManifest } from './restore.js';

@@ -6,7 +6,7 @@
 import { chmodSync, lstatSync, readdirSync, renameSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { isAtOrBelow } from '../../../core/tasks/queue/file-names.js';
+import { isAtOrBelow } from '../../../core/tasks/queue/files/file-names.js';
 import type { Downloader } from '../bucket/download.js';
 import { joinRaw, setTime } from '../files/open-folder.js';
 import { type DetailedManifest, restoreFiles } from './restore.js';

@@ -9,9 +9,9 @@ import {
   detailsKey,
   NO_DETAILS,
   parseDetails,
-} from '../../../core/tasks/queue/checkpoint-details.js';
-import { toRaw } from '../../../core/tasks/queue/file-names.js';
-import { contentIdOf, type Manifest, type ManifestFile } from '../../../core/tasks/queue/manifest.js';
+} from '../../../core/tasks/queue/checkpoints/checkpoint-details.js';
+import { contentIdOf, type Manifest, type ManifestFile } from '../../../core/tasks/queue/checkpoints/manifest.js';
+import { toRaw } from '../../../core/tasks/queue/files/file-names.js';
 import { MAX_MANIFEST_TEXT, parseManifest } from '../../../core/tasks/queue/parse.js';
 import { type CheckpointRef, parseTaskKey } from '../../../core/tasks/queue/task.js';
 import { BLOCK_BYTES } from '../../transfer/files.js';

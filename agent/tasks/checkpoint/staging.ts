@@ -16,7 +16,7 @@ import { linkSync, lstatSync, mkdirSync, statfsSync, writeFileSync } from 'node:
 import { rm } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import { toRaw } from '../../../core/tasks/queue/file-names.js';
+import { toRaw } from '../../../core/tasks/queue/files/file-names.js';
 import { MIB } from '../../../core/units.js';
 import type { SourceFile } from '../bucket/upload.js';
 import { type FileInfo, hasSameMetadata, matchesStats, NS_PER_MS, toFileInfo } from '../files/file-info.js';

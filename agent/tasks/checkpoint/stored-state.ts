@@ -4,9 +4,9 @@ import {
   MAX_OPEN_FILES,
   NO_DETAILS,
   type Overlay,
-} from '../../../core/tasks/queue/checkpoint-details.js';
-import { isQuietState } from '../../../core/tasks/queue/checkpoint-states.js';
-import { contentIdOf, type Manifest } from '../../../core/tasks/queue/manifest.js';
+} from '../../../core/tasks/queue/checkpoints/checkpoint-details.js';
+import { isQuietState } from '../../../core/tasks/queue/checkpoints/checkpoint-states.js';
+import { contentIdOf, type Manifest } from '../../../core/tasks/queue/checkpoints/manifest.js';
 import { BLOCK_BYTES } from '../../transfer/files.js';
 import type { CheckpointOrigin, StoredCheckpoint } from './origin.js';
 import type { Snapshot } from './snapshot.js';

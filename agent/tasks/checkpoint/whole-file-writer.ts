@@ -4,7 +4,7 @@
  * core, or `uploadByDigest`.
  */
 import { FORMAT } from '../../../core/formats.js';
-import { type ManifestFile, packsOf, type WholeFile } from '../../../core/tasks/queue/manifest.js';
+import { type ManifestFile, packsOf, type WholeFile } from '../../../core/tasks/queue/checkpoints/manifest.js';
 import type { CheckpointRef, Run } from '../../../core/tasks/queue/task.js';
 import {
   type Contents,

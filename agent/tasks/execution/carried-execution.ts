@@ -5,11 +5,11 @@
 
 import type { Copy } from '../../../aws/copy-object.js';
 import { type CopiedLease, copiedLease } from '../../../core/tasks/continuation/carried.js';
-import { carriedText, type Source } from '../../../core/tasks/queue/continuation.js';
-import type { Continuation } from '../../../core/tasks/queue/continuation-format.js';
-import { countDeletedCredentials } from '../../../core/tasks/queue/credential-files.js';
+import { carriedText, type Source } from '../../../core/tasks/queue/continuation/continuation.js';
+import type { Continuation } from '../../../core/tasks/queue/continuation/continuation-format.js';
+import { countDeletedCredentials } from '../../../core/tasks/queue/files/credential-files.js';
 import { LOGS, liveLogKey, notesKey, outputPrefix } from '../../../core/tasks/queue/keys.js';
-import { parseNotes } from '../../../core/tasks/queue/notes.js';
+import { parseNotes } from '../../../core/tasks/queue/reports/notes.js';
 import { type Lease, type Run, taskKey } from '../../../core/tasks/queue/task.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import { MIB } from '../../../core/units.js';

@@ -17,9 +17,9 @@
 import { chmodSync, existsSync, readdirSync, statSync } from 'node:fs';
 import { lstat, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { homeOf } from '../../../core/tasks/queue/continuation.js';
+import { homeOf } from '../../../core/tasks/queue/continuation/continuation.js';
+import { checkpointPathOf, outputPathOf } from '../../../core/tasks/queue/files/task-folders.js';
 import { type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
-import { checkpointPathOf, outputPathOf } from '../../../core/tasks/queue/task-folders.js';
 import type { DockerEngine } from '../../drivers/docker-engine.js';
 import { workloadPidFile } from '../../drivers/process-group.js';
 import { removeAsRoot } from '../program/container.js';

@@ -2,9 +2,9 @@
 import { join } from 'node:path';
 import { success } from '../../../core/result.js';
 import { secretsOfTask } from '../../../core/tasks/cluster-secrets.js';
-import { localDataOf } from '../../../core/tasks/queue/data-urls.js';
+import { localDataOf } from '../../../core/tasks/queue/data/data-urls.js';
 import { setupLogKey } from '../../../core/tasks/queue/keys.js';
-import { liveLogDelayMs, setupLogDelayMs } from '../../../core/tasks/queue/live-log.js';
+import { liveLogDelayMs, setupLogDelayMs } from '../../../core/tasks/queue/reports/live-log.js';
 import type { TaskSpec, Workdir } from '../../../core/tasks/queue/task.js';
 import { withConsistentRegion } from '../../base/region.js';
 import { readSecrets } from '../../base/secrets.js';

@@ -2,8 +2,8 @@
 import { mkdir, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { deviceVariables } from '../../../core/sizes/gpus.js';
+import { checkpointPathOf, outputPathOf } from '../../../core/tasks/queue/files/task-folders.js';
 import { type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
-import { checkpointPathOf, outputPathOf } from '../../../core/tasks/queue/task-folders.js';
 import { threadVariables } from '../../../core/tasks/threads.js';
 import type { Access } from '../../roles/access.js';
 import { readsOutputs } from '../inputs/inputs-file.js';

@@ -11,7 +11,7 @@
 
 import { appendFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { homeOf } from '../../../core/tasks/queue/continuation.js';
+import { homeOf } from '../../../core/tasks/queue/continuation/continuation.js';
 import { type CheckpointRef, taskKey } from '../../../core/tasks/queue/task.js';
 import { violatedRule } from '../../../core/tasks/rules.js';
 import type { KeepReason, WorkerEvent } from '../../../core/tasks/worker/port.js';

@@ -22,16 +22,21 @@ import {
   type SavedState,
   withoutEdited,
 } from '../../../core/tasks/continuation/edits.js';
-import { detailsKey, writeDetails } from '../../../core/tasks/queue/checkpoint-details.js';
-import { isQuietState, quietSeq, statesKey, writeManifest } from '../../../core/tasks/queue/checkpoint-states.js';
-import type { Source } from '../../../core/tasks/queue/continuation.js';
-import { localDataOf } from '../../../core/tasks/queue/data-urls.js';
-import { isAtOrBelow } from '../../../core/tasks/queue/file-names.js';
+import { detailsKey, writeDetails } from '../../../core/tasks/queue/checkpoints/checkpoint-details.js';
+import {
+  isQuietState,
+  quietSeq,
+  statesKey,
+  writeManifest,
+} from '../../../core/tasks/queue/checkpoints/checkpoint-states.js';
+import { chunksOf, type ManifestFile, packsOf } from '../../../core/tasks/queue/checkpoints/manifest.js';
+import type { Source } from '../../../core/tasks/queue/continuation/continuation.js';
+import { localDataOf } from '../../../core/tasks/queue/data/data-urls.js';
+import { isAtOrBelow } from '../../../core/tasks/queue/files/file-names.js';
+import { checkpointPathOf, unsavedOutputOf } from '../../../core/tasks/queue/files/task-folders.js';
 import { contentKey, keptPrefix, manifestKey, packKey } from '../../../core/tasks/queue/keys.js';
 import { resumePoint } from '../../../core/tasks/queue/leases.js';
-import { chunksOf, type ManifestFile, packsOf } from '../../../core/tasks/queue/manifest.js';
 import { type CheckpointRef, type TaskRecord, type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
-import { checkpointPathOf, unsavedOutputOf } from '../../../core/tasks/queue/task-folders.js';
 import { several } from '../../../core/text/format.js';
 import { Damaged } from '../bucket/download.js';
 import { mapConcurrently } from '../bucket/requests.js';

@@ -7,7 +7,7 @@ import {
   MAX_RESULT_BYTES,
   RESULT_TOO_LARGE,
   type ResultFile,
-} from '../../../core/tasks/queue/result-file.js';
+} from '../../../core/tasks/queue/reports/result-file.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import { MINUTE_MS } from '../../../core/units.js';
 import { withDeadline } from '../bucket/requests.js';

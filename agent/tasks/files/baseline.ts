@@ -11,7 +11,7 @@
 
 import { type BigIntStats, lstatSync, readdirSync } from 'node:fs';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { Overlay } from '../../../core/tasks/queue/checkpoint-details.js';
+import type { Overlay } from '../../../core/tasks/queue/checkpoints/checkpoint-details.js';
 import { joinRaw, setTime } from './open-folder.js';
 import { childPath, type FolderScan, parentOf, type Skips } from './scan.js';
 

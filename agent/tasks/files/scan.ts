@@ -13,10 +13,10 @@ import { posix, relative } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { failure, type Result, success } from '../../../core/result.js';
 import type { Links } from '../../../core/tasks/legacy/links-as-folders.js';
-import { MAX_LINKS } from '../../../core/tasks/queue/checkpoint-details.js';
+import { MAX_LINKS } from '../../../core/tasks/queue/checkpoints/checkpoint-details.js';
+import { MAX_FILES } from '../../../core/tasks/queue/checkpoints/manifest.js';
 import { pathProblem } from '../../../core/tasks/queue/fields.js';
-import { plainName, storedName, storedNames, toRaw } from '../../../core/tasks/queue/file-names.js';
-import { MAX_FILES } from '../../../core/tasks/queue/manifest.js';
+import { plainName, storedName, storedNames, toRaw } from '../../../core/tasks/queue/files/file-names.js';
 import { type FileInfo, toFileInfo } from './file-info.js';
 import { isGone, OpenFolder } from './open-folder.js';
 

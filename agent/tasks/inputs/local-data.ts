@@ -1,11 +1,11 @@
-/** Downloads the local data of a task into the folder cache: see core/tasks/queue/local-data.ts. */
+/** Downloads the local data of a task into the folder cache: see core/tasks/queue/data/local-data.ts. */
 import { createHash } from 'node:crypto';
 import { createReadStream, createWriteStream } from 'node:fs';
 import { chmod, mkdir, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { inParallel } from '../../../aws/parallel.js';
-import type { LocalData } from '../../../core/tasks/queue/data-urls.js';
+import type { LocalData } from '../../../core/tasks/queue/data/data-urls.js';
 import {
   type ListedFile,
   type LocalListing,
@@ -15,7 +15,7 @@ import {
   parseListing,
   pieceKey,
   piecesOf,
-} from '../../../core/tasks/queue/local-data.js';
+} from '../../../core/tasks/queue/data/local-data.js';
 import { MIB } from '../../../core/units.js';
 import { Damaged, type Downloader } from '../bucket/download.js';
 import { mapConcurrently } from '../bucket/requests.js';

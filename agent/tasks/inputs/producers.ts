@@ -5,11 +5,11 @@ import { inputNotes } from '../../../aws/tasks/input-notes.js';
 import type { QueueReader } from '../../../aws/tasks/reader.js';
 import { reusedIdText } from '../../../aws/tasks/view.js';
 import { indexesIn } from '../../../core/tasks/gates/ranges.js';
-import type { Values } from '../../../core/tasks/queue/each.js';
+import type { Values } from '../../../core/tasks/queue/arrays/each.js';
+import { memberId, splitMemberId } from '../../../core/tasks/queue/arrays/member-id.js';
+import type { UnchangedFiles } from '../../../core/tasks/queue/files/unchanged-files.js';
 import { outputPrefix } from '../../../core/tasks/queue/keys.js';
-import { memberId, splitMemberId } from '../../../core/tasks/queue/member-id.js';
 import type { OutputRef, TaskSpec } from '../../../core/tasks/queue/task.js';
-import type { UnchangedFiles } from '../../../core/tasks/queue/unchanged-files.js';
 import { serialQueue } from '../../base/serial-queue.js';
 import { Damaged } from '../bucket/download.js';
 

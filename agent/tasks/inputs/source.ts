@@ -1,4 +1,4 @@
-/** Reads and copies what a task of `submit --continue` takes over from its source: see core/tasks/queue/continuation.ts. */
+/** Reads and copies what a task of `submit --continue` takes over from its source: see core/tasks/queue/continuation/continuation.ts. */
 import type { Copy } from '../../../aws/copy-object.js';
 import { classify } from '../../../aws/errors.js';
 import { inParallel } from '../../../aws/parallel.js';

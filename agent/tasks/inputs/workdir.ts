@@ -19,7 +19,7 @@ import { appendFile, chmod, mkdir, readFile, rm, writeFile } from 'node:fs/promi
 import { dirname, join } from 'node:path';
 import { unzip, zip } from '../../../aws/zip.js';
 import { rankedTimeUs } from '../../../core/tasks/continuation/edits.js';
-import { isAtOrBelow } from '../../../core/tasks/queue/file-names.js';
+import { isAtOrBelow } from '../../../core/tasks/queue/files/file-names.js';
 import { workdirKey } from '../../../core/tasks/queue/keys.js';
 import type { Workdir } from '../../../core/tasks/queue/task.js';
 import { EMPTY_PYTHON } from '../../../core/tasks/rules.js';

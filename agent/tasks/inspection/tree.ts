@@ -6,7 +6,7 @@ import type { BigIntStats } from 'node:fs';
 import { type FileHandle, lstat, opendir, readlink } from 'node:fs/promises';
 import { MAX_LIVE_ENTRIES } from '../../../core/tasks/inspection/blocks.js';
 import { type Aliases, namesOf } from '../../../core/tasks/inspection/paths.js';
-import { plainName, storedName, storedNames } from '../../../core/tasks/queue/file-names.js';
+import { plainName, storedName, storedNames } from '../../../core/tasks/queue/files/file-names.js';
 import {
   describeFileError,
   isGone,

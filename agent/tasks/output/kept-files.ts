@@ -1,7 +1,8 @@
-/** Uploads the files that a task without an output has left: see core/tasks/queue/kept-files.ts. */
+/** Uploads the files that a task without an output has left: see core/tasks/queue/files/kept-files.ts. */
 import { setMaxListeners } from 'node:events';
-import { findCredentials } from '../../../core/tasks/queue/credential-files.js';
-import { storedName } from '../../../core/tasks/queue/file-names.js';
+import { MAX_FILES } from '../../../core/tasks/queue/checkpoints/manifest.js';
+import { findCredentials } from '../../../core/tasks/queue/files/credential-files.js';
+import { storedName } from '../../../core/tasks/queue/files/file-names.js';
 import {
   KEPT_SUMMARY_MS,
   type KeptFiles,
@@ -11,10 +12,9 @@ import {
   MAX_REASON_LENGTH,
   splitBySize,
   writeKeptFiles,
-} from '../../../core/tasks/queue/kept-files.js';
+} from '../../../core/tasks/queue/files/kept-files.js';
+import { listPaths } from '../../../core/tasks/queue/files/path-list.js';
 import { keptKey, keptPrefix } from '../../../core/tasks/queue/keys.js';
-import { MAX_FILES } from '../../../core/tasks/queue/manifest.js';
-import { listPaths } from '../../../core/tasks/queue/path-list.js';
 import type { Run } from '../../../core/tasks/queue/task.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import { showBytes } from '../../../core/text/format.js';

@@ -1,7 +1,7 @@
-/** Copies the end of a running task's log to the bucket whenever it has changed: see core/tasks/queue/live-log.ts. */
+/** Copies the end of a running task's log to the bucket whenever it has changed: see core/tasks/queue/reports/live-log.ts. */
 import type { Transfer } from '../../../aws/transfer.js';
 import { liveLogKey } from '../../../core/tasks/queue/keys.js';
-import { LIVE_LOG_BYTES, liveLogDelayMs, liveLogHeader } from '../../../core/tasks/queue/live-log.js';
+import { LIVE_LOG_BYTES, liveLogDelayMs, liveLogHeader } from '../../../core/tasks/queue/reports/live-log.js';
 import { type Run, taskKey } from '../../../core/tasks/queue/task.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import { MINUTE_MS, SECOND_MS } from '../../../core/units.js';

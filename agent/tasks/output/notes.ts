@@ -1,6 +1,6 @@
-/** Stores the notes of an execution in the bucket as they arise: see core/tasks/queue/notes.ts. */
+/** Stores the notes of an execution in the bucket as they arise: see core/tasks/queue/reports/notes.ts. */
 import { notesKey } from '../../../core/tasks/queue/keys.js';
-import { withCommand, withNote, writeNotes } from '../../../core/tasks/queue/notes.js';
+import { withCommand, withNote, writeNotes } from '../../../core/tasks/queue/reports/notes.js';
 import { taskKey } from '../../../core/tasks/queue/task.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import { SECOND_MS } from '../../../core/units.js';

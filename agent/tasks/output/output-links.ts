@@ -4,7 +4,7 @@
  */
 import { lstatSync, readlinkSync } from 'node:fs';
 import { posix, relative } from 'node:path';
-import { isAtOrBelow, toRaw } from '../../../core/tasks/queue/file-names.js';
+import { isAtOrBelow, toRaw } from '../../../core/tasks/queue/files/file-names.js';
 import { joinRaw } from '../files/open-folder.js';
 import { childPath, type LinkedFile } from '../files/scan.js';
 

@@ -1,5 +1,5 @@
 /** Sums up the samples of a task's GPUs. The driver measures whole GPUs, so those of a shared one include other tasks. */
-import { type GpuUsage, MAX_GPU_MODEL } from '../../../core/tasks/queue/attempt-extras.js';
+import { type GpuUsage, MAX_GPU_MODEL } from '../../../core/tasks/queue/reports/attempt-extras.js';
 import type { GpuSample } from '../../machine/gpu-samples.js';
 
 export class GpuMeter {

@@ -1,5 +1,5 @@
 /**
- * Avoids paying for two nodes while one of them waits for tasks that cannot move (tasks/queue/movable.ts). This node tells
+ * Avoids paying for two nodes while one of them waits for tasks that cannot move (tasks/queue/nodes/movable.ts). This node tells
  * the reconciler about long ones, which then does not start an optional replacement (fallback/voluntary.ts). An update or
  * an operator cannot wait like that, so their replacement starts, and leaves if it stays idle (postponed-replacement.ts).
  *

@@ -34,7 +34,7 @@ export function taskStopTimeoutMs(state: ReadonlyState, step: Step): number {
 }
 
 /**
- * True if the node's tasks allow a voluntary drain to start. Tasks that cannot move (tasks/queue/movable.ts) could lose
+ * True if the node's tasks allow a voluntary drain to start. Tasks that cannot move (tasks/queue/nodes/movable.ts) could lose
  * their work, so the drain waits for them for up to `policy.taskWaitMs`. The node is cordoned in the meantime, because
  * new tasks would prolong the wait.
  */

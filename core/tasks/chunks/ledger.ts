@@ -16,7 +16,7 @@
  *
  * The objects of earlier runs stay, because a task of `submit --continue` may still copy them.
  */
-import { saveSeq } from '../queue/checkpoint-states.js';
+import { saveSeq } from '../queue/checkpoints/checkpoint-states.js';
 import { holderOfKey, packKey } from '../queue/keys.js';
 import type { CheckpointRef, Run } from '../queue/task.js';
 import type { Chunk } from './chunk.js';

@@ -4,7 +4,7 @@
  */
 
 import { countText, showSpan, timeText } from '../../text/format.js';
-import type { RealRun } from '../queue/continuation-format.js';
+import type { RealRun } from '../queue/continuation/continuation-format.js';
 import { type Lease, type TaskRecord, taskKey } from '../queue/task.js';
 
 /** All other fields are copied, also those of a later release. The checkpoints stay with the source. */

@@ -3,7 +3,7 @@ import { needsGpu } from '../../sizes/gpus.js';
 import { several } from '../../text/format.js';
 import { shellWord } from '../../text/split-command.js';
 import { taskNeed } from '../need.js';
-import { MAX_LACK_LENGTH } from '../queue/continuation-format.js';
+import { MAX_LACK_LENGTH } from '../queue/continuation/continuation-format.js';
 import type { TaskSpec } from '../queue/task.js';
 import { beforeAndAfter } from './differences.js';
 import { compareOptions } from './options.js';

@@ -5,9 +5,9 @@
  *
  * The submission stops if the task has changed an edited file too. So a node lets each edit win.
  */
-import type { CheckpointDetails } from '../queue/checkpoint-details.js';
-import { isAtOrBelow, toRaw } from '../queue/file-names.js';
-import type { Manifest, ManifestFile } from '../queue/manifest.js';
+import type { CheckpointDetails } from '../queue/checkpoints/checkpoint-details.js';
+import type { Manifest, ManifestFile } from '../queue/checkpoints/manifest.js';
+import { isAtOrBelow, toRaw } from '../queue/files/file-names.js';
 
 /**
  * The files of a workdir by their paths. `rank` is the place of a file in the order of the modification times. A link to

@@ -2,12 +2,12 @@
 import { shellWord } from '../../text/split-command.js';
 import { HOUR_MS, MINUTE_MS, SECOND_MS } from '../../units.js';
 import { secretsOfTask } from '../cluster-secrets.js';
-import { sharedEnvironment } from '../queue/arrays.js';
-import { withoutContinuation } from '../queue/continuation.js';
-import { dataText } from '../queue/data-urls.js';
+import { sharedEnvironment } from '../queue/arrays/arrays.js';
+import { withoutContinuation } from '../queue/continuation/continuation.js';
+import { dataText } from '../queue/data/data-urls.js';
+import { checkpointPathOf, outputPathOf } from '../queue/files/task-folders.js';
+import type { TaskInput } from '../queue/input/task-options.js';
 import type { TaskSpec } from '../queue/task.js';
-import { checkpointPathOf, outputPathOf } from '../queue/task-folders.js';
-import type { TaskInput } from '../queue/task-options.js';
 import { changeOf, type Difference } from './differences.js';
 
 type Compare = (name: string, old: TaskSpec, task: TaskSpec) => Difference[];

@@ -4,9 +4,9 @@
  */
 import { CONCURRENT_CALLS, call, together } from '../../cloud/script.js';
 import type { StoreCall, StoredObject } from '../../cloud/store-calls.js';
+import { withoutIndex } from '../queue/arrays/member-id.js';
 import { BLOCKED, openKey } from '../queue/keys.js';
-import { withoutIndex } from '../queue/member-id.js';
-import { type Change, listAll, type StoreScript, update } from '../queue/store-script.js';
+import { type Change, listAll, type StoreScript, update } from '../queue/store/store-script.js';
 import { decideGate, type Endings, type GateDecision } from './decide.js';
 import {
   type Batch,

@@ -1,7 +1,7 @@
 /** Explains what blocked tasks wait for, and finds those that cannot start until somebody acts. */
 import { countText, several } from '../../text/format.js';
+import { memberId } from '../queue/arrays/member-id.js';
 import { BOUNDS } from '../queue/fields.js';
-import { memberId } from '../queue/member-id.js';
 import { type Batch, countAwaited, type GateEntry } from './gate.js';
 import { blockersAmong } from './plan.js';
 import { indexesIn } from './ranges.js';

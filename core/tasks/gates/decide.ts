@@ -1,5 +1,5 @@
 /** Decides which tasks a gate releases. Every fact that it uses stays true forever, so an outdated caller only waits. */
-import { splitMemberId } from '../queue/member-id.js';
+import { splitMemberId } from '../queue/arrays/member-id.js';
 import type { Run } from '../queue/task.js';
 import type { Awaited, Batch, Gate, GateEntry } from './gate.js';
 import { countIndexes, hasIndex, indexesIn, rangesOf, withoutIndexes } from './ranges.js';

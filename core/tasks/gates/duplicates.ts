@@ -3,9 +3,9 @@
  * one. The end of that task would count as the end of the blocked one, whose successors would then start with the wrong
  * output. Nodes therefore remove such a task before its first claim, and the gate keeps a note for `synkti tasks show`.
  */
-import { withoutMembers } from '../queue/arrays.js';
+import { withoutMembers } from '../queue/arrays/arrays.js';
 import { openKey } from '../queue/keys.js';
-import { type StoreScript, update } from '../queue/store-script.js';
+import { type StoreScript, update } from '../queue/store/store-script.js';
 import type { TaskSpec } from '../queue/task.js';
 import { updateGate } from './advance.js';
 import { placesInGate } from './decide.js';

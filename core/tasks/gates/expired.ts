@@ -6,7 +6,7 @@
  * earlier one is done. A run therefore counts as expired only if it has been seen before. This assumes that the records
  * of a task's earlier runs do not outlast that of a later one.
  */
-import { splitMemberId } from '../queue/member-id.js';
+import { splitMemberId } from '../queue/arrays/member-id.js';
 import type { Run } from '../queue/task.js';
 import { placesInGate } from './decide.js';
 import type { Awaited, Gate } from './gate.js';

@@ -16,11 +16,11 @@
 import { FORMAT } from '../../formats.js';
 import type { Result } from '../../result.js';
 import { type Field, optional, Problem, type ReadBy, type Readers } from '../../spec/field.js';
-import { arrayMemberSpec, MAX_TASKS_PER_PART } from '../queue/arrays.js';
-import { storedEach } from '../queue/each.js';
+import { arrayMemberSpec, MAX_TASKS_PER_PART } from '../queue/arrays/arrays.js';
+import { storedEach } from '../queue/arrays/each.js';
+import { memberId } from '../queue/arrays/member-id.js';
 import { BOUNDS, GATE_KEY, readBounded, taskId } from '../queue/fields.js';
 import { arrayKey, BLOCKED, openKey, timeDigits } from '../queue/keys.js';
-import { memberId } from '../queue/member-id.js';
 import { checkpointRef, type Run, type TaskSpec, taskKey, taskSpec } from '../queue/task.js';
 import { countIndexes, indexesIn, type Range, readRange, readRanges } from './ranges.js';
 

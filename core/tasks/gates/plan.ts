@@ -3,9 +3,9 @@
 import { FORMAT } from '../../formats.js';
 import { failure, type Result, success } from '../../result.js';
 import { wallMs } from '../../time.js';
-import { parentArrayId, sharedEnvironment } from '../queue/arrays.js';
+import { parentArrayId, sharedEnvironment } from '../queue/arrays/arrays.js';
+import { memberId, splitMemberId, withoutIndex } from '../queue/arrays/member-id.js';
 import { producerOf } from '../queue/fields.js';
-import { memberId, splitMemberId, withoutIndex } from '../queue/member-id.js';
 import { MAX_SPEC_TEXT } from '../queue/parse.js';
 import type { Run, TaskSpec } from '../queue/task.js';
 import { hasRoom } from './advance.js';

@@ -3,7 +3,7 @@ import { failure, type Result, success } from '../../result.js';
 import { optional, type ReadBy, type Readers } from '../../spec/field.js';
 import { MIB } from '../../units.js';
 import { argument, bytes, innerPath, readBounded } from '../queue/fields.js';
-import { LOG_PLACE } from '../queue/live-log.js';
+import { LOG_PLACE } from '../queue/reports/live-log.js';
 
 const FRAMES = {
   /** The node is working on the request. */

@@ -20,7 +20,7 @@ import { type Field, orNull, type ReadBy, type Readers } from '../../spec/field.
 import type { Spec } from '../../spec/spec.js';
 import { HOUR_MS, MIB, SECOND_MS } from '../../units.js';
 import { argument, BOUNDS, bytes, fencingToken, readBounded, TASK_KEY } from '../queue/fields.js';
-import { LOG_PLACE } from '../queue/live-log.js';
+import { LOG_PLACE } from '../queue/reports/live-log.js';
 
 export const INSPECTION = 'inspection/';
 export const bellKey = (instanceId: string): string => `${INSPECTION}requests/${instanceId}.bell`;

@@ -1,11 +1,11 @@
 /**
- * Release 0.4.0 stored the extras of attempts (tasks/queue/attempt-extras.ts) in front of the JSON text of a lease, a
+ * Release 0.4.0 stored the extras of attempts (tasks/queue/reports/attempt-extras.ts) in front of the JSON text of a lease, a
  * record, or a note, under a name that the text has again. `JSON.parse` keeps only the last member of a name:
  *
  *     {"attempts":{"extras":[{"usage":{...}}]},"format":1,...,"attempts":[{...}],...}
  */
 import { read } from '../../spec/field.js';
-import { ATTEMPT_EXTRAS, type AttemptExtras } from '../queue/attempt-extras.js';
+import { ATTEMPT_EXTRAS, type AttemptExtras } from '../queue/reports/attempt-extras.js';
 
 const EXTRAS = /^\{"(?:attempts|lease)":\{"extras":(\[(?:[^"\]]|"(?:[^"\\]|\\.)*")*\])\},/;
 

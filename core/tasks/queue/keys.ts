@@ -3,34 +3,34 @@
  * stands for `<id>.<run>`, `<token>` for a fencing token, and `<time>` for wall time in base 36.
  *
  *     tasks/open/<9 - priority>-<time>-<task>                  a TaskSpec; a listing returns the queue in order
- *     tasks/open/<9 - priority>-<time>-<task>+<from>-<to>      an array part (arrays.ts), which 0.1.0 ignores
+ *     tasks/open/<9 - priority>-<time>-<task>+<from>-<to>      an array part (arrays/arrays.ts), which 0.1.0 ignores
  *     tasks/blocked/<task>.<time>[.<ID it waits for>...]       a Gate, which holds tasks back (gates/gate.ts)
- *     tasks/blocked/_reserved/<time>-<random>-<n>              the IDs that a command is submitting (reservation.ts)
+ *     tasks/blocked/_reserved/<time>-<random>-<n>              the IDs that a command is submitting (store/reservation.ts)
  *     tasks/submitted                                          written after each submission, to trigger an S3 event
  *     tasks/lease/<task>                                       the Lease, until the task is archived
  *     tasks/ended/<time>-<instance or "cli">-<n>.jsonl         a journal with several TaskRecords
- *     tasks/index/<name>.json                                  which journals have a task (journal-index.ts)
+ *     tasks/index/<name>.json                                  which journals have a task (store/journal-index.ts)
  *     tasks/failed/<task>.json                                 a failed task's TaskRecord, with its log
- *     tasks/unsaved/<time>-<task>.json                         a report of a missed checkpoint (unsaved.ts)
+ *     tasks/unsaved/<time>-<task>.json                         a report of a missed checkpoint (checkpoints/unsaved.ts)
  *     tasks/logs/<task>/<token>.log                            the full output, if it exceeds the lease's tail
- *     tasks/logs/<task>/<token>.live                           the end of the output so far (live-log.ts)
+ *     tasks/logs/<task>/<token>.live                           the end of the output so far (reports/live-log.ts)
  *     tasks/logs/<task>/<token>.setup[-reused]                 the same for the setup, or for one that had run before
- *     tasks/logs/<task>/<token>.notes                          what the node tells the user (notes.ts)
- *     tasks/logs/<task>/<token>.result                         a result file that exceeds the lease (result-file.ts)
- *     tasks/logs/usage/<ID>/<instance>-<n>.json                what executions have used (usage-report.ts)
- *     tasks/logs/nodes/<instance>                              what a node can do (abilities.ts)
+ *     tasks/logs/<task>/<token>.notes                          what the node tells the user (reports/notes.ts)
+ *     tasks/logs/<task>/<token>.result                         a result file that exceeds the lease (reports/result-file.ts)
+ *     tasks/logs/usage/<ID>/<instance>-<n>.json                what executions have used (reports/usage-report.ts)
+ *     tasks/logs/nodes/<instance>                              what a node can do (nodes/abilities.ts)
  *     tasks/logs/progress/<ID>.json                            the members of an array that are done (gates/progress.ts)
  *     tasks/outputs/<task>/<token>/<path>                      the output folder's files, under their own names
  *     tasks/workdirs/<sha256>.zip                              a working folder, which tasks can share
- *     tasks/workdirs/<sha256>.json, pieces/<sha256>            data from the submitter's machine (local-data.ts)
+ *     tasks/workdirs/<sha256>.json, pieces/<sha256>            data from the submitter's machine (data/local-data.ts)
  *     tasks/workdirs/sources/<stem>/<old ID>/<new ID>          a hint that one task continues another (newer-work.ts)
  *     tasks/checkpoints/<task>/<token>/<seq>.json              a checkpoint's Manifest
- *     tasks/checkpoints/<task>/<token>/<seq>.details           its times, links, and names (checkpoint-details.ts)
- *     tasks/checkpoints/<task>/<token>/<seq>.states.json       see checkpoint-states.ts
- *     tasks/checkpoints/<task>/<token>/last-upload             the duration of a slow upload (last-upload.ts)
+ *     tasks/checkpoints/<task>/<token>/<seq>.details           its times, links, and names (checkpoints/checkpoint-details.ts)
+ *     tasks/checkpoints/<task>/<token>/<seq>.states.json       see checkpoints/checkpoint-states.ts
+ *     tasks/checkpoints/<task>/<token>/last-upload             the duration of a slow upload (checkpoints/last-upload.ts)
  *     tasks/checkpoints/<task>/<token>/files/<seq>-<sha256>    a file's content, which checkpoint <seq> uploaded
  *     tasks/checkpoints/<task>/<token>/packs/<seq>-<random>    chunks of files, instead of that (chunks/chunk.ts)
- *     tasks/checkpoints/kept/<task>/<token>/<path>             what a task without an output has left (kept-files.ts)
+ *     tasks/checkpoints/kept/<task>/<token>/<path>             what a task without an output has left (files/kept-files.ts)
  *     tasks/checkpoints/kept/<task>/<token>.summary            the KeptFiles for that folder
  *
  * The object in `tasks/open/` is called the task's open object. A task without one must not run.

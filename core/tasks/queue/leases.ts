@@ -16,7 +16,7 @@ import {
 
 /**
  * A task fails once this many executions in a row have lost their node without saving a checkpoint, because the task
- * itself is then the likely cause. Nodes that EC2 took back do not count. crashes.ts finds most such tasks much earlier.
+ * itself is then the likely cause. Nodes that EC2 took back do not count. nodes/crashes.ts finds most such tasks much earlier.
  */
 export const MAX_LOST = 20;
 

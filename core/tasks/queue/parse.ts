@@ -3,8 +3,8 @@
 import type { Result } from '../../result.js';
 import { Problem } from '../../spec/field.js';
 import { withExtras } from '../legacy/repeated-key.js';
+import { type Manifest, manifest } from './checkpoints/manifest.js';
 import { readBounded } from './fields.js';
-import { type Manifest, manifest } from './manifest.js';
 import { type Lease, lease, recordedTaskSpec, type TaskRecord, type TaskSpec, taskSpec } from './task.js';
 
 // These are maximum lengths in characters. They allow for JSON escapes, which turn one byte of output into up to six.

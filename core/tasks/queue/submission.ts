@@ -14,21 +14,21 @@
 import type { Result } from '../../result.js';
 import { Field, jsonOf, Problem, parsed } from '../../spec/field.js';
 import { show } from '../../text/format.js';
-import { arrayIndexes } from './array-input.js';
-import { ARRAY_INDEX_VARIABLE, MAX_ARRAY_ID_LENGTH } from './arrays.js';
-import { type AddData, type DataLinks, resolveData } from './data-input.js';
-import { countCombinations } from './each.js';
+import { ARRAY_INDEX_VARIABLE, MAX_ARRAY_ID_LENGTH } from './arrays/arrays.js';
+import { countCombinations } from './arrays/each.js';
+import { memberId } from './arrays/member-id.js';
 import { BOUNDS, producerOf } from './fields.js';
-import { memberId } from './member-id.js';
+import { storedFolder } from './files/task-folders.js';
+import { arrayIndexes } from './input/array-input.js';
+import { type AddData, type DataLinks, resolveData } from './input/data-input.js';
+import { spellingNotes } from './input/spellings.js';
+import { type InputContext, rejectUnknownKeys } from './input/task-input.js';
+import { withSpellings } from './input/task-json.js';
+import { requiredFeatures, storedOptions, type TaskInput, taskInputReaders } from './input/task-options.js';
+import { taskTexts } from './input/task-texts.js';
+import { withGpuModels } from './nodes/request-fields.js';
 import { MAX_SPEC_TEXT } from './parse.js';
-import { withGpuModels } from './request-fields.js';
-import { spellingNotes } from './spellings.js';
 import { type CheckpointSpec, newTaskSpec, type TaskSpec, type TaskWork, type Workdir } from './task.js';
-import { storedFolder } from './task-folders.js';
-import { type InputContext, rejectUnknownKeys } from './task-input.js';
-import { withSpellings } from './task-json.js';
-import { requiredFeatures, storedOptions, type TaskInput, taskInputReaders } from './task-options.js';
-import { taskTexts } from './task-texts.js';
 
 const MAX_TASKS_PER_SUBMISSION = 100_000;
 
@@ -54,7 +54,7 @@ export interface SubmissionContext extends InputContext {
   readonly addData?: AddData;
   /** The parser adds each task array to this map, with its ID and its indexes. */
   readonly arrays?: Map<string, readonly number[]>;
-  /** The parser adds the ID of each task with `fromStart`. The submitter then chooses the sources: see continuation.ts. */
+  /** The parser adds the ID of each task with `fromStart`. The submitter then chooses the sources: see continuation/continuation.ts. */
   readonly fromStart?: Set<string>;
   /** If this is true, the submitter tells the user which files an interruption has kept out of the output `.`. */
   readonly reportsLostFiles?: boolean;

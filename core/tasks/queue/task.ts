@@ -1,5 +1,5 @@
 /**
- * The stored formats of the task queue: the task's spec and its lease (manifest.ts has another). Each format is a
+ * The stored formats of the task queue: the task's spec and its lease (checkpoints/manifest.ts has another). Each format is a
  * table of field readers, which defines both the validation and the type (see spec/field.ts). Another release may have
  * written an object, so specs and leases keep their unknown fields.
  *
@@ -12,10 +12,9 @@ import { type Field, optional, orNull, Problem, type ReadBy, type Readers } from
 import { secretReferences, VARIABLE } from '../../spec/secrets.js';
 import { after, type MonoMs } from '../../time.js';
 import { readInputArrays } from '../gates/input-arrays.js';
-import { ATTEMPT_EXTRAS, saveProblem } from './attempt-extras.js';
-import { readContinuation, readRealRun } from './continuation-format.js';
-import { storedEach } from './each.js';
-import { featureNames, rejectUnknownFeatures } from './features.js';
+import { storedEach } from './arrays/each.js';
+import { readSaveCost } from './checkpoints/last-upload.js';
+import { readContinuation, readRealRun } from './continuation/continuation-format.js';
 import {
   ARRAY_KEY,
   argument,
@@ -34,12 +33,13 @@ import {
   variables,
   wallTime,
 } from './fields.js';
-import { readSaveCost } from './last-upload.js';
-import { readPathList } from './path-list.js';
-import { REQUEST_FIELDS } from './request-fields.js';
-import { readResultFile } from './result-file.js';
+import { readPathList } from './files/path-list.js';
+import { featureNames, rejectUnknownFeatures } from './nodes/features.js';
+import { REQUEST_FIELDS } from './nodes/request-fields.js';
+import { ATTEMPT_EXTRAS, saveProblem } from './reports/attempt-extras.js';
+import { readResultFile } from './reports/result-file.js';
 
-export type { Usage } from './attempt-extras.js';
+export type { Usage } from './reports/attempt-extras.js';
 
 /** The maximum number of executions that a lease lists. */
 export const MAX_ATTEMPTS = 50;
@@ -156,7 +156,7 @@ const CHECKPOINT_REF = {
   doneMs: duration,
   /** For the image of a task with `suspend`, the fingerprint of the CPU that can continue it (see suspend/cpu.ts). */
   cpu: optional((field) => field.text(/^[a-z0-9-]{1,64}$/, 'the fingerprint of a CPU')),
-  /** What the save took. Only checkpoints in chunks have it, because 0.1.0 rejects it: see last-upload.ts. */
+  /** What the save took. Only checkpoints in chunks have it, because 0.1.0 rejects it: see checkpoints/last-upload.ts. */
   cost: optional(readSaveCost),
 } satisfies Readers;
 
@@ -172,7 +172,7 @@ export function checkpointRef(field: Field): CheckpointRef {
 }
 
 const TASK = {
-  /** The features that a node must know to run the task (see features.ts). */
+  /** The features that a node must know to run the task (see nodes/features.ts). */
   requires: optional(featureNames),
   ...RUN,
   submittedMs: wallTime,
@@ -202,7 +202,7 @@ const TASK = {
   retries: (field) => field.integer(0, BOUNDS.retries),
   /** The priority ranges from 0 to 9, and higher priorities run first. */
   priority: (field) => field.integer(0, BOUNDS.priority),
-  /** S3 prefixes, outputs of tasks, or local data (data-urls.ts). Nodes that have cached them are preferred. */
+  /** S3 prefixes, outputs of tasks, or local data (data/data-urls.ts). Nodes that have cached them are preferred. */
   data: (field) => field.list(0, BOUNDS.data).map((url) => url.text(DATA_URL, 's3://bucket/prefix')),
   /** The maximum time between SIGTERM and SIGKILL. */
   stopTimeoutMs: (field) => field.integer(0, BOUNDS.timeoutMs),
@@ -214,11 +214,11 @@ const TASK = {
   resume: orNull(checkpointRef),
   /** If true, that checkpoint stays when this run is done, because a task of `submit --continue` has yet to copy it. */
   keepsResume: optional((field) => field.boolean(false)),
-  /** For a task of `submit --continue`, the work that it takes over (see continuation-format.ts). */
+  /** For a task of `submit --continue`, the work that it takes over (see continuation/continuation-format.ts). */
   continues: optional(readContinuation),
-  /** For a member of an array, the key of the part that lists it (see arrays.ts). */
+  /** For a member of an array, the key of the part that lists it (see arrays/arrays.ts). */
   array: optional((field) => field.text(ARRAY_KEY, 'the key of a task array')),
-  /** The variables of a sweep. A member has only its own values, which are also in its environment (see each.ts). */
+  /** The variables of a sweep. A member has only its own values, which are also in its environment (see arrays/each.ts). */
   each: optional(storedEach),
   /** The number of combinations of a sweep. It is absent unless the array has only some of them. */
   combinations: optional((field) => field.integer(1, BOUNDS.arrayIndex + 1)),
@@ -276,7 +276,7 @@ const ATTEMPT = {
   redoneMs: duration,
   /** For a task with `suspend`, why this execution gave up an image, at its start or at its end. */
   restartReason: optional((field) => field.text(/^[\s\S]{0,400}$/, `text of at most ${MAX_RESTART_REASON} characters`)),
-  /** Why the node of a lost execution was lost, if that is known: see crashes.ts. */
+  /** Why the node of a lost execution was lost, if that is known: see nodes/crashes.ts. */
   lossCause: optional((field) => field.word<'crash' | 'reclaimed' | 'other-task'>()),
   /** True if the node started no other task beside this execution, because the task may be what crashes nodes. */
   isAlone: optional((field) => field.boolean(false)),

@@ -13,9 +13,9 @@ import type { LogFields, LogLevel } from '../../log.js';
 import type { Offer } from '../../sizes/fit.js';
 import type { MonoMs, WallMs } from '../../time.js';
 import type { CopiedLease } from '../continuation/carried.js';
-import type { PathList } from '../queue/path-list.js';
-import type { ResultFile } from '../queue/result-file.js';
-import type { ChangedFiles } from '../queue/slow-save.js';
+import type { ChangedFiles } from '../queue/checkpoints/slow-save.js';
+import type { PathList } from '../queue/files/path-list.js';
+import type { ResultFile } from '../queue/reports/result-file.js';
 import type { CheckpointRef, Lease, TaskSpec, Usage } from '../queue/task.js';
 
 export type WorkerEvent =
@@ -231,11 +231,11 @@ export type WorkerEffect =
   /** Uploads the output folder under this prefix. `output-saved` or `output-failed` follows. */
   | ({ readonly type: 'save-output'; readonly prefix: string } & ExecutionId)
   /**
-   * Uploads the files that the program has left until `byMs`, and then their summary (queue/kept-files.ts). Repeating it
+   * Uploads the files that the program has left until `byMs`, and then their summary (queue/files/kept-files.ts). Repeating it
    * only brings the deadline forward. `files-kept` follows.
    */
   | ({ readonly type: 'keep-files'; readonly reason: KeepReason; readonly byMs: MonoMs } & ExecutionId)
-  /** Adds a line to the log of an execution. This is only for the lines that 0.4.0 has: see queue/notes.ts. */
+  /** Adds a line to the log of an execution. This is only for the lines that 0.4.0 has: see queue/reports/notes.ts. */
   | ({ readonly type: 'note-task'; readonly text: string } & ExecutionId)
   /** Uploads the full log of an execution to this key. */
   | ({ readonly type: 'save-task-log'; readonly key: string } & ExecutionId)
@@ -251,7 +251,7 @@ export type WorkerEffect =
       readonly work: number;
       /** True if a task would miss its deadline on spot, so empty slots should use on-demand capacity for now. */
       readonly onDemandRequested: boolean;
-      /** The number of tasks that would lose their work in a drain: see queue/movable.ts. */
+      /** The number of tasks that would lose their work in a drain: see queue/nodes/movable.ts. */
       readonly immovableTasks: number;
       /** The keys of those tasks. */
       readonly immovableKeys: readonly string[];

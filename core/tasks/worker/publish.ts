@@ -1,7 +1,7 @@
 /** Publishes the worker's part of this node's gossip record. Peers use it to steal tasks and to plan handoffs. */
 import { after } from '../../time.js';
 import { SECOND_MS } from '../../units.js';
-import { isMovable } from '../queue/movable.js';
+import { isMovable } from '../queue/nodes/movable.js';
 import { acceptsTasks, freeResources } from './resources.js';
 import type { Capacity, WorkerState } from './state.js';
 import { emit, scheduleIfFuture } from './step.js';

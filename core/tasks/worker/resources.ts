@@ -3,7 +3,7 @@
 import { holds, type Offer, without } from '../../sizes/fit.js';
 import { assignDevices } from '../../sizes/gpus.js';
 import { taskNeed } from '../need.js';
-import { runsAlone } from '../queue/crashes.js';
+import { runsAlone } from '../queue/nodes/crashes.js';
 import type { TaskSpec } from '../queue/task.js';
 import { allowedSlots } from './running/node-problem.js';
 import { canSuspend } from './running/suspend.js';
@@ -33,7 +33,7 @@ export const occupyingTasks = ({ tasks }: WorkerState): OwnedTask[] =>
     ({ leaseState: { lease, pendingWrite } }) => lease !== null || (pendingWrite?.next.state ?? 'held') === 'held',
   );
 
-/** True if the task must have this node to itself: see queue/crashes.ts. */
+/** True if the task must have this node to itself: see queue/nodes/crashes.ts. */
 export function isAloneHere({ leaseState }: OwnedTask): boolean {
   const lease = leaseState.lease ?? leaseState.pendingWrite?.next;
   return lease !== undefined && runsAlone(lease);

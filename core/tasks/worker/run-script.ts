@@ -1,7 +1,7 @@
-/** Runs the scripts of queue/store-script.ts in a worker. */
+/** Runs the scripts of queue/store/store-script.ts in a worker. */
 
 import type { StoreOutcome } from '../../cloud/store-calls.js';
-import type { StoreScript } from '../queue/store-script.js';
+import type { StoreScript } from '../queue/store/store-script.js';
 import { callStore } from './requests.js';
 import type { RequestPurpose, WorkerState } from './state.js';
 

@@ -22,7 +22,7 @@ import { success } from '../../result.js';
 import { randomInt } from '../../rng.js';
 import { CLOSING_MS } from '../../scaling/demand.js';
 import { after, type Context, type MonoMs, monoMs, NEVER } from '../../time.js';
-import { MAX_SIGNALED } from '../queue/attempt-extras.js';
+import { MAX_SIGNALED } from '../queue/reports/attempt-extras.js';
 import { beginDrain, reconcileDrain, requestReplan } from './drain/drain.js';
 import { cancelOffer, handleRunning } from './drain/handoff.js';
 import {

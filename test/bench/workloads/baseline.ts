@@ -28,7 +28,7 @@ const MOVED: Readonly<Record<string, string>> = {
   'core/sizes/gpus.ts': 'core/gpus.ts',
   'core/node/drain/tasks.ts': 'core/node/tasks.ts',
   'core/node/scaling/sizing.ts': 'core/node/sizing.ts',
-  'core/tasks/queue/member-id.ts': 'core/tasks/queue/arrays.ts',
+  'core/tasks/queue/arrays/member-id.ts': 'core/tasks/queue/arrays.ts',
   'core/tasks/worker/drain/note.ts': 'core/tasks/worker/note.ts',
 };
 

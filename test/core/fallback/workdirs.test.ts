@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import type { AnyCall, AnyOutcome } from '../../../core/cloud/fallback-calls.js';
 import { renewWorkdirs } from '../../../core/fallback/workdirs.js';
-import { arrayParts } from '../../../core/tasks/queue/arrays.js';
-import { localDataUrl } from '../../../core/tasks/queue/data-urls.js';
+import { arrayParts } from '../../../core/tasks/queue/arrays/arrays.js';
+import { localDataUrl } from '../../../core/tasks/queue/data/data-urls.js';
+import { listingKey, PIECES, pieceKey } from '../../../core/tasks/queue/data/local-data.js';
 import { openKey, WORKDIRS, workdirKey } from '../../../core/tasks/queue/keys.js';
-import { listingKey, PIECES, pieceKey } from '../../../core/tasks/queue/local-data.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { NEVER, wallMs } from '../../../core/time.js';
 import { specOf } from '../../tools/client/tasks/fake-queue.js';

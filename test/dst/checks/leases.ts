@@ -4,7 +4,7 @@
  */
 import { stateInGate } from '../../../core/tasks/gates/decide.js';
 import { parseGate } from '../../../core/tasks/gates/gate.js';
-import { expandOpenKey, parseArrayPart } from '../../../core/tasks/queue/arrays.js';
+import { expandOpenKey, parseArrayPart } from '../../../core/tasks/queue/arrays/arrays.js';
 import {
   type ArrayEntry,
   ENDED,

@@ -1,9 +1,9 @@
 /** Connects the model of a save to the real code that decides what an execution uploads and deletes, in either format. */
 import { layOutPack } from '../../../core/tasks/chunks/chunk.js';
 import { PackLedger } from '../../../core/tasks/chunks/ledger.js';
-import { manifestObjects } from '../../../core/tasks/queue/checkpoint-states.js';
+import { manifestObjects } from '../../../core/tasks/queue/checkpoints/checkpoint-states.js';
+import { chunksOf, type Manifest, type ManifestFile, packsOf } from '../../../core/tasks/queue/checkpoints/manifest.js';
 import { checkpointPrefix, manifestKey } from '../../../core/tasks/queue/keys.js';
-import { chunksOf, type Manifest, type ManifestFile, packsOf } from '../../../core/tasks/queue/manifest.js';
 import { parseManifest } from '../../../core/tasks/queue/parse.js';
 import type { CheckpointRef, Run } from '../../../core/tasks/queue/task.js';
 import {

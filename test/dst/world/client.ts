@@ -4,7 +4,7 @@ import type { QueueStore } from '../../../aws/tasks/store.js';
 import type { StoreCall, StoreEntry, StoreOutcome } from '../../../core/cloud/store-calls.js';
 import { chance, randomInt } from '../../../core/rng.js';
 import { sizedSpec } from '../../../core/scaling/size.js';
-import { FEATURES } from '../../../core/tasks/queue/features.js';
+import { FEATURES } from '../../../core/tasks/queue/nodes/features.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import type { Session } from '../../../tools/client/session.js';
 import { viewOf } from '../../../tools/client/view/build.js';

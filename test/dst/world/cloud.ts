@@ -14,7 +14,7 @@ import { failure, success } from '../../../core/result.js';
 import { chance, randomBetween } from '../../../core/rng.js';
 import { SIZE_KEY } from '../../../core/scaling/size.js';
 import { countedSpec } from '../../../core/spec/spec.js';
-import { expandOpenKey } from '../../../core/tasks/queue/arrays.js';
+import { expandOpenKey } from '../../../core/tasks/queue/arrays/arrays.js';
 import { OPEN } from '../../../core/tasks/queue/keys.js';
 import { type WallMs, wallMs } from '../../../core/time.js';
 import { describe, describeStatus } from '../../../tools/emulator/ec2/model/describe.js';

@@ -4,8 +4,8 @@
  * contents repeat. A restore reports an inconsistent checkpoint if the two files do not match.
  */
 import { hash32 } from '../../../core/rng.js';
+import { chunksOf, type ManifestFile, serializeManifest } from '../../../core/tasks/queue/checkpoints/manifest.js';
 import { manifestKey } from '../../../core/tasks/queue/keys.js';
-import { chunksOf, type ManifestFile, serializeManifest } from '../../../core/tasks/queue/manifest.js';
 import { parseManifest } from '../../../core/tasks/queue/parse.js';
 import type { CheckpointRef, TaskSpec } from '../../../core/tasks/queue/task.js';
 import { taskKey } from '../../../core/tasks/queue/task.js';

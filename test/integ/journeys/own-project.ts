@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { S3Client } from '@aws-sdk/client-s3';
 import { queueStore } from '../../../aws/tasks/store.js';
-import { PIECES } from '../../../core/tasks/queue/local-data.js';
+import { PIECES } from '../../../core/tasks/queue/data/local-data.js';
 import { check, journey, ROOT, type User } from './shell.js';
 
 const TOKEN = 'token-7c1f-of-the-journey';

@@ -8,7 +8,7 @@ import { AwsFailure, explain } from '../../../aws/explain.js';
 import { rememberCall } from '../../../aws/failed-call.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
 import { liveLogKey } from '../../../core/tasks/queue/keys.js';
-import { liveLogHeader } from '../../../core/tasks/queue/live-log.js';
+import { liveLogHeader } from '../../../core/tasks/queue/reports/live-log.js';
 import { hasInput } from '../../../tools/cli/run/input.js';
 import { LogPrinter, type PrinterOptions } from '../../../tools/cli/tasks/log-printer.js';
 import { writeUntilClosed } from '../../../tools/cli/terminal.js';

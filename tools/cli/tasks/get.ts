@@ -3,8 +3,8 @@
 import { existsSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { tasksOf } from '../../../aws/tasks/room.js';
-import { valuesText } from '../../../core/tasks/queue/each.js';
-import { unchangedText } from '../../../core/tasks/queue/unchanged-files.js';
+import { valuesText } from '../../../core/tasks/queue/arrays/each.js';
+import { unchangedText } from '../../../core/tasks/queue/files/unchanged-files.js';
 import { columns, countText, several, showBytes } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
 import { type GetOptions, type Got, getFiles, subfolderOf } from '../../client/tasks/get.js';

@@ -3,8 +3,8 @@
 import type { Snapshot } from '../../../aws/tasks/reader.js';
 import { endedMs, isStuck, nodeOf, STATES, type State, type TaskView } from '../../../aws/tasks/view.js';
 import { blockageNote } from '../../../core/tasks/gates/blockage.js';
-import { valuesText } from '../../../core/tasks/queue/each.js';
-import { splitMemberId } from '../../../core/tasks/queue/member-id.js';
+import { valuesText } from '../../../core/tasks/queue/arrays/each.js';
+import { splitMemberId } from '../../../core/tasks/queue/arrays/member-id.js';
 import { columns, countText, several, showPercent, showSpan, wrap } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
 import { UserError } from '../../../core/text/user-error.js';

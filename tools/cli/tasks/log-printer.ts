@@ -3,7 +3,7 @@ import { pause } from '../../../aws/pause.js';
 import { etagOf, type QueueStore } from '../../../aws/tasks/store.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
 import { liveLogKey, logKey, setupLogKey } from '../../../core/tasks/queue/keys.js';
-import type { LogPlace } from '../../../core/tasks/queue/live-log.js';
+import type { LogPlace } from '../../../core/tasks/queue/reports/live-log.js';
 import { type Attempt, MAX_TAIL, type TaskWork } from '../../../core/tasks/queue/task.js';
 import { readChunk, taskLog } from '../../client/change/live-log.js';
 import { splitNodeLines } from '../../client/tasks/failure.js';

@@ -1,6 +1,6 @@
 /** The flags and the form of the help that `synkti run` and `synkti submit` share. */
 import type { Command } from 'commander';
-import { TASK_OPTIONS, type TaskInput } from '../../../core/tasks/queue/task-options.js';
+import { TASK_OPTIONS, type TaskInput } from '../../../core/tasks/queue/input/task-options.js';
 import { isRepeatable } from '../../client/tasks/task-flags.js';
 import { collect } from '../flags.js';
 

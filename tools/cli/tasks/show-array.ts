@@ -3,8 +3,8 @@
 import { carriedNote } from '../../../aws/tasks/input-notes.js';
 import { unchangedIn } from '../../../aws/tasks/output.js';
 import { STATES, type State, type TaskView } from '../../../aws/tasks/view.js';
-import { withoutContinuation } from '../../../core/tasks/queue/continuation.js';
-import { valuesText } from '../../../core/tasks/queue/each.js';
+import { valuesText } from '../../../core/tasks/queue/arrays/each.js';
+import { withoutContinuation } from '../../../core/tasks/queue/continuation/continuation.js';
 import type { Attempt, TaskSpec } from '../../../core/tasks/queue/task.js';
 import { countText } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';

@@ -3,9 +3,9 @@
 import { inParallel } from '../../../aws/parallel.js';
 import { etagOf, type QueueStore } from '../../../aws/tasks/store.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
-import { leftOutText } from '../../../core/tasks/queue/kept-files.js';
+import { leftOutText } from '../../../core/tasks/queue/files/kept-files.js';
+import { pathsText } from '../../../core/tasks/queue/files/path-list.js';
 import { outputPrefix } from '../../../core/tasks/queue/keys.js';
-import { pathsText } from '../../../core/tasks/queue/path-list.js';
 import { countText, showBytes, wrap } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
 import { shellWord } from '../../../core/text/split-command.js';

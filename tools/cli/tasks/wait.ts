@@ -3,8 +3,8 @@
 import { isOutputLost, OUTPUT_LOST, unchangedIn } from '../../../aws/tasks/output.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
-import { DISCARDED_LINE } from '../../../core/tasks/queue/discarded-files.js';
-import { unchangedText } from '../../../core/tasks/queue/unchanged-files.js';
+import { DISCARDED_LINE } from '../../../core/tasks/queue/files/discarded-files.js';
+import { unchangedText } from '../../../core/tasks/queue/files/unchanged-files.js';
 import { countText, several, wrap } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
 import { completeCommands } from '../../client/suggestions.js';

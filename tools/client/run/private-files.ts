@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { readFileSync, realpathSync } from 'node:fs';
 import { relative, sep } from 'node:path';
-import { isCredentialFile } from '../../../core/tasks/queue/credential-files.js';
+import { isCredentialFile } from '../../../core/tasks/queue/files/credential-files.js';
 import { MIB } from '../../../core/units.js';
 import { SECRETS_FILE } from '../tasks/odd-files.js';
 import type { Found } from '../tasks/workdir-files.js';

@@ -2,7 +2,7 @@
 import { existsSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join, posix, sep } from 'node:path';
-import { isAtOrBelow } from '../../../core/tasks/queue/file-names.js';
+import { isAtOrBelow } from '../../../core/tasks/queue/files/file-names.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import { several } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';

@@ -4,10 +4,10 @@
  */
 import { specOf } from '../../../aws/tasks/end.js';
 import { secretsOfTask } from '../../../core/tasks/cluster-secrets.js';
-import { sharedEnvironment } from '../../../core/tasks/queue/arrays.js';
-import { withoutContinuation } from '../../../core/tasks/queue/continuation.js';
+import { sharedEnvironment } from '../../../core/tasks/queue/arrays/arrays.js';
+import { withoutContinuation } from '../../../core/tasks/queue/continuation/continuation.js';
+import { TASK_OPTIONS, type TaskFlag, type TaskInput } from '../../../core/tasks/queue/input/task-options.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
-import { TASK_OPTIONS, type TaskFlag, type TaskInput } from '../../../core/tasks/queue/task-options.js';
 import { shellWord } from '../../../core/text/split-command.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { findTasks, type TaskQueue } from '../tasks/named-tasks.js';

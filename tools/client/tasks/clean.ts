@@ -2,15 +2,15 @@
  * Finds checkpoints that are no longer needed. Nodes delete the checkpoints of completed runs. Those of failed and
  * canceled runs, and of runs with an empty output folder, stay until this code deletes them. It deletes all checkpoints of
  * a task ID or none, because later runs can refer to unchanged files of earlier runs. The kept files of the task
- * (core/tasks/queue/kept-files.ts) go with them. It keeps what a task of `submit --continue` has not copied yet.
+ * (core/tasks/queue/files/kept-files.ts) go with them. It keeps what a task of `submit --continue` has not copied yet.
  */
 
 import { inParallel } from '../../../aws/parallel.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { endedMs, isFinal, type TaskView } from '../../../aws/tasks/view.js';
 import type { StoreEntry } from '../../../core/cloud/store-calls.js';
-import { parseArrayPart } from '../../../core/tasks/queue/arrays.js';
-import { sourceIds } from '../../../core/tasks/queue/continuation.js';
+import { parseArrayPart } from '../../../core/tasks/queue/arrays/arrays.js';
+import { sourceIds } from '../../../core/tasks/queue/continuation/continuation.js';
 import { MANIFEST_KEY } from '../../../core/tasks/queue/fields.js';
 import { CHECKPOINTS, parseArrayKey } from '../../../core/tasks/queue/keys.js';
 import { parseTaskSpec } from '../../../core/tasks/queue/parse.js';

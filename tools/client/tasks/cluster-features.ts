@@ -2,7 +2,7 @@
 import { GetParameterCommand, type SSMClient } from '@aws-sdk/client-ssm';
 import { classify } from '../../../aws/errors.js';
 import { deniedAction } from '../../../aws/failure.js';
-import { FEATURES, type Feature } from '../../../core/tasks/queue/features.js';
+import { FEATURES, type Feature } from '../../../core/tasks/queue/nodes/features.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 
 /** The stack writes this parameter, so a rollback also takes the features back: see lib/imported-cluster.ts. */

@@ -5,10 +5,10 @@
  */
 import { existsSync, lstatSync, readdirSync, realpathSync, type Stats, statSync } from 'node:fs';
 import { basename, join, resolve, sep } from 'node:path';
-import { isCredentialFile } from '../../../core/tasks/queue/credential-files.js';
+import { MAX_DATA_FILES } from '../../../core/tasks/queue/data/local-data.js';
 import { pathProblem } from '../../../core/tasks/queue/fields.js';
-import { fromRaw, storedName } from '../../../core/tasks/queue/file-names.js';
-import { MAX_DATA_FILES } from '../../../core/tasks/queue/local-data.js';
+import { isCredentialFile } from '../../../core/tasks/queue/files/credential-files.js';
+import { fromRaw, storedName } from '../../../core/tasks/queue/files/file-names.js';
 import { printable } from '../../../core/text/printable.js';
 import { SECRETS_FILE } from './odd-files.js';
 import { RESULTS_FOLDER, type Rules, rulesOf, verdictOn } from './workdir-files.js';

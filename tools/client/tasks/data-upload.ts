@@ -1,12 +1,11 @@
-/** Brings local data into the bucket, and keeps it there for a retry: see core/tasks/queue/local-data.ts. */
+/** Brings local data into the bucket, and keeps it there for a retry: see core/tasks/queue/data/local-data.ts. */
 import { setMaxListeners } from 'node:events';
 import type { S3Client } from '@aws-sdk/client-s3';
 import { inParallel } from '../../../aws/parallel.js';
 import { renewObject } from '../../../aws/renew-object.js';
 import { isAbsent, type QueueStore } from '../../../aws/tasks/store.js';
 import { transferWith } from '../../../aws/transfer.js';
-import { localDataOf } from '../../../core/tasks/queue/data-urls.js';
-import { WORKDIR_RENEWAL_MS } from '../../../core/tasks/queue/keys.js';
+import { localDataOf } from '../../../core/tasks/queue/data/data-urls.js';
 import {
   listingKey,
   PIECES,
@@ -14,7 +13,8 @@ import {
   parseListing,
   pieceKey,
   piecesOf,
-} from '../../../core/tasks/queue/local-data.js';
+} from '../../../core/tasks/queue/data/local-data.js';
+import { WORKDIR_RENEWAL_MS } from '../../../core/tasks/queue/keys.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { MIB } from '../../../core/units.js';

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { posix } from 'node:path';
-import { isAtOrBelow } from '../../../core/tasks/queue/file-names.js';
+import { isAtOrBelow } from '../../../core/tasks/queue/files/file-names.js';
 import { MIB } from '../../../core/units.js';
 import { nameFinder } from './mentions.js';
 import type { Selection } from './workdir-files.js';

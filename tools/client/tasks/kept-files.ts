@@ -1,4 +1,4 @@
-/** Reads what a node has kept of a task without an output: see core/tasks/queue/kept-files.ts. */
+/** Reads what a node has kept of a task without an output: see core/tasks/queue/files/kept-files.ts. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { AwsFailure } from '../../../aws/explain.js';
@@ -7,7 +7,12 @@ import { nodeCan } from '../../../aws/tasks/abilities.js';
 import { specOf } from '../../../aws/tasks/end.js';
 import { etagOf, type QueueStore } from '../../../aws/tasks/store.js';
 import { endedMs, type TaskView } from '../../../aws/tasks/view.js';
-import { hasFoldersToKeep, type KeptFiles, MAX_KEEP_MS, parseKeptFiles } from '../../../core/tasks/queue/kept-files.js';
+import {
+  hasFoldersToKeep,
+  type KeptFiles,
+  MAX_KEEP_MS,
+  parseKeptFiles,
+} from '../../../core/tasks/queue/files/kept-files.js';
 import { keptKey, keptPrefix } from '../../../core/tasks/queue/keys.js';
 import { isEmptyOutput } from '../../../core/tasks/queue/leases.js';
 import { elapsedText } from '../../../core/text/format.js';

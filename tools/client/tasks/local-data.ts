@@ -1,5 +1,5 @@
 /**
- * Reads the local data of a submission: see core/tasks/queue/local-data.ts. The parser only lists the files, and gives
+ * Reads the local data of a submission: see core/tasks/queue/data/local-data.ts. The parser only lists the files, and gives
  * each task a provisional URL. The digests come later and asynchronously, because they can take minutes, in which a
  * program must still renew the lease of its temporary cluster.
  */
@@ -11,9 +11,9 @@ import { setImmediate } from 'node:timers/promises';
 import { inParallel } from '../../../aws/parallel.js';
 import { FORMAT } from '../../../core/formats.js';
 import { failure, type Result, success } from '../../../core/result.js';
-import type { AddData } from '../../../core/tasks/queue/data-input.js';
-import { localDataUrl } from '../../../core/tasks/queue/data-urls.js';
-import { MAX_LISTING_BYTES, PIECE_BYTES, type Piece, piecesOf } from '../../../core/tasks/queue/local-data.js';
+import { localDataUrl } from '../../../core/tasks/queue/data/data-urls.js';
+import { MAX_LISTING_BYTES, PIECE_BYTES, type Piece, piecesOf } from '../../../core/tasks/queue/data/local-data.js';
+import type { AddData } from '../../../core/tasks/queue/input/data-input.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import { several, showBytes } from '../../../core/text/format.js';

@@ -6,7 +6,7 @@
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
 import { LOGS, liveLogKey, logKey, setupLogKey } from '../../../core/tasks/queue/keys.js';
-import { type LogPlace, parseLiveLogHeader } from '../../../core/tasks/queue/live-log.js';
+import { type LogPlace, parseLiveLogHeader } from '../../../core/tasks/queue/reports/live-log.js';
 import type { Run } from '../../../core/tasks/queue/task.js';
 import { UserError } from '../../../core/text/user-error.js';
 

@@ -1,10 +1,10 @@
-/** Reads the notes that nodes store beside the logs of tasks: see core/tasks/queue/notes.ts. */
+/** Reads the notes that nodes store beside the logs of tasks: see core/tasks/queue/reports/notes.ts. */
 
 import { inParallel } from '../../../aws/parallel.js';
 import { etagOf, type QueueStore } from '../../../aws/tasks/store.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
 import { LOGS, notesKey } from '../../../core/tasks/queue/keys.js';
-import { parseNotes } from '../../../core/tasks/queue/notes.js';
+import { parseNotes } from '../../../core/tasks/queue/reports/notes.js';
 
 const lastToken = ({ lease }: TaskView): number => lease?.attempts.at(-1)?.fencingToken ?? 0;
 

@@ -8,7 +8,7 @@ import type { QueueStore } from '../../../aws/tasks/store.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
 import { volumeFor } from '../../../core/slots/volume.js';
 import type { Spec } from '../../../core/spec/spec.js';
-import { lastUploadKey, parseLastUpload, type SaveCost } from '../../../core/tasks/queue/last-upload.js';
+import { lastUploadKey, parseLastUpload, type SaveCost } from '../../../core/tasks/queue/checkpoints/last-upload.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { type NodeLimits, type NoticeWarning, noticeWarning } from './notice-warning.js';
 

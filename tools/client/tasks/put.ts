@@ -17,9 +17,9 @@ import { type Batch, countBlocked, type Gate } from '../../../core/tasks/gates/g
 import type { GatePlan } from '../../../core/tasks/gates/plan.js';
 import { MAX_GATES_TOLD_AT_ONCE } from '../../../core/tasks/gates/progress.js';
 import { withoutIndexes } from '../../../core/tasks/gates/ranges.js';
-import { arrayParts, coversTask } from '../../../core/tasks/queue/arrays.js';
+import { arrayParts, coversTask } from '../../../core/tasks/queue/arrays/arrays.js';
 import { LEASES, leaseKey, openKey, parseArrayKey, parseLeaseKey } from '../../../core/tasks/queue/keys.js';
-import { reservationFor } from '../../../core/tasks/queue/reservation.js';
+import { reservationFor } from '../../../core/tasks/queue/store/reservation.js';
 import type { Run, TaskSpec } from '../../../core/tasks/queue/task.js';
 import { doublesInGates, type PutGate, putGate, withdrawGate } from './after.js';
 import type { CarriedPart } from './continue/plan-types.js';

@@ -1,16 +1,16 @@
-/** Adds the usage that is stored outside of leases (core/tasks/queue/usage-report.ts) to tasks. */
+/** Adds the usage that is stored outside of leases (core/tasks/queue/reports/usage-report.ts) to tasks. */
 
 import { inParallel } from '../../../aws/parallel.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
-import { withoutIndex } from '../../../core/tasks/queue/member-id.js';
+import { withoutIndex } from '../../../core/tasks/queue/arrays/member-id.js';
 import {
   executionKey,
   joinExtras,
   parseUsageReport,
   type ReportedExecution,
   usagePrefix,
-} from '../../../core/tasks/queue/usage-report.js';
+} from '../../../core/tasks/queue/reports/usage-report.js';
 
 /** A damaged report is left out. */
 export async function withReportedUsage(store: QueueStore, tasks: readonly TaskView[]): Promise<readonly TaskView[]> {

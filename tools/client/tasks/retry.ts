@@ -7,7 +7,7 @@ import { runStoreScript } from '../../../aws/tasks/run-script.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { isFinal, type TaskView } from '../../../aws/tasks/view.js';
 import { listGates, readGates } from '../../../core/tasks/gates/advance.js';
-import { withoutContinuation } from '../../../core/tasks/queue/continuation.js';
+import { withoutContinuation } from '../../../core/tasks/queue/continuation/continuation.js';
 import { resumePoint } from '../../../core/tasks/queue/leases.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { several } from '../../../core/text/format.js';

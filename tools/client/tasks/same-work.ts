@@ -12,11 +12,11 @@ import { laterMembers } from '../../../aws/tasks/input-notes.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
 import { secretsOfTask } from '../../../core/tasks/cluster-secrets.js';
-import { sharedEnvironment } from '../../../core/tasks/queue/arrays.js';
-import { withoutContinuation } from '../../../core/tasks/queue/continuation.js';
-import { dataIdentity } from '../../../core/tasks/queue/data-urls.js';
-import { taskValues } from '../../../core/tasks/queue/each.js';
-import { memberId } from '../../../core/tasks/queue/member-id.js';
+import { sharedEnvironment } from '../../../core/tasks/queue/arrays/arrays.js';
+import { taskValues } from '../../../core/tasks/queue/arrays/each.js';
+import { memberId } from '../../../core/tasks/queue/arrays/member-id.js';
+import { withoutContinuation } from '../../../core/tasks/queue/continuation/continuation.js';
+import { dataIdentity } from '../../../core/tasks/queue/data/data-urls.js';
 import type { TaskSpec, Workdir } from '../../../core/tasks/queue/task.js';
 import { UserError } from '../../../core/text/user-error.js';
 

@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { type Values, valuesText } from '../../../core/tasks/queue/each.js';
+import { type Values, valuesText } from '../../../core/tasks/queue/arrays/each.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { readJson, writeWhole } from '../files.js';
 

@@ -3,9 +3,9 @@ import { inParallel } from '../../../aws/parallel.js';
 import { idsOfArrays } from '../../../aws/tasks/ids.js';
 import type { QueueReader } from '../../../aws/tasks/reader.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
-import { expandOpenKey, parseArrayPart } from '../../../core/tasks/queue/arrays.js';
+import { expandOpenKey, parseArrayPart } from '../../../core/tasks/queue/arrays/arrays.js';
+import { memberId } from '../../../core/tasks/queue/arrays/member-id.js';
 import { OPEN, parseArrayKey } from '../../../core/tasks/queue/keys.js';
-import { memberId } from '../../../core/tasks/queue/member-id.js';
 import { type Run, type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
 
 /** Returns each task, and each member of an array. */

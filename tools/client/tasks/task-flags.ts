@@ -1,6 +1,6 @@
 /** Turns the flags of `synkti submit` into the keys of a line in a task file, by the table of task options. */
 import { VARIABLE } from '../../../core/spec/secrets.js';
-import { TASK_OPTIONS, type TaskFlag } from '../../../core/tasks/queue/task-options.js';
+import { TASK_OPTIONS, type TaskFlag } from '../../../core/tasks/queue/input/task-options.js';
 import { show } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { readVariable } from '../../../core/text/values.js';

@@ -1,5 +1,5 @@
 /** Sums up what executions have used, so that people can compare it with what their tasks ask for. */
-import type { GpuUsage } from '../../../core/tasks/queue/attempt-extras.js';
+import type { GpuUsage } from '../../../core/tasks/queue/reports/attempt-extras.js';
 import type { Attempt, TaskSpec, Usage } from '../../../core/tasks/queue/task.js';
 import { showMiB } from '../../../core/text/format.js';
 

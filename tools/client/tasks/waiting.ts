@@ -16,7 +16,7 @@ import { inSlot, isHolder } from '../../../core/slots/nodes.js';
 import { type Spec, slotsOf } from '../../../core/spec/spec.js';
 import type { Blockage } from '../../../core/tasks/gates/blockage.js';
 import { plannedNeed } from '../../../core/tasks/need.js';
-import { isSuspect, runsAlone } from '../../../core/tasks/queue/crashes.js';
+import { isSuspect, runsAlone } from '../../../core/tasks/queue/nodes/crashes.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { findCluster, withSize } from '../open.js';
 import type { Session } from '../session.js';

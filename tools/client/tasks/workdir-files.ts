@@ -15,7 +15,7 @@ import {
 } from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
 import ignore, { type Ignore } from 'ignore';
-import { fromRaw, isAtOrBelow, storedName } from '../../../core/tasks/queue/file-names.js';
+import { fromRaw, isAtOrBelow, storedName } from '../../../core/tasks/queue/files/file-names.js';
 import { MIB } from '../../../core/units.js';
 import { decodeText } from '../../files/decode.js';
 import { isEnvironment } from './environments.js';

@@ -14,7 +14,7 @@ import type { Transfer, UploadedPart } from '../../../aws/transfer.js';
 import { unzip, type ZipEntry, zip } from '../../../aws/zip.js';
 import { failure, type Result } from '../../../core/result.js';
 import { BOUNDS } from '../../../core/tasks/queue/fields.js';
-import { isAtOrBelow } from '../../../core/tasks/queue/file-names.js';
+import { isAtOrBelow } from '../../../core/tasks/queue/files/file-names.js';
 import { WORKDIR_RENEWAL_MS, workdirKey } from '../../../core/tasks/queue/keys.js';
 import type { TaskSpec, Workdir } from '../../../core/tasks/queue/task.js';
 import { messageOf } from '../../../core/text/error-message.js';

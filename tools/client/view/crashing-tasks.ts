@@ -1,11 +1,11 @@
 /**
  * Names the running tasks whose nodes keep crashing. A task that saves a checkpoint between its crashes may be making
- * progress, so it never fails for them (core/tasks/queue/crashes.ts). Only its user can tell whether it should go on.
+ * progress, so it never fails for them (core/tasks/queue/nodes/crashes.ts). Only its user can tell whether it should go on.
  */
 import { inParallel } from '../../../aws/parallel.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
-import { CRASHES_OF_SUSPECT, LONE_CRASHES_OF_CULPRIT } from '../../../core/tasks/queue/crashes.js';
 import { parseLeaseKey } from '../../../core/tasks/queue/keys.js';
+import { CRASHES_OF_SUSPECT, LONE_CRASHES_OF_CULPRIT } from '../../../core/tasks/queue/nodes/crashes.js';
 import { parseLease } from '../../../core/tasks/queue/parse.js';
 import type { Lease } from '../../../core/tasks/queue/task.js';
 import { HOUR_MS } from '../../../core/units.js';

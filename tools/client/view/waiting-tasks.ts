@@ -18,8 +18,7 @@ import {
   expandOpenKey,
   MAX_TASKS_PER_PART,
   parseArrayPart,
-} from '../../../core/tasks/queue/arrays.js';
-import { isSuspect } from '../../../core/tasks/queue/crashes.js';
+} from '../../../core/tasks/queue/arrays/arrays.js';
 import {
   LEASES,
   leaseKey,
@@ -29,6 +28,7 @@ import {
   parseLeaseKey,
 } from '../../../core/tasks/queue/keys.js';
 import { isApparentlyFree } from '../../../core/tasks/queue/leases.js';
+import { isSuspect } from '../../../core/tasks/queue/nodes/crashes.js';
 import { parseLease, parseTaskSpec } from '../../../core/tasks/queue/parse.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { countText, elapsedText, several } from '../../../core/text/format.js';
@@ -118,7 +118,7 @@ interface WaitingGroup {
   /** Why this release cannot read the object, for example after a rollback. */
   readonly error?: string;
   readonly waitedMs: number;
-  /** True if each of these tasks needs a node of its own: see core/tasks/queue/crashes.ts. */
+  /** True if each of these tasks needs a node of its own: see core/tasks/queue/nodes/crashes.ts. */
   readonly isSuspect?: true;
 }
 

@@ -5,8 +5,9 @@
  * none of the code that it judges, and works with the agent of any release. An image may lack a shell, and only the agent
  * can mount its folders, so a container asks the agent to leave them alone.
  */
+
+import { checkpointPathOf } from '../../../core/tasks/queue/files/task-folders.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
-import { checkpointPathOf } from '../../../core/tasks/queue/task-folders.js';
 
 /** agent/tasks/execution/execution-folders.ts defines these paths. */
 const PROVIDE_FOLDER = `export SYNKTI_CHECKPOINT_DIR="$PWD$1" SYNKTI_CHECKPOINT_MARKER="\${PWD%/*}/marker/consistent"

@@ -1,6 +1,6 @@
 import { blockagesOf, type Obstacle } from '../../../core/tasks/gates/blockage.js';
 import { type Batch, blockedRuns, parseGate } from '../../../core/tasks/gates/gate.js';
-import { expandOpenKey, parseArrayPart } from '../../../core/tasks/queue/arrays.js';
+import { expandOpenKey, parseArrayPart } from '../../../core/tasks/queue/arrays/arrays.js';
 import {
   BLOCKED,
   CHECKPOINTS,

@@ -5,7 +5,7 @@ import { DEFAULT_TASKS } from '../../../core/spec/workloads.js';
 import { withChunks } from '../../../core/tasks/chunks/feature.js';
 import { planGates } from '../../../core/tasks/gates/plan.js';
 import { launchable, namedTypes } from '../../../core/tasks/node-types.js';
-import { memberId, splitMemberId } from '../../../core/tasks/queue/member-id.js';
+import { memberId, splitMemberId } from '../../../core/tasks/queue/arrays/member-id.js';
 import { parseSubmissions, type SubmissionContext, taskFrom } from '../../../core/tasks/queue/submission.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { taskKey } from '../../../core/tasks/queue/task.js';

@@ -19,7 +19,7 @@ import { after, type MonoMs } from '../../../time.js';
 import { readGatesOf } from '../../gates/advance.js';
 import { placesInGate } from '../../gates/decide.js';
 import { specAt } from '../../gates/gate.js';
-import { recordLine, withoutMembers } from '../../queue/arrays.js';
+import { recordLine, withoutMembers } from '../../queue/arrays/arrays.js';
 import {
   CHECKPOINTS,
   checkpointPrefix,
@@ -31,7 +31,7 @@ import {
 } from '../../queue/keys.js';
 import { keepsCheckpoints } from '../../queue/leases.js';
 import { parseLease } from '../../queue/parse.js';
-import type { StoreScript } from '../../queue/store-script.js';
+import type { StoreScript } from '../../queue/store/store-script.js';
 import {
   EXECUTION_VARIABLE,
   type Lease,

@@ -10,9 +10,9 @@
 import type { StoredObject } from '../../../cloud/store-calls.js';
 import { failure, type Result } from '../../../result.js';
 import { after, earliest, type MonoMs, NEVER } from '../../../time.js';
-import { isCulprit, isSuspect } from '../../queue/crashes.js';
 import { leaseKey, type OpenEntry } from '../../queue/keys.js';
 import { countConsecutiveLosses, MAX_LOST } from '../../queue/leases.js';
+import { isCulprit, isSuspect } from '../../queue/nodes/crashes.js';
 import { parseLease, parseTaskSpec } from '../../queue/parse.js';
 import { type Lease, type Run, type TaskSpec, taskKey } from '../../queue/task.js';
 import { callStore } from '../requests.js';

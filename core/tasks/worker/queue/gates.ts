@@ -9,7 +9,7 @@ import { type Advance, advanceGates, listGates } from '../../gates/advance.js';
 import { type Ending, indexEndings, mayAffect } from '../../gates/decide.js';
 import { endingsToTell, type ProgressOptions } from '../../gates/progress.js';
 import { SUBMITTED } from '../../queue/keys.js';
-import type { StoreScript } from '../../queue/store-script.js';
+import type { StoreScript } from '../../queue/store/store-script.js';
 import { type TaskRecord, taskKey } from '../../queue/task.js';
 import { announceTask } from '../publish.js';
 import { callStore, hasPendingRequest } from '../requests.js';

@@ -7,10 +7,10 @@
  * listing, the ETag has changed, and a claim fails.
  */
 import { after, earliest, type MonoMs, monoMs } from '../../../time.js';
-import { arrayMemberSpec } from '../../queue/arrays.js';
-import { runsAlone } from '../../queue/crashes.js';
+import { arrayMemberSpec } from '../../queue/arrays/arrays.js';
 import type { OpenEntry } from '../../queue/keys.js';
 import { countConsecutiveLosses, MAX_LOST } from '../../queue/leases.js';
+import { runsAlone } from '../../queue/nodes/crashes.js';
 import { type Lease, taskKey } from '../../queue/task.js';
 import { couldRun } from '../resources.js';
 import { cpuWaitMs } from '../running/suspend.js';

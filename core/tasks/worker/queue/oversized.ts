@@ -12,7 +12,7 @@ import { needsGpu } from '../../../sizes/gpus.js';
 import { after } from '../../../time.js';
 import { SECOND_MS } from '../../../units.js';
 import { plannedNeed, taskNeed } from '../../need.js';
-import { withoutIndex } from '../../queue/member-id.js';
+import { withoutIndex } from '../../queue/arrays/member-id.js';
 import { type TaskRecord, type TaskSpec, taskKey } from '../../queue/task.js';
 import type { PeerView } from '../port.js';
 import { type FreeResources, fits, subtractTask } from '../resources.js';

@@ -14,7 +14,7 @@ import type { StoreListing, StoreOutcome } from '../../../cloud/store-calls.js';
 import { invariant } from '../../../invariant.js';
 import { randomBetween } from '../../../rng.js';
 import { after, earliest, type MonoMs, NEVER } from '../../../time.js';
-import { coversTask, expandOpenKey, mostMembers, parseArrayPart } from '../../queue/arrays.js';
+import { coversTask, expandOpenKey, mostMembers, parseArrayPart } from '../../queue/arrays/arrays.js';
 import { type ArrayEntry, LEASES, OPEN, parseArrayKey, parseLeaseKey, parseOpenKey } from '../../queue/keys.js';
 import { isApparentlyFree } from '../../queue/leases.js';
 import { taskKey } from '../../queue/task.js';

@@ -2,7 +2,7 @@
 
 import type { TaskDemand } from '../../../scaling/demand.js';
 import type { MonoMs, WallMs } from '../../../time.js';
-import type { ArrayPart } from '../../queue/arrays.js';
+import type { ArrayPart } from '../../queue/arrays/arrays.js';
 import type { ArrayEntry, OpenEntry } from '../../queue/keys.js';
 import type { Attempt, Lease, TaskSpec } from '../../queue/task.js';
 

@@ -8,9 +8,9 @@ import { MAX_PLANNED_TASKS, type Need, type PlacedTask, type TaskDemand } from '
 import { after, earliest } from '../../../time.js';
 import { MINUTE_MS, SECOND_MS } from '../../../units.js';
 import { taskNeed } from '../../need.js';
-import { isSuspect, runsAlone } from '../../queue/crashes.js';
 import type { OpenEntry } from '../../queue/keys.js';
-import { isMovable } from '../../queue/movable.js';
+import { isSuspect, runsAlone } from '../../queue/nodes/crashes.js';
+import { isMovable } from '../../queue/nodes/movable.js';
 import { taskKey } from '../../queue/task.js';
 import { acceptsTasks, couldRun, isAloneHere, totalResources } from '../resources.js';
 import { canSuspend } from '../running/suspend.js';

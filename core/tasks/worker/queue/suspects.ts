@@ -1,5 +1,5 @@
 /**
- * Works out why the holder of an expired lease was lost, for the rule in queue/crashes.ts. The loss is a crash if this
+ * Works out why the holder of an expired lease was lost, for the rule in queue/nodes/crashes.ts. The loss is a crash if this
  * agent has restarted since it claimed the task, or if the holder has left the gossip and EC2 has not taken it back.
  * A holder that is still there has only failed to reach S3, and an outage of S3 must not make all tasks suspects. If EC2
  * does not answer, or has forgotten the instance, the cause stays unknown, and accuses no task either.
@@ -8,7 +8,7 @@ import type { NodeView } from '../../../cloud/calls.js';
 import { isReclaimed, reportsFailure } from '../../../slots/nodes.js';
 import { after } from '../../../time.js';
 import { SECOND_MS } from '../../../units.js';
-import { crashesOf } from '../../queue/crashes.js';
+import { crashesOf } from '../../queue/nodes/crashes.js';
 import type { Attempt, Lease } from '../../queue/task.js';
 import type { WorkerState } from '../state.js';
 import { emit } from '../step.js';

@@ -11,8 +11,8 @@
  * - An earlier holder that was suspended while pruning deletes only keys with its own fencing token, by the same rule.
  *   The next holder resumed from the oldest kept checkpoint or a later one, so it needs none of those keys.
  */
-import { detailsKey } from '../../queue/checkpoint-details.js';
-import { quietSeq, statesKey } from '../../queue/checkpoint-states.js';
+import { detailsKey } from '../../queue/checkpoints/checkpoint-details.js';
+import { quietSeq, statesKey } from '../../queue/checkpoints/checkpoint-states.js';
 import { contentKey, manifestKey } from '../../queue/keys.js';
 import type { CheckpointRef } from '../../queue/task.js';
 

@@ -1,7 +1,7 @@
-/** Lets the host upload the files that a task without an output has left: see queue/kept-files.ts. */
+/** Lets the host upload the files that a task without an output has left: see queue/files/kept-files.ts. */
 import { after, earliest, type MonoMs } from '../../../time.js';
 import { SECOND_MS } from '../../../units.js';
-import { KEPT_SUMMARY_MS, MAX_KEEP_MS } from '../../queue/kept-files.js';
+import { KEPT_SUMMARY_MS, MAX_KEEP_MS } from '../../queue/files/kept-files.js';
 import type { KeepReason } from '../port.js';
 import type { WorkerState } from '../state.js';
 import { emit, executionId, scheduleIfFuture } from '../step.js';

@@ -8,7 +8,6 @@ import { NO_RESOURCES } from '../../../hardware/resources.js';
 import { shareOf } from '../../../sizes/fit.js';
 import type { WallMs } from '../../../time.js';
 import { taskNeed } from '../../need.js';
-import { crashesOf, isCulprit, loneCrashesOf } from '../../queue/crashes.js';
 import {
   type AttemptEnd,
   closeAttempt,
@@ -17,6 +16,7 @@ import {
   unclaimedLease,
   withLine,
 } from '../../queue/leases.js';
+import { crashesOf, isCulprit, loneCrashesOf } from '../../queue/nodes/crashes.js';
 import {
   type Attempt,
   type Lease,

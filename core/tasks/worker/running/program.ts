@@ -2,7 +2,7 @@
 import { invariant } from '../../../invariant.js';
 import { after, type MonoMs, NEVER } from '../../../time.js';
 import type { CopiedLease } from '../../continuation/carried.js';
-import { isQuietState } from '../../queue/checkpoint-states.js';
+import { isQuietState } from '../../queue/checkpoints/checkpoint-states.js';
 import { type AttemptEnd, committedWorkMs, inheritedWorkMs, truncateTail } from '../../queue/leases.js';
 import type { CheckpointRef, Lease } from '../../queue/task.js';
 import type { WorkerEvent } from '../port.js';

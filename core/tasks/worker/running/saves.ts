@@ -9,9 +9,9 @@
 import { invariant } from '../../../invariant.js';
 import { after, earliest, type MonoMs, NEVER, wallMs } from '../../../time.js';
 import { HOUR_MS } from '../../../units.js';
-import { MAX_SAVE_PROBLEM, withCheckpoint } from '../../queue/attempt-extras.js';
 import { manifestKey } from '../../queue/keys.js';
 import { withLine } from '../../queue/leases.js';
+import { MAX_SAVE_PROBLEM, withCheckpoint } from '../../queue/reports/attempt-extras.js';
 import type { CheckpointRef, Lease } from '../../queue/task.js';
 import type { WorkerEvent } from '../port.js';
 import type { Drain, WorkerState } from '../state.js';

@@ -2,9 +2,9 @@
 
 import type { MonoMs } from '../../../time.js';
 import type { CopiedLease } from '../../continuation/carried.js';
-import type { SavedCheckpoints } from '../../queue/attempt-extras.js';
-import type { ResultFile } from '../../queue/result-file.js';
-import type { ChangedFiles } from '../../queue/slow-save.js';
+import type { ChangedFiles } from '../../queue/checkpoints/slow-save.js';
+import type { SavedCheckpoints } from '../../queue/reports/attempt-extras.js';
+import type { ResultFile } from '../../queue/reports/result-file.js';
 import type { CheckpointRef, Lease, OutputRef, TaskSpec, Usage } from '../../queue/task.js';
 import type { CheckpointOrigin } from '../port.js';
 

@@ -1,7 +1,6 @@
-/** Writes the reports of queue/usage-report.ts. They only inform users, so the node gives up after a few failures. */
+/** Writes the reports of queue/reports/usage-report.ts. They only inform users, so the node gives up after a few failures. */
 import { after, earliest, type MonoMs, NEVER } from '../../../time.js';
-import { parentArrayId } from '../../queue/arrays.js';
-import type { Lease, TaskSpec } from '../../queue/task.js';
+import { parentArrayId } from '../../queue/arrays/arrays.js';
 import {
   executionKey,
   MAX_REPORTED,
@@ -10,7 +9,8 @@ import {
   splitExtras,
   usagePrefix,
   writeUsageReport,
-} from '../../queue/usage-report.js';
+} from '../../queue/reports/usage-report.js';
+import type { Lease, TaskSpec } from '../../queue/task.js';
 import { callStore } from '../requests.js';
 import type { UsageReport, WorkerState } from '../state.js';
 import { log, scheduleIfFuture } from '../step.js';

@@ -6,7 +6,7 @@ import { createController } from '../../../../agent/tasks/controller.js';
 import { systemClock } from '../../../../aws/clock.js';
 import type { TasksWorkload } from '../../../../core/spec/spec.js';
 import { DEFAULT_TASKS } from '../../../../core/spec/workloads.js';
-import type { GpuUsage } from '../../../../core/tasks/queue/attempt-extras.js';
+import type { GpuUsage } from '../../../../core/tasks/queue/reports/attempt-extras.js';
 import type { Attempt } from '../../../../core/tasks/queue/task.js';
 import { usageFacts } from '../../../../tools/cli/tasks/show.js';
 import { SPEC } from '../../../core/tasks/worker/samples.js';

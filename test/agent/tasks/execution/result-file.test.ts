@@ -1,7 +1,7 @@
 /** The file to which a program writes its result. */
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { resultTextOf } from '../../../../aws/tasks/result.js';
-import { RESULT_TOO_LARGE } from '../../../../core/tasks/queue/result-file.js';
+import { RESULT_TOO_LARGE } from '../../../../core/tasks/queue/reports/result-file.js';
 import type { Lease } from '../../../../core/tasks/queue/task.js';
 import { LONG } from '../../../campaign.js';
 import { type LiveCluster, openCluster } from '../live-cluster.js';

@@ -13,7 +13,7 @@ import {
 import { join } from 'node:path';
 import { describe, it } from 'vitest';
 import { cancelTasks } from '../../../../aws/tasks/end.js';
-import { abilitiesKey } from '../../../../core/tasks/queue/abilities.js';
+import { abilitiesKey } from '../../../../core/tasks/queue/nodes/abilities.js';
 import { MIB } from '../../../../core/units.js';
 import { getFiles } from '../../../../tools/client/tasks/get.js';
 import type { Copied } from '../../../../tools/client/tasks/inspection/live-files.js';

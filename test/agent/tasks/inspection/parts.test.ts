@@ -6,7 +6,7 @@ import { Walk } from '../../../../agent/tasks/inspection/tree.js';
 import { frameLine, parseFrames } from '../../../../core/tasks/inspection/frames.js';
 import { bellPauseMs } from '../../../../core/tasks/inspection/protocol.js';
 import { outOfMemoryScore } from '../../../../core/tasks/memory-scores.js';
-import { parseNotes, withCommand, writeNotes } from '../../../../core/tasks/queue/notes.js';
+import { parseNotes, withCommand, writeNotes } from '../../../../core/tasks/queue/reports/notes.js';
 import { HOUR_MS } from '../../../../core/units.js';
 import { newRoot } from '../world.js';
 

@@ -8,7 +8,7 @@ import { outputFinder } from '../../../../agent/tasks/inputs/producers.js';
 import { FileKeeper } from '../../../../agent/tasks/output/kept-files.js';
 import { queueReader } from '../../../../aws/tasks/reader.js';
 import { queueStore } from '../../../../aws/tasks/store.js';
-import { leftOutText, parseKeptFiles } from '../../../../core/tasks/queue/kept-files.js';
+import { leftOutText, parseKeptFiles } from '../../../../core/tasks/queue/files/kept-files.js';
 import { KEPT, notesKey } from '../../../../core/tasks/queue/keys.js';
 import { remainsOf } from '../../../../tools/client/tasks/clean.js';
 import { type GetOptions, getFiles } from '../../../../tools/client/tasks/get.js';

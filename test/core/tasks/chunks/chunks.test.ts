@@ -5,10 +5,10 @@ import { MAX_SMALL_PACKS, planCompaction } from '../../../../core/tasks/chunks/c
 import { usesChunks, withChunks } from '../../../../core/tasks/chunks/feature.js';
 import { PackLedger } from '../../../../core/tasks/chunks/ledger.js';
 import { planReads } from '../../../../core/tasks/chunks/reads.js';
-import { quietSeq } from '../../../../core/tasks/queue/checkpoint-states.js';
+import { quietSeq } from '../../../../core/tasks/queue/checkpoints/checkpoint-states.js';
+import { type Manifest, serializeManifest } from '../../../../core/tasks/queue/checkpoints/manifest.js';
 import { nestingDepth } from '../../../../core/tasks/queue/fields.js';
 import { manifestKey, packKey } from '../../../../core/tasks/queue/keys.js';
-import { type Manifest, serializeManifest } from '../../../../core/tasks/queue/manifest.js';
 import { parseManifest, parseTaskSpec } from '../../../../core/tasks/queue/parse.js';
 import type { CheckpointRef } from '../../../../core/tasks/queue/task.js';
 import { MIB } from '../../../../core/units.js';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { copiedLease } from '../../../../core/tasks/continuation/carried.js';
-import { carriedSpec } from '../../../../core/tasks/queue/continuation.js';
+import { carriedSpec } from '../../../../core/tasks/queue/continuation/continuation.js';
 import { unclaimedLease } from '../../../../core/tasks/queue/leases.js';
 import type { Attempt, Lease } from '../../../../core/tasks/queue/task.js';
 import { noteRunTime } from '../../../../core/tasks/worker/queue/oversized.js';

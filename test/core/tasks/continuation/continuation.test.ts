@@ -11,7 +11,7 @@ import {
   withoutEdited,
 } from '../../../../core/tasks/continuation/edits.js';
 import { matchMembers } from '../../../../core/tasks/continuation/members.js';
-import { NO_DETAILS } from '../../../../core/tasks/queue/checkpoint-details.js';
+import { NO_DETAILS } from '../../../../core/tasks/queue/checkpoints/checkpoint-details.js';
 import {
   carriedSpec,
   forMember,
@@ -19,7 +19,7 @@ import {
   sourceAt,
   sourceIds,
   withoutContinuation,
-} from '../../../../core/tasks/queue/continuation.js';
+} from '../../../../core/tasks/queue/continuation/continuation.js';
 import { parseTaskSpec } from '../../../../core/tasks/queue/parse.js';
 import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
 import { submissionOf } from '../../../../tools/client/tasks/submission.js';

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import type { Manifest } from '../../../../core/tasks/queue/checkpoints/manifest.js';
 import { contentKey } from '../../../../core/tasks/queue/keys.js';
-import type { Manifest } from '../../../../core/tasks/queue/manifest.js';
 import { parseLease, parseManifest, parseRecordLine, parseTaskSpec } from '../../../../core/tasks/queue/parse.js';
 import { parseNote } from '../../../../core/tasks/worker/drain/note.js';
 import type { PeerMessage } from '../../../../core/tasks/worker/port.js';

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { TASK_DEFAULTS } from '../../../../core/tasks/queue/input/task-input.js';
 import { parseTaskSpec } from '../../../../core/tasks/queue/parse.js';
 import { parseSubmissions, taskFrom } from '../../../../core/tasks/queue/submission.js';
-import { TASK_DEFAULTS } from '../../../../core/tasks/queue/task-input.js';
 import { wallMs } from '../../../../core/time.js';
 import { USER } from '../worker/samples.js';
 

@@ -1,8 +1,13 @@
 /** One worker with the times of a real node, and a bucket that responds immediately. The test plays the host. */
 
 import { leaseKey, manifestKey, openKey } from '../../../../core/tasks/queue/keys.js';
+import {
+  executionKey,
+  joinExtras,
+  parseUsageReport,
+  usagePrefix,
+} from '../../../../core/tasks/queue/reports/usage-report.js';
 import type { CheckpointRef, Lease, TaskSpec } from '../../../../core/tasks/queue/task.js';
-import { executionKey, joinExtras, parseUsageReport, usagePrefix } from '../../../../core/tasks/queue/usage-report.js';
 import type { CheckpointOrigin, Restart, WorkerEffect, WorkerEvent } from '../../../../core/tasks/worker/port.js';
 import type { Capacity } from '../../../../core/tasks/worker/state.js';
 import { wallMs } from '../../../../core/time.js';

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { arrayParts } from '../../../../core/tasks/queue/arrays.js';
+import { arrayParts } from '../../../../core/tasks/queue/arrays/arrays.js';
 import { openKey } from '../../../../core/tasks/queue/keys.js';
 import {
   countConsecutiveLosses,

@@ -3,10 +3,10 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { DEFAULT_TASKS } from '../../../../core/spec/workloads.js';
-import { ARRAY_INDEX_VARIABLE } from '../../../../core/tasks/queue/arrays.js';
+import { ARRAY_INDEX_VARIABLE } from '../../../../core/tasks/queue/arrays/arrays.js';
+import { TASK_DEFAULTS } from '../../../../core/tasks/queue/input/task-input.js';
 import * as keys from '../../../../core/tasks/queue/keys.js';
 import { parseSubmissions, taskFrom } from '../../../../core/tasks/queue/submission.js';
-import { TASK_DEFAULTS } from '../../../../core/tasks/queue/task-input.js';
 import { wallMs } from '../../../../core/time.js';
 
 const ROOT = join(import.meta.dirname, '../../../..');

@@ -78,7 +78,7 @@ describe('the fields of a task file', () => {
       { command: ['a'], suspend: true, suspendInterval: '1h' },
     ];
     expect([...new Set(lines.flatMap(Object.keys))].sort()).toEqual(without('count', 'array', 'fromStart'));
-    const readers = ['task.ts', 'request-fields.ts']
+    const readers = ['task.ts', 'nodes/request-fields.ts']
       .map((file) => readFileSync(join(import.meta.dirname, '../../../../core/tasks/queue', file), 'utf8'))
       .join('');
     for (const line of lines) {

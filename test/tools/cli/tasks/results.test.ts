@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import { resultIn } from '../../../../aws/tasks/result.js';
 import { answerFor } from '../../../../aws/tasks/state-result.js';
 import { logKey, resultKey } from '../../../../core/tasks/queue/keys.js';
-import { RESULT_TOO_LARGE } from '../../../../core/tasks/queue/result-file.js';
+import { RESULT_TOO_LARGE } from '../../../../core/tasks/queue/reports/result-file.js';
 import { type Lease, MAX_TAIL } from '../../../../core/tasks/queue/task.js';
 import { wallMs } from '../../../../core/time.js';
 import { inIndexOrder, listText, tasksWithLines } from '../../../../tools/cli/tasks/list.js';

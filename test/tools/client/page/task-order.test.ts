@@ -1,6 +1,6 @@
 /** The results in the page's table, and the order of its rows. */
 import { expect, it } from 'vitest';
-import { arrayMemberSpec } from '../../../../core/tasks/queue/arrays.js';
+import { arrayMemberSpec } from '../../../../core/tasks/queue/arrays/arrays.js';
 import { logKey, notesKey } from '../../../../core/tasks/queue/keys.js';
 import { MAX_TAIL } from '../../../../core/tasks/queue/task.js';
 import type { Sort, TaskTable } from '../../../../tools/client/page/task-cards.js';

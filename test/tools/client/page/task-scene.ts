@@ -1,8 +1,8 @@
 /** Queues for the tests and benchmarks of the page's tasks. */
 import type { Spec } from '../../../../core/spec/spec.js';
-import { arrayMemberSpec, arrayParts, recordLine } from '../../../../core/tasks/queue/arrays.js';
+import { arrayMemberSpec, arrayParts, recordLine } from '../../../../core/tasks/queue/arrays/arrays.js';
+import { memberId } from '../../../../core/tasks/queue/arrays/member-id.js';
 import { journalKey } from '../../../../core/tasks/queue/keys.js';
-import { memberId } from '../../../../core/tasks/queue/member-id.js';
 import type { Attempt, TaskRecord, TaskSpec } from '../../../../core/tasks/queue/task.js';
 import { type WallMs, wallMs } from '../../../../core/time.js';
 import { MINUTE_MS } from '../../../../core/units.js';

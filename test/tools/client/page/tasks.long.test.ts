@@ -1,6 +1,6 @@
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { arrayMemberSpec, arrayParts } from '../../../../core/tasks/queue/arrays.js';
+import { arrayMemberSpec, arrayParts } from '../../../../core/tasks/queue/arrays/arrays.js';
 import { openPageServer, type PageServer } from '../../../../tools/client/page/server.js';
 import { ClusterHistory } from '../../../../tools/client/page/source/history.js';
 import { launchBrowser } from '../../../browser.js';

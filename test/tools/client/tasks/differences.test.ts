@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest';
 import { differenceLines } from '../../../../core/tasks/continuation/differences.js';
 import { COMPARED, compareOptions } from '../../../../core/tasks/continuation/options.js';
-import { arrayMemberSpec } from '../../../../core/tasks/queue/arrays.js';
-import { carriedSpec } from '../../../../core/tasks/queue/continuation.js';
+import { arrayMemberSpec } from '../../../../core/tasks/queue/arrays/arrays.js';
+import { carriedSpec } from '../../../../core/tasks/queue/continuation/continuation.js';
+import { TASK_OPTIONS } from '../../../../core/tasks/queue/input/task-options.js';
 import { taskFrom } from '../../../../core/tasks/queue/submission.js';
 import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
-import { TASK_OPTIONS } from '../../../../core/tasks/queue/task-options.js';
 import { wallMs } from '../../../../core/time.js';
 import { planContinuations } from '../../../../tools/client/tasks/continue/plan.js';
 import { submissionOf } from '../../../../tools/client/tasks/submission.js';

@@ -15,7 +15,7 @@ import { buffer } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { queueReader } from '../../../../aws/tasks/reader.js';
 import { transferWith } from '../../../../aws/transfer.js';
-import { ARRAY_INDEX_VARIABLE } from '../../../../core/tasks/queue/arrays.js';
+import { ARRAY_INDEX_VARIABLE } from '../../../../core/tasks/queue/arrays/arrays.js';
 import { checkpointPrefix, outputPrefix } from '../../../../core/tasks/queue/keys.js';
 import { UserError } from '../../../../core/text/user-error.js';
 import { type GetOptions, getFiles } from '../../../../tools/client/tasks/get.js';

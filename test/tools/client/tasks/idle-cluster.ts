@@ -1,7 +1,7 @@
 /** A cluster for tasks with a local S3 and SSM, and without nodes. The test takes their part. */
 import { PutParameterCommand, SSMClient } from '@aws-sdk/client-ssm';
 import { expect } from 'vitest';
-import { parseArrayPart } from '../../../../core/tasks/queue/arrays.js';
+import { parseArrayPart } from '../../../../core/tasks/queue/arrays/arrays.js';
 import { OPEN } from '../../../../core/tasks/queue/keys.js';
 import type { Lease, TaskSpec } from '../../../../core/tasks/queue/task.js';
 import { SYSTEM_CLOCK } from '../../../../tools/emulator/clock.js';

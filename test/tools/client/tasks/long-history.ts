@@ -1,6 +1,6 @@
 /** Fills a cluster with tasks that ended yesterday, and counts the S3 requests of commands. */
 import { inParallel } from '../../../../aws/parallel.js';
-import { ARRAY_INDEX_VARIABLE, recordLine } from '../../../../core/tasks/queue/arrays.js';
+import { ARRAY_INDEX_VARIABLE, recordLine } from '../../../../core/tasks/queue/arrays/arrays.js';
 import { journalKey } from '../../../../core/tasks/queue/keys.js';
 import { wallMs } from '../../../../core/time.js';
 import { DAY_MS, MINUTE_MS } from '../../../../core/units.js';

@@ -1,7 +1,7 @@
 import { DescribeInstanceTypesCommand, type EC2Client } from '@aws-sdk/client-ec2';
 import { describe, expect, it } from 'vitest';
 import type { Spec } from '../../../../core/spec/spec.js';
-import type { LastUpload, SaveCost } from '../../../../core/tasks/queue/last-upload.js';
+import type { LastUpload, SaveCost } from '../../../../core/tasks/queue/checkpoints/last-upload.js';
 import { readLastSave, readNoticeWarning } from '../../../../tools/client/tasks/notice-fit.js';
 import { noticeWarning } from '../../../../tools/client/tasks/notice-warning.js';
 import { leaseOf, specOf } from './fake-queue.js';

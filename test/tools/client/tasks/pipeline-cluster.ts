@@ -3,7 +3,7 @@ import { readSpec } from '../../../../aws/tasks/end.js';
 import { sweepGates } from '../../../../aws/tasks/gates.js';
 import { queueReader } from '../../../../aws/tasks/reader.js';
 import type { TaskView } from '../../../../aws/tasks/view.js';
-import { withoutMembers } from '../../../../core/tasks/queue/arrays.js';
+import { withoutMembers } from '../../../../core/tasks/queue/arrays/arrays.js';
 import { journalKey, OPEN } from '../../../../core/tasks/queue/keys.js';
 import type { Lease } from '../../../../core/tasks/queue/task.js';
 import { wallMs } from '../../../../core/time.js';

@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { writeKeptFiles } from '../../../../core/tasks/queue/kept-files.js';
+import { writeKeptFiles } from '../../../../core/tasks/queue/files/kept-files.js';
 import {
   ENDED,
   keptKey,

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { misfit } from '../../../../aws/tasks/room.js';
 import { answerStates, checkStates, type StatesParts, startState } from '../../../../aws/tasks/states.js';
-import { discardedText } from '../../../../core/tasks/queue/discarded-files.js';
+import { discardedText } from '../../../../core/tasks/queue/files/discarded-files.js';
 import { ENDED, failedKey, logKey, OPEN } from '../../../../core/tasks/queue/keys.js';
 import type { Lease, TaskSpec } from '../../../../core/tasks/queue/task.js';
 import { checkpointOf, FakeQueue, leaseOf, NOW_MS } from './fake-queue.js';

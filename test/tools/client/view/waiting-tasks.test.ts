@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest';
-import { arrayParts } from '../../../../core/tasks/queue/arrays.js';
+import { arrayParts } from '../../../../core/tasks/queue/arrays/arrays.js';
 import { leaseKey } from '../../../../core/tasks/queue/keys.js';
 import { serializeLease } from '../../../../core/tasks/queue/leases.js';
 import { wallMs } from '../../../../core/time.js';

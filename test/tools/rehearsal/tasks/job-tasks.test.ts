@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { SIZE_KEY, sizeText } from '../../../../core/scaling/size.js';
-import { arrayParts } from '../../../../core/tasks/queue/arrays.js';
+import { arrayParts } from '../../../../core/tasks/queue/arrays/arrays.js';
 import { openKey } from '../../../../core/tasks/queue/keys.js';
 import { wallMs } from '../../../../core/time.js';
 import type { EmulatorEvent } from '../../../../tools/emulator/index.js';

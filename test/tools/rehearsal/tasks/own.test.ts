@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { describeRestless } from '../../../../core/tasks/queue/unsaved.js';
+import { describeRestless } from '../../../../core/tasks/queue/checkpoints/unsaved.js';
 import { evaluateRehearsal } from '../../../../tools/rehearsal/checks/checks.js';
 import { type OwnTaskCheckId, ownTaskFindings } from '../../../../tools/rehearsal/tasks/own/checks.js';
 import type { OwnTaskFacts } from '../../../../tools/rehearsal/tasks/own/facts.js';

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { detailsKey } from '../../../../core/tasks/queue/checkpoint-details.js';
-import { statesKey } from '../../../../core/tasks/queue/checkpoint-states.js';
+import { detailsKey } from '../../../../core/tasks/queue/checkpoints/checkpoint-details.js';
+import { statesKey } from '../../../../core/tasks/queue/checkpoints/checkpoint-states.js';
+import { lastUploadKey } from '../../../../core/tasks/queue/checkpoints/last-upload.js';
 import { contentKey, manifestKey } from '../../../../core/tasks/queue/keys.js';
-import { lastUploadKey } from '../../../../core/tasks/queue/last-upload.js';
 import { Register } from '../../../../tools/rehearsal/tasks/register.js';
 
 it('knows all objects that a node writes for a checkpoint, and no others', () => {

@@ -8,7 +8,7 @@ import { type Room, whyUnfit } from '../../../../aws/tasks/room.js';
 import { moreRecent, type TaskView, withArraysOfRetries } from '../../../../aws/tasks/view.js';
 import { runsOnlyTasks } from '../../../../core/spec/spec.js';
 import { plannedNeed } from '../../../../core/tasks/need.js';
-import { isSuspect } from '../../../../core/tasks/queue/crashes.js';
+import { isSuspect } from '../../../../core/tasks/queue/nodes/crashes.js';
 import type { Attempt, TaskSpec } from '../../../../core/tasks/queue/task.js';
 import { UserError } from '../../../../core/text/user-error.js';
 import { dollarText } from '../../tasks/cost.js';

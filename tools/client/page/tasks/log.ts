@@ -3,8 +3,8 @@
 import type { QueueStore } from '../../../../aws/tasks/store.js';
 import type { TaskView } from '../../../../aws/tasks/view.js';
 import { LOGS, logKey, notesKey } from '../../../../core/tasks/queue/keys.js';
-import { LIVE_LOG_BYTES } from '../../../../core/tasks/queue/live-log.js';
-import { parseNotes } from '../../../../core/tasks/queue/notes.js';
+import { LIVE_LOG_BYTES } from '../../../../core/tasks/queue/reports/live-log.js';
+import { parseNotes } from '../../../../core/tasks/queue/reports/notes.js';
 import { showBytes } from '../../../../core/text/format.js';
 import { copyLog } from '../../tasks/logs.js';
 import { readableLog } from '../../tasks/readable-log.js';

@@ -1,7 +1,7 @@
 /** Folds tasks into their arrays, and builds the rows that a query asks for. */
 import { endedMs, isStuck, type TaskView } from '../../../../aws/tasks/view.js';
-import { valuesText } from '../../../../core/tasks/queue/each.js';
-import { splitMemberId } from '../../../../core/tasks/queue/member-id.js';
+import { valuesText } from '../../../../core/tasks/queue/arrays/each.js';
+import { splitMemberId } from '../../../../core/tasks/queue/arrays/member-id.js';
 import { compareText, countText, showPercent, showSpan } from '../../../../core/text/format.js';
 import { printable } from '../../../../core/text/printable.js';
 import { failureCause } from '../../tasks/failure.js';

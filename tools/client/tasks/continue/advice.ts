@@ -2,7 +2,7 @@
 
 import { byName } from '../../../../aws/tasks/ids.js';
 import type { TaskView } from '../../../../aws/tasks/view.js';
-import { MAX_ARRAY_ID_LENGTH } from '../../../../core/tasks/queue/arrays.js';
+import { MAX_ARRAY_ID_LENGTH } from '../../../../core/tasks/queue/arrays/arrays.js';
 import { resumePoint } from '../../../../core/tasks/queue/leases.js';
 import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
 import { several, wrap } from '../../../../core/text/format.js';

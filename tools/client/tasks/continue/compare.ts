@@ -3,7 +3,7 @@ import { changeOf, type Difference } from '../../../../core/tasks/continuation/d
 import { findEdits, type Listing } from '../../../../core/tasks/continuation/edits.js';
 import { compareOptions } from '../../../../core/tasks/continuation/options.js';
 import { hasIndex } from '../../../../core/tasks/gates/ranges.js';
-import { splitMemberId } from '../../../../core/tasks/queue/member-id.js';
+import { splitMemberId } from '../../../../core/tasks/queue/arrays/member-id.js';
 import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
 import type { TaskQueue } from '../named-tasks.js';
 import { readStartTimes } from '../outdated.js';

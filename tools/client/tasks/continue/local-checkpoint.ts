@@ -3,9 +3,9 @@
  * put a first state there on purpose. But a task then resumes from them, even if it is said to start from the beginning.
  */
 import { join } from 'node:path';
-import { sourceOf } from '../../../../core/tasks/queue/continuation.js';
+import { sourceOf } from '../../../../core/tasks/queue/continuation/continuation.js';
+import { checkpointPathOf } from '../../../../core/tasks/queue/files/task-folders.js';
 import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
-import { checkpointPathOf } from '../../../../core/tasks/queue/task-folders.js';
 import { several, wrap } from '../../../../core/text/format.js';
 import { printable } from '../../../../core/text/printable.js';
 import { shellWord } from '../../../../core/text/split-command.js';

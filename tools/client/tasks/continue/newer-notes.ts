@@ -4,7 +4,7 @@ import { byName } from '../../../../aws/tasks/ids.js';
 import { runStoreScript } from '../../../../aws/tasks/run-script.js';
 import { isFinal, stateText, type TaskView } from '../../../../aws/tasks/view.js';
 import { listGates, readGates } from '../../../../core/tasks/gates/advance.js';
-import { withoutIndex } from '../../../../core/tasks/queue/member-id.js';
+import { withoutIndex } from '../../../../core/tasks/queue/arrays/member-id.js';
 import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
 import { several, wrap } from '../../../../core/text/format.js';
 import type { TaskQueue } from '../named-tasks.js';

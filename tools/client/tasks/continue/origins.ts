@@ -2,9 +2,9 @@
 import { inParallel } from '../../../../aws/parallel.js';
 import { specOf } from '../../../../aws/tasks/end.js';
 import type { TaskView } from '../../../../aws/tasks/view.js';
-import { homeOf, type Source, sourceOf } from '../../../../core/tasks/queue/continuation.js';
+import { withoutIndex } from '../../../../core/tasks/queue/arrays/member-id.js';
+import { homeOf, type Source, sourceOf } from '../../../../core/tasks/queue/continuation/continuation.js';
 import { resumePoint } from '../../../../core/tasks/queue/leases.js';
-import { withoutIndex } from '../../../../core/tasks/queue/member-id.js';
 import { type CheckpointRef, type TaskSpec, taskKey } from '../../../../core/tasks/queue/task.js';
 import type { TaskQueue } from '../named-tasks.js';
 

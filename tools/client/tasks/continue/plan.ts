@@ -1,14 +1,14 @@
-/** Decides what each task of `submit --continue` takes over: see core/tasks/queue/continuation-format.ts. It changes nothing. */
+/** Decides what each task of `submit --continue` takes over: see core/tasks/queue/continuation/continuation-format.ts. It changes nothing. */
 
 import { inParallel } from '../../../../aws/parallel.js';
 import { specOf } from '../../../../aws/tasks/end.js';
 import { byName, pick } from '../../../../aws/tasks/ids.js';
 import { endedMs, type TaskView } from '../../../../aws/tasks/view.js';
 import { droppedRequests } from '../../../../core/tasks/continuation/changes.js';
-import { groupSources, withoutContinuation } from '../../../../core/tasks/queue/continuation.js';
-import { dataIdentity, localDataOf } from '../../../../core/tasks/queue/data-urls.js';
+import { groupSources, withoutContinuation } from '../../../../core/tasks/queue/continuation/continuation.js';
+import { dataIdentity, localDataOf } from '../../../../core/tasks/queue/data/data-urls.js';
+import { checkpointPathOf, unsavedOutputOf } from '../../../../core/tasks/queue/files/task-folders.js';
 import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
-import { checkpointPathOf, unsavedOutputOf } from '../../../../core/tasks/queue/task-folders.js';
 import { several, wrap } from '../../../../core/text/format.js';
 import { UserError } from '../../../../core/text/user-error.js';
 import { SECOND_MS } from '../../../../core/units.js';

@@ -1,8 +1,8 @@
 /** Refuses what `--continue` cannot do, each time with a way out. */
 import { inParallel } from '../../../../aws/parallel.js';
 import { isFinal, stateText, type TaskView } from '../../../../aws/tasks/view.js';
+import { checkpointPathOf } from '../../../../core/tasks/queue/files/task-folders.js';
 import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
-import { checkpointPathOf } from '../../../../core/tasks/queue/task-folders.js';
 import { several, wrap } from '../../../../core/text/format.js';
 import { printable } from '../../../../core/text/printable.js';
 import { shellWord } from '../../../../core/text/split-command.js';

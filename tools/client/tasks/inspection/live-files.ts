@@ -5,7 +5,7 @@ import { pause } from '../../../../aws/pause.js';
 import { isFinal, isStuck, type TaskView } from '../../../../aws/tasks/view.js';
 import { writeCopy } from '../../../../core/tasks/inspection/blocks.js';
 import type { End, ReceivedFrame } from '../../../../core/tasks/inspection/frames.js';
-import { isAtOrBelow } from '../../../../core/tasks/queue/file-names.js';
+import { isAtOrBelow } from '../../../../core/tasks/queue/files/file-names.js';
 import { UserError } from '../../../../core/text/user-error.js';
 import { SECOND_MS } from '../../../../core/units.js';
 import { explainFileError } from '../download.js';

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
-import { isConfirmed } from '../../../../core/tasks/queue/checkpoint-states.js';
+import { isConfirmed } from '../../../../core/tasks/queue/checkpoints/checkpoint-states.js';
+import { contentIdOf, type Manifest } from '../../../../core/tasks/queue/checkpoints/manifest.js';
 import { CHECKPOINTS, LEASES, OUTPUTS, outputPrefix } from '../../../../core/tasks/queue/keys.js';
-import { contentIdOf, type Manifest } from '../../../../core/tasks/queue/manifest.js';
 import { parseLease, parseManifest } from '../../../../core/tasks/queue/parse.js';
 import { type Lease, taskKey } from '../../../../core/tasks/queue/task.js';
 import type { EmulatorEvent } from '../../../emulator/index.js';

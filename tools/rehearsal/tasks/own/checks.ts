@@ -1,6 +1,6 @@
 /** Checks for the user's own tasks. Each reason names the cause and the fix. Pure. */
 
-import { isRestless } from '../../../../core/tasks/queue/unsaved.js';
+import { isRestless } from '../../../../core/tasks/queue/checkpoints/unsaved.js';
 import { countText, showBytes, showPercent } from '../../../../core/text/format.js';
 import { showDuration } from '../../../../core/text/values.js';
 import { type Finding, seconds } from '../../../client/checks/checks.js';

@@ -1,5 +1,5 @@
 /** Combines the lease, the checkpoints, and the agents' events of a user's task into its executions. Pure. */
-import { isQuietState } from '../../../../core/tasks/queue/checkpoint-states.js';
+import { isQuietState } from '../../../../core/tasks/queue/checkpoints/checkpoint-states.js';
 import type { Attempt } from '../../../../core/tasks/queue/task.js';
 import type { AgentEvent, Notice, OwnTask, StoredCheckpoint } from './facts.js';
 

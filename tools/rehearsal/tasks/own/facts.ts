@@ -1,3 +1,4 @@
+import { checkpointPathOf, outputPathOf } from '../../../../core/tasks/queue/files/task-folders.js';
 import {
   type CheckpointSpec,
   DEFAULT_STOP_TIMEOUT_MS,
@@ -5,7 +6,6 @@ import {
   type TaskSpec,
   taskKey,
 } from '../../../../core/tasks/queue/task.js';
-import { checkpointPathOf, outputPathOf } from '../../../../core/tasks/queue/task-folders.js';
 import type { TimelineEvent } from '../../../client/checks/timeline.js';
 
 /**

@@ -1,7 +1,7 @@
 /** Follows the tasks that the job of `--run` submits. The rehearsal learns of them only from the bucket. */
 
 import type { Spec } from '../../../../core/spec/spec.js';
-import { expandOpenKey, parseArrayPart } from '../../../../core/tasks/queue/arrays.js';
+import { expandOpenKey, parseArrayPart } from '../../../../core/tasks/queue/arrays/arrays.js';
 import { OPEN, parseArrayKey } from '../../../../core/tasks/queue/keys.js';
 import { parseTaskSpec } from '../../../../core/tasks/queue/parse.js';
 import { type TaskSpec, taskKey } from '../../../../core/tasks/queue/task.js';

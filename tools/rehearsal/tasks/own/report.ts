@@ -1,7 +1,7 @@
 /** Describes how each of the user's tasks was stopped and continued, and what would be different in AWS. Pure. */
 
 import { DEFAULT_TASKS } from '../../../../core/spec/workloads.js';
-import { isRestless } from '../../../../core/tasks/queue/unsaved.js';
+import { isRestless } from '../../../../core/tasks/queue/checkpoints/unsaved.js';
 import { countText, several, showBytes, wrap } from '../../../../core/text/format.js';
 import { MIB } from '../../../../core/units.js';
 import { seconds } from '../../../client/checks/checks.js';

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { gateViews } from '../../../../../aws/tasks/blocked.js';
 import { blockagesOf, blockageText } from '../../../../../core/tasks/gates/blockage.js';
 import { type Batch, type Gate, gateKey } from '../../../../../core/tasks/gates/gate.js';
-import { arrayParts } from '../../../../../core/tasks/queue/arrays.js';
+import { arrayParts } from '../../../../../core/tasks/queue/arrays/arrays.js';
 import { BLOCKED, ENDED, LEASES, leaseKey, OPEN } from '../../../../../core/tasks/queue/keys.js';
 import { unclaimedLease } from '../../../../../core/tasks/queue/leases.js';
 import { MINUTE_MS } from '../../../../../core/units.js';

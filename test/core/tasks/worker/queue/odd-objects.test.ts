@@ -1,6 +1,6 @@
 /** Whoever may submit tasks can write any object to the queue. None may end the worker, or keep other tasks from running. */
 import { expect, it } from 'vitest';
-import { arrayParts } from '../../../../../core/tasks/queue/arrays.js';
+import { arrayParts } from '../../../../../core/tasks/queue/arrays/arrays.js';
 import { leaseKey, openKey } from '../../../../../core/tasks/queue/keys.js';
 import { LONG } from '../../../../campaign.js';
 import { task } from '../bench.js';

@@ -1,7 +1,7 @@
 /** What stays in the bucket when a task ends. */
 import { describe, expect, it } from 'vitest';
-import { arrayParts } from '../../../../../core/tasks/queue/arrays.js';
-import { quietSeq } from '../../../../../core/tasks/queue/checkpoint-states.js';
+import { arrayParts } from '../../../../../core/tasks/queue/arrays/arrays.js';
+import { quietSeq } from '../../../../../core/tasks/queue/checkpoints/checkpoint-states.js';
 import { leaseKey, manifestKey } from '../../../../../core/tasks/queue/keys.js';
 import { LONG } from '../../../../campaign.js';
 import { task } from '../bench.js';

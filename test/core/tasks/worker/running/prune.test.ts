@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { quietSeq } from '../../../../../core/tasks/queue/checkpoint-states.js';
+import { quietSeq } from '../../../../../core/tasks/queue/checkpoints/checkpoint-states.js';
 import { manifestKey } from '../../../../../core/tasks/queue/keys.js';
 import { Scene } from '../scene.js';
 

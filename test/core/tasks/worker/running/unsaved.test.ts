@@ -1,6 +1,6 @@
 /** What the worker does when a checkpoint is not saved. */
 import { describe, expect, it } from 'vitest';
-import { parseUnsavedReport } from '../../../../../core/tasks/queue/unsaved.js';
+import { parseUnsavedReport } from '../../../../../core/tasks/queue/checkpoints/unsaved.js';
 import { Scene } from '../scene.js';
 
 const reports = ({ s3 }: Scene) =>

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { idleDevices } from '../../../../../core/sizes/gpus.js';
-import { MAX_CHECKPOINT_TIMES } from '../../../../../core/tasks/queue/attempt-extras.js';
 import { parseLease } from '../../../../../core/tasks/queue/parse.js';
+import { MAX_CHECKPOINT_TIMES } from '../../../../../core/tasks/queue/reports/attempt-extras.js';
 import type { TaskSpec } from '../../../../../core/tasks/queue/task.js';
 import { Scene } from '../scene.js';
 

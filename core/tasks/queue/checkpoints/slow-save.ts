@@ -1,0 +1,42 @@
+/** Tells the user what a slow save has to do, and how to make it faster. */
+import { countText, showBytes } from '../../../text/format.js';
+import { MIB } from '../../../units.js';
+
+/** The files that a save has to read. */
+export interface ChangedFiles {
+  readonly count: number;
+  readonly bytes: number;
+  /** The path of the largest one. */
+  readonly largest: string;
+}
+
+/** With smaller files, the requests take longer than the bytes. */
+const SMALL_AVERAGE_BYTES = MIB / 4;
+const MANY_FILES = 1_000;
+/** Any volume and any link move this much in a moment. */
+const LITTLE_BYTES = 16 * MIB;
+export const BUSY_NODE_REMEDY = 'check the load of the node, and reserve CPUs for its tasks';
+/** The whole problem must fit into a lease, with the remedy at its end. */
+const MAX_NAME_LENGTH = 32;
+
+export function summarizeChanges(
+  files: readonly { readonly path: string; readonly bytes: number }[],
+): ChangedFiles | undefined {
+  const [first] = files;
+  if (first === undefined) return undefined;
+  const largest = files.reduce((most, file) => (file.bytes > most.bytes ? file : most), first);
+  return { count: files.length, bytes: files.reduce((sum, { bytes }) => sum + bytes, 0), largest: largest.path };
+}
+
+/** Returns the continuation of a sentence that says that a save is too slow. It has no final period. */
+export function slowSaveText({ count, bytes, largest }: ChangedFiles, hasChunks: boolean): string {
+  const name = largest.length > MAX_NAME_LENGTH ? `...${largest.slice(3 - MAX_NAME_LENGTH)}` : largest;
+  const files =
+    count === 1
+      ? `${name} (${showBytes(bytes)})`
+      : `${countText(count, 'file')} (${showBytes(bytes)}), such as ${name}`;
+  const areMany = count >= MANY_FILES && bytes < count * SMALL_AVERAGE_BYTES;
+  if (!areMany && bytes < LITTLE_BYTES) return `for ${files}. That is little, so ${BUSY_NODE_REMEDY}`;
+  const remedy = areMany ? 'write fewer files' : 'raise machine.rootVolumeThroughput';
+  return `for ${files}. ${hasChunks ? 'Change less between saves' : 'Set chunkedCheckpoints in Workload.tasks'}, or ${remedy}`;
+}

@@ -1,0 +1,46 @@
+/** The report with which a node tells the reconciler that a running task's checkpoints are not being saved. */
+import { FORMAT } from '../../../formats.js';
+import type { Result } from '../../../result.js';
+import type { ReadBy, Readers } from '../../../spec/field.js';
+import { BOUNDS, duration, readBounded, taskId } from '../fields.js';
+import { timeDigits, UNSAVED } from '../keys.js';
+import { saveProblem } from '../reports/attempt-extras.js';
+import { taskKey } from '../task.js';
+
+const REPORT = {
+  id: taskId,
+  run: (field) => field.integer(1, BOUNDS.run),
+  fencingToken: (field) => field.integer(1, BOUNDS.fencingToken),
+  /** The number of the execution's last checkpoint, or 0 if it has saved none. */
+  seq: (field) => field.integer(0, BOUNDS.fencingToken),
+  /** The computing time that the task would repeat if its node failed now. */
+  unsavedMs: duration,
+  problem: saveProblem,
+} satisfies Readers;
+
+export interface UnsavedReport extends ReadBy<typeof REPORT> {}
+
+const MAX_REPORT_TEXT = 4_096;
+
+export const unsavedKey = (wallMs: number, report: UnsavedReport): string =>
+  `${UNSAVED}${timeDigits(wallMs)}-${taskKey(report)}.json`;
+
+export const writeUnsavedReport = (report: UnsavedReport): string =>
+  JSON.stringify({ format: FORMAT.unsavedReport, ...report });
+
+export const parseUnsavedReport = (text: string): Result<UnsavedReport> =>
+  readBounded('report', text, MAX_REPORT_TEXT, (field) => {
+    field.format(FORMAT.unsavedReport);
+    return field.fields(REPORT);
+  });
+
+const RESTLESS = 'changes too often for a copy of the folder at one moment';
+
+/** Returns the reason for a save that the task has prevented by its writes, with the way out. */
+export function describeRestless(name: string, isPaused: boolean, hasMarker = false): string {
+  if (isPaused) return `${name} ${RESTLESS}. The pause does not stop its writer`;
+  const other = hasMarker ? 'rest for a second after each marker' : 'leave longer gaps between the changes';
+  return `${name} ${RESTLESS}. Set checkpoint.pause (--checkpoint-pause), or ${other}`;
+}
+
+export const isRestless = (reason: string): boolean => reason.includes(RESTLESS);

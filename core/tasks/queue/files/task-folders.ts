@@ -1,0 +1,33 @@
+/**
+ * The checkpoint folder and the output folder of a task, either of which can be the working folder itself.
+ *
+ * Releases before 0.5 reject the path `.`, also in the record of an ended task that other tasks wait for. So a spec has
+ * an ordinary name in its place, and requires the feature `wholeWorkdir`.
+ */
+
+import type { TaskSpec } from '../task.js';
+import { isAtOrBelow } from './file-names.js';
+
+/** What a spec stores in place of `.`. */
+const WHOLE_WORKDIR = '(working folder)';
+
+export const storedFolder = (path: string): string => (path === '.' ? WHOLE_WORKDIR : path);
+
+const pathOf = (folder: string | undefined, { requires }: Pick<TaskSpec, 'requires'>): string | undefined =>
+  folder === WHOLE_WORKDIR && requires?.includes('wholeWorkdir') === true ? '.' : folder;
+
+/** Returns the path in the working folder, or undefined if the task has no checkpoints. */
+export const checkpointPathOf = (spec: Pick<TaskSpec, 'checkpoint' | 'requires'>): string | undefined =>
+  pathOf(spec.checkpoint?.folder, spec);
+
+/** Returns the output folder if a checkpoint does not contain it, and otherwise undefined. */
+export function unsavedOutputOf(spec: Pick<TaskSpec, 'checkpoint' | 'output' | 'requires'>): string | undefined {
+  const [checkpoint, output] = [checkpointPathOf(spec), outputPathOf(spec)];
+  const isSaved =
+    checkpoint === '.' || (checkpoint !== undefined && output !== undefined && isAtOrBelow(output, checkpoint));
+  return isSaved ? undefined : output;
+}
+
+/** Returns the path in the working folder, or undefined if the task keeps no output. */
+export const outputPathOf = (spec: Pick<TaskSpec, 'output' | 'requires'>): string | undefined =>
+  pathOf(spec.output, spec);

@@ -1,0 +1,338 @@
+/**
+ * The table of the options that users can write in a task. Task files, the flags of `synkti submit`, the stored spec,
+ * and `synkti tasks show` all follow it. queue/submission.ts checks the rules that involve several options.
+ *
+ * A new option needs a row here, a field in queue/task.ts, and a property in `TaskOptions` (tools/temporary/types.ts) and in
+ * `BatchTask` (lib/submit-task.ts). If nodes must obey the option, it also needs a `feature`, listed in queue/nodes/features.ts and
+ * lib/names.ts. Otherwise, older nodes would ignore it. Describe it in docs/task-reference.md, add a sample to
+ * test/tools/cli/tasks/fields.test.ts, and generate docs/cli.md and API.md again.
+ */
+
+import { type Field, optional, orNull, type ReadBy } from '../../../spec/field.js';
+import { several, showSpan, timeText } from '../../../text/format.js';
+import { storedSecrets } from '../../cluster-secrets.js';
+import { taskValues, valuesText } from '../arrays/each.js';
+import { carriedText, sourceOf } from '../continuation/continuation.js';
+import { dataText, localDataOf } from '../data/data-urls.js';
+import { BOUNDS, IMAGE, taskId } from '../fields.js';
+import type { Feature } from '../nodes/features.js';
+import { readDiskGiB, readGpuModels } from '../nodes/request-fields.js';
+import type { TaskSpec } from '../task.js';
+import { readArray, readEach } from './array-input.js';
+import * as input from './task-input.js';
+import { type InputContext, TASK_DEFAULTS } from './task-input.js';
+
+/** A flag, its help, and the form of its value, which is text by default. The last four forms are repeatable. */
+export type TaskFlag = readonly [
+  usage: string,
+  help: string,
+  form?: 'switch' | 'number' | 'list' | 'variables' | 'secrets' | 'sweep',
+];
+
+export interface TaskOption {
+  /** Validates the value that the user wrote, or supplies the default. */
+  readonly read: (field: Field, ctx: InputContext) => unknown;
+  readonly flag?: TaskFlag;
+  /** The field of the spec that takes the value as it is. Without it, queue/submission.ts combines the value with others. */
+  readonly stored?: keyof TaskSpec;
+  /** The feature that a task with this option requires. Such an option has no default. */
+  readonly feature?: Feature;
+  /** The label of a line in `synkti tasks show`, and its text. The line is left out if the text is null. */
+  readonly shown?: readonly [label: string, text: (spec: TaskSpec, nowMs: number) => string | null];
+  /** The flags for the other keys of an option that can be an object. `flag` then sets the key `folder`. */
+  readonly parts?: Readonly<Record<string, TaskFlag>>;
+}
+
+const computation = (ms: number | null = null): string | null =>
+  ms === null ? null : `${showSpan(ms)} of computation`;
+
+function timeLimitText({ timeLimitMs, timeLimitFor }: TaskSpec): string | null {
+  const text = computation(timeLimitMs);
+  return text !== null && timeLimitFor === 'kept-work' ? `${text}, without lost work` : text;
+}
+
+function deadlineText({ deadline }: TaskSpec, nowMs: number): string | null {
+  if (deadline === null) return null;
+  const leftMs = deadline.atMs - nowMs;
+  return `${timeText(deadline.atMs)} UTC, ${leftMs > 0 ? `in ${showSpan(leftMs)}` : 'past'}`;
+}
+
+function checkpointText({ checkpoint, suspend }: TaskSpec): string | null {
+  if (checkpoint === null) return null;
+  const when = checkpoint.intervalMs === null ? 'on request' : `every ${showSpan(checkpoint.intervalMs)}`;
+  const pauses = checkpoint.pause === true ? ', with pauses' : '';
+  if (suspend !== true) return `${checkpoint.folder}, ${when} and after an interruption notice${pauses}`;
+  return `its memory and files, ${checkpoint.intervalMs === null ? '' : `${when} and `}after an interruption notice`;
+}
+
+function continuesText(spec: TaskSpec): string | null {
+  const { continues } = spec;
+  const source = sourceOf(spec);
+  if (continues === undefined) return null;
+  if (source === null) return `${continues.id}, but starts from the beginning`;
+  return continues.carried === undefined
+    ? `from the last checkpoint of ${source.id}`
+    : `${source.id}, which ${carriedText(continues)}`;
+}
+
+/** The rows are in the order of the help. */
+const OPTIONS = {
+  id: {
+    read: optional(taskId),
+    flag: ['--id <id>', 'ID of lowercase letters, digits, and hyphens (default: generated).'],
+  },
+  continue: {
+    read: optional(taskId),
+    flag: [
+      '--continue <id>',
+      'Start from the last checkpoint of this failed or canceled task, with your new files. For an array, also keep its tasks that are done.',
+    ],
+    feature: 'continue',
+    shown: ['Continues', continuesText],
+  },
+  fromStart: {
+    read: (field) => field.boolean(false),
+    flag: ['--from-start', 'With --continue: run the tasks that are not done from the beginning.', 'switch'],
+  },
+  command: { read: optional(input.readCommand) },
+  image: {
+    read: optional((field) => field.text(IMAGE, 'an image such as "repo/name:tag"')),
+    flag: ['--image <image>', 'Container image; the words after -- are its arguments.'],
+  },
+  args: { read: optional(input.readArguments) },
+  cpus: {
+    read: optional(input.readCpus),
+    flag: ['--cpus <number>', 'Number of vCPUs to reserve, and of threads for libraries (default: none).', 'number'],
+    stored: 'cpus',
+    feature: 'cpus',
+  },
+  gpus: {
+    read: optional((field) => field.integer(0, BOUNDS.gpus)),
+    flag: [
+      '--gpus <number>',
+      'Number of GPUs, or models and a number, such as L4:1 or A10G,L4:2 (default: 0).',
+      'number',
+    ],
+  },
+  gpuModels: { read: optional(readGpuModels), stored: 'gpuModels', feature: 'gpuModels' },
+  memory: {
+    read: (field, ctx) => (field.absent ? TASK_DEFAULTS.memoryMiB : input.readPositiveSize(field, ctx)),
+    flag: ['--memory <size>', 'Memory on the node, for example 4GiB or 4G (default: 512MiB).', 'number'],
+    stored: 'memoryMiB',
+  },
+  gpuMemory: {
+    read: (field, ctx) => (field.absent ? 0 : input.readSize(field, ctx)),
+    flag: ['--gpu-memory <size>', 'GPU memory on the node (default: none).', 'number'],
+    stored: 'gpuMemoryMiB',
+  },
+  disk: {
+    read: optional(readDiskGiB),
+    flag: [
+      '--disk <size>',
+      'Disk to reserve on the node, for example 500GiB; needs capacity.maxTaskDisk (default: none).',
+    ],
+    stored: 'diskGiB',
+    feature: 'disk',
+  },
+  expected: {
+    read: orNull(input.readPositiveDuration),
+    flag: ['--expected <time>', 'Expected run time, for example 2h.'],
+    stored: 'expectedMs',
+    shown: ['Expected', ({ expectedMs }) => computation(expectedMs)],
+  },
+  timeLimit: {
+    read: optional(input.readPositiveDuration),
+    flag: [
+      '--time-limit <time>',
+      'Longest computing time over all executions, such as 10h or 10:00:00; then the task fails.',
+    ],
+    stored: 'timeLimitMs',
+    shown: ['Time limit', timeLimitText],
+  },
+  timeLimitFor: {
+    read: optional((field) => field.oneOf('all-work', 'kept-work')),
+    flag: ['--time-limit-for <work>', 'all-work, or kept-work, which omits work that was lost (default: all-work).'],
+    stored: 'timeLimitFor',
+    feature: 'timeLimitFor',
+  },
+  deadline: {
+    read: (field, ctx) => (field.absent ? null : input.readDeadline(field, ctx.wallMs)),
+    flag: ['--deadline <time>', 'Deadline: 12h from now, or 2026-11-24T10:00Z; needs --expected.'],
+    stored: 'deadline',
+    shown: ['Deadline', deadlineText],
+  },
+  checkpoint: {
+    read: orNull(input.readCheckpoint),
+    flag: [
+      '--checkpoint <folder>',
+      'Folder with checkpoints in the working folder, or . for all that the task writes.',
+    ],
+    parts: {
+      interval: ['--checkpoint-interval <time>', 'Longest time between two checkpoints, or none (default: 10m).'],
+      notify: [
+        '--notify <how>',
+        'Notification of an interruption: signal, none, or a URL of the task (default: signal).',
+      ],
+      pause: [
+        '--checkpoint-pause',
+        'Stop the task briefly for each checkpoint, if its files never rest. Some programs fail then.',
+        'switch',
+      ],
+    },
+    stored: 'checkpoint',
+    shown: ['Saves', checkpointText],
+  },
+  suspend: {
+    read: (field) => (field.boolean(false) ? true : undefined),
+    flag: [
+      '--suspend',
+      'Continue a program without checkpoints on another node, from its memory (experimental).',
+      'switch',
+    ],
+    stored: 'suspend',
+    feature: 'suspend',
+  },
+  suspendInterval: {
+    read: (field) => input.readInterval(field, TASK_DEFAULTS.suspendIntervalMs),
+    flag: ['--suspend-interval <time>', 'Time between two saves of its memory, or none (default: 30m).'],
+  },
+  output: {
+    read: (field, ctx) => (field.absent ? undefined : input.readOutput(field, ctx)),
+    flag: [
+      '--output <folder>',
+      'Folder with the results, or . for all files that the task writes; for synkti tasks get.',
+    ],
+    stored: 'output',
+  },
+  retries: {
+    read: (field) => field.integer(0, BOUNDS.retries, TASK_DEFAULTS.retries),
+    flag: ['--retries <number>', 'Number of retries after the task fails (default: 2).', 'number'],
+    stored: 'retries',
+  },
+  priority: {
+    read: (field) => field.integer(0, BOUNDS.priority, TASK_DEFAULTS.priority),
+    flag: ['--priority <number>', 'Priority from 0 to 9, where 9 runs first (default: 5).', 'number'],
+    stored: 'priority',
+  },
+  after: {
+    read: optional(input.readAfter),
+    flag: ['--after <id>', 'Start when this task or whole array is done (repeatable, or a,b).', 'list'],
+    stored: 'after',
+    feature: 'after',
+    shown: ['After', ({ after }) => (after === undefined ? null : several(after))],
+  },
+  data: {
+    read: (field) => (field.absent ? [] : input.readDataUrls(field)),
+    flag: [
+      '--data <place>',
+      'Input: a local folder to upload, s3://bucket/prefix, or task:ID for the output of a task that this one then waits for (repeatable).',
+      'list',
+    ],
+    stored: 'data',
+    shown: ['Data', ({ data }) => (data.length === 0 ? null : data.map(dataText).join(' '))],
+  },
+  workdir: {
+    read: optional((field) => field.text(/./s, 'a folder such as "."')),
+    flag: ['--workdir <folder>', 'Send this folder, without ignored files and unused virtual environments.'],
+  },
+  setup: {
+    read: optional(input.readText),
+    flag: ['--setup <command>', 'Shell command to run in the folder once per node, before the first task.'],
+  },
+  setupFiles: {
+    read: optional(input.readSetupFiles),
+    flag: [
+      '--setup-file <path>',
+      'File that the setup needs, or none; other changes then do not repeat the setup (repeatable).',
+      'list',
+    ],
+  },
+  env: {
+    read: input.readEnvironment,
+    flag: [
+      '--env <name=value>',
+      'Environment variable; NAME alone uses its value in this shell (repeatable).',
+      'variables',
+    ],
+    stored: 'environment',
+  },
+  secrets: {
+    read: optional(input.readSecrets),
+    flag: [
+      '--secret <name>',
+      'Environment variable from "synkti secrets set", or NAME=ARN for another secret in Secrets Manager (repeatable).',
+      'secrets',
+    ],
+  },
+  count: { read: optional((field) => field.integer(1, BOUNDS.arrayIndex + 1)) },
+  array: {
+    read: optional(readArray),
+    flag: [
+      '--array <range>',
+      'Submit equal tasks with these indexes in SYNKTI_ARRAY_INDEX, such as 0-9999, 1,3,5, or 0-20:5. With 0-99%5, at most 5 run at once.',
+    ],
+    shown: ['Array', ({ maxRunning }) => (maxRunning === undefined ? null : `runs at most ${maxRunning} at once`)],
+  },
+  each: {
+    read: optional(readEach),
+    flag: [
+      '--each <name=values>',
+      'Submit an array with one task for each value of a variable, such as LR=0.1,0.01. If repeated: for each combination. --array then selects some, or limits them with %5.',
+      'sweep',
+    ],
+    stored: 'each',
+    feature: 'each',
+    shown: ['Values', (spec) => valuesText(taskValues(spec)) || null],
+  },
+  stopTimeout: {
+    read: (field) => (field.absent ? TASK_DEFAULTS.stopTimeoutMs : input.readStopTimeout(field)),
+    flag: [
+      '--stop-timeout <time>',
+      'Time between SIGTERM and SIGKILL (default: 30s, and in a drain as long as the upload of a checkpoint allows, at most 2m).',
+    ],
+    stored: 'stopTimeoutMs',
+  },
+} as const satisfies Readonly<Record<string, TaskOption>>;
+
+type OptionName = keyof typeof OPTIONS;
+type OptionReaders = { readonly [K in OptionName]: (field: Field) => ReturnType<(typeof OPTIONS)[K]['read']> };
+
+/** A task with validated values and defaults. Sizes are in MiB, and durations in ms. */
+export type TaskInput = ReadBy<OptionReaders>;
+
+export const TASK_OPTIONS = Object.entries(OPTIONS) as readonly (readonly [name: OptionName, option: TaskOption])[];
+
+/** Returns a reader for each key of a task. */
+export const taskInputReaders = (ctx: InputContext): OptionReaders =>
+  Object.fromEntries(
+    TASK_OPTIONS.map(([name, { read, flag }]) => [
+      name,
+      (field: Field) => read(flag?.[2] === 'number' || name === 'count' ? input.asNumber(field) : field, ctx),
+    ]),
+  ) as OptionReaders;
+
+/** Returns the fields of the spec that take the value of one option. */
+export const storedOptions = (task: TaskInput): object => ({
+  ...Object.fromEntries(
+    TASK_OPTIONS.flatMap(([name, { stored }]) => (stored === undefined ? [] : [[stored, task[name]]])),
+  ),
+  ...storedSecrets(task.secrets),
+});
+
+/** Returns undefined if every release can run the task. */
+export function requiredFeatures(task: TaskInput): readonly Feature[] | undefined {
+  const features = TASK_OPTIONS.flatMap(([name, { feature }]) => (task[name] === undefined ? [] : (feature ?? [])));
+  if (task.array?.maxRunning !== undefined) features.push('throttle');
+  if (storedSecrets(task.secrets).clusterSecrets !== undefined) features.push('clusterSecrets');
+  if (task.checkpoint?.pause === true) features.push('checkpointPause');
+  if (task.checkpoint?.folder === '.' || task.output === '.') features.push('wholeWorkdir');
+  if (task.data.some((url) => localDataOf(url) !== null)) features.push('localData');
+  return features.length === 0 ? undefined : [...new Set(features)];
+}
+
+/** Returns the labels and texts with which `synkti tasks show` describes the options of a task. */
+export const optionFacts = (spec: TaskSpec, nowMs: number): [label: string, text: string][] =>
+  TASK_OPTIONS.flatMap(([, { shown }]) => {
+    const text = shown?.[1](spec, nowMs) ?? null;
+    return shown === undefined || text === null ? [] : [[shown[0], text]];
+  });

@@ -1,0 +1,89 @@
+/** The fields of an attempt that only inform users. No decision depends on them. */
+import { type Field, optional, type ReadBy, type Readers } from '../../../spec/field.js';
+import type { WallMs } from '../../../time.js';
+import { wallTime } from '../fields.js';
+
+/** The maximum length of a lease's `saveProblem`. */
+export const MAX_SAVE_PROBLEM = 200;
+
+export const MAX_GPU_MODEL = 64;
+
+/** A figure is absent if the driver does not report it. */
+const GPU_USAGE = {
+  /** The driver's name, such as `NVIDIA L4`. */
+  model: (field) => field.text(/^[ -~]{0,64}$/, `text of at most ${MAX_GPU_MODEL} characters`),
+  /** The share of the time in which a kernel ran, on average over the task's GPUs. */
+  meanPercent: optional((field) => field.number(0, 100)),
+  /** The most memory that was in use on one of them. */
+  peakMemoryMiB: optional((field) => field.integer(0, Number.MAX_SAFE_INTEGER)),
+} satisfies Readers;
+
+export interface GpuUsage extends ReadBy<typeof GPU_USAGE> {}
+
+const USAGE = {
+  /** The most memory that the program's processes held at one time. */
+  peakMemoryMiB: (field) => field.integer(0, Number.MAX_SAFE_INTEGER),
+  /** The CPU time of all its processes and threads together. */
+  cpuMs: (field) => field.integer(0, Number.MAX_SAFE_INTEGER),
+  /** This is absent if the task has no GPU, or if its node is older than 0.6. */
+  gpu: optional((field): GpuUsage => field.kept(GPU_USAGE)),
+} satisfies Readers;
+
+/** What an execution has used, as far as the node's samples show. */
+export interface Usage extends ReadBy<typeof USAGE> {}
+
+/** The most checkpoints of one execution whose times are recorded. */
+export const MAX_CHECKPOINT_TIMES = 24;
+
+const CHECKPOINTS = {
+  count: (field) => field.integer(1, Number.MAX_SAFE_INTEGER),
+  /** The moments whose states were saved, oldest first. If `count` is higher, this is a sample with the first and last. */
+  atMs: (field) => field.list(1, MAX_CHECKPOINT_TIMES).map(wallTime),
+  /** The progress of the last checkpoint. It is absent if the task reports none. */
+  progress: optional((field) => field.number(0, 1)),
+} satisfies Readers;
+
+/** The checkpoints that an execution has uploaded. */
+export interface SavedCheckpoints extends ReadBy<typeof CHECKPOINTS> {}
+
+/** Adds a checkpoint. If the list is full, it drops the time with the closest neighbors, so the others stay spread out. */
+export function withCheckpoint(
+  saved: SavedCheckpoints | undefined,
+  atMs: WallMs,
+  progress: number | null,
+): SavedCheckpoints {
+  const times = [...(saved?.atMs ?? []), atMs];
+  if (times.length > MAX_CHECKPOINT_TIMES) {
+    const gaps = times.slice(2).map((laterMs, index) => laterMs - (times[index] ?? 0));
+    times.splice(1 + gaps.indexOf(Math.min(...gaps)), 1);
+  }
+  return { count: (saved?.count ?? 0) + 1, atMs: times, ...(progress !== null && { progress }) };
+}
+
+export const saveProblem = (field: Field): string =>
+  field.text(/^[\s\S]{0,200}$/, `text of at most ${MAX_SAVE_PROBLEM} characters`);
+
+/** The maximum length of an attempt's `signaled`. */
+export const MAX_SIGNALED = 200;
+
+/** Nodes before 0.4 write none of these fields. */
+export const ATTEMPT_EXTRAS = {
+  /** This is absent if the node took no sample. */
+  usage: optional((field): Usage => field.kept(USAGE)),
+  /** Why the last checkpoint of the execution could not be saved, if that cost work. */
+  saveProblem: optional(saveProblem),
+  /** This is absent if the execution has saved no checkpoint, or if its node is older than 0.5. */
+  checkpoints: optional((field): SavedCheckpoints => field.kept(CHECKPOINTS)),
+  /** The names of the programs that got SIGUSR1. This is absent if none did, or if the node is older than 0.6. */
+  signaled: optional((field) => field.text(/^[\s\S]{0,200}$/, `text of at most ${MAX_SIGNALED} characters`)),
+} satisfies Readers;
+
+export interface AttemptExtras extends ReadBy<typeof ATTEMPT_EXTRAS> {}
+
+/** Returns only the extras that are set. */
+export const extrasOf = ({ usage, saveProblem, checkpoints, signaled }: AttemptExtras): AttemptExtras => ({
+  ...(usage && { usage }),
+  ...(saveProblem !== undefined && { saveProblem }),
+  ...(checkpoints && { checkpoints }),
+  ...(signaled !== undefined && { signaled }),
+});
