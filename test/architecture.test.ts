@@ -18,7 +18,7 @@ describe('this project', () => {
     expect(violations(files)).toEqual([]);
   });
 
-  it('imports in one direction between the folders of core/ and of agent/', () => {
+  it('imports in one direction between the folders of core/, of agent/, and of tools/client/', () => {
     expect(upwardImports(files)).toEqual([]);
     const wrong = [sample('agent/base/a.ts', "import '../start/node.js';"), sample('agent/new/a.ts')];
     expect(upwardImports(wrong)).toEqual([
@@ -37,6 +37,21 @@ describe('this project', () => {
       expect.stringMatching(/^core.scaling.*higher layer/),
       expect.stringContaining('without a layer'),
     ]);
+  });
+
+  it.each([
+    ['tasks/a.ts', "import '../run/plan.js';", ['higher layer']],
+    ['view/a.ts', "import type { A } from '../tasks/continue/plan.js';", ['higher layer']],
+    ['tasks/continue/a.ts', "await import('../../run/plan.js');", ['higher layer']],
+    ['a.ts', "export { a } from './cluster/open.js';", ['higher layer']],
+    ['new/a.ts', '', ['without a layer']],
+    ['run/a.ts', "import '../tasks/continue/plan.js';", []],
+    ['tasks/a.ts', "import './continue/plan.js';", []],
+    ['a.ts', "import '../../core/node/node.js';", []],
+  ])('applies the layers to tools/client/%s: %s', (path, line, problems) => {
+    expect(upwardImports([sample(`tools/client/${path}`, line)])).toEqual(
+      problems.map((text) => expect.stringContaining(text)),
+    );
   });
 
   it('has no import cycles, and the tests have none when they load', () => {
@@ -150,7 +165,7 @@ describe('the rules', () => {
     ['agent/drivers/a.ts', "import { errors } from '../../aws/errors.js';"],
     ['lambda/a.ts', "import { launchRequest } from '../core/slots/launch.js';"],
     ['tools/sim/a.ts', "import { seededRng } from '../../core/rng.js';"],
-    ['tools/client/view/a.ts', "import { openSession } from '../session.js';"],
+    ['tools/client/view/a.ts', "import { openSession } from '../account/session.js';"],
     ['tools/temporary/a.ts', "import { changeSpec } from '../client/change/spec.js';"],
     ['index.ts', "export * from './lib/index.js';"],
     ['tools/emulator/ec2/a.ts', "import { seededRng } from '../../../core/rng.js';"],

@@ -186,17 +186,24 @@ const CORE_LAYERS = [
   ...['interruption', 'drain', 'gossip', 'slots', 'release', 'scaling', 'tasks', 'node', 'fallback'],
 ].map((folder) => posix.join('core', folder));
 
-const LAYERS = [...CORE_LAYERS, ...AGENT_LAYERS];
+/** The same for tools/client/, where a layer includes its subfolders too. */
+const CLIENT_LAYERS = [
+  ...['.', 'local', 'account', 'view', 'incidents', 'cluster', 'change', 'savings', 'checks', 'drill', 'verify'],
+  ...['doctor', 'criu', 'up', 'tasks', 'run', 'calls', 'status', 'page'],
+].map((folder) => posix.join('tools/client', folder));
+
+const LAYERED = ['core', 'agent', 'tools/client'];
+const LAYERS = [...CORE_LAYERS, ...AGENT_LAYERS, ...CLIENT_LAYERS];
 
 function layerOf(path: string): number {
   const folder = posix.dirname(path);
-  return LAYERS.indexOf(isIn(path, 'core') ? folder.split('/', 2).join('/') : folder);
+  return LAYERS.indexOf(/^(core|tools\/client)\/[^/]+/.exec(folder)?.[0] ?? folder);
 }
 
-/** Returns one sentence for each import in core/ or agent/ that leads to a higher layer, and for each file outside the layers. */
+/** Returns one sentence for each import that leads to a higher layer, and for each file outside the layers. */
 export function upwardImports(files: readonly Source[]): string[] {
   return files.flatMap((file) => {
-    if (!isIn(file.path, 'core') && !isIn(file.path, 'agent')) return [];
+    if (!LAYERED.some((folder) => isIn(file.path, folder))) return [];
     if (layerOf(file.path) < 0) return [`${file.path} is in a folder without a layer. Add one to test/imports.ts.`];
     return importsOf(file)
       .filter(({ target }) => target !== null && layerOf(target) > layerOf(file.path))

@@ -12,7 +12,7 @@ import { rememberCall } from '../../aws/failed-call.js';
 import { failureOf } from '../../aws/failure.js';
 import { startFunction } from '../../aws/post.js';
 import { httpsAgentFor, isDirect } from '../../aws/proxy.js';
-import { userClientOptions } from '../../tools/client/user-client.js';
+import { userClientOptions } from '../../tools/client/account/user-client.js';
 
 const KEYS = { accessKeyId: 'a', secretAccessKey: 'b' };
 /** The top-level domain `invalid` has no addresses, so only the proxy can reach this host. */

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { ENDED, LEASES, WORKDIRS } from '../../core/tasks/queue/keys.js';
 import { BoardAdvice } from '../../tools/client/page/tasks/advice.js';
-import { blockedIssues } from '../../tools/client/view/waiting-tasks.js';
+import { blockedIssues } from '../../tools/client/status/waiting-tasks.js';
 import { type Lab, MARK, openLab } from './lab.js';
 
 let lab: Lab;

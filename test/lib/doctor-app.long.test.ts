@@ -8,11 +8,11 @@ import { aws_ec2 as ec2, aws_kms as kms, Size, Stack } from 'aws-cdk-lib';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Scaling, SynktiCluster, type SynktiClusterProps, Workload } from '../../lib/index.js';
 import { exitCodeOf, readStack } from '../../tools/cli/doctor/app.js';
+import { openSession } from '../../tools/client/account/session.js';
 import { examineAccount } from '../../tools/client/doctor/account-checks.js';
 import { readIdentity } from '../../tools/client/doctor/gather.js';
 import { gatherAccount, type PlannedStack } from '../../tools/client/doctor/gather-account.js';
 import { readQuotas } from '../../tools/client/doctor/gather-quotas.js';
-import { openSession } from '../../tools/client/session.js';
 import { startEmulator } from '../../tools/emulator/emulator.js';
 import { newApp, newStack, quickly, SUBNETS, WEB } from './synth.js';
 

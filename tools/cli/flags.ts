@@ -2,8 +2,8 @@
 import type { Command } from 'commander';
 import pc from 'picocolors';
 import { UserError } from '../../core/text/user-error.js';
-import type { ClusterAccess } from '../client/open.js';
-import type { Access } from '../client/session.js';
+import type { Access } from '../client/account/session.js';
+import type { ClusterAccess } from '../client/cluster/open.js';
 
 /** As the argument parser returns them. */
 export interface SessionFlags extends Access {

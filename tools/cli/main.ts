@@ -4,8 +4,8 @@ import { messageOf } from '../../core/text/error-message.js';
 import { FOREIGN_NAMES, suggestion } from '../../core/text/nearest.js';
 import { printable } from '../../core/text/printable.js';
 import { UserError } from '../../core/text/user-error.js';
+import { completeCommands, type Selection } from '../client/cluster/suggestions.js';
 import { packagePath } from '../client/own-files.js';
-import { completeCommands, type Selection } from '../client/suggestions.js';
 import { addCommands, commandNames, wantedCommand } from './commands.js';
 import { writeError } from './terminal.js';
 

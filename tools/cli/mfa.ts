@@ -1,7 +1,7 @@
 /** Asks for the code of a profile with `mfa_serial`. */
 import { createInterface } from 'node:readline/promises';
 import { UserError } from '../../core/text/user-error.js';
-import type { CodePrompt } from '../client/session.js';
+import type { CodePrompt } from '../client/account/session.js';
 import { writeError } from './terminal.js';
 
 /** Returns undefined if nobody can answer. The question goes to stderr, so the output of the command stays clean. */

@@ -1,8 +1,8 @@
 /** The AWS session of a command, and its output. */
 import { wrap } from '../../core/text/format.js';
+import { openSession, type Session } from '../client/account/session.js';
+import { completeCommands } from '../client/cluster/suggestions.js';
 import type { LocalOptions } from '../client/local/connect.js';
-import { openSession, type Session } from '../client/session.js';
-import { completeCommands } from '../client/suggestions.js';
 import { type Colors, colorsOf, type SessionFlags } from './flags.js';
 import { codePrompt } from './mfa.js';
 import { writeError, writeOut } from './terminal.js';

@@ -2,7 +2,7 @@
 import { GetCallerIdentityCommand } from '@aws-sdk/client-sts';
 import { type Failure, failureOf } from '../../aws/failure.js';
 import { messageOf } from '../../core/text/error-message.js';
-import { type Clients, openSession, type Session } from '../client/session.js';
+import { type Clients, openSession, type Session } from '../client/account/session.js';
 import { TemporaryClusterError, type TemporaryClusterErrorCode } from './error.js';
 import type { AwsOptions } from './options-aws.js';
 

@@ -7,7 +7,7 @@ import { nodeView } from '../../aws/ec2.js';
 import { TAG } from '../../core/cloud/tags.js';
 import { isLoopback } from '../../core/loopback.js';
 import { countText } from '../../core/text/format.js';
-import { changeSpec } from '../client/change/spec.js';
+import { changeSpec } from '../client/cluster/change-spec.js';
 import type { Aws } from './aws.js';
 import { TemporaryClusterError } from './error.js';
 import type { ClusterHandle } from './handle.js';

@@ -6,7 +6,7 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { messageOf } from '../../core/text/error-message.js';
 import { countText } from '../../core/text/format.js';
-import { existingResources, outputsOf, stackEvents } from '../client/stacks.js';
+import { existingResources, outputsOf, stackEvents } from '../client/account/stacks.js';
 import {
   assetsIn,
   bootstrapBucket,

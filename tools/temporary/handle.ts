@@ -2,7 +2,7 @@
 
 import { DeleteStackCommand } from '@aws-sdk/client-cloudformation';
 import { classify } from '../../aws/errors.js';
-import { existingResources, findStack, stackEvents, tagsOf } from '../client/stacks.js';
+import { existingResources, findStack, stackEvents, tagsOf } from '../client/account/stacks.js';
 import type { Aws } from './aws.js';
 import { TemporaryClusterError } from './error.js';
 import type { Heartbeat } from './lease.js';

@@ -2,7 +2,7 @@
 import { DescribeStacksCommand, type Stack } from '@aws-sdk/client-cloudformation';
 import { classify } from '../../aws/errors.js';
 import { allOf } from '../../aws/pages.js';
-import { outputsOf, tagsOf } from '../client/stacks.js';
+import { outputsOf, tagsOf } from '../client/account/stacks.js';
 import { type Aws, openAws } from './aws.js';
 import { type Renewal, readLease } from './lease.js';
 import { type AwsOptions, checkAws } from './options-aws.js';

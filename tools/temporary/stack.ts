@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CreateStackCommand, type Stack, type StackEvent } from '@aws-sdk/client-cloudformation';
 import { classify } from '../../aws/errors.js';
-import { findStack, firstFailure, tagsOf } from '../client/stacks.js';
+import { findStack, firstFailure, tagsOf } from '../client/account/stacks.js';
 import type { Aws } from './aws.js';
 import { TemporaryClusterError } from './error.js';
 

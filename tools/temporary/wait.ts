@@ -6,7 +6,7 @@ import { isFinal, type TaskView } from '../../aws/tasks/view.js';
 import { obstacleAdvice } from '../../core/tasks/gates/blockage.js';
 import { parseTaskKey } from '../../core/tasks/queue/task.js';
 import { several } from '../../core/text/format.js';
-import type { Session } from '../client/session.js';
+import type { Session } from '../client/account/session.js';
 import { withContinuedObstacles } from '../client/tasks/continue/newer-work.js';
 import { findTasks, type TaskQueue } from '../client/tasks/named-tasks.js';
 import { TemporaryClusterError } from './error.js';

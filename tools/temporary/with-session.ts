@@ -2,7 +2,7 @@
 
 import { messageOf } from '../../core/text/error-message.js';
 import { UserError } from '../../core/text/user-error.js';
-import { openSession, type Session } from '../client/session.js';
+import { openSession, type Session } from '../client/account/session.js';
 import { TemporaryClusterError } from './error.js';
 import type { AwsOptions } from './options-aws.js';
 

@@ -13,7 +13,7 @@ import { parseImageFacts, writeImageFacts } from '../../../core/tasks/suspend/fa
 import { isHdf5, isSqlite, listingState } from '../../../core/tasks/suspend/open-files.js';
 import { canStop, longWriteBytes, mayBeUnbuffered, mayHaveLostBytes } from '../../../core/tasks/suspend/pipe-writes.js';
 import { wallMs } from '../../../core/time.js';
-import { whyWaiting } from '../../../tools/client/tasks/wait-reason.js';
+import { whyWaiting } from '../../../tools/client/view/wait-reason.js';
 import { at, slotLaunchOf, specOf } from '../fixtures.js';
 import { OPTIONS } from './worker/bench.js';
 import { SPEC } from './worker/samples.js';

@@ -200,7 +200,7 @@ export const SABOTAGES: readonly Sabotage[] = [
   {
     name: 'the status blames a quota for each task that waits',
     breaks: 'task-reference.md: the status says why a task waits',
-    file: 'tools/client/view/waiting-tasks.ts',
+    file: 'tools/client/status/waiting-tasks.ts',
     from: 'reason: reason.kind }',
     to: "reason: 'quota' }",
     hint: /types=mixed/,

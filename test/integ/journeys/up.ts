@@ -8,7 +8,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { CloudFormationClient } from '@aws-sdk/client-cloudformation';
-import { stackEvents } from '../../../tools/client/stacks.js';
+import { stackEvents } from '../../../tools/client/account/stacks.js';
 import { ACCOUNT_ID } from '../../../tools/rehearsal/stack/places.js';
 import { inAccount, leaveRealAccount } from './account.js';
 import { check, journey, ROOT, type User } from './shell.js';

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { isLoopback } from '../../../core/loopback.js';
 import { colorsOf, withCluster } from '../../../tools/cli/flags.js';
-import { clusterNameIn } from '../../../tools/client/open.js';
-import { openSession, readEndpoint, readRegion } from '../../../tools/client/session.js';
+import { openSession, readEndpoint, readRegion } from '../../../tools/client/account/session.js';
+import { clusterNameIn } from '../../../tools/client/cluster/open.js';
 
 describe('flags', () => {
   it('reads the cluster from the flag or the environment', () => {

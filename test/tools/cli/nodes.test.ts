@@ -17,10 +17,10 @@ import {
   readJournal,
 } from '../../../tools/cli/nodes/read-logs.js';
 import { interruptedText, runOn, shellLine } from '../../../tools/cli/nodes/run-exec.js';
+import type { Session } from '../../../tools/client/account/session.js';
 import { CHUNK_BYTES, chunkLine, parseChunk, workloadLog } from '../../../tools/client/change/live-log.js';
 import { pickNodes } from '../../../tools/client/change/pick.js';
 import { endOf, runOnNode, shellCommand } from '../../../tools/client/change/run-command.js';
-import type { Session } from '../../../tools/client/session.js';
 import { idOf, NOW_MS, opsNode, view } from '../client/scene.js';
 
 let folder = '';

@@ -12,9 +12,9 @@ import { liveLogHeader } from '../../../core/tasks/queue/reports/live-log.js';
 import { hasInput } from '../../../tools/cli/run/input.js';
 import { LogPrinter, type PrinterOptions } from '../../../tools/cli/tasks/log-printer.js';
 import { writeUntilClosed } from '../../../tools/cli/terminal.js';
+import { completeCommands } from '../../../tools/client/cluster/suggestions.js';
 import { explainLocally, LocalClusterEnded } from '../../../tools/client/local/ended.js';
 import { excludesPython } from '../../../tools/client/run/python-version.js';
-import { completeCommands } from '../../../tools/client/suggestions.js';
 
 it.each([
   ['01', '012'],

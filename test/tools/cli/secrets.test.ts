@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { SecretsManagerClient } from '@aws-sdk/client-secrets-manager';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { listSecrets, type SecretStore, setSecret, stateOf } from '../../../tools/client/secrets.js';
+import { listSecrets, type SecretStore, setSecret, stateOf } from '../../../tools/client/cluster/secrets.js';
 import { type AwsEmulator, startEmulator } from '../../../tools/emulator/emulator.js';
 import { LONG } from '../../campaign.js';
 import { specOf } from '../../core/fixtures.js';

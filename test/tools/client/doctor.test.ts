@@ -1,5 +1,6 @@
 /** Each check with good facts, bad facts, and unreadable facts. */
 import { describe, expect, it } from 'vitest';
+import type { Session } from '../../../tools/client/account/session.js';
 import { examine } from '../../../tools/client/doctor/checks.js';
 import type { Facts } from '../../../tools/client/doctor/gather.js';
 import { filesIn, readImage } from '../../../tools/client/doctor/gather.js';
@@ -19,7 +20,6 @@ import {
   checkTargetGroups,
   type GroupFacts,
 } from '../../../tools/client/doctor/traffic-checks.js';
-import type { Session } from '../../../tools/client/session.js';
 import { specOf } from '../../core/fixtures.js';
 import { denied, facts, GROUP, HEALTHY_NODES, levels, mends, ok } from './doctor-facts.js';
 import { opsNode, UNREAD, view } from './scene.js';

@@ -3,7 +3,7 @@ import { AwsFailure, explain } from '../../../aws/explain.js';
 import { rememberCall } from '../../../aws/failed-call.js';
 import { deniedAction } from '../../../aws/failure.js';
 import { UserError } from '../../../core/text/user-error.js';
-import { openSession } from '../../../tools/client/session.js';
+import { openSession } from '../../../tools/client/account/session.js';
 
 const AWS = { region: 'eu-central-1', endpoint: null, profile: null };
 const LOCAL = { region: 'us-east-1', endpoint: 'http://127.0.0.1:4566', profile: null };

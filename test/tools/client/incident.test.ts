@@ -6,6 +6,7 @@ import type { LaunchRecord } from '../../../core/slots/launch.js';
 import { wallMs } from '../../../core/time.js';
 import { escapeHtml, incidentHtml } from '../../../tools/cli/incidents/html.js';
 import { incidentText, listText, factsOf as printedFacts } from '../../../tools/cli/incidents/text.js';
+import type { Session } from '../../../tools/client/account/session.js';
 import {
   type IncidentFacts,
   incidentOf,
@@ -15,7 +16,6 @@ import {
 import { readIncidents } from '../../../tools/client/incidents/read.js';
 import { parseLaunchRecord, parseReport, type Report } from '../../../tools/client/incidents/record.js';
 import { incidentCard } from '../../../tools/client/page/source/termination-tracker.js';
-import type { Session } from '../../../tools/client/session.js';
 import { costOf, readOnDemandPrices, spentOn } from '../../../tools/client/view/prices.js';
 import { EPOCH_MS, slotLaunchOf, specOf } from '../../core/fixtures.js';
 import { idOf, NOW_MS, opsNode } from './scene.js';

@@ -3,7 +3,7 @@
 import type { StackEvent } from '@aws-sdk/client-cloudformation';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { existingResources } from '../../../tools/client/stacks.js';
+import { existingResources } from '../../../tools/client/account/stacks.js';
 import { servingSlots } from '../../../tools/temporary/cluster.js';
 import { TemporaryClusterError } from '../../../tools/temporary/error.js';
 import { hasLapsed, type LeaseState, nextRenewalMs, renewalFailed, renewed } from '../../../tools/temporary/lease.js';

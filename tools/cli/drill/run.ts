@@ -9,7 +9,7 @@ import { countText, secondsText } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { nodeText, pickNodes } from '../../client/change/pick.js';
 import type { ActionContext, ActionPlan, ActionResult } from '../../client/change/plan.js';
-import { type Safety, safe, unsafe } from '../../client/change/safety.js';
+import type { Cluster } from '../../client/cluster/open.js';
 import { evaluateDrill } from '../../client/drill/checks.js';
 import {
   createTemplate,
@@ -27,7 +27,7 @@ import { DRILL_POLL_MS, DrillObserver, type HitProgress } from '../../client/dri
 import { makeFolder } from '../../client/files.js';
 import { newestOf, readText } from '../../client/incidents/read.js';
 import { parseReport } from '../../client/incidents/record.js';
-import type { Cluster } from '../../client/open.js';
+import { type Safety, safe, unsafe } from '../../client/view/safety.js';
 import { type ClusterView, isLeaving, type NodeRow } from '../../client/view/view.js';
 import type { RunningTraffic } from '../../rehearsal/service/traffic.js';
 import { type Colors, colorsOf } from '../flags.js';

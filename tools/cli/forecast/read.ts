@@ -3,9 +3,9 @@
 import type { PoolSpec } from '../../../core/spec/spec.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { DAY_MS } from '../../../core/units.js';
-import { openCluster } from '../../client/open.js';
+import type { Session } from '../../client/account/session.js';
+import { openCluster } from '../../client/cluster/open.js';
 import { readOnDemand } from '../../client/savings/read.js';
-import type { Session } from '../../client/session.js';
 import { poolName, type Unseen } from '../../client/view/answers.js';
 import { readSpotHistory } from '../../client/view/prices.js';
 import { printResult, withSession } from '../session.js';

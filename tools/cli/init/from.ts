@@ -1,6 +1,7 @@
 /** `synkti init tasks --from NAME`: the app of a cluster that `up` has deployed. */
+
+import { clusterNameIn } from '../../client/cluster/open.js';
 import { readIdentity } from '../../client/doctor/gather.js';
-import { clusterNameIn } from '../../client/open.js';
 import { upgradeFirst } from '../../client/up/plan.js';
 import { isDeployed, recordOf, requireUpStack } from '../../client/up/stack.js';
 import type { SessionFlags } from '../flags.js';

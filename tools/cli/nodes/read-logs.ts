@@ -14,7 +14,7 @@ import { UserError } from '../../../core/text/user-error.js';
 import { readChunk, workloadLog } from '../../client/change/live-log.js';
 import { pickNode, pickNodes } from '../../client/change/pick.js';
 import { runOnNode, shellCommand } from '../../client/change/run-command.js';
-import { openCluster } from '../../client/open.js';
+import { openCluster } from '../../client/cluster/open.js';
 import type { ClusterView, NodeRow } from '../../client/view/view.js';
 import type { ClusterFlags } from '../flags.js';
 import { type CommandSession, withSession } from '../session.js';

@@ -8,7 +8,7 @@ import { messageOf } from '../../../core/text/error-message.js';
 import { printable } from '../../../core/text/printable.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { MINUTE_MS } from '../../../core/units.js';
-import { completeCommands } from '../../client/suggestions.js';
+import { completeCommands } from '../../client/cluster/suggestions.js';
 import { writeOut } from '../terminal.js';
 import { cancelUnnamedWork, closeExecutor, EXECUTOR_METHODS } from './executor.js';
 import { type Place, type Target, withPlace } from './places.js';

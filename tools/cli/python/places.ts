@@ -2,9 +2,9 @@
 import type { Snapshot } from '../../../aws/tasks/reader.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { SECOND_MS } from '../../../core/units.js';
+import { openSession, type Session } from '../../client/account/session.js';
+import { type Cluster, type ClusterAccess, openCluster } from '../../client/cluster/open.js';
 import type { LocalOptions } from '../../client/local/connect.js';
-import { type Cluster, type ClusterAccess, openCluster } from '../../client/open.js';
-import { openSession, type Session } from '../../client/session.js';
 import type { TaskQueue } from '../../client/tasks/named-tasks.js';
 import { readCurrentWaitReason } from '../../client/tasks/waiting.js';
 import { type WaitReporter, waitReporter } from '../tasks/wait-reasons.js';

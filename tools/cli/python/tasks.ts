@@ -23,7 +23,7 @@ import { readResultText } from '../../client/tasks/results.js';
 import type { Submission } from '../../client/tasks/submission.js';
 import { type Accepted, checkAndSubmit, checkTasks, submitTasks } from '../../client/tasks/submit.js';
 import { lineOfFlags } from '../../client/tasks/task-flags.js';
-import { whyBlocked } from '../../client/tasks/wait-reason.js';
+import { whyBlocked } from '../../client/view/wait-reason.js';
 import { differencesText } from '../tasks/continued.js';
 import { endText } from '../tasks/follow.js';
 import { byIndex } from '../tasks/list.js';

@@ -3,7 +3,7 @@
 import { isLoopback } from '../../../core/loopback.js';
 import { countText, shortZone, usdText, wrap } from '../../../core/text/format.js';
 import { DAY_MS } from '../../../core/units.js';
-import { openCluster } from '../../client/open.js';
+import { openCluster } from '../../client/cluster/open.js';
 import { readSavings, type Saved } from '../../client/savings/read.js';
 import type { DaySums, PoolSums, Sums } from '../../client/savings/savings.js';
 import type { ClusterFlags, Colors } from '../flags.js';

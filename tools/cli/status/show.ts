@@ -2,10 +2,10 @@
 
 import { pause } from '../../../aws/pause.js';
 import { UserError } from '../../../core/text/user-error.js';
-import { openCluster } from '../../client/open.js';
+import { openCluster } from '../../client/cluster/open.js';
+import { withMissingImages } from '../../client/status/missing-images.js';
+import { withWaitingTasks } from '../../client/status/waiting-tasks.js';
 import { withFailedRequests } from '../../client/view/failed-requests.js';
-import { withMissingImages } from '../../client/view/missing-images.js';
-import { withWaitingTasks } from '../../client/view/waiting-tasks.js';
 import { liveScreen } from '../live-screen.js';
 import { type CommandSession, withSession } from '../session.js';
 import { stoppable } from '../signals.js';

@@ -2,7 +2,7 @@
 
 import { scalingText } from '../../../core/scaling/text.js';
 import { countText, elapsedText, shortZone, showMiB, timeText, usdText, wrap } from '../../../core/text/format.js';
-import { wrapAroundCommands } from '../../client/suggestions.js';
+import { wrapAroundCommands } from '../../client/cluster/suggestions.js';
 import { cacheHits } from '../../client/view/affinity.js';
 import { groupName, targetGroupsOf } from '../../client/view/answers.js';
 import { contextNotes } from '../../client/view/context-notes.js';

@@ -12,7 +12,7 @@ import type { Cost } from '../../client/tasks/cost.js';
 import { failureCause } from '../../client/tasks/failure.js';
 import { readableLog } from '../../client/tasks/readable-log.js';
 import { totalUsage } from '../../client/tasks/total-usage.js';
-import type { WaitReason } from '../../client/tasks/wait-reason.js';
+import type { WaitReason } from '../../client/view/wait-reason.js';
 import type { Colors } from '../flags.js';
 import { byIndex } from './list.js';
 import {

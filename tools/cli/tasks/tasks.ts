@@ -7,7 +7,7 @@ import { suggestion } from '../../../core/text/nearest.js';
 import { visible } from '../../../core/text/printable.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { readDuration, readWhole } from '../../../core/text/values.js';
-import { openCluster } from '../../client/open.js';
+import { openCluster } from '../../client/cluster/open.js';
 import { readNextStep } from '../../client/tasks/continue/newer-notes.js';
 import { withContinuedObstacles } from '../../client/tasks/continue/newer-work.js';
 import { costOf } from '../../client/tasks/cost.js';

@@ -7,7 +7,7 @@ import { DISCARDED_LINE } from '../../../core/tasks/queue/files/discarded-files.
 import { unchangedText } from '../../../core/tasks/queue/files/unchanged-files.js';
 import { countText, several, wrap } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
-import { completeCommands } from '../../client/suggestions.js';
+import { completeCommands } from '../../client/cluster/suggestions.js';
 import { withContinuedObstacles } from '../../client/tasks/continue/newer-work.js';
 import { sampleKept } from '../../client/tasks/kept-files.js';
 import { missingModuleAdvice } from '../../client/tasks/missing-module.js';

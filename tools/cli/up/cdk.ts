@@ -7,7 +7,7 @@ import { dirname, join, resolve } from 'node:path';
 import { messageOf } from '../../../core/text/error-message.js';
 import { shellWord } from '../../../core/text/split-command.js';
 import { UserError } from '../../../core/text/user-error.js';
-import type { Session } from '../../client/session.js';
+import type { Session } from '../../client/account/session.js';
 import { synthesize } from '../../rehearsal/stack/app.js';
 import type { OwnPackage } from '../init/own-package.js';
 import { writeError } from '../terminal.js';

@@ -2,10 +2,10 @@
 import { existsSync } from 'node:fs';
 import { countText, several } from '../../../core/text/format.js';
 import { shellWord } from '../../../core/text/split-command.js';
+import { refuseBesideLocal } from '../../client/account/session.js';
+import { openCluster } from '../../client/cluster/open.js';
 import { connectLocal } from '../../client/local/connect.js';
 import { LOCAL_CLUSTER, localFiles } from '../../client/local/place.js';
-import { openCluster } from '../../client/open.js';
-import { refuseBesideLocal } from '../../client/session.js';
 import { cancelNamed } from '../../client/tasks/named-tasks.js';
 import { readOpenTasks } from '../../client/up/stack.js';
 import { withSession } from '../session.js';

@@ -1,8 +1,8 @@
 /** `synkti down`: deletes the stack of `up`, and says what stays. */
 import { OUTPUTS } from '../../../core/tasks/queue/keys.js';
 import { countText, several } from '../../../core/text/format.js';
+import { clusterNameIn } from '../../client/cluster/open.js';
 import { readIdentity } from '../../client/doctor/gather.js';
-import { clusterNameIn } from '../../client/open.js';
 import { deleteStack, keptBucket } from '../../client/up/delete.js';
 import { DEFAULT_NAME } from '../../client/up/settings.js';
 import { readOpenTasks, requireUpStack } from '../../client/up/stack.js';

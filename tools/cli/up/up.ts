@@ -1,11 +1,11 @@
 /** `synkti up`: the steps of `npm run deploy`, for an app that exists only while the command runs. */
 import { isDeepStrictEqual } from 'node:util';
 import { UserError } from '../../../core/text/user-error.js';
+import { clusterNameIn } from '../../client/cluster/open.js';
 import { BOOTSTRAP_CHECK, examineAccount } from '../../client/doctor/account-checks.js';
 import { type Identity, readIdentity } from '../../client/doctor/gather.js';
 import { gatherAccount } from '../../client/doctor/gather-account.js';
 import { callersPython } from '../../client/local/python.js';
-import { clusterNameIn } from '../../client/open.js';
 import { readCost } from '../../client/up/cost.js';
 import { emulateBootstrap, isRehearsal } from '../../client/up/emulated-bootstrap.js';
 import { planUp, type UpPlan, type UpRequest } from '../../client/up/plan.js';

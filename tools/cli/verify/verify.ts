@@ -11,7 +11,7 @@ import { messageOf } from '../../../core/text/error-message.js';
 import { countText, timeText, wrap } from '../../../core/text/format.js';
 import { shellWord } from '../../../core/text/split-command.js';
 import { UserError } from '../../../core/text/user-error.js';
-import { completeCommands } from '../../client/suggestions.js';
+import { completeCommands } from '../../client/cluster/suggestions.js';
 import { EXPERIMENTS, type Experiment, type ExperimentName, estimate } from '../../client/verify/experiments.js';
 import { AWS_PACE, EMULATOR_PACE, Lab, type Pace, Stopped, Unclear } from '../../client/verify/lab.js';
 import {

@@ -16,7 +16,7 @@ import { workdirKey } from '../../../core/tasks/queue/keys.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { several } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
-import { OWN_FOLDER } from '../run/layout.js';
+import { OWN_FOLDER } from '../tasks/run-layout.js';
 import type { PackedFolder } from '../tasks/workdir.js';
 
 export interface EarlierBatch {

@@ -4,7 +4,7 @@ import { instanceSize, taskCapacity, unknownSize } from '../../../core/hardware/
 import type { Spec } from '../../../core/spec/spec.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { UserError } from '../../../core/text/user-error.js';
-import type { Cluster } from '../open.js';
+import type { Cluster } from '../cluster/open.js';
 import { originOf } from '../up/origin.js';
 import { NODE_PYTHONS } from '../up/settings.js';
 

@@ -8,10 +8,10 @@ import { queueStore } from '../../../aws/tasks/store.js';
 import { EMPTY_RECORD, RELEASE_KEY, releaseIn, releaseText } from '../../../core/release/record.js';
 import { countText } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
-import type { Cluster } from '../open.js';
+import type { Cluster } from '../cluster/open.js';
+import { safe } from '../view/safety.js';
 import { awaitedSpec, type ClusterView, type NodeRow, type ZoneRow } from '../view/view.js';
 import { type ActionPlan, type Progress, servingProgress } from './plan.js';
-import { safe } from './safety.js';
 import { applyEdit } from './scale.js';
 
 /** @throws UserError if the cluster has no such zone, or no other one */

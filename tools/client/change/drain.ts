@@ -17,13 +17,13 @@ import { isPaused, type Spec, slotsOf } from '../../../core/spec/spec.js';
 import { countText, elapsedText } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { after, wallMs } from '../../../core/time.js';
-import type { Cluster } from '../open.js';
-import type { Session } from '../session.js';
+import type { Session } from '../account/session.js';
+import type { Cluster } from '../cluster/open.js';
+import { checkDrainSafety, checkSafetyInOrder, safe } from '../view/safety.js';
 import { type ClusterView, isLeaving, isReplacement, type NodeRow } from '../view/view.js';
 import { nodeText, pickOutgoing } from './pick.js';
 import { type ActionPlan, type Progress, servingProgress } from './plan.js';
 import { findDrainDocument, runOnNode, shellCommand } from './run-command.js';
-import { checkDrainSafety, checkSafetyInOrder, safe } from './safety.js';
 
 /** The command of the cluster's drain document, for clusters without this document. */
 const LEAVE = 'systemctl stop --no-block synkti.service';

@@ -1,7 +1,7 @@
 /** Reads the output of tasks and workloads from running nodes with SSM, in chunks. */
 import type { WorkloadSpec } from '../../../core/spec/spec.js';
 import type { TaskWork } from '../../../core/tasks/queue/task.js';
-import type { Session } from '../session.js';
+import type { Session } from '../account/session.js';
 import { runOnNode, shellCommand } from './run-command.js';
 
 /** SSM returns at most 24,000 characters, and base64 needs four characters for three bytes. */

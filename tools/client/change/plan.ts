@@ -1,6 +1,7 @@
 /** A planned change: its plan, and its progress. */
+
+import type { Safety } from '../view/safety.js';
 import type { ClusterView } from '../view/view.js';
-import type { Safety } from './safety.js';
 
 /** Progress of an action, from the current state of the cluster. */
 export interface Progress {

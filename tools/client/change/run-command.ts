@@ -13,7 +13,7 @@ import { pause } from '../../../aws/pause.js';
 import { TAG } from '../../../core/cloud/tags.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { showDuration } from '../../../core/text/values.js';
-import type { Session } from '../session.js';
+import type { Session } from '../account/session.js';
 
 export type CommandEnd =
   | {

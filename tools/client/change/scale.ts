@@ -6,12 +6,12 @@ import { isPaused, type ScalingSpec } from '../../../core/spec/spec.js';
 import { countText, elapsedText, timeText } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { wallMs } from '../../../core/time.js';
-import type { Cluster } from '../open.js';
+import { driftText, type SpecEdit, type SpecJson } from '../cluster/change-spec.js';
+import type { Cluster } from '../cluster/open.js';
+import { checkSafetyInOrder, safe } from '../view/safety.js';
 import { type ClusterView, surplusNodes } from '../view/view.js';
 import { nodeText } from './pick.js';
 import { type ActionPlan, type Progress, servingProgress } from './plan.js';
-import { checkSafetyInOrder, safe } from './safety.js';
-import { driftText, type SpecEdit, type SpecJson } from './spec.js';
 
 const MAX_NAMED = 8;
 

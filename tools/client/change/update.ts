@@ -9,16 +9,16 @@ import { isPaused, slotsOf } from '../../../core/spec/spec.js';
 import { countText, several } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { wallMs } from '../../../core/time.js';
-import type { Cluster } from '../open.js';
-import type { Session } from '../session.js';
+import type { Session } from '../account/session.js';
+import { driftText, type SpecJson } from '../cluster/change-spec.js';
+import type { Cluster } from '../cluster/open.js';
 import { trialLog } from '../view/release-issues.js';
 import { bakeRemainingMs, isRollingOut, rolloutJson, rolloutText } from '../view/rollout.js';
+import { checkSafetyInOrder, type Safety } from '../view/safety.js';
 import { isRollingBack, versionLines } from '../view/versions.js';
 import { awaitedSpec, type ClusterView, type Issue, type NodeRow } from '../view/view.js';
 import { type ActionPlan, type Progress, servingProgress } from './plan.js';
-import { checkSafetyInOrder, type Safety } from './safety.js';
 import { applyEdit, specStep } from './scale.js';
-import { driftText, type SpecJson } from './spec.js';
 
 interface UpdateTarget {
   /** Null: the newest version. */

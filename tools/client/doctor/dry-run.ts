@@ -8,7 +8,7 @@ import { type _InstanceType, CreateFleetCommand, RunInstancesCommand } from '@aw
 import { classify } from '../../../aws/errors.js';
 import type { CloudError } from '../../../core/cloud/calls.js';
 import { ACCOUNT_LOCKS, findLock } from '../../../core/slots/account-locks.js';
-import type { Session } from '../session.js';
+import type { Session } from '../account/session.js';
 import { IMAGE } from '../verify/template.js';
 
 export interface LaunchType {

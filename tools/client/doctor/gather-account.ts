@@ -7,7 +7,7 @@ import { allOf } from '../../../aws/pages.js';
 import { instanceSize } from '../../../core/hardware/instance-sizes.js';
 import { chooseTypes, readTypeRequirements } from '../../../core/sizes/allowed-types.js';
 import { UserError } from '../../../core/text/user-error.js';
-import type { Session } from '../session.js';
+import type { Session } from '../account/session.js';
 import { everUsesSpot, type QuotaSpec } from './capacity-checks.js';
 import { tryLaunch } from './dry-run.js';
 import { factOf, type Identity, readTypes } from './gather.js';

@@ -13,7 +13,7 @@ import { TAG } from '../../../core/cloud/tags.js';
 import type { Result } from '../../../core/result.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import { UserError } from '../../../core/text/user-error.js';
-import type { Session } from '../session.js';
+import type { Session } from '../account/session.js';
 import { targetGroupsOf } from '../view/answers.js';
 
 /** The reason why `doctor` could not read something. */

@@ -1,6 +1,6 @@
 /** Reads quotas from Service Quotas. `grantRead` allows only ListServiceQuotas, so all reads use that call. */
 import { ListServiceQuotasCommand } from '@aws-sdk/client-service-quotas';
-import type { Session } from '../session.js';
+import type { Session } from '../account/session.js';
 
 export interface Quota {
   readonly code: string;

@@ -9,7 +9,7 @@ import {
   type Subnet,
 } from '@aws-sdk/client-ec2';
 import { allOf } from '../../../aws/pages.js';
-import type { Session } from '../session.js';
+import type { Session } from '../account/session.js';
 import { listQuotas } from './gather-quotas.js';
 
 const VPCS_PER_REGION = 'L-F678F1CE';

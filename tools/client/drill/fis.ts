@@ -9,7 +9,7 @@ import { rememberCall } from '../../../aws/failed-call.js';
 import { serviceUrl } from '../../../aws/hosts.js';
 import { pause } from '../../../aws/pause.js';
 import { signedCall } from '../../../aws/signed-call.js';
-import type { Session } from '../session.js';
+import type { Session } from '../account/session.js';
 
 /** Maximum number of spot instances in one FIS target. */
 export const MAX_TARGETS = 5;

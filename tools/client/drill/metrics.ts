@@ -5,10 +5,10 @@ import { isLoopback } from '../../../core/loopback.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import { countText } from '../../../core/text/format.js';
 import { MINUTE_MS } from '../../../core/units.js';
+import type { Session } from '../account/session.js';
 import type { Finding } from '../checks/checks.js';
-import { balancedGroupsOf, readMetrics } from '../page/source/traffic.js';
-import type { Session } from '../session.js';
 import { targetGroupsOf } from '../view/answers.js';
+import { balancedGroupsOf, readMetrics } from '../view/balancer-metrics.js';
 
 export interface RequestCounts {
   readonly sent: number;

@@ -11,7 +11,7 @@ import { type LaunchRecord, launchRecordKey } from '../../../core/slots/launch.j
 import { isLiveNode } from '../../../core/slots/nodes.js';
 import type { MeasuredLoad, Spec } from '../../../core/spec/spec.js';
 import type { Attempt } from '../../../core/tasks/queue/task.js';
-import type { Session } from '../session.js';
+import type { Session } from '../account/session.js';
 import type { OpsNode, ReportHead, Unseen } from '../view/answers.js';
 import { NO_PRICES, type PricePoint, readSpotHistory } from '../view/prices.js';
 import { optional, readNodes, readReports } from '../view/read.js';

@@ -6,7 +6,7 @@ import { isFromOtherSite } from '../../../core/loopback.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import { MIB } from '../../../core/units.js';
 import { embeddedFile } from '../../embedded/files.js';
-import { completeCommands, type Selection } from '../suggestions.js';
+import { completeCommands, type Selection } from '../cluster/suggestions.js';
 import { pageHtml } from './frame/html.js';
 import { PAGE_STYLE } from './frame/style.js';
 import { changeOf, type Picture } from './picture.js';

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { posix } from 'node:path';
 import { UserError } from '../../../core/text/user-error.js';
 import { embeddedFile } from '../../embedded/files.js';
-import { OWN_FOLDER } from './layout.js';
+import { OWN_FOLDER } from '../tasks/run-layout.js';
 import { installedFiles, readPackage, type Table } from './own-package.js';
 import type { Project } from './project.js';
 import { OUR_PACKAGES } from './requirements.js';

@@ -1,6 +1,6 @@
 /** Refuses a project whose `requires-python` the setup would refuse, before a node starts for it. */
 import { UserError } from '../../../core/text/user-error.js';
-import type { Cluster } from '../open.js';
+import type { Cluster } from '../cluster/open.js';
 import { originOf } from '../up/origin.js';
 import { NODE_PYTHONS } from '../up/settings.js';
 

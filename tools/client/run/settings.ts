@@ -11,7 +11,7 @@ import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { shellWord } from '../../../core/text/split-command.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { findTasks, type TaskQueue } from '../tasks/named-tasks.js';
-import { commandOf } from './layout.js';
+import { commandOf } from '../tasks/run-layout.js';
 import { type Table, tableAt, textsAt, valueAt } from './own-package.js';
 
 type Key = keyof TaskInput;

@@ -4,7 +4,7 @@ import { dirname, join, posix } from 'node:path';
 import { stringify } from 'smol-toml';
 import { messageOf } from '../../../core/text/error-message.js';
 import { UserError } from '../../../core/text/user-error.js';
-import { OWN_FOLDER } from './layout.js';
+import { OWN_FOLDER } from '../tasks/run-layout.js';
 import { listAt, type OwnPackage, parseToml, type Table, tableAt, textsAt, valueAt } from './own-package.js';
 import type { Project } from './project.js';
 import { isOurs, readRequirements } from './requirements.js';

@@ -3,8 +3,8 @@
 import { queueStore } from '../../../aws/tasks/store.js';
 import { type SlotGeneration, slotLabel } from '../../../core/cloud/slot-generation.js';
 import type { Spec } from '../../../core/spec/spec.js';
+import type { Session } from '../account/session.js';
 import { newestOf, readAttempts, readBodies, readLaunches } from '../incidents/read.js';
-import type { Session } from '../session.js';
 import type { Unseen } from '../view/answers.js';
 import { type PricePoint, readSpotHistory } from '../view/prices.js';
 import { optional, readNodes, readReports } from '../view/read.js';

@@ -1,12 +1,8 @@
 /** Finds tasks that require a feature which the cluster lacks. Its nodes would leave them in the queue forever. */
-import { GetParameterCommand, type SSMClient } from '@aws-sdk/client-ssm';
-import { classify } from '../../../aws/errors.js';
-import { deniedAction } from '../../../aws/failure.js';
+import type { SSMClient } from '@aws-sdk/client-ssm';
 import { FEATURES, type Feature } from '../../../core/tasks/queue/nodes/features.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
-
-/** The stack writes this parameter, so a rollback also takes the features back: see lib/imported-cluster.ts. */
-const attributesParameterName = (cluster: string): string => `/synkti/${cluster}/attributes`;
+import { attributesParameterName, readAttribute } from '../cluster/attributes.js';
 
 /** How users write the features that are not named after a field of the task. */
 const OPTION_TEXTS: Readonly<Record<string, string>> = {
@@ -45,16 +41,4 @@ export async function findUnsupported(
     return { index, problem };
   }
   return null;
-}
-
-/** Returns the words of one item of a cluster's attributes, or null if the permission is missing. */
-export async function readAttribute(ssm: SSMClient, cluster: string, item: string): Promise<readonly string[] | null> {
-  try {
-    const { Parameter } = await ssm.send(new GetParameterCommand({ Name: attributesParameterName(cluster) }));
-    return new RegExp(`,${item}=([^,]*)`).exec(Parameter?.Value ?? '')?.[1]?.split(' ') ?? [];
-  } catch (error) {
-    if (deniedAction(error) !== null) return null;
-    if (classify(error).code === 'ParameterNotFound') return [];
-    throw error;
-  }
 }

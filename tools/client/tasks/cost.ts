@@ -4,8 +4,8 @@
  */
 import { deniedAction } from '../../../aws/failure.js';
 import type { Attempt } from '../../../core/tasks/queue/task.js';
+import type { Session } from '../account/session.js';
 import { readOnDemand } from '../savings/read.js';
-import type { Session } from '../session.js';
 import type { Unseen } from '../view/answers.js';
 import { executionCost, NO_PRICES, type PriceBook, readSpotHistory } from '../view/prices.js';
 

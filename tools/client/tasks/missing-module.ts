@@ -2,7 +2,7 @@
 import { basename } from 'node:path';
 import type { TaskView } from '../../../aws/tasks/view.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
-import { START } from '../run/layout.js';
+import { START } from './run-layout.js';
 import type { PackedFolder } from './workdir.js';
 
 const LISTS = ['requirements.txt', 'uv.lock', 'poetry.lock', 'environment.yml', 'environment.yaml'];

@@ -2,7 +2,7 @@
 import { clusterSecretsOf, setSecretCommand } from '../../../core/tasks/cluster-secrets.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { UserError } from '../../../core/text/user-error.js';
-import type { Session } from '../session.js';
+import type { Session } from '../account/session.js';
 
 const TIMEOUT_MS = 5_000;
 
@@ -10,7 +10,7 @@ const TIMEOUT_MS = 5_000;
 export async function refuseUnsetSecrets(session: Session, cluster: string, tasks: readonly TaskSpec[]): Promise<void> {
   const names = clusterSecretsOf(tasks);
   if (names.length === 0) return;
-  const { stateOf } = await import('../secrets.js');
+  const { stateOf } = await import('../cluster/secrets.js');
   const store = { client: await session.client('secrets'), cluster };
   const options = { abortSignal: AbortSignal.timeout(TIMEOUT_MS) };
   for (const name of names) {

@@ -1,5 +1,5 @@
 /**
- * Reads what explains why tasks wait (see wait-reason.ts). The number of requests does not depend on the number
+ * Reads what explains why tasks wait (see view/wait-reason.ts). The number of requests does not depend on the number
  * of waiting tasks.
  */
 
@@ -18,12 +18,10 @@ import type { Blockage } from '../../../core/tasks/gates/blockage.js';
 import { plannedNeed } from '../../../core/tasks/need.js';
 import { isSuspect, runsAlone } from '../../../core/tasks/queue/nodes/crashes.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
-import { findCluster, withSize } from '../open.js';
-import type { Session } from '../session.js';
+import type { Session } from '../account/session.js';
+import { findCluster, withSize } from '../cluster/open.js';
 import type { Answers, OpsNode } from '../view/answers.js';
 import { readNodes, readSlotRecords } from '../view/read.js';
-import { findUnsupported } from './cluster-features.js';
-import { withContinuedObstacles } from './continue/newer-work.js';
 import {
   type SlotFacts,
   type WaitFacts,
@@ -31,7 +29,9 @@ import {
   type WaitReason,
   whyBlocked,
   whyWaiting,
-} from './wait-reason.js';
+} from '../view/wait-reason.js';
+import { findUnsupported } from './cluster-features.js';
+import { withContinuedObstacles } from './continue/newer-work.js';
 
 /** @param spec the spec with the current number of slots */
 export function slotFacts(spec: Spec, nodes: readonly OpsNode[], refusals: Answers['refusals']): SlotFacts[] {

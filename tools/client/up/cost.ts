@@ -1,8 +1,8 @@
 /** What a cluster of `synkti up` costs without tasks, and at its limit. */
 import { volumeUsdPerHour } from '../../../core/billing.js';
 import { estimatedPrice } from '../../../core/hardware/instance-sizes.js';
+import type { Session } from '../account/session.js';
 import { readPriceList } from '../savings/price-list.js';
-import type { Session } from '../session.js';
 import { largestCpuSize, sizeOf } from './instance-types.js';
 import { MAX_NODES } from './settings.js';
 import type { UpRecord } from './stack.js';

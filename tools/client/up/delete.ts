@@ -1,8 +1,8 @@
 /** Deletes the stack of `synkti up`. This needs no CDK, because CloudFormation keeps the role of the last deployment. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DeleteStackCommand } from '@aws-sdk/client-cloudformation';
-import type { Session } from '../session.js';
-import { existingResources, findStack, outputsOf, stackEvents } from '../stacks.js';
+import type { Session } from '../account/session.js';
+import { existingResources, findStack, outputsOf, stackEvents } from '../account/stacks.js';
 import type { UpStack } from './stack.js';
 
 const POLL_MS = 2_000;

@@ -4,7 +4,7 @@ import { PutParameterCommand } from '@aws-sdk/client-ssm';
 import { findEmulatorKeys } from '../../../aws/emulator-keys.js';
 import { classify } from '../../../aws/errors.js';
 import { isLoopback } from '../../../core/loopback.js';
-import type { Session } from '../session.js';
+import type { Session } from '../account/session.js';
 
 /** This is the CDK's default qualifier. */
 const QUALIFIER = 'hnb659fds';

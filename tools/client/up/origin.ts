@@ -6,8 +6,8 @@ import { taskNeed } from '../../../core/tasks/need.js';
 import { launchable } from '../../../core/tasks/node-types.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { PYTHON } from '../../../core/tasks/rules.js';
-import type { Session } from '../session.js';
-import { readAttribute } from '../tasks/cluster-features.js';
+import type { Session } from '../account/session.js';
+import { readAttribute } from '../cluster/attributes.js';
 import { candidatesFor, GPU_MODELS, sizeOf, typeHolds } from './instance-types.js';
 import { NODE_PYTHONS, type UpSettings, upCommand } from './settings.js';
 

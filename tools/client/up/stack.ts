@@ -10,9 +10,9 @@ import { isFinal, type TaskView } from '../../../aws/tasks/view.js';
 import { several } from '../../../core/text/format.js';
 import { jsonIn } from '../../../core/text/json.js';
 import { UserError } from '../../../core/text/user-error.js';
-import { listClusters, openCluster } from '../open.js';
-import type { Session } from '../session.js';
-import { findStack } from '../stacks.js';
+import type { Session } from '../account/session.js';
+import { findStack } from '../account/stacks.js';
+import { listClusters, openCluster } from '../cluster/open.js';
 import type { UpSettings } from './settings.js';
 
 export const METADATA_KEY = 'Synkti::Up';

@@ -14,8 +14,8 @@ import { classify } from '../../../aws/errors.js';
 import { watchCalls } from '../../../aws/failed-call.js';
 import { pause } from '../../../aws/pause.js';
 import { ALLOCATION_STRATEGY } from '../../../core/slots/launch.js';
-import type { Session } from '../session.js';
-import { userClientOptions } from '../user-client.js';
+import type { Session } from '../account/session.js';
+import { userClientOptions } from '../account/user-client.js';
 import type { Launch } from './decide.js';
 import { LAUNCH_TAGS, type RoleName, TYPES } from './template.js';
 

@@ -18,8 +18,8 @@ import { pause } from '../../../aws/pause.js';
 import { listPage } from '../../../aws/s3.js';
 import { countText } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
-import type { Session } from '../session.js';
-import { findStack, firstFailure, outputsOf, stackEvents, tagsOf } from '../stacks.js';
+import type { Session } from '../account/session.js';
+import { findStack, firstFailure, outputsOf, stackEvents, tagsOf } from '../account/stacks.js';
 import { type Pace, Stopped } from './lab.js';
 import { PARAMETER, STACK, TAG } from './template.js';
 

@@ -2,9 +2,9 @@
 import type { MetricDataResult } from '@aws-sdk/client-cloudwatch';
 import { timeText } from '../../../core/text/format.js';
 import { MINUTE_MS, SECOND_MS } from '../../../core/units.js';
-import { balancedGroupsOf, readMetrics } from '../page/source/traffic.js';
-import type { Session } from '../session.js';
+import type { Session } from '../account/session.js';
 import { targetGroupsOf } from './answers.js';
+import { balancedGroupsOf, readMetrics } from './balancer-metrics.js';
 import { type ClusterView, type Issue, issueOf } from './view.js';
 
 /** Below this share of a minute's requests, failures are normal. The alarm FailedRequests uses the same. */

@@ -12,7 +12,6 @@ import { isSpotQuota, refusalProblem, refusalSummary } from '../../../core/slots
 import { isPaused, runsOnlyTasks, type Spec, slotsOf } from '../../../core/spec/spec.js';
 import { countText, elapsedText, timeText } from '../../../core/text/format.js';
 import { wallMs } from '../../../core/time.js';
-import { safetyView } from '../change/safety.js';
 import { findAffinityIssues } from './affinity.js';
 import type { Answers, OpsNode } from './answers.js';
 import { findCanaryIssues } from './canary-issues.js';
@@ -22,6 +21,7 @@ import { findNodeIssues } from './node-issues.js';
 import { findReleaseIssues } from './release-issues.js';
 import { findReplicaIssues } from './replica-issues.js';
 import { findRolloutIssues } from './rollout.js';
+import { safetyView } from './safety.js';
 import { delayedRollbackText, isRollingBack } from './versions.js';
 import {
   awaitedSpec,

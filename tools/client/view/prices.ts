@@ -8,8 +8,8 @@ import { isObject } from '../../../core/text/json.js';
 import { numberIn } from '../../../core/text/json-syntax.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { HOUR_MS } from '../../../core/units.js';
+import type { Session } from '../account/session.js';
 import { readJson } from '../files.js';
-import type { Session } from '../session.js';
 import { type OpsNode, poolName } from './answers.js';
 
 export interface PricePoint {

@@ -20,7 +20,7 @@ import { failedBoots, inSlot, isHolder, needsRepair } from '../../../core/slots/
 import { refusalFor } from '../../../core/slots/refusal.js';
 import { type Spec, slotsOf } from '../../../core/spec/spec.js';
 import { wallMs } from '../../../core/time.js';
-import type { Session } from '../session.js';
+import type { Session } from '../account/session.js';
 import {
   type Answers,
   type BootFailure,

@@ -8,8 +8,8 @@ import type { RolloutSummary } from '../../../core/release/rollout.js';
 import { withAwaitedSlots } from '../../../core/scaling/empty-slots.js';
 import { isLiveNode } from '../../../core/slots/nodes.js';
 import { type MeasuredLoad, type Spec, slotsOf } from '../../../core/spec/spec.js';
-import type { WaitReason } from '../tasks/wait-reason.js';
 import type { Answers, OpsNode, ReportHead, Unseen } from './answers.js';
+import type { WaitReason } from './wait-reason.js';
 
 /**
  * - booting: launched, but does not serve yet

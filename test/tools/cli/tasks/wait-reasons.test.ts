@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { TaskView } from '../../../../aws/tasks/view.js';
 import { waitReporter } from '../../../../tools/cli/tasks/wait-reasons.js';
-import type { WaitReason } from '../../../../tools/client/tasks/wait-reason.js';
+import type { WaitReason } from '../../../../tools/client/view/wait-reason.js';
 
 const taskOf = (id: string, change: object = {}): TaskView =>
   ({ id, state: 'waiting', submittedMs: 0, lease: null, ...change }) as TaskView;

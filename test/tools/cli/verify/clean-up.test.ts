@@ -1,6 +1,6 @@
 /** The clean-up of `synkti verify-aws` with scripted responses of AWS. */
 import { expect, it } from 'vitest';
-import { openSession } from '../../../../tools/client/session.js';
+import { openSession } from '../../../../tools/client/account/session.js';
 import { cleanUp } from '../../../../tools/client/verify/stack.js';
 import { TAG } from '../../../../tools/client/verify/template.js';
 import { jsonError, queryError, type Reply, startScriptedAws } from '../../../aws/scripted-aws.js';

@@ -3,7 +3,7 @@ import { scalingText } from '../../../../core/scaling/text.js';
 import type { ScalingSpec, Spec } from '../../../../core/spec/spec.js';
 import { wallMs } from '../../../../core/time.js';
 import { limitsPlan, type ScaleRequest } from '../../../../tools/client/change/scale.js';
-import type { Cluster } from '../../../../tools/client/open.js';
+import type { Cluster } from '../../../../tools/client/cluster/open.js';
 import { specOf } from '../../../core/fixtures.js';
 import { NOW_MS, opsNode, view } from '../scene.js';
 

@@ -1,10 +1,12 @@
 /** Runs actions against the AWS emulator with the session's clients. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Spec } from '../../../../core/spec/spec.js';
+import { openSession, type Session } from '../../../../tools/client/account/session.js';
 import { avoidZonePlan } from '../../../../tools/client/change/avoid-zone.js';
 import { launchReplacement, replacePlan } from '../../../../tools/client/change/drain.js';
 import { findDrainDocument, runOnNode, shellCommand } from '../../../../tools/client/change/run-command.js';
 import { updatePlan } from '../../../../tools/client/change/update.js';
+import { openCluster } from '../../../../tools/client/cluster/open.js';
 import {
   createTemplate,
   deleteTemplate,
@@ -15,8 +17,6 @@ import {
   stopExperiment,
 } from '../../../../tools/client/drill/fis.js';
 import { readText } from '../../../../tools/client/incidents/read.js';
-import { openCluster } from '../../../../tools/client/open.js';
-import { openSession, type Session } from '../../../../tools/client/session.js';
 import type { AwsEmulator } from '../../../../tools/emulator/emulator.js';
 import { startCluster } from '../../rehearsal/cluster.js';
 

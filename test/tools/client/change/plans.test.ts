@@ -7,11 +7,11 @@ import { planJson, planText } from '../../../../tools/cli/actions/run-action.js'
 import { drillPlan, unrest } from '../../../../tools/cli/drill/run.js';
 import { drainPlan, handedOver, leavingText, replacePlan } from '../../../../tools/client/change/drain.js';
 import { pickNode, pickNodes } from '../../../../tools/client/change/pick.js';
-import { checkDrainSafety, checkSafetyInOrder } from '../../../../tools/client/change/safety.js';
 import { pausePlan, scaled, scalePlan } from '../../../../tools/client/change/scale.js';
 import { rolled } from '../../../../tools/client/change/update.js';
-import type { Cluster } from '../../../../tools/client/open.js';
+import type { Cluster } from '../../../../tools/client/cluster/open.js';
 import type { OpsNode } from '../../../../tools/client/view/answers.js';
+import { checkDrainSafety, checkSafetyInOrder } from '../../../../tools/client/view/safety.js';
 import type { ClusterView } from '../../../../tools/client/view/view.js';
 import { TARGET_GROUP } from '../../../core/fixtures.js';
 import { idOf, opsNode, target, UNREAD, view } from '../scene.js';

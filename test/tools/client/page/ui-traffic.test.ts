@@ -4,13 +4,9 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { explain } from '../../../../aws/explain.js';
 import { rememberCall } from '../../../../aws/failed-call.js';
-import {
-  type BalancedGroup,
-  queriesOf,
-  TrafficPoller,
-  trafficOf,
-} from '../../../../tools/client/page/source/traffic.js';
-import type { Session } from '../../../../tools/client/session.js';
+import type { Session } from '../../../../tools/client/account/session.js';
+import { TrafficPoller, trafficOf } from '../../../../tools/client/page/source/traffic.js';
+import { type BalancedGroup, queriesOf } from '../../../../tools/client/view/balancer-metrics.js';
 import { specOf } from '../../../core/fixtures.js';
 import { NOW_MS } from '../scene.js';
 

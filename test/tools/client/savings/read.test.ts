@@ -1,8 +1,8 @@
 import { afterEach, expect, it } from 'vitest';
 import { startDrainSteps } from '../../../../core/drain/steps.js';
 import { wallMs } from '../../../../core/time.js';
+import { openSession, type Session } from '../../../../tools/client/account/session.js';
 import { readSavings, type Saved } from '../../../../tools/client/savings/read.js';
-import { openSession, type Session } from '../../../../tools/client/session.js';
 import { type Call, type Reply, type ScriptedAws, startScriptedAws } from '../../../aws/scripted-aws.js';
 import { slotLaunchOf, specOf } from '../../../core/fixtures.js';
 import { idOf } from '../scene.js';

@@ -17,7 +17,7 @@ import {
   outputPrefix,
 } from '../../../../core/tasks/queue/keys.js';
 import { type CheckpointRef, type Lease, type TaskSpec, taskKey } from '../../../../core/tasks/queue/task.js';
-import { userS3Options } from '../../../../tools/client/user-client.js';
+import { userS3Options } from '../../../../tools/client/account/user-client.js';
 import { createS3 } from '../../../../tools/emulator/s3/service.js';
 import type { Service, WireRequest, WireResponse } from '../../../../tools/emulator/wire/service.js';
 import { clientConfig, startTestEndpoint } from '../../emulator/endpoint.js';

@@ -2,7 +2,7 @@ import pc from 'picocolors';
 import { describe, expect, it } from 'vitest';
 import { statusJson } from '../../../../tools/cli/status/json.js';
 import { statusText } from '../../../../tools/cli/status/text.js';
-import { completeCommands } from '../../../../tools/client/suggestions.js';
+import { completeCommands } from '../../../../tools/client/cluster/suggestions.js';
 import type { OpsNode } from '../../../../tools/client/view/answers.js';
 import { diagnose } from '../../../../tools/client/view/diagnosis.js';
 import type { ClusterView } from '../../../../tools/client/view/view.js';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { Session } from '../../../../tools/client/session.js';
+import type { Session } from '../../../../tools/client/account/session.js';
 import { diagnose } from '../../../../tools/client/view/diagnosis.js';
 import { failuresIn, withFailedRequests } from '../../../../tools/client/view/failed-requests.js';
 import { NOW_MS, opsNode, view } from '../scene.js';

@@ -2,7 +2,7 @@ import type { DescribeSpotPriceHistoryCommandInput } from '@aws-sdk/client-ec2';
 import type { ListObjectsV2CommandInput } from '@aws-sdk/client-s3';
 import { describe, expect, it } from 'vitest';
 import { TAG } from '../../../../core/cloud/tags.js';
-import type { Session } from '../../../../tools/client/session.js';
+import type { Session } from '../../../../tools/client/account/session.js';
 import type { Unseen } from '../../../../tools/client/view/answers.js';
 import { readAnswers, readReports } from '../../../../tools/client/view/read.js';
 import { EPOCH_MS, specOf } from '../../../core/fixtures.js';

@@ -5,7 +5,7 @@ import { workloadsDigest } from '../../../../core/spec/revision.js';
 import { statusJson } from '../../../../tools/cli/status/json.js';
 import { statusText } from '../../../../tools/cli/status/text.js';
 import { rolled, updatePlan } from '../../../../tools/client/change/update.js';
-import type { Cluster } from '../../../../tools/client/open.js';
+import type { Cluster } from '../../../../tools/client/cluster/open.js';
 import type { ClusterView } from '../../../../tools/client/view/view.js';
 import { specOf } from '../../../core/fixtures.js';
 import { provenOf, recordOf, trialOf } from '../../../core/release-fixtures.js';

@@ -11,7 +11,7 @@ import { newsIn } from '../../../../tools/cli/actions/run-action.js';
 import { statusJson } from '../../../../tools/cli/status/json.js';
 import { statusText } from '../../../../tools/cli/status/text.js';
 import { updatePlan } from '../../../../tools/client/change/update.js';
-import type { Cluster } from '../../../../tools/client/open.js';
+import type { Cluster } from '../../../../tools/client/cluster/open.js';
 import type { ClusterView } from '../../../../tools/client/view/view.js';
 import { specOf, TARGET_GROUP } from '../../../core/fixtures.js';
 import { provenOf, recordOf, trialOf } from '../../../core/release-fixtures.js';

@@ -4,12 +4,12 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { EMPTY_RECORD } from '../../../../core/release/record.js';
+import type { Session } from '../../../../tools/client/account/session.js';
 import { replacePlan } from '../../../../tools/client/change/drain.js';
 import { rolled, updatePlan } from '../../../../tools/client/change/update.js';
-import type { Cluster } from '../../../../tools/client/open.js';
-import type { Session } from '../../../../tools/client/session.js';
+import type { Cluster } from '../../../../tools/client/cluster/open.js';
+import { withMissingImages } from '../../../../tools/client/status/missing-images.js';
 import type { OpsNode } from '../../../../tools/client/view/answers.js';
-import { withMissingImages } from '../../../../tools/client/view/missing-images.js';
 import { specOf } from '../../../core/fixtures.js';
 import { idOf, kinds, NOW_MS, opsNode, view } from '../scene.js';
 

@@ -9,7 +9,7 @@ import { isServing, partitionedNodes } from '../../../../core/slots/nodes.js';
 import { runsOnlyTasks, slotsOf } from '../../../../core/spec/spec.js';
 import { countText, elapsedText, timeText, usdText } from '../../../../core/text/format.js';
 import { MINUTE_MS } from '../../../../core/units.js';
-import { completeCommands, type Selection } from '../../suggestions.js';
+import { completeCommands, type Selection } from '../../cluster/suggestions.js';
 import { diagnose, diagnosisText } from '../../view/diagnosis.js';
 import {
   type ClusterView,

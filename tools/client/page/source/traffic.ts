@@ -3,7 +3,7 @@
  * Application Load Balancers, because CloudWatch charges for each metric. If the call fails, the page shows the
  * reason instead of the traffic.
  */
-import type { Dimension, MetricDataQuery, MetricDataResult } from '@aws-sdk/client-cloudwatch';
+import type { MetricDataResult } from '@aws-sdk/client-cloudwatch';
 import { classify } from '../../../../aws/errors.js';
 import { callOf } from '../../../../aws/failed-call.js';
 import { deniedAction } from '../../../../aws/failure.js';
@@ -11,18 +11,15 @@ import { inParallel } from '../../../../aws/parallel.js';
 import type { Spec } from '../../../../core/spec/spec.js';
 import { timeText } from '../../../../core/text/format.js';
 import { MINUTE_MS } from '../../../../core/units.js';
-import type { Session } from '../../session.js';
+import type { Session } from '../../account/session.js';
 import { targetGroupsOf, type Unseen } from '../../view/answers.js';
+import { type BalancedGroup, pairsOf, readBalancers, readMetrics } from '../../view/balancer-metrics.js';
 import type { Samples, TrafficCard } from '../picture.js';
 
 /** Interval after a denied or throttled call, and while a target group has no load balancer. */
 const SELDOM_MS = 300_000;
 /** Timeout. The rest of the poll waits for this call. */
 const ANSWER_MS = 5_000;
-/** GetMetricData accepts at most this number of metrics per call. */
-const MAX_QUERIES = 500;
-/** One page is enough for one hour by minute, unless AWS splits the result. */
-const MAX_PAGES = 10;
 
 interface TrafficSeen {
   /** Null: no Application Load Balancer, or not readable. */
@@ -84,31 +81,6 @@ export class TrafficPoller {
   }
 }
 
-/** Returns an empty list if the target group does not exist. */
-async function readBalancers(session: Session, arn: string, abortSignal: AbortSignal): Promise<readonly string[]> {
-  const { DescribeTargetGroupsCommand } = await import('@aws-sdk/client-elastic-load-balancing-v2');
-  const elbv2 = await session.client('elbv2');
-  try {
-    const answer = await elbv2.send(new DescribeTargetGroupsCommand({ TargetGroupArns: [arn] }), { abortSignal });
-    return answer.TargetGroups?.[0]?.LoadBalancerArns ?? [];
-  } catch (error) {
-    if (classify(error).kind === 'not-found') return [];
-    throw error;
-  }
-}
-
-/** Returns those of the target groups that have an Application Load Balancer. */
-export async function balancedGroupsOf(
-  session: Session,
-  arns: readonly string[],
-  signal: AbortSignal,
-): Promise<BalancedGroup[]> {
-  return pairsOf(arns, await inParallel(arns, (arn) => readBalancers(session, arn, signal)));
-}
-
-const pairsOf = (arns: readonly string[], balancers: readonly (readonly string[])[]): BalancedGroup[] =>
-  arns.flatMap((arn, i) => (balancers[i] ?? []).flatMap((balancer) => balancedGroup(arn, balancer) ?? []));
-
 async function readTraffic(
   session: Session,
   groups: readonly BalancedGroup[],
@@ -117,52 +89,6 @@ async function readTraffic(
 ): Promise<Traffic> {
   const endMs = Math.floor(nowMs / MINUTE_MS) * MINUTE_MS;
   return trafficOf(await readMetrics(session, groups, endMs - MINUTES * MINUTE_MS, endMs, signal), endMs);
-}
-
-/** Returns the results of {@link queriesOf}, by minute. */
-export async function readMetrics(
-  session: Session,
-  groups: readonly BalancedGroup[],
-  startMs: number,
-  endMs: number,
-  abortSignal: AbortSignal,
-): Promise<MetricDataResult[]> {
-  const MetricDataQueries = queriesOf(groups);
-  if (MetricDataQueries.length > MAX_QUERIES)
-    throw new Error(`The cluster has too many target groups (${groups.length}).`);
-  const { GetMetricDataCommand } = await import('@aws-sdk/client-cloudwatch');
-  const cloudwatch = await session.client('cloudwatch');
-  const results: MetricDataResult[] = [];
-  let NextToken: string | undefined;
-  for (let page = 0; page < MAX_PAGES; page++) {
-    const answer = await cloudwatch.send(
-      new GetMetricDataCommand({
-        StartTime: new Date(startMs),
-        EndTime: new Date(endMs),
-        ScanBy: 'TimestampAscending',
-        MetricDataQueries,
-        NextToken,
-      }),
-      { abortSignal },
-    );
-    for (const result of answer.MetricDataResults ?? []) {
-      if (result.StatusCode === 'Forbidden' || result.StatusCode === 'InternalError') {
-        throw new Error(`CloudWatch returned ${result.StatusCode} for a metric.`);
-      }
-      results.push(result);
-    }
-    NextToken = answer.NextToken;
-    if (!NextToken) break;
-  }
-  return results;
-}
-
-/** A target group and its Application Load Balancer, as CloudWatch dimensions. */
-export interface BalancedGroup {
-  /** `targetgroup/NAME/ID` */
-  readonly group: string;
-  /** `app/NAME/ID` */
-  readonly balancer: string;
 }
 
 /** The last hour, by minute. */
@@ -174,44 +100,6 @@ export interface Traffic {
 export const MINUTES = 60;
 /** CloudWatch data is at most this late. An older minute without data had no requests. */
 const LATE_MINUTES = 5;
-
-/** Returns null if the load balancer is not an Application Load Balancer. */
-function balancedGroup(groupArn: string, balancerArn: string): BalancedGroup | null {
-  const group = /:(targetgroup\/[^/]+\/[^/]+)$/.exec(groupArn)?.[1];
-  const balancer = /:loadbalancer\/(app\/[^/]+\/[^/]+)$/.exec(balancerArn)?.[1];
-  return group === undefined || balancer === undefined ? null : { group, balancer };
-}
-
-/**
- * Creates four queries for each target group, and one for each load balancer about requests that it rejected itself.
- */
-export function queriesOf(groups: readonly BalancedGroup[]): MetricDataQuery[] {
-  const query = (Id: string, MetricName: string, Stat: string, Dimensions: Dimension[]): MetricDataQuery => ({
-    Id,
-    MetricStat: {
-      Metric: { Namespace: 'AWS/ApplicationELB', MetricName, Dimensions },
-      Period: MINUTE_MS / 1_000,
-      Stat,
-    },
-  });
-  return [
-    ...groups.flatMap(({ group, balancer }, i) => {
-      const dimensions = [
-        { Name: 'TargetGroup', Value: group },
-        { Name: 'LoadBalancer', Value: balancer },
-      ];
-      return [
-        query(`requests${i}`, 'RequestCount', 'Sum', dimensions),
-        query(`failed${i}`, 'HTTPCode_Target_5XX_Count', 'Sum', dimensions),
-        query(`time${i}`, 'TargetResponseTime', 'p99', dimensions),
-        query(`healthy${i}`, 'HealthyHostCount', 'Minimum', dimensions),
-      ];
-    }),
-    ...[...new Set(groups.map(({ balancer }) => balancer))].map((Value, i) =>
-      query(`refused${i}`, 'HTTPCode_ELB_5XX_Count', 'Sum', [{ Name: 'LoadBalancer', Value }]),
-    ),
-  ];
-}
 
 /** @param endMs a full minute. The result covers the hour before it. */
 export function trafficOf(results: readonly MetricDataResult[], endMs: number): Traffic {

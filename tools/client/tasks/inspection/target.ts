@@ -5,7 +5,7 @@ import { isFinal, stateText, type TaskView } from '../../../../aws/tasks/view.js
 import type { Spec } from '../../../../core/spec/spec.js';
 import { INSPECTION, offersInspection } from '../../../../core/tasks/inspection/protocol.js';
 import { UserError } from '../../../../core/text/user-error.js';
-import type { Session } from '../../session.js';
+import type { Session } from '../../account/session.js';
 import { originOf } from '../../up/origin.js';
 import { keptCommand, mayHaveKeptFiles, runName } from '../kept-files.js';
 import { findTasks, type TaskQueue } from '../named-tasks.js';

@@ -9,7 +9,7 @@ import { CRASHES_OF_SUSPECT, LONE_CRASHES_OF_CULPRIT } from '../../../core/tasks
 import { parseLease } from '../../../core/tasks/queue/parse.js';
 import type { Lease } from '../../../core/tasks/queue/task.js';
 import { HOUR_MS } from '../../../core/units.js';
-import { type Issue, issueOf } from './view.js';
+import { type Issue, issueOf } from '../view/view.js';
 
 /** A task without checkpoints would have failed after this many crashes. */
 const MIN_CRASHES = CRASHES_OF_SUSPECT + LONE_CRASHES_OF_CULPRIT;

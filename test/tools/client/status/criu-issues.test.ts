@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { CRIU_PROBLEMS } from '../../../../core/tasks/queue/keys.js';
-import { criuIssues } from '../../../../tools/client/view/criu-issues.js';
+import { criuIssues } from '../../../../tools/client/status/criu-issues.js';
 import { idOf, opsNode, view } from '../scene.js';
 import { FakeQueue } from '../tasks/fake-queue.js';
 

@@ -1,10 +1,10 @@
 import { describe, expect, it, vi } from 'vitest';
-import { UserError } from '../../../core/text/user-error.js';
-import { withSession } from '../../../tools/cli/session.js';
-import { readIdentity } from '../../../tools/client/doctor/gather.js';
-import { openSession } from '../../../tools/client/session.js';
-import { findStack } from '../../../tools/client/stacks.js';
-import { accounts, CODE, HOME, LAB, watchStderr } from './two-accounts.js';
+import { UserError } from '../../../../core/text/user-error.js';
+import { withSession } from '../../../../tools/cli/session.js';
+import { openSession } from '../../../../tools/client/account/session.js';
+import { findStack } from '../../../../tools/client/account/stacks.js';
+import { readIdentity } from '../../../../tools/client/doctor/gather.js';
+import { accounts, CODE, HOME, LAB, watchStderr } from '../two-accounts.js';
 
 describe('a profile with MFA', () => {
   it('needs one code for all clients', async () => {

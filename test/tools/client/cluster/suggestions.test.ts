@@ -1,6 +1,11 @@
 import { expect, it } from 'vitest';
-import { programFor } from '../../../tools/cli/main.js';
-import { CLUSTER_COMMANDS, completeCommands, withNpx, wrapAroundCommands } from '../../../tools/client/suggestions.js';
+import { programFor } from '../../../../tools/cli/main.js';
+import {
+  CLUSTER_COMMANDS,
+  completeCommands,
+  withNpx,
+  wrapAroundCommands,
+} from '../../../../tools/client/cluster/suggestions.js';
 
 const E = '--endpoint http://127.0.0.1:4566';
 const complete = (text: string, env = {}): string => completeCommands(text, { endpoint: 'http://127.0.0.1:4566' }, env);

@@ -16,15 +16,15 @@ import type { SecretsManagerClient } from '@aws-sdk/client-secrets-manager';
 import type { ServiceQuotasClient } from '@aws-sdk/client-service-quotas';
 import type { SSMClient } from '@aws-sdk/client-ssm';
 import type { STSClient, STSClientConfig } from '@aws-sdk/client-sts';
-import { explain } from '../../aws/explain.js';
-import { type CallMade, watchCalls } from '../../aws/failed-call.js';
-import { USER_RETRIES } from '../../aws/retry.js';
-import { isLoopback } from '../../core/loopback.js';
-import { suggestion } from '../../core/text/nearest.js';
-import { UserError } from '../../core/text/user-error.js';
-import type { LocalConnection, LocalOptions } from './local/connect.js';
-import { explainLocally } from './local/ended.js';
-import { LOCAL_CLUSTER, LOCAL_REGION } from './local/place.js';
+import { explain } from '../../../aws/explain.js';
+import { type CallMade, watchCalls } from '../../../aws/failed-call.js';
+import { USER_RETRIES } from '../../../aws/retry.js';
+import { isLoopback } from '../../../core/loopback.js';
+import { suggestion } from '../../../core/text/nearest.js';
+import { UserError } from '../../../core/text/user-error.js';
+import type { LocalConnection, LocalOptions } from '../local/connect.js';
+import { explainLocally } from '../local/ended.js';
+import { LOCAL_CLUSTER, LOCAL_REGION } from '../local/place.js';
 import { readSettingFiles, regionConflict } from './region.js';
 import { keysFor, type UserAccess, userClientOptions, userS3Options } from './user-client.js';
 
@@ -95,7 +95,7 @@ const MAKERS: { readonly [K in keyof Clients]: (options: ClientOptions) => Promi
   logs: async (o) => new (await import('@aws-sdk/client-cloudwatch-logs')).CloudWatchLogsClient(o),
   quotas: async (o) => new (await import('@aws-sdk/client-service-quotas')).ServiceQuotasClient(o),
   async s3(o) {
-    const { PersistentS3Client } = await import('../../aws/persistent-s3.js');
+    const { PersistentS3Client } = await import('../../../aws/persistent-s3.js');
     return new PersistentS3Client({ ...o, ...userS3Options({ endpoint: o.endpoint ?? null }) }, USER_RETRIES);
   },
   secrets: async (o) => new (await import('@aws-sdk/client-secrets-manager')).SecretsManagerClient(o),
@@ -181,7 +181,7 @@ export async function openSession(
 /** @throws UserError */
 async function connectToLocal(access: Access, options: LocalOptions, byProgram: boolean): Promise<LocalConnection> {
   refuseBesideLocal(access, byProgram);
-  return (await import('./local/connect.js')).openLocal(options);
+  return (await import('../local/connect.js')).openLocal(options);
 }
 
 /** @throws UserError if an option selects another cluster than the local one */

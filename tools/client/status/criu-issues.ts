@@ -5,7 +5,7 @@ import { isHolder } from '../../../core/slots/nodes.js';
 import { CRIU_PROBLEMS } from '../../../core/tasks/queue/keys.js';
 import { several } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
-import { type Issue, issueOf, type NodeRow } from './view.js';
+import { type Issue, issueOf, type NodeRow } from '../view/view.js';
 
 const MAX_REASON = 300;
 

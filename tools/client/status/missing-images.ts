@@ -2,9 +2,9 @@
 import { imagesOf } from '../../../core/spec/images.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import { MINUTE_MS } from '../../../core/units.js';
+import type { Session } from '../account/session.js';
 import { readContainerImages, readImage, readTemplate } from '../doctor/gather.js';
-import type { Session } from '../session.js';
-import { type ClusterView, type Issue, issueOf, LEVELS } from './view.js';
+import { type ClusterView, type Issue, issueOf, LEVELS } from '../view/view.js';
 
 /** Registries limit their requests, so a command that repeats its reads asks only once a minute. */
 const lastReads = new WeakMap<Session, { readonly atMs: number; readonly issues: Promise<Issue[]> }>();

@@ -1,10 +1,10 @@
 /** SDK options for user tools. Agents and functions use aws/client.ts. */
 
-import { type Credentials, credentialsIn } from '../../aws/client.js';
-import { findEmulatorKeys } from '../../aws/emulator-keys.js';
-import { httpsAgentFor } from '../../aws/proxy.js';
-import { VERSION } from '../../aws/version.js';
-import { isLoopback } from '../../core/loopback.js';
+import { type Credentials, credentialsIn } from '../../../aws/client.js';
+import { findEmulatorKeys } from '../../../aws/emulator-keys.js';
+import { httpsAgentFor } from '../../../aws/proxy.js';
+import { VERSION } from '../../../aws/version.js';
+import { isLoopback } from '../../../core/loopback.js';
 
 /** The SDK retries a request if it exceeds one of these limits. */
 const CONNECT_MS = 5_000;

@@ -1,7 +1,7 @@
 /** Changes of the spec with parameter versions and simultaneous writers. */
 import { GetParameterCommand, PutParameterCommand } from '@aws-sdk/client-ssm';
 import { describe, expect, it } from 'vitest';
-import { changeSpec, edited, type SpecJson, type SpecTarget } from '../../../../tools/client/change/spec.js';
+import { changeSpec, edited, type SpecJson, type SpecTarget } from '../../../../tools/client/cluster/change-spec.js';
 import { specOf } from '../../../core/fixtures.js';
 
 /** A parameter with its versions. The functions in `before` run before each write, as other writers. */

@@ -15,11 +15,11 @@ import {
   RestoreSecretCommand,
   type SecretsManagerClient,
 } from '@aws-sdk/client-secrets-manager';
-import { classify } from '../../aws/errors.js';
-import { allOf } from '../../aws/pages.js';
-import { VARIABLE } from '../../core/spec/secrets.js';
-import { clusterSecretId, secretPrefix } from '../../core/tasks/cluster-secrets.js';
-import { compareText } from '../../core/text/format.js';
+import { classify } from '../../../aws/errors.js';
+import { allOf } from '../../../aws/pages.js';
+import { VARIABLE } from '../../../core/spec/secrets.js';
+import { clusterSecretId, secretPrefix } from '../../../core/tasks/cluster-secrets.js';
+import { compareText } from '../../../core/text/format.js';
 
 /** The shortest window that Secrets Manager allows. It does not charge for a secret during that time. */
 export const RECOVERY_DAYS = 7;

@@ -3,24 +3,24 @@
  * SDK clients that it needs. Each cluster has an SSM parameter with its spec: /synkti/<name>/spec.
  */
 import { GetParameterCommand, GetParametersByPathCommand } from '@aws-sdk/client-ssm';
-import { classify } from '../../aws/errors.js';
-import { AwsFailure } from '../../aws/explain.js';
-import { deniedAction } from '../../aws/failure.js';
-import { allOf } from '../../aws/pages.js';
-import { s3Calls } from '../../aws/s3.js';
-import type { QueueReader } from '../../aws/tasks/reader.js';
-import type { QueueStore } from '../../aws/tasks/store.js';
-import { parseSize, sizedSpec } from '../../core/scaling/size.js';
-import { parseSpec } from '../../core/spec/parse.js';
-import { countedSpec, type Spec, specParameterName } from '../../core/spec/spec.js';
-import { suggestion } from '../../core/text/nearest.js';
-import { UserError } from '../../core/text/user-error.js';
-import type { SpecChange, SpecEdit } from './change/spec.js';
-import type { Incidents, Wanted } from './incidents/read.js';
-import { LOCAL_CLUSTER } from './local/place.js';
-import { type Access, openSession, type Session } from './session.js';
-import type { Known } from './view/read.js';
-import type { ClusterView } from './view/view.js';
+import { classify } from '../../../aws/errors.js';
+import { AwsFailure } from '../../../aws/explain.js';
+import { deniedAction } from '../../../aws/failure.js';
+import { allOf } from '../../../aws/pages.js';
+import { s3Calls } from '../../../aws/s3.js';
+import type { QueueReader } from '../../../aws/tasks/reader.js';
+import type { QueueStore } from '../../../aws/tasks/store.js';
+import { parseSize, sizedSpec } from '../../../core/scaling/size.js';
+import { parseSpec } from '../../../core/spec/parse.js';
+import { countedSpec, type Spec, specParameterName } from '../../../core/spec/spec.js';
+import { suggestion } from '../../../core/text/nearest.js';
+import { UserError } from '../../../core/text/user-error.js';
+import { type Access, openSession, type Session } from '../account/session.js';
+import type { Incidents, Wanted } from '../incidents/read.js';
+import { LOCAL_CLUSTER } from '../local/place.js';
+import type { Known } from '../view/read.js';
+import type { ClusterView } from '../view/view.js';
+import type { SpecChange, SpecEdit } from './change-spec.js';
 
 export interface ClusterAccess extends Access {
   /** Absent: `SYNKTI_CLUSTER`, or the only cluster of the Region. */
@@ -79,20 +79,23 @@ export async function openCluster(access: ClusterAccess, opened?: Session, optio
       ...found,
       session,
       readView: async (known) => {
-        const [{ readAnswers }, { viewOf }] = await Promise.all([import('./view/read.js'), import('./view/build.js')]);
+        const [{ readAnswers }, { viewOf }] = await Promise.all([
+          import('../view/read.js'),
+          import('../view/build.js'),
+        ]);
         const answers = await readAnswers(session, spec, known);
         return viewOf(spec, session.region, { ...answers, specChangedMs: found.changedMs });
       },
-      readIncidents: async (wanted) => (await import('./incidents/read.js')).readIncidents(session, spec, wanted),
+      readIncidents: async (wanted) => (await import('../incidents/read.js')).readIncidents(session, spec, wanted),
       change: async (edit) => {
-        const { changeSpec } = await import('./change/spec.js');
+        const { changeSpec } = await import('./change-spec.js');
         return changeSpec({ ...found, ssm: await session.client('ssm') }, edit);
       },
       tasks: async () => {
         const [{ queueReader }, { tasksOf }, { queueStore }] = await Promise.all([
-          import('../../aws/tasks/reader.js'),
-          import('../../aws/tasks/room.js'),
-          import('../../aws/tasks/store.js'),
+          import('../../../aws/tasks/reader.js'),
+          import('../../../aws/tasks/room.js'),
+          import('../../../aws/tasks/store.js'),
         ]);
         const { leaseMs } = tasksOf(spec);
         const store = queueStore(await session.client('s3'), spec.bucket);

@@ -1,11 +1,11 @@
 /** Tells a cluster whose SSM parameter was deleted from one that does not exist. */
-import { describeInstances } from '../../aws/describe.js';
-import { AwsFailure } from '../../aws/explain.js';
-import { TAG } from '../../core/cloud/tags.js';
-import { CLUSTER_NAME, specParameterName } from '../../core/spec/spec.js';
-import { countText } from '../../core/text/format.js';
-import { packagePath } from './own-files.js';
-import type { Session } from './session.js';
+import { describeInstances } from '../../../aws/describe.js';
+import { AwsFailure } from '../../../aws/explain.js';
+import { TAG } from '../../../core/cloud/tags.js';
+import { CLUSTER_NAME, specParameterName } from '../../../core/spec/spec.js';
+import { countText } from '../../../core/text/format.js';
+import type { Session } from '../account/session.js';
+import { packagePath } from '../own-files.js';
 
 /**
  * @param name the cluster whose parameter is missing, or null if the Region has no such parameter at all

@@ -6,7 +6,7 @@ import {
   type Stack,
   type StackEvent,
 } from '@aws-sdk/client-cloudformation';
-import { classify } from '../../aws/errors.js';
+import { classify } from '../../../aws/errors.js';
 
 const MAX_EVENT_PAGES = 20;
 

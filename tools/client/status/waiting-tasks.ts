@@ -33,14 +33,14 @@ import { parseLease, parseTaskSpec } from '../../../core/tasks/queue/parse.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { countText, elapsedText, several } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
-import type { Session } from '../session.js';
+import type { Session } from '../account/session.js';
 import { withContinuedObstacles } from '../tasks/continue/newer-work.js';
-import { type WaitReason, whyBlocked } from '../tasks/wait-reason.js';
 import { explainWait, slotFacts, whyUnsupported } from '../tasks/waiting.js';
+import { optional } from '../view/read.js';
+import { type ClusterView, type Issue, issueOf, LEVELS } from '../view/view.js';
+import { type WaitReason, whyBlocked } from '../view/wait-reason.js';
 import { crashingTaskIssues, type HeldLease } from './crashing-tasks.js';
 import { criuIssues } from './criu-issues.js';
-import { optional } from './read.js';
-import { type ClusterView, type Issue, issueOf, LEVELS } from './view.js';
 
 /** The most open objects that are read. Each has one task, or up to 500 of an array. */
 const MAX_READS = 20;

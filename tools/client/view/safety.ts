@@ -11,7 +11,7 @@ import {
 } from '../../../core/safety/check.js';
 import { slotsOf } from '../../../core/spec/spec.js';
 import { countText } from '../../../core/text/format.js';
-import { awaitedSpec, type ClusterView, type NodeRow } from '../view/view.js';
+import { awaitedSpec, type ClusterView, type NodeRow } from './view.js';
 
 export interface Safety {
   readonly safe: boolean;

@@ -8,7 +8,7 @@ import {
   type WaitFacts,
   type WaitingTask,
   whyWaiting,
-} from '../../../../tools/client/tasks/wait-reason.js';
+} from '../../../../tools/client/view/wait-reason.js';
 import { specOf } from '../../../core/fixtures.js';
 
 const BASE = specOf({ desired: 2 });

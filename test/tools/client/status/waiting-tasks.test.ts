@@ -3,7 +3,7 @@ import { arrayParts } from '../../../../core/tasks/queue/arrays/arrays.js';
 import { leaseKey } from '../../../../core/tasks/queue/keys.js';
 import { serializeLease } from '../../../../core/tasks/queue/leases.js';
 import { wallMs } from '../../../../core/time.js';
-import { readWaiting, waitingIssues } from '../../../../tools/client/view/waiting-tasks.js';
+import { readWaiting, waitingIssues } from '../../../../tools/client/status/waiting-tasks.js';
 import { opsNode, view } from '../scene.js';
 import { FakeQueue, leaseOf, NOW_MS, specOf } from '../tasks/fake-queue.js';
 import { Cluster } from '../tasks/pipeline-cluster.js';

@@ -2,8 +2,8 @@
  * Makes the commands that messages suggest ready to paste. A message names a plain command, such as `synkti logs 3`.
  * Without the flags of the current command, that could act on another cluster, or on AWS instead of a rehearsal.
  */
-import { wrap } from '../../core/text/format.js';
-import { shellWord } from '../../core/text/split-command.js';
+import { wrap } from '../../../core/text/format.js';
+import { shellWord } from '../../../core/text/split-command.js';
 import type { ClusterAccess } from './open.js';
 
 /** The flags that select a cluster, as far as the user has given them. */

@@ -1,7 +1,7 @@
 import { createServer, type Server } from 'node:http';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { findCluster } from '../../../tools/client/open.js';
-import { openSession } from '../../../tools/client/session.js';
+import { openSession } from '../../../../tools/client/account/session.js';
+import { findCluster } from '../../../../tools/client/cluster/open.js';
 
 const ADA = 'arn:aws:iam::123456789012:user/ada';
 let server: Server;
