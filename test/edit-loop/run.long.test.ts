@@ -123,12 +123,18 @@ it('leads a task of submit from a missing module to --setup', async () => {
   expect((await lab.synkti('tasks', 'show', 'a')).said).toMatch(/lacks the module six.*--setup/);
 });
 
-it('gets the files of a task that wrote beside its output, and does not send them again', async () => {
-  await lab.synkti('submit', '--id', 'a', '--output', 'model', '--', 'sh', '-c', 'echo > beside');
+it('gets the files beside an empty output without a flag only for a task of run', async () => {
+  lab.write({ 'a.sh': 'echo > beside' });
+  await lab.synkti(...'submit --id a --array 0-1 --workdir job --output model -- sh a.sh'.split(' '));
+  await run('b', '--output', 'model', 'a.sh');
   await lab.settle();
-  expect((await lab.synkti('tasks', 'get', 'a')).code).toBe(0);
-  expect(filesIn(join(lab.directory, 'a'))).toMatchObject({ beside: '\n' });
-  expect((await lab.synkti('submit', '--workdir', 'a', '--', 'true')).said).toContain('no files to send');
+  for (const [name = '', ...flags] of [['a'], ['a-0'], ['a-0', '--json']]) {
+    const said = expect.stringContaining(`synkti tasks get ${name} --kept`);
+    expect(await lab.synkti('tasks', 'get', name, ...flags)).toMatchObject({ code: 2, said });
+    expect(existsSync(join(lab.directory, name))).toBe(false);
+  }
+  expect((await lab.synkti('tasks', 'get', 'b')).code).toBe(0);
+  expect(filesIn(join(lab.directory, 'b'))).toMatchObject({ beside: '\n', '.synktiignore': expect.any(String) });
 });
 
 it('names the marker after a failure without one, and a continuation from another folder', async () => {

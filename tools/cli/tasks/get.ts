@@ -7,9 +7,9 @@ import { valuesText } from '../../../core/tasks/queue/arrays/each.js';
 import { unchangedText } from '../../../core/tasks/queue/files/unchanged-files.js';
 import { columns, countText, several, showBytes } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
+import { defaultFiles } from '../../client/run/default-files.js';
 import { type GetOptions, type Got, getFiles, subfolderOf } from '../../client/tasks/get.js';
 import { sampleKept } from '../../client/tasks/kept-files.js';
-import { findTasks } from '../../client/tasks/named-tasks.js';
 import { type CommandSession, printResult } from '../session.js';
 import { stoppable } from '../signals.js';
 import { writeError } from '../terminal.js';
@@ -32,12 +32,10 @@ export interface GetFlags {
 export async function get(place: Place, operands: readonly string[], flags: GetFlags): Promise<number> {
   const { session, cluster } = place;
   const [name = '', folder = name] = operands;
-  const what =
-    flags.checkpoint === true
-      ? 'checkpoint'
-      : flags.kept || flags.failed
-        ? 'kept files'
-        : await defaultFiles(place, name);
+  const asked = flags.checkpoint === true ? 'checkpoint' : flags.kept || flags.failed ? 'kept files' : null;
+  const what = asked ?? (await defaultFiles(place, name));
+  if (asked === null && what === 'kept files')
+    writeError(`The output folder of ${name} is empty, so you get the other files that it wrote.\n`);
   // Users name a folder, or download an output, to go on with those files. Kept files are only for a look.
   const staysHere = what === 'kept files' && operands.length === 1 && !existsSync(folder);
   const client = await session.client('s3');
@@ -87,15 +85,6 @@ export function hideFromSubmissions(folder: string): void {
   if (existsSync(path)) return;
   writeFileSync(path, '*\n');
   writeError(`No submission sends these files, unless you delete ${path}.\n`);
-}
-
-/** A task that is done, but wrote only beside its output folder, has its results in the kept files. */
-async function defaultFiles(place: Place, name: string): Promise<GetOptions['what']> {
-  const { tasks } = await findTasks(place, [name]);
-  const isEmpty = tasks.every(({ state, lease }) => state === 'done' && lease?.output?.files === 0);
-  if (!isEmpty || !(await sampleKept(place.store, tasks)).some(({ files }) => files > 0)) return 'output';
-  writeError(`The output folder of ${name} is empty, so you get the other files that it wrote.\n`);
-  return 'kept files';
 }
 
 const MOST_ROWS = 50;

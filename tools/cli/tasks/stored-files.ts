@@ -37,10 +37,7 @@ export function keptAdvice(kept: readonly Kept[], isOneOfMany: boolean, suggest:
   const advice = (state: TaskView['state'], text: (size: string) => string): string => {
     const some = kept.filter(({ task, files }) => task.state === state && files > 0);
     const names = new Set(some.map(({ task }) => (isOneOfMany ? task.array : null) ?? runName(task)));
-    const isDefault = !isOneOfMany && state === 'done' && some[0]?.task.lease?.output?.files === 0;
-    const commands = [...names]
-      .slice(0, 5)
-      .map((name) => `  ${isDefault ? `synkti tasks get ${name}` : keptCommand(name, state)}\n`);
+    const commands = [...names].slice(0, 5).map((name) => `  ${keptCommand(name, state)}\n`);
     const size = some[0] === undefined || isOneOfMany ? '' : ` (${keptSize(some[0])})`;
     return names.size === 0 ? '' : `${text(size)}:\n${suggest(commands.join(''))}`;
   };

@@ -112,7 +112,9 @@ async function findFiles(
   if (first === undefined) {
     const article = { output: 'an ', checkpoint: 'a ', 'kept files': '' }[what];
     const none = isArray ? `No task of the array "${name}" has ${article}${what}. ` : '';
-    throw new UserError(`${none}${missing[0]?.why}`);
+    const hasKept = isArray && what === 'output' && (await sampleKept(store, picked)).some(({ files }) => files > 0);
+    const orAll = hasKept ? `\nTo download the files that all its tasks left: synkti tasks get ${name} --kept` : '';
+    throw new UserError(`${none}${missing[0]?.why}${orAll}`);
   }
   const byIndex = new Map(found.map(({ task, files }) => [subfolderOf(task), files]));
   const tasks = found.map(({ task }) => task);

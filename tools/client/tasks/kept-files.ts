@@ -55,8 +55,8 @@ export async function sampleKept(store: QueueStore, tasks: readonly TaskView[]):
 /** Names this very run, because an ID alone means the latest one. */
 export const runName = ({ id, key, run }: TaskView): string => (run === 1 ? id : key);
 
-export const keptCommand = (name: string, state?: TaskView['state']): string =>
-  `synkti tasks get ${name} ${state === 'canceled' ? '--kept' : '--failed'}`;
+export const keptCommand = (name: string, state: TaskView['state']): string =>
+  `synkti tasks get ${name} ${state === 'failed' ? '--failed' : '--kept'}`;
 
 /** Returns the test for further nodes. @throws UserError if a running task would lose its files */
 export async function checkKeeping(

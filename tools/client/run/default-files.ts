@@ -1,0 +1,31 @@
+/** Decides what `synkti tasks get` downloads without a flag. */
+import { specOf } from '../../../aws/tasks/end.js';
+import type { TaskView } from '../../../aws/tasks/view.js';
+import { unzip } from '../../../aws/zip.js';
+import { workdirKey } from '../../../core/tasks/queue/keys.js';
+import { sampleKept } from '../tasks/kept-files.js';
+import { findTasks, type TaskQueue } from '../tasks/named-tasks.js';
+import { START } from '../tasks/run-layout.js';
+
+/**
+ * `run` delivers the files beside an empty output, and names `tasks get` as the way to get the same later. For a task of
+ * `submit`, an empty output must stay an error, because scripts such as `tasks get ID model && publish model` rely on it.
+ */
+export async function defaultFiles(queue: TaskQueue, name: string): Promise<'output' | 'kept files'> {
+  const { tasks } = await findTasks(queue, [name]);
+  if (!tasks.every(({ state, lease }) => state === 'done' && lease?.output?.files === 0)) return 'output';
+  const kept = (await sampleKept(queue.store, tasks)).find(({ files }) => files > 0);
+  return kept !== undefined && (await isFromRun(queue, kept.task)) ? 'kept files' : 'output';
+}
+
+async function isFromRun({ store, reader }: TaskQueue, task: TaskView): Promise<boolean> {
+  // A node archives a task shortly after its end, and only its record then has the spec.
+  const spec =
+    (await specOf(store, task)) ?? (await reader.read([task.id])).tasks.find(({ key }) => key === task.key)?.spec;
+  if (spec?.workdir === undefined) return false;
+  if (spec.work.kind === 'process') return spec.work.command[1] === START;
+  // A container keeps its own command, so only its archive tells.
+  const chunks: Uint8Array[] = [];
+  const exists = await store.copy(workdirKey(spec.workdir.sha256), async (chunk) => void chunks.push(chunk));
+  return exists && unzip(Buffer.concat(chunks)).some(({ path }) => path === START);
+}
