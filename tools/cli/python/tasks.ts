@@ -92,7 +92,8 @@ export const TASK_METHODS = {
     const { session, signal } = context;
     const options = { ...(await context.queue()), client: await session.client('s3'), signal, onProgress: () => {} };
     const waiting = { leaseMs: tasksOf(context.cluster.spec).leaseMs, onWait: context.note };
-    const { missing } = await getFiles({ ...options, ...wanted, waiting, name: id });
+    const { missing, hiddenNote } = await getFiles({ ...options, ...wanted, waiting, name: id });
+    if (hiddenNote !== null) context.note(hiddenNote);
     if (missing.length === 0) return;
     throw new Error(
       `The folder lacks the ${wanted.what} of ${several(missing.map((one) => one.id))}. ${missing[0]?.why}`,

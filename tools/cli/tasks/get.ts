@@ -1,6 +1,6 @@
 /** `synkti tasks get`: downloads the files of a task. */
 
-import { existsSync, writeFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { tasksOf } from '../../../aws/tasks/room.js';
 import { valuesText } from '../../../core/tasks/queue/arrays/each.js';
@@ -8,6 +8,7 @@ import { unchangedText } from '../../../core/tasks/queue/files/unchanged-files.j
 import { columns, countText, several, showBytes } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
 import { defaultFiles } from '../../client/run/default-files.js';
+import { hideDownload } from '../../client/tasks/download-rules.js';
 import { type GetOptions, type Got, getFiles, subfolderOf } from '../../client/tasks/get.js';
 import { sampleKept } from '../../client/tasks/kept-files.js';
 import { type CommandSession, printResult } from '../session.js';
@@ -53,6 +54,7 @@ export async function get(place: Place, operands: readonly string[], flags: GetF
     return 130;
   }
   if (staysHere) hideFromSubmissions(folder);
+  if (got.hiddenNote !== null) writeError(`${got.hiddenNote}\n`);
   const { files, bytes, unchanged, unchangedOutput, missing, kept, exposures } = got;
   const tasks = got.tasks.map(({ id, run, values, carriedFrom }) => ({ id, run, values, carriedFrom }));
   const result = { cluster, folder: resolve(folder), files, bytes, unchanged, unchangedOutput, tasks, missing };
@@ -81,10 +83,7 @@ export async function get(place: Place, operands: readonly string[], flags: GetF
 }
 
 export function hideFromSubmissions(folder: string): void {
-  const path = join(folder, '.synktiignore');
-  if (existsSync(path)) return;
-  writeFileSync(path, '*\n');
-  writeError(`No submission sends these files, unless you delete ${path}.\n`);
+  if (hideDownload(folder)) writeError(`A submission sends ${folder} only if you name it in --data or --workdir.\n`);
 }
 
 const MOST_ROWS = 50;

@@ -1,11 +1,11 @@
 /** Finds the files that `synkti run` keeps on this machine, although `submit` would send them. */
 import { spawnSync } from 'node:child_process';
 import { readFileSync, realpathSync } from 'node:fs';
-import { relative, sep } from 'node:path';
+import { basename, relative, sep } from 'node:path';
 import { isCredentialFile } from '../../../core/tasks/queue/files/credential-files.js';
 import { MIB } from '../../../core/units.js';
 import { SECRETS_FILE } from '../tasks/odd-files.js';
-import type { Found } from '../tasks/workdir-files.js';
+import { type Found, RESULTS_FOLDER } from '../tasks/workdir-files.js';
 
 /** Projects keep credentials under these names, in addition to those that tools use in a home folder. */
 const NAMES = [
@@ -42,6 +42,8 @@ export function holdsCredentials(root: string, { path, source, bytes }: Found): 
 
 /** Git also reads the user's global rules and `.git/info/exclude`. The path of a folder ends with a slash. */
 export function listIgnoredByGit(root: string): ReadonlySet<string> {
+  // Synkti itself has told Git to ignore all of that folder.
+  if (basename(root) === RESULTS_FOLDER) return new Set();
   // A repository's configuration can name any program as its file system monitor, and Git would run it.
   const args = '-c core.fsmonitor=false ls-files -z --others --ignored --exclude-standard --directory'.split(' ');
   const { status, stdout } = spawnSync('git', args, { cwd: root, encoding: 'utf8', maxBuffer: 256 * MIB });

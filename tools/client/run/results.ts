@@ -6,7 +6,7 @@ import { messageOf } from '../../../core/text/error-message.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { type GetOptions, type Got, getFiles } from '../tasks/get.js';
 import { sampleKept } from '../tasks/kept-files.js';
-import { RESULTS_FOLDER } from '../tasks/workdir-files.js';
+import { RESULTS_FOLDER, RESULTS_RULES } from '../tasks/workdir-files.js';
 
 /** Returns false if the entry exists. Two commands that run at once cannot both get true. */
 function isCreatedBy(create: () => void): boolean {
@@ -23,7 +23,7 @@ function isCreatedBy(create: () => void): boolean {
 export function prepareResults(): void {
   try {
     mkdirSync(RESULTS_FOLDER, { recursive: true });
-    isCreatedBy(() => writeFileSync(join(RESULTS_FOLDER, '.gitignore'), '*\n', { flag: 'wx' }));
+    isCreatedBy(() => writeFileSync(join(RESULTS_FOLDER, '.gitignore'), RESULTS_RULES, { flag: 'wx' }));
   } catch (error) {
     throw new UserError(`Cannot create the folder for the results: ${messageOf(error)}`, { cause: error });
   }

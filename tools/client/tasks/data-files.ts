@@ -10,8 +10,9 @@ import { pathProblem } from '../../../core/tasks/queue/fields.js';
 import { isCredentialFile } from '../../../core/tasks/queue/files/credential-files.js';
 import { fromRaw, storedName } from '../../../core/tasks/queue/files/file-names.js';
 import { printable } from '../../../core/text/printable.js';
+import { findBareRule } from './download-rules.js';
 import { SECRETS_FILE } from './odd-files.js';
-import { RESULTS_FOLDER, type Rules, rulesOf, verdictOn } from './workdir-files.js';
+import { RESULTS_FOLDER, type Rules, rulesOf, rulesOfNamed, verdictOn } from './workdir-files.js';
 
 export interface DataFile {
   /** Relative to the data folder, with `/` separators. */
@@ -26,6 +27,8 @@ export interface DataFiles {
   /** The name of the folder or the file. */
   readonly name: string;
   readonly isFile: boolean;
+  /** This is the folder itself if it is sent despite a bare rule: see download-rules.ts. */
+  readonly lifted?: string | undefined;
   readonly files: DataFile[];
   readonly emptyFolders: string[];
   /** Files that often contain secrets. They are sent. */
@@ -59,7 +62,8 @@ export function selectData(path: string): DataFiles {
   const root = realpathSync(path);
   const stats = statSync(root);
   const lists = { files: [], emptyFolders: [], sensitive: [], followed: [], excluded: [], unusable: [] };
-  const walk: Walk = { root, name: basename(resolve(path)), isFile: stats.isFile(), ...lists };
+  const lifted = findBareRule(root) === root ? root : undefined;
+  const walk: Walk = { root, lifted, name: basename(resolve(path)), isFile: stats.isFile(), ...lists };
   if (IN_GIT.test(withSlashes(root))) throw new UnusableData('belongs to .git, which is never sent');
   if (stats.isFile()) addFile(walk, walk.name, root, stats);
   else if (stats.isDirectory()) visit(walk, '', [root], []);
@@ -71,7 +75,7 @@ export function selectData(path: string): DataFiles {
 /** @param real the paths without links of this folder and of those that lead to it, this one first */
 function visit(walk: Walk, prefix: string, real: readonly string[], outer: readonly Rules[]): void {
   const folder = join(walk.root, prefix);
-  const rules = [...rulesOf(folder, false), ...outer];
+  const rules = prefix === '' ? rulesOfNamed(folder, false, walk.lifted) : [...rulesOf(folder, false), ...outer];
   const count = (): number => walk.files.length + walk.emptyFolders.length;
   const before = count();
   const rawNames = readdirSync(folder, 'latin1').filter(

@@ -15,10 +15,19 @@ import { outputPrefix } from '../../../core/tasks/queue/keys.js';
 import { keepsCheckpoints } from '../../../core/tasks/queue/leases.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { type Downloaded, type DownloadOptions, FolderDownload } from './download.js';
+import { revealDownload } from './download-rules.js';
 import { awaitKept, type Kept, keptCommand, mayHaveKeptFiles, readKept, runName, sampleKept } from './kept-files.js';
 import { findTasks } from './named-tasks.js';
-import { asSubfolders, listCheckpoint, listKept, listOutput, ObjectGone, type RemoteFolder } from './remote-files.js';
-import { refuseOtherValues, saveValues, type ValuesByFolder } from './saved-values.js';
+import {
+  asSubfolders,
+  foldersOf,
+  listCheckpoint,
+  listKept,
+  listOutput,
+  ObjectGone,
+  type RemoteFolder,
+} from './remote-files.js';
+import { refuseOtherValues, saveValues, VALUES_FILE, type ValuesByFolder } from './saved-values.js';
 
 export interface GetOptions extends Omit<DownloadOptions, 'bucket' | 'isAtomic'> {
   readonly cluster: string;
@@ -55,6 +64,8 @@ export interface Got extends Downloaded {
   /** The summaries of the tasks, if the files are kept ones. */
   readonly kept: readonly Kept[];
   readonly exposures: readonly Exposure[];
+  /** This is a warning if a rule that may be the user's keeps the files out of submissions. */
+  readonly hiddenNote: string | null;
   /** The other tasks of an array, each with a sentence that gives the reason. */
   readonly missing: readonly { readonly id: string; readonly why: string }[];
 }
@@ -73,7 +84,16 @@ export async function getFiles(options: GetOptions): Promise<Got> {
       try {
         const downloaded = await download.download(remote);
         saveValues(folder, values);
-        return { ...downloaded, ...found };
+        // The temporary folder would count as a kept file.
+        download.close();
+        const paths = [
+          ...remote.files.map(({ path }) => path),
+          ...remote.links.keys(),
+          ...foldersOf(remote),
+          VALUES_FILE,
+        ];
+        const hiddenNote = what === 'kept files' ? null : revealDownload(folder, paths);
+        return { ...downloaded, ...found, hiddenNote };
       } catch (error) {
         const mayHaveSaved = what === 'checkpoint' && found.tasks.some(({ state }) => !isFinal(state));
         if (!(error instanceof ObjectGone && mayHaveSaved)) throw error;
@@ -93,7 +113,7 @@ export const subfolderOf = ({ id }: TaskView): string => String(splitMemberId(id
 
 async function findFiles(
   options: GetOptions,
-): Promise<Omit<Got, keyof Downloaded> & { remote: RemoteFolder; values: ValuesByFolder }> {
+): Promise<Omit<Got, keyof Downloaded | 'hiddenNote'> & { remote: RemoteFolder; values: ValuesByFolder }> {
   const { name, what, store, signal, waiting } = options;
   const { tasks: picked, snapshot } = await findTasks(options, [name]);
   if (what === 'kept files' && waiting !== undefined) {

@@ -5,7 +5,7 @@ import { several } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
 import { shellWord } from '../../../core/text/split-command.js';
 import { withFolders } from './snakemake.js';
-import { rulesAbove, rulesOf, type Selection, verdictOn } from './workdir-files.js';
+import { rulesAround, type Selection, verdictOn } from './workdir-files.js';
 
 interface Context {
   /** The working folder as the user named it. */
@@ -60,7 +60,7 @@ export function missingInputText(selection: Selection, paths: readonly string[],
 
 /** True if a rule such as `*.csv` would still exclude some of the first files of a folder that is included again. */
 function hasIgnoredNames(root: string, folder: string): boolean {
-  const rules = [...rulesOf(root), ...rulesAbove(root)];
+  const rules = rulesAround(root);
   const folders = [join(root, folder)];
   let count = 0;
   for (const path of folders) {

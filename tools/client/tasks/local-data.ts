@@ -20,6 +20,7 @@ import { several, showBytes } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { type DataFile, type DataFiles, selectData, UnusableData } from './data-files.js';
+import { liftedText } from './download-rules.js';
 
 export interface ListedData extends DataFiles {
   /** As the user named it. */
@@ -109,7 +110,15 @@ function pathIn(workdir: string, data: string): string | undefined {
 }
 
 /** Returns the sentences that a user should read before the upload starts. */
-export function localDataNotes({ folder, isFile, sensitive, followed, excluded, unusable }: ListedData): string[] {
+export function localDataNotes({
+  folder,
+  isFile,
+  sensitive,
+  followed,
+  excluded,
+  unusable,
+  lifted,
+}: ListedData): string[] {
   const named = (paths: readonly string[]): string =>
     several(isFile ? [folder] : paths.map((one) => join(folder, one)), paths === sensitive ? MAX_SENSITIVE : undefined);
   const fix = isFile ? 'Use' : `Exclude files with secrets in ${join(folder, '.synktiignore')}, and use`;
@@ -119,9 +128,10 @@ export function localDataNotes({ folder, isFile, sensitive, followed, excluded, 
     [excluded, 'Not sent, because .synktiignore excludes them:', ''],
     [unusable, 'Not sent, because they are special files, or links that lead nowhere, in a circle, or into .git:', ''],
   ] as const;
-  return notes.flatMap(([paths, start, end]) =>
+  const lines = notes.flatMap(([paths, start, end]) =>
     paths.length === 0 ? [] : printable(`${start} ${named(paths)}.${end}`),
   );
+  return lifted === undefined ? lines : [printable(`Note: ${liftedText(folder)}`), ...lines];
 }
 
 /** Returns the tasks with the final URLs of their data. @throws UserError if a file is unreadable or changes */

@@ -9,14 +9,14 @@ import { type Values, valuesText } from '../../../core/tasks/queue/arrays/each.j
 import { UserError } from '../../../core/text/user-error.js';
 import { readJson, writeWhole } from '../files.js';
 
-const FILE = 'synkti-values.json';
+export const VALUES_FILE = 'synkti-values.json';
 const WHAT = "the sweep's values in";
 
 /** The values of each subfolder, by its name. */
 export type ValuesByFolder = ReadonlyMap<string, Values>;
 
 function readSaved(folder: string): Record<string, Values | null> {
-  const path = join(folder, FILE);
+  const path = join(folder, VALUES_FILE);
   return existsSync(path) ? { ...(readJson(path, WHAT) as object) } : {};
 }
 
@@ -40,5 +40,5 @@ export function refuseOtherValues(folder: string, wanted: ValuesByFolder): void 
 export function saveValues(folder: string, added: ValuesByFolder): void {
   if (added.size === 0) return;
   const all = { ...readSaved(folder), ...Object.fromEntries(added) };
-  writeWhole(join(folder, FILE), `${JSON.stringify(all, null, 2)}\n`, WHAT);
+  writeWhole(join(folder, VALUES_FILE), `${JSON.stringify(all, null, 2)}\n`, WHAT);
 }

@@ -13,11 +13,12 @@ import {
   type Stats,
   statSync,
 } from 'node:fs';
-import { dirname, join, relative, sep } from 'node:path';
+import { basename, dirname, join, relative, sep } from 'node:path';
 import ignore, { type Ignore } from 'ignore';
 import { fromRaw, isAtOrBelow, storedName } from '../../../core/tasks/queue/files/file-names.js';
 import { MIB } from '../../../core/units.js';
 import { decodeText } from '../../files/decode.js';
+import { IGNORE_FILE, whenNamed } from './download-rules.js';
 import { isEnvironment } from './environments.js';
 import { nameProblem } from './odd-files.js';
 import { RECORDS_FOLDER, recordsIn, type SnakemakeRecord } from './snakemake.js';
@@ -74,16 +75,19 @@ interface Walk extends Selection {
   readonly recordFolders: Map<string, readonly Rules[]>;
 }
 
-/** `synkti run` downloads into this folder, so no submission sends it. */
+/** `synkti run` downloads into this folder, so a submission sends it only if the user names it. */
 export const RESULTS_FOLDER = 'synkti-results';
+/** The `.gitignore` that `synkti run` writes there. */
+export const RESULTS_RULES = '*\n';
 
 const MAX_LIST_BYTES = 256 * MIB;
 
 /**
  * @param root a path without links
  * @param used the virtual environments that the task uses
+ * @param lifted a folder whose bare rule does not apply: see download-rules.ts
  */
-export function selectFiles(root: string, used: readonly string[] = []): Selection {
+export function selectFiles(root: string, used: readonly string[] = [], lifted?: string): Selection {
   const lists = {
     files: [],
     skipped: [],
@@ -96,7 +100,7 @@ export function selectFiles(root: string, used: readonly string[] = []): Selecti
     records: [],
   };
   const walk: Walk = { root, tracked: trackedIn(root), used, recordFolders: new Map(), ...lists };
-  visit(walk, root, [...rulesOf(root), ...rulesAbove(root)], null);
+  visit(walk, root, rulesAround(root, lifted), null);
   for (const [folder, rules] of walk.recordFolders) {
     for (const record of recordsIn(root, folder, walk.files)) {
       const isExcluded = verdictOn(record.source, false, rules, 'own') === 'ignored';
@@ -245,7 +249,17 @@ export function verdictOn(
 
 export function rulesOf(folder: string, readsGit = true): readonly Rules[] {
   const git = readsGit ? rulesIn(join(folder, '.gitignore')) : '';
-  const own = rulesIn(join(folder, '.synktiignore'));
+  return compile(folder, git, rulesIn(join(folder, IGNORE_FILE)));
+}
+
+/** The same for a folder that the user has named, or one above it. The rules that hide a download do not apply there. */
+export function rulesOfNamed(folder: string, readsGit: boolean, lifted?: string): readonly Rules[] {
+  const git = readsGit ? rulesIn(join(folder, '.gitignore')) : '';
+  const hidesResults = basename(folder) === RESULTS_FOLDER && git === RESULTS_RULES;
+  return compile(folder, hidesResults ? '' : git, whenNamed(rulesIn(join(folder, IGNORE_FILE)), folder === lifted));
+}
+
+function compile(folder: string, git: string, own: string): readonly Rules[] {
   if (git + own === '') return [];
   // Later rules take precedence, so `.synktiignore` can include a file that `.gitignore` excludes.
   const [all, exact] = [`${git}\n${own}`, { ignoreCase: false }];
@@ -268,13 +282,14 @@ function rulesIn(path: string): string {
   return text.value;
 }
 
-/** Rules of the folders above, up to the root of the Git repository. */
-export function rulesAbove(folder: string): readonly Rules[] {
-  const found: Rules[] = [];
+/** Rules of a named folder and of those above, up to the root of the Git repository. */
+export function rulesAround(folder: string, lifted?: string): readonly Rules[] {
+  const own = rulesOfNamed(folder, true, lifted);
+  const found = [...own];
   for (let at = folder; !existsSync(join(at, '.git')); ) {
     const parent = dirname(at);
-    if (parent === at) return [];
-    found.push(...rulesOf(parent));
+    if (parent === at) return own;
+    found.push(...rulesOfNamed(parent, true, lifted));
     at = parent;
   }
   return found;

@@ -21,6 +21,7 @@ import { messageOf } from '../../../core/text/error-message.js';
 import { countText, showBytes } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { MIB } from '../../../core/units.js';
+import { findBareRule, liftedText } from './download-rules.js';
 import { usesEnvironment } from './environments.js';
 import { missingInputFinder, unfollowedLinkFinder } from './ignored-inputs.js';
 import { missingInputText } from './input-advice.js';
@@ -68,12 +69,22 @@ const MAX_FILES = 20_000;
 /** Programs create these folders when they need them, so the user is not told that they are left out. */
 const CACHE = /(^|\/)(__pycache__|\.snakemake)(\/|$)/;
 
+/** A project of `run` does not come here. It may have no files, so a bare rule can be just what its user wants. */
+function selectNamed(root: string, used: readonly string[], notes: Set<string>): Selection {
+  const selection = selectFiles(root, used);
+  const lifted = selection.files.length === 0 ? findBareRule(root) : undefined;
+  if (lifted === undefined) return selection;
+  notes.add(liftedText(lifted));
+  return selectFiles(root, used, lifted);
+}
+
 /**
  * Packs each folder once for each set of virtual environments and data that tasks use, and keeps the results.
  * @param isFlags advice names the flag `--data`, and not the key of a task file
  */
 export function createPacker(isFlags = false, project?: ProjectFiles) {
-  const select = (root: string, used: readonly string[]): Selection => project?.select(used) ?? selectFiles(root, used);
+  const select = (root: string, used: readonly string[]): Selection =>
+    project?.select(used) ?? selectNamed(root, used, notes);
   const plain = new Map<string, Result<Selection>>();
   const packed = new Map<string, Result<PackedFolder>>();
   const finders = new Map<string, ReturnType<typeof missingInputFinder>>();

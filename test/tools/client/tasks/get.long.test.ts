@@ -18,6 +18,7 @@ import { transferWith } from '../../../../aws/transfer.js';
 import { ARRAY_INDEX_VARIABLE } from '../../../../core/tasks/queue/arrays/arrays.js';
 import { checkpointPrefix, outputPrefix } from '../../../../core/tasks/queue/keys.js';
 import { UserError } from '../../../../core/text/user-error.js';
+import { hideDownload } from '../../../../tools/client/tasks/download-rules.js';
 import { type GetOptions, getFiles } from '../../../../tools/client/tasks/get.js';
 import { errorResponse } from '../../../../tools/emulator/s3/response.js';
 import type { WireRequest, WireResponse } from '../../../../tools/emulator/wire/service.js';
@@ -81,6 +82,14 @@ describe('the output of a task', () => {
     expect(await get('train')).toMatchObject({ files: 5, bytes: 12, unchanged: 0, missing: [] });
     expect(contents()).toEqual(files);
     expect(readdirSync(folder)).toHaveLength(5);
+  });
+
+  it('is not hidden by the rules of an earlier download', async () => {
+    mkdirSync(folder);
+    hideDownload(folder);
+    await bucket.complete(TRAIN, { 'a/b/model': '1' });
+    await get('train');
+    expect(contents()).toEqual({ 'a/b/model': '1' });
   });
 
   it('keeps the executable bit, also for a file that the folder already has', async () => {
