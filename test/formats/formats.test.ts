@@ -6,12 +6,16 @@ import { s3Calls } from '../../aws/s3.js';
 import { parseRelease } from '../../core/release/record.js';
 import type { Result } from '../../core/result.js';
 import { parseGate } from '../../core/tasks/gates/gate.js';
+import { parseRequest } from '../../core/tasks/inspection/protocol.js';
 import { parseArrayPart } from '../../core/tasks/queue/arrays/arrays.js';
 import { parseDetails } from '../../core/tasks/queue/checkpoints/checkpoint-details.js';
 import { parseStates } from '../../core/tasks/queue/checkpoints/checkpoint-states.js';
 import { serializeManifest } from '../../core/tasks/queue/checkpoints/manifest.js';
+import { parseListing } from '../../core/tasks/queue/data/local-data.js';
+import { parseKeptFiles } from '../../core/tasks/queue/files/kept-files.js';
 import { parseUsageReport, writeUsageReport } from '../../core/tasks/queue/reports/usage-report.js';
 import { parseHead, parseShard, writeHead, writeShard } from '../../core/tasks/queue/store/journal-index.js';
+import { parseReservation } from '../../core/tasks/queue/store/reservation.js';
 import { wallMs } from '../../core/time.js';
 import { parseLaunchRecord, parseReport } from '../../tools/client/incidents/record.js';
 import { anyMember, message } from '../core/gossip/arbitraries.js';
@@ -35,14 +39,22 @@ const wholeOf = <T>(parsed: Result<T>): T => {
   throw new Error(parsed.error);
 };
 
+/** Some readers check the version of the format, and leave it out of their result. */
+const withFormat = (parse: (text: string) => Result<object>) => (text: string) => ({
+  ok: true,
+  value: { format: 1, ...wholeOf(parse(text)) },
+});
+
 const READERS: Readonly<Record<string, (text: string) => unknown>> = {
   'tasks/open': (text) => ('task' in JSON.parse(text) ? parseArrayPart(text) : current.parseTaskSpec(text)),
   'tasks/lease': current.parseLease,
+  'tasks/blocked/_reserved': withFormat(parseReservation),
   'tasks/blocked': parseGate,
   'tasks/index/head': (text) => ({ ok: true, value: JSON.parse(writeHead(wholeOf(parseHead(text)))) }),
   'tasks/index': (text) => ({ ok: true, value: JSON.parse(writeShard(wholeOf(parseShard(text)))) }),
-  'tasks/checkpoints/.*details': (text) => ({ ok: true, value: { format: 1, ...wholeOf(parseDetails(text)) } }),
+  'tasks/checkpoints/.*details': withFormat(parseDetails),
   'tasks/checkpoints/.*states': parseStates,
+  'tasks/checkpoints/kept': withFormat(parseKeptFiles),
   'tasks/checkpoints': (text) => ({
     ok: true,
     value: JSON.parse(serializeManifest(wholeOf(current.parseManifest(text)))),
@@ -50,8 +62,10 @@ const READERS: Readonly<Record<string, (text: string) => unknown>> = {
   'tasks/logs/usage': (text) => ({ ok: true, value: JSON.parse(writeUsageReport(wholeOf(parseUsageReport(text)))) }),
   'tasks/failed': current.parseRecordLine,
   'tasks/ended': current.parseRecordLine,
+  'tasks/workdirs': withFormat(parseListing),
+  'inspection/requests': withFormat(parseRequest),
   'slots/size': (text) => ({ ok: true, value: JSON.parse(current.sizeText(wholeOf(current.parseSize(text)))) }),
-  'slots/release': (text) => ({ ok: true, value: { format: 1, ...wholeOf(parseRelease(text)) } }),
+  'slots/release': withFormat(parseRelease),
   note: current.parseNote,
   incidents: (text) => ({ ok: true, value: { format: 1, cluster: JSON.parse(text).cluster, ...parseReport(text) } }),
   launches: (text) => ({ ok: true, value: parseLaunchRecord(text, JSON.parse(text).slotLaunch) }),

@@ -9,9 +9,17 @@ export const RELEASES = [
   { version: '0.4.0', commit: '35d216ef' },
   { version: '0.5.0', commit: 'e197f007' },
   { version: '0.6.0', commit: '460cf50b' },
+  { version: '0.7.0', commit: '2cf95f93' },
 ] as const;
 
 export type Version = (typeof RELEASES)[number]['version'];
+
+/** Without a version, it returns the newest release. */
+export function releaseOf(version?: string): (typeof RELEASES)[number] {
+  const found = RELEASES.findLast((one) => version === undefined || one.version === version);
+  if (found !== undefined) return found;
+  throw new Error(`There is no release "${version}". Use one of ${RELEASES.map((one) => one.version).join(', ')}.`);
+}
 
 /** Without this variable, tests that need the code of a release are skipped if it is missing. With it, they fail. */
 const IS_REQUIRED = process.env.SYNKTI_TEST_HISTORY === 'required';
