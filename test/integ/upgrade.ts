@@ -8,8 +8,12 @@
 
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { assemblyOf } from '../released/assembly.js';
+import { buildRelease } from '../released/build.js';
+import { linkPackage, linkThisVersion } from '../released/install.js';
 import { RELEASES, type Version } from '../released/releases.js';
 import { checkCommandLine, storeNewData } from './command-lines.js';
+import { leaveRealAccount } from './journeys/account.js';
 import { check, journey, REHEARSED, ROOT, type User } from './journeys/shell.js';
 
 const APP = `
@@ -60,38 +64,46 @@ const JSON_COMMANDS = ['status', 'incidents', 'savings', 'doctor', 'tasks', 'for
 const [selection] = process.argv.slice(2);
 const releases = selection === 'newest' ? RELEASES.slice(-1) : selection === 'older' ? RELEASES.slice(0, -1) : RELEASES;
 
+const commandOf = (version: Version): string => join(buildRelease(version), 'dist/synkti.mjs');
+
 await journey(async (user) => {
-  const { devDependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
-  const beside = ['aws-cdk-lib', 'constructs', 'tsx'].map((name) => `${name}@${devDependencies[name]}`);
-  user.install(...beside, 'jsii-diff@1.143.0');
+  leaveRealAccount(user);
+  linkThisVersion(user);
+  // test/lib validates the templates, which takes longer than their synthesis.
+  user.environment.CDK_VALIDATION = 'false';
   user.write('app.mjs', APP);
+  user.shell('CDK_OUTDIR=cdk.out node app.mjs');
   // Rehearsals take turns, because several at once overload two cores, and their leases expire.
-  for (const release of releases) {
-    const { version } = release;
-    synthesize(user, release, beside);
-    const command = `synkti rehearse --app "node app.mjs" --upgrade-from ${version}/app/cdk.out --roll-back --wait 2m --verbose`;
+  for (const { version } of releases) {
+    synthesize(user, version);
+    const command = `synkti rehearse --app cdk.out --upgrade-from ${version}/app/cdk.out --roll-back --wait 2m --verbose`;
     const output = user.shell(command, REHEARSED);
     for (const text of SHOWN) check(text.test(output), `${version}: ${text.source}`, output);
   }
-  if (selection !== 'newest') rollBackChunks(user, beside);
-  const installed = releases.map(({ version }) => join(user.folder, version, 'app/node_modules/synkti'));
-  for (const old of installed) user.shell(`jsii-diff ${old} node_modules/synkti --error-on=all`);
+  if (selection !== 'newest') rollBackChunks(user);
   await user.during('synkti rehearse --nodes 2 --tasks 2 --task-length 1s --interrupt 0@1s', async () => {
     if (releases.some(({ version }) => version === '0.1.0')) removeRehearsalFields(user);
-    for (const old of installed) compareJson(user, join(old, 'dist/synkti.mjs'));
+    for (const { version } of releases) compareJson(user, commandOf(version));
     await storeNewData(user);
-    for (const [index, { version }] of releases.entries()) {
-      await checkCommandLine(user, version, join(installed[index] ?? '', 'dist/synkti.mjs'));
-    }
+    for (const { version } of releases) await checkCommandLine(user, version, commandOf(version));
   });
+  // This comes last, because a journey ends without a failure if it cannot reach the registry.
+  user.shell(`npm install ${NPM_FLAGS} --prefix diff jsii-diff@1.143.0`);
+  for (const { version } of releases) compareTypes(user, version);
 });
+
+function compareTypes(user: User, version: Version): void {
+  user.write(`${version}/types/package.json`, readFileSync(join(buildRelease(version), 'package.json')));
+  user.write(`${version}/types/.jsii`, assemblyOf(version));
+  user.shell(`diff/node_modules/.bin/jsii-diff ${version}/types ${ROOT} --error-on=all`);
+}
 
 /**
  * A cluster with chunks goes back to 0.5.0, which cannot read them, and is upgraded again. The program itself records
  * each start with the step that it found, and the digest of its large file.
  */
-function rollBackChunks(user: User, beside: readonly string[]): void {
-  if (!existsSync(join(user.folder, '0.5.0'))) synthesize(user, RELEASES[4], beside);
+function rollBackChunks(user: User): void {
+  if (!existsSync(join(user.folder, '0.5.0'))) synthesize(user, '0.5.0');
   user.write('chunks.mjs', APP.replace('Workload.tasks()', 'Workload.tasks({ chunkedCheckpoints: true })'));
   user.shell('CDK_OUTDIR=chunks.out node chunks.mjs');
   const log = join(user.folder, 'starts');
@@ -149,15 +161,10 @@ function keyPaths(value: unknown, path: string): string[] {
   return Object.entries(value).flatMap(([key, one]) => [`${path}.${key}`, ...keyPaths(one, `${path}.${key}`)]);
 }
 
-/** Builds the package of a release, and synthesizes the app with it into `VERSION/app/cdk.out`. */
-function synthesize(user: User, { version, commit }: (typeof RELEASES)[number], beside: readonly string[]): void {
-  user.shell(`mkdir -p ${version}/source && git -C ${ROOT} archive ${commit} | tar x -C ${version}/source`);
-  const source = { cwd: join(user.folder, version, 'source') };
-  user.shell(`npm ci ${NPM_FLAGS}`, source);
-  const [packed] = user.shell('npm pack --silent --pack-destination ..', source).match(/^synkti-.*\.tgz$/m) ?? [];
-  const app = { cwd: join(user.folder, version, 'app') };
-  user.write(`${version}/app/package.json`, '{"private": true}');
+/** Synthesizes the app with a release into `VERSION/app/cdk.out`. */
+function synthesize(user: User, version: Version): void {
+  const cwd = join(user.folder, version, 'app');
+  linkPackage(cwd, buildRelease(version));
   user.write(`${version}/app/app.mjs`, `${APP}${ADDED_TO_APP[version] ?? ''}`);
-  user.shell(`npm install ${NPM_FLAGS} ../${packed} ${beside.join(' ')}`, app);
-  user.shell('CDK_OUTDIR=cdk.out node app.mjs', app);
+  user.shell('CDK_OUTDIR=cdk.out node app.mjs', { cwd });
 }
