@@ -11,6 +11,11 @@ from pathlib import Path
 import pytest
 from synkti._command import node_command
 
+# Git can need the settings in the real home folder, such as safe.directory.
+OUTER_ENVIRONMENT = dict(os.environ)
+# test/released/build.ts has this exit code in a shallow clone or a source archive.
+NO_HISTORY = 77
+
 
 def cli(*words):
     return subprocess.run([*node_command("synkti.mjs"), *words], text=True, capture_output=True)
@@ -70,3 +75,21 @@ def run(start):
         return out.strip()
 
     return run
+
+
+@pytest.fixture(scope="session", params=["0.7.0"])
+def release(request):
+    """The folder with the built package of an earlier release. Its code comes from the history of Git."""
+    command = ["node", "--import", "tsx", "test/released/build.ts", request.param]
+    built = subprocess.run(
+        command, cwd=Path(__file__).parents[2], env=OUTER_ENVIRONMENT, text=True, capture_output=True
+    )
+    if built.returncode == NO_HISTORY:
+        pytest.skip(built.stderr.strip())
+    assert built.returncode == 0, built.stderr
+    return Path(built.stdout.strip())
+
+
+def using(release):
+    """Returns the variables with which a program imports the release in place of this version."""
+    return {"PYTHONPATH": str(release / "python")}
