@@ -1,0 +1,93 @@
+/**
+ * The `synkti up` of a release creates a cluster in a rehearsal, and that of this version upgrades it while tasks are open.
+ * Run it with `npx tsx test/integ/upgrade-up.ts [VERSION]` after `npm run build` and `npm run jsii`. The default is the
+ * newest release, and the first one with `up` is 0.7.0. It needs the repository's history.
+ */
+import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
+import { CloudFormationClient, DescribeStackResourcesCommand } from '@aws-sdk/client-cloudformation';
+import { VERSION } from '../../tools/sim/version.js';
+import { buildRelease } from '../released/build.js';
+import { linkCdkOfUp, linkThisVersion } from '../released/install.js';
+import { releaseOf } from '../released/releases.js';
+import { inAccount, leaveRealAccount } from './journeys/account.js';
+import { check, journey, type User } from './journeys/shell.js';
+
+const { version } = releaseOf(process.argv[2]);
+const OLD = `node ${join(buildRelease(version), 'dist/synkti.mjs')}`;
+
+/** None of these is a default, so an upgrade that forgets one of them changes it. */
+const FLAGS = '--gpus L4 --max-vcpus 16 --python 3.14';
+const SETTINGS = ['gpus', 'maxVcpus', 'python', 'zones', 'types'];
+
+/** Each version replaces these policies on purpose. They keep the permissions of the old nodes during a deployment. */
+const POLICY_COPY = /^\w+UntilProof/;
+
+/** Its result is the number of the execution that started without a checkpoint. */
+const TRAIN = `[ -e ck/start ] || echo "started in $SYNKTI_FENCING_TOKEN" > ck/start
+touch "$SYNKTI_CHECKPOINT_MARKER"
+echo saved
+until [ -e "$1" ]; do sleep 1; done
+cp ck/start out/
+`;
+
+/** The progress on stderr follows the result. */
+const resultIn = (output: string): Record<string, unknown> => JSON.parse(/^\{.*?^\}/ms.exec(output)?.[0] ?? output);
+
+/** Returns the logical and the physical ID of each resource. A replacement has another physical ID. */
+async function resourcesOf({ environment }: User): Promise<string[]> {
+  const { AWS_REGION: region = '', AWS_ENDPOINT_URL: endpoint = '' } = environment;
+  const { AWS_ACCESS_KEY_ID: accessKeyId = '', AWS_SECRET_ACCESS_KEY: secretAccessKey = '' } = environment;
+  const client = new CloudFormationClient({ region, endpoint, credentials: { accessKeyId, secretAccessKey } });
+  const command = new DescribeStackResourcesCommand({ StackName: 'synkti-lab' });
+  const { StackResources = [] } = await client.send(command).finally(() => client.destroy());
+  return StackResources.filter(({ ResourceStatus = '' }) => !ResourceStatus.startsWith('DELETE')).map(
+    ({ LogicalResourceId, PhysicalResourceId }) => `${LogicalResourceId} ${PhysicalResourceId}`,
+  );
+}
+
+async function submitWithRelease(user: User): Promise<void> {
+  user.write('project/train.sh', TRAIN);
+  const submit = (words: string): string => user.shell(`${OLD} submit --cluster lab --output out ${words}`);
+  submit(`--id running --workdir project --checkpoint ck -- sh train.sh ${user.folder}/go`);
+  submit(`--id blocked --after running -- sh -c 'echo later > out/text'`);
+  submit(`--id done --wait -- sh -c 'echo earlier > out/text'`);
+  await user.repeat(`${OLD} tasks logs running --cluster lab`, /^saved$/m);
+}
+
+async function upgrade(user: User): Promise<void> {
+  const created = resultIn(user.shell(`${OLD} up lab ${FLAGS} --yes --json`));
+  check(created.action === 'create' && created.release === version, `${version} creates the cluster`);
+  await submitWithRelease(user);
+  const before = await resourcesOf(user);
+
+  // The second call shows what the first one has stored.
+  for (const action of ['upgrade', 'none']) {
+    const output = user.shell('synkti up lab --yes --json');
+    const result = resultIn(output);
+    check(result.action === action && result.release === VERSION, `the action of up is "${action}"`, output);
+    const isKept = (name: string): boolean => name in created && isDeepStrictEqual(result[name], created[name]);
+    check(SETTINGS.every(isKept), 'the settings stay', JSON.stringify({ created, result }));
+  }
+  const after = await resourcesOf(user);
+  const lost = before.filter((resource) => !after.includes(resource) && !POLICY_COPY.test(resource));
+  check(before.length > 0 && lost.length === 0, 'the stack keeps its resources', lost.join('\n'));
+  const refusal = user.shell(`${OLD} up lab --yes`, { codes: [2] });
+  check(refusal.includes(`Install ${VERSION} or later`), `${version} no longer changes the cluster`, refusal);
+
+  user.write('go', '');
+  user.shell('synkti tasks follow running blocked --cluster lab');
+  for (const [id, text] of Object.entries({ done: 'earlier', running: 'started in 1', blocked: 'later' })) {
+    const output = user.shell(`synkti tasks get ${id} ${id} --cluster lab && cat ${id}/*`);
+    check(output.split('\n').includes(text), `the task "${id}" has its output`, output);
+  }
+}
+
+await journey(async (user) => {
+  leaveRealAccount(user);
+  linkThisVersion(user);
+  linkCdkOfUp(user);
+  // journeys/up.ts validates the template, which takes longer than its synthesis.
+  user.environment.CDK_VALIDATION = 'false';
+  await inAccount(user, '', upgrade);
+});
