@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { machine, tmpdir } from 'node:os';
@@ -22,7 +22,7 @@ let [root, folder, source] = ['', '', { mirror: '', suite: 'next' }];
 /** Publishes a package with these files, and returns its paragraph of the index. */
 function publish(name: string, depends: string, content: readonly (readonly [string, string])[]): string {
   mkdirSync(join(root, name));
-  for (const [path, from] of content) cpSync(from, join(root, name, path), { dereference: true });
+  for (const [path, from] of content) cpSync(realpathSync(from), join(root, name, path));
   const data = execFileSync('tar', ['-cf', '-', '.'], { cwd: join(root, name), maxBuffer: 2 ** 26 });
   const header = (member: string, size: number) => `${member.padEnd(48)}${String(size).padEnd(10)}\`\n`;
   // A member with an odd size is followed by a padding byte.

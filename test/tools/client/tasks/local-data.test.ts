@@ -152,7 +152,8 @@ describe('the upload', () => {
     const second = await submit();
     expect(second.sent).toBe(0);
     expect(second.task.data.map(dataIdentity)).toEqual(first.task.data.map(dataIdentity));
-    expect(statSync(join(await download(second.task), 'a')).mtimeMs).toBe(5_000);
+    // A node sets times to the microsecond.
+    expect(statSync(join(await download(second.task), 'a'), { bigint: true }).mtimeNs / 1_000n).toBe(5_000_000n);
   });
 
   it('renews old pieces without sending them, and replaces missing ones', async () => {
