@@ -10,6 +10,13 @@ import type { Execution, SubmittedTask, TaskFacts, TaskWrite } from '../../../..
 export const LEASE_MS = 5_000;
 const STEPS = 100;
 
+/** Hundreds of tests need the same few digests, and each takes 1,600 hashes. */
+const digests: Record<string, string> = {};
+function digestOf(id: string): string {
+  digests[id] ??= chainDigest(id, STEPS);
+  return digests[id];
+}
+
 export const attempt = (fencingToken: number, instanceId: string, end: Attempt['end']): Attempt => ({
   fencingToken,
   instanceId,
@@ -45,7 +52,7 @@ export const task = (id: string): SubmittedTask => ({
   key: `${id}.1`,
   lengthMs: 10_000,
   steps: STEPS,
-  result: chainDigest(id, STEPS),
+  result: digestOf(id),
   intervalMs: 1_000,
 });
 
@@ -119,7 +126,7 @@ export const execution = (id: string, startedMs: number, from: number, to: numbe
 
 const record = (id: string, fencingToken: number, attempts: readonly Attempt[]) => ({
   task: `${id}.1`,
-  lease: lease(id, 'done', fencingToken, { nonce: 'end', attempts, tail: `${resultLine(chainDigest(id, STEPS))}\n` }),
+  lease: lease(id, 'done', fencingToken, { nonce: 'end', attempts, tail: `${resultLine(digestOf(id))}\n` }),
 });
 
 export const goodFacts = (rest: Partial<TaskFacts> = {}): TaskFacts => ({
