@@ -1,6 +1,6 @@
 /**
  * Builds both Python wheels, and prints the path of the full one: `npm run wheel [-- FOLDER]`. The default folder is
- * `wheels/`. With `--no-build`, it uses the results of `npm run build` and `npm run jsii` that exist.
+ * `wheels/`. With `--no-build`, it uses the results of `npm run prepack` that exist.
  */
 import { spawnSync } from 'node:child_process';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -31,10 +31,12 @@ function buildWheels(work: string): string {
     announce('Bundling the agent, the functions, and the command line');
     run('npm run build failed.', 'npm', 'run', '--silent', 'build');
     announce('Compiling the construct with jsii, which can take minutes');
-    run('npm run jsii failed.', 'npm', 'run', '--silent', 'jsii');
+    run('npm run construct failed.', 'npm', 'run', '--silent', 'construct');
   }
   const pacmak = join(root, 'node_modules/.bin/jsii-pacmak');
   announce('Generating the Python package');
+  // jsii-pacmak calls `npm pack`, which would build everything a second time.
+  process.env.npm_config_ignore_scripts = 'true';
   run('jsii-pacmak failed.', pacmak, '--target', 'python', '--code-only', '--outdir', work);
   const [light, full] = (['light', 'full'] as const).map((kind) => {
     const [source, built] = [join(work, kind), join(work, `${kind}-built`)];

@@ -34,7 +34,7 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 24
-      - run: npm ci && npm run build && npm run jsii
+      - run: npm ci && npm run prepack
       - run: examples/cdk/python/synth.sh "$RUNNER_TEMP/python"
       - uses: actions/upload-artifact@v4
         with:

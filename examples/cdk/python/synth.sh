@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
 # Builds the Python wheel and the Java sources of the construct, installs the wheel, and synthesizes the Python app with it.
-# Requires a built package (npm run build, npm run jsii), python3, and pip. Usage: synth.sh [output folder]
+# Requires a built package (npm run prepack), python3, and pip. Usage: synth.sh [output folder]
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../../.." && pwd)
 work=${1:-$(mktemp -d)}
 mkdir -p "$work"
 
-(cd "$root" && npx jsii-pacmak --target java --code-only --outdir "$work/sources")
+# Without the variable, npm would build the package again.
+(cd "$root" && npm_config_ignore_scripts=true npx jsii-pacmak --target java --code-only --outdir "$work/sources")
 test -f "$work/sources/java/pom.xml"
 
 python3 -m venv "$work/venv"
