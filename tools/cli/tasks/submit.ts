@@ -249,6 +249,7 @@ export function uploadedText(packed: PackedFolder, isNew: boolean): string {
     ['Sent although they are ignored, because Git tracks them (.synktiignore can exclude them)', packed.tracked],
     ['Sent although they are ignored, because they tell Snakemake what is outdated', packed.records],
     ['Not sent, because they have no files to send (add one, such as .keep)', packed.emptyFolders],
+    ['Not sent, except for outputs, because tasks get wrote them (--data sends them)', packed.downloads],
     ['Not sent, because the folder would be too large with them', packed.withoutRoom],
     [
       'Not sent, because ignore rules match without regard to case (!NAME in .synktiignore includes them)',

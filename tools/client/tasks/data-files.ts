@@ -68,7 +68,8 @@ export function selectData(path: string): DataFiles {
   if (stats.isFile()) addFile(walk, walk.name, root, stats);
   else if (stats.isDirectory()) visit(walk, '', [root], []);
   else throw new UnusableData('is neither a folder nor a file');
-  if (walk.files.length === 0) throw new UnusableData('contains no files to send');
+  const cause = walk.excluded.length > 0 ? ', because its .synktiignore excludes them all' : '';
+  if (walk.files.length === 0) throw new UnusableData(`contains no files to send${cause}`);
   return walk;
 }
 

@@ -1,13 +1,14 @@
 /**
- * Keeps kept files and live copies out of the submissions of the project around them. A download writes a block of rules
- * into the `.synktiignore` of its new folder. The block does not apply if the user names that folder or one in it, and it
- * never covers an output. All lines outside the block are the user's, so they always apply and never change.
+ * Keeps kept files and live copies out of the submissions of the project around them. A download writes a block into the
+ * `.synktiignore` of its new folder, which hides all but the outputs that it lists. The block does not apply if the user
+ * names that folder or one in it. All lines outside the block are the user's, so they always apply and never change.
  *
  * Release 0.7.0 wrote a bare `*` instead. A user can have written the same, so such a file is never changed. It gives way
  * only where a named folder would be refused for having no files.
  */
-import { existsSync, readdirSync, readFileSync, realpathSync, rmSync } from 'node:fs';
+import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
+import { jsonIn } from '../../../core/text/json.js';
 import { writeWhole } from '../files.js';
 import { OWN_NAME } from './inspection/ledger.js';
 
@@ -18,8 +19,30 @@ const BLOCK = new RegExp(`^${BEGIN}\\r?\\n([^]*?)^${END}\\r?$\\n?`, 'm');
 /** These files describe the download, and are no part of it. */
 const OWN_RULES = [`/${IGNORE_FILE}`, `/${OWN_NAME}`];
 
-const blockOf = (rules: readonly string[]): string => [BEGIN, ...rules, END, ''].join('\n');
-const ruleFor = (path: string): string => `/${path.replace(/[\\[\]*? ]/g, '\\$&').replace(/[\r\n]/g, '?')}`;
+/** Outputs stand in comments. As rules with `!`, they would also override what the user excludes, such as `.env`. */
+const OUTPUT = '# Sent as an output: ';
+
+const blockOf = (outputs: readonly string[]): string =>
+  [BEGIN, '*', ...outputs.map((path) => OUTPUT + JSON.stringify(path)), END, ''].join('\n');
+
+export interface IgnoreFile {
+  /** These are the user's own lines. */
+  readonly rules: string;
+  /** Only these files and folders of a download are sent. The value is null if the folder is no download. */
+  readonly outputs: ReadonlySet<string> | null;
+}
+
+export function parseIgnoreFile(text: string): IgnoreFile {
+  const lines = BLOCK.exec(text)?.[1]?.split(/\r?\n/) ?? [];
+  // A user who deletes the `*` wants the files to be sent.
+  if (!lines.includes('*')) return { rules: text, outputs: null };
+  const listed = lines.filter((line) => line.startsWith(OUTPUT)).map((line) => jsonIn(line.slice(OUTPUT.length)));
+  const added = lines.filter((line) => line !== '*' && !line.startsWith(OUTPUT));
+  return {
+    rules: text.replace(BLOCK, () => added.join('\n')),
+    outputs: new Set(listed.filter((path) => typeof path === 'string')),
+  };
+}
 
 /** An unreadable file is not one that a download wrote. */
 function textIn(folder: string): string {
@@ -37,13 +60,18 @@ const withParents = (folder: string): string[] =>
 export function hideDownload(folder: string): boolean {
   const path = join(folder, IGNORE_FILE);
   if (existsSync(path)) return false;
-  writeWhole(path, blockOf(['*']), 'the rules in');
+  writeWhole(path, blockOf([]), 'the rules in');
   return true;
 }
 
 /** Returns the rules of a `.synktiignore` as they apply if the user has named its folder, or one in it. */
-export const whenNamed = (text: string, liftsBareRule: boolean): string =>
-  liftsBareRule ? blockOf(OWN_RULES) : text.replace(BLOCK, blockOf(OWN_RULES));
+export function whenNamed(text: string, liftsBareRule: boolean): IgnoreFile {
+  const { rules, outputs } = parseIgnoreFile(liftsBareRule ? blockOf([]) : text);
+  return { rules: outputs === null ? rules : [...OWN_RULES, rules].join('\n'), outputs: null };
+}
+
+/** Returns true if a download has written the folder's rules. */
+export const isDownload = (folder: string): boolean => BLOCK.test(textIn(folder));
 
 /** Returns the nearest folder, from this one upward, that 0.7.0 may have hidden. A repository is no download. */
 export function findBareRule(root: string): string | undefined {
@@ -55,44 +83,48 @@ export function findBareRule(root: string): string | undefined {
 }
 
 export const liftedText = (folder: string): string =>
-  `the line "*" of ${join(folder, IGNORE_FILE)} does not apply, because you named a folder that it would leave empty.`;
+  `the line "*" of ${join(folder, IGNORE_FILE)} does not apply, because you named a folder that it would leave empty. To exclude other files there, replace that line. If it must always apply, add a comment to the file.`;
 
 /**
- * Narrows the blocks in and above a folder to the entries that this download has not written.
+ * Lists an output in the blocks in and above its folder.
  * @param paths the files, links, and folders of the download, from that folder
  * @returns a warning if a bare rule still hides them
  * @throws UserError
  */
 export function revealDownload(folder: string, paths: readonly string[]): string | null {
   const root = realpathSync(folder);
-  const written = new Set([...withParents(root), ...paths.map((path) => join(root, path))]);
-  // A member of an array can have had its own download, into the subfolder that its output now gets.
-  for (const base of written) {
-    const file = join(base, IGNORE_FILE);
-    if (!written.has(file) && existsSync(file)) narrow(base, written);
-  }
+  const written = withAllParents(root, paths);
+  editBlocks(written, written, (outputs, path) => outputs.add(path));
   const bare = findBareRule(root);
   return bare === undefined
     ? null
     : `To send these files with the folder around them, delete ${join(bare, IGNORE_FILE)}, which excludes them.`;
 }
 
-function narrow(base: string, written: ReadonlySet<string>): void {
-  const text = textIn(base);
-  const [, lines] = BLOCK.exec(text) ?? [];
-  if (lines === undefined) return;
-  const before = new Set(lines.split(/\r?\n/));
-  const remainingIn = (folder: string, isHidden: boolean): string[] =>
-    readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
-      const path = join(folder, entry.name);
-      const rule = ruleFor(relative(base, path).split(sep).join('/'));
-      const wasHidden = isHidden || before.has(rule);
-      if (!written.has(path)) return wasHidden ? [rule] : [];
-      return entry.isDirectory() ? remainingIn(path, wasHidden) : [];
-    });
-  const rules = remainingIn(base, before.has('*'));
-  const isNeeded = rules.some((rule) => rule !== ruleFor(IGNORE_FILE));
-  const next = text.replace(BLOCK, () => (isNeeded ? blockOf(rules) : ''));
-  if (next === '') rmSync(join(base, IGNORE_FILE), { force: true });
-  else if (next !== text) writeWhole(join(base, IGNORE_FILE), next, 'the rules in');
+/** Kept files that have replaced outputs no longer count as those. @throws UserError */
+export function hideReplaced(folder: string, files: readonly string[]): void {
+  const root = realpathSync(folder);
+  const written = files.map((path) => join(root, path));
+  editBlocks(withAllParents(root, files.map(dirname)), written, (outputs, path) => outputs.delete(path));
+}
+
+const withAllParents = (root: string, paths: readonly string[]): string[] => [
+  ...new Set(paths.flatMap((path) => withParents(join(root, path)))),
+];
+
+/** A block can also lie below the folder of a download, because a member of an array can have had its own. */
+function editBlocks(
+  folders: readonly string[],
+  written: readonly string[],
+  edit: (outputs: Set<string>, path: string) => void,
+): void {
+  for (const base of folders.filter((one) => existsSync(join(one, IGNORE_FILE)))) {
+    const { rules, outputs: before } = parseIgnoreFile(textIn(base));
+    if (before === null) continue;
+    const outputs = new Set(before);
+    for (const path of written)
+      if (path.startsWith(base + sep)) edit(outputs, relative(base, path).split(sep).join('/'));
+    if (outputs.size !== before.size)
+      writeWhole(join(base, IGNORE_FILE), blockOf([...outputs]) + rules, 'the rules in');
+  }
 }

@@ -15,7 +15,7 @@ import { outputPrefix } from '../../../core/tasks/queue/keys.js';
 import { keepsCheckpoints } from '../../../core/tasks/queue/leases.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { type Downloaded, type DownloadOptions, FolderDownload } from './download.js';
-import { revealDownload } from './download-rules.js';
+import { hideReplaced, revealDownload } from './download-rules.js';
 import { awaitKept, type Kept, keptCommand, mayHaveKeptFiles, readKept, runName, sampleKept } from './kept-files.js';
 import { findTasks } from './named-tasks.js';
 import {
@@ -84,14 +84,9 @@ export async function getFiles(options: GetOptions): Promise<Got> {
       try {
         const downloaded = await download.download(remote);
         saveValues(folder, values);
-        // The temporary folder would count as a kept file.
-        download.close();
-        const paths = [
-          ...remote.files.map(({ path }) => path),
-          ...remote.links.keys(),
-          ...foldersOf(remote),
-          VALUES_FILE,
-        ];
+        const files = [...remote.files.map(({ path }) => path), ...remote.links.keys()];
+        const paths = [...files, ...foldersOf(remote), ...(values.size > 0 ? [VALUES_FILE] : [])];
+        if (what === 'kept files') hideReplaced(folder, files);
         const hiddenNote = what === 'kept files' ? null : revealDownload(folder, paths);
         return { ...downloaded, ...found, hiddenNote };
       } catch (error) {

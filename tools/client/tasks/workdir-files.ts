@@ -18,7 +18,7 @@ import ignore, { type Ignore } from 'ignore';
 import { fromRaw, isAtOrBelow, storedName } from '../../../core/tasks/queue/files/file-names.js';
 import { MIB } from '../../../core/units.js';
 import { decodeText } from '../../files/decode.js';
-import { IGNORE_FILE, whenNamed } from './download-rules.js';
+import { IGNORE_FILE, type IgnoreFile, isDownload, parseIgnoreFile, whenNamed } from './download-rules.js';
 import { isEnvironment } from './environments.js';
 import { nameProblem } from './odd-files.js';
 import { RECORDS_FOLDER, recordsIn, type SnakemakeRecord } from './snakemake.js';
@@ -60,6 +60,7 @@ export interface Selection {
 
 export interface Rules {
   readonly base: string;
+  readonly outputs: IgnoreFile['outputs'];
   /** The rules of both files, those of `.synktiignore` alone, and both sets without ignoring case. */
   readonly all: Ignore;
   readonly own: Ignore;
@@ -184,7 +185,7 @@ function judge(
   around: Exception | null,
 ): Exception | 'left out' | null {
   const { source, path, isFolder } = entry;
-  const verdict = (which: Exclude<keyof Rules, 'base'>) => verdictOn(source, isFolder, rules, which);
+  const verdict = (which: Exclude<keyof Rules, 'base' | 'outputs'>) => verdictOn(source, isFolder, rules, which);
   const isTracked = walk.tracked.has(path);
   const own = verdict('own');
   const isVirtual = isFolder && isEnvironment(source);
@@ -236,12 +237,13 @@ export function verdictOn(
   path: string,
   isFolder: boolean,
   rules: readonly Rules[],
-  which: Exclude<keyof Rules, 'base'>,
+  which: Exclude<keyof Rules, 'base' | 'outputs'>,
 ): 'ignored' | 'included' | null {
   for (const one of rules) {
-    const { ignored, unignored } = one[which].test(
-      `${relative(one.base, path).split(sep).join('/')}${isFolder ? '/' : ''}`,
-    );
+    const inside = relative(one.base, path).split(sep).join('/');
+    const tested = isFolder ? `${inside}/` : inside;
+    if (one.outputs?.has(inside) === false && !one.own.test(tested).unignored) return 'ignored';
+    const { ignored, unignored } = one[which].test(tested);
     if (ignored || unignored) return ignored ? 'ignored' : 'included';
   }
   return null;
@@ -249,23 +251,30 @@ export function verdictOn(
 
 export function rulesOf(folder: string, readsGit = true): readonly Rules[] {
   const git = readsGit ? rulesIn(join(folder, '.gitignore')) : '';
-  return compile(folder, git, rulesIn(join(folder, IGNORE_FILE)));
+  return compile(folder, git, parseIgnoreFile(rulesIn(join(folder, IGNORE_FILE))));
 }
 
-/** The same for a folder that the user has named, or one above it. The rules that hide a download do not apply there. */
-export function rulesOfNamed(folder: string, readsGit: boolean, lifted?: string): readonly Rules[] {
-  const git = readsGit ? rulesIn(join(folder, '.gitignore')) : '';
-  const hidesResults = basename(folder) === RESULTS_FOLDER && git === RESULTS_RULES;
-  return compile(folder, hidesResults ? '' : git, whenNamed(rulesIn(join(folder, IGNORE_FILE)), folder === lifted));
+/**
+ * The same for a folder that the user has named, or one above it. The rules that hide a download do not apply there.
+ * @param download a download below this folder. Git may ignore it as a whole, but rules for single files still apply
+ */
+export function rulesOfNamed(folder: string, readsGit: boolean, lifted?: string, download?: string): readonly Rules[] {
+  const text = readsGit ? rulesIn(join(folder, '.gitignore')) : '';
+  const git = basename(folder) === RESULTS_FOLDER && text === RESULTS_RULES ? [] : [text];
+  for (let at = download ?? folder; at !== folder; at = dirname(at)) {
+    git.push(`!/${relative(folder, at).replace(/[\\[\]*? ]/g, '\\$&')}/`);
+  }
+  return compile(folder, git.join('\n'), whenNamed(rulesIn(join(folder, IGNORE_FILE)), folder === lifted));
 }
 
-function compile(folder: string, git: string, own: string): readonly Rules[] {
-  if (git + own === '') return [];
+function compile(folder: string, git: string, { rules: own, outputs }: IgnoreFile): readonly Rules[] {
+  if (git + own === '' && outputs === null) return [];
   // Later rules take precedence, so `.synktiignore` can include a file that `.gitignore` excludes.
   const [all, exact] = [`${git}\n${own}`, { ignoreCase: false }];
   return [
     {
       base: folder,
+      outputs,
       all: ignore().add(all),
       own: ignore().add(own),
       allExact: ignore(exact).add(all),
@@ -286,10 +295,13 @@ function rulesIn(path: string): string {
 export function rulesAround(folder: string, lifted?: string): readonly Rules[] {
   const own = rulesOfNamed(folder, true, lifted);
   const found = [...own];
+  let download: string | undefined;
   for (let at = folder; !existsSync(join(at, '.git')); ) {
     const parent = dirname(at);
     if (parent === at) return own;
-    found.push(...rulesOfNamed(parent, true, lifted));
+    const isResult = [at, parent].some((one) => basename(one) === RESULTS_FOLDER);
+    if (isResult || at === lifted || isDownload(at)) download ??= at;
+    found.push(...rulesOfNamed(parent, true, lifted, download));
     at = parent;
   }
   return found;

@@ -5,7 +5,7 @@
 
 import { createHash } from 'node:crypto';
 import { readFileSync, realpathSync, statSync } from 'node:fs';
-import { posix } from 'node:path';
+import { join, posix } from 'node:path';
 import type { S3Client } from '@aws-sdk/client-s3';
 import { inParallel } from '../../../aws/parallel.js';
 import { renewObject } from '../../../aws/renew-object.js';
@@ -21,7 +21,7 @@ import { messageOf } from '../../../core/text/error-message.js';
 import { countText, showBytes } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { MIB } from '../../../core/units.js';
-import { findBareRule, liftedText } from './download-rules.js';
+import { findBareRule, isDownload, liftedText } from './download-rules.js';
 import { usesEnvironment } from './environments.js';
 import { missingInputFinder, unfollowedLinkFinder } from './ignored-inputs.js';
 import { missingInputText } from './input-advice.js';
@@ -49,6 +49,8 @@ export interface PackedFolder extends Workdir {
   readonly records: readonly string[];
   /** Folders that are not in the archive, because they have no file to send. */
   readonly emptyFolders: readonly string[];
+  /** These folders have kept files or live copies, which stay behind. */
+  readonly downloads: readonly string[];
   /** Tracked files, records, and virtual environments that the task uses, with which the archive would be too large. */
   readonly withoutRoom: readonly string[];
   /** Files of the archive that often contain secrets. */
@@ -199,7 +201,10 @@ function pack(
   const records = isWorkflow ? selection.records : [];
   const selected = new Set(pathsOf(selection.files));
   const files = [...selection.files, ...records.filter(({ path, isExcluded }) => !isExcluded && !selected.has(path))];
-  if (files.length + added.length === 0) return failure(`${folder} contains no files to send`);
+  if (files.length + added.length === 0)
+    return failure(
+      `${folder} contains no files to send (.gitignore and .synktiignore can exclude them, also from the folders above)`,
+    );
   const choices = SACRIFICES.map((gone) => files.filter(({ exception }) => !gone.some((one) => one === exception)));
   const found = choices.find(
     (one) => one.length + added.length > 0 && one.length <= MAX_FILES && bytesOf(one) <= BOUNDS.workdirBytes,
@@ -217,14 +222,18 @@ function pack(
   const sha256 = createHash('sha256').update(body).digest('hex');
   const sent = new Set(found);
   const omitted = files.filter((file) => !sent.has(file)).map(shownPath);
+  const downloads = selection.folders
+    .filter((path) => isDownload(join(selection.root, path)))
+    .map((path) => `${path}/`);
   const notes = {
+    downloads,
     skipped,
     environments,
     otherCase,
     excludedEnvironments: selection.excludedEnvironments.filter((path) => used.includes(path)),
     tracked: pathsOf(found.filter(({ exception }) => exception === 'tracked')),
     records: [...new Set(found.filter(({ exception }) => exception === 'records').map(shownPath))],
-    emptyFolders: emptyFolders(selection.folders, files),
+    emptyFolders: emptyFolders(selection.folders, files).filter((path) => !downloads.includes(path)),
     withoutRoom: [...new Set(omitted.map((path) => used.find((one) => path.startsWith(`${one}/`)) ?? path))],
     sensitive: pathsOf(found).filter((path) => SECRETS_FILE.test(path)),
     crlfScripts: scriptsWithCrlf(entries),

@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Project } from '../../../../tools/client/run/project.js';
 import { selectData } from '../../../../tools/client/tasks/data-files.js';
-import { hideDownload, revealDownload } from '../../../../tools/client/tasks/download-rules.js';
+import { hideDownload, hideReplaced, revealDownload } from '../../../../tools/client/tasks/download-rules.js';
 import { createPacker } from '../../../../tools/client/tasks/workdir.js';
 
 let root = '';
@@ -55,6 +55,30 @@ it.each([asData, asWorkdir, asProject])('the results of run are sent only if the
   expect(sent('synkti-results')).toContain('a/model');
 });
 
+it.each([
+  ['my [fit]', '/my*/'],
+  ['synkti-results/a', 'synkti-results/'],
+])('%s is sent if it is named, although Git ignores %s', (folder, rule) => {
+  for (const name of ['model', '.env', 'sub/part']) append(`${folder}/${name}`);
+  if (folder.startsWith('my')) hideDownload(at(folder));
+  append('.gitignore', `${rule}\n.env\n/fit/\n`);
+  expect(asWorkdir(folder)).toEqual(['model', 'sub/part']);
+  expect(asWorkdir(`${folder}/sub`)).toEqual(['part']);
+  expect(asWorkdir('fit')).toContain('no files to send (.gitignore');
+});
+
+it('a submission names a download that stays behind, and does not call it empty', () => {
+  hideDownload(at('fit'));
+  const packer = createPacker();
+  packer.pack(root);
+  expect(packer.folders).toMatchObject([{ downloads: ['fit/'], emptyFolders: [] }]);
+});
+
+it('names the file that leaves data empty', () => {
+  append('fit/.synktiignore', '*\n.env\n');
+  expect(() => asData('fit')).toThrow('because its .synktiignore excludes them all');
+});
+
 describe('an output among kept files', () => {
   beforeEach(() => void hideDownload(at('fit')));
 
@@ -66,6 +90,28 @@ describe('an output among kept files', () => {
     for (const name of ['model', '*', 'a[1]', 'mode?', '$& (c) ', '!d', '#e']) append(`fit/out/${name}`);
     expect(revealDownload(at(folder), paths)).toBeNull();
     expect(asWorkdir('.')).toEqual(['a.py', 'fit/out/model']);
+  });
+
+  it('reveals no other file, whenever that arrives, and whatever the case of its name', () => {
+    for (const path of ['out/model', 'Other']) {
+      append(`fit/${path}`);
+      revealDownload(at('fit'), [path]);
+    }
+    for (const path of ['out/later', 'other']) append(`fit/${path}`);
+    for (const sent of [asData, asWorkdir, asProject])
+      expect(sent('.')).toEqual(['a.py', 'fit/Other', 'fit/out/model']);
+  });
+
+  it('is hidden again once a kept file has replaced it', () => {
+    revealDownload(at('fit'), ['log', 'out/half']);
+    hideReplaced(at('fit'), ['out/half']);
+    expect(asWorkdir('.')).toEqual(['a.py', 'fit/log']);
+  });
+
+  it("stays behind if the project's rules exclude it", () => {
+    append('.gitignore', 'log\n');
+    revealDownload(at('fit'), ['log']);
+    expect(asWorkdir('.')).toEqual(['.gitignore', 'a.py']);
   });
 
   it('stays visible after the next download', () => {
@@ -84,7 +130,8 @@ describe('the rules of a user', () => {
     append('fit/.synktiignore', 'log\n');
     for (const sent of [asData, asWorkdir, asProject]) expect(sent('fit')).toEqual(['out/half']);
     revealDownload(at('fit'), ['log', 'out', 'out/half']);
-    expect(rules()).toBe('log\n');
+    expect(rules()).toMatch(/\nlog\n$/);
+    expect(asWorkdir('.')).toEqual(['a.py', 'fit/out/half']);
   });
 
   it('remain if they look like those of 0.7.0, and the download names them', () => {
