@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 
 /**
@@ -32,13 +33,11 @@ export async function findProcesses(mark: string, roots: readonly number[] = [])
   if (pids === null) return [...roots];
   const found = new Set<number>(roots.filter((pid) => pids.includes(pid)));
   const parents = new Map<number, number>();
-  await Promise.all(
-    pids.map(async (pid) => {
-      const parent = await parentOf(pid);
-      if (parent !== null) parents.set(pid, parent);
-      if (await isMarked(pid, mark)) found.add(pid);
-    }),
-  );
+  for (const pid of pids) {
+    const parent = parentOf(pid);
+    if (parent !== null) parents.set(pid, parent);
+    if (isMarked(pid, mark)) found.add(pid);
+  }
   for (let grown = true; grown; ) {
     grown = false;
     for (const [pid, parent] of parents) {
@@ -57,8 +56,7 @@ export async function killAll(mark: string, roots: readonly number[] = [], round
   let left: number[] = [];
   for (let round = 0; round < rounds; round++) {
     left = await findProcesses(mark, round === 0 ? roots : []);
-    const alive = (await Promise.all(left.map(isAlive))).some((one) => one);
-    if (!alive) return [];
+    if (!left.some(isAlive)) return [];
     for (const pid of left) signal(pid, 'SIGKILL');
     await new Promise((resolve) => setTimeout(resolve, Math.min(50, 2 * (round + 1))));
   }
@@ -89,10 +87,11 @@ export async function usageOf(pids: readonly number[]): Promise<ProcessUsage> {
 }
 
 async function usageOfOne(pid: number): Promise<Omit<ProcessUsage, 'processes'> | null> {
-  const [stat, rollup] = await Promise.all([read(`/proc/${pid}/stat`), read(`/proc/${pid}/smaps_rollup`)]);
-  const fields = statFields(stat);
+  // The kernel walks all pages of the process for this file, which must not block the emulator.
+  const rollup = await readFile(`/proc/${pid}/smaps_rollup`, 'latin1').catch(() => '');
+  const fields = statFields(read(`/proc/${pid}/stat`));
   if (fields === null) return null;
-  const kib = (name: string): number => Number(new RegExp(`^${name}:\\s+(\\d+) kB`, 'm').exec(rollup ?? '')?.[1] ?? 0);
+  const kib = (name: string): number => Number(new RegExp(`^${name}:\\s+(\\d+) kB`, 'm').exec(rollup)?.[1] ?? 0);
   const ticks = Number(fields[11] ?? 0) + Number(fields[12] ?? 0);
   return { rssBytes: kib('Rss') * 1024, pssBytes: kib('Pss') * 1024, cpuMs: (ticks * 1000) / TICKS_PER_SECOND };
 }
@@ -105,18 +104,18 @@ async function allPids(): Promise<number[] | null> {
   }
 }
 
-async function isMarked(pid: number, mark: string): Promise<boolean> {
-  return (await read(`/proc/${pid}/environ`))?.split('\0').includes(mark) ?? false;
+function isMarked(pid: number, mark: string): boolean {
+  return read(`/proc/${pid}/environ`)?.split('\0').includes(mark) ?? false;
 }
 
-async function parentOf(pid: number): Promise<number | null> {
-  const parent = Number(statFields(await read(`/proc/${pid}/stat`))?.[1]);
+function parentOf(pid: number): number | null {
+  const parent = Number(statFields(read(`/proc/${pid}/stat`))?.[1]);
   return Number.isInteger(parent) ? parent : null;
 }
 
 /** A zombie process has exited, but its parent has not collected its status yet. */
-async function isAlive(pid: number): Promise<boolean> {
-  const state = statFields(await read(`/proc/${pid}/stat`))?.[0];
+function isAlive(pid: number): boolean {
+  const state = statFields(read(`/proc/${pid}/stat`))?.[0];
   return state !== undefined && state !== 'Z' && state !== 'X';
 }
 
@@ -125,9 +124,10 @@ function statFields(stat: string | null): string[] | null {
   return stat === null ? null : stat.slice(stat.lastIndexOf(')') + 2).split(' ');
 }
 
-async function read(path: string): Promise<string | null> {
+/** A search reads two of these small files for each process, and the thread pool would cost more than the reads. */
+function read(path: string): string | null {
   try {
-    return await readFile(path, 'latin1');
+    return readFileSync(path, 'utf8');
   } catch {
     return null;
   }
