@@ -1,7 +1,7 @@
 /**
  * A role with only `grantSubmit` follows the log of a running task, and finds tasks in the index that the reconciler
  * writes. The emulator enforces the policies of both. Run it with
- * `npx tsx --tsconfig tsconfig.cdk.json test/integ/submitter.ts` after `npm run build`.
+ * `npx tsx test/integ/submitter.ts` after `npm run build`.
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';

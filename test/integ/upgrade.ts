@@ -2,11 +2,11 @@
  * Deploys this version over a cluster of each release, and rolls back, with traffic, tasks, and interruptions. It also
  * compares the types that users' programs use, and runs each release's command line against new data.
  * Run it with `npx tsx test/integ/upgrade.ts` after `npm run build` and
- * `npm run jsii`. The argument `newest` or `older` selects releases. It needs a package registry and the repository's
+ * `npm run jsii`. The argument `early`, `recent`, or `newest` selects releases. It needs a package registry and the repository's
  * history.
  */
 
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { assemblyOf } from '../released/assembly.js';
 import { buildRelease } from '../released/build.js';
@@ -61,8 +61,15 @@ const NPM_FLAGS = '--ignore-scripts --loglevel=error --no-audit --no-fund --pref
 /** Commands whose output programs read. */
 const JSON_COMMANDS = ['status', 'incidents', 'savings', 'doctor', 'tasks', 'forecast --days 1 --runs 2'];
 
-const [selection] = process.argv.slice(2);
-const releases = selection === 'newest' ? RELEASES.slice(-1) : selection === 'older' ? RELEASES.slice(0, -1) : RELEASES;
+const GROUPS = {
+  all: RELEASES,
+  early: RELEASES.slice(0, 3),
+  recent: RELEASES.slice(3, -1),
+  newest: RELEASES.slice(-1),
+};
+const [group = 'all'] = process.argv.slice(2);
+if (!Object.hasOwn(GROUPS, group)) throw new Error(`Use one of these arguments: ${Object.keys(GROUPS).join(', ')}.`);
+const releases = GROUPS[group as keyof typeof GROUPS];
 
 const commandOf = (version: Version): string => join(buildRelease(version), 'dist/synkti.mjs');
 
@@ -80,7 +87,7 @@ await journey(async (user) => {
     const output = user.shell(command, REHEARSED);
     for (const text of SHOWN) check(text.test(output), `${version}: ${text.source}`, output);
   }
-  if (selection !== 'newest') rollBackChunks(user);
+  if (releases.some(({ version }) => version === '0.5.0')) rollBackChunks(user);
   await user.during('synkti rehearse --nodes 2 --tasks 2 --task-length 1s --interrupt 0@1s', async () => {
     if (releases.some(({ version }) => version === '0.1.0')) removeRehearsalFields(user);
     for (const { version } of releases) compareJson(user, commandOf(version));
@@ -103,7 +110,6 @@ function compareTypes(user: User, version: Version): void {
  * each start with the step that it found, and the digest of its large file.
  */
 function rollBackChunks(user: User): void {
-  if (!existsSync(join(user.folder, '0.5.0'))) synthesize(user, '0.5.0');
   user.write('chunks.mjs', APP.replace('Workload.tasks()', 'Workload.tasks({ chunkedCheckpoints: true })'));
   user.shell('CDK_OUTDIR=chunks.out node chunks.mjs');
   const log = join(user.folder, 'starts');

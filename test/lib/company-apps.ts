@@ -62,6 +62,14 @@ function shop(app: Construct, props: ConstructorParameters<typeof Stack>[2] = { 
   return { stack, vpc: new ec2.Vpc(stack, 'Vpc', { maxAzs: 2 }) };
 }
 
+/** Other teams own these secrets. The app knows one by its name, and one in another account by its ARN. */
+function secretsOfOthers(stack: Stack) {
+  const stripe = secretsmanager.Secret.fromSecretNameV2(stack, 'Stripe', 'prod/stripe');
+  const complete = 'arn:aws:secretsmanager:eu-west-1:111122223333:secret:prod/mail-AbCdEf';
+  const mail = secretsmanager.Secret.fromSecretCompleteArn(stack, 'Mail', complete);
+  return { STRIPE: ecs.Secret.fromSecretsManager(stripe), MAIL: ecs.Secret.fromSecretsManager(mail, 'password') };
+}
+
 export const COMPANY_APPS: Readonly<Record<string, (app: App) => unknown>> = {
   'tags with spaces on everything': (app) => {
     Tags.of(app).add('Cost Center', 'Web Shop / 42');
@@ -109,9 +117,10 @@ export const COMPANY_APPS: Readonly<Record<string, (app: App) => unknown>> = {
       workload: Workload.container({
         ...IMAGE,
         environment: { DB_HOST: database.clusterEndpoint.hostname, DB_PORT: `${database.clusterEndpoint.port}` },
-        secrets: { DB_PASSWORD: ecs.Secret.fromSecretsManager(secret, 'password') },
+        secrets: { DB_PASSWORD: ecs.Secret.fromSecretsManager(secret, 'password'), ...secretsOfOthers(service) },
       }),
     });
+    s3.Bucket.fromBucketName(service, 'Shared', 'company-shared').grantRead(cluster);
     new sns.Topic(new Stack(app, 'Monitoring', { env }), 'Alarms', { displayName: cluster.bucket.bucketName });
   },
 
@@ -282,19 +291,8 @@ export const COMPANY_APPS: Readonly<Record<string, (app: App) => unknown>> = {
 
   'secrets and a bucket of other teams': (app) => {
     const { stack, vpc } = shop(app);
-    const secret = secretsmanager.Secret.fromSecretNameV2(stack, 'Stripe', 'prod/stripe');
-    const complete = 'arn:aws:secretsmanager:eu-west-1:111122223333:secret:prod/mail-AbCdEf';
-    const mail = secretsmanager.Secret.fromSecretCompleteArn(stack, 'Mail', complete);
     const shared = s3.Bucket.fromBucketName(stack, 'Shared', 'company-shared');
-    const cluster = web(stack, vpc, {
-      workload: Workload.container({
-        ...IMAGE,
-        secrets: {
-          STRIPE: ecs.Secret.fromSecretsManager(secret),
-          MAIL: ecs.Secret.fromSecretsManager(mail, 'password'),
-        },
-      }),
-    });
+    const cluster = web(stack, vpc, { workload: Workload.container({ ...IMAGE, secrets: secretsOfOthers(stack) }) });
     shared.grantRead(cluster);
   },
 

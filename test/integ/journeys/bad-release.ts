@@ -1,7 +1,4 @@
-/** A user rehearses releases that pass their health check. The bad ones undo themselves, and the good one bakes. */
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { check, journey, REHEARSED, ROOT, type User } from './shell.js';
+import { check, journey, REHEARSED, type User } from './shell.js';
 
 const SERVER = `import { createServer } from 'node:http';
 
@@ -46,8 +43,7 @@ const rehearse = (user: User, release: string, codes: readonly number[]): string
     .replace(/\s+/g, ' ');
 
 await journey(async (user) => {
-  const { devDependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
-  user.install(...['aws-cdk-lib', 'constructs'].map((name) => `${name}@${devDependencies[name]}`));
+  user.installWithCdk();
   user.write('server/server.mjs', SERVER);
   user.write('app.cjs', APP);
   user.shell('node app.cjs');

@@ -59,9 +59,9 @@ async function checkReleasedApps(user: User, cwd: string): Promise<void> {
 await journey(async (user) => {
   user.environment.XDG_CACHE_HOME = join(user.folder, 'cache');
   const cwd = join(user.folder, 'store');
-  user.shell(`npx tsx scripts/wheel.ts --no-build ${user.folder}/wheels`, { cwd: ROOT });
+  user.packWheels();
   user.shell(`mkdir store && cd store && ${CDK} init app --language python --generate-only && python3 -m venv .venv`);
-  user.shell(`.venv/bin/pip install --quiet -r requirements.txt ../wheels/synkti-*.whl`, { cwd });
+  user.shell(`.venv/bin/pip install --quiet --no-compile -r requirements.txt ../wheels/synkti-*.whl`, { cwd });
   user.edit('store/store/store_stack.py', [
     [
       '    Stack,\n',

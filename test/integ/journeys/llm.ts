@@ -4,8 +4,7 @@ import { join } from 'node:path';
 import { check, checkReport, journey, REHEARSED, ROOT, say } from './shell.js';
 
 await journey(async (user) => {
-  const { devDependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
-  user.install(...['aws-cdk-lib', 'constructs', 'tsx'].map((name) => `${name}@${devDependencies[name]}`));
+  user.installWithCdk();
   user.write('app.ts', /```ts\n(.*?)```/s.exec(readFileSync(join(ROOT, 'docs/llm.md'), 'utf8'))?.[1] ?? '');
   const program = (name: string): string =>
     `node --import ${join(ROOT, 'test/typescript.mjs')} ${join(ROOT, 'test/integ/llm', name)}`;

@@ -1,11 +1,5 @@
-/**
- * A service that is off at night gets a bad release, and later loses the parameter of its spec. Run it with
- * `npx tsx test/integ/journeys/night.ts` after `npm run build` and `npm run jsii`. It needs a package registry for the CDK.
- */
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { DeleteParameterCommand, GetParameterCommand, PutParameterCommand, SSMClient } from '@aws-sdk/client-ssm';
-import { check, journey, ROOT, type User } from './shell.js';
+import { check, journey, type User } from './shell.js';
 
 const APP = `
 import { App, Stack, aws_ec2 as ec2 } from 'aws-cdk-lib';
@@ -33,8 +27,7 @@ new SynktiCluster(stack, 'Web', {
 const Name = '/synkti/web/spec';
 
 await journey(async (user) => {
-  const { devDependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
-  user.install(...['aws-cdk-lib', 'constructs', 'tsx'].map((name) => `${name}@${devDependencies[name]}`));
+  user.installWithCdk();
   user.write('app.ts', APP);
   await user.during('synkti rehearse --app "npx tsx app.ts" --interrupt 1@1s', () => operate(user));
 });

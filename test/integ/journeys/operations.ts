@@ -1,12 +1,6 @@
-/**
- * A user operates a service with a secret: reads its output, runs commands on a node, and finds a crash loop. The app is
- * rehearsed with its own stack. Run it with `npx tsx test/integ/journeys/operations.ts` after `npm run build` and
- * `npm run jsii`. It needs a package registry for the CDK.
- */
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { GetSecretValueCommand, SecretsManagerClient } from '@aws-sdk/client-secrets-manager';
-import { check, journey, ROOT, type User } from './shell.js';
+import { runDrills } from './drill.js';
+import { check, journey, type User } from './shell.js';
 
 const APP = `
 import { App, Stack, aws_ec2 as ec2, aws_ecs as ecs, aws_secretsmanager as secretsmanager } from 'aws-cdk-lib';
@@ -39,16 +33,19 @@ const stop = () => { console.log('cannot find the table orders'); process.exit(1
 if (existsSync(broken)) stop();
 setInterval(() => existsSync(broken) && stop(), 500);
 console.log('the password has', PASSWORD.length, 'characters');
-const server = createServer({ keepAliveTimeout: 75_000 }, (_, response) => response.end('hello')).listen(Number(PORT), HOST);
+const respond = ({ url }, response) => response.writeHead(url === '/broken' ? 500 : 200).end('hello');
+const server = createServer({ keepAliveTimeout: 75_000 }, respond).listen(Number(PORT), HOST);
 process.on('SIGTERM', () => { console.log('stopping'); server.close(() => process.exit(0)); server.closeIdleConnections(); });
 `;
 
 await journey(async (user) => {
-  const { devDependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
-  user.install(...['aws-cdk-lib', 'constructs', 'tsx'].map((name) => `${name}@${devDependencies[name]}`));
+  user.installWithCdk();
   user.write('app.ts', APP);
   user.write('server.mjs', SERVER);
-  await user.during('synkti rehearse --app "npx tsx app.ts" --interrupt 2@1s', () => operate(user));
+  await user.during('synkti rehearse --app "npx tsx app.ts" --notice 20s --interrupt 2@1s', async (shown) => {
+    await runDrills(user, shown);
+    await operate(user);
+  });
 });
 
 async function operate(user: User): Promise<void> {

@@ -6,7 +6,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DescribeInstancesCommand, DescribeVolumesCommand, EC2Client } from '@aws-sdk/client-ec2';
-import { check, journey, REHEARSED, ROOT, type User } from './shell.js';
+import { check, journey, REHEARSED, type User } from './shell.js';
 
 const APP = `const { App, aws_ec2: ec2, Size, Stack } = require('aws-cdk-lib');
 const { Scaling, SynktiCluster, Workload } = require('synkti');
@@ -81,8 +81,7 @@ async function machineOf(user: User, task: string, start: number): Promise<Machi
 }
 
 await journey(async (user) => {
-  const { devDependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
-  user.install(...['aws-cdk-lib', 'constructs'].map((name) => `${name}@${devDependencies[name]}`));
+  user.installWithCdk();
   user.write('app.cjs', APP);
   user.write('job.sh', JOB);
   const rehearse = 'synkti rehearse --app "node app.cjs" --tasks 1 --task-length 1s --no-capacity g6.xlarge';

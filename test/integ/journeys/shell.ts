@@ -1,9 +1,9 @@
 /**
  * A new user with an empty folder, the packed package, and a shell. Each other file of this folder is one journey. Run one
- * with `npx tsx test/integ/journeys/NAME.ts` after `npm run build` and `npm run jsii`.
+ * with `npx tsx test/integ/journeys/NAME.ts` after `npm run prepack`.
  */
 import { spawn, spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 
@@ -11,6 +11,9 @@ export const ROOT = join(import.meta.dirname, '../../..');
 /** A busy machine needs minutes for steps that take seconds on an idle one. */
 const LONGEST_MS = 1_200_000;
 const NO_REGISTRY = /ENOTFOUND|ECONNREFUSED|ECONNRESET|ETIMEDOUT|EAI_AGAIN|ENETUNREACH|ERR_SOCKET_TIMEOUT/;
+
+/** CI packs once, and names the folder that has the npm package and `wheels/`. Without it, a journey packs its own. */
+const PACKAGES = process.env.SYNKTI_TEST_PACKAGES;
 
 const startedMs = performance.now();
 export const say = (text: string): boolean =>
@@ -29,8 +32,16 @@ export class User {
 
   /** Packs the package as `npm publish` does. Returns the path of the file. */
   pack(): string {
+    if (PACKAGES !== undefined)
+      return join(this.folder, this.shell(`cp ${PACKAGES}/*.tgz . && ls synkti-*.tgz`).trim());
     const packed = `npm pack --ignore-scripts --silent --pack-destination ${this.folder}`;
     return join(this.folder, this.shell(packed, { cwd: ROOT }).trim());
+  }
+
+  /** Puts both Python wheels into `wheels/`. */
+  packWheels(): void {
+    if (PACKAGES !== undefined) this.shell(`cp -r ${PACKAGES}/wheels .`);
+    else this.shell(`npx tsx scripts/wheel.ts --no-build ${this.folder}/wheels`, { cwd: ROOT });
   }
 
   /** Installs the packed package, which needs no registry, and other packages. Adds their programs to the PATH. */
@@ -40,6 +51,16 @@ export class User {
     const flags = `--ignore-scripts --loglevel=error --no-audit --no-fund --prefer-offline ${peers}`;
     this.shell(`npm install ${flags}${[this.pack(), ...beside].join(' ')}`);
     this.environment.PATH = `${join(this.folder, 'node_modules/.bin')}:${process.env.PATH}`;
+  }
+
+  /** Installs the packed package, and links the CDK, tsx, and the named packages of this checkout beside it. */
+  installWithCdk(...others: readonly string[]): void {
+    this.install();
+    for (const name of ['aws-cdk-lib', 'constructs', 'tsx', '.bin/tsx', ...others]) {
+      const link = join(this.folder, 'node_modules', name);
+      mkdirSync(dirname(link), { recursive: true });
+      symlinkSync(join(ROOT, 'node_modules', name), link);
+    }
   }
 
   write(path: string, content: string | Uint8Array): void {

@@ -172,8 +172,7 @@ async function cancel(user: User): Promise<void> {
 }
 
 await journey(async (user) => {
-  const { devDependencies: versions } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
-  user.install(...['aws-cdk-lib', 'constructs'].map((name) => `'${name}@${versions[name]}'`));
+  user.installWithCdk();
   user.write('app.mjs', APP);
   for (const folder of ['local', 'flow']) {
     user.write(`${folder}/Snakefile`, SNAKEFILE);
@@ -181,7 +180,7 @@ await journey(async (user) => {
     user.write(`${folder}/gene.txt`, 'ATGGCGTACCTTGAGCATCGGATTACAGGCTAA'.repeat(6));
   }
   user.shell('cp node_modules/synkti/examples/conda/install.py flow/');
-  user.shell('python3 -m venv venv && venv/bin/pip install --quiet "$(synkti snakemake-profile)"');
+  user.shell('python3 -m venv venv && venv/bin/pip install --quiet --no-compile "$(synkti snakemake-profile)"');
   Object.assign(user.environment, {
     PATH: `${join(user.folder, 'venv/bin')}:${user.environment.PATH}`,
     GATE: join(user.folder, 'gate'),

@@ -2,7 +2,7 @@
  * Five programs without checkpoints go through two interruptions, with the commands of docs/suspend.md and the packed
  * package. Run it as root with `npx tsx test/integ/journeys/suspend.ts`. It needs Python 3, Java 17, and ffmpeg.
  */
-import { cpSync, readFileSync } from 'node:fs';
+import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { check, journey, ROOT } from './shell.js';
 
@@ -31,8 +31,7 @@ new SynktiCluster(stack, 'Cluster', {
 `;
 
 await journey(async (user) => {
-  const { devDependencies: versions } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
-  user.install(...['aws-cdk-lib', 'constructs', 'tsx'].map((name) => `${name}@${versions[name]}`));
+  user.installWithCdk();
   user.write('app.ts', APP);
   user.shell('synkti bundle-criu');
   const names = Object.keys(PROGRAMS);

@@ -32,7 +32,7 @@ function follow(user: User, part: string): void {
 await journey(async (user) => {
   leaveRealAccount(user);
   const wheel = process.argv[2];
-  if (wheel === undefined) user.shell(`npx tsx scripts/wheel.ts --no-build ${user.folder}/wheels`, { cwd: ROOT });
+  if (wheel === undefined) user.packWheels();
   user.shell(`python3 -m venv venv && venv/bin/pip install --quiet ${wheel ?? 'wheels/synkti_light-*.whl'}`);
   user.environment.PATH = `${join(user.folder, 'venv/bin')}:${process.env.PATH}`;
   // The local cluster lives in the home folder, where the developer may have one too. Only npm's cache is shared.

@@ -1,7 +1,8 @@
 /**
- * A user with only a Python program creates a cluster with `synkti up`, and the real CDK deploys it to a rehearsal. With the
- * argument `wheel`, the user runs the program through an interruption, changes the cluster from another home folder, and deletes
- * it. With `from`, the user has the npm package, and moves on to an app. Both need a package registry and Python 3.
+ * A user with only a Python program creates a cluster with `synkti up`, and the real CDK deploys it to a rehearsal. The
+ * argument `wheel` selects the main path: the user installs the wheel, tries a program with `--local`, runs one through an
+ * interruption, changes the cluster from another home folder, and deletes it. With `from`, the user has the npm package,
+ * and moves on to an app. Both need a package registry and Python 3.
  *
  * The emulator cannot play `cdk bootstrap` and its roles, change sets, the AWS Price List, or the boot of an AMI with GPUs.
  */
@@ -11,7 +12,7 @@ import { CloudFormationClient } from '@aws-sdk/client-cloudformation';
 import { stackEvents } from '../../../tools/client/account/stacks.js';
 import { ACCOUNT_ID } from '../../../tools/rehearsal/stack/places.js';
 import { inAccount, leaveRealAccount } from './account.js';
-import { check, journey, ROOT, type User } from './shell.js';
+import { check, journey, type User } from './shell.js';
 
 /** Its first execution ends only by a fault, so the result shows that it has continued from the checkpoint. */
 const TRAIN = `import os, pathlib, time
@@ -30,6 +31,28 @@ function shows(user: User, command: string, pattern: RegExp, what: string, code 
   const output = user.shell(command, { cwd: join(user.folder, 'project'), codes: [code] });
   check(pattern.test(output), what, output);
   return output;
+}
+
+function runLocally(user: User): void {
+  const cwd = join(user.folder, 'trial');
+  user.write(
+    'trial/count.py',
+    'open("count.txt", "w").write(str(len(open("words.txt").read().split())))\nprint("counted")\n',
+  );
+  user.write('trial/words.txt', 'one two three\n');
+  // The local cluster lives in the home folder, where the developer may have one too.
+  const synkti = `HOME=${user.folder} synkti`;
+  try {
+    const printed = user.shell(`${synkti} run --local --id count count.py`, { cwd });
+    check(/^counted$/m.test(printed), 'run --local shows what the program prints', printed);
+    const difference = user.shell('python count.py > /dev/null && diff count.txt synkti-results/count/', {
+      cwd,
+      codes: null,
+    });
+    check(difference === '', 'run --local has the result of a plain run', difference);
+  } finally {
+    user.shell(`${synkti} down --local --yes`);
+  }
 }
 
 async function runThroughInterruption(user: User): Promise<void> {
@@ -52,6 +75,8 @@ async function runThroughInterruption(user: User): Promise<void> {
 async function upRunDown(user: User): Promise<void> {
   const first = 'synkti up --max-vcpus 16 --python 3.13';
   shows(user, first, /a month[\s\S]*an hour[\s\S]*bootstraps[\s\S]*--yes/, 'up shows the cost, and asks', 2);
+  // That call has validated the template, which takes longer than its synthesis.
+  user.environment.CDK_VALIDATION = 'false';
   shows(user, `${first} --yes`, /^Create[\s\S]*bootstraps[\s\S]*is ready/m, 'only the consent creates anything');
   check(readdirSync(join(user.folder, 'project')).join() === 'train.py', 'up writes nothing into the project');
   shows(user, '! grep -l /synkti ../cache/synkti/cdk-*/package-lock.json', /^$/, 'npm has not fetched our name');
@@ -122,9 +147,10 @@ await journey(async (user) => {
     user.install();
     return inAccount(user, '--new-account', upThenApp);
   }
-  user.shell(`npx tsx scripts/wheel.ts --no-build ${user.folder}/wheels`, { cwd: ROOT });
+  user.packWheels();
   // Both wheels have the same command, and this one has no CDK that it could use by accident.
   user.shell('python3 -m venv venv && venv/bin/pip install --quiet wheels/synkti_light-*.whl');
   user.environment.PATH = `${join(user.folder, 'venv/bin')}:${process.env.PATH}`;
+  runLocally(user);
   await inAccount(user, '', upRunDown);
 });

@@ -64,7 +64,7 @@ async function onLocalCluster(user: User): Promise<void> {
 }
 
 await journey(async (user) => {
-  user.shell(`npx tsx scripts/wheel.ts --no-build ${user.folder}/wheels`, { cwd: ROOT });
+  user.packWheels();
   user.shell('python3 -m venv .venv');
   user.shell(
     '.venv/bin/pip install --quiet --no-compile wheels/synkti_light-*.whl scikit-learn dask optuna nbclient ipykernel',
