@@ -1,25 +1,30 @@
 import { join, relative } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { configDefaults, defineConfig } from 'vitest/config';
+import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { LONG } from './test/campaign.js';
 import { nearestTests } from './test/nearest.js';
 import { PROGRAM_TAGS } from './test/programs.js';
-import { finishedFiles, PassedReporter } from './test/second-run.js';
 import { SkippedReporter } from './test/skipped.js';
-import { sources } from './test/sources.js';
+import { pathsUnder, sources } from './test/sources.js';
+import { suiteNamed, suiteOf } from './test/suites.js';
 
-// These timeouts only end tests that hang. No test depends on the speed of the machine.
-const LIMIT_MS = 300_000;
+/** `npm test` runs the quick suite, and `npm run test:long` all of them. CI selects one at a time. */
+const NAME = process.env.SYNKTI_TEST_SUITE ?? (LONG ? null : 'quick');
+const SUITE = NAME === null ? null : suiteNamed(NAME);
 
-/** The slowest files, most of which wait for real processes. They start first, so that the other files run in parallel. */
+// These timeouts only end tests that hang. In CI, the computing suite gets only the CPU time that the others leave.
+const LIMIT_MS = SUITE === 'computing' || SUITE === null ? 3_600_000 : 300_000;
+
+/** The slowest files start first, so that no worker runs alone at the end. Vitest sorts the others by their size. */
 const SLOWEST = [
   'test/tools/rehearsal/rehearse.test.ts',
-  'test/dst/stories.test.ts',
-  'test/agent/node.test.ts',
-  'test/agent/replicas.test.ts',
-  'test/tools/temporary/create.long.test.ts',
-  'test/tools/client/page/page.long.test.ts',
+  'test/dst/stories.long.test.ts',
+  'test/dst/surge.long.test.ts',
+  'test/dst/seeds.long.test.ts',
+  'test/dst/releases.long.test.ts',
+  'test/edit-loop/sequences.long.test.ts',
+  'test/tools/client/tasks/lookup.long.test.ts',
 ];
 
 class SlowestFirst extends BaseSequencer {
@@ -35,8 +40,9 @@ class SlowestFirst extends BaseSequencer {
 export default defineConfig({
   test: {
     include: ['test/**/*.test.ts'],
-    // In CI, `npm run test:long` does not repeat the files that `npm test` has finished.
-    exclude: [...configDefaults.exclude, ...(LONG ? finishedFiles() : ['test/**/*.long.test.ts'])],
+    exclude: pathsUnder('test').filter(
+      (path) => path.endsWith('.test.ts') && SUITE !== null && suiteOf(path) !== SUITE,
+    ),
     globalSetup: 'test/temporary.mjs',
     setupFiles: 'test/strict.ts',
     // In watch mode. Without this, a change of a shared file runs half of the tests.
@@ -53,7 +59,7 @@ export default defineConfig({
     testTimeout: LIMIT_MS,
     hookTimeout: LIMIT_MS,
     expect: { poll: { timeout: 120_000 } },
-    reporters: ['default', new SkippedReporter(), ...(LONG ? [] : [new PassedReporter()])],
+    reporters: ['default', new SkippedReporter()],
     tags: PROGRAM_TAGS,
     // Node.js imports the sources itself, without Vite's transformation, which makes hot code and imports slower.
     execArgv: [
@@ -61,6 +67,8 @@ export default defineConfig({
       pathToFileURL(join(import.meta.dirname, 'test/typescript.mjs')).href,
       // In MB. With more space for new objects, garbage collection needs less CPU time.
       '--max-semi-space-size=64',
+      // The quick tests end before optimized code has paid for its compilation.
+      ...(LONG ? [] : ['--no-opt']),
     ],
     experimental: { viteModuleRunner: false, nodeLoader: false },
     // Picocolors prints colors if `CI` is set, but the tests compare plain text.

@@ -1,4 +1,4 @@
-# Runs the steps of .ci/run, also side by side, and reports them. The caller sets `temp` to an empty folder, and the
+# Runs the steps of CI, also side by side, and reports them. The caller sets `temp` to an empty folder, and the
 # array `wanted` to the texts that select steps. Without a text, all steps run.
 #
 # Each step writes its own log, which is printed in one piece when the step ends. So lanes do not mix their lines.
@@ -41,20 +41,33 @@ in_own_session() {
   wait $!
 }
 
+# Lets a step use only the CPU time that the other steps leave, so that its computing does not delay their rehearsals.
+low_priority() {
+  # Where Linux divides the CPU between sessions, `renice` counts only within one, and this file ranks the session itself.
+  { echo 19 > /proc/self/autogroup; } 2> /dev/null || true
+  renice -n 19 -p "$BASHPID" > /dev/null
+  "$@"
+}
+
+# Returns the seconds for which the cores of this machine have been busy. Unlike the CPU time of a step, this includes
+# containers and other processes for which no step waits.
+busy_seconds() { awk -v hz="$(getconf CLK_TCK)" '/^cpu / { printf "%d", ($2 + $3 + $4 + $7 + $8) / hz }' /proc/stat; }
+busy_at_start=$(busy_seconds)
+
 # Runs a command or a function. After a failure, the next steps still run.
 step() {
   if ! is_wanted "$@"; then return 0; fi
-  local log="$temp/steps/$lane.log" began=$SECONDS result=passed code
+  local log="$temp/steps/$lane.log" began=$SECONDS result=passed code TIMEFORMAT='%0U + %0S'
   printf '== %s  [%s] starts: %s\n' "$(date +%T)" "$lane" "$*"
   # Bash ignores `set -e` in a condition, so `|| code=$?` would let a function continue after a failed command.
   set +e
-  (in_own_session "$@") < /dev/null > "$log" 2>&1
+  { time { (in_own_session "$@") < /dev/null > "$log" 2>&1; }; } 2> "$log.cpu"
   code=$?
   set -e
   # Scripts print this line and succeed if a tool or a registry is missing. That suits a contributor, but not CI.
   if [ "$code" -ne 0 ] || grep -Eq '^(\[ *[0-9.]+ s\] )?Skipped: ' "$log"; then result=FAILED; fi
-  local line
-  line=$(printf '%s %6s  [%s] %s' "$result" "$(duration_text $((SECONDS - began)))" "$lane" "$*")
+  local elapsed=$((SECONDS - began)) cpu=$(($(tail -n 1 "$log.cpu"))) line
+  line=$(printf '%s %6s %6s CPU  [%s] %s' "$result" "$(duration_text $elapsed)" "$(duration_text $cpu)" "$lane" "$*")
   {
     flock 9
     printf '\n== %s  [%s] output of: %s\n' "$(date +%T)" "$lane" "$*"
@@ -66,20 +79,13 @@ step() {
   rm "$log"
 }
 
-is_release() { [ "${SYNKTI_CI_RELEASE:-}" = true ]; }
-
-# A step that only .ci/release runs.
-release_step() {
-  if is_release; then step "$@"; fi
-}
-
-# A step without which no later one can work.
+# A step without which no later one of its lane can work.
 required_step() {
   step "$@"
-  if [[ "$(tail -n 1 "$temp/steps/results")" == FAILED*"] $*" ]]; then exit 1; fi
+  if [[ "$(grep -F " [$lane] " "$temp/steps/results" | tail -n 1)" == FAILED*"] $*" ]]; then exit 1; fi
 }
 
-# Runs the functions `lane_NAME` at the same time, and waits for all of them.
+# Runs the functions `lane_NAME` at the same time, and waits for all of them. A lane may start lanes itself.
 lanes() {
   local name
   local -A pids
@@ -88,7 +94,7 @@ lanes() {
     pids[$name]=$!
   done
   for name in "$@"; do
-    wait "${pids[$name]}" || echo "FAILED         [$name] the lane ended before its last step" >> "$temp/steps/results"
+    wait "${pids[$name]}" || echo "FAILED                    [$name] the lane ended before its last step" >> "$temp/steps/results"
   done
 }
 
@@ -99,7 +105,8 @@ report_steps() {
   for log in "$temp"/steps/*.log; do
     if [ -e "$log" ]; then printf '\n== Output of the unfinished step in the lane %s:\n' "$(basename "$log" .log)"; cat "$log"; fi
   done
-  printf '\n== Steps, after %s in total\n' "$(duration_text "$SECONDS")"
+  printf '\n== Steps, after %s in total, with %s of CPU time on this machine\n' \
+    "$(duration_text "$SECONDS")" "$(duration_text $(($(busy_seconds) - busy_at_start)))"
   grep '^passed' "$temp/steps/results" || true
   if grep '^FAILED' "$temp/steps/results"; then
     # Some viewers show only the end of a long log.

@@ -1,6 +1,6 @@
 /**
  * The sizes of instance types, as far as the construct needs them. Nodes use core/hardware/instance-sizes.ts, which jsii
- * cannot compile with lib/. test/lib/sizes.test.ts compares the two.
+ * cannot compile with lib/. test/lib/sizes.long.test.ts compares the two.
  */
 import { aws_ec2 as ec2, type Size, SizeRoundingBehavior } from 'aws-cdk-lib';
 

@@ -9,3 +9,6 @@ const QUARTER = process.env.SYNKTI_TEST_QUARTER;
 /** True if this run plays the batch of a campaign that has this index. A short campaign is always played in full. */
 export const isPlayed = (index: number, batches: number): boolean =>
   QUARTER === undefined || batches < 4 || index % 4 === Number(QUARTER);
+
+/** Returns the size of a test of scale: a quarter of it in `.ci/run`, and otherwise all of it. */
+export const sizeOf = (full: number): number => (QUARTER === undefined ? full : Math.ceil(full / 4));

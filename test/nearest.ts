@@ -3,7 +3,7 @@ import { importsOf } from './imports.js';
 import type { Source } from './sources.js';
 
 /** Returns the files that import each file. Ignores imports of types, because they do not exist at run time. */
-export function importersOf(files: readonly Source[]): ReadonlyMap<string, readonly string[]> {
+function importersOf(files: readonly Source[]): ReadonlyMap<string, readonly string[]> {
   const importers = new Map<string, string[]>();
   for (const file of files) {
     for (const { target, typeOnly } of importsOf(file)) {

@@ -19,9 +19,7 @@ export const PROGRAM_TAGS = [
   },
   {
     name: 'compared-programs',
-    description:
-      'Comparing real programs needs root on Debian. To install and compare them, run: ' +
-      '.ci/release install_debian start_docker install_criu programs',
+    description: 'Comparing real programs needs root on Debian. To install and compare them, run: .ci/release programs',
   },
   { name: 'dumb-init', description: 'dumb-init is not on PATH. Install it (Debian: dumb-init).' },
   {
@@ -31,7 +29,7 @@ export const PROGRAM_TAGS = [
       'gguf huggingface_hub && python3 test/agent/relay/model.py',
   },
   { name: 'python', description: 'python3 is not on PATH. Install it.' },
-  { name: 'vllm', description: 'vLLM is missing. To install and test it, run: .ci/release install_pytorch vllm' },
+  { name: 'vllm', description: 'vLLM is missing. To install and test it, run: .ci/release vllm' },
   { name: 'xfs', description: 'Mounting XFS needs root, a loop device, and mkfs.xfs (Debian: xfsprogs).' },
   {
     name: 'history',

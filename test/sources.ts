@@ -28,7 +28,7 @@ export function sources(folders: readonly string[] = rootEntries()): Source[] {
     .map((path) => ({ path, text: readFileSync(join(ROOT, path), 'utf8') }));
 }
 
-function pathsUnder(folder: string): string[] {
+export function pathsUnder(folder: string): string[] {
   if (folder.endsWith('.ts')) return [folder];
   return readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' })
     .map((entry) => `${folder}/${entry.replaceAll('\\', '/')}`)

@@ -11,15 +11,32 @@ on:
 permissions:
   contents: read
 jobs:
-  ci:
+  # Selects the parts of .ci/release that run side by side. The part `change` is .ci/run.
+  parts:
     runs-on: ubuntu-latest
-    # The oldest supported version of Node.js. `.ci/run` installs other programs as root, and starts a Docker engine.
+    outputs:
+      names: ${{ steps.all.outputs.names || '["change"]' }}
+    steps:
+      - uses: actions/checkout@v4
+      - id: all
+        if: github.event_name == 'schedule' || github.ref_type == 'tag'
+        shell: bash
+        run: .ci/release --list | jq --null-input --raw-input --raw-output '"names=\([inputs])"' >> "$GITHUB_OUTPUT"
+  check:
+    needs: parts
+    strategy:
+      fail-fast: false
+      matrix:
+        part: ${{ fromJSON(needs.parts.outputs.names) }}
+    runs-on: ubuntu-latest
+    # The oldest supported version of Node.js. Each part installs other programs as root, and some start a Docker engine.
     container:
       image: node:20-bookworm
       options: --privileged
       # The engine cannot keep its images in the layered file system of a container.
       volumes: [/tmp]
-    timeout-minutes: 120
+    # A part should take at most 45 minutes. This limit ends one that hangs.
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
         with:
@@ -27,4 +44,4 @@ jobs:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: mamba-org/setup-micromamba@v2
-      - run: ${{ (github.event_name == 'schedule' || github.ref_type == 'tag') && '.ci/release' || '.ci/run' }}
+      - run: .ci/release ${{ matrix.part }}

@@ -1,7 +1,7 @@
 import { it } from 'vitest';
 import { play } from './story/play.js';
 
-it('100 nodes update and roll back within 15 minutes each', { timeout: 900_000 }, async () => {
+it('100 nodes update and roll back within 15 minutes each', async () => {
   await play(`
     cluster nodes=100 surge=25
     aws boot=75s

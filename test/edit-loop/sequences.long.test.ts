@@ -1,9 +1,12 @@
 /** Random sequences of a researcher's commands: see player.ts. SYNKTI_TEST_SEEDS=7,8 plays other seeds. */
 import { it, onTestFinished, vi } from 'vitest';
+import { isPlayed } from '../campaign.js';
 import { openLab } from './lab.js';
 import { Player } from './player.js';
 
-const SEEDS = process.env.SYNKTI_TEST_SEEDS?.split(',').map(Number) ?? Array.from({ length: 8 }, (_, n) => n + 1);
+/** Each pair has both formats of checkpoints. */
+const PLAYED = [1, 3, 5, 7].flatMap((seed, index, all) => (isPlayed(index, all.length) ? [seed, seed + 1] : []));
+const SEEDS = process.env.SYNKTI_TEST_SEEDS?.split(',').map(Number) ?? PLAYED;
 
 it.each(SEEDS)('gives the results of the model, or says why not, with the seed %i', async (seed) => {
   const lab = await openLab(seed % 2 === 0 ? 'whole files' : 'chunks', { inspection: true });

@@ -65,7 +65,7 @@ describe('request limits', () => {
   });
 });
 
-/** The settings of the queue of terminations: see test/lib/fallback/fallback.test.ts. */
+/** The settings of the queue of terminations: see test/lib/fallback/fallback.long.test.ts. */
 const QUEUE = { batch: 100, windowSeconds: 15, pollers: 5 };
 
 test('1,000 terminations of foreign instances in a minute cause few reads of the cluster', async () => {

@@ -32,7 +32,7 @@ function synthesize(program: Program, library: Library) {
 const idOf = (message: unknown): string => /\[ack: (.*)\]/.exec(String(message))?.[1] ?? String(message);
 
 describe.each(RELEASES)('the programs of $version', ({ version, commit }) => {
-  it('synthesize without a new warning, and with the same spec', { ...NEEDS_HISTORY, timeout: 600_000 }, async () => {
+  it('synthesize without a new warning, and with the same spec', NEEDS_HISTORY, async () => {
     const { library, programs, unusedExamples } = await loadRelease(commit, mkdtempSync(join(root, 'release-')));
     expect(unusedExamples).toEqual([]);
     expect([...programs.keys()].filter((name) => name.startsWith('docs/')).length).toBeGreaterThan(4);

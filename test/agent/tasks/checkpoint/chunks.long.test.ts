@@ -11,6 +11,7 @@ import { MAX_CHUNK_BYTES, SEGMENT_BYTES } from '../../../../core/tasks/chunks/bo
 import { MAX_SMALL_PACKS } from '../../../../core/tasks/chunks/compaction.js';
 import type { CheckpointRef } from '../../../../core/tasks/queue/task.js';
 import { MIB } from '../../../../core/units.js';
+import { sizeOf } from '../../../campaign.js';
 import { contents, FORMATS, type Place, restored, saved } from '../world.js';
 import { MemoryBucket, type Network, originOf, resume } from './memory-bucket.js';
 
@@ -178,7 +179,7 @@ describe('a restore from chunks', () => {
 });
 
 describe('the storage of chunks', () => {
-  const SAVES = 1_000;
+  const SAVES = sizeOf(1_000);
 
   it.concurrent.each([
     ['on one node', Number.POSITIVE_INFINITY],

@@ -17,7 +17,7 @@ import { basename, join } from 'node:path';
 import { contents } from '../world.js';
 
 const TRAITS = [
-  /** `npm test` runs it, so it needs only Node.js, Bash 3, and the tools that Linux and macOS share. */
+  /** Each change runs it, so it needs only Node.js, Bash 3, and the tools that Linux and macOS share. */
   'quick',
   /** With `suspend`, it must continue where it was. Other programs may start over, if the task says why. */
   'continues',

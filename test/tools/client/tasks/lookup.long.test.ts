@@ -2,6 +2,7 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { updateIndex } from '../../../../aws/tasks/index-update.js';
 import { OPEN } from '../../../../core/tasks/queue/keys.js';
+import { sizeOf } from '../../../campaign.js';
 import { type Ended, Run } from '../../cli/spawn.js';
 import type { TestBucket } from './bucket.js';
 import { environmentOf, startCluster } from './idle-cluster.js';
@@ -21,9 +22,11 @@ async function clusterWith(ended: number) {
   return { bucket, synkti: (command: string) => countRequests(bucket, () => run(command)) };
 }
 
-it('commands need as many requests after 10,000 tasks as after 1,000', { timeout }, async () => {
+const MANY = sizeOf(10_000);
+
+it(`commands need as many requests after ${MANY} tasks as after 1000`, { timeout }, async () => {
   const counts: number[][] = [];
-  for (const ended of [1_000, 10_000]) {
+  for (const ended of [1_000, MANY]) {
     const { bucket, synkti } = await clusterWith(ended);
     await updateIndex(bucket.store);
     const requests: number[] = [];

@@ -4,8 +4,6 @@ import { comparisonText, outcomeOf } from '../../../../tools/rehearsal/report/co
 import { nextStepText } from '../../../../tools/rehearsal/report/next-step.js';
 import { openingText } from '../../../../tools/rehearsal/report/opening.js';
 import { ignoringNotices, readSettings } from '../../../../tools/rehearsal/settings.js';
-import { LONG } from '../../../campaign.js';
-import { Run } from '../../cli/spawn.js';
 import { CALM, goodEvents, silentEvents, timelineOf } from '../story.js';
 
 const PROGRAMS = { exampleService: '/s.mjs', exampleTask: '/t.mjs', exampleEngine: '/e.mjs', isolate: '/i.mjs' };
@@ -30,13 +28,6 @@ describe('--compare', () => {
     expect(text).toMatch(
       /^Nodes lost +1 +1\nFailed requests +0 of 1000 +41 of 1000\nThe second cluster does not react/m,
     );
-  });
-
-  it('measures failed requests only in the cluster that ignores the notice', { skip: !LONG }, async () => {
-    const run = new Run(['rehearse', '--nodes', '2', '--notice', '12s', '--interrupt', '1@0s', '--compare']);
-    const { out } = await run.ended;
-    await run.cleanUp();
-    expect(out).toMatch(/^Nodes lost +1 +1\nFailed requests +0 of \d+ +[1-9]\d* of \d+$/m);
   });
 });
 

@@ -14,7 +14,6 @@ import { SynktiCluster, Workload } from '../../lib/index.js';
 import { publishAssets, readAssets } from '../../tools/emulator/cloudformation/assets.js';
 import { openClients } from '../../tools/emulator/cloudformation/clients.js';
 import { type AwsEmulator, type EmulatorEvent, startEmulator } from '../../tools/emulator/emulator.js';
-import { LONG } from '../campaign.js';
 import { newApp } from './synth.js';
 
 const REGION = 'us-east-1';
@@ -41,9 +40,7 @@ beforeAll(async () => {
 
 afterAll(() => cloud.stop());
 
-it('deletes its stack with its own permissions when the lease expires, and leaves no resources', {
-  skip: !LONG,
-}, async () => {
+it('deletes its stack with its own permissions when the lease expires, and leaves no resources', async () => {
   const app = newApp({ context: { 'synkti:bundles': join(import.meta.dirname, '../../dist') } });
   const stack = new Stack(app, 'Lent', { env: { region: REGION, account: ACCOUNT } });
   new SynktiCluster(stack, 'Web', {

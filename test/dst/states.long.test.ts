@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest';
-import { isPlayed, runs } from '../campaign.js';
+import { isPlayed } from '../campaign.js';
 import { playStates } from './states.js';
 
-const ALL = runs(3, 100);
+const ALL = 100;
 const SEEDS = Array.from({ length: ALL }, (_, i) => i + 1).filter((seed) => isPlayed(seed, ALL));
 
-it(`gives each state one answer in ${SEEDS.length} fault schedules`, { timeout: 600_000 }, async () => {
+it(`gives each state one answer in ${SEEDS.length} fault schedules`, async () => {
   let answered = 0;
   for (const seed of SEEDS) {
     try {

@@ -3,7 +3,6 @@ import { describe, expect, it } from 'vitest';
 import type { StoreCall } from '../../core/cloud/store-calls.js';
 import { openKey } from '../../core/tasks/queue/keys.js';
 import type { WorkerEffect } from '../../core/tasks/worker/port.js';
-import { LONG } from '../campaign.js';
 import { play } from './story/play.js';
 import type { World, WorldOptions } from './world/world.js';
 
@@ -28,7 +27,7 @@ describe('a task', () => {
     expect(Math.max(...counters.map(({ leasesLost = 0 }) => leasesLost))).toBe(0);
   });
 
-  it('fails with a reason if it crashes its nodes', { skip: !LONG }, async () => {
+  it('fails with a reason if it crashes its nodes', async () => {
     const { s3 } = await play(`${TASK} deadly\nend expect failed = 1`);
     const [key = ''] = s3.under('tasks/failed/');
     expect(s3.objects.get(key)?.body).toMatch(
@@ -79,7 +78,7 @@ describe('a program on a node with the real notice', () => {
 });
 
 // A task writes 20 checkpoints, and there are more interruptions than nodes.
-it.each(['20s', '0s'])('at most 5% of the work is repeated with a notice of %s', { skip: !LONG }, async (notice) => {
+it.each(['20s', '0s'])('at most 5% of the work is repeated with a notice of %s', async (notice) => {
   const attempts = attemptsIn(
     await play(`cluster nodes=6 tasks=4 lease=5s preset=local spot-only
       aws boot=8s upload=50ms

@@ -1,6 +1,5 @@
 /** Plays stories with tasks again, with checkpoints in chunks. There, a holder also deletes what earlier ones have left. */
 import { expect, it } from 'vitest';
-import { runs } from '../campaign.js';
 import { generate } from './story/generate.js';
 import { play, type Story } from './story/play.js';
 
@@ -31,7 +30,7 @@ it('a task that moves keeps only the objects of its last holder, and those that 
   expect(keys.length).toBeLessThan(16);
 });
 
-it.each(storiesWithCheckpoints(Number(process.env.SYNKTI_SEEDS ?? runs(1, 20))))(
+it.each(storiesWithCheckpoints(Number(process.env.SYNKTI_SEEDS ?? 20)))(
   'no deletion spoils a checkpoint in $title',
   async (story) => {
     await play({ ...story, lines: ['aws chunks', ...story.lines] });

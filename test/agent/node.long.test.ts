@@ -3,7 +3,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { isGroupRunning } from '../../agent/drivers/process-group.js';
-import { LONG } from '../campaign.js';
 import { page, startTestCluster, type TestCluster } from './cluster.js';
 import { eventually } from './wait.js';
 
@@ -56,9 +55,7 @@ describe('agent on the AWS emulator', () => {
   });
 
   // test/tools/rehearsal/rehearse.test.ts interrupts a node.
-  it('finds its peers, launches a replacement, and terminates the instance after SIGTERM', {
-    skip: !LONG,
-  }, async () => {
+  it('finds its peers, launches a replacement, and terminates the instance after SIGTERM', async () => {
     cluster = await startTestCluster({ nodes: 2 });
     const { cloud } = cluster;
     await eventually(() => healthOf(cluster as TestCluster), allServe(2));
@@ -83,7 +80,7 @@ describe('agent on the AWS emulator', () => {
     expect(keys.some((key) => key.startsWith(`final-logs/${first.instanceId}`))).toBe(true);
   });
 
-  it('restarts after SIGKILL, and ends the workload of the previous agent', { skip: !LONG }, async () => {
+  it('restarts after SIGKILL, and ends the workload of the previous agent', async () => {
     cluster = await startTestCluster({ nodes: 1 });
     await eventually(() => healthOf(cluster as TestCluster), allServe(1));
     const [only] = live(cluster);
@@ -100,7 +97,7 @@ describe('agent on the AWS emulator', () => {
     expect(countOf(cluster, 'TerminateInstances')).toBe(0);
   });
 
-  it('continues to run if a workload never becomes healthy, and reports it', { skip: !LONG }, async () => {
+  it('continues to run if a workload never becomes healthy, and reports it', async () => {
     cluster = await startTestCluster({ nodes: 1, workload: { command: ['/no/such/program'] } });
     const [only] = live(cluster);
     const health = await eventually(

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import { LEASES, OPEN } from '../../../../../core/tasks/queue/keys.js';
-import { LONG } from '../../../../campaign.js';
 import { play } from '../../../../dst/story/play.js';
 import { computing } from '../../../../dst/world/program.js';
 import type { World } from '../../../../dst/world/world.js';
@@ -31,7 +30,7 @@ describe('the number of S3 requests', () => {
     ['of 1 to 20 s', (i) => 1_000 + (i % 20) * 1_000, 1_050],
   ];
   const title = 'is about 4 per task, and 1 for its usage, when 20 agents run 1,000 tasks %s';
-  it.each(works)(title, { skip: !LONG }, async (_, workMs, expectedUsagePuts) => {
+  it.each(works)(title, async (_, workMs, expectedUsagePuts) => {
     // The number depends on how often nodes claim the same task.
     const SEEDS = 4;
     let all = 0;
@@ -61,7 +60,7 @@ describe('the number of S3 requests', () => {
     expect([world.tasks.open.size, usagePuts()]).toEqual([0, expected]);
   });
 
-  it.each(LONG ? [1, 20] : [1])('is at most 2 per minute and agent when %i agents are idle', async (nodes) => {
+  it.each([1, 20])('is at most 2 per minute and agent when %i agents are idle', async (nodes) => {
     const { world } = await calm(1, nodes, '5m');
     const before = requests(world);
     await runFor(world, 60 * MINUTE);

@@ -2,7 +2,6 @@ import { spawnSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
 import { readWithin } from '../../../core/fallback/read-budget.js';
 import { wallMs } from '../../../core/time.js';
-import { LONG } from '../../campaign.js';
 import { at } from '../fixtures.js';
 import { FLOODS, playFlood } from './flooded-bucket.js';
 import { ok, play } from './play.js';
@@ -37,7 +36,7 @@ describe('the reconciler', () => {
   });
 
   // Half of the memory is for the heap, which leaves room for the SDK, the buffers of responses, and Node.js itself.
-  it.each(Object.keys(FLOODS))('stays within its memory with %s', { skip: !LONG }, (name) => {
+  it.each(Object.keys(FLOODS))('stays within its memory with %s', (name) => {
     const flags = ['--import', './test/typescript.mjs', `--max-old-space-size=${FUNCTION_MIB / 2}`];
     const child = spawnSync(process.execPath, [...flags, 'test/core/fallback/flooded-bucket.ts', name], {
       encoding: 'utf8',

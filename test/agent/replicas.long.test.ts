@@ -1,5 +1,4 @@
 import { afterEach, expect, it } from 'vitest';
-import { LONG } from '../campaign.js';
 import { page, startTestCluster, type TestCluster } from './cluster.js';
 import { eventually } from './wait.js';
 
@@ -28,9 +27,7 @@ async function replicas(of: TestCluster): Promise<readonly Seen[]> {
 
 const healthy = (seen: readonly Seen[]): string[] => seen.filter((s) => s.health === 'healthy').map(({ id }) => id);
 
-it('runs the configured number of replicas, and moves one when its node gets an interruption notice', {
-  skip: !LONG,
-}, async () => {
+it('runs the configured number of replicas, and moves one when its node gets an interruption notice', async () => {
   cluster = await startTestCluster({ nodes: 3, workload: { replicas: 2, memoryMiB: 1 } });
   const of = cluster;
   const before = await eventually(

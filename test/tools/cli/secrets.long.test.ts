@@ -4,7 +4,6 @@ import { SecretsManagerClient } from '@aws-sdk/client-secrets-manager';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { listSecrets, type SecretStore, setSecret, stateOf } from '../../../tools/client/cluster/secrets.js';
 import { type AwsEmulator, startEmulator } from '../../../tools/emulator/emulator.js';
-import { LONG } from '../../campaign.js';
 import { specOf } from '../../core/fixtures.js';
 import { PYTHON } from '../../programs.js';
 import { type Ended, PROGRAM } from './spawn.js';
@@ -59,7 +58,7 @@ it('sets a secret again directly after its deletion, and never prints a value', 
   expect(JSON.stringify([first, second])).not.toContain('planted');
 });
 
-describe('the commands', { skip: !LONG }, () => {
+describe('the commands', () => {
   it.each([
     ['\uFEFF a b \r\n', ' a b ', 'ends with a space'],
     ['token\r\n\r\n', 'token\r\n\r\n', 'ends with a blank line'],
@@ -112,7 +111,7 @@ keys = sys.stdin.buffer.read()
 os.dup2(os.pipe()[0], 0)
 sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:], read)))`;
 
-describe('the prompt', { skip: !LONG || PYTHON === null, tags: ['python'] }, () => {
+describe('the prompt', { skip: PYTHON === null, tags: ['python'] }, () => {
   it.each([
     ['TYPED', 'plantedx\x7f\r', 0, 'planted'],
     ['PASTED', 'planted\rsecond line', 2, null],

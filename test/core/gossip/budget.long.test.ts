@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import { GOSSIP_PRESETS } from '../../../core/gossip/config.js';
-import { runs } from '../../campaign.js';
 import { World } from './world.js';
 
 const seeds = (count: number): number[] => Array.from({ length: count }, (_, i) => i + 1);
@@ -12,7 +11,7 @@ describe('gossip traffic and detection times', () => {
     expect(world.runUntil(() => world.agreed(), 60_000, 100)).not.toBeNull();
     world.run(world.nowMs + 30_000);
     for (const node of world.nodes.values()) node.sentBytes = 0;
-    const spanS = runs(60, 180);
+    const spanS = 180;
     world.run(world.nowMs + spanS * 1_000);
     const most = Math.max(...[...world.nodes.values()].map((node) => node.sentBytes)) / spanS;
     expect(most).toBeGreaterThan(100);
@@ -23,7 +22,7 @@ describe('gossip traffic and detection times', () => {
     ['lan', 8_000],
     ['local', 3_000],
   ] as const)('detects one node failure among 10 nodes in time (%s: %i ms)', (preset, limitMs) => {
-    for (const seed of seeds(runs(3, 40))) {
+    for (const seed of seeds(40)) {
       const world = new World({ seed, config: GOSSIP_PRESETS[preset] });
       world.addMany(10);
       world.run(20_000 + seed * 37);
@@ -36,7 +35,7 @@ describe('gossip traffic and detection times', () => {
   });
 
   it('marks only the failed nodes as dead when half of the cluster fails', () => {
-    for (const seed of seeds(runs(2, 10))) {
+    for (const seed of seeds(10)) {
       const world = new World({ seed });
       world.addMany(10);
       world.run(20_000);
@@ -52,22 +51,19 @@ describe('gossip traffic and detection times', () => {
   });
 
   const lossy = [
-    ['lan', runs(1, 6)],
+    ['lan', 6],
     ['local', 2],
   ] as const;
-  it.each(lossy.slice(0, runs(1, 2)))(
-    'marks no node as dead in 10 minutes with 10% packet loss (%s)',
-    (preset, runningReplicas) => {
-      for (const seed of seeds(runningReplicas)) {
-        const world = new World({ seed, loss: 0.1, config: GOSSIP_PRESETS[preset] });
-        world.addMany(6);
-        world.run(600_000);
-        expect(
-          world.changes.filter((n) => n.change === 'died' || n.change === 'left'),
-          `seed ${seed}`,
-        ).toEqual([]);
-        expect(world.changes.some((n) => n.change === 'refuted')).toBe(true);
-      }
-    },
-  );
+  it.each(lossy)('marks no node as dead in 10 minutes with 10% packet loss (%s)', (preset, runningReplicas) => {
+    for (const seed of seeds(runningReplicas)) {
+      const world = new World({ seed, loss: 0.1, config: GOSSIP_PRESETS[preset] });
+      world.addMany(6);
+      world.run(600_000);
+      expect(
+        world.changes.filter((n) => n.change === 'died' || n.change === 'left'),
+        `seed ${seed}`,
+      ).toEqual([]);
+      expect(world.changes.some((n) => n.change === 'refuted')).toBe(true);
+    }
+  });
 });

@@ -18,7 +18,6 @@ import {
 } from '../../../tools/sim/index.js';
 import { scenariosOf } from '../../../tools/sim/sweep/grid.js';
 import { jsonParts } from '../../../tools/sim/sweep/sweep.js';
-import { LONG } from '../../campaign.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'synkti-sim-'));
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -53,7 +52,7 @@ describe('simulation', () => {
     }
   });
 
-  it('gives the same bytes for the same seed and any number of jobs', { skip: !LONG }, async () => {
+  it('gives the same bytes for the same seed and any number of jobs', async () => {
     const alone = await bytes(small, 1);
     expect(await bytes(small, 3)).toBe(alone);
     expect(await bytes({ ...small, seed: 8 }, 1)).not.toBe(alone);
@@ -132,7 +131,7 @@ describe('simulation', () => {
   ])('rejects a policy file that %s', async (name, text, message) => {
     const file = join(folder, `${name.replaceAll(' ', '-')}.mjs`);
     writeFileSync(file, text);
-    for (const jobs of LONG ? [1, 2] : [1]) {
+    for (const jobs of [1, 2]) {
       await expect(simulate({ ...small, policyFile: file }, { jobs })).rejects.toThrow(message);
     }
   });
@@ -181,7 +180,7 @@ describe('parameter sweep', () => {
     'g',
   );
 
-  it('runs every combination, continues after a stop, and does not depend on threads', { skip: !LONG }, async () => {
+  it('runs every combination, continues after a stop, and does not depend on threads', async () => {
     const whole = await sweep(grid, memoryStore(), { jobs: 1 });
     expect(whole.map((result) => result.labels.join())).toEqual(['low,slow', 'low,fast', 'high,slow', 'high,fast']);
     const store = memoryStore();

@@ -2,7 +2,6 @@ import { CfnResource, Stack, Validations } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
 import { AwsSolutionsChecks } from 'cdk-nag';
 import { describe, expect, it } from 'vitest';
-import { LONG } from '../campaign.js';
 import { EXAMPLES } from './examples.js';
 import { messages, newApp } from './synth.js';
 
@@ -15,7 +14,7 @@ describe.each(Object.entries(EXAMPLES))('example %s', (_name, make) => {
     expect(messages(stack)).toEqual([]);
   });
 
-  it('passes cdk-nag', { skip: !LONG }, () => {
+  it('passes cdk-nag', () => {
     expect(new AwsSolutionsChecks(app).validateScope(app).violations).toEqual([]);
   });
 });
@@ -31,7 +30,7 @@ it('reports a violation of a cdk-nag rule', () => {
 const STRICT = { '@aws-cdk/core:validateAgainstDefaultRules': true };
 
 // Loading the schemas of all resources takes seconds.
-describe('strict template validation', { skip: !LONG }, () => {
+describe('strict template validation', () => {
   const strict = { builtinCloudFormationValidation: true, context: STRICT };
 
   it('accepts the examples', () => {

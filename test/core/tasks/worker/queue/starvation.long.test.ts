@@ -5,7 +5,6 @@ import { fitsBeside, fitsOnEmptyNode, isStarvingAtRank } from '../../../../../co
 import { WORKER_TIMINGS } from '../../../../../core/tasks/worker/timings.js';
 import { createWorker } from '../../../../../core/tasks/worker/worker.js';
 import { monoMs, wallMs } from '../../../../../core/time.js';
-import { LONG } from '../../../../campaign.js';
 import { play } from '../../../../dst/story/play.js';
 import { computing } from '../../../../dst/world/program.js';
 import type { World } from '../../../../dst/world/world.js';
@@ -29,7 +28,7 @@ function playStream(seed: number, nodes: number, smallMs: number, largeMiB: numb
 }
 
 describe('a large task in an endless stream of small tasks', () => {
-  it('starts within a limited time', { skip: !LONG }, async () => {
+  it('starts within a limited time', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.nat(1_000_000),

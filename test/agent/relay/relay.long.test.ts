@@ -6,7 +6,6 @@ import { forward, now } from '../../../agent/relay/forward.js';
 import { noExtraRequests } from '../../../core/relay/attempts.js';
 import { LongestResponse } from '../../../core/relay/forwarding.js';
 import { parseAnswers } from '../../../core/relay/recent.js';
-import { LONG } from '../../campaign.js';
 import { eventually } from '../wait.js';
 import { ask, breakNext, chat, type Fault, fixedServer, listen, type Setup, start, startWith } from './setup.js';
 
@@ -24,7 +23,7 @@ const expected = (body: Body, path?: string) => ask(setup.enginesUrl, body, path
 /** Breaks the answer after each of these numbers of tokens. It must continue with the same text, end, and token counts. */
 async function expectSame(body: Body, breaks: readonly number[], path?: string, fault?: Fault): Promise<void> {
   const whole = await expected(body, path);
-  for (const tokens of breaks.filter((_, index) => LONG || index % 4 === 0)) {
+  for (const tokens of breaks) {
     breakNext(setup, tokens, fault);
     const answer = await ask(setup.relayUrl, body, path);
     expect({ tokens, ...answer }).toEqual({ tokens, ...whole, continuations: 1 });

@@ -2,7 +2,6 @@
 import { expect, it } from 'vitest';
 import { arrayParts } from '../../../../../core/tasks/queue/arrays/arrays.js';
 import { leaseKey, openKey } from '../../../../../core/tasks/queue/keys.js';
-import { LONG } from '../../../../campaign.js';
 import { task } from '../bench.js';
 import { CHECKPOINT, FULL_SPEC, LEASE } from '../samples.js';
 import { Scene } from '../scene.js';
@@ -39,8 +38,7 @@ it.each([
   ['part of an array', PART_KEY, PART],
   ['lease', leaseKey(ODD), { ...LEASE, id: 'odd' }],
 ])('runs other tasks beside a %s with odd values', (_, key, object) => {
-  // The quick run takes the first two values for the first fields.
-  const variants = [...variantsOf(object)].filter((_, index) => LONG || (index < 40 && index % VALUES.length < 2));
+  const variants = [...variantsOf(object)];
   variants.push(' '.repeat(2_000_000), JSON.stringify(object).replace('"run":1', '"run":2'));
   let accepted = 0;
   for (const text of variants) {

@@ -4,7 +4,6 @@ import type { StoreCall } from '../../core/cloud/store-calls.js';
 import { progressKey } from '../../core/tasks/gates/progress.js';
 import { BLOCKED, LEASES, OPEN } from '../../core/tasks/queue/keys.js';
 import { DAY_MS } from '../../core/units.js';
-import { runs } from '../campaign.js';
 import { type PlayOptions, play } from './story/play.js';
 import type { World } from './world/world.js';
 
@@ -32,7 +31,7 @@ describe('a successor', () => {
     ['idle nodes', 'cluster nodes=5 tasks=1'],
     ['mostly full nodes', 'cluster nodes=10 tasks=1\n5s submit id=busy count=7 work=6m'],
   ])('starts within 10 s with the times of AWS, on %s', async (_, more) => {
-    for (let seed = 1; seed <= runs(1, 5); seed++) {
+    for (let seed = 1; seed <= 5; seed++) {
       const { tasks } = await play(`${DIAMOND}${more}\n5m stop`, { seed });
       const delays = [...tasks.all.values()].flatMap((task) => {
         const ends = tasks.predecessorsOf(task).map(({ doneMs }) => doneMs ?? Number.NaN);
@@ -46,7 +45,7 @@ describe('a successor', () => {
   it('starts whenever its predecessor ends during the submission', async () => {
     const first = `${CLUSTER}cluster nodes=1\n0s submit id=a work=2s\n`;
     const endMs = (await play(first)).tasks.all.get('a')?.doneMs ?? 0;
-    for (let atMs = endMs - 600; atMs <= endMs + 100; atMs += runs(100, 20)) {
+    for (let atMs = endMs - 600; atMs <= endMs + 100; atMs += 20) {
       await play(`${first}${atMs}ms submit id=b after=a work=2s\n2m expect done = 2\n2m stop`);
     }
   });
@@ -58,7 +57,7 @@ describe('a successor', () => {
   it('is released by nodes alone although S3 loses requests and responses', async () => {
     const more =
       '5s submit id=h after=a count=6 max-running=2 work=2s\n20s weather lost-replies=0.2 lost-calls=0.1 for=15m';
-    for (let seed = 1; seed <= runs(1, 5); seed++) await play(`${DIAMOND}${more}\nend expect done = 15`, { seed });
+    for (let seed = 1; seed <= 5; seed++) await play(`${DIAMOND}${more}\nend expect done = 15`, { seed });
   });
 });
 
@@ -82,7 +81,7 @@ describe('many tasks that wait for one array', () => {
       5,
     ],
   ])('are released by nodes alone despite %s', async (_, story, done) => {
-    for (let seed = 1; seed <= runs(1, 5); seed++) await play(`${story}\nend expect done = ${done}`, { seed });
+    for (let seed = 1; seed <= 5; seed++) await play(`${story}\nend expect done = ${done}`, { seed });
   });
 
   it('are released by the reconciler if the progress of the array is lost', async () => {

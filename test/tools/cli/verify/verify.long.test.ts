@@ -10,14 +10,11 @@ import { type AwsBehavior, UNVERIFIED_BEHAVIOR } from '../../../../aws/behavior.
 import { permissionsFor } from '../../../../tools/client/verify/permissions.js';
 import type { Report } from '../../../../tools/client/verify/report.js';
 import type { AwsEmulator, EmulatorOptions } from '../../../../tools/emulator/emulator.js';
-import { LONG } from '../../../campaign.js';
 import { eventually } from '../../emulator/eventually.js';
 import { Run } from '../spawn.js';
 import { canBoot, clientConfig, leftIn, startVerifyEmulator } from './emulator.js';
 
-const SHORT = { timeout: 120_000 };
-/** Only `npm run test:long` runs these tests. */
-const LIMIT = { ...SHORT, skip: !LONG };
+const LIMIT = { timeout: 120_000 };
 const open: { stop(): Promise<void> }[] = [];
 
 afterEach(async () => {
@@ -179,7 +176,7 @@ describe('resources of others', () => {
   });
 });
 
-it('shows cost and duration, and does nothing without consent', SHORT, async () => {
+it('shows cost and duration, and does nothing without consent', LIMIT, async () => {
   const cloud = await emulator({ machine: null });
   const { code, out, err } = await verify(cloud, []).ended;
   expect(out).toMatch(/^Cost: +about \$0\.\d\d .*\nDuration: about \d+ minutes$/m);

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { isPlayed, runs } from '../campaign.js';
+import { isPlayed } from '../campaign.js';
 import { generate } from './story/generate.js';
 import { play, StoryFailure, storiesIn } from './story/play.js';
 import { shrink } from './story/shrink.js';
 
-const SEEDS = runs(2, 200);
-const BATCH = Math.min(10, SEEDS);
+const SEEDS = 200;
+const BATCH = 10;
 
 /** A failure prints its story. For a shorter one, run `npm run dst -- --from SEED --seeds 1`. */
 describe('random stories', () => {

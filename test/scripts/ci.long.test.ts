@@ -4,12 +4,13 @@ import { mkdtempSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { parse } from 'yaml';
 
 const ROOT = join(import.meta.dirname, '../..');
 
 function run(script: string, ...wanted: readonly string[]) {
   const start = `set -euo pipefail; wanted=("$@"); source .ci/steps.sh; trap 'report_steps || exit 1' EXIT`;
-  const env = { ...process.env, SYNKTI_CI_RELEASE: '', temp: mkdtempSync(join(tmpdir(), 'ci-')) };
+  const env = { ...process.env, temp: mkdtempSync(join(tmpdir(), 'ci-')) };
   const { status, stdout } = spawnSync('bash', ['-c', `${start}\n${script}`, 'run', ...wanted], {
     cwd: ROOT,
     env,
@@ -22,7 +23,7 @@ function run(script: string, ...wanted: readonly string[]) {
     output,
     steps: summary
       .trim()
-      .replace(/ +\d+:\d\d /g, '')
+      .replace(/ +\d+:\d\d +\d+:\d\d CPU /g, '')
       .split('\n'),
   };
 }
@@ -64,10 +65,20 @@ describe.skipIf(process.platform !== 'linux')('the steps of CI', () => {
     ]);
   });
 
-  it('for a release run only in a release, which also runs all others', () => {
-    const script = 'step true; release_step false';
-    expect(run(script).steps).toEqual(['passed [main] true']);
-    expect(run(`SYNKTI_CI_RELEASE=true; ${script}`).steps).toEqual(['passed [main] true', 'FAILED [main] false']);
+  it('show their elapsed time, and the CPU time of their processes', () => {
+    const { output } = run(`step sleep 2; step node -e 'while (process.cpuUsage().user < 1.1e6) Array(1e5).fill(0)'`);
+    expect(output).toMatch(/passed +(?!0:00)\d+:\d\d +0:00 CPU .* sleep 2/);
+    expect(output).toMatch(/passed +\d+:\d\d +(?!0:00)\d+:\d\d CPU .* node/);
+  });
+
+  it('can have a low priority, which later ones do not inherit', () => {
+    const [own, ...ofSteps] = run('nice; step low_priority nice; step nice').output.match(/^-?\d+$/gm) ?? [];
+    expect(ofSteps).toEqual(['19', own]);
+  });
+
+  it('fail also in a lane that another lane has started', () => {
+    const { status, steps } = run('lane_b() { step false; }; lane_a() { lanes b; step true; }; lanes a');
+    expect([status, ...steps]).toEqual([1, 'passed [a] true', 'FAILED [b] false']);
   });
 
   it('run in lanes at the same time, and print their output in one piece', () => {
@@ -100,7 +111,21 @@ it('every job of the release workflow waits for the checks', () => {
   const [, jobs = ''] = readFileSync(join(ROOT, '.github/workflows/release.yml'), 'utf8').split(/^jobs:\n/m);
   const [checks, ...others] = jobs.split(/^(?= {2}\w+:$)/m);
   expect(checks).toContain('uses: ./.github/workflows/ci.yml');
-  const workflow = readFileSync(join(ROOT, '.github/workflows/ci.yml'), 'utf8');
-  expect(workflow).toContain("github.ref_type == 'tag') && '.ci/release'");
+  const { parts, check } = parse(readFileSync(join(ROOT, '.github/workflows/ci.yml'), 'utf8')).jobs;
+  expect(parts.steps.at(-1).if).toContain("github.ref_type == 'tag'");
+  expect(parts.steps.at(-1).run).toContain('.ci/release --list');
+  expect(check.strategy.matrix.part).toContain('needs.parts.outputs.names');
   expect(others.map((job) => /^ {4}needs: (\w+)/m.exec(job)?.[1])).toEqual(['checks', 'npm', 'python']);
+});
+
+describe('.ci/release', () => {
+  const release = (word: string) => spawnSync('bash', ['.ci/release', word], { cwd: ROOT, encoding: 'utf8' });
+
+  it('lists its parts, of which one is .ci/run', () => {
+    expect(release('--list').stdout.split('\n')).toEqual(expect.arrayContaining(['change', 'upgrades', 'vllm']));
+  });
+
+  it('refuses an unknown part', () => {
+    expect(release('vlm')).toMatchObject({ status: 2, stderr: expect.stringMatching(/no part "vlm".* vllm/) });
+  });
 });

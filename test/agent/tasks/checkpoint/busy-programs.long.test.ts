@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, type TestContext } from 'vitest';
 import { startProcess } from '../../../../agent/tasks/program/program.js';
 import type { CheckpointRef } from '../../../../core/tasks/queue/task.js';
-import { isPlayed, LONG } from '../../../campaign.js';
+import { isPlayed } from '../../../campaign.js';
 import { MKFS_XFS, PYTHON } from '../../../programs.js';
 import { type Bucket, newRoot, openBucket, openPlace, restored } from '../world.js';
 import { mountXfs } from './xfs.js';
@@ -99,10 +99,10 @@ const played = (cases: readonly Case[]): Case[] => cases.filter((_, index) => is
 
 describe.skipIf(PYTHON === null || process.platform !== 'linux')('a busy program', { tags: 'python' }, () => {
   const plain = [...ON_ANY_DISK, ...WITH_REFLINKS.map((name): Case => [name, 'either'])];
-  it.for([...QUICK, ...(LONG ? played(plain) : [])])('%s: %s', (one, context) => play(one, context));
+  it.for([...QUICK, ...played(plain)])('%s: %s', (one, context) => play(one, context));
 
   const onXfs = [...QUICK, ...ON_ANY_DISK, ...WITH_REFLINKS.map((name): Case => [name, 'saved'])];
-  it.skipIf(!LONG || MKFS_XFS === null).for(played(onXfs))('on XFS, %s: %s', { tags: 'xfs' }, (one, context) =>
+  it.skipIf(MKFS_XFS === null).for(played(onXfs))('on XFS, %s: %s', { tags: 'xfs' }, (one, context) =>
     play(one, context, mountXfs(context)),
   );
 });

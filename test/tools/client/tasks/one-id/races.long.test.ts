@@ -3,7 +3,6 @@ import { chance, pick, randomInt } from '../../../../../core/rng.js';
 import { OPEN, RESERVATIONS } from '../../../../../core/tasks/queue/keys.js';
 import { taskKey } from '../../../../../core/tasks/queue/task.js';
 import { MINUTE_MS } from '../../../../../core/units.js';
-import { runs } from '../../../../campaign.js';
 import { type Conditions, Race } from './race.js';
 
 const FILES: readonly (readonly object[])[] = [
@@ -44,7 +43,7 @@ async function play(seed: number, checkIds = true): Promise<Race> {
 
 it('runs no run twice when commands race, pause, and die at any request', async () => {
   const ends = new Set<string>();
-  for (let seed = 1; seed <= runs(15, 200); seed++) {
+  for (let seed = 1; seed <= 200; seed++) {
     const race = await play(seed);
     expect(startedRuns(race), `seed ${seed}`).toEqual([...new Set(startedRuns(race))]);
     expect(race.s3.under(OPEN), `seed ${seed}`).toEqual([]);

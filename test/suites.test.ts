@@ -1,0 +1,27 @@
+import { readFileSync } from 'node:fs';
+import { expect, it } from 'vitest';
+import { sources } from './sources.js';
+import { SUITES, suiteNamed, suiteOf } from './suites.js';
+
+const quick = sources(['test']).filter(({ path }) => path.endsWith('.test.ts') && suiteOf(path) === 'quick');
+
+it('.ci/run runs each suite once', () => {
+  const script = readFileSync(new URL('../.ci/run', import.meta.url), 'utf8');
+  const named = [...script.matchAll(/^ *step .*(?: suite |SYNKTI_TEST_SUITE=)(\w+)/gm)].map(([, name]) => name);
+  expect(named.sort()).toEqual(SUITES.toSorted());
+});
+
+it('refuses an unknown suite', () => expect(() => suiteNamed('slow')).toThrow('Use one of: quick, computing'));
+
+it.each(['core', 'aws', 'agent', 'lambda', 'lib', 'tools', 'scripts', 'dst'])('npm test covers %s', (folder) => {
+  expect(quick.some(({ path }) => path.startsWith(`test/${folder}/`))).toBe(true);
+});
+
+// CI runs the quick suite only without these programs, so such a test would never run.
+it('no quick test needs an optional program', () => {
+  const optional =
+    /\b(BROWSER|AWS_CLI|CRIU|VLLM_PYTHON|DUMB_INIT|MKFS_XFS|BUSYBOX|LLAMA) [!=]== null|NEEDS_(?!HISTORY)[A-Z]|motoMissing\(/;
+  // The test of the style has such a line among its samples.
+  const others = quick.filter(({ path }) => path !== 'test/style.test.ts');
+  expect(others.filter(({ text }) => optional.test(text)).map(({ path }) => path)).toEqual([]);
+});

@@ -1,0 +1,27 @@
+/**
+ * Each test file belongs to exactly one suite, so that CI runs it once. The suites need the machine in different ways,
+ * and `.ci/run` lets the one that computes fill the time in which the others wait.
+ */
+export const SUITES = ['quick', 'computing', 'rehearsals', 'processes'] as const;
+export type Suite = (typeof SUITES)[number];
+
+/** These simulate or synthesize, and pass however little CPU time they get. */
+const COMPUTING = /^test\/(bench|core|dst|formats|lib|released)\//;
+/** These lie among them, but start the emulator or other programs, which have real time limits. */
+const IN_REAL_TIME = /^test\/lib\/(company-apps|doctor-app|lease|monitoring\/alarms|node\/[\w-]+|up)\.long/;
+/** These start whole clusters with shortened times, and some of their checks fail on an overloaded machine. */
+const REHEARSALS = /^test\/(integ|tools\/rehearsal)\/|^test\/tools\/temporary\/local\./;
+
+/** @param path the path of a test file from the root of the project */
+export function suiteOf(path: string): Suite {
+  if (!path.endsWith('.long.test.ts')) return 'quick';
+  if (REHEARSALS.test(path)) return 'rehearsals';
+  return COMPUTING.test(path) && !IN_REAL_TIME.test(path) ? 'computing' : 'processes';
+}
+
+/** @throws Error for an unknown name */
+export function suiteNamed(name: string): Suite {
+  const suite = SUITES.find((one) => one === name);
+  if (suite === undefined) throw new Error(`SYNKTI_TEST_SUITE is "${name}". Use one of: ${SUITES.join(', ')}.`);
+  return suite;
+}
