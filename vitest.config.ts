@@ -13,7 +13,7 @@ import { suiteNamed, suiteOf } from './test/suites.js';
 const NAME = process.env.SYNKTI_TEST_SUITE ?? (LONG ? null : 'quick');
 const SUITE = NAME === null ? null : suiteNamed(NAME);
 
-// These timeouts only end tests that hang. In CI, the computing suite gets only the CPU time that the others leave.
+// These timeouts only end tests that hang. In CI, the computing suite gets little CPU time while the others are busy.
 const LIMIT_MS = SUITE === 'computing' || SUITE === null ? 3_600_000 : 300_000;
 
 /** The slowest files start first, so that no worker runs alone at the end. Vitest sorts the others by their size. */

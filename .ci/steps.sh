@@ -41,11 +41,12 @@ in_own_session() {
   wait $!
 }
 
-# Lets a step use only the CPU time that the other steps leave, so that its computing does not delay their rehearsals.
+# Gives a step a tenth of the usual share of a busy CPU, so that its computing does not delay the rehearsals of others. With
+# the lowest priority, Vitest's workers would not start within their fixed limit of a minute.
 low_priority() {
   # Where Linux divides the CPU between sessions, `renice` counts only within one, and this file ranks the session itself.
-  { echo 19 > /proc/self/autogroup; } 2> /dev/null || true
-  renice -n 19 -p "$BASHPID" > /dev/null
+  { echo 10 > /proc/self/autogroup; } 2> /dev/null || true
+  if [ "$(nice)" -lt 10 ]; then renice -n 10 -p "$BASHPID" > /dev/null; fi
   "$@"
 }
 

@@ -73,7 +73,7 @@ describe.skipIf(process.platform !== 'linux')('the steps of CI', () => {
 
   it('can have a low priority, which later ones do not inherit', () => {
     const [own, ...ofSteps] = run('nice; step low_priority nice; step nice').output.match(/^-?\d+$/gm) ?? [];
-    expect(ofSteps).toEqual(['19', own]);
+    expect(ofSteps).toEqual([String(Math.max(10, Number(own))), own]);
   });
 
   it('fail also in a lane that another lane has started', () => {
