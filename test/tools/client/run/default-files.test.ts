@@ -9,11 +9,12 @@ import { startBucket } from '../tasks/bucket.js';
 import { specOf } from '../tasks/fake-queue.js';
 
 it.each([
-  ['process', 'a.sh', 'output'],
-  ['process', START, 'kept files'],
-  ['container', 'a.sh', 'output'],
-  ['container', START, 'kept files'],
-] as const)('a %s with %s that wrote only beside its output gives its %s', async (kind, path, expected) => {
+  ['process', 'a.sh', {}, 'output'],
+  ['process', START, {}, 'kept files'],
+  ['container', 'a.sh', {}, 'output'],
+  ['container', START, {}, 'kept files'],
+  ['process', START, { model: '1' }, 'output'],
+] as const)('a %s with %s, kept files, and the output %j gives its %s', async (kind, path, output, expected) => {
   const bucket = await startBucket('synkti-training');
   onTestFinished(() => bucket.close());
   const { store } = bucket;
@@ -23,6 +24,6 @@ it.each([
   const spec = specOf('fit', { output: 'out', work, workdir });
   await bucket.put(workdirKey(workdir.sha256), body);
   await bucket.put(keptKey(spec, 1), writeKeptFiles({ files: 1, bytes: 4, emptyFolders: [], links: [], leftOut: [] }));
-  await bucket.complete(spec, {});
+  await bucket.complete(spec, output);
   expect(await defaultFiles({ cluster: 'training', store, reader: queueReader(store, 60_000) }, 'fit')).toBe(expected);
 });
