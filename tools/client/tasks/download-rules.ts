@@ -101,7 +101,7 @@ export function revealDownload(folder: string, paths: readonly string[]): string
     : `To send these files with the folder around them, delete ${join(bare, IGNORE_FILE)}, which excludes them.`;
 }
 
-/** Kept files that have replaced outputs no longer count as those. @throws UserError */
+/** Removes a path from the list of outputs if a kept file has overwritten it. @throws UserError */
 export function hideReplaced(folder: string, files: readonly string[]): void {
   const root = realpathSync(folder);
   const written = files.map((path) => join(root, path));

@@ -1,6 +1,7 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { queueReader } from '../../../../aws/tasks/reader.js';
 import { zip } from '../../../../aws/zip.js';
+import { ARRAY_INDEX_VARIABLE } from '../../../../core/tasks/queue/arrays/arrays.js';
 import { writeKeptFiles } from '../../../../core/tasks/queue/files/kept-files.js';
 import { keptKey, workdirKey } from '../../../../core/tasks/queue/keys.js';
 import { defaultFiles } from '../../../../tools/client/run/default-files.js';
@@ -26,4 +27,22 @@ it.each([
   await bucket.put(keptKey(spec, 1), writeKeptFiles({ files: 1, bytes: 4, emptyFolders: [], links: [], leftOut: [] }));
   await bucket.complete(spec, output);
   expect(await defaultFiles({ cluster: 'training', store, reader: queueReader(store, 60_000) }, 'fit')).toBe(expected);
+});
+
+it('a sweep of run gives its outputs, even if one member has only kept files', async () => {
+  const bucket = await startBucket('synkti-training');
+  onTestFinished(() => bucket.close());
+  const { store } = bucket;
+  const member = (index: number) =>
+    specOf(`fit-${index}`, {
+      output: 'out',
+      work: { kind: 'process', command: ['sh', START] },
+      workdir: { sha256: 'a'.repeat(64), bytes: 100 },
+      environment: { [ARRAY_INDEX_VARIABLE]: `${index}` },
+    });
+  const kept = writeKeptFiles({ files: 1, bytes: 4, emptyFolders: [], links: [], leftOut: [] });
+  await bucket.put(keptKey(member(0), 1), kept);
+  await bucket.complete(member(0), {});
+  await bucket.complete(member(1), { model: '1' });
+  expect(await defaultFiles({ cluster: 'training', store, reader: queueReader(store, 60_000) }, 'fit')).toBe('output');
 });
