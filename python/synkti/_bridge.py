@@ -58,6 +58,11 @@ def task_fields(options: Mapping[str, Any]) -> dict[str, Any]:
     if "data" in fields:
         entries = [fields["data"]] if isinstance(fields["data"], (str, os.PathLike)) else fields["data"]
         fields["data"] = [one if re.match("[a-z][a-z0-9]+:", str(one)) else os.path.abspath(one) for one in entries]
+    if "project" in fields:
+        fields["project"] = os.path.abspath(fields["project"])
+    if "resultsFrom" in fields:
+        tasks = fields["resultsFrom"] if isinstance(fields["resultsFrom"], (list, tuple)) else [fields["resultsFrom"]]
+        fields["resultsFrom"] = [getattr(one, "id", one) for one in tasks]
     return fields
 
 

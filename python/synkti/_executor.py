@@ -29,7 +29,10 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 # These fields of a task mean the same for each of its calls. The others, such as a time limit, would apply to a batch.
-_FIELDS = ("gpus", "gpu_memory", "gpu_models", "disk", "env", "secrets", "data", "setup", "setup_files", "priority")
+_FIELDS = (
+    *("gpus", "gpu_memory", "gpu_models", "disk", "env", "secrets", "data", "setup", "setup_files", "priority"),
+    *("project", "results_from", "git", "active", "extra", "group", "with_"),
+)
 # With this much, the calls can use all vCPUs of a node that has 2 GiB for each.
 _MIB_PER_CPU = 1024
 
@@ -46,7 +49,8 @@ class Executor(concurrent.futures.Executor):
         checkpoint: Makes each call a task of its own, which continues from its `synkti.checkpoint`.
         name: Lets the work outlive this program. A program that makes the same calls attaches to it.
         cluster, endpoint, local: Select the cluster, like the flags of the command line.
-        fields: gpus, gpu_memory, gpu_models, disk, env, secrets, data, setup, setup_files, and priority of a task.
+        fields: gpus, gpu_memory, gpu_models, disk, env, secrets, data, setup, setup_files, and priority of a task,
+            and project, results_from, git, active, extra, group, and with_, like the flags of `synkti run`.
     """
 
     def __init__(
@@ -66,14 +70,15 @@ class Executor(concurrent.futures.Executor):
     ) -> None:
         _check(max_workers, cpus, packages, checkpoint, fields)
         target = Target(cluster=cluster, endpoint=endpoint, local=local)
-        project = Path(workdir).resolve()
+        folder = Path(workdir).resolve()
+        project = Path(fields.get("project") or folder).resolve()
         requirements = None if packages is None else [pinned(one) for one in packages]
         spool = Path(tempfile.mkdtemp(prefix="synkti-calls-"))
         try:
             (spool / "calls").touch()
             opened = target.ask(
                 "openExecutor",
-                folder=project,
+                folder=folder,
                 command=["python", "-m", "synkti._calls.task"],
                 fields=task_fields(
                     {**fields, "cpus": cpus, "memory": _MIB_PER_CPU * cpus if memory is None else memory}
@@ -103,7 +108,7 @@ class Executor(concurrent.futures.Executor):
             id=opened["id"],
             spool=spool,
             project=str(project),
-            paths=import_paths(project),
+            paths=import_paths(project, folder),
             is_named=name is not None,
             has_checkpoints=checkpoint,
             width=self._max_workers,

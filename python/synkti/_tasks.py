@@ -51,6 +51,8 @@ def submit(
     if isinstance(command, (str, os.PathLike)):
         raise TypeError(f"The command must be a list, such as {str(command).split()!r}. It runs without a shell.")
     words = [str(word) for word in [*command, *fields.pop("args", ())]]
+    if workdir is None and fields.get("project") is not None:
+        workdir = "."
     file = next((word for word in words if not os.path.isabs(word) and os.path.isfile(word)), None)
     if file is not None and workdir is None and "image" not in fields:
         raise UsageError(f'Tasks start in an empty folder, without your {file}. To send this folder, add workdir="."')

@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import importlib.metadata
 import json
+import os
 import sys
 from pathlib import Path
 
@@ -28,10 +29,10 @@ def node_files() -> dict[str, str]:
     }
 
 
-def import_paths(project: Path) -> list[str]:
+def import_paths(project: Path, start: Path) -> list[str]:
     """Returns the folders of the project from which this program imports, such as that of its script."""
     paths = [Path(entry).resolve() for entry in sys.path]
-    return [str(path.relative_to(project)) for path in paths if path.is_relative_to(project)]
+    return [os.path.relpath(path, start) for path in paths if path.is_relative_to(project)]
 
 
 def pinned(requirement: str) -> str:

@@ -170,10 +170,13 @@ export function stateOf({ suggest }: Context, task: TaskView): TaskState {
 }
 
 /** Plans a task as `synkti run` does, and passes on its notes. @throws UserError */
-export async function plan({ session, cluster, note }: Context, request: RunRequest): Promise<RunPlan> {
+export async function plan({ session, cluster, note, target }: Context, request: RunRequest): Promise<RunPlan> {
   const gpus = request.fields?.gpus;
   const fields = { ...request.fields, ...(typeof gpus === 'string' && { gpus: lineOfFlags({ gpus }).gpus }) };
-  const planned = await planRun({ ...request, fields }, await roomOf(session, cluster.spec));
+  const planned = await planRun(
+    { ...request, fields, interpreter: target.python },
+    await roomOf(session, cluster.spec),
+  );
   const { notes, localData, folders } = planned.submission;
   for (const text of [...notes, ...localData.flatMap(localDataNotes)]) note(text);
   // The first line only counts the files.

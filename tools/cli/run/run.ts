@@ -14,7 +14,7 @@ import { type Inherited, readInherited, type Settings, withSettings } from '../.
 import { adviceAfterFailure } from '../../client/tasks/continue/advice.js';
 import { changesText, type Submission } from '../../client/tasks/submission.js';
 import { checkTasks } from '../../client/tasks/submit.js';
-import { flagWords, lineOfFlags, type TaskFlags } from '../../client/tasks/task-flags.js';
+import { ALL_OPTIONS, flagWords, lineOfFlags, type TaskFlags } from '../../client/tasks/task-flags.js';
 import { addClusterOptions, type ClusterFlags } from '../flags.js';
 import { type CommandSession, withSession } from '../session.js';
 import { addTaskOptions, startWithExamples } from '../tasks/options.js';
@@ -65,7 +65,7 @@ export function register(program: Command): void {
     .option('--dry-run', 'Show the choices, and submit nothing.');
   // `run` always waits, but it takes each flag of `submit`.
   command.addOption(command.createOption('--wait').hideHelp());
-  startWithExamples(addClusterOptions(addTaskOptions(command, HELP)), EXAMPLES)
+  startWithExamples(addClusterOptions(addTaskOptions(command, HELP, ALL_OPTIONS)), EXAMPLES)
     .addHelpText('after', NOTES)
     .action(async (words: readonly string[], flags: RunFlags) => {
       if (words.length === 0 && flags.continue === undefined && flags.image === undefined) {

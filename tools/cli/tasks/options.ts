@@ -1,25 +1,30 @@
 /** The flags and the form of the help that `synkti run` and `synkti submit` share. */
 import type { Command } from 'commander';
 import { TASK_OPTIONS, type TaskInput } from '../../../core/tasks/queue/input/task-options.js';
-import { isRepeatable } from '../../client/tasks/task-flags.js';
+import type { RunOptions } from '../../client/tasks/run-options.js';
+import { type ALL_OPTIONS, isRepeatable } from '../../client/tasks/task-flags.js';
 import { collect } from '../flags.js';
 
-type Key = keyof TaskInput;
+type Key = keyof TaskInput | keyof RunOptions;
 
 /** The options by the need that they meet. A test checks that no flag is missing. */
 const GROUPS: Readonly<Record<string, readonly Key[]>> = {
   'Resources:': ['cpus', 'memory', 'gpus', 'gpuMemory', 'disk'],
-  'Files and variables:': ['workdir', 'data', 'output', 'env', 'secrets'],
-  'Packages:': ['setup', 'setupFiles', 'image'],
-  'Sweeps and pipelines:': ['id', 'each', 'array', 'after', 'priority'],
+  'Files and variables:': ['workdir', 'project', 'git', 'data', 'output', 'env', 'secrets'],
+  'Packages:': ['active', 'extra', 'group', 'with', 'setup', 'setupFiles', 'image'],
+  'Sweeps and pipelines:': ['id', 'each', 'array', 'after', 'resultsFrom', 'priority'],
   'Failures:': ['retries', 'continue', 'fromStart'],
   'Interruptions:': ['checkpoint', 'stopTimeout', 'suspend', 'suspendInterval'],
   'Time and cost:': ['timeLimit', 'timeLimitFor', 'expected', 'deadline'],
 };
 
 /** @param helps replace the usual texts */
-export function addTaskOptions(command: Command, helps: Partial<Record<Key, string>> = {}): Command {
-  const options = new Map(TASK_OPTIONS);
+export function addTaskOptions(
+  command: Command,
+  helps: Partial<Record<Key, string>> = {},
+  rows: typeof ALL_OPTIONS = TASK_OPTIONS,
+): Command {
+  const options = new Map(rows);
   for (const [heading, keys] of Object.entries(GROUPS)) {
     command.optionsGroup(heading);
     for (const key of keys) {

@@ -4,6 +4,7 @@ import { posix } from 'node:path';
 import { UserError } from '../../../core/text/user-error.js';
 import { embeddedFile } from '../../embedded/files.js';
 import { OWN_FOLDER } from '../tasks/run-layout.js';
+import type { RunOptions } from '../tasks/run-options.js';
 import { installedFiles, readPackage, type Table } from './own-package.js';
 import type { Project } from './project.js';
 import { OUR_PACKAGES } from './requirements.js';
@@ -32,10 +33,17 @@ export interface Packages {
   readonly notes: readonly string[];
 }
 
-interface Wanted {
+export interface Wanted extends Pick<RunOptions, 'active' | 'extra' | 'group' | 'with'> {
+  /** The Python file or the notebook that the command runs, relative to the project's root. */
   readonly script: string | undefined;
   readonly requirements: readonly string[] | undefined;
   readonly hasSetup: boolean;
+  /** The Python of the calling program. Without it, the active environment is that of the shell. */
+  readonly interpreter: string | undefined;
+  /** What the command needs to start, in the form of `with`. The project's own versions of these win. */
+  readonly tools: readonly string[];
+  /** If this is true, advice names flags, and not keywords of Python. */
+  readonly isFlags: boolean;
 }
 
 /** A lock file has these only because our wheel has the construct. They are large, and a task has no use for them. */

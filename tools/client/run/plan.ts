@@ -14,8 +14,9 @@ import { shellWord } from '../../../core/text/split-command.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { embeddedFile } from '../../embedded/files.js';
 import { OWN_FOLDER, PRIVATE_CHECKPOINT, START } from '../tasks/run-layout.js';
+import { readRunOptions } from '../tasks/run-options.js';
 import { projectSubmission, type Submission, type Submitter } from '../tasks/submission.js';
-import { TASK_FLAGS } from '../tasks/task-flags.js';
+import { ALL_FLAGS } from '../tasks/task-flags.js';
 import { emptyFolders } from '../tasks/workdir.js';
 import { type Table, tableAt, textsAt } from './own-package.js';
 import { type Packages, planPackages } from './packages.js';
@@ -35,6 +36,8 @@ export interface RunRequest extends Submitter {
   readonly fields?: Table;
   /** Requirements of pip, in place of the project's files. */
   readonly requirements?: readonly string[] | undefined;
+  /** The Python of the calling program. */
+  readonly interpreter?: string | undefined;
   /** More files for PYTHONPATH, by their relative paths. The setup does not depend on them. */
   readonly files?: Files;
 }
@@ -63,13 +66,18 @@ const FROM_IMAGE: Packages = { text: 'those of the image', fields: {}, files: {}
 
 /** @param room the result of `roomOf`. Without it, the default resources are not lowered. @throws UserError */
 export async function planRun(request: RunRequest, room?: Room): Promise<RunPlan> {
-  const given = Object.fromEntries(Object.entries(request.fields ?? {}).filter(([, value]) => value !== undefined));
+  const { options, given } = readRunOptions(request.fields);
   if (given.setupFiles != null && given.setup == null) throw new UserError('--setup-file requires --setup.');
   const [named] = [...textsAt(given, 'checkpoint'), ...textsAt(given, 'checkpoint.folder')];
-  const project = new Project(request.folder, named && posix.normalize(named).replace(/\/$/, ''));
+  const project = new Project(
+    options.project ?? request.folder,
+    named && posix.normalize(named).replace(/\/$/, ''),
+    request.folder,
+  );
   const isImage = given.image != null;
   const { command, script } = readCommand(project, request.command, isImage);
-  const wanted = { script, requirements: request.requirements, hasSetup: given.setup != null };
+  const { requirements, interpreter, isFlags = false } = request;
+  const wanted = { ...options, script, requirements, interpreter, isFlags, tools: [], hasSetup: given.setup != null };
   const packages = isImage ? FROM_IMAGE : await planPackages(project, wanted);
   // The variable would replace that of the image, so only code that needs it gets it.
   const hasPath = isImage && (request.files ?? project.findInCode(/\b(import|from) synkti\b/)) !== undefined;
@@ -83,7 +91,7 @@ export async function planRun(request: RunRequest, room?: Room): Promise<RunPlan
     // The activation scripts of conda's packages are written for bash.
     ...(isImage ? { args: command } : { command: [packages.isConda ? 'bash' : 'sh', START, ...command] }),
     checkpoint: named === undefined ? privateCheckpoint(project, command, given) : given.checkpoint,
-    workdir: request.folder,
+    workdir: options.project ?? request.folder,
   };
   const library = Object.entries({ ...libraryFiles(), ...request.files }).map(([path, body]) => [`lib/${path}`, body]);
   const files: Files = {
@@ -185,7 +193,7 @@ function projectScript({ root, selection }: Project, { roots, variables = {} }: 
 
 /** `run train.py --local` would run in AWS. A flag that the code knows is most likely meant for it. */
 function lateFlagNotes(project: Project, command: readonly string[], script: string | undefined): string[] {
-  const ours = ['--local', '--dry-run', '--cluster', ...TASK_FLAGS.map(([usage]) => usage.split(' ')[0])];
+  const ours = ['--local', '--dry-run', '--cluster', ...ALL_FLAGS.map(([usage]) => usage.split(' ')[0])];
   const late = command
     .map((word) => word.replace(/=.*/s, ''))
     .filter((word) => ours.includes(word) && project.findInCode(new RegExp(`${word}\\b`)) === undefined);

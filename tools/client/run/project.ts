@@ -1,7 +1,7 @@
 /** The folder that `synkti run` sends: the files of a working folder, without the private ones. */
 import { existsSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
-import { dirname, join, posix, sep } from 'node:path';
+import { dirname, join, posix, relative, sep } from 'node:path';
 import { isAtOrBelow } from '../../../core/tasks/queue/files/file-names.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import { several } from '../../../core/text/format.js';
@@ -26,8 +26,19 @@ export function projectRoot(folder: string): string {
   );
 }
 
+/** Returns the path from a project to the folder in which its program runs. @throws UserError */
+export function directoryIn(folder: string, current: string): string {
+  const path = relative(projectRoot(folder), projectRoot(current)).replaceAll(sep, '/') || '.';
+  if (!isAtOrBelow(path, '..')) return path;
+  throw new UserError(
+    `The project ${folder} does not contain ${projectRoot(current)}, where the program would run.\nName a parent folder, such as .., or use --workdir in place of --project.`,
+  );
+}
+
 export class Project {
   readonly root: string;
+  /** The folder in which the program runs, relative to the root. It is `.` without `--project`. */
+  readonly directory: string;
   readonly selection: Selection;
   /** Sentences that name what stays on this machine. */
   readonly notes: string[] = [];
@@ -37,8 +48,9 @@ export class Project {
   readonly #paths: ReadonlySet<string>;
 
   /** @throws UserError */
-  constructor(folder: string, checkpoint: string = PRIVATE_CHECKPOINT) {
+  constructor(folder: string, checkpoint: string = PRIVATE_CHECKPOINT, current: string = folder) {
     this.root = projectRoot(folder);
+    this.directory = directoryIn(folder, current);
     try {
       const all = selectFiles(this.root);
       const find = (isPrivate: (file: Found) => boolean): string[] =>

@@ -6,24 +6,29 @@ import { specOf } from '../../../aws/tasks/end.js';
 import { secretsOfTask } from '../../../core/tasks/cluster-secrets.js';
 import { sharedEnvironment } from '../../../core/tasks/queue/arrays/arrays.js';
 import { withoutContinuation } from '../../../core/tasks/queue/continuation/continuation.js';
-import { TASK_OPTIONS, type TaskFlag, type TaskInput } from '../../../core/tasks/queue/input/task-options.js';
+import type { TaskFlag, TaskInput } from '../../../core/tasks/queue/input/task-options.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { shellWord } from '../../../core/text/split-command.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { findTasks, type TaskQueue } from '../tasks/named-tasks.js';
 import { commandOf } from '../tasks/run-layout.js';
+import type { RunOptions } from '../tasks/run-options.js';
+import { ALL_OPTIONS } from '../tasks/task-flags.js';
 import { type Table, tableAt, textsAt, valueAt } from './own-package.js';
 
-type Key = keyof TaskInput;
+type Key = keyof TaskInput | keyof RunOptions;
 
 /** These belong to one submission. The spec itself has the variables, with the values that they had in the shell. */
 const NOT_STORED: readonly Key[] = ['id', 'deadline', 'continue', 'fromStart', 'env', 'secrets'];
 const OF_ARRAYS: readonly Key[] = ['each', 'array', 'count'];
+const OF_PACKAGES: readonly Key[] = ['active', 'extra', 'group', 'with'];
 /** An option that the new command names also replaces these, with which it would be refused. */
 const REPLACED: Partial<Record<Key, readonly Key[]>> = {
   checkpoint: ['suspend', 'suspendInterval'],
   suspend: ['checkpoint'],
-  image: ['setup', 'setupFiles'],
+  image: ['setup', 'setupFiles', ...OF_PACKAGES],
+  setup: OF_PACKAGES,
+  active: ['setup', 'setupFiles', 'extra', 'group'],
 };
 /** The record of each member repeats the settings. The user is asked to repeat a longer sweep. */
 const MAX_SWEEP_TEXT = 8_192;
@@ -75,7 +80,7 @@ export function inherit(old: TaskSpec, isArray: boolean, named: Settings): Inher
   };
   const fields: Record<string, unknown> = { ...given };
   const kept = named.command.length === 0 ? ['the program'] : [];
-  for (const [key, { flag, parts = {} }] of TASK_OPTIONS) {
+  for (const [key, { flag, parts = {} }] of ALL_OPTIONS) {
     const value = valueAt(before, key);
     if (value == null || flag === undefined) continue;
     if (typeof value === 'object' && !Array.isArray(value)) {

@@ -1,18 +1,29 @@
 /** Turns the flags of `synkti submit` into the keys of a line in a task file, by the table of task options. */
 import { VARIABLE } from '../../../core/spec/secrets.js';
-import { TASK_OPTIONS, type TaskFlag } from '../../../core/tasks/queue/input/task-options.js';
+import { TASK_OPTIONS, type TaskFlag, type TaskOption } from '../../../core/tasks/queue/input/task-options.js';
 import { show } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { readVariable } from '../../../core/text/values.js';
+import { RUN_FLAGS } from './run-options.js';
 
 type Value = string | readonly string[];
 
 /** The values as the argument parser returns them, such as `checkpointInterval` for `--checkpoint-interval`. */
 export type TaskFlags = Readonly<Record<string, unknown>>;
 
-export const TASK_FLAGS: readonly TaskFlag[] = TASK_OPTIONS.flatMap(([, { flag, parts = {} }]) =>
-  flag === undefined ? [] : [flag, ...Object.values(parts)],
-);
+type Rows = readonly (readonly [name: string, option: Pick<TaskOption, 'flag' | 'parts'>])[];
+
+/** The options of a task, and those that only `synkti run` has. */
+export const ALL_OPTIONS: Rows = [
+  ...TASK_OPTIONS,
+  ...Object.entries(RUN_FLAGS).map(([name, flag]) => [name, { flag }] as const),
+];
+
+const flagsOf = (rows: Rows): readonly TaskFlag[] =>
+  rows.flatMap(([, { flag, parts = {} }]) => (flag === undefined ? [] : [flag, ...Object.values(parts)]));
+
+export const TASK_FLAGS = flagsOf(TASK_OPTIONS);
+export const ALL_FLAGS = flagsOf(ALL_OPTIONS);
 
 export const isRepeatable = ([, , form]: TaskFlag): boolean =>
   form !== undefined && form !== 'number' && form !== 'switch';
@@ -40,7 +51,7 @@ const OTHER_FLAGS = ['local', 'cluster', 'profile', 'region', 'endpoint', 'json'
 
 /** Turns parsed flags back into the words of a command. */
 export const flagWords = (flags: TaskFlags): string[] =>
-  [...OTHER_FLAGS, ...TASK_FLAGS].flatMap((flag) =>
+  [...OTHER_FLAGS, ...ALL_FLAGS].flatMap((flag) =>
     [givenValue(flag, flags) ?? []]
       .flat()
       .flatMap((value) => (typeof value === 'string' ? [flagName(flag), value] : flagName(flag))),
@@ -50,7 +61,7 @@ export const flagWords = (flags: TaskFlags): string[] =>
 export function repeatedFlagNotes(argv: readonly string[]): string[] {
   const end = argv.indexOf('--');
   const given = (end < 0 ? argv : argv.slice(0, end)).map((word) => word.split('=')[0]);
-  return TASK_FLAGS.filter((flag) => !isRepeatable(flag) && flag[2] !== 'switch')
+  return ALL_FLAGS.filter((flag) => !isRepeatable(flag) && flag[2] !== 'switch')
     .map(flagName)
     .filter((name) => given.indexOf(name) !== given.lastIndexOf(name))
     .map((name) => `${name} takes one value, so only the last one counts.`);
@@ -59,11 +70,12 @@ export function repeatedFlagNotes(argv: readonly string[]): string[] {
 /** @param hasFolder true if the caller supplies the checkpoint folder that the flags lack. @throws UserError */
 export function lineOfFlags(flags: TaskFlags, hasFolder = false): Record<string, unknown> {
   const line: Record<string, unknown> = {};
-  for (const [name, { flag, parts }] of TASK_OPTIONS) {
+  for (const [name, { flag, parts }] of ALL_OPTIONS) {
     if (flag === undefined) continue;
     const value = readFlag(flag, flags);
-    if (parts === undefined) line[name] = value;
-    else if (value !== undefined || (hasFolder && firstGivenFlag(flags, Object.values(parts)) !== undefined)) {
+    if (parts === undefined) {
+      if (value !== undefined) line[name] = value;
+    } else if (value !== undefined || (hasFolder && firstGivenFlag(flags, Object.values(parts)) !== undefined)) {
       const others = Object.entries(parts).map(([key, part]) => [key, readFlag(part, flags)]);
       line[name] = { folder: value, ...Object.fromEntries(others) };
     } else {
