@@ -137,6 +137,14 @@ export interface TasksOptions {
    */
   readonly python?: string;
   /**
+   * Packages of Amazon Linux for commands and their setups, such as `['git-core', 'gcc']`. Each node installs those that
+   * its AMI lacks with `dnf` at its boot, and does not boot if a name is unknown. `python3-devel` stands for the headers
+   * of the version in `python`. A change replaces the nodes. Rehearsals use the programs of your machine instead.
+   *
+   * @default - only those of the AMI. Amazon Linux 2023 has neither Git nor a compiler
+   */
+  readonly systemPackages?: string[];
+  /**
    * Run containers as the user of their image, which is often root. By default, they run as the agent's user. Set this
    * for images that work only with their own user. Their checkpoints must be readable for all users, and the agent
    * copies them before the upload.

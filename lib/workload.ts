@@ -171,6 +171,7 @@ export class Workload {
       count: maxTasksPerNode ?? DEFAULT_TASKS_PER_NODE,
       needsInstanceMetadata: needsInstanceMetadata ?? false,
       python,
+      systemPackages: this._tasks?.systemPackages,
       suspends: suspend !== undefined,
     };
   }

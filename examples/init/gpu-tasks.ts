@@ -26,6 +26,8 @@ new SynktiCluster(stack, 'Tasks', {
   // The smallest GPU, that of g4dn, has 15 GiB. The other two have 22 GiB.
   workload: Workload.tasks({
     python: '3.12',
+    // Pip and torch.compile build code with the first five, and OpenCV loads the others.
+    systemPackages: ['git-core', 'gcc', 'gcc-c++', 'make', 'python3-devel', 'mesa-libGL', 'glib2', 'libSM', 'libXext'],
     chunkedCheckpoints: true,
     inspection: true,
     gpuMemory: Size.gibibytes(15),

@@ -23,5 +23,11 @@ new SynktiCluster(stack, 'Tasks', {
     maxTaskDisk: Size.gibibytes(1000), // The most that a task may reserve with --disk.
   },
   scaling: Scaling.queue(),
-  workload: Workload.tasks({ python: '3.12', chunkedCheckpoints: true, inspection: true }),
+  workload: Workload.tasks({
+    python: '3.12',
+    // Pip and torch.compile build code with the first five, and OpenCV loads the others.
+    systemPackages: ['git-core', 'gcc', 'gcc-c++', 'make', 'python3-devel', 'mesa-libGL', 'glib2', 'libSM', 'libXext'],
+    chunkedCheckpoints: true,
+    inspection: true,
+  }),
 });

@@ -20,6 +20,8 @@ export interface TaskUsers {
   readonly needsInstanceMetadata: boolean;
   /** The version of Python that the tasks need. Absent: that of the machine image. */
   readonly python?: string;
+  /** The further packages of Amazon Linux that the tasks need. */
+  readonly systemPackages?: readonly string[];
   /** Whether tasks may use `suspend`. */
   readonly suspends?: boolean;
   /** Names of the services with a user of their own. */
@@ -61,7 +63,19 @@ export const taskPackages = (users: TaskUsers): readonly string[] => [
   'need setpriv util-linux setpriv',
   ...(users.python === undefined ? [] : [`need python${users.python} python${users.python} "Python ${users.python}"`]),
   ...(blocked(users) === null ? [] : ['need iptables iptables-nft iptables']),
+  ...needSystemPackages(users),
 ];
+
+/** Libraries and headers have no command by which `need` could find them. */
+function needSystemPackages({ systemPackages = [], python = '3' }: TaskUsers): readonly string[] {
+  const names = new Set(systemPackages.map((name) => (name === 'python3-devel' ? `python${python}-devel` : name)));
+  if (names.size === 0) return [];
+  return [
+    `for name in ${[...names].join(' ')}; do`,
+    '  rpm -q $name >/dev/null 2>&1 || packages="$packages $name" names="$names, $name"',
+    'done',
+  ];
+}
 
 export const createTaskUsers = ({ count, services = [] }: TaskUsers): readonly string[] => [
   `for ((n = ${FIRST - services.length}; n < ${FIRST + count}; n++)); do`,

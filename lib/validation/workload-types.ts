@@ -193,6 +193,7 @@ export const TASKS = objectOf<TasksOptions>({
   containers: looseBoolean,
   processes: boolean,
   python: { ...text, what: "a string, such as '3.12'" },
+  systemPackages: listOf(text),
   suspend: objectOf<SuspendOptions>({ criu: text, cpuWaitTime: duration }),
   chunkedCheckpoints: boolean,
   inspection: boolean,

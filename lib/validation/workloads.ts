@@ -189,8 +189,15 @@ function* ownTaskProblems(workload: Workload): Generator<string> {
     processes,
     images,
     python,
+    systemPackages = [],
     suspend,
   } = workload._tasks ?? {};
+  for (const name of systemPackages.filter((one) => !/^\w[\w.+-]*$/.test(one))) {
+    yield `systemPackages has ${JSON.stringify(name)}. Give each entry the name of one package, such as 'gcc-c++'.`;
+  }
+  if (systemPackages.length > 0 && processes === false) {
+    yield 'systemPackages serves only commands, but processes is false. Remove one of them.';
+  }
   if (python !== undefined && !/^3\.\d{1,2}$/.test(python)) {
     yield `python is ${JSON.stringify(python)}. Use the first two numbers of a version as text, such as '3.12'.`;
   }

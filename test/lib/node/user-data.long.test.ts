@@ -60,6 +60,20 @@ describe('boot script', () => {
     expect(calls.join('\n')).not.toContain('docker');
   });
 
+  it('installs the system packages that the image lacks, with the headers of the selected Python', () => {
+    const systemPackages = ['git-core', 'gcc-c++', 'python3-devel'];
+    const text = script({ workload: Workload.tasks({ python: '3.13', systemPackages, containers: false }) });
+    const programs = { node: 'exit 0', setpriv: '', iptables: '', 'python3.13': '', rpm: '[ "$2" = git-core ]' };
+    const { status, calls } = boot(text, programs);
+    expect([status, ...calls.filter((call) => call.startsWith('dnf'))]).toEqual([
+      0,
+      'dnf install -y -q gcc-c++ python3.13-devel',
+    ]);
+    expect(boot(text, { ...programs, dnf: null }).stderr).toContain('to install them: gcc-c++, python3.13-devel');
+    expect(() => script({ workload: Workload.tasks({ systemPackages: ['gcc make'] }) })).toThrow('name of one package');
+    expect(() => script({ workload: Workload.tasks({ systemPackages, processes: false }) })).toThrow('only commands');
+  });
+
   it('creates one user per parallel process task, and none for container tasks', () => {
     const { calls, stderr } = boot(script({ workload: Workload.tasks({ maxTasksPerNode: 2, containers: false }) }));
     expect(stderr).toBe('');

@@ -24,7 +24,7 @@ export function appSource({ cluster, account, region, record }: UpCluster, root:
       ? [`largestTask: { cpus: ${cpus}, memory: Size.gibibytes(${4 * cpus}) },`, '']
       : [
           `instanceTypes: [\n${names}\n    ].map((type) => new ec2.InstanceType(type)),`,
-          `, gpuMemory: Size.gibibytes(${leastGpuGiB(types)}), maxTasksPerNode: ${Math.max(4, cpus)}`,
+          `,\n    gpuMemory: Size.gibibytes(${leastGpuGiB(types)}),\n    maxTasksPerNode: ${Math.max(4, cpus)}`,
         ];
   const edits: readonly (readonly [RegExp, string])[] = [
     [/^const name = .*/m, `const name = '${cluster}';`],

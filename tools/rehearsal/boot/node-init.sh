@@ -19,6 +19,8 @@ if [ -d /machine/etc ]; then
   rm -rf /etc/systemd/system/*.wants /etc/systemd/system/*.requires /etc/docker
   : > /etc/fstab; : > /etc/machine-id
   for program in $PROGRAMS; do ln -sf "$program" /usr/local/bin/; done
+  # The programs of this computer stand in for `systemPackages`, so the boot script must find none missing.
+  ln -sf /bin/true /usr/local/bin/rpm
 fi
 
 # Mask the units that need real hardware or would change the shared network.
