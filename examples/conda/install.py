@@ -43,7 +43,11 @@ async def install(channels, packages, prefix):
 
     # Rattler reads this machine's C library, processor, and GPU driver, and selects builds that run on them.
     machine = rattler.VirtualPackage.detect()
-    records = await rattler.solve(channels, packages, virtual_packages=machine)
+    # Rattler would parse a plain text more strictly than conda, and searches only the channels that it is given.
+    specs = [rattler.MatchSpec(re.sub(r"^defaults::", "", one)) for one in packages]
+    prefixed = [re.sub(r"/(linux-\w+|noarch)$", "", one.split("::")[0]) for one in packages if "::" in one]
+    channels = [name for name in dict.fromkeys(channels + prefixed) if name != "defaults"]
+    records = await rattler.solve(channels, specs, virtual_packages=machine)
     # A setup can write only inside this folder, so it is emptied instead of replaced.
     for entry in prefix.iterdir():
         shutil.rmtree(entry) if entry.is_dir() and not entry.is_symlink() else entry.unlink()
