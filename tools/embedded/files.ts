@@ -27,6 +27,7 @@ const SOURCES = {
   'node-init.sh': { path: 'rehearsal/boot/node-init.sh' },
   'run-start.sh': { path: 'client/run/node/start.sh' },
   'run-install.py': { path: 'client/run/node/install.py' },
+  'run-environment.py': { path: 'client/run/node/environment.py' },
   'synkti-__init__.py': { path: '../python/synkti/__init__.py' },
   'synkti-_errors.py': { path: '../python/synkti/_errors.py' },
   'synkti-_report.py': { path: '../python/synkti/_report.py' },

@@ -49,7 +49,7 @@ def main():
     installed = {one.metadata["Name"] for one in metadata.distributions(path=[os.path.dirname(six.__file__)])}
     print("${word}", six.__version__, metadata.version("forecast"), sorted(installed & {"synkti", "jsii"}))
     with open("installation", "w") as file:
-        print(six.__file__, os.stat(six.__file__).st_ctime_ns, file=file)
+        print(os.path.realpath(six.__file__), os.stat(six.__file__).st_ctime_ns, file=file)
 `;
 const SCRIPT = 'import forecast\nforecast.main()\n';
 

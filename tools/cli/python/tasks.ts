@@ -10,6 +10,7 @@ import { isStuck, type TaskView } from '../../../aws/tasks/view.js';
 import { several } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { planRun, type RunPlan, type RunRequest } from '../../client/run/plan.js';
+import { otherPythonNotes } from '../../client/run/python-version.js';
 import { costOf } from '../../client/tasks/cost.js';
 import { failureCause } from '../../client/tasks/failure.js';
 import { type GetOptions, getFiles } from '../../client/tasks/get.js';
@@ -179,6 +180,7 @@ export async function plan({ session, cluster, note, target }: Context, request:
   );
   const { notes, localData, folders } = planned.submission;
   for (const text of [...notes, ...localData.flatMap(localDataNotes)]) note(text);
+  for (const text of otherPythonNotes(cluster, planned.expectedPython)) note(text);
   // The first line only counts the files.
   for (const folder of folders) note(uploadedText(folder, true).replace(/.*\n/, ''));
   return planned;

@@ -8,7 +8,7 @@ import { type Cluster, openCluster } from '../../client/cluster/open.js';
 import { withNpx } from '../../client/cluster/suggestions.js';
 import { planRun, type RunPlan } from '../../client/run/plan.js';
 import { projectRoot } from '../../client/run/project.js';
-import { refuseExcludedPython } from '../../client/run/python-version.js';
+import { otherPythonNotes, refuseExcludedPython } from '../../client/run/python-version.js';
 import { prepareResults } from '../../client/run/results.js';
 import { type Inherited, readInherited, type Settings, withSettings } from '../../client/run/settings.js';
 import { adviceAfterFailure } from '../../client/tasks/continue/advice.js';
@@ -101,6 +101,7 @@ async function run(session: CommandSession, named: Settings, flags: RunFlags): P
   };
   writeError(choicesText(cluster, plan, settings.kept));
   writeNotes(submission, process.argv.slice(0, process.argv.length - named.command.length));
+  for (const text of otherPythonNotes(cluster, plan.expectedPython)) note(text);
   if (hasInput())
     note("the program does not get this command's standard input. To pass data, save it as a file in this folder.");
   const access = { ...flags, cluster: cluster.name };

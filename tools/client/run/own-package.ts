@@ -23,11 +23,17 @@ export function parseToml(text: string, name: string): Table {
   try {
     return parse(text);
   } catch (error) {
-    throw new UserError(`Cannot read ${name}: ${messageOf(error).trimEnd()}`, { cause: error });
+    // The message quotes whole lines.
+    const excerpt = messageOf(error)
+      .replace(/^ {120,}\^$/m, '')
+      .replace(/^(.{120}).+/gm, '$1…');
+    throw new UserError(`Cannot read ${name}: ${excerpt.trimEnd()}`, { cause: error });
   }
 }
 
 export interface OwnPackage {
+  /** Its folder, relative to the project. */
+  readonly folder: string;
   readonly pyproject: Table;
   readonly name: string | undefined;
   /** The folders from which Python imports it, relative to the project. */
@@ -78,6 +84,7 @@ export function readPackage(project: Project, folder: string): OwnPackage | null
   const isDynamic = textsAt(pyproject, 'project.dynamic').includes('version') && versionOf(pyproject) === undefined;
   const hasSteps = BUILD_STEPS.some((path) => valueAt(pyproject, path) !== undefined);
   return {
+    folder,
     pyproject,
     name,
     roots: BUILDS_ELSEWHERE.test(backend) ? [] : roots.map(at),

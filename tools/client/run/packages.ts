@@ -1,21 +1,24 @@
 /** Turns the source of a project's packages into the setup of a task, which nodes of 0.6.0 can run too. */
 import { spawnSync } from 'node:child_process';
 import { posix } from 'node:path';
+import { several } from '../../../core/text/format.js';
+import { shellWord } from '../../../core/text/split-command.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { embeddedFile } from '../../embedded/files.js';
 import { OWN_FOLDER } from '../tasks/run-layout.js';
-import type { RunOptions } from '../tasks/run-options.js';
-import { installedFiles, readPackage, type Table } from './own-package.js';
+import { fromEnvironment, indexLines } from './dependencies/active.js';
+import { type Additions, readAdditions, withConda } from './dependencies/additions.js';
+import { unlistedNotes, versionNotes } from './dependencies/comparison.js';
+import { condaName } from './dependencies/conda.js';
+import { activeEnvironment, type Environment, textAt } from './dependencies/environment.js';
+import { fromRequirements, refuseUndeclared, selectionFlags } from './dependencies/pyproject.js';
+import { OUR_PACKAGES, ownName } from './dependencies/requirements.js';
+import { Folder, foldersOf, optionText, type PackageOptions } from './dependencies/source.js';
+import { type Found, findSource, unusedFiles, unusedNotes } from './dependencies/sources.js';
+import { workspaceLock } from './dependencies/uv-lock.js';
+import { installedFiles, readPackage, type Table, textsAt } from './own-package.js';
 import type { Project } from './project.js';
-import { OUR_PACKAGES } from './requirements.js';
-import {
-  findSource,
-  fromRequirements,
-  ignoredSourceNotes,
-  outerSourceNotes,
-  PACKAGE_FILES,
-  type Source,
-} from './sources.js';
+import type { ExpectedPython } from './python-version.js';
 
 export interface Packages {
   /** Says where the packages come from. */
@@ -28,12 +31,13 @@ export interface Packages {
   readonly roots: readonly string[];
   /** The versions that the node's own Python must be among. */
   readonly python?: string | undefined;
+  readonly expectedPython?: ExpectedPython | undefined;
   readonly isConda?: boolean;
   readonly variables?: Table | undefined;
   readonly notes: readonly string[];
 }
 
-export interface Wanted extends Pick<RunOptions, 'active' | 'extra' | 'group' | 'with'> {
+export interface Wanted extends PackageOptions {
   /** The Python file or the notebook that the command runs, relative to the project's root. */
   readonly script: string | undefined;
   readonly requirements: readonly string[] | undefined;
@@ -52,61 +56,214 @@ const CDK_PACKAGES = [
   ...['aws-cdk-asset-awscli-v1', 'aws-cdk-asset-node-proxy-agent-v6'],
 ];
 
-/** @throws UserError */
-export async function planPackages(project: Project, { script, requirements, hasSetup }: Wanted): Promise<Packages> {
-  const own = readPackage(project, '.');
-  const plain = { fields: {}, files: own === null ? {} : installedFiles(own), roots: own?.roots ?? [], notes: [] };
-  if (hasSetup) return { ...plain, text: 'from your setup' };
-  const source =
-    requirements === undefined
-      ? await findSource(project, own, script)
-      : fromRequirements(project, own, 'your list', requirements.join('\n'));
-  const notes = [...(requirements === undefined ? ignoredSourceNotes(project) : []), ...(source?.notes ?? [])];
-  if (source === null) notes.push(...outerSourceNotes(project));
-  if (source === null) return { ...plain, notes, text: 'none, because no file such as requirements.txt lists any' };
-  if (Object.keys(source.steps).length === 0) return { ...plain, notes, text: `none in ${source.name}` };
+const INSTALL = `python3 ${OWN_FOLDER}/install.py`;
 
-  const paths = [...new Set(source.paths.map((path) => sentPath(project, source, path)))];
-  const locals = paths.flatMap((path) => (project.has(path) ? [] : (readPackage(project, path) ?? [])));
-  const isBuilt = own?.needsBuild === true && source.installsProject;
-  const seesAll = isBuilt || source.isDynamic === true || locals.length > 0;
-  if (seesAll) notes.push('the setup builds code of this folder, so a node repeats it after each edit.');
-  const steps = {
-    ...source.steps,
-    excluded: [...OUR_PACKAGES, ...(source.namesOurWheel ? CDK_PACKAGES : [])],
-    ...(isBuilt && { build: { name: own.name, isEditable: own.roots.length > 0, version: taggedVersion(project) } }),
-  };
-  const files = { ...source.files, 'install.py': embeddedFile('run-install.py'), 'steps.json': JSON.stringify(steps) };
-  const setupFiles = [
-    ...paths,
-    ...['uv.toml', 'poetry.toml'].filter((name) => project.has(name)),
-    ...Object.keys(files).map((name) => `${OWN_FOLDER}/${name}`),
-  ];
+/** @throws UserError */
+function refuseConflicts({ active, extra, group, hasSetup, requirements, isFlags }: Wanted): void {
+  const list = extra.length > 0 ? 'extra' : group.length > 0 ? 'group' : undefined;
+  const ofActive = requirements === undefined ? list : 'packages';
+  const pair = hasSetup ? ['setup', active ? 'active' : list] : ['active', active ? ofActive : undefined];
+  if (pair[1] === undefined) return;
+  const [first, second] = pair.map((name) => (isFlags ? `--${name}` : name));
+  throw new UserError(
+    `${first} and ${second} both choose the packages.\nUse one of them, and add single packages with ${isFlags ? '--with' : 'with_'}.`,
+  );
+}
+
+/** @param replaced the names that options give in another version. @throws UserError */
+export async function chooseSource(
+  project: Project,
+  wanted: Wanted,
+  environment: Environment | null,
+  replaced: readonly string[],
+): Promise<Found> {
+  refuseConflicts(wanted);
+  const folders = foldersOf(project);
+  const folder = folders.find(({ own }) => own !== null) ?? folders[0];
+  if (wanted.hasSetup) return { folder, source: null };
+  if (wanted.requirements !== undefined) {
+    if (selectionFlags(wanted).length > 0) refuseUndeclared(folder, wanted);
+    return { folder, source: fromRequirements(folder, wanted, 'your list', wanted.requirements.join('\n')) };
+  }
+  if (!wanted.active) return findSource(project, wanted, wanted.script);
+  if (environment !== null) return { folder, source: fromEnvironment(folder, environment, replaced) };
+  throw new UserError(
+    `${optionText(wanted.isFlags, 'active')} needs a virtual or conda environment, but none is active.\nActivate yours, for example with: . .venv/bin/activate`,
+  );
+}
+
+/** @param given the user's own setup, which `with` and `tools` extend. @throws UserError */
+export async function planPackages(project: Project, wanted: Wanted, given: Table = {}): Promise<Packages> {
+  const { script, active, hasSetup, requirements, isFlags } = wanted;
+  const [added, tools] = [readAdditions(project, wanted.with), readAdditions(project, wanted.tools)];
+  const names = namesOf(project, added);
+  const readsFiles = !active && !hasSetup && requirements === undefined;
+  const environment = active || readsFiles ? activeEnvironment(wanted.interpreter) : null;
+  const found = await chooseSource(project, wanted, environment, names);
+  const { source } = found;
+  const setup = planSetup(found, wanted, added, tools, given);
+  const compared = { source, added: names, environment, isFlags, activeAdvice: activeAdvice(wanted, isFlags) };
+  const hasOwnPython = source?.steps.conda !== undefined || added.conda.map(condaName).includes('python');
   return {
-    text: sourceText(project, source),
-    fields: { setup: `python3 ${OWN_FOLDER}/install.py`, ...(!seesAll && { setupFiles }) },
-    files: { ...(!isBuilt && plain.files), ...files },
-    roots: [...plain.roots, ...locals.flatMap(({ roots }) => roots)],
-    python: source.steps.conda === undefined ? source.steps.python : undefined,
-    isConda: source.steps.conda !== undefined,
-    variables: source.variables,
-    notes,
+    ...setup,
+    text: packagesText(found, wanted),
+    files: { ...setup.files, 'environment.py': embeddedFile('run-environment.py') },
+    ...(!hasOwnPython && { python: source?.steps.python, expectedPython: expectedPython(found, wanted, environment) }),
+    variables: source?.variables,
+    notes: [
+      ...(readsFiles
+        ? [...unusedNotes(found, script), ...unlistedNotes(project, script, compared), ...versionNotes(compared)]
+        : []),
+      ...(source?.notes ?? []),
+      ...setup.notes,
+    ],
   };
 }
 
-function sourceText(project: Project, { name, namesOurWheel, steps }: Source): string {
-  // The file of conda may include that of pip, and a pyproject.toml belongs to each lock file.
-  const related = [name, 'pyproject.toml', ...(steps.conda && steps.pip ? ['requirements.txt'] : [])];
-  const others = PACKAGE_FILES.filter((file) => project.has(file) && !related.includes(file));
-  return `from ${name}${others.length > 0 ? ` (not ${others.join(', ')})` : ''}${namesOurWheel ? ', without synkti and the CDK' : ''}`;
+/** @throws UserError */
+function planSetup(
+  { folder, source }: Found,
+  wanted: Wanted,
+  added: Additions,
+  tools: Additions,
+  given: Table,
+): Omit<Packages, 'text'> {
+  const { project, own } = folder;
+  const around = foldersOf(project).flatMap((one) => one.own ?? []);
+  const conda = withConda(source?.steps.conda, added, tools);
+  const indexes = indexLines(source?.files?.['requirements.txt'] ?? '');
+  const ofIndexes =
+    indexes.length === 0 ? [] : ['--index-strategy', 'unsafe-best-match', '-r', `${OWN_FOLDER}/indexes.txt`];
+  const work = {
+    ...source?.steps,
+    ...(conda !== undefined && { conda }),
+    ...(added.pip.length > 0 && { with: [...ofIndexes, ...added.pip] }),
+    ...(tools.pip.length > 0 && { tools: [...ofIndexes, ...tools.pip] }),
+  };
+  const isBuilt = own?.needsBuild === true && source?.installsProject === true;
+  const unbuilt = around.filter((one) => !isBuilt || one.folder !== own.folder).reverse();
+  const plain = {
+    files: Object.fromEntries(unbuilt.flatMap((one) => Object.entries(installedFiles(one)))),
+    roots: around.flatMap(({ roots }) => roots),
+  };
+  if (Object.keys(work).length === 0) return { ...plain, fields: {}, notes: [] };
+
+  const paths = [
+    ...(source?.paths.map((path) => sentPath(project, source.name, folder.at(path))) ?? []),
+    ...added.paths.map((path) => sentPath(project, '--with', path)),
+  ];
+  const locals = [...new Set(paths)].flatMap((path) => (project.has(path) ? [] : (readPackage(project, path) ?? [])));
+  const seesAll = isBuilt || source?.isDynamic === true || locals.length > 0;
+  const build = isBuilt && {
+    name: own.name,
+    version: taggedVersion(project),
+    arguments: [
+      ...(source.lacksWorkspace ? ['--no-sources'] : []),
+      ...(own.roots.length > 0 ? ['--editable'] : []),
+      `./${own.folder}`,
+    ],
+  };
+  const excluded = [...OUR_PACKAGES, ...(source?.namesOurWheel ? CDK_PACKAGES : [])];
+  const steps = {
+    ...work,
+    folder: folder.path,
+    excluded,
+    withheld: source?.withheld,
+    wayOut: wayOut(wanted),
+    ...(build && { build }),
+  };
+  // conda's packages replace the virtual environment, so they come before a setup of the user.
+  const isCondaFirst = wanted.hasSetup && conda !== undefined;
+  const files = {
+    ...source?.files,
+    ...(indexes.length > 0 && { 'indexes.txt': indexes.join('\n') }),
+    ...(isCondaFirst && { 'conda.json': JSON.stringify({ conda, excluded, wayOut: steps.wayOut }) }),
+    'install.py': embeddedFile('run-install.py'),
+    'steps.json': JSON.stringify(isCondaFirst ? { ...steps, conda: undefined } : steps),
+  };
+  const commands = [
+    ...(isCondaFirst ? [`${INSTALL} conda.json`] : []),
+    ...textsAt(given, 'setup').map((text) => `sh -c ${shellWord(text)}`),
+    ...(isCondaFirst && Object.keys(work).length === 1 ? [] : [INSTALL]),
+  ];
+  const setupFiles = new Set([
+    ...textsAt(given, 'setupFiles'),
+    ...paths,
+    ...['uv.toml', 'poetry.toml'].flatMap((name) => [name, folder.at(name)]).filter((path) => project.has(path)),
+    ...Object.keys(files).map((name) => `${OWN_FOLDER}/${name}`),
+  ]);
+  const isLimited = wanted.hasSetup ? given.setupFiles != null : !seesAll;
+  return {
+    fields: { setup: commands.join(' && '), ...(isLimited && { setupFiles: [...setupFiles] }) },
+    files: { ...plain.files, ...files },
+    roots: [...plain.roots, ...locals.flatMap(({ roots }) => roots)],
+    isConda: conda !== undefined,
+    notes: seesAll ? ['the setup builds code of this folder, so a node repeats it after each edit.'] : [],
+  };
+}
+
+/** Returns the words that advise the option `active`, which excludes extras and groups. */
+function activeAdvice(wanted: Wanted, isFlags: boolean): string {
+  const option = optionText(isFlags, 'active');
+  return selectionFlags(wanted).length === 0 ? `add ${option}` : `replace the extras and groups with ${option}`;
+}
+
+/** Returns the advice after a failed installation. It names flags for Python too, so that both share a setup. */
+function wayOut(wanted: Wanted): string {
+  if (wanted.active) return 'To replace a version of yours, add --with NAME==VERSION, or --with conda:NAME=VERSION.';
+  if (wanted.hasSetup || wanted.requirements !== undefined) return 'Check the names and versions that you gave.';
+  return `If the program works in your own environment, activate that, and ${activeAdvice(wanted, true)}`;
+}
+
+/** Returns the names of the packages of `with`. A folder, a file, or a URL need not be written with one. */
+function namesOf(project: Project, { pip, conda, paths }: Additions): string[] {
+  const declared = paths.flatMap((path) => (project.hasFolder(path) && ownName(new Folder(project, path))) || []);
+  const written = pip.map((one) => one.replace(/^(\.|[\w+]+:)\/(.*\/)?|-\d.*\.(whl|tar\.gz)$|\.git\b.*/g, ''));
+  return [...declared, ...written, ...conda].map(condaName);
+}
+
+function packagesText(found: Found, wanted: Wanted): string {
+  const { source } = found;
+  const more = [
+    ...wanted.extra.map((one) => `the extra ${one}`),
+    ...wanted.group.map((one) => `the group ${one}`),
+    ...wanted.with,
+  ].join(', ');
+  const added = more === '' ? '' : `, with ${more}`;
+  if (wanted.hasSetup) return `from your setup${added}`;
+  if (source === null) return more || 'none, because no file such as requirements.txt lists any';
+  const others = unusedFiles(found, wanted.script);
+  const name = `${source.name}${others.length > 0 ? ` (not ${several(others, 8)})` : ''}`;
+  if (Object.keys(source.steps).length === 0) return `none in ${name}${added}`;
+  return `from ${name}${added}${source.namesOurWheel ? ', without synkti and the CDK' : ''}`;
+}
+
+function expectedPython(
+  { folder }: Found,
+  { active, isFlags }: Wanted,
+  environment: Environment | null,
+): ExpectedPython | undefined {
+  const { project } = folder;
+  const places = [
+    ...foldersOf(project).map(({ path }) => path),
+    folder.at(posix.dirname(workspaceLock(folder) ?? '.')),
+  ];
+  const text = places.map((path) => textAt(project.root, path, '.python-version')).find((one) => one !== '');
+  const version = active ? environment?.python : /^\s*(?:c?python[-@]?)?([23]\.\d+)/m.exec(text ?? '')?.[1];
+  if (version === undefined) return undefined;
+  return {
+    version,
+    origin: active ? 'your environment' : '.python-version',
+    option: optionText(isFlags, 'with', `conda:python=${version}`),
+  };
 }
 
 /** A node would fail only after its boot. @throws UserError */
-function sentPath(project: Project, { name }: Source, written: string): string {
+function sentPath(project: Project, name: string, written: string): string {
   const path = posix.normalize(written).replace(/\/$/, '');
   if (project.has(path) || project.hasFolder(path)) return path;
   const fix = /^(\/|\.\.)/.test(path)
-    ? 'Only this folder is sent, so use a relative path inside it'
+    ? 'Only this folder is sent, so use a relative path inside it, send a parent folder with --project'
     : `If it exists but is ignored, add the line !/${path} to .synktiignore`;
   throw new UserError(`${name} needs ${written}, which a node would not have.\n${fix}, or use --setup.`);
 }

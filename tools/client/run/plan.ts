@@ -47,6 +47,7 @@ export interface RunPlan {
   readonly submission: Submission;
   readonly task: TaskSpec;
   readonly requiredPython: string | undefined;
+  readonly expectedPython: Packages['expectedPython'];
   /** What was chosen, in a few words each. */
   readonly choices: Readonly<Record<'program' | 'packages' | 'resources' | 'interruption', string>>;
 }
@@ -78,7 +79,7 @@ export async function planRun(request: RunRequest, room?: Room): Promise<RunPlan
   const { command, script } = readCommand(project, request.command, isImage);
   const { requirements, interpreter, isFlags = false } = request;
   const wanted = { ...options, script, requirements, interpreter, isFlags, tools: [], hasSetup: given.setup != null };
-  const packages = isImage ? FROM_IMAGE : await planPackages(project, wanted);
+  const packages = isImage ? FROM_IMAGE : await planPackages(project, wanted, given);
   // The variable would replace that of the image, so only code that needs it gets it.
   const hasPath = isImage && (request.files ?? project.findInCode(/\b(import|from) synkti\b/)) !== undefined;
   const line = {
@@ -126,6 +127,7 @@ export async function planRun(request: RunRequest, room?: Room): Promise<RunPlan
     submission: { ...parsed, tasks: [task], notes, folders },
     task,
     requiredPython: packages.python,
+    expectedPython: packages.expectedPython,
     choices: {
       program: [...textsAt(given, 'image'), ...command].map(shellWord).join(' '),
       packages: packages.text,

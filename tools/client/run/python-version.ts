@@ -1,4 +1,5 @@
-/** Refuses a project whose `requires-python` the setup would refuse, before a node starts for it. */
+/** Compares the Python that a project requires or expects with the cluster's, before a node starts for it. */
+import { PYTHON } from '../../../core/tasks/rules.js';
 import { UserError } from '../../../core/text/user-error.js';
 import type { Cluster } from '../cluster/open.js';
 import { originOf } from '../up/origin.js';
@@ -16,6 +17,25 @@ export function excludesPython(required: string, version: string): boolean {
   });
 }
 
+export interface ExpectedPython {
+  /** Its first two numbers. */
+  readonly version: string;
+  /** What asks for it, such as `.python-version`. */
+  readonly origin: string;
+  /** The option that gives it to one task. */
+  readonly option: string;
+}
+
+export function otherPythonNotes({ session, spec }: Cluster, expected: ExpectedPython | undefined): string[] {
+  const actual =
+    session.local?.python?.version ?? spec.workloads.find(({ kind }) => kind === 'tasks')?.environment[PYTHON];
+  if (expected === undefined || expected.version === actual) return [];
+  const { origin, version, option } = expected;
+  return [
+    `${origin} has Python ${version}, but the task gets ${actual ?? "that of the node's AMI"}. To get ${version}, add ${option}`,
+  ];
+}
+
 /** @throws UserError */
 export async function refuseExcludedPython(cluster: Cluster, required: string): Promise<void> {
   const { local } = cluster.session;
@@ -23,9 +43,12 @@ export async function refuseExcludedPython(cluster: Cluster, required: string): 
   const version = local?.python?.version ?? origin?.python;
   if (version == null || !excludesPython(required, version)) return;
   const problem = `The project requires Python ${required}, but cluster "${cluster.name}" has ${version}.`;
-  if (origin === null) throw new UserError(`${problem}\nActivate an environment with such a Python, and try again.`);
+  const ofConda = [...NODE_PYTHONS, '3.10', '3.9', '3.8'].find((one) => !excludesPython(required, one));
+  const once = ofConda === undefined ? '' : `\nTo get one for this task only, add: --with conda:python=${ofConda}`;
+  if (origin === null)
+    throw new UserError(`${problem}\nActivate an environment with such a Python, and try again.${once}`);
   const python = NODE_PYTHONS.find((one) => !excludesPython(required, one));
-  if (python === undefined) throw new UserError(`${problem}\nNodes can have ${NODE_PYTHONS.join(', ')}.`);
+  if (python === undefined) throw new UserError(`${problem}\nNodes can have ${NODE_PYTHONS.join(', ')}.${once}`);
   const change = origin.upCommand({ python }) ?? `Workload.tasks({ python: '${python}' }) in its app`;
   throw new UserError(`${problem}\nTo change the cluster: ${change}`);
 }

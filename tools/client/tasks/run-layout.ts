@@ -3,6 +3,7 @@
  * as provided, so they are no results.
  *
  *     .synkti-run/start.sh, project.sh      set HOME and the paths, and start the program
+ *     .synkti-run/environment.py            gives the task its own virtual environment
  *     .synkti-run/install.py, steps.json    the setup
  *     .synkti-run/lib/, bin/                on PYTHONPATH and on PATH
  */

@@ -65,9 +65,7 @@ it.each([
 it.each([
   '--extra-index-url https://example.com/x',
   '-i https://example.com',
-  '--pre',
   'x @ git+https://example.com/x',
-  '-e git+https://example.com/x#egg=x',
   'x[a]==1',
 ])('takes %s for no path', async (line) => {
   expect((await plan({ 'requirements.txt': line })).sent['.synkti-run/requirements.txt']).toBe(`${line}\n`);
@@ -236,7 +234,7 @@ it('names the packages of a folder above, and an absolute path to a new file', a
 it('names the dependencies that a lock file lacks', async () => {
   const { notes } = await plan({
     'pyproject.toml': `${PYPROJECT}dependencies = ["A_b>1", "six"]`,
-    'uv.lock': '[[package]]\nname = "a-b"',
+    'poetry.lock': '[[package]]\nname = "a-b"',
   });
-  expect(notes).toContain('uv.lock lacks six of');
+  expect(notes).toContain('poetry.lock lacks six of');
 });

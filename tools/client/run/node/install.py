@@ -1,6 +1,6 @@
 """The setup of `synkti run`: installs a project's packages into the node's virtual environment.
 
-tools/client/run/sources.ts describes steps.json. A node has only pip and Python, which can be as old as 3.9. uv does
+tools/client/run/dependencies/source.ts describes steps.json. A node has only pip and Python, which can be as old as 3.9. uv does
 the work, because pip cannot leave out a package that another one requires.
 """
 
@@ -29,12 +29,79 @@ PIP_SETTINGS = {
     "proxy": "HTTPS_PROXY",
     "cert": "SSL_CERT_FILE",
 }
+# An exported environment lists these only because its platform or its channel needs them for the other packages.
+CONDA_SUPPORT = re.compile(
+    r"_.*|lib(?!rosa|pysal|svm|cst|sass).*|(ld_impl|sysroot|kernel-headers)_.*|.*_(osx|win)-\w+|(xorg|m2w64|msys2|aws-c)-.*"
+    r"|vc\d*(_runtime)?|vs20.*|vcomp\d*|ucrt|(intel|llvm)-openmp|mkl([-_].*)?|blas|tbb|numpy-base|python_abi|pip|wheel"
+    r"|ca-certificates|certifi|openssl|ncurses|readline|sqlite|tk|tzdata|xz|zlib|zstd|bzip2|lz4-c|expat|icu|krb5|jpeg"
+    r"|freetype|lcms2|lerc|openjpeg|brotli(-bin)?|glib(-tools)?|pcre2?|fontconfig|zeromq|yaml|dbus|giflib|c-ares"
+    r"|anaconda(-.*)?"
+)
+OTHER_PYTHONS = ["3.14", "3.13", "3.12", "3.11", "3.10", "3.9", "3.8"]
+# The first pattern that the installer's output matches gives the cause.
+CAUSES = {
+    r"No space left": "The disk is full. Reserve more with --disk.",
+    r"Git executable not found|Python\.h: No such|(gcc|g\+\+|cc|c\+\+)'?( failed)?: (No such file|(command )?not found)": (
+        "The node lacks Git, a compiler, or Python's headers. Run `synkti up` again, or set systemPackages in"
+        " Workload.tasks. With --local, install them on this machine."
+    ),
+    r"Git operation failed|401 Unauthorized|403 Forbidden": (
+        "The node cannot fetch a package, and has none of your logins. Put its wheel into the project, and list that path."
+    ),
+    r"dns error|error sending request|invalid peer certificate|NewConnectionError|CERTIFICATE_VERIFY": (
+        "The node cannot reach the package index. Check its route to the internet, and the settings of pip."
+    ),
+    r"Couldn't parse requirement|Unsupported URL prefix|Unexpected '": (
+        "uv cannot read a requirement. If pip can, add: --setup 'pip install -r requirements.txt'"
+    ),
+}
+
+
+class InstallError(Exception):
+    """Has the command that failed, and what it wrote to standard error."""
 
 
 def run(*command: str | Path) -> None:
-    """Ends the setup after a failure, without a traceback that would hide the tool's own message."""
-    if subprocess.call(command) != 0:
-        sys.exit(1)
+    said = []
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True, errors="replace") as process:
+        for line in process.stderr or ():
+            print(line, end="", file=sys.stderr, flush=True)
+            said.append(line)
+    if process.returncode != 0:
+        raise InstallError(list(command), " ".join("".join(said).replace("│", "").split()))
+
+
+def python_with_wheels(command: list[str | Path], pin: str) -> str | None:
+    """Returns the newest Python that has wheels for all packages, or else for the one that failed."""
+
+    def has_wheels(probe: list[str | Path], *flags: str) -> bool:
+        with tempfile.TemporaryDirectory() as empty:
+            words = [*probe, "--dry-run", "--only-binary=:all:", f"--target={empty}", *flags]
+            return subprocess.run(words, capture_output=True, check=False).returncode == 0
+
+    single = [command[0], "pip", "install", "--no-deps", pin]
+    if has_wheels(single):
+        return None
+    fitting = [one for one in OTHER_PYTHONS if has_wheels(single, f"--python-version={one}")]
+    complete = (one for one in fitting if command[1] == "pip" and has_wheels(command, f"--python-version={one}"))
+    return next(complete, fitting[0] if fitting else None)
+
+
+def explain(steps: dict[str, Any], command: list[str | Path], said: str) -> str:
+    pin = r"([\w.-]+==[\w.!+]+)"
+    failed = re.search(rf"(?:build|Distribution) `{pin}|{pin} (?:has no (?:usable )?wheels|depends on Python)", said)
+    package = failed and (failed[1] or failed[2])
+    if package and (python := python_with_wheels(command, package)):
+        return (
+            f"{package} has no wheel for the node's Python, but for {python}.\n{steps['wayOut']}\n"
+            f"To get Python {python} for this task, add: --with conda:python={python}"
+        )
+    for pattern, cause in CAUSES.items():
+        if re.search(pattern, said):
+            return cause
+    if "No solution found" in said:
+        return f"The listed versions contradict each other, or do not exist for this node.\n{steps['wayOut']}"
+    return f"{package or 'A package'} cannot be built or installed on this node.\n{steps['wayOut']}"
 
 
 def adopt_pip_settings() -> None:
@@ -47,12 +114,55 @@ def adopt_pip_settings() -> None:
                 os.environ.setdefault(variable, " ".join(value.split()))
 
 
-async def install_conda(channels: list[str], packages: list[str], prefix: Path) -> None:
+def conda_name(spec: str) -> str:
+    return re.split(r"[^\w.-]", spec.rpartition("::")[2])[0].lower()
+
+
+def without_build(spec: str) -> str:
+    return re.sub(r"^([^=<>]+==?[^=<>,|]+)=[\w.+]+$", r"\1", spec)
+
+
+async def solve_conda(conda: dict[str, Any]) -> Any:
+    """An export can come from another platform or channel. It is loosened step by step, as far as it must be."""
+    import rattler
+    from rattler.exceptions import SolverError
+
+    listed, added = conda["packages"], conda.get("added", [])
+    if conda.get("keepsPython"):
+        added = [*added, f"python={sys.version_info[0]}.{sys.version_info[1]}"]
+    machine, priority = rattler.VirtualPackage.detect(), rattler.ChannelPriority.Strict
+    while True:
+        try:
+            # A plain text would be parsed more strictly than by conda. pip brings a Python if the others name none.
+            specs = [rattler.MatchSpec(one) for one in [*listed, *added, "pip"]]
+            return await rattler.solve(conda["channels"], specs, virtual_packages=machine, channel_priority=priority)
+        except SolverError as error:
+            if priority == rattler.ChannelPriority.Strict and len(conda["channels"]) > 1:
+                priority = rattler.ChannelPriority.Disabled
+                continue
+            if not conda.get("isExport"):
+                raise
+            support = [one for one in listed if CONDA_SUPPORT.fullmatch(conda_name(one))]
+            any_patch = [re.sub(r"^(?:.*::)?python==?(\d+\.\d+)\.\d+$", r"python=\1", one) for one in listed]
+            if listed != [without_build(one) for one in listed]:
+                print("The listed builds do not fit this node, so it takes others of the same versions.", flush=True)
+                listed = [without_build(one) for one in listed]
+            elif support:
+                print("The node chooses its own system libraries, in place of:", *support, flush=True)
+                listed = [one for one in listed if one not in support]
+            elif listed != any_patch and "python" in str(error):
+                print("The node takes another patch release of Python.", flush=True)
+                listed = any_patch
+            else:
+                raise
+
+
+async def install_conda(conda: dict[str, Any], prefix: Path) -> None:
     import rattler
 
-    print("Solving the environment with", ", ".join(channels), flush=True)
-    # The packages replace the virtual environment, and pip brings a Python if they name none.
-    records = await rattler.solve(channels, [*packages, "pip"], virtual_packages=rattler.VirtualPackage.detect())
+    names = [re.sub(r"(?<=//)[^/]*@|/t/[^/]+", "", one) for one in conda["channels"]]
+    print("Solving the environment with", ", ".join(names), flush=True)
+    records = await solve_conda(conda)
     print(*sorted(f" + {one.name.normalized}={one.version}" for one in records), sep="\n", flush=True)
     # A setup can write only inside this folder, so it is emptied instead of replaced.
     for entry in prefix.iterdir():
@@ -72,11 +182,16 @@ def check_python(python: Path, allowed: str) -> None:
         )
 
 
-def export_poetry(uv: Path, groups: list[str], excluded: list[str], target: Path) -> None:
+def export_poetry(uv: Path, flags: list[str], excluded: list[str], target: Path) -> None:
     """`poetry install` cannot leave out a package."""
-    run(uv, "tool", "run", "--quiet", *POETRY, "export", *(f"--with={name}" for name in groups), "--output", target)
+    run(uv, "tool", "run", "--quiet", *POETRY, "export", *flags, "--output", target)
     lines = target.read_text().replace("\\\n", " ").splitlines()
     target.write_text("\n".join(line for line in lines if re.split(r"[^\w-]", line)[0] not in excluded))
+
+
+def installed_pins(uv: Path) -> str:
+    listed = json.loads(subprocess.check_output([uv, "pip", "list", "--quiet", "--format=json", "--exclude-editable"]))
+    return "\n".join(f"{one['name']}=={one['version']}" for one in listed)
 
 
 def install(steps: dict[str, Any], prefix: Path, scratch: Path) -> None:
@@ -92,9 +207,10 @@ def install(steps: dict[str, Any], prefix: Path, scratch: Path) -> None:
     sys.path.insert(0, str(tools))
     if "conda" in steps:
         try:
-            asyncio.run(install_conda(prefix=prefix, **steps["conda"]))
+            asyncio.run(install_conda(steps["conda"], prefix))
         except Exception as error:
-            sys.exit(f"Cannot install the packages of conda: {error}")
+            sys.exit(f"Cannot install the packages of conda: {str(error).strip()}\n{steps['wayOut']}")
+    if (prefix / "conda-meta").is_dir():
         os.environ["CONDA_PREFIX"] = os.environ.pop("VIRTUAL_ENV")
     if "python" in steps:
         check_python(python, steps["python"])
@@ -103,6 +219,7 @@ def install(steps: dict[str, Any], prefix: Path, scratch: Path) -> None:
     excluded.write_text("\n".join(steps["excluded"]))
     forbidden.write_text("\n".join(f"{name}<0" for name in steps["excluded"]))
     os.environ.update(UV_PYTHON=str(python), UV_PYTHON_DOWNLOADS="never", UV_SYSTEM_CERTS="1")
+    os.environ["UV_PROJECT_ENVIRONMENT"] = str(prefix)
     # In AWS, tasks cannot write bytecode into the environment, so each would compile its imports again.
     if not os.environ.get("SYNKTI_INSTANCE_TYPE", "").startswith("local."):
         os.environ["UV_COMPILE_BYTECODE"] = "1"
@@ -110,24 +227,38 @@ def install(steps: dict[str, Any], prefix: Path, scratch: Path) -> None:
     if "build" in steps and "name" in steps["build"]:
         name = re.sub(r"[-_.]+", "_", steps["build"]["name"]).upper()
         os.environ[f"SETUPTOOLS_SCM_PRETEND_VERSION_FOR_{name}"] = steps["build"]["version"]
-    if "uvLock" in steps:
+    root, folder = Path.cwd(), Path(steps.get("folder", "."))
+    folder.mkdir(parents=True, exist_ok=True)
+    os.chdir(folder)
+    (scratch / "withheld.txt").write_text("\n".join(steps.get("withheld", [])))
+    by_name = [*pip, "--excludes", scratch / "withheld.txt"] if steps.get("withheld") else pip
+    if "uvSync" in steps:
         without = [f"--no-install-package={name}" for name in steps["excluded"]]
-        run(uv, "sync", "--frozen", "--active", "--inexact", "--no-install-project", *without)
-    if "poetryGroups" in steps:
-        export_poetry(uv, steps["poetryGroups"], steps["excluded"], scratch / "poetry.txt")
+        run(uv, "sync", "--frozen", "--inexact", *without, *steps["uvSync"])
+    if "poetryExport" in steps:
+        export_poetry(uv, steps["poetryExport"], steps["excluded"], scratch / "poetry.txt")
         run(*pip, "--no-deps", "--index-strategy", "unsafe-first-match", "-r", scratch / "poetry.txt")
     if "pip" in steps:
-        run(*pip, *steps["pip"])
+        run(*by_name, *steps["pip"])
+    os.chdir(root)
+    if "with" in steps:
+        run(*by_name, *steps["with"])
+    if "tools" in steps:
+        (scratch / "installed.txt").write_text(installed_pins(uv))
+        run(*by_name, "--constraints", scratch / "installed.txt", *steps["tools"])
     if "build" in steps:
         # These would also apply to the dependencies, so they are set only now.
         for variable in ("SETUPTOOLS_SCM_PRETEND_VERSION", "PDM_BUILD_SCM_VERSION", "POETRY_DYNAMIC_VERSIONING_BYPASS"):
             os.environ.setdefault(variable, steps["build"]["version"])
-        run(*pip, "--no-deps", *(["--editable"] if steps["build"]["isEditable"] else []), ".")
+        run(*pip, "--no-deps", *steps["build"]["arguments"])
 
 
 if __name__ == "__main__":
     if "VIRTUAL_ENV" not in os.environ:
         sys.exit("The node's Python cannot create a virtual environment. On Debian and Ubuntu, install python3-venv.")
-    with tempfile.TemporaryDirectory() as folder:
-        planned = json.loads(Path(__file__).with_name("steps.json").read_bytes())
-        install(planned, Path(os.environ["VIRTUAL_ENV"]), Path(folder))
+    planned = json.loads(Path(__file__).with_name(sys.argv[1] if sys.argv[1:] else "steps.json").read_bytes())
+    with tempfile.TemporaryDirectory() as temporary:
+        try:
+            install(planned, Path(os.environ["VIRTUAL_ENV"]), Path(temporary))
+        except InstallError as failure:
+            sys.exit(f"The installation failed. {explain(planned, *failure.args)}")

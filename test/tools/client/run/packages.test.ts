@@ -1,0 +1,178 @@
+import { expect, it } from 'vitest';
+import { contradicts } from '../../../../tools/client/run/dependencies/versions.js';
+import { adviseOnModule } from '../../../../tools/client/run/package-advice.js';
+import { Project } from '../../../../tools/client/run/project.js';
+import { environmentWith, folderWith, planned, projectWith, WANTED } from './planned.js';
+
+const PYPROJECT = '[project]\nname = "p"\nversion = "1"\n';
+const LISTS = `${PYPROJECT}optional-dependencies = { all = ["p[fit]", "rich"], fit = ["scikit-learn"] }\n[dependency-groups]\nplots = ["seaborn"]`;
+const entry = (name: string, source: string, more = ''): string =>
+  `[[package]]\nname = "${name}"\nversion = "1.5"\nsource = { ${source} }\n${more}\n`;
+const INDEX = 'registry = "https://user:secret@example.com"';
+const lockAt = (path: string): string =>
+  entry('p', `virtual = "${path}"`, 'dependencies = [{ name = "six" }]') +
+  entry('six', INDEX) +
+  entry('unrelated', INDEX);
+
+it.each([
+  ['1.10', '>1.9 ==1.10.0 ~=1.2 ==1.* !=1.1.* <=1.10 >=1.10rc1 ==1!2', '<1.10 ~=1.2.0 !=1.* >=1.10.post1 ==1.1'],
+  ['2.0rc1+cpu', '==2.0rc1 >2.0b3 >=2.0.dev1 ==2.*', '>=2 ==2.0'],
+])('compares the version %s', (version, fitting, failing) => {
+  expect(`${fitting} ${failing}`.split(' ').filter((one) => contradicts(version, [one]))).toEqual(failing.split(' '));
+});
+
+it.each([
+  ['-e git+https://example.com/x@v1#egg=x&subdirectory=a', 'x @ git+https://example.com/x@v1#subdirectory=a', '-r'],
+  ['-e git+https://example.com/x#egg=x', 'x @ git+https://example.com/x', '-r'],
+  ['-e git+https://example.com/p#egg=P', '', 'pyproject.toml'],
+  ['-i https://example.com --pre', '-i https://example.com', '--prerelease=allow'],
+  ['x==1 --config-settings a=b --hash=sha256:0', 'x==1 --hash=sha256:0', '--config-settings-package=x:a=b'],
+  ['x>=1.* -f https://example.com', 'x>=1', '-r'],
+])('translates %s for uv', async (line, written, argument) => {
+  const { files, steps } = await planned({ 'requirements.txt': line, 'pyproject.toml': PYPROJECT });
+  expect(files['requirements.txt']).toBe(`${written}\n`);
+  expect(steps.pip).toContain(argument);
+});
+
+it.each([
+  ['conda.yaml', 'dependencies: [bioconda/osx-64::a=1=h_0, defaults::appnope=1=h_0]', 'bioconda::a=1=h_0'],
+  ['requirements.txt', 'bioconda::a=1=h_0\nsix=1=pypi_0', 'bioconda::a=1=h_0'],
+  ['environment.yml', '@EXPLICIT\nhttps://conda.anaconda.org/bioconda/osx-64/a-b-1-h_0.conda#00', 'a-b=1=h_0'],
+])('reads an export of conda in %s', async (file, text, spec) => {
+  const { conda } = (await planned({ [file]: text })).steps;
+  expect([conda.channels.sort(), conda.packages, conda.isExport]).toEqual([['bioconda', 'conda-forge'], [spec], true]);
+});
+
+it.each([
+  'conda.yaml',
+  'pylock.toml',
+  'Pipfile',
+  'pdm.lock',
+  'pixi.toml',
+  'requirements-dev.txt',
+  'requirements/a.txt',
+])('says that %s is not used', async (file) => {
+  expect((await planned({ 'pyproject.toml': PYPROJECT, [file]: '' })).text).toBe(`from pyproject.toml (not ${file})`);
+});
+
+it.each([
+  [{ 'requirements.txt': 'six @ file:///croot/six_1/work' }, {}, 'pip list --format=freeze'],
+  [{ 'pyproject.toml': `a=${'['.repeat(5_000)}` }, {}, /^Cannot read.{1,400}$/s],
+  [{ 'pyproject.toml': LISTS }, { extra: ['plots'] }, 'Use --group plots'],
+  [{ 'requirements.txt': 'six' }, { group: ['dev'] }, 'no group "dev"'],
+  [{}, { extra: ['a'] }, 'no extra "a"'],
+  [{}, { active: true }, 'none is active'],
+  [{}, { active: true, group: ['a'] }, '--active and --group'],
+  [{}, { active: true, requirements: [], isFlags: false }, 'active and packages'],
+  [{}, { hasSetup: true, extra: ['a'] }, '--setup and --extra'],
+  [{}, { with: ['../lib'] }, 'needs ../lib'],
+  [{}, { with: ['apt:gcc'] }, 'names no package'],
+  [{}, { with: ['git+https://secret@example.com/x'] }, /^(?!.*secret).*login/s],
+])('refuses case %#', async (files, wanted, text) => {
+  await expect(planned(files, wanted)).rejects.toThrow(text);
+});
+
+it.each([
+  ['["six==1.4"]', 'has six 1.5'],
+  ['["six", "unrelated"]', 'lacks unrelated'],
+  ['["six[fast]"]', 'lacks six[fast]'],
+  ['["six @ git+https://example.com/six"]', 'another place'],
+  ['["six"]\n[tool.uv]\nconstraint-dependencies = ["six<1"]', 'requires <1'],
+  ['["six>=1"]', 'from uv.lock'],
+  ['["six==1.4"]\n[tool.uv]\noverride-dependencies = ["six==1.5"]', 'from uv.lock'],
+  ['["six"]\n[dependency-groups]\ndev = ["ruff"]', 'from uv.lock'],
+])('compares uv.lock with %s', async (list, expected) => {
+  const files = { 'pyproject.toml': `${PYPROJECT}dependencies = ${list}`, 'uv.lock': lockAt('.') };
+  expect(await planned(files).then(({ text }) => text, String)).toContain(expected);
+});
+
+it('sends only the part of the lock that a member needs, unless the workspace is sent', async () => {
+  const root = folderWith({
+    'pyproject.toml': '[tool.uv.workspace]\nmembers = ["apps/*"]\nexclude = ["apps/q"]',
+    'uv.lock': lockAt('apps/p'),
+    '.python-version': '3.13.1',
+    'apps/p/pyproject.toml': `${PYPROJECT}dependencies = ["six"]`,
+    'apps/q/pyproject.toml': PYPROJECT,
+  });
+  const of = (sent: string, current = sent) =>
+    planned(new Project(root + sent, undefined, root + current), { script: undefined });
+  const alone = await of('/apps/p');
+  expect(alone.files['workspace/uv.lock']).toMatch(/^(?!.*(unrelated|secret)).*name = "six"\nversion = "1.5"/s);
+  expect(alone.expectedPython?.option).toBe('--with conda:python=3.13');
+  expect(await of('', '/apps/p')).toMatchObject({ text: 'from uv.lock', steps: { folder: 'apps/p' } });
+  expect((await of('/apps/q')).text).toBe('from pyproject.toml');
+});
+
+it('names the line that spoils inline metadata', async () => {
+  expect((await planned({ 'a.py': '# /// script\n# dependencies = []\n# /// \n' })).notes).toContain('Line 3');
+});
+
+it('lets --with replace a version of conda, but not a tool', async () => {
+  const wanted = { with: ['conda:a=2', 'x[a,b]>1,<3,y', 'synkti'], tools: ['conda:b', 'conda:c', 'z'] };
+  const { steps } = await planned({ 'environment.yml': 'dependencies: [a=1, b=1]' }, wanted);
+  expect(steps).toMatchObject({
+    conda: { packages: ['b=1'], added: ['a=2', 'c'] },
+    with: ['x[a,b]>1,<3', 'y'],
+    tools: ['z'],
+  });
+});
+
+it('takes by name only what the active environment has from an index', async () => {
+  const from = (url: string, more = {}): string => JSON.stringify({ url, ...more });
+  const interpreter = environmentWith({
+    'torch-2.1+cpu.dist-info/RECORD': '',
+    'appnope-1.dist-info/RECORD': '',
+    'synkti-1.dist-info/RECORD': '',
+    'mine-1.dist-info/direct_url.json': from('file:///elsewhere'),
+    'old.egg-link': '/elsewhere\n.',
+    'closed-1.dist-info/direct_url.json': from('https://secret@example.com/a.whl'),
+    'signed-1.dist-info/direct_url.json': from('https://example.com/a.whl?key=secret'),
+    'open-1.dist-info/direct_url.json': from('https://example.com/a', { vcs_info: { vcs: 'git', commit_id: 'abc' } }),
+  });
+  const { files, steps, notes, expectedPython } = await planned({}, { active: true, interpreter });
+  expect(files['requirements.txt']).toBe('open @ git+https://example.com/a@abc\ntorch==2.1\n');
+  expect([steps.withheld, expectedPython?.version]).toEqual([['appnope', 'closed', 'mine', 'old', 'signed'], '3.10']);
+  expect(notes).toMatch(/^(?!.*secret).*appnope.*closed.*mine.*old.*signed.*torch 2.1\+cpu/);
+});
+
+it('takes a withheld package from the folder that --with names', async () => {
+  const interpreter = environmentWith({ 'p-1.dist-info/direct_url.json': '{"url": "file:///elsewhere"}' });
+  const { steps } = await planned(
+    { 'copy/pyproject.toml': PYPROJECT },
+    { active: true, interpreter, with: ['./copy'] },
+  );
+  expect(steps).toMatchObject({ withheld: [], with: ['./copy'] });
+});
+
+const INSTALLED = {
+  'six-1.15.0.dist-info/RECORD': '',
+  'pandas-2.0.dist-info/METADATA': 'Requires-Dist: six',
+  'rare_tools-1.dist-info/RECORD': 'rare/__init__.py,,',
+};
+
+it.each([
+  ['six==1.15', '', /^$/],
+  ['six==1.16', '', /gets six 1.16 \(you have 1.15.0\).*--active/],
+  ['six', '', /may get another version of six/],
+  ['pandas==2', 'import six, os\ntry:\n  import rare', /^$/],
+  ['pandas==2', 'from lib import b', /imports rare, .*--active/],
+])('compares %s and %j with the active environment', async (line, code, pattern) => {
+  const files = { 'requirements.txt': line, 'a.py': code, 'lib/b.py': 'from . import c', 'lib/c.py': 'import rare.x' };
+  expect((await planned(files, { interpreter: environmentWith(INSTALLED) })).notes).toMatch(pattern);
+});
+
+it.each([
+  ['sklearn', 'seaborn, yaml', {}, { extra: ['fit'], group: ['plots'], with: ['pyyaml'] }],
+  ['rare', 'six', {}, { active: true }],
+  ['rare', 'os', { hasSetup: true }, { with: ['rare-tools'] }],
+  ['cv2', 'PIL, a, synkti', { with: ['x'] }, { with: ['x', 'opencv-python', 'pillow'] }],
+  ['pkg_resources', 'os', {}, { with: ['setuptools<81'] }],
+  ['unheard', 'os', {}, null],
+  ['tkinter', 'os', {}, null],
+])('advises on %s before %s', async (module, next, options, expected) => {
+  const project = projectWith({ 'pyproject.toml': LISTS, 'a.py': `import ${module}, ${next}` });
+  const wanted = { ...WANTED, ...options, interpreter: environmentWith(INSTALLED) };
+  const { changes } = await adviseOnModule(project, wanted, module);
+  expect(changes).toEqual(expected);
+  if (changes !== null) expect((await planned(project, { ...wanted, ...changes })).notes).toBe('');
+});

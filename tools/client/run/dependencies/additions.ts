@@ -1,0 +1,56 @@
+/** Adds the packages of `--with`, which win over the project's versions, and a command's tools, which do not. */
+import { posix } from 'node:path';
+import { UserError } from '../../../../core/text/user-error.js';
+import type { Project } from '../project.js';
+import { condaName, condaStep } from './conda.js';
+import { isOurs } from './requirements.js';
+import { type CondaStep, withoutCredentials } from './source.js';
+
+export interface Additions {
+  /** The requirements of pip. Their paths start at the project's root. */
+  readonly pip: readonly string[];
+  readonly conda: readonly string[];
+  readonly paths: readonly string[];
+}
+
+const LOCAL = /^([\w.-]+\s*@\s*)?(?:file:(?:\/\/)?)?(\.[^[]*|[^:@;[]*(?:\/[^[]*|\.whl|\.tar\.gz|\.zip))(\[.*\])?$/;
+const REMOTE = /^(\w[\w.-]*\s*(\[.*\])?\s*($|[<>;(@]|[=~!]=)|[\w+]+:\/\/)/;
+
+/** @throws UserError */
+export function readAdditions({ root, directory }: Project, values: readonly string[]): Additions {
+  const [pip, conda, paths]: [string[], string[], string[]] = [[], [], []];
+  // As in uv, a comma separates packages, unless it separates extras or bounds.
+  for (const value of values.flatMap((one) =>
+    /:\/\/|;/.test(one) ? one : one.split(/\s*,\s*(?=[a-z])(?![^[]*\])/i),
+  )) {
+    if (withoutCredentials(value) !== value) {
+      throw new UserError(
+        'A URL of --with has a login, which all who can read the task would see.\nPut the wheel into the project, and name its path.',
+      );
+    }
+    const [, name = '', written, extras = ''] = LOCAL.exec(value) ?? [];
+    if (isOurs(value.replace(/^conda:/, ''))) continue;
+    if (/^conda:\w/.test(value)) conda.push(value.slice('conda:'.length));
+    else if (written !== undefined) {
+      const path = posix.relative(root, posix.resolve(root, directory, written)) || '.';
+      paths.push(path);
+      pip.push(`${name}./${path}${extras}`);
+    } else if (REMOTE.test(value)) pip.push(value);
+    else
+      throw new UserError(
+        `--with ${value} names no package.\nUse a form such as numpy, numpy==2.1.0, ./lib, or conda:ffmpeg=7.`,
+      );
+  }
+  return { pip, conda, paths };
+}
+
+/** A project without a conda environment gets one, so that libraries of conda work as well as its programs. */
+export function withConda(step: CondaStep | undefined, added: Additions, tools: Additions): CondaStep | undefined {
+  if (added.conda.length + tools.conda.length === 0) return step;
+  const unless = (specs: readonly string[], others: readonly string[]): string[] =>
+    specs.filter((one) => !others.map(condaName).includes(condaName(one)));
+  const packages = unless(step?.packages ?? [], added.conda);
+  const more = condaStep(step?.channels ?? [], [...added.conda, ...unless(tools.conda, [...packages, ...added.conda])]);
+  const keepsPython = step === undefined && !more.packages.map(condaName).includes('python');
+  return { ...step, channels: more.channels, packages, added: more.packages, keepsPython };
+}

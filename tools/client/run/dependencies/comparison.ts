@@ -1,0 +1,71 @@
+/** Tells before a node starts how a task's packages will differ from those with which the program runs here. */
+import { several } from '../../../../core/text/format.js';
+import type { Project } from '../project.js';
+import { type Environment, providerOf } from './environment.js';
+import { foreignImports, notGivenBy } from './imports.js';
+import { requirementFor } from './module-names.js';
+import { isOurs } from './requirements.js';
+import { optionText, type Source } from './source.js';
+import { contradicts, packageName, parseRequirement, publicVersion } from './versions.js';
+
+export interface Compared {
+  readonly source: Source | null;
+  /** The requirements of options. */
+  readonly added: readonly string[];
+  readonly environment: Environment | null;
+  readonly isFlags: boolean;
+  /** These words tell the user to take the packages of the environment. */
+  readonly activeAdvice: string;
+}
+
+/** Only the node learns which version an open requirement gets, so the note can only say that it is open. */
+export function versionNotes({ source, added, environment, activeAdvice }: Compared): string[] {
+  const requirements = (source?.direct ?? []).map(parseRequirement);
+  const [different, open]: [string[], string[]] = [[], []];
+  for (const name of new Set(requirements.map((one) => one.name))) {
+    const here = publicVersion(environment?.packages.get(name)?.version ?? '');
+    const all = requirements.filter((one) => one.name === name);
+    if (
+      here === '' ||
+      name === 'pip' ||
+      isOurs(name) ||
+      added.map(packageName).includes(name) ||
+      all.some(({ url }) => url)
+    )
+      continue;
+    const pins =
+      source?.locked?.get(name) ??
+      all.flatMap(({ clauses }) => clauses.flatMap((one) => /^==+([^*]+)$/.exec(one)?.[1] ?? []));
+    const excluding = all.find(({ clauses, hasMarker }) => !hasMarker && contradicts(here, clauses));
+    if (pins.length > 0) {
+      if (pins.every((pin) => contradicts(here, [`==${pin}`])))
+        different.push(`${name} ${pins.join(' or ')} (you have ${here})`);
+    } else if (excluding !== undefined) different.push(`${name}${excluding.clauses} (you have ${here})`);
+    else if (source?.locked === undefined) open.push(`${name} (you have ${here})`);
+  }
+  const parts = [
+    ...(different.length === 0 ? [] : [`gets ${several(different, 8)}`]),
+    ...(open.length === 0 ? [] : [`may get another version of ${several(open)}`]),
+  ];
+  return parts.length === 0 ? [] : [`the task ${parts.join(', and ')}. For your versions, ${activeAdvice}.`];
+}
+
+export function unlistedNotes(
+  project: Project,
+  script: string | undefined,
+  { source, added, environment, isFlags, activeAdvice }: Compared,
+): string[] {
+  if (script === undefined || source?.isDynamic === true) return [];
+  const listed = [...(source?.direct ?? []), ...(source?.locked?.keys() ?? []), ...added];
+  const isHere = (module: string): boolean => environment !== null && providerOf(environment, module) !== undefined;
+  // Without the environment, nothing tells what the listed packages bring along.
+  const modules = notGivenBy(listed, foreignImports(project, [script]), environment).filter(
+    (one) => listed.length === 0 || isHere(one),
+  );
+  if (modules.length === 0) return [];
+  const problem = `${script} imports ${several(modules)}, which ${source === null ? 'no file lists' : `the task may not get from ${source.name}`}.`;
+  if (modules.every(isHere)) return [`${problem} To install the packages of your environment, ${activeAdvice}.`];
+  const names = modules.flatMap((module) => requirementFor(module) ?? []);
+  const other = names.length < modules.length ? '.' : `, or add ${optionText(isFlags, 'with', ...new Set(names))}`;
+  return [`${problem} Activate an environment in which it runs and ${activeAdvice}${other}`];
+}

@@ -1,0 +1,117 @@
+/** Reads conda's environments: those that people write, and those that `conda env export` and `conda list` print. */
+import { messageOf } from '../../../../core/text/error-message.js';
+import { several } from '../../../../core/text/format.js';
+import { UserError } from '../../../../core/text/user-error.js';
+import { listAt, tableAt, textsAt } from '../own-package.js';
+import { fromRequirements } from './pyproject.js';
+import { isOurs, linesOf, ownName } from './requirements.js';
+import type { CondaStep, Folder, Selected, Source } from './source.js';
+import { packageName, publicVersion } from './versions.js';
+
+/** These exist only for macOS or Windows, or are of use only there. */
+const NOT_FOR_LINUX =
+  /^(appnope|appscript|pyobjc.*|python-app|tensorflow-(macos|metal|intel)|mlx-metal|(py)+(i)?win32|pywinpty|winpty|win-inet-pton|wincertstore|windows-curses|pyreadline3?|wmi|comtypes|(console|powershell)-shortcut|icc-rt|.*-directml|triton-windows)$/;
+const PLATFORM = /\/(noarch|(linux|osx|win)-\w+)(?=::|\/?$)\/?/;
+/** Anaconda's own channel needs a license in many companies, and conda-forge has the same programs. */
+const DEFAULTS = /^((no)?defaults|pkgs\/\w+|)$/;
+
+export const condaName = (spec: string): string => packageName(spec.replace(/.*::/, ''));
+export const isForLinux = (requirement: string): boolean =>
+  requirement.includes(';') || !NOT_FOR_LINUX.test(condaName(requirement));
+
+/** Returns the channel of a URL at which conda has found a package. */
+export const channelOf = (url: string): string =>
+  url.replace(PLATFORM, '').replace(/^https:\/\/(conda\.anaconda\.org|repo\.anaconda\.com)\//, '');
+
+export function condaStep(named: readonly string[], specs: readonly string[]): CondaStep {
+  const packages = specs
+    .filter((one) => one !== '' && !isOurs(one))
+    .map((one) => one.replace(PLATFORM, '').replace(/^(.*)::/, (all, channel) => (DEFAULTS.test(channel) ? '' : all)));
+  const prefixed = packages.flatMap((one) => /^(.*)::/.exec(one)?.[1] ?? []);
+  return {
+    channels: [...new Set([...named.filter((one) => !DEFAULTS.test(one)), 'conda-forge', ...prefixed])],
+    packages,
+  };
+}
+
+export const adaptedNote = (name: string): string =>
+  `if the builds or system libraries of ${name} do not exist for the node, it takes others, and says so in the log of its setup.`;
+
+/** To conda, `numpy=1.26` allows each 1.26.x. */
+function asRequirement(spec: string): string {
+  const plain = spec.replace(/.*::/, '');
+  const [, name, version = ''] = /^([\w.-]+)\s*[= ]\s*(\d[\w.]*?)(?:\.?\*)?(?:[= ].*)?$/.exec(plain) ?? [];
+  return name === undefined ? plain : `${name}==${version}${version.split('.').length < 3 ? '.*' : ''}`;
+}
+
+function fromLists(
+  folder: Folder,
+  selected: Selected,
+  file: string,
+  named: string[],
+  specs: string[],
+  lines: string[],
+): Source {
+  // People pin neither the hash of a build nor the certificates.
+  const isExport = specs.some((one) => /^[^=<>]+==?[^=<>,|]+=[\w.+]*\d$|(^|::)ca-certificates=/.test(one));
+  const foreign = isExport ? [...specs, ...lines].filter((one) => !isForLinux(one)) : [];
+  const kept = (all: string[]): string[] => all.filter((one) => !foreign.includes(one));
+  const hasIndex = lines.some((line) => line.startsWith('-'));
+  const notes =
+    foreign.length === 0 ? [] : [`left out, because they are not for Linux: ${several(foreign.map(condaName), 20)}.`];
+  // An export names each package of pip by its version, wherever it came from.
+  const ofExport = (line: string): string => {
+    if (!isExport || !/^[\w.-]+==\S+$/.test(line)) return line;
+    if (ownName(folder) === packageName(line)) return '-e .';
+    if (hasIndex || !line.includes('+')) return line;
+    notes.push(`the task gets the build of PyPI for ${line}.`);
+    return publicVersion(line);
+  };
+  const ofPip = fromRequirements(folder, selected, file, kept(lines).map(ofExport).join('\n'));
+  const conda = { ...condaStep(named, kept(specs)), isExport };
+  if (!named.includes('conda-forge'))
+    notes.push(`conda-forge takes the place of the channel "defaults" for ${ofPip.name}.`);
+  if (isExport) notes.push(adaptedNote(ofPip.name));
+  return {
+    ...ofPip,
+    steps: { ...ofPip.steps, conda },
+    direct: [...conda.packages.map(asRequirement), ...ofPip.direct],
+    notes: [...(ofPip.notes ?? []), ...notes],
+  };
+}
+
+/** True for the text of `conda list --export` or `--explicit`, which many projects call requirements.txt. */
+export const isCondaList = (text: string): boolean => /^(@EXPLICIT|(\S+::)?[\w.-]+==?\d[\w.!+]*=[\w.+]+)$/m.test(text);
+
+export function fromCondaList(folder: Folder, selected: Selected, file: string): Source {
+  const [channels, specs, ofPip]: [string[], string[], string[]] = [[], [], []];
+  for (const line of linesOf(folder.read(file))) {
+    const [, url, ...parts] = /^(.+)\/([^/]+)-([^/-]+)-([^/-]+)\.(?:conda|tar\.bz2)(?:#.*)?$/.exec(line) ?? [];
+    if (url !== undefined) channels.push(channelOf(url));
+    if (line.endsWith('=pypi_0')) ofPip.push(line.replace(/^(?:.*::)?(.*?)=+(.*)=pypi_0/, '$1==$2'));
+    else if (line !== '@EXPLICIT') specs.push(url === undefined ? line : parts.join('='));
+  }
+  return fromLists(folder, selected, file, channels, specs, ofPip);
+}
+
+export async function fromConda(folder: Folder, selected: Selected, file: string): Promise<Source> {
+  const [{ default: yaml }, text] = [await import('yaml'), folder.read(file)];
+  if (isCondaList(text)) return fromCondaList(folder, selected, file);
+  let environment: unknown;
+  try {
+    // With this schema, 3.10 stays a text.
+    environment = yaml.parse(text, { schema: 'failsafe', uniqueKeys: false });
+  } catch (error) {
+    throw new UserError(`Cannot read ${folder.at(file)}: ${messageOf(error).trimEnd()}`, { cause: error });
+  }
+  const lines = listAt(environment, 'dependencies').flatMap((entry) => textsAt(entry, 'pip'));
+  const source = fromLists(
+    folder,
+    selected,
+    file,
+    textsAt(environment, 'channels'),
+    textsAt(environment, 'dependencies'),
+    lines,
+  );
+  return { ...source, variables: tableAt(environment, 'variables') };
+}

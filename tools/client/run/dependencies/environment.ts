@@ -1,0 +1,85 @@
+/** Reads what the user's virtual or conda environment has. Each run does so, so a package's files are read only on demand. */
+import { spawnSync } from 'node:child_process';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { delimiter, dirname, isAbsolute, join } from 'node:path';
+import { packageName } from './versions.js';
+
+export interface Installed {
+  readonly name: string;
+  readonly version: string;
+  /** The path of its metadata, such as a `.dist-info` folder. */
+  readonly path: string;
+}
+
+export interface Environment {
+  readonly prefix: string;
+  /** The first two numbers of its Python. A conda environment can lack one. */
+  readonly python: string | undefined;
+  readonly packages: ReadonlyMap<string, Installed>;
+}
+
+const DESCRIBE = 'import sys; print("\\n".join(["", "python %d.%d" % sys.version_info[:2]] + sys.path))';
+
+/** Returns no text for a file that cannot be read. */
+export function textAt(...parts: readonly string[]): string {
+  try {
+    return readFileSync(join(...parts), 'utf8');
+  } catch {
+    return '';
+  }
+}
+
+const isEnvironment = (prefix: string): boolean =>
+  isAbsolute(prefix) && ['pyvenv.cfg', 'conda-meta'].some((name) => existsSync(join(prefix, name)));
+
+function findPrefix(interpreter: string | undefined): string | undefined {
+  const { PATH = '', VIRTUAL_ENV = '', CONDA_PREFIX = '' } = process.env;
+  if (interpreter !== undefined) return [dirname(dirname(interpreter)), dirname(interpreter)].find(isEnvironment);
+  // Both variables can be set, and PATH then tells which Python the user gets.
+  const first = dirname(PATH.split(delimiter).find((folder) => existsSync(join(folder, 'python'))) ?? '');
+  return [first, VIRTUAL_ENV, CONDA_PREFIX].find(isEnvironment);
+}
+
+/** @param interpreter the Python of the calling program. Without it, the shell's environment counts. */
+export function activeEnvironment(interpreter: string | undefined): Environment | null {
+  const prefix = findPrefix(interpreter);
+  if (prefix === undefined) return null;
+  const program = ['bin/python', 'Scripts/python.exe', 'python.exe'].map((path) => join(prefix, path)).find(existsSync);
+  const said = program && spawnSync(program, ['-E', '-c', DESCRIBE], { encoding: 'utf8', timeout: 30_000 }).stdout;
+  const python = /^python (\d+\.\d+)/m.exec(said ?? '')?.[1];
+  if (python === undefined && !existsSync(join(prefix, 'conda-meta'))) return null;
+  const packages = new Map<string, Installed>();
+  for (const site of (said ?? '')
+    .split(/\r?\n/)
+    .filter((path) => /(site|dist)-packages$/.test(path) && existsSync(path))) {
+    for (const entry of readdirSync(site).sort()) {
+      const [, written, version = ''] =
+        /^(\w.*?)(?:-(\d[^-]*)(?:-py\d.*)?)?\.(?:dist-info|egg-info|egg-link|egg)$/.exec(entry) ?? [];
+      const name = packageName(written ?? '');
+      if (name !== '' && !packages.has(name)) packages.set(name, { name, version, path: join(site, entry) });
+    }
+  }
+  return { prefix, python, packages };
+}
+
+function provides({ path }: Installed, module: string): boolean {
+  const listed = textAt(path, 'top_level.txt').trim() || textAt(path, 'RECORD');
+  return new RegExp(`^${module.replace(/\W/g, '')}($|/|\\.py,|\\.[\\w.-]*(so|pyd),)`, 'm').test(listed);
+}
+
+/** Returns the package that has a top-level module. */
+export const providerOf = ({ packages }: Environment, module: string): Installed | undefined =>
+  packages.get(packageName(module)) ?? [...packages.values()].find((one) => provides(one, module));
+
+/** Returns the names of these requirements, and of all that their installed versions need. */
+export function withDependencies(environment: Environment | null, requirements: readonly string[]): Set<string> {
+  const keyOf = (text: string): string => `${packageName(text)}${/^[\w.-]+\s*\[/.test(text) ? '[]' : ''}`;
+  const keys = new Set(requirements.map(keyOf));
+  for (const key of keys) {
+    const path = environment?.packages.get(packageName(key))?.path;
+    for (const [, line = ''] of path === undefined ? [] : textAt(path, 'METADATA').matchAll(/^Requires-Dist: (.*)/gm)) {
+      if (key.endsWith('[]') || !/\bextra\s*==/.test(line)) keys.add(keyOf(line));
+    }
+  }
+  return new Set([...keys].map(packageName));
+}

@@ -1,0 +1,200 @@
+/** Reads the dependencies, extras, and groups that a project or a script declares. */
+import { posix } from 'node:path';
+import { stringify } from 'smol-toml';
+import { several } from '../../../../core/text/format.js';
+import { UserError } from '../../../../core/text/user-error.js';
+import { parseToml, type Table, tableAt, textsAt, valueAt } from '../own-package.js';
+import { isOurs, readRequirements } from './requirements.js';
+import type { Folder, Selected, Source } from './source.js';
+import { packageName, parseRequirement } from './versions.js';
+
+export const allowedPython = ({ pyproject }: Folder): string | undefined =>
+  textsAt(pyproject, 'project.requires-python')[0];
+
+/** Returns the local paths in a table of dependencies, whose values are tables or lists of them. */
+const pathsIn = (dependencies: Table): string[] =>
+  Object.entries(dependencies).flatMap(([name, entries]) =>
+    isOurs(name) ? [] : [entries].flat().flatMap((entry) => textsAt(entry, 'path')),
+  );
+
+/** The requirements of each extra or group, by its normalized name. */
+export type Lists = ReadonlyMap<string, readonly string[]>;
+
+/** @param includesOf returns the names of the other lists for which an entry stands */
+function flattened(table: Table, includesOf: (entry: unknown) => readonly string[]): Lists {
+  const lists = new Map(Object.entries(table).map(([name, entries]) => [packageName(name), [entries].flat()]));
+  function expand(name: string, seen: Set<string>): string[] {
+    if (seen.has(name)) return [];
+    seen.add(name);
+    return (lists.get(name) ?? []).flatMap((entry) => {
+      const included = includesOf(entry).map(packageName);
+      return included.length === 0 && typeof entry === 'string' ? entry : included.flatMap((one) => expand(one, seen));
+    });
+  }
+  return new Map([...lists.keys()].map((name) => [name, expand(name, new Set())]));
+}
+
+export function extrasOf(pyproject: Table): Lists {
+  const own = textsAt(pyproject, 'project.name').map(packageName);
+  const table = { ...tableAt(pyproject, 'tool.poetry.extras'), ...tableAt(pyproject, 'project.optional-dependencies') };
+  return flattened(table, (entry) =>
+    typeof entry === 'string' && own.includes(packageName(entry)) ? parseRequirement(entry).extras : [],
+  );
+}
+
+/** @param isPoetry true if Poetry installs them, because no other tool reads its tables */
+export function groupsOf(pyproject: Table, isPoetry = false): Lists {
+  const table = { ...tableAt(pyproject, 'dependency-groups') };
+  const add = (name: string, more: readonly string[]): void => {
+    if (more.length > 0) table[name] = [table[name] ?? [], more].flat();
+  };
+  const poetry = isPoetry ? tableAt(pyproject, 'tool.poetry') : {};
+  if (!isPoetry) add('dev', textsAt(pyproject, 'tool.uv.dev-dependencies'));
+  add('dev', Object.keys(tableAt(poetry, 'dev-dependencies')));
+  for (const [name, group] of Object.entries(tableAt(poetry, 'group')))
+    add(name, Object.keys(tableAt(group, 'dependencies')));
+  return flattened(table, (entry) => textsAt(entry, 'include-group'));
+}
+
+export const usesPoetry = (folder: Folder): boolean => folder.has('poetry.lock') && !folder.has('uv.lock');
+
+export function declaredIn(pyproject: Table, { extra, group }: Selected, isPoetry = false): string[] {
+  const [extras, groups] = [extrasOf(pyproject), groupsOf(pyproject, isPoetry)];
+  return [
+    ...textsAt(pyproject, 'project.dependencies'),
+    ...Object.entries(tableAt(pyproject, 'tool.poetry.dependencies')).flatMap(([name, entry]) =>
+      valueAt(entry, 'optional') ? [] : name,
+    ),
+    ...extra.flatMap((name) => extras.get(packageName(name)) ?? []),
+    ...group.flatMap((name) => groups.get(packageName(name)) ?? []),
+  ];
+}
+
+/** @throws UserError */
+export function refuseUnknown(file: string, selected: Selected, known: Selected): void {
+  for (const [kind, other] of [
+    ['extra', 'group'],
+    ['group', 'extra'],
+  ] as const) {
+    const unknown = selected[kind].find((name) => !known[kind].map(packageName).includes(packageName(name)));
+    if (unknown === undefined) continue;
+    const choice = known[kind].length === 0 ? 'To add a package, use --with.' : `It has ${several(known[kind], 20)}.`;
+    const fix = known[other].includes(packageName(unknown)) ? `Use --${other} ${unknown}.` : choice;
+    throw new UserError(`There is no ${kind} "${unknown}" in ${file}.\n${fix}`);
+  }
+}
+
+/** @throws UserError */
+export function refuseUndeclared(folder: Folder, selected: Selected, isPoetry = false): void {
+  const { pyproject, own } = folder;
+  const isDynamic =
+    pyproject.project === undefined || textsAt(pyproject, 'project.dynamic').includes('optional-dependencies');
+  // Only a build tells such extras, so it must do that the name occurs.
+  const texts =
+    isDynamic && own !== null ? ['setup.py', 'setup.cfg', 'pyproject.toml'].map((name) => folder.textOf(name)) : [];
+  const words = new Set(
+    texts
+      .join(' ')
+      .match(/[\w-]+/g)
+      ?.map(packageName),
+  );
+  refuseUnknown(folder.has('pyproject.toml') ? folder.at('pyproject.toml') : 'this project', selected, {
+    extra: [...extrasOf(pyproject).keys(), ...selected.extra.filter((name) => words.has(packageName(name)))],
+    group: [...groupsOf(pyproject, isPoetry).keys()],
+  });
+}
+
+export const selectionFlags = ({ extra, group }: Selected): string[] => [
+  ...extra.map((name) => `--extra=${name}`),
+  ...group.map((name) => `--group=${name}`),
+];
+
+/** PEP 723. The setup gets a script with only the metadata, so that an edit of the code does not repeat it. */
+export function fromScript(root: Folder, script: string): Source | null {
+  const [, block] = /^# \/\/\/ script\n((?:#(?: .*)?\n)*?)# \/\/\/$/m.exec(root.read(script)) ?? [];
+  if (block === undefined) return null;
+  const name = `the inline metadata of ${script}`;
+  const metadata = parseToml(block.replace(/^# ?/gm, ''), name);
+  const sources = tableAt(metadata, 'tool.uv.sources');
+  const paths = pathsIn(sources).map((path) => posix.join(posix.dirname(script), path));
+  const all = textsAt(metadata, 'dependencies');
+  const copy = stringify({ ...metadata, dependencies: all.filter((one) => !isOurs(one)) }).trimEnd();
+  // Relative paths start at the script, so a copy in another folder would miss them.
+  const listed = paths.length > 0 ? script : root.ours('metadata.py');
+  return {
+    name,
+    steps: { python: textsAt(metadata, 'requires-python')[0], pip: ['-r', listed] },
+    paths: paths.length > 0 ? [script, ...paths] : [],
+    files: { 'metadata.py': `# /// script\n${copy.replace(/^/gm, '# ')}\n# ///\n` },
+    direct: all,
+    installsProject: false,
+    namesOurWheel: all.some(isOurs),
+  };
+}
+
+/** Names the line that keeps a block from being inline metadata. */
+export function malformedScriptNotes(script: string, text: string): string[] {
+  const lines = text.split('\n');
+  const start = lines.findIndex((line) => /^#\s*\/\/\/\s*script\s*$/.test(line));
+  if (start < 0) return [];
+  const end = lines.findIndex((line, at) => at > start && (!/^#( |$)/.test(line) || /^#\s*\/\/\/\s*$/.test(line)));
+  const [at, expected] =
+    lines[start] === '# /// script' ? [end < 0 ? lines.length : end, '# ///'] : [start, '# /// script'];
+  const fix = lines[at]?.includes('///')
+    ? `be exactly "${expected}", with no other spaces`
+    : 'start with "# ", or close the block with "# ///"';
+  return [`the inline metadata of ${script} is not used.\nLine ${at + 1} must ${fix}.`];
+}
+
+export function fromPackage(folder: Folder, selected: Selected): Source {
+  const { pyproject, project, own } = folder;
+  const isDeclared = (pyproject.project ?? valueAt(pyproject, 'tool.poetry')) !== undefined;
+  const name = !isDeclared && own !== null && folder.has('setup.py') ? 'setup.py' : 'pyproject.toml';
+  const ofPoetry = tableAt(pyproject, 'tool.poetry.dependencies');
+  const direct = declaredIn(pyproject, selected);
+  const members = textsAt(pyproject, 'tool.uv.workspace.members').flatMap((pattern) =>
+    project.selection.folders.filter((path) => [path, posix.join(path, '../*')].includes(folder.at(pattern))),
+  );
+  return {
+    name: folder.at(name),
+    steps: { python: allowedPython(folder), pip: [...(own === null ? [] : ['-r', name]), ...selectionFlags(selected)] },
+    paths: [
+      name,
+      ...pathsIn({ ...ofPoetry, ...tableAt(pyproject, 'tool.uv.sources') }),
+      ...members
+        .filter((path) => project.has(`${path}/pyproject.toml`))
+        .map((path) => posix.relative(`/${folder.path}`, `/${path}`) || '.'),
+    ],
+    direct,
+    installsProject: true,
+    isDynamic:
+      (own !== null && pyproject.project === undefined) ||
+      Object.keys(ofPoetry).length > 0 ||
+      textsAt(pyproject, 'project.dynamic').some((key) => key.endsWith('dependencies')),
+    namesOurWheel: direct.some(isOurs),
+  };
+}
+
+/** Extras and groups add the project's own dependencies to the list, as a line `-e .` does. @throws UserError */
+export function fromRequirements(folder: Folder, selected: Selected, name: string, text: string): Source {
+  const { lines, flags, paths, included, notes, ownExtras, namesOurWheel } = readRequirements(folder, text, name);
+  const isNamed = (folder.own !== null && ownExtras !== null) || selectionFlags(selected).length > 0;
+  const itself = isNamed
+    ? fromPackage(folder, { ...selected, extra: [...(ownExtras ?? []), ...selected.extra] })
+    : null;
+  // The file was written for pip, which takes the best version of all indexes. PyTorch's index depends on that.
+  const listed = ['--index-strategy', 'unsafe-best-match', '-r', folder.ours('requirements.txt')];
+  const pip = [...(lines.length === 0 ? [] : listed), ...(itself?.steps.pip ?? [])];
+  return {
+    ...itself,
+    name: folder.has(name) ? folder.at(name) : name,
+    steps: pip.length === 0 ? {} : { ...itself?.steps, pip: [...flags, ...pip] },
+    paths: [...paths, ...(itself?.paths ?? [])],
+    files: { 'requirements.txt': `${lines.join('\n')}\n` },
+    direct: [...lines.filter((line) => /^\w[\w.-]*($|[^\w.:/+-])/.test(line)), ...(itself?.direct ?? [])],
+    included,
+    notes,
+    installsProject: itself !== null,
+    namesOurWheel: namesOurWheel || itself?.namesOurWheel === true,
+  };
+}

@@ -1,0 +1,146 @@
+/** Reads the format of pip's requirements as far as it refers to the user's files or to our own wheel, or uv would refuse it. */
+import { posix } from 'node:path';
+import { UserError } from '../../../../core/text/user-error.js';
+import type { Folder } from './source.js';
+import { packageName } from './versions.js';
+
+/** An index has a stranger's packages under these names. Tasks get our module with their files instead. */
+export const OUR_PACKAGES: readonly string[] = ['synkti', 'synkti-light'];
+
+/** Matches a requirement, a path, or a URL of one of our wheels. */
+const NAMES = OUR_PACKAGES.join('|').replaceAll('-', '[-_.]');
+const OURS = new RegExp(`(^|#egg=|::)(${NAMES})(?![\\w./-])|(^|[/\\\\])(${NAMES})-\\d[^/]*\\.(whl|tar\\.gz)`, 'i');
+
+export const isOurs = (requirement: string): boolean => OURS.test(requirement.trim());
+
+export interface Requirements {
+  /** The lines of all included files, without our wheel and the project itself. They belong into our own folder. */
+  readonly lines: string[];
+  /** The files and folders that the lines name, relative to the folder. */
+  readonly paths: string[];
+  /** The options that uv takes only as arguments. */
+  readonly flags: string[];
+  /** The files whose lines these are. */
+  readonly included: string[];
+  readonly notes: string[];
+  /** The extras of a line such as `-e .[gpu]`. It is null if no line names the project itself. */
+  ownExtras: string[] | null;
+  namesOurWheel: boolean;
+}
+
+const INCLUDE = /^(?:-([rc])|--(r)equirement|--(c)onstraint)[\s=]*(?!\s|\w+:\/\/)(.+)$/;
+const PATH =
+  /^(?:(?:-e|--editable|-f|--find-links)[\s=]*|[\w.-]+(?:\[.*?\])?\s*@\s*)?(?:file:(?:\/\/)?)?([^\s[;#]+)(?:\[(.*?)\])?/;
+
+/** `pip freeze` writes the folder in which conda built a package. */
+const BUILT_BY_CONDA = /@\s*file:\/\/\/\S*(\/work(\/dist\/\S+)?|\/(croot|conda-bld|feedstock_root)\/\S+)$/;
+
+/** Returns the normalized name of the folder's package. @throws UserError */
+export function ownName(folder: Folder): string | undefined {
+  if (folder.own === null) return undefined;
+  const name =
+    folder.own.name ?? /\bname\s*=\s*["']?([\w.-]+)/i.exec(folder.textOf('setup.cfg') + folder.textOf('setup.py'))?.[1];
+  return name && packageName(name);
+}
+
+/** Returns the lines that mean to uv what one line means to pip. Adds the rest to the flags or the notes. */
+function forUv(folder: Folder, line: string, found: Requirements): string[] {
+  const [first = '', ...rest] = line.split(/\s+(?=--[a-z]|-[ifC]\s)(?<!(?:-C|--config-settings)\s+)/);
+  const isRequirement = /^([^-]|-e|--editable)/.test(first);
+  const kept = (isRequirement ? rest : [first, ...rest]).flatMap((option) => {
+    const [, key = '', value = ''] = /^(--[\w-]+|-\w)[\s=]*["']?(.*?)["']?$/.exec(option) ?? [];
+    if (key === '--hash') return option;
+    if (isRequirement && /^(-C|--config-settings)$/.test(key)) {
+      const isNamed = /^\w[\w.-]*($|[^\w.:/+-])/.test(first);
+      found.flags.push(
+        isNamed ? `--config-settings-package=${packageName(first)}:${value}` : `--config-setting=${value}`,
+      );
+    } else if (isRequirement || /^--(prefer-binary|use-feature|only-final)$/.test(key)) {
+      found.notes.push(
+        `the option ${key}${isRequirement ? ' after a requirement' : ' of pip'} has no effect on a node.`,
+      );
+    } else if (key === '--pre' || (key === '--all-releases' && value === ':all:'))
+      found.flags.push('--prerelease=allow');
+    else if (key === '--all-releases')
+      found.flags.push(...value.split(',').map((name) => `--prerelease-package=${name}=allow`));
+    else if (key === '--trusted-host') found.flags.push(`--allow-insecure-host=${value}`);
+    else return /^--(no|only)-binary$/.test(key) ? value.split(',').map((name) => `${key} ${name}`) : option;
+    return [];
+  });
+  if (!isRequirement) return kept;
+  const [, url] = /^(?:-e|--editable)[\s=]*((?:[\w.-]+(?:\[.*?\])?\s*@\s*)?\w+\+\w+[:@].*)/.exec(first) ?? [];
+  if (url === undefined) return [[first.replace(/([<>]=?\s*\d[\d.]*)\.\*/g, '$1'), ...kept].join(' ')];
+  const [, egg = '', extras = ''] = /[#&]egg=([\w.-]+)(\[.*?\])?/.exec(url) ?? [];
+  // `pip freeze` names an editable checkout by its remote, also that of the project itself.
+  if (ownName(folder) === packageName(egg)) return [`-e .${extras}`];
+  const plain = url.replace(/#egg=[^&\s]*&/, '#').replace(/[#&]egg=[^&\s]*/, '');
+  return [egg === '' ? url : `${egg}${extras} @ ${plain}`];
+}
+
+/** @throws UserError */
+export function readRequirements(folder: Folder, text: string, file: string): Requirements {
+  const found: Requirements = {
+    lines: [],
+    paths: [],
+    flags: [],
+    included: [file],
+    notes: [],
+    ownExtras: null,
+    namesOurWheel: false,
+  };
+  const absolute = posix.join(folder.project.root, folder.path);
+  function addAll(lines: string, from: string): void {
+    for (const line of linesOf(lines)) for (const one of forUv(folder, line, found)) add(one, from);
+  }
+  function add(line: string, from: string): void {
+    const [, short, long, , named] = INCLUDE.exec(line) ?? [];
+    if (named !== undefined) {
+      const path = posix.join(posix.dirname(from), named);
+      if ((short ?? long) !== 'r') {
+        found.paths.push(path);
+        found.lines.push(`-c ../${folder.at(path)}`);
+      } else if (!found.included.includes(path)) {
+        found.included.push(path);
+        addAll(readIncluded(folder, path, from), path);
+      }
+      return;
+    }
+    if (isOurs(line)) {
+      found.namesOurWheel = true;
+      return;
+    }
+    const [, target = '', extras = ''] = PATH.exec(line) ?? [];
+    const isPath =
+      !/^-|:\/\/|\$\{/.test(target) && (line.startsWith('-') || /^\.|\/|\.(whl|tar\.gz|zip)$/.test(target));
+    // `pip freeze` names an editable project by its absolute path.
+    if (isPath && !/^-(f|-find)/.test(line) && posix.resolve(absolute, target) === absolute) {
+      found.ownExtras = [...(found.ownExtras ?? []), ...(extras.match(/[\w.-]+/g) ?? [])];
+      return;
+    }
+    if (BUILT_BY_CONDA.test(line)) {
+      throw new UserError(
+        `${from} takes ${packageName(line)} from the folder in which conda built it, as "pip freeze" does.\nIn that environment, use --active, or write the versions with: pip list --format=freeze > requirements.txt`,
+      );
+    }
+    if (isPath) found.paths.push(target);
+    found.lines.push(line);
+  }
+  addAll(text, file);
+  return { ...found, flags: [...new Set(found.flags)] };
+}
+
+function readIncluded(folder: Folder, path: string, from: string): string {
+  try {
+    return folder.read(path);
+  } catch (error) {
+    throw new UserError(`${from} includes another file: ${(error as Error).message}`, { cause: error });
+  }
+}
+
+export const linesOf = (text: string): string[] =>
+  text
+    .replace(/(^|[ \t])#.*/gm, '')
+    .replaceAll('\\\n', ' ')
+    .split('\n')
+    .map((line) => line.trim())
+    .filter((line) => line !== '');

@@ -1,0 +1,118 @@
+/** What all readers of dependency files get and return. */
+import { posix } from 'node:path';
+import { shellWord } from '../../../../core/text/split-command.js';
+import { OWN_FOLDER } from '../../tasks/run-layout.js';
+import type { RunOptions } from '../../tasks/run-options.js';
+import { type OwnPackage, parseToml, readPackage, type Table } from '../own-package.js';
+import type { Project } from '../project.js';
+
+export type PackageOptions = Pick<RunOptions, 'active' | 'extra' | 'group' | 'with'>;
+export type Selected = Pick<RunOptions, 'extra' | 'group'>;
+
+export interface CondaStep {
+  readonly channels: readonly string[];
+  readonly packages: readonly string[];
+  /** If this is true, the packages are the whole environment of some machine, and a node may adapt them to itself. */
+  readonly isExport?: boolean;
+  /** These come from options, and are never adapted. */
+  readonly added?: readonly string[];
+  /** If this is true, the environment gets the version of Python that the node has. */
+  readonly keepsPython?: boolean;
+}
+
+/** What node/install.py does, in this order. packages.ts adds the keys that no file decides. */
+export interface Steps {
+  readonly conda?: CondaStep;
+  /** The versions of Python that the project allows. */
+  readonly python?: string | undefined;
+  /** The arguments of `uv sync`. */
+  readonly uvSync?: readonly string[];
+  /** The arguments of `poetry export`. */
+  readonly poetryExport?: readonly string[];
+  /** The arguments of `uv pip install`. */
+  readonly pip?: readonly string[];
+}
+
+export interface Source {
+  /** How a message names it. */
+  readonly name: string;
+  readonly steps: Steps;
+  /** The user's files and folders that the steps read, relative to the folder in which they run. */
+  readonly paths: readonly string[];
+  /** Files that the steps expect in our own folder. */
+  readonly files?: Readonly<Record<string, string>>;
+  /** The requirements that the user has written. */
+  readonly direct: readonly string[];
+  /** The versions of each package in a lock file. */
+  readonly locked?: ReadonlyMap<string, readonly string[]>;
+  /** The names that no step may fetch from an index. */
+  readonly withheld?: readonly string[];
+  /** The further files whose lines it includes, relative to the same folder. */
+  readonly included?: readonly string[];
+  /** True if the usual command for this source also installs the project itself. */
+  readonly installsProject: boolean;
+  /** True if only a build of the project tells its dependencies. */
+  readonly isDynamic?: boolean;
+  /** True if the project belongs to a workspace that is not sent. */
+  readonly lacksWorkspace?: boolean;
+  readonly namesOurWheel: boolean;
+  readonly variables?: Table;
+  readonly notes?: readonly string[];
+}
+
+/** A folder of the project that can have dependency files. Their paths start here, and so do their steps. */
+export class Folder {
+  readonly project: Project;
+  readonly path: string;
+  readonly own: OwnPackage | null;
+  /** It is empty without such a file. */
+  readonly pyproject: Table;
+
+  /** @throws UserError */
+  constructor(project: Project, path: string) {
+    this.project = project;
+    this.path = path;
+    this.own = readPackage(project, path);
+    this.pyproject = this.own?.pyproject ?? parseToml(this.textOf('pyproject.toml'), this.at('pyproject.toml'));
+  }
+
+  /** Returns the path from the project's root. */
+  at(name: string): string {
+    return posix.isAbsolute(name) ? name : posix.join(this.path, name);
+  }
+
+  /** Returns the path from here to a file of our own folder. */
+  ours(name: string): string {
+    return posix.relative(`/${this.path}`, `/${OWN_FOLDER}/${name}`);
+  }
+
+  has(name: string): boolean {
+    return this.project.has(this.at(name));
+  }
+
+  /** @throws UserError */
+  read(name: string): string {
+    return this.project.read(this.at(name));
+  }
+
+  /** Returns no text for a file that is not sent. @throws UserError */
+  textOf(name: string): string {
+    return this.has(name) ? this.read(name) : '';
+  }
+}
+
+/** Returns the folder in which the program runs, and those above it up to the root. @throws UserError */
+export function foldersOf(project: Project, path = project.directory): [Folder, ...Folder[]] {
+  return [new Folder(project, path), ...(path === '.' ? [] : foldersOf(project, posix.dirname(path)))];
+}
+
+/** Returns an option as a flag, or as a keyword of Python. */
+export function optionText(isFlags: boolean, key: keyof PackageOptions, ...values: readonly string[]): string {
+  if (key === 'active') return isFlags ? '--active' : 'active=True';
+  if (isFlags) return values.map((value) => `--${key} ${shellWord(value)}`).join(' ');
+  return `${key === 'with' ? 'with_' : key}=${JSON.stringify(values)}`;
+}
+
+/** Removes logins and conda's tokens from the URLs in a text. The user `git` of SSH is no secret. */
+export const withoutCredentials = (text: string): string =>
+  text.replace(/(:\/\/)(?!git@)[^/\s"]*@/g, '$1').replace(/(:\/\/[^/\s"]+)\/t\/[\w-]{16,}/g, '$1');

@@ -1,0 +1,105 @@
+/** Finds the options that give a task a module that it has missed, and those that it would miss next. */
+import { originOf } from './dependencies/active.js';
+import { condaName } from './dependencies/conda.js';
+import { activeEnvironment, type Environment, providerOf } from './dependencies/environment.js';
+import { foreignImports, notGivenBy } from './dependencies/imports.js';
+import { isStandard, requirementFor } from './dependencies/module-names.js';
+import { extrasOf, groupsOf, usesPoetry } from './dependencies/pyproject.js';
+import type { Folder, PackageOptions } from './dependencies/source.js';
+import { packageName } from './dependencies/versions.js';
+import { chooseSource, type Wanted } from './packages.js';
+import type { Project } from './project.js';
+
+export interface ModuleAdvice {
+  /** It is one sentence. */
+  readonly cause: string;
+  /** These are the complete new values of the options. It is null if no option is sure to help. */
+  readonly changes: Partial<PackageOptions> | null;
+}
+
+/** Returns the extra or group that gives the first module and most of the others, with the fewest packages. */
+function bestList(folder: Folder, wanted: Wanted, modules: readonly string[], environment: Environment | null) {
+  const lists = {
+    extra: extrasOf(folder.pyproject),
+    group: groupsOf(folder.pyproject, usesPoetry(folder) && wanted.requirements === undefined),
+  };
+  return (['extra', 'group'] as const)
+    .flatMap((kind) =>
+      [...lists[kind]].map(([name, list]) => ({
+        kind,
+        name,
+        size: list.length,
+        left: notGivenBy(list, modules, environment),
+      })),
+    )
+    .filter(({ kind, name, left }) => left[0] !== modules[0] && !wanted[kind].map(packageName).includes(name))
+    .sort((a, b) => a.left.length - b.left.length || a.size - b.size)[0];
+}
+
+/** @param module a top-level module that is neither the user's nor ours. @throws UserError */
+export async function adviseOnModule(project: Project, wanted: Wanted, module: string): Promise<ModuleAdvice> {
+  if (isStandard(module) && requirementFor(module) === undefined) {
+    return { cause: `${module} is a part of Python that the node's version or build lacks.`, changes: null };
+  }
+  const environment = activeEnvironment(wanted.interpreter);
+  const { folder, source } = await chooseSource(project, wanted, environment, []);
+  const listed = [
+    ...(source?.direct ?? []),
+    ...(source?.locked?.keys() ?? []),
+    ...wanted.with.map((one) => condaName(one.replace(/^conda:/, ''))),
+  ];
+  // A command such as `make` or `python -m` does not tell which files run.
+  const scripts =
+    wanted.script === undefined
+      ? project.selection.files.map(({ path }) => path).filter((path) => /(?<!(^|\/)(setup|conf))\.py$/.test(path))
+      : [wanted.script];
+  const missing = [...new Set([module, ...notGivenBy(listed, foreignImports(project, scripts), environment)])];
+  const withAll = (modules: readonly string[]): string[] => [
+    ...new Set([...wanted.with, ...modules.flatMap((one) => requirementFor(one) ?? [])]),
+  ];
+
+  // An extra with the current setuptools would not bring this module back.
+  const isRemoved = module === 'pkg_resources';
+  const hasLists = !wanted.active && !wanted.hasSetup && source?.files?.['metadata.py'] === undefined && !isRemoved;
+  const first = hasLists ? bestList(folder, wanted, missing, environment) : undefined;
+  if (first !== undefined) {
+    const changes: { extra?: string[]; group?: string[]; with?: string[] } = {};
+    const unlisted: string[] = [];
+    for (
+      let left = wanted.script === undefined ? missing.filter((one) => !first.left.includes(one)) : missing;
+      left.length > 0;
+    ) {
+      const list = bestList(folder, wanted, left, environment);
+      if (list === undefined) unlisted.push(...left.slice(0, 1));
+      else changes[list.kind] = [...(changes[list.kind] ?? wanted[list.kind]), list.name];
+      left = list?.left ?? left.slice(1);
+    }
+    if (withAll(unlisted).length > wanted.with.length) changes.with = withAll(unlisted);
+    return { cause: `${module} comes with the ${first.kind} "${first.name}", which the task did not get.`, changes };
+  }
+
+  const installed = environment === null ? undefined : providerOf(environment, module);
+  const origin = installed === undefined ? {} : originOf(project, installed);
+  if (origin.obstacle !== undefined) {
+    return {
+      cause: `${module} is in your environment, but a node cannot install it (${origin.obstacle}).`,
+      changes: null,
+    };
+  }
+  const lack = wanted.hasSetup
+    ? 'your setup does not install it'
+    : source === null
+      ? 'no file lists its package'
+      : `the task did not get it from ${source.name}`;
+  if (installed !== undefined && !wanted.active && !wanted.hasSetup && wanted.requirements === undefined) {
+    const cleared = { ...(wanted.extra.length > 0 && { extra: [] }), ...(wanted.group.length > 0 && { group: [] }) };
+    return { cause: `${module} is in your active environment, but ${lack}.`, changes: { active: true, ...cleared } };
+  }
+  const ofEnvironment = origin.url ?? (origin.path === undefined ? installed?.name : undefined);
+  const requirement = installed === undefined || isRemoved ? requirementFor(module) : ofEnvironment;
+  const cause = isRemoved
+    ? 'pkg_resources comes only with old versions of setuptools.'
+    : `The program imports ${module}, but ${lack}.`;
+  if (requirement === undefined || wanted.with.includes(requirement)) return { cause, changes: null };
+  return { cause, changes: { with: [...new Set([...wanted.with, requirement, ...withAll(missing.slice(1))])] } };
+}
