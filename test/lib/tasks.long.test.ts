@@ -231,6 +231,8 @@ describe('invalid tasks options', () => {
     ['too little memory', { memory: Size.kibibytes(1) }, /error: Workload tasks: memory is less than 1 MiB/],
     ['no version of Python', {}, /info: .*Python 3.9.*synkti:python/],
     ['a command as the version of Python', { python: 'python3' }, /error: .*python is "python3". Use/],
+    ['two system packages in one entry', { systemPackages: ['gcc make'] }, /error: .*name of one package/],
+    ['system packages without commands', { systemPackages: ['gcc'], processes: false }, /error: .*only commands/],
     ['half a task', { maxTasksPerNode: 0.5 }, /maxTasksPerNode is 0.5. Use a whole number from 1 to 256/],
     [
       'neither containers nor processes',

@@ -109,12 +109,14 @@ const STORIES: Readonly<Record<string, (place: Place) => void>> = {
   locks({ write, expect }) {
     expect('echo six==1.14.0 | uv pip compile -q - -o pylock.toml && run show.py six', /has 1.14.0/);
     write({ Pipfile: '[packages]\nsix = "==1.15.0"' });
+    // Releases of PDM break with later versions of their own dependencies.
+    const uvx = 'uvx --exclude-newer 2025-09-01';
     const follow = (first: string): string =>
-      expect(`${first} && run --dry-run show.py`, /in its folder:\s+(.*)/).replace(/\b(pipenv|pdm) /g, 'uvx $1 ');
+      expect(`${first} && run --dry-run show.py`, /in its folder:\s+(.*)/).replace(/\b(pipenv|pdm) /g, `${uvx} $1 `);
     expect(`${follow('rm pylock.toml')} && run show.py six`, /has 1.15.0/);
     write({ 'pyproject.toml': project('fit', 'dependencies = ["six==1.16.0"]') });
     expect(
-      `${follow('rm Pipfile* requirements.txt && uvx pdm lock')} && run show.py six`,
+      `${follow(`rm Pipfile* requirements.txt && ${uvx} pdm lock`)} && run show.py six`,
       /from requirements.txt.*has 1.16.0/s,
     );
     write({ 'pyproject.toml': project('fit', `${LISTS}\n[tool.poetry.group.plots]\noptional = true`) });

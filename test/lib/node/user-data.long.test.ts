@@ -70,8 +70,6 @@ describe('boot script', () => {
       'dnf install -y -q gcc-c++ python3.13-devel',
     ]);
     expect(boot(text, { ...programs, dnf: null }).stderr).toContain('to install them: gcc-c++, python3.13-devel');
-    expect(() => script({ workload: Workload.tasks({ systemPackages: ['gcc make'] }) })).toThrow('name of one package');
-    expect(() => script({ workload: Workload.tasks({ systemPackages, processes: false }) })).toThrow('only commands');
   });
 
   it('creates one user per parallel process task, and none for container tasks', () => {
